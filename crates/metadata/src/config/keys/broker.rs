@@ -42,6 +42,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     broker("connections.max.idle.ms", Long, Some("600000"), Any, ReadOnly, "Time without requests after which a connection is closed."),
     broker("connections.max.reauth.ms", Long, Some("0"), Any, ReadOnly, "Time after which a SASL client must authenticate again; 0 for no limit."),
     broker("console.access", String, Some("local"), OneOf(&["none", "local", "network"]), ReadOnly, "Who may use the web console at metrics.listener: only this machine, or the network. none turns the console off. A setting of Kalda."),
+    broker("console.cluster.name", String, None, Any, ReadOnly, "Name of the cluster in the web console. A setting of Kalda."),
     broker("console.hosts", List, Some(""), Any, ReadOnly, "Names under which browsers reach the web console, besides localhost and IP addresses. A setting of Kalda."),
     broker("console.schema.registry.url", Password, None, Any, ReadOnly, "Schema registry whose schemas the web console uses to show and search Avro and Protobuf data, as in https://user:password@host:8081. A setting of Kalda."),
     broker("console.write.enable", Boolean, Some("false"), Any, ReadOnly, "Whether users of the web console can change the cluster, as far as their ACLs allow it. A setting of Kalda."),
