@@ -325,6 +325,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     broker("sasl.oauthbearer.token.endpoint.url", String, None, Any, ReadOnly, "URL of the provider's token endpoint."),
     broker("sasl.server.callback.handler.class", Class, None, Any, ReadOnly, "Class that checks credentials. The name has a prefix with the listener and the mechanism."),
     broker("sasl.server.max.receive.size", Int, Some("524288"), Any, ReadOnly, "Maximum size of a SASL message before the authentication is complete."),
+    broker("schema.registry.topic", String, Some("_schemas"), Any, ReadOnly, "Topic in which the schema registry stores its schemas. All brokers need the same name. A setting of Kalda."),
     broker("security.inter.broker.protocol", String, Some("PLAINTEXT"), OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), ReadOnly, "Security protocol between brokers. Cannot be combined with inter.broker.listener.name."),
     broker("security.providers", String, None, Any, ReadOnly, "Classes of additional Java security providers."),
     broker("server.log.format", String, Some("text"), OneOf(&["text", "json"]), ReadOnly, "Format of the lines in the log of the node. A setting of Kalda."),

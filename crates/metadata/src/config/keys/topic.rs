@@ -49,10 +49,20 @@ pub(super) static KEYS: &[ConfigKey] = &[
     topic("unclean.leader.election.enable", Boolean, Some("false"), Any, &[("unclean.leader.election.enable", 1)], "Whether a replica outside the ISR can be elected if no other one is left. This can lose records."),
 ];
 
-/// Internal settings of Kafka, and one of Kalda. DescribeConfigs lists them only for topics that have them, because
+const STRATEGIES: &[&str] = &[
+    "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+    "io.confluent.kafka.serializers.subject.RecordNameStrategy",
+    "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy",
+];
+
+/// Settings that Kafka hides or lacks. DescribeConfigs lists them only for topics that have them, because
 /// the lists of Kafka's tools must stay the same.
 #[rustfmt::skip]
 pub(super) static INTERNAL: &[ConfigKey] = &[
+    topic("confluent.key.schema.validation", Boolean, Some("false"), Any, &[], "Whether the broker refuses a key without a schema id of its subject."),
+    topic("confluent.key.subject.name.strategy", String, Some(STRATEGIES[0]), OneOf(STRATEGIES), &[], "How the subject of a key is named."),
+    topic("confluent.value.schema.validation", Boolean, Some("false"), Any, &[], "Whether the broker refuses a value without a schema id of its subject."),
+    topic("confluent.value.subject.name.strategy", String, Some(STRATEGIES[0]), OneOf(STRATEGIES), &[], "How the subject of a value is named."),
     topic("internal.segment.bytes", Int, None, Any, &[], ""),
     topic("retention.min.ms", Long, Some("0"), AtLeast(0), &[("log.retention.min.ms", 1)], "Minimum age of a record for a deletion because of log.retention.total.bytes. A setting of Kalda."),
 ];
