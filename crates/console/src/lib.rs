@@ -11,7 +11,7 @@ mod guard;
 mod history;
 mod records;
 mod remote;
-mod schemas;
+pub mod schemas;
 mod sessions;
 mod watch;
 

@@ -43,6 +43,11 @@ impl Remote {
     }
 
     pub(crate) async fn post(&self, json: String) -> Result<String, HttpError> {
-        http::post_json(&SystemNet, &self.url, self.tls.as_ref(), json).await
+        self.post_to("", json).await
+    }
+
+    /// Posts to a path below the URL.
+    pub(crate) async fn post_to(&self, path: &str, json: String) -> Result<String, HttpError> {
+        http::post_json(&SystemNet, &format!("{}{path}", self.url), self.tls.as_ref(), json).await
     }
 }

@@ -5,8 +5,8 @@ use crate::workspace::Package;
 /// The layers, lowest first. A crate may depend on crates of lower layers.
 const LAYERS: &[&[&str]] = &[
     &["kalda-model", "kalda-env", "kalda-metrics", "kalda-protocol-derive"],
-    &["kalda-records", "kalda-protocol"],
-    &["kalda-storage", "kalda-raft", "kalda-metadata", "kalda-security"],
+    &["kalda-records", "kalda-protocol", "kalda-schemas"],
+    &["kalda-storage", "kalda-raft", "kalda-metadata", "kalda-security", "kalda-registry"],
     &["kalda-replication", "kalda-controller", "kalda-coordinator"],
     &["kalda-partitions"],
     &["kalda-server"],
@@ -55,6 +55,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-net",
             "kalda-protocol",
             "kalda-records",
+            "kalda-schemas",
             "kalda-security",
             "kalda-client",
         ],

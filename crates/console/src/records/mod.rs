@@ -116,7 +116,7 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
         text: query.to_owned(),
         limit: if is_whole { 1 } else { limit },
         part: if is_whole { Part::Whole } else { Part::Beginning },
-        schemas: Arc::clone(&call.console.schemas),
+        schemas: call.console.schemas.or_of_cluster(&call.account.client),
     };
     let is_tail = parameters.text("live").is_some();
     let busy = "too many searches and live views are open; close one and try again";

@@ -1,33 +1,41 @@
-//! Protobuf data as JSON text, with the names and in the order of the schema.
-//!
-//! As for Avro, nesting and the number of values are limited.
+//! Protobuf data as JSON text, in the order of the schema.
 
 use std::collections::BTreeMap;
 
-use kalda_model::WallMs;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 
-use super::json;
-use super::proto_file::{Kind, Message, ProtoFile, Scalar};
-use crate::rfc3339;
+use super::Protobuf;
+use super::special::{self, Special};
+use super::syntax::Label;
+use super::types::{Field, Kind, Message, Scalar, Types};
+use crate::limits::{DEPTH_MAX, OUTPUT_BYTES_MAX, VALUES_MAX};
+use crate::varint::{from_zigzag as zigzag, read as varint};
+use crate::{Style, json};
 
-/// The maximum nesting of a value.
-const DEPTH_MAX: usize = 64;
-/// The maximum number of values in one record.
-const VALUES_MAX: usize = 1_000_000;
+impl Protobuf {
+    /// The data as JSON; `None` if it does not fit the schema. `position` is that of the message within
+    /// the schema. Without it, the data begins with the position.
+    pub(crate) fn to_json(
+        &self,
+        position: Option<&[u8]>,
+        mut data: &[u8],
+        style: Style,
+    ) -> Option<String> {
+        let path = match position {
+            Some(mut position) => path(&mut position)?,
+            None => path(&mut data)?,
+        };
+        let (first, rest) = path.split_first()?;
+        let nested = |outer: usize, at: &usize| self.types.messages[outer].nested.get(*at).copied();
+        let index = rest.iter().try_fold(*self.top.get(*first)?, nested)?;
+        Reader { schema: &self.types, style: Some(style), left: VALUES_MAX }.message(index, data, 0)
+    }
+}
 
-/// The data as JSON; `None` if it does not fit the schema. `position` is that of the message within the
-/// schema. Without it, the data begins with the position.
-pub(super) fn to_json(
-    schema: &ProtoFile,
-    position: Option<&[u8]>,
-    mut data: &[u8],
-) -> Option<String> {
-    let path = match position {
-        Some(mut position) => path(&mut position)?,
-        None => path(&mut data)?,
-    };
-    let mut reader = Reader { schema, left: VALUES_MAX };
-    reader.message(schema.message_at(&path)?, data, 0)
+/// Like [`Style::Readable`], but all messages are objects, and maps are lists of them.
+pub(super) fn plain(schema: &Types, index: usize, data: &[u8]) -> Option<String> {
+    Reader { schema, style: None, left: VALUES_MAX }.message(index, data, 0)
 }
 
 /// Reads the position of a message.
@@ -52,7 +60,8 @@ enum Raw<'a> {
 }
 
 struct Reader<'a> {
-    schema: &'a ProtoFile,
+    schema: &'a Types,
+    style: Option<Style>,
     /// How many values may follow.
     left: usize,
 }
@@ -60,27 +69,64 @@ struct Reader<'a> {
 impl<'a> Reader<'a> {
     fn message(&mut self, index: usize, data: &[u8], depth: usize) -> Option<String> {
         let message = &self.schema.messages[index];
-        let values = self.fields(message, data, depth)?;
-        let first = |at: usize| values.get(&at).and_then(|values| values.first()?.parse().ok());
-        if message.name == "confluent.type.Decimal" {
-            let bytes = bytes_of(data, 1)?;
-            return Some(json::decimal(bytes, u32::try_from(first(2).unwrap_or(0)).unwrap_or(0)));
+        let mut values = self.fields(message, data, depth)?;
+        let is_standard = self.style == Some(Style::Standard);
+        if is_standard {
+            // The REST proxy prints the zeros that the data leaves out.
+            self.left = self.left.checked_sub(message.fields.len())?;
+            for (at, field) in message.fields.iter().enumerate() {
+                if field.is_implicit || field.label == Label::Repeated {
+                    let zero =
+                        if field.is_implicit { Some(self.default(field.kind)?) } else { None };
+                    values.entry(at).or_insert_with(|| Vec::from_iter(zero));
+                }
+            }
         }
-        if message.name == "google.protobuf.Timestamp" {
-            let ms =
-                i64::checked_mul(first(0).unwrap_or(0), 1000)? + first(1).unwrap_or(0) / 1_000_000;
-            return Some(json::text(rfc3339(WallMs(ms)).as_bytes()));
+        let number = |at: usize| {
+            values.get(&at).and_then(|it| it.first()?.trim_matches('"').parse().ok()).unwrap_or(0)
+        };
+        match self.style.and_then(|style| Special::of(&message.name, style)) {
+            Some(Special::Decimal) => {
+                return Some(json::decimal(
+                    bytes_of(data, 1)?,
+                    u32::try_from(number(2)).unwrap_or(0),
+                ));
+            }
+            Some(Special::Timestamp) => {
+                return special::timestamp(number(0), number(1), self.style?);
+            }
+            Some(Special::Duration) => return Some(special::duration(number(0), number(1))),
+            Some(Special::Value) if values.keys().all(|at| *at == 0) => {
+                return Some("null".to_owned());
+            }
+            Some(Special::Value | Special::Wrapper) => {
+                return values
+                    .last_key_value()
+                    .map(|(at, values)| self.joined(&message.fields[*at], values));
+            }
+            None => {}
         }
-        let fields = values.iter().map(|(at, values)| {
+        let mut fields = Vec::new();
+        for (at, values) in &values {
             let field = &message.fields[*at];
-            let (open, close) = match (&field.kind, field.is_repeated) {
-                (Kind::Entry(_), _) => ("{", "}"),
-                (_, true) => ("[", "]"),
-                (_, false) => ("", ""),
-            };
-            format!("{}:{open}{}{close}", json::text(field.name.as_bytes()), values.join(","))
-        });
-        Some(format!("{{{}}}", fields.collect::<Vec<_>>().join(",")))
+            let name = self.name(if is_standard { &field.json_name } else { &field.name })?;
+            fields.push(format!("{name}:{}", self.joined(field, values)));
+        }
+        Some(format!("{{{}}}", fields.join(",")))
+    }
+
+    /// A long name counts as several values, which limits the size of the JSON.
+    fn name(&mut self, name: &str) -> Option<String> {
+        self.left = self.left.checked_sub(name.len() / (OUTPUT_BYTES_MAX / VALUES_MAX))?;
+        Some(json::text(name.as_bytes()))
+    }
+
+    fn joined(&self, field: &Field, values: &[String]) -> String {
+        match (field.kind, field.label) {
+            (Kind::Entry(_), _) if self.style.is_some() => format!("{{{}}}", values.join(",")),
+            (_, Label::Repeated) => format!("[{}]", values.join(",")),
+            _ => values.concat(),
+        }
     }
 
     /// The values by the position of their field, because the parts of a field can be apart.
@@ -105,15 +151,14 @@ impl<'a> Reader<'a> {
                 _ => return None,
             };
             // Unknown fields belong to a newer schema.
-            let known = message.fields.iter().position(|field| field.number == tag >> 3);
-            let Some(at) = known else { continue };
+            let Some(&at) = message.by_number.get(&(tag >> 3)) else { continue };
             let field = &message.fields[at];
             let of_field = values.entry(at).or_default();
-            if !field.is_repeated {
+            if field.label != Label::Repeated {
                 of_field.clear();
             }
             self.value(&field.kind, raw, depth, of_field)?;
-            if !field.is_repeated {
+            if field.label != Label::Repeated {
                 // Packed data can have any number of values. The last one counts.
                 of_field.drain(..of_field.len().saturating_sub(1));
                 if of_field.is_empty() {
@@ -137,21 +182,23 @@ impl<'a> Reader<'a> {
             return None;
         }
         match (kind, raw) {
-            (Kind::Message(index), Raw::Bytes(data)) => {
+            (Kind::Entry(index), Raw::Bytes(data)) if self.style.is_some() => {
+                to.push(self.entry(*index, data, depth + 1)?);
+            }
+            (Kind::Message(index) | Kind::Entry(index), Raw::Bytes(data)) => {
                 to.push(self.message(*index, data, depth + 1)?);
             }
-            (Kind::Entry(index), Raw::Bytes(data)) => {
-                to.push(self.entry(*index, data, depth + 1)?)
-            }
+            (Kind::Scalar(Scalar::Bytes), Raw::Bytes(data)) => to.push(match self.style {
+                Some(Style::Standard) => format!("\"{}\"", STANDARD.encode(data)),
+                _ => json::bytes(data),
+            }),
             (Kind::Scalar(Scalar::Text), Raw::Bytes(data)) => to.push(json::text(data)),
             (Kind::Unknown, Raw::Bytes(data)) => to.push(json::text(data)),
             (Kind::Unknown, Raw::Number(number)) => to.push(number.to_string()),
             (Kind::Enum(index), Raw::Number(number)) => {
-                let names = &self.schema.enums[*index];
-                let name = names.iter().find(|(_, known)| *known == number as i32);
-                to.push(name.map_or(number.to_string(), |(name, _)| json::text(name.as_bytes())));
+                to.push(self.symbol(*index, number as i32)?)
             }
-            (Kind::Scalar(scalar), Raw::Number(number)) => to.push(scalar.json(number)),
+            (Kind::Scalar(scalar), Raw::Number(number)) => to.push(scalar.json(number, self.style)),
             (Kind::Scalar(_) | Kind::Enum(_), Raw::Bytes(mut packed)) => {
                 let width = if let Kind::Scalar(scalar) = kind { scalar.width() } else { None };
                 while !packed.is_empty() {
@@ -170,48 +217,49 @@ impl<'a> Reader<'a> {
     /// An entry of a map: a message with a key and a value. Each can be missing if it is the default.
     fn entry(&mut self, index: usize, data: &[u8], depth: usize) -> Option<String> {
         let mut values = self.fields(&self.schema.messages[index], data, depth)?;
-        let mut next = |at: usize| values.remove(&at).and_then(|mut values| values.pop());
         let fields = &self.schema.messages[index].fields;
-        let key = next(0).unwrap_or_else(|| self.default(fields[0].kind));
-        let key = if key.starts_with('"') { key } else { format!("\"{key}\"") };
-        let value = next(1).unwrap_or_else(|| self.default(fields[1].kind));
-        Some(format!("{key}:{value}"))
+        let mut next = |at: usize| match values.remove(&at) {
+            Some(values) => Some(self.joined(&fields[at], &values)),
+            None => self.default(fields[at].kind),
+        };
+        let key = next(0).filter(|key| !key.starts_with(['{', '[']))?;
+        let key = if key.starts_with('"') { key } else { json::text(key.as_bytes()) };
+        Some(format!("{key}:{}", next(1)?))
+    }
+
+    fn symbol(&mut self, index: usize, number: i32) -> Option<String> {
+        match self.schema.enums[index].names.get(&number) {
+            Some(name) => self.name(name),
+            None => Some(number.to_string()),
+        }
     }
 
     /// The value of a field that is missing in the data.
-    fn default(&self, kind: Kind) -> String {
-        match kind {
-            Kind::Scalar(Scalar::Text) => "\"\"".to_owned(),
-            Kind::Scalar(scalar) => scalar.json(0),
-            Kind::Enum(index) => {
-                let first = self.schema.enums[index].first();
-                first.map_or("0".to_owned(), |(name, _)| json::text(name.as_bytes()))
-            }
+    fn default(&mut self, kind: Kind) -> Option<String> {
+        Some(match kind {
+            Kind::Scalar(Scalar::Text | Scalar::Bytes) => "\"\"".to_owned(),
+            Kind::Scalar(scalar) => scalar.json(0, self.style),
+            Kind::Enum(index) => self.symbol(index, 0)?,
             Kind::Message(_) | Kind::Entry(_) => "{}".to_owned(),
             Kind::Unknown => "null".to_owned(),
-        }
+        })
     }
 }
 
 impl Scalar {
-    /// The bytes of a value with a fixed size.
-    fn width(self) -> Option<usize> {
-        match self {
-            Self::Float | Self::Fixed32 | Self::SFixed32 => Some(4),
-            Self::Double | Self::Fixed64 | Self::SFixed64 => Some(8),
-            _ => None,
-        }
-    }
-
-    fn json(self, number: u64) -> String {
+    fn json(self, number: u64, style: Option<Style>) -> String {
+        // JavaScript has no integers of 64 bits.
+        let quote = if style == Some(Style::Standard) { "\"" } else { "" };
         match self {
             Self::Double => json::float(f64::from_bits(number)),
             Self::Float => json::float(f32::from_bits(number as u32)),
-            Self::Signed | Self::SFixed64 => (number as i64).to_string(),
-            Self::SFixed32 => (number as i32).to_string(),
-            Self::ZigZag => zigzag(number).to_string(),
+            Self::Int32 | Self::SFixed32 => (number as i32).to_string(),
+            Self::SInt32 => zigzag(number).to_string(),
             Self::Boolean => (number != 0).to_string(),
-            Self::Unsigned | Self::Fixed32 | Self::Fixed64 | Self::Text => number.to_string(),
+            Self::UInt32 | Self::Fixed32 | Self::Text | Self::Bytes => number.to_string(),
+            Self::Int64 | Self::SFixed64 => format!("{quote}{}{quote}", number as i64),
+            Self::SInt64 => format!("{quote}{}{quote}", zigzag(number)),
+            Self::UInt64 | Self::Fixed64 => format!("{quote}{number}{quote}"),
         }
     }
 }
@@ -272,22 +320,6 @@ fn little_endian(bytes: &[u8]) -> u64 {
     bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 
-fn varint(data: &mut &[u8]) -> Option<u64> {
-    let mut number = 0;
-    for shift in (0..64).step_by(7) {
-        let byte = u64::from(take(data, 1)?[0]);
-        number |= (byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(number);
-        }
-    }
-    None
-}
-
-fn zigzag(number: u64) -> i64 {
-    (number >> 1) as i64 ^ -((number & 1) as i64)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -313,7 +345,7 @@ mod tests {
         service Orders { rpc Get(Order) returns (Order) { option idempotency_level = NO_SIDE_EFFECTS; } }"#;
 
     fn decode(data: &[u8]) -> Option<String> {
-        to_json(&ProtoFile::parse(SHOP, &[]).unwrap(), None, data)
+        Protobuf::parse(SHOP, &[]).unwrap().to_json(None, data, Style::Readable)
     }
 
     #[test]
@@ -337,10 +369,10 @@ mod tests {
     fn missing_parts_of_map_entries_are_defaults() {
         let schema = "syntax = \"proto3\"; message Shop { map<string, int32> errors = 1; map<int32, string> names = 2; \
                       map<bool, Shop> shops = 3; map<string, State> states = 4; } enum State { OPEN = 0; }";
-        let schema = ProtoFile::parse(schema, &[]).unwrap();
+        let schema = Protobuf::parse(schema, &[]).unwrap();
         let entries = [0, 0x0a, 2, 0x0a, 0, 0x12, 0, 0x1a, 0, 0x22, 0];
         assert_eq!(
-            to_json(&schema, None, &entries).unwrap(),
+            schema.to_json(None, &entries, Style::Readable).unwrap(),
             r#"{"errors":{"":0},"names":{"0":""},"shops":{"false":{}},"states":{"":"OPEN"}}"#
         );
     }
@@ -350,34 +382,38 @@ mod tests {
         let schema = r#"import "google/type/date.proto"; import "other.proto"; message Row {
             google.type.Date day = 1; confluent.type.Decimal price = 2; other.Thing thing = 3; int32 id = 4;
             google.protobuf.FieldDescriptorProto.Type type = 5; }"#;
-        let schema = ProtoFile::parse(schema, &[]).unwrap();
+        let schema = Protobuf::parse(schema, &[]).unwrap();
         let mut row = vec![0, 0x0a, 5, 0x08, 0xea, 0x0f, 0x10, 12];
         row.extend([0x12, 6, 0x0a, 2, 0xfb, 0x2e, 0x18, 2]);
         row.extend([0x1a, 1, b'x', 0x20, 7, 0x28, 9]);
         assert_eq!(
-            to_json(&schema, None, &row).unwrap(),
+            schema.to_json(None, &row, Style::Readable).unwrap(),
             r#"{"day":{"year":2026,"month":12},"price":-12.34,"thing":"x","id":7,"type":"TYPE_STRING"}"#
         );
     }
 
     #[test]
     fn a_single_field_has_the_last_of_packed_values() {
-        let schema = ProtoFile::parse("message Row { int32 a = 1; int32 b = 2; }", &[]).unwrap();
+        let schema = Protobuf::parse("message Row { int32 a = 1; int32 b = 2; }", &[]).unwrap();
         let row = [0, 0x0a, 3, 7, 8, 9, 0x12, 0];
-        assert_eq!(to_json(&schema, None, &row).unwrap(), r#"{"a":9}"#);
+        assert_eq!(schema.to_json(None, &row, Style::Readable).unwrap(), r#"{"a":9}"#);
     }
 
     #[test]
     fn groups_of_old_schemas_are_messages() {
         let schema = "message Found { repeated group Result = 1 { required string url = 2; } optional int32 n = 3; }";
-        let schema = ProtoFile::parse(schema, &[]).unwrap();
+        let schema = Protobuf::parse(schema, &[]).unwrap();
         let mut found = vec![0, 0x0b, 0x12, 1, b'a', 0x0c, 0x0b, 0x12, 1, b'b', 0x0c, 0x18, 2];
         assert_eq!(
-            to_json(&schema, None, &found).unwrap(),
+            schema.to_json(None, &found, Style::Readable).unwrap(),
             r#"{"result":[{"url":"a"},{"url":"b"}],"n":2}"#
         );
         found.truncate(found.len() - 3);
-        assert_eq!(to_json(&schema, None, &found), None, "the second group has no end");
+        assert_eq!(
+            schema.to_json(None, &found, Style::Readable),
+            None,
+            "the second group has no end"
+        );
     }
 
     proptest::proptest! {
@@ -389,7 +425,7 @@ mod tests {
 
         #[test]
         fn any_schema_is_read_or_refused(text in "(message |enum |[a-z]|[{}=;<>,]| 1|\"|map<|oneof |//|/\\*){0,40}") {
-            let _parsed = ProtoFile::parse(&text, &[]);
+            let _parsed = Protobuf::parse(&text, &[]);
         }
     }
 

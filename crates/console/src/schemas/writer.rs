@@ -1,0 +1,104 @@
+//! Finds or registers the schema with which JSON becomes the data of a record.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kalda_schemas::{Format, Framed, Schema, Style, percent};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::{SchemaError, Schemas};
+
+/// How long a response is used again. A subject can get a new version, or lose one.
+const KEPT: Duration = Duration::from_secs(5);
+
+/// Which schema of a subject to write with.
+#[derive(Clone, Copy, Debug)]
+pub enum Wanted<'a> {
+    /// The latest version.
+    Latest,
+    /// This version.
+    Version(i32),
+    /// The schema with this id.
+    Id(i32),
+    /// This schema, which is registered if it is new.
+    Text(Format, &'a str),
+}
+
+/// A registered schema.
+#[derive(Clone, Debug)]
+pub struct Writer {
+    /// Its id.
+    pub id: i32,
+    /// Its version in the subject, if that is known.
+    pub version: Option<i32>,
+    schema: Arc<Schema>,
+}
+
+impl Writer {
+    /// The language of the schema.
+    #[must_use]
+    pub fn format(&self) -> Format {
+        self.schema.format()
+    }
+
+    /// A key or a value, with the id of the schema in front.
+    ///
+    /// # Errors
+    /// The value does not fit the schema. The text names the field.
+    pub fn encode(&self, value: &Value, style: Style) -> Result<Vec<u8>, String> {
+        let mut data = Framed::begin(self.id);
+        self.schema.encode(value, style, &mut data).map(|()| data)
+    }
+}
+
+impl Schemas {
+    /// A schema of `subject`.
+    ///
+    /// # Errors
+    /// The registry does not have the schema, refuses it, or cannot be reached.
+    pub async fn writer(&self, subject: &str, wanted: Wanted<'_>) -> Result<Writer, SchemaError> {
+        let subject = percent::encode(subject);
+        let (path, body) = match wanted {
+            Wanted::Latest => (format!("/subjects/{subject}/versions/latest"), None),
+            Wanted::Version(version) => (format!("/subjects/{subject}/versions/{version}"), None),
+            Wanted::Id(id) => (format!("/schemas/ids/{id}?subject={subject}"), None),
+            Wanted::Text(format, text) => (
+                format!("/subjects/{subject}/versions"),
+                Some(json!({ "schemaType": format.name(), "schema": text })),
+            ),
+        };
+        let sent = body.as_ref().map(Value::to_string);
+        let key = format!("{path} {}", sent.as_deref().unwrap_or_default());
+        if let Some((writer, _)) =
+            self.cache.lock().writers.get(&key).filter(|it| it.1.elapsed() < KEPT)
+        {
+            return Ok(writer.clone());
+        }
+        let response = self.source.call(&path, sent).await?;
+        let number = |name: &str| response[name].as_i64().and_then(|it| i32::try_from(it).ok());
+        let (id, version) = match wanted {
+            Wanted::Id(id) => (id, None),
+            _ => (
+                number("id")
+                    .ok_or_else(|| SchemaError::unfit("the registry returns no id".to_owned()))?,
+                number("version"),
+            ),
+        };
+        // Older registries do not return a schema that they register.
+        let (schema, text_bytes) = self.source.parse(body.unwrap_or(response)).await?;
+        let writer = Writer { id, version, schema };
+        self.cache
+            .lock()
+            .make_room(text_bytes)
+            .writers
+            .insert(key, (writer.clone(), Instant::now()));
+        Ok(writer)
+    }
+}
+
+/// The full name of the records of a schema, for the strategies that name a subject after it.
+#[must_use]
+pub fn record_name(format: Format, text: &str) -> Option<String> {
+    Schema::parse(format, text, &[]).ok()?.record_names().into_iter().next()
+}

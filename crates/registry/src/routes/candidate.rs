@@ -1,0 +1,147 @@
+//! The schema in the body of a request, and the search for it in a subject.
+
+use kalda_schemas::{Form, Format, Schema};
+use serde_json::{Value, json};
+
+use super::Call;
+use crate::Action;
+use crate::content::Content;
+use crate::contract::{self, METADATA, RULE_SET, VERSION};
+use crate::error::{Code, Error, Result};
+use crate::state::Version;
+
+pub(super) struct Candidate<'a> {
+    call: &'a Call<'a>,
+    pub(super) subject: &'a str,
+    /// The configuration in force.
+    pub(super) config: Value,
+    /// With the printed text.
+    pub(super) content: Content,
+    pub(super) schema: Schema,
+}
+
+impl<'a> Candidate<'a> {
+    pub(super) fn read(call: &'a Call<'a>, subject: &'a str, body: &Value) -> Result<Self> {
+        let mut content = Content::read(body).map_err(Error::invalid_schema)?;
+        contract::check_rules(&content.rule_set)?;
+        for reference in &mut content.references {
+            let used = reference.key(subject).subject;
+            // The resolved form would show the schema.
+            call.require(Action::Describe, &used)?;
+            if reference.version == -1 {
+                reference.version =
+                    call.registry.live(&used).next_back().map_or(-1, |it| it.key.version);
+            }
+        }
+        if content.text.trim().is_empty() {
+            // A client can send only new metadata or rules.
+            let has_contract = !(content.metadata.is_null() && content.rule_set.is_null());
+            let latest = call.registry.live(subject).next_back().filter(|_| has_contract);
+            let latest = latest.ok_or_else(|| Code::InvalidSchema.with("Empty schema"))?;
+            content = Content {
+                metadata: content.metadata,
+                rule_set: content.rule_set,
+                ..Content::clone(&latest.content)
+            };
+        }
+        let (config, schema) = (call.registry.config(subject), call.parse(subject, &content)?);
+        let normalizes = call.request.flag("normalize") || config["normalize"] == true;
+        content.text = schema
+            .print(if normalizes { Form::Normal } else { Form::Canonical })
+            .map_err(Error::invalid_schema)?;
+        if normalizes {
+            content.references.sort_unstable();
+            content.references.dedup();
+        }
+        Ok(Self { call, subject, config, content, schema })
+    }
+
+    /// Applies the rules for a new schema.
+    pub(super) fn check(&self) -> Result<()> {
+        if self.config["validateNewSchemas"] != false {
+            self.schema.check().map_err(Error::invalid_schema)?;
+        }
+        for key in self.content.references.iter().map(|it| it.key(self.subject)) {
+            if self.call.registry.version(&key).is_some_and(|it| it.is_deleted) {
+                return Err(Error::invalid_schema(format!(
+                    "version {} of the subject '{}' is deleted",
+                    key.version, key.subject
+                )));
+            }
+        }
+        // A stored schema that does not parse would block its subject.
+        self.call.parse(self.subject, &self.content).map(drop)
+    }
+
+    /// Whether the configuration adds metadata or rules.
+    pub(super) fn is_amended(&self) -> bool {
+        ["defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"]
+            .iter()
+            .any(|it| !self.config[it].is_null())
+    }
+
+    /// Takes the metadata and the rules of the latest version unless it has its own, and applies those
+    /// of the configuration. Returns whether there is a change.
+    pub(super) fn inherit(&mut self) -> bool {
+        let latest = self.call.registry.live(self.subject).next_back().map(|it| &it.content);
+        let mut is_changed = false;
+        for (name, shape, own, before) in [
+            ("Metadata", METADATA, &mut self.content.metadata, latest.map(|it| &it.metadata)),
+            ("RuleSet", RULE_SET, &mut self.content.rule_set, latest.map(|it| &it.rule_set)),
+        ] {
+            let merged = shape.merge(
+                &self.config[format!("default{name}")],
+                before.filter(|_| own.is_null()).unwrap_or(own),
+            );
+            let merged = shape.merge(&merged, &self.config[format!("override{name}")]);
+            is_changed |= merged != *own;
+            *own = merged;
+        }
+        is_changed
+    }
+
+    /// The last of the versions that has this schema.
+    pub(super) fn find<'v>(&self, versions: &[&'v Version]) -> Option<&'v Version> {
+        let mut similar =
+            versions.iter().rev().copied().filter(|it| self.has_contract_of(&it.content));
+        let own = &self.content;
+        let exact = similar
+            .clone()
+            .find(|it| it.content.text == own.text && it.content.references == own.references);
+        exact.or_else(|| {
+            let normal = similar
+                .clone()
+                .any(|it| !it.has_hash)
+                .then(|| self.schema.print(Form::Normal).ok())
+                .flatten();
+            similar.find(|it| {
+                let (form, text) = match &normal {
+                    // Java's serializer sends Avro with the types of its references.
+                    _ if own.references.is_empty()
+                        && !it.content.references.is_empty()
+                        && self.schema.format() == Format::Avro =>
+                    {
+                        (Form::Resolved, &own.text)
+                    }
+                    _ if own.references != it.content.references => return false,
+                    // Karapace sorts attributes.
+                    Some(normal) if !it.has_hash => (Form::Normal, normal),
+                    _ => (Form::Canonical, &own.text),
+                };
+                self.call
+                    .parse(self.subject, &it.content)
+                    .is_ok_and(|it| it.print(form).as_ref() == Ok(text))
+            })
+        })
+    }
+
+    /// The property with the version counts only if the client has sent it.
+    fn has_contract_of(&self, stored: &Content) -> bool {
+        let own = &self.content;
+        let version = json!({ "properties": { VERSION: stored.metadata["properties"][VERSION] } });
+        own.kind == stored.kind
+            && own.rule_set == stored.rule_set
+            && (own.metadata == stored.metadata
+                || METADATA.merge(&version, &own.metadata) == stored.metadata)
+    }
+}

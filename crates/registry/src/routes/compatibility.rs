@@ -1,0 +1,101 @@
+//! The compatibility levels, and `POST /compatibility/…`.
+
+use kalda_schemas::{Change, Incompatibility, Policy, Schema};
+use serde_json::{Value, json};
+
+use super::call::{Call, version_number};
+use super::candidate::Candidate;
+use crate::config::LEVEL;
+use crate::error::{Code, Error, Result};
+use crate::state::Version;
+
+/// How much of the old schema a message quotes.
+const QUOTED_CHARS_MAX: usize = 1_000;
+
+/// Compares with one version, or as a registration would.
+pub(super) fn test(call: &Call<'_>, subject: &str, at: Option<&str>) -> Result<Value> {
+    let mut live = call.registry.live(subject);
+    let versions = match at.map(version_number).transpose()? {
+        None => live.collect(),
+        Some(None) => Vec::from_iter(live.next_back()),
+        Some(Some(at)) => {
+            vec![live.find(|it| it.key.version == at).ok_or_else(|| Error::no_version(at))?]
+        }
+    };
+    let mut candidate = Candidate::read(call, subject, &call.body()?)?;
+    candidate.check()?;
+    candidate.inherit();
+    let messages = problems(call, &candidate, versions)?;
+    let mut out = json!({ "is_compatible": messages.is_empty() });
+    if call.request.flag("verbose") {
+        out["messages"] = messages.into();
+    }
+    Ok(out)
+}
+
+/// The problems with the newest version that has any.
+pub(super) fn problems(
+    call: &Call<'_>,
+    new: &Candidate<'_>,
+    mut versions: Vec<&Version>,
+) -> Result<Vec<String>> {
+    check_supported(&new.config)?;
+    let level = new.config[LEVEL].as_str().unwrap_or_default();
+    let policy = if new.config["compatibilityPolicy"] == "LENIENT" {
+        Policy::Lenient
+    } else {
+        Policy::Strict
+    };
+    if let Some(group) = new.config["compatibilityGroup"].as_str() {
+        versions.retain(|it| {
+            it.content.metadata["properties"][group] == new.content.metadata["properties"][group]
+        });
+    }
+    let count =
+        if level.ends_with("_TRANSITIVE") { usize::MAX } else { usize::from(level != "NONE") };
+    for Version { key, content, .. } in versions.into_iter().rev().take(count) {
+        let named = |error: Error| {
+            error
+                .code
+                .with(format!("Version {} cannot be compared. {}", key.version, error.message))
+        };
+        let old = call.parse(&key.subject, content).map_err(named)?;
+        let directions = [
+            (
+                "BACKWARD",
+                "The new schema cannot read data of the old one",
+                Change { writer: &old, reader: &new.schema },
+            ),
+            (
+                "FORWARD",
+                "The old schema cannot read data of the new one",
+                Change { writer: &new.schema, reader: &old },
+            ),
+        ];
+        let mut messages = Vec::new();
+        for (_, text, change) in
+            directions.into_iter().filter(|it| level.starts_with(it.0) || level.starts_with("FULL"))
+        {
+            for Incompatibility { code, path, detail } in
+                Schema::compare(change, policy).map_err(Error::invalid_schema)?
+            {
+                messages.push(format!("{{errorType:'{code}', description:'{text} at {path}: {detail}', additionalInfo:'{path}'}}"));
+            }
+        }
+        if !messages.is_empty() {
+            messages.push(format!("{{oldSchemaVersion: {}}}", key.version));
+            messages.push(format!("{{oldSchema: '{:.QUOTED_CHARS_MAX$}'}}", content.text));
+            messages.push(format!("{{validateFields: 'false', compatibility: '{level}'}}"));
+            return Ok(messages);
+        }
+    }
+    Ok(Vec::new())
+}
+
+/// A check that an operator has requested must not be skipped without a word.
+pub(super) fn check_supported(config: &Value) -> Result<()> {
+    if config["validateFields"] == true || config["compatibilityPolicy"] == "LOGICAL" {
+        return Err(Code::InvalidCompatibility.with("Kalda has neither validateFields nor the compatibilityPolicy LOGICAL. Turn them off with PUT /config."));
+    }
+    Ok(())
+}

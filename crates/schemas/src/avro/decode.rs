@@ -1,0 +1,238 @@
+//! Avro data as JSON text.
+
+use std::fmt::Write as _;
+
+use super::{Avro, Field, Kind};
+use crate::limits::{DEPTH_MAX, OUTPUT_BYTES_MAX, VALUES_MAX};
+use crate::{Style, json, varint};
+
+impl Avro {
+    /// The data as JSON; `None` if it does not fit the schema.
+    pub(crate) fn to_json(&self, data: &[u8], style: Style) -> Option<String> {
+        let mut reader = Reader { schema: self, style, data, left: VALUES_MAX, out: String::new() };
+        reader.value(self.root, 0)?;
+        reader.data.is_empty().then_some(reader.out)
+    }
+}
+
+struct Reader<'a> {
+    schema: &'a Avro,
+    style: Style,
+    data: &'a [u8],
+    /// How many values may follow.
+    left: usize,
+    out: String,
+}
+
+impl<'a> Reader<'a> {
+    fn value(&mut self, index: usize, depth: usize) -> Option<()> {
+        self.left = self.left.checked_sub(1)?;
+        if depth > DEPTH_MAX || self.out.len() > OUTPUT_BYTES_MAX {
+            return None;
+        }
+        let schema = self.schema;
+        match &schema.types[index].kind {
+            Kind::Null => self.out.push_str("null"),
+            Kind::Boolean => match self.bytes(1)? {
+                [0] => self.out.push_str("false"),
+                [1] => self.out.push_str("true"),
+                _ => return None,
+            },
+            Kind::Int | Kind::Long => {
+                let number = self.integer()?;
+                self.show(number);
+            }
+            Kind::Float => {
+                let number = f32::from_le_bytes(self.bytes(4)?.try_into().ok()?);
+                self.show(json::float(number));
+            }
+            Kind::Double => {
+                let number = f64::from_le_bytes(self.bytes(8)?.try_into().ok()?);
+                self.show(json::float(number));
+            }
+            Kind::Text => {
+                let bytes = self.sized()?;
+                self.text(bytes);
+            }
+            Kind::Bytes => {
+                let bytes = self.sized()?;
+                self.binary(index, bytes);
+            }
+            Kind::Fixed(size) => {
+                let bytes = self.bytes(*size)?;
+                self.binary(index, bytes);
+            }
+            Kind::Enum { symbols, .. } => {
+                let symbol = symbols.get(usize::try_from(self.integer()?).ok()?)?;
+                self.text(symbol.as_bytes());
+            }
+            Kind::Union(all) => {
+                let index = *all.get(usize::try_from(self.integer()?).ok()?)?;
+                self.branch(index, depth + 1)?;
+            }
+            Kind::Array(items) => {
+                self.blocks('[', ']', |reader| reader.value(*items, depth + 1))?;
+            }
+            Kind::Map(values) => self.blocks('{', '}', |reader| {
+                let key = reader.sized()?;
+                reader.text(key);
+                reader.out.push(':');
+                reader.value(*values, depth + 1)
+            })?,
+            Kind::Record(fields) => self.record(fields, depth)?,
+        }
+        Some(())
+    }
+
+    fn binary(&mut self, index: usize, bytes: &[u8]) {
+        match (self.style, self.schema.types[index].scale()) {
+            (Style::Standard, _) => {
+                self.text(bytes.iter().copied().map(char::from).collect::<String>().as_bytes())
+            }
+            (Style::Readable, Some(scale)) => self.show(json::decimal(bytes, scale)),
+            (Style::Readable, None) => self.show(json::bytes(bytes)),
+        }
+    }
+
+    fn branch(&mut self, index: usize, depth: usize) -> Option<()> {
+        let branch = &self.schema.types[index];
+        if self.style == Style::Readable || matches!(branch.kind, Kind::Null) {
+            return self.value(index, depth);
+        }
+        self.show(format_args!("{{{}:", json::text(branch.name().as_bytes())));
+        self.value(index, depth)?;
+        self.out.push('}');
+        Some(())
+    }
+
+    fn record(&mut self, fields: &[Field], depth: usize) -> Option<()> {
+        self.out.push('{');
+        for (at, Field { name, index, .. }) in fields.iter().enumerate() {
+            if at > 0 {
+                self.out.push(',');
+            }
+            self.text(name.as_bytes());
+            self.out.push(':');
+            self.value(*index, depth + 1)?;
+        }
+        self.out.push('}');
+        Some(())
+    }
+
+    /// The elements of an array or a map, which come in blocks.
+    fn blocks(
+        &mut self,
+        open: char,
+        close: char,
+        mut element: impl FnMut(&mut Self) -> Option<()>,
+    ) -> Option<()> {
+        self.out.push(open);
+        let mut is_first = true;
+        loop {
+            let mut count = self.integer()?;
+            if count < 0 {
+                // Then the size of the block in bytes follows.
+                (count, _) = (count.checked_neg()?, self.integer()?);
+            }
+            if count == 0 {
+                break;
+            }
+            for _ in 0..count {
+                if !std::mem::take(&mut is_first) {
+                    self.out.push(',');
+                }
+                element(self)?;
+            }
+        }
+        self.out.push(close);
+        Some(())
+    }
+
+    fn bytes(&mut self, count: usize) -> Option<&'a [u8]> {
+        let (bytes, rest) = self.data.split_at_checked(count)?;
+        self.data = rest;
+        Some(bytes)
+    }
+
+    fn sized(&mut self) -> Option<&'a [u8]> {
+        let size = self.integer()?.try_into().ok()?;
+        self.bytes(size)
+    }
+
+    /// A number in the zigzag encoding.
+    fn integer(&mut self) -> Option<i64> {
+        varint::read(&mut self.data).map(varint::from_zigzag)
+    }
+
+    fn show(&mut self, value: impl std::fmt::Display) {
+        let _ = write!(self.out, "{value}");
+    }
+
+    fn text(&mut self, bytes: &[u8]) {
+        self.out.push_str(&json::text(bytes));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ORDER: &str = r#"{"type": "record", "name": "Order", "namespace": "shop", "fields": [
+        {"name": "id", "type": "long"},
+        {"name": "state", "type": {"type": "enum", "name": "State", "symbols": ["OPEN", "PAID"]}},
+        {"name": "was", "type": ["null", "State"]},
+        {"name": "total", "type": {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}},
+        {"name": "tags", "type": {"type": "array", "items": "string"}},
+        {"name": "counts", "type": {"type": "map", "values": "int"}},
+        {"name": "rate", "type": "double"},
+        {"name": "before", "type": ["null", "shop.Order"], "default": null}]}"#;
+
+    #[test]
+    fn values_become_json_in_the_order_of_the_schema() {
+        let schema = Avro::parse(ORDER, &[]).unwrap();
+        let mut order = vec![0x0e, 0x02, 0x02, 0x00, 0x04, 0xfb, 0x2e];
+        order.extend([0x04, 0x02, b'a', 0x04, b'"', 0xff, 0x00]);
+        order.extend([0x01, 0x06, 0x02, b'k', 0x03, 0x00]);
+        order.extend(1.5_f64.to_le_bytes());
+        order.push(0x00);
+        assert_eq!(
+            schema.to_json(&order, Style::Readable).unwrap(),
+            r#"{"id":7,"state":"PAID","was":"OPEN","total":-12.34,"tags":["a","0x22ff"],"counts":{"k":-2},"rate":1.5,"before":null}"#
+        );
+        assert_eq!(schema.to_json(&order[..order.len() - 1], Style::Readable), None);
+        order.push(0);
+        assert_eq!(schema.to_json(&order, Style::Readable), None);
+    }
+
+    #[test]
+    fn data_cannot_exhaust_memory_or_the_stack() {
+        let nulls = Avro::parse(r#"{"type": "array", "items": "null"}"#, &[]).unwrap();
+        let many = [0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01];
+        assert_eq!(nulls.to_json(&many, Style::Readable), None);
+        let list = r#"{"type": "record", "name": "List", "fields": [{"name": "next", "type": ["null", "List"]}]}"#;
+        let list = Avro::parse(list, &[]).unwrap();
+        assert_eq!(
+            list.to_json(&[2, 2, 0], Style::Readable).unwrap(),
+            r#"{"next":{"next":{"next":null}}}"#
+        );
+        assert_eq!(list.to_json(&[2; 100_000], Style::Readable), None);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn any_data_becomes_json_or_is_refused(data: Vec<u8>) {
+            let json = Avro::parse(ORDER, &[]).unwrap().to_json(&data, Style::Readable);
+            assert!(json.is_none_or(|json| serde_json::from_str::<serde_json::Value>(&json).is_ok()));
+        }
+    }
+
+    #[test]
+    fn schemas_use_types_of_others() {
+        let money = r#"{"type": "fixed", "name": "shop.Money", "size": 2, "logicalType": "decimal", "scale": 1}"#;
+        let price = r#"{"type": "record", "name": "shop.Price", "fields": [{"name": "of", "type": "Money"}]}"#;
+        assert!(Avro::parse(price, &[]).unwrap_err().contains("Money is unknown"));
+        let schema =
+            Avro::parse(price, &[crate::Import { name: "shop.Money", text: money }]).unwrap();
+        assert_eq!(schema.to_json(&[0, 15], Style::Readable).unwrap(), r#"{"of":1.5}"#);
+    }
+}

@@ -1,0 +1,218 @@
+//! Reads the JSON of an Avro schema. The JSON parser has limited the nesting.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::{Avro, Field, Kind, Notes, Type, split};
+use crate::{Import, json, limits};
+
+/// The attributes that are no properties.
+const OF_TYPES: &[&str] = &[
+    "aliases",
+    "doc",
+    "fields",
+    "items",
+    "name",
+    "namespace",
+    "size",
+    "symbols",
+    "type",
+    "values",
+];
+const OF_FIELDS: &[&str] = &["aliases", "default", "doc", "name", "order", "type"];
+
+impl Avro {
+    pub(crate) fn parse(text: &str, imports: &[Import<'_>]) -> Result<Self, String> {
+        let mut parser = Parser::default();
+        for import in imports {
+            parser.add(&json::parse(import.text)?, "").map_err(json::at(import.name))?;
+        }
+        (parser.first_own, parser.flaw) = (parser.types.len(), None);
+        let root = parser.add(&json::parse(text)?, "")?;
+        let Parser { types, first_own, flaw, .. } = parser;
+        Ok(Self { types, root, first_own, flaw })
+    }
+}
+
+#[derive(Default)]
+struct Parser {
+    types: Vec<Type>,
+    /// Records, enums and fixed types by their full names.
+    names: BTreeMap<String, usize>,
+    first_own: usize,
+    /// The number of types, their uses and their aliases.
+    parts: usize,
+    flaw: Option<String>,
+}
+
+impl Parser {
+    fn push(&mut self, kind: Kind, notes: Notes) -> usize {
+        self.types.push(Type { kind, full_name: None, is_error: false, notes });
+        self.types.len() - 1
+    }
+
+    fn count(&mut self, parts: usize) -> Result<(), String> {
+        self.parts += parts;
+        limits::check_parts(self.parts)
+    }
+
+    fn add(&mut self, schema: &Value, namespace: &str) -> Result<usize, String> {
+        self.count(1)?;
+        let word = match (schema, &schema["type"]) {
+            (Value::Array(branches), _) => return self.union(branches, namespace),
+            (Value::String(word), _) | (_, Value::String(word)) => word.as_str(),
+            (_, inner @ (Value::Object(_) | Value::Array(_))) => {
+                self.flaw.get_or_insert_with(|| json::expected("the name of a type", inner));
+                return self.add(inner, namespace);
+            }
+            _ => return Err(json::expected("a type", schema)),
+        };
+        let kind = match (word, schema.is_object()) {
+            ("array", true) => {
+                Kind::Array(self.add(&schema["items"], namespace).map_err(json::at("items"))?)
+            }
+            ("map", true) => {
+                Kind::Map(self.add(&schema["values"], namespace).map_err(json::at("values"))?)
+            }
+            ("record" | "error" | "enum" | "fixed", true) => return self.define(schema, namespace),
+            _ => match Kind::primitive(word) {
+                Some(kind) => kind,
+                None => return self.named(word, namespace),
+            },
+        };
+        let properties = notes(schema, OF_TYPES)?.properties;
+        Ok(self.push(kind, Notes { properties, ..Notes::default() }))
+    }
+
+    fn named(&self, name: &str, namespace: &str) -> Result<usize, String> {
+        let found = self.names.get(&full(name, namespace)).or_else(|| self.names.get(name));
+        found.copied().ok_or_else(|| format!("the type {} is unknown", json::shortened(name)))
+    }
+
+    fn union(&mut self, branches: &[Value], namespace: &str) -> Result<usize, String> {
+        let indexes: Vec<_> =
+            branches.iter().map(|it| self.add(it, namespace)).collect::<Result<_, _>>()?;
+        if branches.iter().any(Value::is_array) {
+            self.flaw.get_or_insert_with(|| "a union contains a union".to_owned());
+        }
+        let mut seen = BTreeSet::new();
+        if let Some(twice) =
+            indexes.iter().map(|it| self.types[*it].name()).find(|it| !seen.insert(*it))
+        {
+            self.flaw.get_or_insert_with(|| format!("a union contains {twice} twice"));
+        }
+        Ok(self.push(Kind::Union(indexes), Notes::default()))
+    }
+
+    fn define(&mut self, schema: &Value, outer: &str) -> Result<usize, String> {
+        let name = schema["name"].as_str().ok_or("a type has no name")?;
+        let name = full(name, schema["namespace"].as_str().unwrap_or(outer));
+        limits::check_name(&name)?;
+        // Java's library did not check namespaces before 1.12, and many have a hyphen.
+        let (namespace, simple) = split(&name);
+        self.check_names(&mut [simple].into_iter())?;
+        let mut notes = notes(schema, OF_TYPES)?;
+        self.count(notes.aliases.len())?;
+        notes.aliases.iter_mut().for_each(|alias| *alias = full(alias, namespace));
+        let index = self.push(Kind::Null, notes);
+        // Before the fields, which can contain the record itself.
+        self.types[index].full_name = Some(name.clone());
+        self.types[index].is_error = schema["type"] == "error";
+        let before = self.names.insert(name.clone(), index);
+        if before.is_some_and(|it| it >= self.first_own) || Kind::primitive(&name).is_some() {
+            self.flaw.get_or_insert_with(|| format!("the type {name} is defined twice"));
+        }
+        self.types[index].kind = match schema["type"].as_str() {
+            Some("fixed") => {
+                let size = schema["size"].as_u64().and_then(|size| i32::try_from(size).ok());
+                Kind::Fixed(size.ok_or("a fixed type has no size")? as usize)
+            }
+            Some("enum") => {
+                self.types[index].notes.properties.shift_remove("default");
+                self.enumeration(schema)?
+            }
+            _ => {
+                let fields = schema["fields"].as_array().ok_or("a record has no fields")?;
+                let fields: Vec<_> =
+                    fields.iter().map(|it| self.field(it, namespace)).collect::<Result<_, _>>()?;
+                self.check_names(&mut fields.iter().map(|field| field.name.as_str()))?;
+                Kind::Record(fields)
+            }
+        };
+        Ok(index)
+    }
+
+    fn enumeration(&mut self, schema: &Value) -> Result<Kind, String> {
+        let symbols = texts(&schema["symbols"]).map_err(json::at("symbols"))?;
+        self.check_names(&mut symbols.iter().map(String::as_str))?;
+        let default = schema["default"].as_str().map(str::to_owned);
+        if default.as_ref().is_some_and(|it| !symbols.contains(it)) {
+            self.flaw
+                .get_or_insert_with(|| "the default of an enum is none of its symbols".to_owned());
+        }
+        Ok(Kind::Enum { symbols, default })
+    }
+
+    fn field(&mut self, field: &Value, namespace: &str) -> Result<Field, String> {
+        let name = field["name"].as_str().ok_or("a field has no name")?;
+        let order = field["order"].as_str().map(str::to_lowercase).filter(|it| it != "ascending");
+        if !matches!(order.as_deref(), None | Some("descending" | "ignore")) {
+            self.flaw.get_or_insert_with(|| json::expected("an order", &field["order"]));
+        }
+        Ok(Field {
+            name: name.to_owned(),
+            index: self.add(&field["type"], namespace).map_err(json::at(name))?,
+            default: field.get("default").cloned(),
+            order,
+            notes: notes(field, OF_FIELDS)?,
+        })
+    }
+
+    fn check_names(&mut self, names: &mut dyn Iterator<Item = &str>) -> Result<(), String> {
+        let mut seen = BTreeSet::new();
+        for name in names {
+            limits::check_name(name)?;
+            let begins_well = name.starts_with(|it: char| it.is_alphabetic() || it == '_');
+            if !begins_well || !name.chars().all(|it| it.is_alphanumeric() || it == '_') {
+                self.flaw.get_or_insert_with(|| format!("{name:?} is not a valid name"));
+            }
+            if !seen.insert(name) {
+                self.flaw.get_or_insert_with(|| format!("the name {name} is used twice"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn notes(object: &Value, reserved: &[&str]) -> Result<Notes, String> {
+    let others = object
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(name, _)| !reserved.contains(&name.as_str()));
+    Ok(Notes {
+        doc: object["doc"].as_str().map(str::to_owned),
+        aliases: match &object["aliases"] {
+            Value::Null => Vec::new(),
+            aliases => texts(aliases).map_err(json::at("aliases"))?,
+        },
+        properties: others.map(|(name, value)| (name.clone(), value.clone())).collect(),
+    })
+}
+
+fn texts(value: &Value) -> Result<Vec<String>, String> {
+    let all = value
+        .as_array()
+        .and_then(|all| all.iter().map(|it| Some(it.as_str()?.to_owned())).collect());
+    all.ok_or_else(|| json::expected("an array of names", value))
+}
+
+fn full(name: &str, namespace: &str) -> String {
+    match name.contains('.') || namespace.is_empty() {
+        true => name.to_owned(),
+        false => format!("{namespace}.{name}"),
+    }
+    .trim_start_matches('.')
+    .to_owned()
+}

@@ -1,0 +1,142 @@
+//! JSON Schema, from draft 4 to 2020-12. The keywords of all drafts are understood together.
+//! Subschemas refer to each other by index, because references can form cycles.
+//!
+//! <https://json-schema.org/specification>
+
+mod compatibility;
+mod parse;
+mod patterns;
+mod shape;
+mod validate;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+
+use serde_json::Value;
+
+use crate::{Form, json};
+pub(crate) use compatibility::compare;
+use patterns::Patterns;
+
+/// The indexes of the schemas `true` and `false`.
+const ANYTHING: usize = 0;
+const NOTHING: usize = 1;
+
+const TYPES: [&str; 7] = ["null", "boolean", "integer", "number", "string", "array", "object"];
+
+#[derive(Debug)]
+pub(crate) struct JsonSchema {
+    document: Value,
+    nodes: Vec<Node>,
+    root: usize,
+    /// Compiled when they are first needed.
+    patterns: OnceLock<Result<Patterns, String>>,
+    flaw: Option<String>,
+}
+
+/// A subschema, in the keywords of 2020-12.
+#[derive(Debug, Default)]
+struct Node {
+    /// The keywords without subschemas.
+    plain: Value,
+    /// The keywords with one subschema or a list of them.
+    listed: Vec<(&'static str, Vec<usize>)>,
+    /// The keywords with named subschemas.
+    named: Vec<(&'static str, BTreeMap<String, usize>)>,
+    /// The values of `enum` or `const`, as [`identity`] writes them.
+    allowed: Option<BTreeSet<String>>,
+    /// The steps that a look at its keywords costs.
+    weight: usize,
+}
+
+impl JsonSchema {
+    pub(crate) fn title(&self) -> Option<&str> {
+        self.document["title"].as_str()
+    }
+
+    pub(crate) fn flaw(&self) -> Option<String> {
+        self.flaw.clone().or_else(|| self.patterns().err())
+    }
+
+    pub(crate) fn print(&self, form: Form) -> String {
+        let mut document = self.document.clone();
+        if form == Form::Normal {
+            document.sort_all_objects();
+        }
+        document.to_string()
+    }
+
+    fn patterns(&self) -> Result<&Patterns, String> {
+        self.patterns.get_or_init(|| Patterns::compile(&self.nodes)).as_ref().map_err(String::clone)
+    }
+}
+
+impl Node {
+    fn list(&self, keyword: &str) -> &[usize] {
+        self.listed.iter().find(|(known, _)| *known == keyword).map_or(&[], |(_, all)| all)
+    }
+
+    fn one(&self, keyword: &str) -> Option<usize> {
+        self.list(keyword).first().copied()
+    }
+
+    fn map(&self, keyword: &str) -> &BTreeMap<String, usize> {
+        static NONE: BTreeMap<String, usize> = BTreeMap::new();
+        self.named.iter().find(|(known, _)| *known == keyword).map_or(&NONE, |(_, all)| all)
+    }
+
+    fn has(&self, keyword: &str) -> bool {
+        self.plain.get(keyword).is_some()
+            || self.one(keyword).is_some()
+            || self.named.iter().any(|(known, _)| *known == keyword)
+    }
+
+    fn types(&self) -> impl Iterator<Item = &str> {
+        let types = &self.plain["type"];
+        types.as_str().into_iter().chain(names(types))
+    }
+
+    /// Each property with those that it requires.
+    fn dependencies(&self) -> impl Iterator<Item = (&String, &Value)> {
+        self.plain["dependentRequired"].as_object().into_iter().flatten()
+    }
+}
+
+fn names(list: &Value) -> impl Iterator<Item = &str> {
+    json::elements(list).iter().filter_map(Value::as_str)
+}
+
+/// A text that equal values share: `1.0` is `1`, and the order of properties does not count.
+fn identity(value: &Value) -> String {
+    match value {
+        Value::Array(all) => {
+            format!("[{}]", all.iter().map(identity).collect::<Vec<_>>().join(","))
+        }
+        Value::Object(all) => {
+            let mut all: Vec<_> =
+                all.iter().map(|(name, it)| format!("{name:?}:{}", identity(it))).collect();
+            all.sort();
+            format!("{{{}}}", all.join(","))
+        }
+        other => other.to_string().trim_end_matches(".0").to_owned(),
+    }
+}
+
+/// Decides by the decimal digits, because 0.07 is no multiple of 0.01 in binary.
+fn is_multiple(number: &Value, divisor: &Value) -> bool {
+    let exact = || {
+        let ((number, places), (divisor, scale)) =
+            (json::to_decimal(number).ok()?, json::to_decimal(divisor).ok()?);
+        let number = number.checked_mul(10_i128.checked_pow(scale)?)?;
+        Some(number.checked_rem(divisor.checked_mul(10_i128.checked_pow(places)?)?)? == 0)
+    };
+    exact().or_else(|| Some((number.as_f64()? / divisor.as_f64()?).fract() == 0.0)).unwrap_or(false)
+}
+
+/// Compares numbers. Integers keep all their digits.
+fn order(left: &Value, right: &Value) -> Option<std::cmp::Ordering> {
+    match (left.as_number()?.as_i128(), right.as_number()?.as_i128()) {
+        (Some(left), Some(right)) => Some(left.cmp(&right)),
+        _ => left.as_f64()?.partial_cmp(&right.as_f64()?),
+    }
+}

@@ -1,0 +1,275 @@
+//! Checks a value against a JSON Schema. `format` is an annotation, and asserts nothing.
+//!
+//! <https://json-schema.org/draft/2020-12/json-schema-validation>
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value};
+
+use super::{JsonSchema, NOTHING, Node, identity, is_multiple, names, order};
+use crate::json;
+use crate::limits::{self, Steps};
+
+impl JsonSchema {
+    pub(crate) fn validate(&self, value: &Value) -> Result<(), String> {
+        match (Validator { schema: self, steps: Steps::default() }).check(self.root, value, 0) {
+            Ok(_) => Ok(()),
+            Err(Failure::Mismatch(why) | Failure::Limit(why)) => Err(why),
+        }
+    }
+}
+
+enum Failure {
+    Mismatch(String),
+    /// Ends the check. `not` must not turn it into a success.
+    Limit(String),
+}
+
+impl From<String> for Failure {
+    fn from(limit: String) -> Self {
+        Self::Limit(limit)
+    }
+}
+
+/// The positions of the properties or items that a schema has evaluated.
+type Evaluated = Vec<usize>;
+
+struct Validator<'a> {
+    schema: &'a JsonSchema,
+    steps: Steps,
+}
+
+impl Validator<'_> {
+    fn check(&mut self, index: usize, value: &Value, depth: usize) -> Result<Evaluated, Failure> {
+        let node = &self.schema.nodes[index];
+        self.steps.add(1 + node.weight)?;
+        limits::check_depth(depth)?;
+        require(index != NOTHING, || "the schema does not allow it".to_owned())?;
+        let is_of_type = !node.has("type") || node.types().any(|it| has_type(value, it));
+        require(is_of_type, || {
+            json::expected(&node.types().collect::<Vec<_>>().join(" or "), value)
+        })?;
+        if let Some(allowed) = &node.allowed {
+            require(allowed.contains(&self.identity(value)?), || {
+                json::expected("a value of the enum", value)
+            })?;
+        }
+        let mut seen = self.combinations(node, value, depth + 1)?;
+        match value {
+            Value::Number(_) => number(node, value)?,
+            Value::String(text) => {
+                self.steps.add(text.len() / 256)?;
+                count(node, ["minLength", "maxLength"], text.chars().count())?;
+                if let Some(pattern) = node.plain["pattern"].as_str() {
+                    let is_match =
+                        self.schema.patterns()?.is_match(pattern, text, &mut self.steps)?;
+                    require(is_match, || json::expected(json::shortened(pattern), value))?;
+                }
+            }
+            Value::Array(items) => self.array(node, items, &mut seen, depth + 1)?,
+            Value::Object(all) => self.object(node, all, &mut seen, depth + 1)?,
+            Value::Null | Value::Bool(_) => {}
+        }
+        Ok(seen)
+    }
+
+    /// `None` if the value does not fit.
+    fn attempt(
+        &mut self,
+        index: usize,
+        value: &Value,
+        depth: usize,
+    ) -> Result<Option<Evaluated>, Failure> {
+        match self.check(index, value, depth) {
+            Err(Failure::Mismatch(_)) => Ok(None),
+            other => other.map(Some),
+        }
+    }
+
+    fn part(
+        &mut self,
+        name: &str,
+        index: usize,
+        value: &Value,
+        depth: usize,
+    ) -> Result<(), Failure> {
+        match self.check(index, value, depth) {
+            Err(Failure::Mismatch(why)) => Err(Failure::Mismatch(json::at(name)(why))),
+            other => other.map(drop),
+        }
+    }
+
+    /// Applies the subschemas that see the whole value. The result is sorted.
+    fn combinations(
+        &mut self,
+        node: &Node,
+        value: &Value,
+        depth: usize,
+    ) -> Result<Evaluated, Failure> {
+        let mut seen = Vec::new();
+        let dependent =
+            node.map("dependentSchemas").iter().filter(|(name, _)| value.get(name).is_some());
+        for index in
+            node.list("$ref").iter().chain(node.list("allOf")).chain(dependent.map(|it| it.1))
+        {
+            seen.extend(self.check(*index, value, depth)?);
+        }
+        for (keyword, wanted) in [("anyOf", 1..=usize::MAX), ("oneOf", 1..=1), ("not", 0..=0)] {
+            let mut fits = 0;
+            for index in node.list(keyword) {
+                if let Some(evaluated) = self.attempt(*index, value, depth)? {
+                    fits += 1;
+                    seen.extend(evaluated);
+                }
+            }
+            require(node.one(keyword).is_none() || wanted.contains(&fits), || {
+                format!("the value fits {fits} of the schemas in `{keyword}`")
+            })?;
+        }
+        if let Some(condition) = node.one("if") {
+            let evaluated = self.attempt(condition, value, depth)?;
+            if let Some(index) = node.one(if evaluated.is_some() { "then" } else { "else" }) {
+                seen.extend(self.check(index, value, depth)?);
+            }
+            seen.extend(evaluated.unwrap_or_default());
+        }
+        seen.sort_unstable();
+        seen.dedup();
+        Ok(seen)
+    }
+
+    fn array(
+        &mut self,
+        node: &Node,
+        items: &[Value],
+        seen: &mut Evaluated,
+        depth: usize,
+    ) -> Result<(), Failure> {
+        self.steps.add(items.len())?;
+        count(node, ["minItems", "maxItems"], items.len())?;
+        let (before, mut contained, mut distinct) = (seen.len(), 0, BTreeSet::new());
+        for (at, item) in items.iter().enumerate() {
+            let is_contained = match node.one("contains") {
+                Some(index) => self.attempt(index, item, depth)?.is_some(),
+                None => false,
+            };
+            contained += usize::from(is_contained);
+            let rest = node
+                .one("unevaluatedItems")
+                .filter(|_| !is_contained && seen[..before].binary_search(&at).is_err());
+            let index = node.list("prefixItems").get(at).copied().or(node.one("items")).or(rest);
+            if let Some(index) = index {
+                self.part(&at.to_string(), index, item, depth)?;
+            }
+            seen.extend((is_contained || index.is_some()).then_some(at));
+            if node.plain["uniqueItems"] == true {
+                require(distinct.insert(self.identity(item)?), || {
+                    format!("{at}: the item is not unique")
+                })?;
+            }
+        }
+        if node.has("contains") {
+            require(contained > 0 || node.has("minContains"), || {
+                "no item fits `contains`".to_owned()
+            })?;
+            count(node, ["minContains", "maxContains"], contained)?;
+        }
+        Ok(())
+    }
+
+    fn object(
+        &mut self,
+        node: &Node,
+        all: &Map<String, Value>,
+        seen: &mut Evaluated,
+        depth: usize,
+    ) -> Result<(), Failure> {
+        self.steps.add(all.len())?;
+        count(node, ["minProperties", "maxProperties"], all.len())?;
+        let dependent = node.dependencies().filter(|(name, _)| all.contains_key(*name));
+        for name in dependent.map(|it| it.1).chain([&node.plain["required"]]).flat_map(names) {
+            require(all.contains_key(name), || {
+                json::at(name)("the property is missing".to_owned())
+            })?;
+        }
+        let before = seen.len();
+        for (at, (name, value)) in all.iter().enumerate() {
+            if let Some(index) = node.one("propertyNames") {
+                self.part(name, index, &name.as_str().into(), depth)?;
+            }
+            let mut schemas = Vec::from_iter(node.map("properties").get(name).copied());
+            for (pattern, index) in node.map("patternProperties") {
+                schemas.extend(
+                    self.schema
+                        .patterns()?
+                        .is_match(pattern, name, &mut self.steps)?
+                        .then_some(index),
+                );
+            }
+            if schemas.is_empty() {
+                let rest = node
+                    .one("unevaluatedProperties")
+                    .filter(|_| seen[..before].binary_search(&at).is_err());
+                schemas.extend(node.one("additionalProperties").or(rest));
+            }
+            for index in schemas {
+                self.part(name, index, value, depth)?;
+                seen.push(at);
+            }
+        }
+        Ok(())
+    }
+
+    fn identity(&mut self, value: &Value) -> Result<String, String> {
+        let text = identity(value);
+        self.steps.add(text.len() / 4)?;
+        Ok(text)
+    }
+}
+
+fn require(holds: bool, why: impl FnOnce() -> String) -> Result<(), Failure> {
+    if holds { Ok(()) } else { Err(Failure::Mismatch(why())) }
+}
+
+fn has_type(value: &Value, name: &str) -> bool {
+    match value {
+        Value::Null => name == "null",
+        Value::Bool(_) => name == "boolean",
+        Value::Number(it) => {
+            name == "number"
+                || (name == "integer" && it.as_f64().is_some_and(|it| it.fract() == 0.0))
+        }
+        Value::String(_) => name == "string",
+        Value::Array(_) => name == "array",
+        Value::Object(_) => name == "object",
+    }
+}
+
+fn number(node: &Node, value: &Value) -> Result<(), Failure> {
+    bound(node, "minimum", value, Ordering::is_ge)?;
+    bound(node, "maximum", value, Ordering::is_le)?;
+    bound(node, "exclusiveMinimum", value, Ordering::is_gt)?;
+    bound(node, "exclusiveMaximum", value, Ordering::is_lt)?;
+    let divisor = &node.plain["multipleOf"];
+    require(divisor.is_null() || is_multiple(value, divisor), || {
+        format!("{value} is no multiple of {divisor}")
+    })
+}
+
+fn count(node: &Node, [least, most]: [&str; 2], count: usize) -> Result<(), Failure> {
+    bound(node, least, &count.into(), Ordering::is_ge)?;
+    bound(node, most, &count.into(), Ordering::is_le)
+}
+
+fn bound(
+    node: &Node,
+    keyword: &str,
+    value: &Value,
+    holds: fn(Ordering) -> bool,
+) -> Result<(), Failure> {
+    let limit = &node.plain[keyword];
+    require(order(value, limit).is_none_or(holds), || {
+        format!("`{keyword}` is {limit}, found {value}")
+    })
+}

@@ -1,0 +1,220 @@
+//! Schemas in Avro, JSON Schema and Protobuf: parsing, the printed form, compatibility, and the
+//! conversion between data and JSON.
+//!
+//! The registry, the console and the tools use it. Schemas and data come from clients, and this code
+//! runs in the broker's process: all work stays within the bounds of `limits.rs`. It never opens a
+//! file or a URL that a schema names.
+
+mod avro;
+mod comparison;
+mod frame;
+mod json;
+mod json_schema;
+mod limits;
+pub mod percent;
+mod protobuf;
+mod varint;
+
+use serde_json::Value;
+
+pub use comparison::{Change, Incompatibility, Policy};
+pub use frame::{Framed, Guid, SchemaId, Side};
+pub use limits::{IMPORTS_MAX, SCHEMA_BYTES_MAX};
+
+use avro::Avro;
+use json_schema::JsonSchema;
+use protobuf::Protobuf;
+
+/// The language of a schema.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub enum Format {
+    /// <https://avro.apache.org/docs/1.12.0/specification/>
+    Avro,
+    /// JSON Schema, from draft 4 to 2020-12.
+    Json,
+    /// A `.proto` file, or its `FileDescriptorProto` in Base64.
+    Protobuf,
+}
+
+impl Format {
+    /// The format with this `schemaType`.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        [Self::Avro, Self::Json, Self::Protobuf].into_iter().find(|it| it.name() == name)
+    }
+
+    /// Its `schemaType` in a registry.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Avro => "AVRO",
+            Self::Json => "JSON",
+            Self::Protobuf => "PROTOBUF",
+        }
+    }
+}
+
+/// How data looks as JSON.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Style {
+    /// For people: unions without their type, decimals as numbers, bytes as text or as `0x…`.
+    Readable,
+    /// Avro's JSON encoding, and Protobuf's JSON mapping.
+    Standard,
+}
+
+/// How a schema is printed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Form {
+    /// As a registry stores it: without comments, and with fixed spacing.
+    Canonical,
+    /// Also sorted, where the order has no meaning.
+    Normal,
+    /// Avro with the types of its imports. Other formats are canonical.
+    Resolved,
+    /// Protobuf as a `FileDescriptorProto` in Base64. Other formats are canonical.
+    Serialized,
+}
+
+/// A schema that another one uses.
+#[derive(Clone, Copy, Debug)]
+pub struct Import<'a> {
+    /// The name of the type, the URL or the path under which it is used.
+    pub name: &'a str,
+    /// The schema.
+    pub text: &'a str,
+}
+
+/// A parsed schema, with all types that it uses.
+#[derive(Debug)]
+pub struct Schema(Parsed);
+
+#[derive(Debug)]
+enum Parsed {
+    Avro(Avro),
+    Json(JsonSchema),
+    Protobuf(Box<Protobuf>),
+}
+
+impl Schema {
+    /// Parses a schema. Each of the `imports` follows those that it uses. Flaws that other registries
+    /// have let through are left to [`check`](Self::check), so that old data stays readable.
+    ///
+    /// # Errors
+    /// The schema is invalid, or exceeds a limit.
+    pub fn parse(format: Format, text: &str, imports: &[Import<'_>]) -> Result<Self, String> {
+        limits::check_size(text, imports)?;
+        let text = text.trim_start_matches('\u{feff}');
+        Ok(Self(match format {
+            Format::Avro => Parsed::Avro(Avro::parse(text, imports)?),
+            Format::Json => Parsed::Json(JsonSchema::parse(text, imports)?),
+            Format::Protobuf => Parsed::Protobuf(Box::new(Protobuf::parse(text, imports)?)),
+        }))
+    }
+
+    /// Applies the rules for a new schema.
+    ///
+    /// # Errors
+    /// The first flaw, such as an invalid name or a missing import.
+    pub fn check(&self) -> Result<(), String> {
+        let flaw = match &self.0 {
+            Parsed::Avro(schema) => schema.flaw(),
+            Parsed::Json(schema) => schema.flaw(),
+            Parsed::Protobuf(schema) => schema.flaw(),
+        };
+        flaw.map_or(Ok(()), Err)
+    }
+
+    /// Its language.
+    #[must_use]
+    pub fn format(&self) -> Format {
+        match self.0 {
+            Parsed::Avro(_) => Format::Avro,
+            Parsed::Json(_) => Format::Json,
+            Parsed::Protobuf(_) => Format::Protobuf,
+        }
+    }
+
+    /// The full names that its records can have, the default first.
+    #[must_use]
+    pub fn record_names(&self) -> Vec<String> {
+        match &self.0 {
+            Parsed::Avro(schema) => vec![schema.name().to_owned()],
+            Parsed::Json(schema) => schema.title().map(str::to_owned).into_iter().collect(),
+            Parsed::Protobuf(schema) => schema.message_names(),
+        }
+    }
+
+    /// The schema as text.
+    ///
+    /// # Errors
+    /// That form exceeds a limit.
+    pub fn print(&self, form: Form) -> Result<String, String> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.print(form),
+            Parsed::Json(schema) => Ok(schema.print(form)),
+            Parsed::Protobuf(schema) => schema.print(form),
+        }
+    }
+
+    /// Why the reader cannot read all data of the writer. Empty if it can.
+    ///
+    /// # Errors
+    /// The comparison exceeds a limit.
+    pub fn compare(change: Change<&Self>, policy: Policy) -> Result<Vec<Incompatibility>, String> {
+        match (&change.writer.0, &change.reader.0) {
+            (Parsed::Avro(writer), Parsed::Avro(reader)) => {
+                avro::compare(Change { writer, reader })
+            }
+            (Parsed::Json(writer), Parsed::Json(reader)) => {
+                json_schema::compare(Change { writer, reader }, policy)
+            }
+            (Parsed::Protobuf(writer), Parsed::Protobuf(reader)) => {
+                protobuf::compare(Change { writer, reader })
+            }
+            _ => Ok(vec![Incompatibility {
+                code: "SCHEMA_TYPE_CHANGED",
+                path: "/".to_owned(),
+                detail: "the schemas have different formats".to_owned(),
+            }]),
+        }
+    }
+
+    /// The data behind the id of the schema, as JSON. `position` is that of [`Framed`].
+    ///
+    /// # Errors
+    /// The data does not fit the schema, or exceeds a limit.
+    pub fn decode(
+        &self,
+        position: Option<&[u8]>,
+        data: &[u8],
+        style: Style,
+    ) -> Result<String, String> {
+        let json = match &self.0 {
+            Parsed::Avro(schema) => schema.to_json(data, style),
+            // Callers put the text into JSON of their own.
+            Parsed::Json(_) => std::str::from_utf8(data)
+                .ok()
+                .filter(|it| json::parse(it).is_ok())
+                .map(str::to_owned),
+            Parsed::Protobuf(schema) => schema.to_json(position, data, style),
+        };
+        json.ok_or_else(limits::undecodable)
+    }
+
+    /// Appends the data that follows the id of the schema. For Protobuf, the value is the first
+    /// message of the file.
+    ///
+    /// # Errors
+    /// The value does not fit the schema. The text names the field.
+    pub fn encode(&self, value: &Value, style: Style, out: &mut Vec<u8>) -> Result<(), String> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.encode(value, style, out),
+            Parsed::Json(schema) => {
+                schema.validate(value)?;
+                serde_json::to_writer(out, value).map_err(|error| error.to_string())
+            }
+            Parsed::Protobuf(schema) => schema.encode(value, style, out),
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Protobuf schemas. A file is parsed into its `syntax`, which is printed, and linked into `types`,
+//! which convert and compare data.
+//!
+//! <https://protobuf.dev/reference/protobuf/proto3-spec/>
+
+mod compatibility;
+mod decode;
+mod encode;
+mod from_descriptor;
+mod link;
+mod normalize;
+mod options;
+mod parse;
+mod print;
+mod special;
+mod syntax;
+mod to_descriptor;
+mod tokens;
+mod types;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use crate::{Form, Import, json};
+pub(crate) use compatibility::compare;
+use syntax::File;
+use types::Types;
+
+#[derive(Debug)]
+pub(crate) struct Protobuf {
+    file: File,
+    types: Types,
+    /// The messages of the file itself, without nested ones.
+    top: Vec<usize>,
+    /// The messages below this index belong to imports.
+    first_own: usize,
+}
+
+impl Protobuf {
+    pub(crate) fn parse(text: &str, imports: &[Import<'_>]) -> Result<Self, String> {
+        let mut types = Types::well_known().clone();
+        // Some clients register this file too. Options must extend the known one.
+        for import in imports.iter().filter(|it| it.name != "google/protobuf/descriptor.proto") {
+            types.link(&read(import.text, &types).map_err(json::at(import.name))?)?;
+        }
+        let (file, first_own) = (read(text, &types)?, types.messages.len());
+        let top = types.link(&file)?;
+        Ok(Self { file, types, top, first_own })
+    }
+
+    pub(crate) fn flaw(&self) -> Option<String> {
+        self.types.flaw.clone()
+    }
+
+    pub(crate) fn message_names(&self) -> Vec<String> {
+        self.own_messages().map(|index| self.types.messages[index].name.clone()).collect()
+    }
+
+    pub(crate) fn print(&self, form: Form) -> Result<String, String> {
+        Ok(match form {
+            Form::Canonical | Form::Resolved => print::file(&self.file),
+            Form::Normal => print::file(&normalize::file(&self.file, &self.types)),
+            Form::Serialized => STANDARD.encode(to_descriptor::file(&self.file, &self.types)?),
+        })
+    }
+
+    fn own_messages(&self) -> impl Iterator<Item = usize> {
+        (self.first_own..self.types.messages.len()).filter(|it| !self.types.messages[*it].is_entry)
+    }
+}
+
+/// Clients without a printer for `.proto` files send the descriptor. No such file is valid Base64.
+fn read(text: &str, imported: &Types) -> Result<File, String> {
+    match STANDARD.decode(text.trim()) {
+        // The parser checks the names.
+        Ok(descriptor) => parse::file(&print::file(&from_descriptor::file(&descriptor, imported)?)),
+        Err(_) => parse::file(text),
+    }
+}
+
+fn within(scope: &str, name: &str) -> String {
+    if scope.is_empty() { name.to_owned() } else { format!("{scope}.{name}") }
+}
+
+/// `order_id` becomes `orderId`.
+fn camel_case(name: &str) -> String {
+    let mut is_upper = false;
+    let convert = |it: char| {
+        let was_upper = std::mem::replace(&mut is_upper, it == '_');
+        (!is_upper).then(|| if was_upper { it.to_ascii_uppercase() } else { it })
+    };
+    name.chars().filter_map(convert).collect()
+}

@@ -1,0 +1,27 @@
+//! Tests of the three formats through the public interface. `crates/registry/tests` compares the
+//! compatibility rules with those of Karapace, and `conformance` compares the bytes with other libraries.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod data;
+mod forms;
+mod limits;
+
+use kalda_schemas::{Format, Schema, Style};
+
+/// Parses a schema as a registry does with a new one.
+fn checked(format: Format, text: &str) -> Result<Schema, String> {
+    let schema = Schema::parse(format, text, &[])?;
+    schema.check().map(|()| schema)
+}
+
+fn encode(schema: &Schema, json: &str, style: Style) -> Result<Vec<u8>, String> {
+    let mut data = Vec::new();
+    schema.encode(&serde_json::from_str(json).unwrap(), style, &mut data).map(|()| data)
+}
+
+#[track_caller]
+fn assert_refused<T>(result: Result<T, String>, words: &str) {
+    let error = result.map(drop).expect_err(words);
+    assert!(error.contains(words), "{error}");
+}
