@@ -54,4 +54,5 @@ pub mod topics;
 pub mod transactions;
 pub mod verifiable;
 pub mod whole_file;
+mod with_schema;
 pub mod yaml;

@@ -14,6 +14,7 @@ use crate::input::{Input, unreadable};
 use crate::options::{Arg, BROKERS, Grammar, Parsed, SETTINGS, Shorts, Show};
 use crate::outbox::Outbox;
 use crate::output::stdout;
+use crate::with_schema::Encoder;
 
 const GRAMMAR: Grammar = Grammar {
     about: "usage: kalda produce -b localhost:9092 -t TOPIC [-K:] [FILE ...]\nSends the lines of the standard input, or each file as one record. The options are those of kcat, and have long names too.",
@@ -26,11 +27,26 @@ const GRAMMAR: Grammar = Grammar {
         ("header", Arg::Text("name=value"), "-H: A header; may be repeated.", Show::Yes),
         ("key", Arg::Text("key"), "-k: The key of records without one.", Show::Yes),
         ("key-delimiter", Arg::Text("text"), "-K: What separates key and value.", Show::Yes),
+        ("key-schema", Arg::None, "Like --schema, for the keys and TOPIC-key.", Show::Yes),
+        ("key-schema-file", Arg::Text("file"), "Like --schema-file, for the keys.", Show::Yes),
         ("lines", Arg::None, "-l: Read records from the file as from the input.", Show::Yes),
         ("null", Arg::None, "-Z: Send empty keys and values as null.", Show::Yes),
         ("partition", Arg::Int("partition"), "-p: The partition of all records.", Show::Yes),
         ("property", Arg::Text("key=value"), "-X: A producer setting.", Show::Yes),
         ("quiet", Arg::None, "-q: Accepted and ignored.", Show::Old),
+        ("schema", Arg::None, "Encode JSON with the latest schema of TOPIC-value.", Show::Yes),
+        (
+            "schema-file",
+            Arg::Text("file"),
+            "Register this .avsc, .proto or .json schema, and encode JSON with it.",
+            Show::Yes,
+        ),
+        (
+            "schema-registry",
+            Arg::Text("url"),
+            "-r: Another schema registry than that of the cluster.",
+            Show::Yes,
+        ),
         ("tee", Arg::None, "-T: Print the values too.", Show::Yes),
         ("topic", Arg::Text("topic"), "-t: The topic.", Show::Yes),
     ],
@@ -48,6 +64,7 @@ const SHORTS: Shorts = &[
     ('l', "lines"),
     ('p', "partition"),
     ('q', "quiet"),
+    ('r', "schema-registry"),
     ('t', "topic"),
     ('T', "tee"),
     ('X', "property"),
@@ -69,6 +86,7 @@ pub fn run(call: &Call) -> Outcome {
     }
     let client = client(&parsed, properties, "produce")?;
     block_on(async {
+        job.encoder = Encoder::open(&parsed, &client).await?;
         let outbox = Outbox::new(&client)?;
         let sending = async {
             match &files[..] {
@@ -97,6 +115,7 @@ struct Job {
     key_delimiter: Option<Vec<u8>>,
     sends_nulls: bool,
     prints: bool,
+    encoder: Encoder,
     /// How many more to send, if there is a limit.
     left: Option<u64>,
 }
@@ -122,6 +141,7 @@ impl Job {
             delimiter,
             key_delimiter,
             sends_nulls: parsed.has("null"),
+            encoder: Encoder::default(),
             prints: parsed.has("tee"),
             left: parsed.number("count")?.filter(|count| *count > 0),
         })
@@ -133,7 +153,8 @@ impl Job {
             && let Some(line) = input.next().await?
         {
             // As in kcat, an empty line is no record.
-            if !line.is_empty() {
+            let content = if self.encoder.is_on() { line.trim_ascii() } else { &line };
+            if !content.is_empty() {
                 self.send(outbox, self.record(&line)).await?;
             }
         }
@@ -149,12 +170,13 @@ impl Job {
         Ok(())
     }
 
-    async fn send(&mut self, outbox: &Outbox, record: Record) -> Outcome {
+    async fn send(&mut self, outbox: &Outbox, mut record: Record) -> Outcome {
         if self.prints {
             let mut output = stdout();
             output.write_all(record.value.as_deref().unwrap_or_default())?;
             output.flush()?;
         }
+        self.encoder.encode(&mut record)?;
         self.left = self.left.map(|left| left - 1);
         outbox.send(record, |_: &RecordMetadata| Ok(())).await
     }

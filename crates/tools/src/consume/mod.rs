@@ -4,7 +4,8 @@ mod template;
 
 use std::io::Write;
 
-use kalda_client::{Client, ConsumedRecord, OffsetSpec, Properties};
+use kalda_client::{Client, ConsumedRecord, OffsetSpec, Properties, Seek};
+use kalda_console::schemas::Schemas;
 
 use crate::call::Call;
 use crate::connect::{block_on, client, gather};
@@ -13,6 +14,7 @@ use crate::failure::{Failure, Outcome};
 use crate::offset_range::{OffsetRange, Selection, Start};
 use crate::options::{Arg, BROKERS, Grammar, Parsed, SETTINGS, Shorts, Show};
 use crate::output::{Output, stdout};
+use crate::with_schema;
 
 use template::Template;
 pub(crate) use template::unescape;
@@ -43,6 +45,13 @@ const GRAMMAR: Grammar = Grammar {
         ("partition", Arg::Int("partition"), "-p: Only this partition.", Show::Yes),
         ("property", Arg::Text("key=value"), "-X: A consumer setting.", Show::Yes),
         ("quiet", Arg::None, "-q: Accepted and ignored.", Show::Old),
+        ("schema", Arg::None, "Print keys and values that have a schema as JSON.", Show::Yes),
+        (
+            "schema-registry",
+            Arg::Text("url"),
+            "-r: Another schema registry than that of the cluster.",
+            Show::Yes,
+        ),
         (
             "template",
             Arg::Text("format"),
@@ -68,6 +77,7 @@ const SHORTS: Shorts = &[
     ('o', "offset"),
     ('p', "partition"),
     ('q', "quiet"),
+    ('r', "schema-registry"),
     ('t', "topic"),
     ('u', "unbuffered"),
     ('X', "property"),
@@ -92,12 +102,14 @@ pub fn run(call: &Call) -> Outcome {
     if let Some(group) = parsed.value("group")? {
         properties.set("group.id", group);
         let client = client(&parsed, properties, "consume")?;
+        printer.find_schemas(&parsed, &client)?;
         return block_on(read_in_group(&client, topic, &mut printer));
     }
     let (start, end) = range(&parsed)?;
     let partition = parsed.number("partition")?;
     let selection = Selection { topic: topic.clone(), partition, start, end };
     let client = client(&parsed, properties, "consume")?;
+    printer.find_schemas(&parsed, &client)?;
     block_on(read(&client, &selection, &mut printer))
 }
 
@@ -130,7 +142,7 @@ fn range(parsed: &Parsed) -> Outcome<(Start, Option<OffsetSpec>)> {
 async fn read(client: &Client, selection: &Selection, printer: &mut Printer) -> Outcome {
     let mut range = OffsetRange::open(client, selection).await?;
     while let Some(records) = range.next().await? {
-        printer.print(&records)?;
+        printer.print(&records).await?;
         if printer.left == Some(0) {
             break;
         }
@@ -141,9 +153,12 @@ async fn read(client: &Client, selection: &Selection, printer: &mut Printer) -> 
 /// Commits only what is printed, and leaves the group at the end and after Ctrl-C.
 async fn read_in_group(client: &Client, topic: &str, printer: &mut Printer) -> Outcome {
     let mut consumer = client.group_consumer(topic)?;
+    let mut unprinted = None;
     let reading = async {
         while printer.left != Some(0) {
-            printer.print(&[consumer.next().await?])?;
+            let record = unprinted.insert(consumer.next().await?);
+            printer.print(std::slice::from_ref(record)).await?;
+            unprinted = None;
         }
         Ok::<_, Failure>(())
     };
@@ -153,6 +168,9 @@ async fn read_in_group(client: &Client, topic: &str, printer: &mut Printer) -> O
         outcome = reading => outcome,
         signal = signals.next() => Err(Failure::Code(SIGNAL_CODE + signal)),
     };
+    if let Some(record) = unprinted {
+        consumer.seek(&record.partition, Seek::Offset(record.offset.0))?;
+    }
     consumer.close().await?;
     outcome
 }
@@ -165,6 +183,8 @@ struct Printer {
     /// How many more to print, if there is a limit.
     left: Option<usize>,
     output: Output,
+    /// With `--schema`.
+    schemas: Option<Schemas>,
 }
 
 impl Printer {
@@ -181,16 +201,28 @@ impl Printer {
             is_unbuffered: parsed.has("unbuffered"),
             left: parsed.number("count")?.filter(|count| *count > 0),
             output: stdout(),
+            schemas: None,
         })
     }
 
+    fn find_schemas(&mut self, parsed: &Parsed, client: &Client) -> Outcome {
+        if parsed.has("schema") || parsed.has("schema-registry") {
+            self.schemas = Some(with_schema::registry(parsed, client)?);
+        }
+        Ok(())
+    }
+
     /// Prints the records, up to the limit.
-    fn print(&mut self, records: &[ConsumedRecord]) -> Outcome {
+    async fn print(&mut self, records: &[ConsumedRecord]) -> Outcome {
         let count = self.left.map_or(records.len(), |left| left.min(records.len()));
         let mut line = Vec::new();
         for record in &records[..count] {
             line.clear();
-            self.template.write(record, self.null, &mut line);
+            let decoded = match &self.schemas {
+                Some(schemas) => Some(with_schema::decoded(schemas, record).await?),
+                None => None,
+            };
+            self.template.write(decoded.as_ref().unwrap_or(record), self.null, &mut line);
             self.output.write_all(&line)?;
             if self.is_unbuffered {
                 self.output.flush()?;

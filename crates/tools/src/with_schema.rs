@@ -1,0 +1,124 @@
+//! `--schema` of `produce` and `consume`: JSON on the terminal, and data with a schema in the topic.
+
+use bytes::Bytes;
+use kalda_client::{Client, ConsumedRecord, Record};
+use kalda_console::schemas::{Encoded, Format, Schemas, Side, Style, Wanted, Writer};
+
+use crate::failure::{Failure, Outcome};
+use crate::options::Parsed;
+use crate::text_file;
+
+/// Encodes the keys and values for which the options name a schema.
+#[derive(Default)]
+pub(crate) struct Encoder {
+    writers: Vec<(Side, Writer)>,
+    /// The number of records so far.
+    count: u64,
+}
+
+impl Encoder {
+    pub(crate) async fn open(parsed: &Parsed, client: &Client) -> Outcome<Self> {
+        let (schemas, mut encoder) = (registry(parsed, client)?, Self::default());
+        let topic = parsed.value("topic")?.unwrap_or_default();
+        for (side, latest, file) in
+            [(Side::Key, "key-schema", "key-schema-file"), (Side::Value, "schema", "schema-file")]
+        {
+            let given = parsed.value(file)?.map(read_schema).transpose()?;
+            let wanted = match &given {
+                Some((format, text)) => Wanted::Text(*format, text),
+                None if parsed.has(latest) => Wanted::Latest,
+                None => continue,
+            };
+            let writer = schemas.writer(&format!("{topic}-{}", side.name()), wanted).await;
+            encoder.writers.push((
+                side,
+                writer.map_err(|error| match error.status() {
+                    404 => Failure::Message(format!("{error} --{file} registers a schema.")),
+                    _ => Failure::Message(error.message),
+                })?,
+            ));
+        }
+        if parsed.has("schema-registry") && encoder.writers.is_empty() {
+            return Err(Failure::usage("--schema-registry needs --schema or --schema-file"));
+        }
+        Ok(encoder)
+    }
+
+    pub(crate) fn is_on(&self) -> bool {
+        !self.writers.is_empty()
+    }
+
+    pub(crate) fn encode(&mut self, record: &mut Record) -> Outcome {
+        self.count += 1;
+        for (side, writer) in &self.writers {
+            let Some(data) = (if *side == Side::Key { &mut record.key } else { &mut record.value })
+            else {
+                continue;
+            };
+            let json =
+                serde_json::from_slice(data.strip_prefix("\u{feff}".as_bytes()).unwrap_or(data));
+            let encoded = json
+                .map_err(|error| format!("no JSON in UTF-8: {error}"))
+                .and_then(|it| writer.encode(&it, Style::Readable));
+            let refused = |why| {
+                Failure::Message(format!(
+                    "the {} of record {} does not fit schema {}: {why}",
+                    side.name(),
+                    self.count,
+                    writer.id
+                ))
+            };
+            *data = encoded.map_err(refused)?.into();
+        }
+        Ok(())
+    }
+}
+
+fn read_schema(path: &str) -> Outcome<(Format, String)> {
+    let text = text_file::read(path)?;
+    // Avro schemas end with `.json` too, and JSON Schema has no such type.
+    let is_record =
+        || serde_json::from_str::<serde_json::Value>(&text).is_ok_and(|it| it["type"] == "record");
+    let format = match path.to_lowercase().rsplit('.').next() {
+        Some("proto") => Format::Protobuf,
+        Some("avsc") => Format::Avro,
+        _ if is_record() => Format::Avro,
+        Some("json") => Format::Json,
+        _ => {
+            return Err(Failure::usage(format!(
+                "{path}: the name of a schema ends with .avsc, .proto or .json"
+            )));
+        }
+    };
+    Ok((format, text))
+}
+
+pub(crate) fn registry(parsed: &Parsed, client: &Client) -> Outcome<Schemas> {
+    match parsed.value("schema-registry")? {
+        Some(url) => {
+            Schemas::at(url).map_err(|why| Failure::usage(format!("--schema-registry: {why}")))
+        }
+        None => Ok(Schemas::of_cluster(client.clone())),
+    }
+}
+
+/// The record with JSON in place of its data. Data without a schema stays as it is.
+pub(crate) async fn decoded(schemas: &Schemas, record: &ConsumedRecord) -> Outcome<ConsumedRecord> {
+    let mut decoded = record.clone();
+    if let Some(value) = Encoded::value(record).filter(|it| it.names_schema()) {
+        let failed = |error| {
+            Failure::Message(format!(
+                "offset {} of partition {}: {error}",
+                record.offset, record.partition
+            ))
+        };
+        decoded.value =
+            Some(Bytes::from(schemas.read(value, Style::Readable).await.map_err(failed)?.json));
+    }
+    // A key that is a number of eight bytes begins like one with a schema, so a failure is no error.
+    schemas.load(Encoded::key(record).into_iter()).await;
+    if let Some(key) = Encoded::key(record).and_then(|it| schemas.decode(it)) {
+        decoded.key = Some(key.json.into());
+    }
+    Ok(decoded)
+}
