@@ -26,7 +26,8 @@ enum Inner {
 
 impl Body {
     /// A body whose parts are sent later. The receiver is closed when the client disconnects.
-    pub(crate) fn stream(parts: mpsc::Receiver<Bytes>) -> Self {
+    #[must_use]
+    pub fn stream(parts: mpsc::Receiver<Bytes>) -> Self {
         Self(Inner::Stream(parts))
     }
 }

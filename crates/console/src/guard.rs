@@ -43,18 +43,21 @@ pub(crate) fn refusal<B>(
     let header = |name: &HeaderName| request.headers().get(name)?.to_str().ok();
     let host = header(&HOST).unwrap_or_default();
     let name = host_name(host);
-    if !is_own(settings, name) {
+    if !is_known_host(&settings.hosts, host) {
         return Some(format!("the console is not known as {name:?}; see console.hosts"));
     }
-    (kind == Kind::Api && !is_from_own_page(request, host))
+    (kind == Kind::Api && !is_from_own_page(request))
         .then(|| "a page of another site sent this request".to_owned())
 }
 
-/// Another site can point its own name at this address (DNS rebinding). So names must be known.
-fn is_own(settings: &Settings, name: &str) -> bool {
+/// Whether the header `Host` has `localhost`, an address, or one of `known`. Another site can point its
+/// own name at this address (DNS rebinding).
+#[must_use]
+pub fn is_known_host(known: &[String], host: &str) -> bool {
+    let name = host_name(host);
     name.eq_ignore_ascii_case("localhost")
         || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-        || settings.hosts.iter().any(|own| own.eq_ignore_ascii_case(name))
+        || known.iter().any(|own| own.eq_ignore_ascii_case(name))
 }
 
 /// The `Host` header without the port.
@@ -65,23 +68,26 @@ fn host_name(host: &str) -> &str {
     }
 }
 
-/// Browsers send `Sec-Fetch-Site` to trustworthy addresses, and `Origin` with each change.
-fn is_from_own_page<B>(request: &Request<B>, host: &str) -> bool {
-    let header = |name: &str| request.headers().get(name).map(|value| value.to_str());
-    match header("sec-fetch-site") {
-        Some(Ok("same-origin" | "none")) => {}
-        Some(_) => return false,
-        None => {
-            let origin = request.headers().get(ORIGIN).map(|value| value.to_str());
-            let own = |origin: &str| origin.split_once("://").is_some_and(|(_, from)| from == host);
-            if origin.is_some_and(|origin| !origin.is_ok_and(own)) {
-                return false;
-            }
-        }
+/// Whether no page of another site sent the request. Browsers send `Sec-Fetch-Site` to trustworthy
+/// addresses, and `Origin` with each change.
+#[must_use]
+pub fn is_from_own_site(headers: &HeaderMap) -> bool {
+    if let Some(site) = headers.get("sec-fetch-site") {
+        return site == "same-origin" || site == "none";
     }
+    let is_own = |origin: &str| {
+        origin
+            .split_once("://")
+            .zip(headers.get(HOST))
+            .is_some_and(|((_, from), host)| host == from)
+    };
+    headers.get(ORIGIN).is_none_or(|origin| origin.to_str().is_ok_and(is_own))
+}
+
+fn is_from_own_page<B>(request: &Request<B>) -> bool {
     // Another site cannot send this type without permission, which the console never gives.
-    request.method() == Method::GET
-        || request.headers().get(CONTENT_TYPE).is_some_and(|it| it == "application/json")
+    let is_json = request.headers().get(CONTENT_TYPE).is_some_and(|it| it == "application/json");
+    is_from_own_site(request.headers()) && (request.method() == Method::GET || is_json)
 }
 
 /// Adds the headers that protect a user from foreign contents.

@@ -25,7 +25,8 @@ use kalda_model::WallMs;
 use tokio::sync::Semaphore;
 
 pub use body::Body;
-pub use records::LeaderSearch;
+pub use guard::{is_from_own_site, is_known_host};
+pub use records::{LeaderSearch, RecordFilter};
 pub use watch::{NodeQuery, Surroundings, Watch, Webhook};
 
 use remote::Remote;

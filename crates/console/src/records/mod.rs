@@ -2,6 +2,7 @@
 //! concurrency, so that they never slow down the producers of a node.
 
 mod decimal;
+mod filter;
 mod json_path;
 mod leader;
 mod query;
@@ -20,10 +21,10 @@ use tokio::sync::mpsc;
 
 use crate::Body;
 use crate::api::{Call, Failure};
-use crate::schemas::{Encoded, Schemas};
+use crate::schemas::Schemas;
 use crate::sessions::Account;
+pub use filter::RecordFilter;
 pub use leader::LeaderSearch;
-use query::{Parts, Query};
 use view::Part;
 
 /// The maximum number of lines that wait for a slow browser.
@@ -48,36 +49,22 @@ struct Search {
     topic: String,
     partition: Option<i32>,
     start: Start,
-    query: Query,
-    /// The same as text, for the leaders.
-    text: String,
+    query: RecordFilter,
     /// The maximum number of records to show.
     limit: usize,
     part: Part,
     schemas: Arc<Schemas>,
 }
 
-const CONSUMER: &[(&str, &str)] = &[
-    ("allow.auto.create.topics", "false"),
-    ("fetch.max.bytes", "4194304"),
-    ("max.partition.fetch.bytes", "1048576"),
-    ("fetch.max.wait.ms", "100"),
-    ("max.poll.records", "1000"),
-];
-
 impl Search {
     /// A consumer that gets only batches in which a record may match.
     fn consumer(&self, account: &Account) -> Result<Consumer, Error> {
-        let batch_bytes_max = leader::BATCH_BYTES_MAX.to_string();
-        let own = [("kalda.search", &*self.text), ("kalda.batch.bytes.max", &batch_bytes_max)];
-        account.consumer(&[CONSUMER, &own].concat())
+        self.query.with_settings(|settings| account.consumer(settings))
     }
 
     /// Removes the records that do not match.
     async fn retain(&self, records: &mut Vec<ConsumedRecord>) {
-        let data = records.iter().flat_map(|record| [Encoded::key(record), Encoded::value(record)]);
-        self.schemas.load(data.flatten()).await;
-        records.retain(|record| self.query.matches(Parts::of(record, &self.schemas)));
+        self.query.retain(records, &self.schemas).await;
     }
 }
 
@@ -112,8 +99,7 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
         topic: topic.to_owned(),
         partition: parameters.parsed("partition")?,
         start,
-        query: Query::parse(query).map_err(Failure::input)?,
-        text: query.to_owned(),
+        query: RecordFilter::parse(query).map_err(Failure::input)?,
         limit: if is_whole { 1 } else { limit },
         part: if is_whole { Part::Whole } else { Part::Beginning },
         schemas: call.console.schemas.or_of_cluster(&call.account.client),
