@@ -30,6 +30,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("kalda-server", "kalda-net"),
     // The node serves the console, which uses the cluster as a client.
     ("kalda-server", "kalda-console"),
+    ("kalda-server", "kalda-http"),
 ];
 
 /// Crates outside of the layers, with the workspace crates that they may use.
@@ -60,6 +61,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-client",
         ],
     ),
+    ("kalda-http", &["kalda-model", "kalda-env", "kalda-client", "kalda-console"]),
     (
         "kalda-tools",
         &[

@@ -1,0 +1,162 @@
+//! `GET /topics/{topic}/records`: reads without a session or a group. The node keeps nothing between
+//! two requests.
+
+mod position;
+mod reader;
+mod stream;
+
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use hyper::header::HeaderValue;
+use kalda_client::ConsumedRecord;
+use tokio::time::Instant;
+
+pub use position::Position;
+
+use crate::call::{self, Call, Reply, invalid};
+use crate::failure::Failure;
+use crate::formats::{Decoder, Format};
+use crate::{json, lines};
+use reader::{Reader, Start};
+use stream::{Framing, Stream};
+
+/// The largest array of records, unless its first record is larger.
+pub(crate) const PAGE_BYTES_MAX: usize = 8 << 20;
+/// How long a request for an array may search or wait.
+pub(crate) const PAGE_TIME_MAX: Duration = Duration::from_secs(30);
+const PAGE_RECORDS_DEFAULT: usize = 100;
+
+pub(crate) const PARAMETERS: &[&str] = &[
+    "partition",
+    "offset",
+    "timestamp",
+    "position",
+    "limit",
+    "max_bytes",
+    "timeout",
+    "follow",
+    "format",
+    "q",
+    "key",
+    "isolation.level",
+];
+
+pub(crate) async fn respond(call: Call<'_>) -> Reply {
+    call.refuse_other_parameters(PARAMETERS)?;
+    let framing = call::accepted(call.head).find_map(|kind| match kind {
+        "text/event-stream" => Some(Framing::Events),
+        _ => lines::JSON_LINES.contains(&kind).then_some(Framing::Lines),
+    });
+    let follows = call.parsed("follow")?.unwrap_or(framing == Some(Framing::Events));
+    let accepted = call::accepted(call.head).find_map(Format::named);
+    let format = match call.text("format") {
+        Some(name) => Some(Format::named(name).ok_or_else(|| invalid("format", name))?),
+        None => accepted,
+    };
+    let limit = call.parsed("limit")?.map(NonZeroUsize::get);
+    let start =
+        Start::of(&call)?.unwrap_or(if follows { Start::BeforeEnd(0) } else { Start::Offset(0) });
+    let mut reader = Reader::open(&call, start, format).await?;
+    if follows {
+        reader.follow()?;
+    }
+    if let Some(framing) = framing.or(follows.then_some(Framing::Lines)) {
+        let (left, login_ends) = (limit.unwrap_or(usize::MAX), call.sender.login_ends);
+        return Stream { reader, framing, left, login_ends }.respond().await;
+    }
+    let mut page = Page::of(&call)?;
+    page.left = limit.unwrap_or(PAGE_RECORDS_DEFAULT);
+    let wait = Duration::from_millis(call.parsed("timeout")?.unwrap_or(0)).min(PAGE_TIME_MAX);
+    let end = fill(&mut page, &mut reader, wait).await?;
+    let mut response =
+        json::typed(accepted.map_or(json::TYPE, Format::content_type), page.finish().into());
+    let position = HeaderValue::try_from(reader.position.to_string());
+    response
+        .headers_mut()
+        .insert("kalda-position", position.expect("it has digits and punctuation"));
+    response.headers_mut().insert("kalda-end", HeaderValue::from_static(end));
+    Ok(response)
+}
+
+/// Reads to the end of the topic. Only if nothing is found, it waits for new records. Returns why it ended.
+async fn fill(
+    page: &mut Page,
+    reader: &mut Reader,
+    wait: Duration,
+) -> Result<&'static str, Failure> {
+    let begun = Instant::now();
+    let mut is_waiting = false;
+    loop {
+        if is_waiting || reader.is_complete() {
+            if !page.is_empty() || begun.elapsed() >= wait {
+                return Ok("complete");
+            }
+            if !std::mem::replace(&mut is_waiting, true) {
+                reader.follow()?;
+            }
+        } else if begun.elapsed() >= PAGE_TIME_MAX {
+            return Ok("budget");
+        }
+        let time = if is_waiting { wait } else { PAGE_TIME_MAX };
+        let records = reader.poll(time.saturating_sub(begun.elapsed())).await?;
+        let taken = page.add(&records, reader.decoder()).await?;
+        if taken < records.len() {
+            records[..taken].iter().for_each(|record| reader.pass(record));
+            return Ok("limit");
+        }
+        reader.pass_all();
+        if page.left == 0 && !reader.is_complete() {
+            return Ok("limit");
+        }
+    }
+}
+
+/// A JSON array of records that is being filled.
+pub(crate) struct Page {
+    text: Vec<u8>,
+    bytes_max: usize,
+    /// How many more records the client wants.
+    left: usize,
+}
+
+impl Page {
+    pub(crate) fn of(call: &Call<'_>) -> Result<Self, Failure> {
+        // Clients of the REST proxy send -1 for no limit.
+        let wanted = call.parsed::<i64>("max_bytes")?.filter(|bytes| *bytes > 0);
+        let bytes_max = wanted.map_or(PAGE_BYTES_MAX, |bytes| PAGE_BYTES_MAX.min(bytes as usize));
+        Ok(Self { text: Vec::new(), bytes_max, left: usize::MAX })
+    }
+
+    /// Returns how many of the records it took. The first always fits, or the client would never get
+    /// past it. A record in another format is an error only if it is the first.
+    pub(crate) async fn add(
+        &mut self,
+        records: &[ConsumedRecord],
+        decoder: Decoder<'_>,
+    ) -> Result<usize, Failure> {
+        let mut taken = 0;
+        for record in records.iter().take(self.left) {
+            let len = self.text.len();
+            self.text.push(if len == 0 { b'[' } else { b',' });
+            let written = decoder.write(record, &mut self.text).await;
+            if len > 0 && (written.is_err() || self.text.len() >= self.bytes_max) {
+                self.text.truncate(len);
+                break;
+            }
+            written?;
+            taken += 1;
+        }
+        self.left -= taken;
+        Ok(taken)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.text.is_empty()
+    }
+
+    pub(crate) fn finish(mut self) -> Vec<u8> {
+        self.text.extend_from_slice(if self.is_empty() { b"[]" } else { b"]" });
+        self.text
+    }
+}
