@@ -11,6 +11,7 @@ mod replicas;
 mod requests;
 mod start;
 
+pub use config::settings::HttpPort;
 pub use config::{
     AdvertisedHost, BrokerConfig, ConfigError, EnvironmentSettings, Listener, QuorumConfig, Roles,
     Warning,

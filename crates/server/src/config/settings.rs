@@ -5,6 +5,7 @@
 
 mod console;
 mod groups;
+mod http;
 mod internal_topics;
 mod metrics;
 mod shares;
@@ -21,6 +22,9 @@ use kalda_raft::quorum::QuorumSettings;
 use kalda_replication::QuotaWindow;
 use kalda_security::quota::Window;
 
+#[cfg(feature = "http")]
+pub(crate) use http::HttpAddress;
+pub use http::HttpPort;
 pub(crate) use internal_topics::{InternalTopic, InternalTopicSettings, OFFSETS_TOPIC};
 pub(crate) use metrics::{Address, MetricsSettings};
 pub(crate) use shares::ShareSettings;
@@ -60,6 +64,7 @@ pub(crate) struct Settings {
     pub(crate) shares: ShareSettings,
     pub(crate) metrics: MetricsSettings,
     pub(crate) console: kalda_console::Settings,
+    pub(crate) http: http::HttpSettings,
     /// `alerts.webhook.url`.
     pub(crate) alerts_url: Option<String>,
 }
@@ -313,6 +318,7 @@ impl Settings {
             shares: shares::settings(&from)?,
             metrics: MetricsSettings::read(&from)?,
             console: console::settings(&from)?,
+            http: http::HttpSettings::read(&from)?,
             alerts_url: console::alerts_url(&from)?,
         })
     }

@@ -9,6 +9,8 @@ pub(crate) mod controlled;
 pub(crate) mod dispatch;
 pub(crate) mod gate;
 pub(crate) mod handlers;
+#[cfg(feature = "http")]
+pub(crate) mod http;
 pub(crate) mod message_sets;
 pub(crate) mod metrics;
 pub(crate) mod reported;

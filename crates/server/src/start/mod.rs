@@ -37,6 +37,7 @@ use crate::cluster::security::{reload, signing_keys};
 use crate::cluster::{BoundListener, Cluster, ClusterParts};
 use crate::cluster::{broker_lifecycle, controller_registration};
 use crate::config::connections::event_loops;
+use crate::config::settings::HttpPort;
 use crate::config::{AdvertisedHost, BrokerConfig};
 use crate::coordinators::runtime::run_timers;
 use crate::coordinators::shares;
@@ -47,6 +48,8 @@ use crate::node::{Environment, Node, Stop};
 use crate::replicas::cleaner::Cleaner;
 use crate::replicas::{alter_partition, assign_directories, damage, housekeeping, replica_fetcher};
 use crate::requests::broker::Broker;
+#[cfg(feature = "http")]
+use crate::requests::http::HttpPorts;
 use crate::requests::metrics::{self, MetricsEndpoint};
 use crate::start::listener::{ConnectionLimits, bind};
 use crate::start::shard::{Shard, ShardHandle};
@@ -57,6 +60,7 @@ pub struct Server {
     threads: Vec<JoinHandle<()>>,
     metadata_log: Arc<SharedMetadataLog>,
     metrics_address: Option<SocketAddr>,
+    http_urls: Vec<(HttpPort, String)>,
 }
 
 impl Server {
@@ -68,13 +72,24 @@ impl Server {
         raise_open_files_limit();
         let endpoint = MetricsEndpoint::bind(&config.settings.metrics).map_err(StartError)?;
         let metrics_address = endpoint.as_ref().map(MetricsEndpoint::address);
+        #[cfg(feature = "http")]
+        let http = HttpPorts::bind(&config).map_err(StartError)?;
+        #[cfg(feature = "http")]
+        let http_urls = http.urls();
+        #[cfg(not(feature = "http"))]
+        let http_urls = Vec::new();
         let Prepared { broker, metadata_log, first } = prepare(config, Environment::default())?;
         let mut threads = Vec::new();
         // It reports from now on why the node is not ready.
         threads.extend(endpoint.map(|endpoint| endpoint.serve(&broker)).transpose()?);
         threads.extend(signing_keys::keep_fresh(&broker.cluster)?);
         let begun = run_shards(&broker, first, &mut threads);
-        let server = Self { broker, threads, metadata_log, metrics_address };
+        #[cfg(feature = "http")]
+        let begun = begun.and_then(|shards| {
+            let attach = Arc::new(move |connection| shard::attach(&shards, connection));
+            http.serve(&broker, attach).map(|thread| threads.extend(thread))
+        });
+        let server = Self { broker, threads, metadata_log, metrics_address, http_urls };
         if let Err(error) = begun {
             // Close what was opened, so that the next start, perhaps of Kafka, finds the data
             // unchanged.
@@ -138,6 +153,12 @@ impl Server {
     #[must_use]
     pub fn metrics_address(&self) -> Option<SocketAddr> {
         self.metrics_address
+    }
+
+    /// The URLs of the schema registry and of the HTTP API, as far as they are turned on.
+    #[must_use]
+    pub fn http_urls(&self) -> &[(HttpPort, String)] {
+        &self.http_urls
     }
 
     /// Whether the web console is at this address, too.
@@ -242,13 +263,13 @@ fn run_shards(
     broker: &Arc<Broker>,
     first: First,
     threads: &mut Vec<JoinHandle<()>>,
-) -> Result<(), StartError> {
+) -> Result<Vec<ShardHandle>, StartError> {
     let (handles, shards): (Vec<ShardHandle>, Vec<Shard>) =
         (0..event_loops(&broker.node.config)).map(|_| Shard::new()).unzip();
     let (ready, is_ready) = std::sync::mpsc::channel();
     // If the receiver is gone, the node is stopping.
     let ready: Ready = Box::new(move |begun| drop(ready.send(begun)));
-    let mut first = Some((first, handles, ready));
+    let mut first = Some((first, handles.clone(), ready));
     for (number, shard) in shards.into_iter().enumerate() {
         let broker = Arc::clone(broker);
         let first = first.take();
@@ -266,7 +287,7 @@ fn run_shards(
         }
     };
     match begun {
-        Ok(Ok(())) => Ok(()),
+        Ok(Ok(())) => Ok(handles),
         Ok(Err(StartError(line))) => {
             // A failed disk has already set a better reason.
             broker.node.stop.ask(Some(line.clone()));

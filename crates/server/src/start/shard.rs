@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kalda_env::LogLimit;
-use kalda_net::{Idle, Listener};
+use kalda_net::{Idle, Listener, Stream};
 use tokio::sync::{Notify, mpsc};
 
 use crate::cluster::security::Login;
@@ -20,6 +20,8 @@ use crate::config::settings::ClientSettings;
 use crate::replicas::replica_fetcher::NewFetcher;
 use crate::requests::broker::Broker;
 use crate::requests::connection::{Connection, Ended, Peer};
+#[cfg(feature = "http")]
+use crate::requests::http::InnerConnection;
 use crate::requests::metrics::Software;
 use crate::start::listener::{ConnectionBounds, ConnectionLimits, ConnectionPlace};
 
@@ -33,6 +35,8 @@ const DRAIN_MAX: Duration = Duration::from_secs(5);
 /// Work for a shard.
 enum Assigned {
     Connection(Accepted),
+    #[cfg(feature = "http")]
+    Inner(InnerConnection),
     ReplicaFetcher(NewFetcher),
 }
 
@@ -75,6 +79,17 @@ pub(crate) fn workers(shards: &[ShardHandle]) -> &[ShardHandle] {
     if shards.len() < SHARDS_WITH_LEADER { shards } else { &shards[1..] }
 }
 
+/// Serves a client of the HTTP API on the shard with the fewest connections.
+#[cfg(feature = "http")]
+pub(crate) fn attach(shards: &[ShardHandle], connection: InnerConnection) {
+    if let Some(shard) =
+        workers(shards).iter().min_by_key(|it| it.connections.load(Ordering::Relaxed))
+    {
+        shard.connections.fetch_add(1, Ordering::Relaxed);
+        let _stopping = shard.sender.send(Assigned::Inner(connection));
+    }
+}
+
 /// A shard before it runs.
 pub(crate) struct Shard {
     receiver: mpsc::UnboundedReceiver<Assigned>,
@@ -105,6 +120,11 @@ impl Shard {
                 Some(Assigned::Connection(accepted)) => {
                     number += 1;
                     self.spawn(&broker, &open, number, accepted);
+                }
+                #[cfg(feature = "http")]
+                Some(Assigned::Inner(connection)) => {
+                    number += 1;
+                    self.spawn_inner(&broker, &open, number, connection);
                 }
                 Some(Assigned::ReplicaFetcher(fetcher)) => {
                     tokio::task::spawn_local(fetcher.run(Arc::clone(&broker.replicas)));
@@ -148,6 +168,35 @@ impl Shard {
             security.protocol.has_sasl().then(|| Box::new(Login::new(Arc::clone(security))));
         let peer = Peer::new(remote, local, listener, login, broker.node.clock.monotonic_ms());
         place.set_peer(&peer);
+        Self::serve(broker, open, number, (stream, peer), Some(place));
+    }
+
+    #[cfg(feature = "http")]
+    fn spawn_inner(
+        &self,
+        broker: &Arc<Broker>,
+        open: &Rc<OpenConnections>,
+        number: u64,
+        InnerConnection { stream, listener, user }: InnerConnection,
+    ) {
+        let Ok(stream) = stream.watch() else {
+            self.connections.fetch_sub(1, Ordering::Relaxed);
+            return;
+        };
+        let here =
+            SocketAddr::from(([127, 0, 0, 1], broker.cluster.listeners[listener].address.port()));
+        let peer = Peer::new(here, here, listener, None, broker.node.clock.monotonic_ms());
+        peer.act_for(user);
+        Self::serve(broker, open, number, (stream, peer), None);
+    }
+
+    fn serve(
+        broker: &Arc<Broker>,
+        open: &Rc<OpenConnections>,
+        number: u64,
+        (stream, peer): (Stream, Arc<Peer>),
+        place: Option<ConnectionPlace>,
+    ) {
         broker.clients.connections.count(&peer, Software::default());
         broker.clients.metrics.activities.of(&peer.last_caller());
         open.enter(number, &peer);

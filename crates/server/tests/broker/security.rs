@@ -93,6 +93,24 @@ fn only_a_client_that_is_logged_in_can_send_requests() {
     assert_eq!(again.error_code, ErrorCode::IllegalSaslState.code());
 }
 
+#[test]
+fn only_a_broker_can_act_for_another_user() {
+    let act_for = |client: &mut Client, user: &str| {
+        let auth_bytes = format!("kalda-act-for 127.0.0.1 User:{user}").into();
+        client.call(2, &SaslAuthenticateRequest { auth_bytes }).error_code
+    };
+    let rig = secured();
+    assert_eq!(act_for(&mut bob(&rig), "ANONYMOUS"), ErrorCode::IllegalSaslState.code());
+    let mut broker = Client::connect(rig.addresses()[0]);
+    assert_eq!(act_for(&mut broker, "bob"), 0);
+    assert_eq!(act_for(&mut broker, "ANONYMOUS"), ErrorCode::ClusterAuthorizationFailed.code());
+    // Before its login a client is anonymous, which is the super user here.
+    let shared = [AUTHORIZER, ("inter.broker.listener.name", "USERS")];
+    let rig = Rig::start(&[&LISTENERS[..], &shared].concat());
+    let mut unknown = Client::connect(rig.addresses()[1]);
+    assert_eq!(act_for(&mut unknown, "bob"), ErrorCode::IllegalSaslState.code());
+}
+
 /// A request before the login cannot claim more than `sasl.server.max.receive.size`.
 #[test]
 fn a_login_ends_after_its_time() {

@@ -211,6 +211,30 @@ impl Access<'_> {
         self.audit.write(Decided { caller, api, operation, kind, name: topic, verdict });
     }
 
+    /// Whether the client may act for `user`: only a broker, and only if it could give itself any right
+    /// anyway by changing the ACLs. Later lines of the audit log name the user, so one line names both.
+    pub(crate) fn allows_acting_for(&self, user: &Principal) -> bool {
+        let (caller, api, operation) = (self.caller, self.api, Operation::ClusterAction);
+        let decide = |operation| match &self.rules {
+            Some(Rules { authorizer, .. }) => {
+                let Caller { principal, address, .. } = caller;
+                authorizer.authorize(
+                    principal,
+                    *address,
+                    operation,
+                    ResourceKind::Cluster,
+                    CLUSTER_NAME,
+                )
+            }
+            None => Rule::DefaultAllow.into(),
+        };
+        let as_broker = decide(operation);
+        let verdict = if as_broker.is_allowed { decide(Operation::Alter) } else { as_broker };
+        let (kind, name) = (ResourceKind::User, &user.to_string());
+        self.audit.write(Decided { caller, api, operation, kind, name, verdict });
+        verdict.is_allowed
+    }
+
     /// Whether the client may do this with at least one resource of a kind (KIP-679).
     pub(crate) fn allows_any(&self, operation: Operation, kind: ResourceKind) -> bool {
         let Some(Rules { authorizer, .. }) = &self.rules else { return true };

@@ -174,8 +174,10 @@ impl AuditLog {
         } else {
             tracing::info!(target: LOGGER, "{decided}");
         }
+        // A node that acts for a user is in every file, because also denials then name that user.
+        let is_always = !decided.verdict.is_allowed || decided.api == ApiKey::SaslAuthenticate;
         match &self.0 {
-            Some(file) if !decided.verdict.is_allowed || file.recorded.has(decided.operation) => {
+            Some(file) if is_always || file.recorded.has(decided.operation) => {
                 file.write(decided);
             }
             _ => {}

@@ -4,9 +4,12 @@
 //! cannot take effect stops the start.
 
 mod access;
+mod acting;
 mod activity;
 mod audit;
 mod caller;
+#[cfg(feature = "http")]
+mod http_login;
 mod listener;
 mod login;
 mod peers;
@@ -17,8 +20,11 @@ mod topic_rights;
 mod warnings;
 
 pub(crate) use access::{Access, AccessControl, LastAllowed};
+pub(crate) use acting::ActingFor;
 pub(crate) use activity::{Activities, Done, OwnRow, Who};
 pub(crate) use caller::{Caller, Place};
+#[cfg(feature = "http")]
+pub(crate) use http_login::{HttpLogins, LoggedIn};
 pub(crate) use listener::ListenerSecurity;
 pub(crate) use login::{Login, Reply as LoginReply};
 pub(crate) use peers::PeerSecurity;

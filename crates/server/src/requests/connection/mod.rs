@@ -29,7 +29,7 @@ pub(crate) use frames::{Frame, FrameError};
 pub(crate) use memory::RequestMemory;
 pub(crate) use response::{EncodedResponse, Piece};
 
-use crate::cluster::security::{Caller, LastAllowed, Login, LoginReply, OwnRow};
+use crate::cluster::security::{ActingFor, Caller, LastAllowed, Login, LoginReply, OwnRow};
 use crate::coordinators::shares::sessions::{self, OfConnection};
 use crate::requests::broker::Broker;
 use crate::requests::dispatch::{self, InPlace, LaterResponse, Refusal, Served};
@@ -142,6 +142,14 @@ impl Peer {
     pub(crate) fn set_principal(&self, principal: Principal, has_token: bool) {
         let mut caller = self.caller.lock();
         *caller = Arc::new(Caller { principal, has_token, ..Caller::clone(&caller) });
+    }
+
+    /// The connection stands for the user of HTTP requests from now on. Like the holder of a delegation
+    /// token, it cannot get tokens.
+    pub(crate) fn act_for(&self, ActingFor { principal, address }: ActingFor) {
+        let mut caller = self.caller.lock();
+        *caller =
+            Arc::new(Caller { principal, address, has_token: true, ..Caller::clone(&caller) });
     }
 
     /// Whether the client may send all requests, as far as the login decides.
@@ -324,7 +332,9 @@ impl Connection {
     }
 
     async fn serve(&mut self) -> Result<(), Ended> {
-        if self.broker.cluster.listeners[self.peer.listener].security.protocol.has_tls() {
+        let protocol = self.broker.cluster.listeners[self.peer.listener].security.protocol;
+        // A connection within the process is a bare socket at any listener.
+        if protocol.has_tls() && self.stream.tcp().is_none() {
             Box::pin(self.begin_tls()).await?;
         }
         loop {

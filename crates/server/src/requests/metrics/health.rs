@@ -25,7 +25,7 @@ pub(super) async fn faults(broker: &Broker) -> Vec<String> {
 }
 
 /// Why the node cannot serve all requests of clients now. Empty if it can.
-pub(super) fn obstacles(broker: &Broker) -> Vec<String> {
+pub(crate) fn obstacles(broker: &Broker) -> Vec<String> {
     let mut obstacles = Vec::new();
     if broker.node.is_stopping() {
         obstacles.push("the node is stopping".to_owned());

@@ -22,6 +22,8 @@ mod topics;
 mod traces;
 
 pub(crate) use endpoint::MetricsEndpoint;
+#[cfg(feature = "http")]
+pub(crate) use health::obstacles;
 pub(crate) use requests::RequestMetrics;
 pub(crate) use software::{ConnectionMetrics, Counted, Software};
 pub(crate) use traces::{Ended, Traces, run as send_traces};

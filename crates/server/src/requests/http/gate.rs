@@ -1,0 +1,137 @@
+//! Every HTTP request passes here: the checks of host and origin, then the login, then its port's handler.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use hyper::body::Incoming;
+use hyper::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
+use hyper::{Request, Response};
+use kalda_console::Body;
+use kalda_http::{Bound, Failure, RestApi, Sender, Settings, Sites, Upload, UploadMemory, User};
+use kalda_security::Principal;
+use tokio::time::Instant;
+
+use super::node::{Attach, ThisNode};
+use crate::cluster::security::{HttpLogins, ListenerSecurity, LoggedIn};
+use crate::config::settings::HttpPort;
+use crate::requests::broker::Broker;
+
+/// A bound port.
+#[derive(Clone, Copy)]
+pub(super) struct Port {
+    pub(super) serves: HttpPort,
+    pub(super) bound: Bound,
+    pub(super) has_tls: bool,
+}
+
+impl Port {
+    pub(super) fn scheme(self) -> &'static str {
+        if self.has_tls { "https" } else { "http" }
+    }
+}
+
+/// The client of a connection.
+pub(super) struct Visitor {
+    pub(super) port: Port,
+    pub(super) address: IpAddr,
+    /// `None` if each request needs a login.
+    pub(super) principal: Option<Principal>,
+}
+
+/// What all HTTP connections share.
+pub(super) struct Gate {
+    pub(super) security: Arc<ListenerSecurity>,
+    broker: Arc<Broker>,
+    sites: Sites,
+    logins: HttpLogins,
+    memory: Rc<UploadMemory>,
+    api: RestApi,
+}
+
+impl Gate {
+    /// `model` is the index of the Kafka listener whose security applies.
+    pub(super) fn new(broker: &Arc<Broker>, model: usize, attach: Attach) -> Self {
+        let all = &broker.node.config.settings;
+        let security = Arc::clone(&broker.cluster.listeners[model].security);
+        let settings = Settings {
+            sessions_max: all.http.sessions_max,
+            session_idle_max: all.http.session_idle_max,
+            readers_max: all.http.readers_max,
+            creates_topics: all.topics.is_created_on_demand,
+        };
+        Self {
+            broker: Arc::clone(broker),
+            sites: Sites { hosts: all.http.hosts.clone(), origins: all.http.origins.clone() },
+            logins: HttpLogins::new(Arc::clone(&security)),
+            memory: UploadMemory::new(all.http.request_bytes_max),
+            api: RestApi::new(settings, Box::new(ThisNode::new(broker, model, attach))),
+            security,
+        }
+    }
+
+    pub(super) async fn respond(
+        &self,
+        request: Request<Incoming>,
+        from: &Visitor,
+    ) -> Response<Body> {
+        let origin = self.sites.allowed_origin(request.headers());
+        let request = request.map(|body| Upload::new(body, &self.memory));
+        let mut response = match self.sites.intercept(from.port.bound, &request) {
+            Some(response) => response,
+            None => match (self.identify(&request, from).await, from.port.serves) {
+                (None, serves) => self.challenge(serves),
+                (Some(user), HttpPort::Api) => {
+                    self.api.respond(request, self.sender(user, from)).await
+                }
+                (Some(_), HttpPort::Registry) => Failure::new(404, "Not Found").response(),
+            },
+        };
+        Sites::label(origin, response.headers_mut());
+        response
+    }
+
+    async fn identify(&self, request: &Request<Upload>, from: &Visitor) -> Option<LoggedIn> {
+        if let Some(principal) = from.principal.clone() {
+            return Some(LoggedIn { principal, lifetime: None });
+        }
+        let header = request.headers().get(AUTHORIZATION)?.to_str().ok()?;
+        let checked = self.logins.check(header, &self.broker.cluster).await;
+        if let Err(why) = &checked {
+            self.report(from.address, why);
+            // Slows down clients that try passwords.
+            tokio::time::sleep(self.security.failure_delay).await;
+        }
+        checked.ok()
+    }
+
+    fn challenge(&self, serves: HttpPort) -> Response<Body> {
+        let code = if serves == HttpPort::Api { 40101 } else { 401 };
+        let mut response = Failure::new(code, "Unauthorized").response();
+        for challenge in self.logins.challenges() {
+            response.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+        }
+        response
+    }
+
+    fn sender(&self, LoggedIn { principal, lifetime }: LoggedIn, from: &Visitor) -> Sender {
+        // Only ACLs and the audit log need the address. Without it, all machines of a user share a producer.
+        let is_needed = self.broker.cluster.access_control.is_needed();
+        let address = if is_needed { from.address } else { Ipv4Addr::LOCALHOST.into() };
+        Sender {
+            user: User { principal, address },
+            login_ends: lifetime.and_then(|time| Instant::now().checked_add(time)),
+            scheme: from.port.scheme(),
+        }
+    }
+
+    /// Logs why a client was refused, but not each time that it tries again.
+    pub(super) fn report(&self, address: IpAddr, why: &str) {
+        if self.broker.clients.reported.is_due(address, self.broker.node.clock.monotonic_ms()) {
+            tracing::warn!(
+                "refused the HTTP client {address}: {:.500}",
+                why.escape_debug().to_string()
+            );
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! This node as the HTTP API sees it, and the network of the API's Kafka clients.
+//!
+//! A client gets connections on which it already is its user. It reaches this node within the process,
+//! because a node in a container often cannot reach its own advertised address.
+
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::sync::Arc;
+use std::{fmt, io};
+
+use kalda_client::{Client, ClientBuilder, Environment, HostPort};
+use kalda_http::User;
+use kalda_metadata::ConfigResource;
+use kalda_metadata::config::topic_key;
+use kalda_model::BrokerId;
+use kalda_net::{Idle, Listener, Net, Pending, Stream};
+
+use super::peer_login;
+use crate::cluster::security::ActingFor;
+use crate::config::AdvertisedHost;
+use crate::requests::broker::Broker;
+use crate::requests::metrics;
+
+/// The broker's end of a connection within the process.
+pub(crate) struct InnerConnection {
+    pub(crate) stream: Idle,
+    /// The listener whose addresses the client gets.
+    pub(crate) listener: usize,
+    pub(crate) user: ActingFor,
+}
+
+/// Hands a connection to an event loop of the broker.
+pub(crate) type Attach = Arc<dyn Fn(InnerConnection) + Send + Sync>;
+
+#[derive(Clone)]
+pub(super) struct ThisNode {
+    broker: Arc<Broker>,
+    attach: Attach,
+    /// The index of the listener whose security the HTTP ports have.
+    model: usize,
+    /// The index of the listener for other brokers, and its address.
+    inter_broker: (usize, HostPort),
+}
+
+impl ThisNode {
+    pub(super) fn new(broker: &Arc<Broker>, model: usize, attach: Attach) -> Self {
+        let (listeners, name) =
+            (&broker.cluster.listeners, &broker.node.config.inter_broker_listener);
+        let index = listeners.iter().position(|it| it.listener.name == *name).unwrap_or(model);
+        let inter_broker = (index, broker.cluster.advertised(&listeners[index]));
+        Self { broker: Arc::clone(broker), attach, model, inter_broker }
+    }
+
+    fn is_at(&self, host: &str, port: u16) -> bool {
+        let (index, own) = &self.inter_broker;
+        let advertised = &self.broker.cluster.listeners[*index].listener.advertised;
+        let is_dialled =
+            matches!(advertised, AdvertisedHost::AsDialled { .. }) && host == "localhost";
+        port == own.port && (host == own.host || is_dialled)
+    }
+}
+
+impl kalda_http::Node for ThisNode {
+    fn client(&self, user: &User) -> ClientBuilder {
+        let user = ActingFor { principal: user.principal.clone(), address: user.address };
+        let net = Arc::new(UserNet { node: self.clone(), user });
+        Client::builder(&self.inter_broker.1.to_string())
+            .environment(Environment { net, ..Environment::default() })
+    }
+
+    fn cluster_id(&self) -> &str {
+        &self.broker.node.cluster_id
+    }
+
+    fn batch_bytes_max(&self, topic: &str) -> usize {
+        let (node, key) =
+            (&self.broker.node, topic_key("max.message.bytes").expect("a setting of topics"));
+        let image = node.image();
+        let own = image.configs.of(&ConfigResource::topic(topic));
+        let value = node.config_sources(&image).topic(key, own.map(Arc::as_ref)).value;
+        value.and_then(|value| value.trim().parse().ok()).unwrap_or(0)
+    }
+
+    fn address_of(&self, broker: BrokerId) -> Option<HostPort> {
+        let (image, name) =
+            (self.broker.node.image(), &self.broker.cluster.listeners[self.model].listener.name);
+        let endpoint = image.brokers.get(&broker)?.endpoint(name)?;
+        Some(HostPort { host: endpoint.host.clone(), port: endpoint.port })
+    }
+
+    fn has_acls_for_hosts(&self) -> bool {
+        self.broker.cluster.access_control.depends_on_address()
+    }
+
+    fn obstacles(&self) -> Vec<String> {
+        metrics::obstacles(&self.broker)
+    }
+}
+
+struct UserNet {
+    node: ThisNode,
+    user: ActingFor,
+}
+
+impl Net for UserNet {
+    fn connect<'a>(&'a self, host: &'a str, port: u16) -> Pending<'a, Stream> {
+        Box::pin(async move {
+            if !self.node.is_at(host, port) {
+                return peer_login::connect(&self.node.broker.cluster, host, port, &self.user)
+                    .await;
+            }
+            let (of_client, of_broker) = UnixStream::pair()?;
+            let (stream, listener) = (as_stream(of_broker)?.into_idle()?, self.node.inter_broker.0);
+            (self.node.attach)(InnerConnection { stream, listener, user: self.user.clone() });
+            as_stream(of_client)
+        })
+    }
+
+    fn bind(&self, _: &str, _: u16, _: i32) -> io::Result<Box<dyn Listener>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+impl fmt::Debug for UserNet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.user.fmt(f)
+    }
+}
+
+/// A Unix socket takes the same calls as a TCP socket, `sendfile` too. It only has no address.
+fn as_stream(socket: UnixStream) -> io::Result<Stream> {
+    socket.set_nonblocking(true)?;
+    tokio::net::TcpStream::from_std(OwnedFd::from(socket).into()).map(Stream::from)
+}

@@ -1,0 +1,259 @@
+//! Binds the HTTP ports, and serves their connections.
+
+use std::convert::Infallible;
+use std::io;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use kalda_http::Bound;
+use kalda_net::{Listener, Net as _, Stream, SystemNet};
+use kalda_security::{Principal, SecurityProtocol};
+use tokio::io::AsyncWriteExt as _;
+use tokio::sync::Semaphore;
+use tokio::task::LocalSet;
+use tokio::time::timeout;
+
+use super::Attach;
+use super::gate::{Gate, Port, Visitor};
+use crate::cluster::security::{ListenerSecurity, ListenerSettings};
+use crate::config::settings::{HttpAddress, HttpPort};
+use crate::config::{self, BrokerConfig};
+use crate::node::start_error::StartError;
+use crate::requests::broker::Broker;
+
+/// The largest head of a request, and the largest buffer of a connection.
+const BUFFER_BYTES_MAX: usize = 128 << 10;
+/// How long a client may take for the TLS handshake, for the head of its next request, or to take more of
+/// a response.
+const SILENCE_MAX: Duration = Duration::from_secs(75);
+/// How long a client may go on sending after the last response.
+const UNREAD_WAIT_MAX: Duration = Duration::from_secs(2);
+/// The connections of a port get at most this fraction of the file descriptors.
+const DESCRIPTORS_DIVISOR: usize = 16;
+/// Schemas are parsed recursively.
+const STACK_BYTES: usize = 8 << 20;
+
+/// The bound ports.
+pub(crate) struct HttpPorts {
+    sockets: Vec<(Port, Box<dyn Listener>)>,
+    /// The index of the Kafka listener whose security applies.
+    model: usize,
+    /// About default ports that are taken. A node that fails to start has a better reason to tell.
+    warnings: Vec<String>,
+}
+
+impl HttpPorts {
+    /// Binds the ports that are turned on. A node that is only a controller has none.
+    ///
+    /// # Errors
+    /// A configured address cannot be used, or not be protected. The text names the setting.
+    pub(crate) fn bind(config: &BrokerConfig) -> Result<Self, String> {
+        let (settings, mut sockets, mut warnings) = (&config.settings.http, Vec::new(), Vec::new());
+        if !config.roles.broker {
+            return Ok(Self { sockets, model: 0, warnings });
+        }
+        let model = model(config)?;
+        for (serves, addresses) in
+            [(HttpPort::Registry, &settings.registry), (HttpPort::Api, &settings.api)]
+        {
+            let (setting, title) = (serves.setting(), serves.title());
+            for address in addresses.iter().flatten() {
+                match bind(config, &config.listeners[model], serves, address) {
+                    Ok(bound) => sockets.push(bound),
+                    Err(why) if address.is_given => return Err(format!("{setting}: {why}")),
+                    Err(why) => {
+                        warnings.push(format!("no port for the {title}: {why}; see `{setting}`"))
+                    }
+                }
+            }
+        }
+        Ok(Self { sockets, model, warnings })
+    }
+
+    /// The URLs for clients on this machine.
+    pub(crate) fn urls(&self) -> Vec<(HttpPort, String)> {
+        let all = self.sockets.iter().map(|(port, socket)| (port, socket.local_addr()));
+        all.map(|(port, address)| match address.ip().is_unspecified() {
+            true => (port.serves, format!("{}://localhost:{}", port.scheme(), address.port())),
+            false => (port.serves, format!("{}://{address}", port.scheme())),
+        })
+        .collect()
+    }
+
+    /// Starts the thread, if there is a port. It ends when the broker stops.
+    pub(crate) fn serve(
+        self,
+        broker: &Arc<Broker>,
+        attach: Attach,
+    ) -> Result<Option<JoinHandle<()>>, StartError> {
+        self.warnings.iter().for_each(|line| tracing::warn!("{line}"));
+        if self.sockets.is_empty() {
+            return Ok(None);
+        }
+        let failed = |error| StartError(format!("cannot start a thread for HTTP: {error}"));
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
+        let broker = Arc::clone(broker);
+        let run = move || {
+            // The clients of the API end within their runtime.
+            let _context = runtime.enter();
+            let descriptors = broker.replicas.open_files.shares.limit / DESCRIPTORS_DIVISOR;
+            let places = broker.node.config.settings.http.connections_max.min(descriptors.max(1));
+            let gate = Rc::new(Gate::new(&broker, self.model, attach));
+            let tasks = LocalSet::new();
+            for (port, socket) in self.sockets {
+                tasks.spawn_local(accept(Rc::clone(&gate), port, socket, places));
+            }
+            tasks.block_on(&runtime, broker.node.stopping());
+        };
+        let thread =
+            std::thread::Builder::new().name("kalda-http".to_owned()).stack_size(STACK_BYTES);
+        thread.spawn(run).map(Some).map_err(failed)
+    }
+}
+
+/// Without a setting it is the listener that demands most. An open listener beside it is usually one that
+/// only brokers can reach.
+fn model(config: &BrokerConfig) -> Result<usize, String> {
+    let wanted = config.settings.http.security_listener.as_deref();
+    let all = config.listeners.iter().enumerate();
+    let fitting =
+        all.filter(|(_, it)| !it.is_controllers && wanted.is_none_or(|name| name == it.name));
+    let strictest = fitting.min_by_key(|(_, it)| {
+        let rank = match it.protocol {
+            SecurityProtocol::SaslSsl => 0,
+            SecurityProtocol::SaslPlaintext => 1,
+            SecurityProtocol::Ssl if needs_certificates(config, it) => 2,
+            SecurityProtocol::Ssl => 3,
+            SecurityProtocol::Plaintext => 4,
+        };
+        (rank, it.name == config.inter_broker_listener)
+    });
+    strictest.map(|(index, _)| index).ok_or_else(|| {
+        let name = wanted.unwrap_or_default();
+        format!(
+            "http.security.listener.name: {name} is not a listener for clients; see `listeners`"
+        )
+    })
+}
+
+fn needs_certificates(config: &BrokerConfig, listener: &config::Listener) -> bool {
+    let settings = ListenerSettings { config, listener: &listener.name };
+    let value = match listener.protocol {
+        SecurityProtocol::Ssl => settings.get("ssl.client.auth"),
+        SecurityProtocol::SaslSsl => settings.own("ssl.client.auth"),
+        SecurityProtocol::Plaintext | SecurityProtocol::SaslPlaintext => None,
+    };
+    value.is_some_and(|value| value.eq_ignore_ascii_case("required"))
+}
+
+fn bind(
+    config: &BrokerConfig,
+    model: &config::Listener,
+    serves: HttpPort,
+    HttpAddress { host, port, has_tls, is_given }: &HttpAddress,
+) -> Result<(Port, Box<dyn Listener>), String> {
+    let (name, has_tls) = (&model.name, has_tls.unwrap_or(model.protocol.has_tls()));
+    if has_tls && !model.protocol.has_tls() {
+        return Err(format!(
+            "https takes the certificate of listener {name}, which has no TLS; see http.security.listener.name"
+        ));
+    }
+    if !has_tls && needs_certificates(config, model) {
+        return Err(format!(
+            "listener {name} demands client certificates, which needs https; see http.security.listener.name"
+        ));
+    }
+    if !is_given && config.listeners.iter().any(|listener| listener.port == *port) {
+        return Err(format!("port {port} is in `listeners`"));
+    }
+    let socket = SystemNet.bind(host, *port, config.settings.clients.backlog);
+    let socket = socket.map_err(|error| format!("cannot listen on {host}:{port}: {error}"))?;
+    let bound =
+        if socket.local_addr().ip().is_loopback() { Bound::Loopback } else { Bound::Network };
+    if bound == Bound::Network && !has_tls && model.protocol.has_sasl() {
+        tracing::warn!(
+            "{}: without TLS, passwords and tokens cross the network as clear text",
+            serves.setting()
+        );
+    }
+    Ok((Port { serves, bound, has_tls }, socket))
+}
+
+async fn accept(gate: Rc<Gate>, port: Port, mut socket: Box<dyn Listener>, connections_max: usize) {
+    let places = Arc::new(Semaphore::new(connections_max));
+    loop {
+        let Ok((stream, remote)) = socket.accept().await else {
+            // The process is probably out of file descriptors.
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            continue;
+        };
+        let (gate, address) = (Rc::clone(&gate), remote.ip().to_canonical());
+        let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
+            gate.report(address, &format!("there are {connections_max} connections; see http.max.connections and `ulimit -n`"));
+            continue;
+        };
+        tokio::task::spawn_local(async move {
+            serve_connection(&gate, port, stream, address).await;
+            drop(place);
+        });
+    }
+}
+
+async fn serve_connection(gate: &Gate, port: Port, stream: Stream, address: IpAddr) {
+    let (stream, principal) = match timeout(SILENCE_MAX, begin(&gate.security, port, stream)).await
+    {
+        Ok(Ok(begun)) => begun,
+        Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
+            return gate.report(
+                address,
+                &format!("TLS handshake: {}", kalda_security::tls::explain(&error)),
+            );
+        }
+        Ok(Err(_)) | Err(_) => return,
+    };
+    let visitor = Visitor { port, address, principal };
+    let respond =
+        service_fn(async |request| Ok::<_, Infallible>(gate.respond(request, &visitor).await));
+    let (reader, writer) = stream.into_split();
+    let mut both = tokio::io::join(reader, writer);
+    let mut http = http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(SILENCE_MAX).max_buf_size(BUFFER_BYTES_MAX);
+    // A client that misbehaves harms only its own connection.
+    let _ended = http.serve_connection(TokioIo::new(&mut both), respond).await;
+    // Closing with unread data resets the connection, and a client that still sends its body would never
+    // see why it was refused.
+    let drain = async {
+        both.shutdown().await?;
+        tokio::io::copy(&mut both, &mut tokio::io::sink()).await
+    };
+    let _closed = timeout(UNREAD_WAIT_MAX, drain).await;
+}
+
+/// Also returns the principal of the connection, unless each request needs a login.
+async fn begin(
+    security: &ListenerSecurity,
+    port: Port,
+    mut stream: Stream,
+) -> io::Result<(Stream, Option<Principal>)> {
+    stream.set_nodelay()?;
+    if let Err(error) = stream.close_after(SILENCE_MAX) {
+        tracing::debug!("a broken HTTP connection is noticed late: {error}");
+    }
+    if let Some(tls) = security.tls().filter(|_| port.has_tls) {
+        stream = stream.into_tls_server(tls)?;
+        stream.handshake().await?;
+    }
+    let principal =
+        (!security.protocol.has_sasl()).then(|| security.principal(&stream.peer_certificates()));
+    Ok((
+        stream,
+        principal.transpose().map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?,
+    ))
+}
