@@ -94,7 +94,11 @@ fn serve(mut args: StartArgs) -> ExitCode {
 
 fn run_here(args: &StartArgs) -> Result<ExitCode, String> {
     let is_daemon = daemon::detach()?;
-    run_node(load(args)?, args.file.as_deref(), &[], is_daemon)
+    let (mut config, warnings) = load(args)?;
+    if args.file.is_none() {
+        config.add_default_http("localhost", nodes::http::own_shift(config.node_id));
+    }
+    run_node((config, warnings), args.file.as_deref(), &[], is_daemon)
 }
 
 /// Runs a node with the configuration that `load` returns until it stops. When it serves, it also logs `lines`.
@@ -134,6 +138,7 @@ fn run_node(
     ready::announce(&server, node);
     lines.iter().for_each(|line| tracing::info!("{line}"));
     if is_daemon {
+        nodes::http::tell_parent(&server);
         daemon::report_ready();
     }
     if let Err(error) = server.wait() {

@@ -64,8 +64,11 @@ pub(crate) fn start(args: &[String]) -> Option<ExitCode> {
             Some(start_image(&args[1..]))
         }
         ["redpanda", "start", ..] => Some(start::run_configured(redpanda::READY, || {
-            let overrides: Vec<_> = redpanda::settings(&args[2..])?.into_iter().collect();
-            load(&variables(), &overrides)
+            let overrides: Vec<_> = redpanda::prepare(&args[2..])?.into_iter().collect();
+            let (mut config, warnings) = load(&variables(), &overrides)?;
+            // As in Redpanda's image.
+            config.add_default_http("0.0.0.0", 0);
+            Ok((config, warnings))
         })),
         ["strimzi"] => Some(start::run_configured(&[], || strimzi::load(&variables()))),
         _ => None,

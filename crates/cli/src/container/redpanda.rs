@@ -1,8 +1,11 @@
 //! `redpanda start`, as programs for the image `redpandadata/redpanda` call it: the addresses are in options or in
 //! `/etc/redpanda/redpanda.yaml`.
 
+mod admin_port;
+
 use std::collections::BTreeMap;
 
+use kalda_server::HttpPort;
 use kalda_tools::failure::{Failure, Outcome};
 
 /// Where programs put the configuration.
@@ -11,7 +14,7 @@ const FILE: &str = "/etc/redpanda/redpanda.yaml";
 /// What programs wait for in the log.
 pub(super) const READY: &[&str] = &["Started Kafka API server", "Successfully started Redpanda!"];
 
-/// An address of the Kafka API.
+/// An address of one of the APIs.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Address {
     name: String,
@@ -19,15 +22,18 @@ struct Address {
     port: String,
     /// `none`, `sasl` or nothing.
     authentication: String,
+    /// In a list of TLS settings: whether they apply.
+    is_enabled: bool,
 }
 
 impl Address {
     /// Parses `NAME://HOST:PORT` or `HOST:PORT`.
-    fn parse(text: &str) -> Self {
+    fn parse(text: &str, usual_port: u16) -> Self {
+        let usual_port = usual_port.to_string();
         let (name, address) = text.split_once("://").unwrap_or(("default", text));
-        let (host, port) = address.rsplit_once(':').unwrap_or((address, "9092"));
+        let (host, port) = address.rsplit_once(':').unwrap_or((address, &usual_port));
         let own = |text: &str| text.to_owned();
-        Self { name: own(name), host: own(host), port: own(port), authentication: String::new() }
+        Self { name: own(name), host: own(host), port: own(port), ..Self::default() }
     }
 
     fn text(&self) -> String {
@@ -35,19 +41,52 @@ impl Address {
     }
 }
 
-/// The settings for the options after `redpanda start`.
-pub(super) fn settings(options: &[String]) -> Outcome<BTreeMap<String, String>> {
+/// The settings for the options after `redpanda start`. Also opens the admin port, if the file names one.
+pub(super) fn prepare(options: &[String]) -> Outcome<BTreeMap<String, String>> {
     let file = match std::fs::read_to_string(FILE) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
         Err(error) => return Err(Failure::Message(format!("{FILE}: {error}"))),
     };
-    from(options, &file).map_err(Failure::Message)
+    let mut settings = from(options, &file).map_err(Failure::Message)?;
+    settings.extend(http(options, &file).map_err(Failure::Message)?);
+    for Address { host, port, .. } in listed(&file, "admin") {
+        if let Err(error) = admin_port::serve(&format!("{host}:{port}")) {
+            tracing::warn!("{FILE}: cannot listen on the admin port {host}:{port}: {error}");
+        }
+    }
+    Ok(settings)
+}
+
+/// The addresses of the schema registry and of the HTTP API. A port that asks for protection stops the start.
+fn http(options: &[String], file: &str) -> Result<BTreeMap<String, String>, String> {
+    let mut settings = BTreeMap::new();
+    for (port, option, key) in [
+        (HttpPort::Registry, "--schema-registry-addr", "schema_registry_api"),
+        (HttpPort::Api, "--pandaproxy-addr", "pandaproxy_api"),
+    ] {
+        let in_file = listed(file, key);
+        if in_file.iter().any(|it| !["", "none"].contains(&&*it.authentication))
+            || listed(file, &format!("{key}_tls")).iter().any(|it| it.is_enabled)
+        {
+            return Err(format!(
+                "{FILE}: {key} has TLS or a login, which only works with the settings of Kafka: set KAFKA_LISTENER_SECURITY_PROTOCOL_MAP and start the image without `redpanda start`"
+            ));
+        }
+        let given = value(options, option)
+            .map(|list| list.split(',').map(|it| Address::parse(it, port.usual())));
+        let all = given.map_or(in_file, Iterator::collect);
+        let all: Vec<_> = all.iter().map(|it| format!("{}:{}", it.host, it.port)).collect();
+        if !all.is_empty() {
+            settings.insert(port.setting().to_owned(), all.join(","));
+        }
+    }
+    Ok(settings)
 }
 
 fn from(options: &[String], file: &str) -> Result<BTreeMap<String, String>, String> {
     let addresses = |option: &str, key: &str| match value(options, option) {
-        Some(list) => list.split(',').map(Address::parse).collect(),
+        Some(list) => list.split(',').map(|it| Address::parse(it, 9092)).collect(),
         None => listed(file, key),
     };
     let bound: Vec<Address> = addresses("--kafka-addr", "kafka_api");
@@ -109,6 +148,7 @@ fn listed(file: &str, key: &str) -> Vec<Address> {
             "address" => last.host = value,
             "port" => last.port = value,
             "authentication_method" => last.authentication = value,
+            "enabled" => last.is_enabled = value != "false",
             _ => {}
         }
     }
@@ -143,6 +183,19 @@ schema_registry:
     - address: 0.0.0.0
       port: 8081
 ";
+
+    #[test]
+    fn http_ports_open_unless_they_ask_for_protection() {
+        let options = ["--pandaproxy-addr=in://0.0.0.0,out://0.0.0.0:18082".to_owned()];
+        let settings = http(&options, TEXT).unwrap();
+        assert_eq!(settings["http.listener"], "0.0.0.0:8082,0.0.0.0:18082");
+        assert_eq!(settings["schema.registry.listener"], "0.0.0.0:8081");
+        for more in
+            ["      authentication_method: http_basic", "  pandaproxy_api_tls:\n  - enabled: true"]
+        {
+            assert!(http(&[], &format!("{TEXT}{more}")).unwrap_err().contains("TLS or a login"));
+        }
+    }
 
     #[test]
     fn addresses_come_from_options() {

@@ -4,6 +4,7 @@
 //! Only the nodes' own directories are kept: the same command starts the same cluster again. Of a
 //! temporary cluster nothing is kept.
 
+pub(super) mod http;
 mod layout;
 mod ports;
 mod shared;
@@ -15,6 +16,7 @@ use std::io::{self, BufRead as _, BufReader};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
+use kalda_server::HttpPort;
 use kalda_tools::connect::block_on;
 use kalda_tools::failure::Failure;
 use kalda_tools::output::{complain, print_line};
@@ -40,7 +42,7 @@ const LINES_OF_FAILURE: usize = 20;
 
 /// What happened to a node, or to the program that started the cluster.
 enum Event {
-    Serves(u16),
+    Serves(u16, http::Urls),
     Ended(u16, Ending, String),
     /// The standard input was closed.
     Abandoned,
@@ -125,6 +127,7 @@ impl Cluster {
         let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
         let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
         let mut starting: Vec<u16> = self.running.keys().copied().collect();
+        let mut urls = BTreeMap::new();
         let (mut is_reported, mut has_failed) = (false, false);
         loop {
             let event = tokio::select! {
@@ -134,7 +137,10 @@ impl Cluster {
             };
             let Some(event) = event else { break };
             match event {
-                Event::Serves(id) => starting.retain(|other| *other != id),
+                Event::Serves(id, own) => {
+                    starting.retain(|other| *other != id);
+                    urls.insert(id, own);
+                }
                 Event::Ended(id, ending, why) => {
                     starting.retain(|other| *other != id);
                     has_failed |= ending == Ending::Failed;
@@ -151,7 +157,7 @@ impl Cluster {
             }
             if starting.is_empty() && !is_reported {
                 is_reported = true;
-                self.report_ready();
+                self.report_ready(&urls);
             }
         }
         if self.is_temporary {
@@ -171,7 +177,7 @@ impl Cluster {
         while !self.running.is_empty() {
             match self.events.recv().await {
                 Some(Event::Ended(id, ..)) => drop(self.running.remove(&id)),
-                Some(Event::Serves(_) | Event::Abandoned) => {}
+                Some(Event::Serves(..) | Event::Abandoned) => {}
                 None => break,
             }
         }
@@ -198,7 +204,7 @@ impl Cluster {
         }
     }
 
-    fn report_ready(&self) {
+    fn report_ready(&self, urls: &BTreeMap<u16, http::Urls>) {
         let running = self.layout.nodes.iter().filter(|it| self.running.contains_key(&it.id));
         let servers: Vec<&str> = running.map(|node| &*node.address).collect();
         let (cluster, servers) = (&self.layout.cluster_id, servers.join(","));
@@ -206,10 +212,20 @@ impl Cluster {
             true => "Ctrl-C ends it and removes its data.",
             false => "Ctrl-C ends it; the same line starts it again.",
         };
-        self.report(
-            json!({ "event": "ready", "clusterId": cluster, "bootstrapServers": servers }),
-            &format!("Cluster {cluster} serves: --bootstrap-server {servers}\n{end}"),
-        );
+        let mut event =
+            json!({ "event": "ready", "clusterId": cluster, "bootstrapServers": servers });
+        let mut text = format!("Cluster {cluster} serves: --bootstrap-server {servers}\n");
+        for (port, field) in
+            [(HttpPort::Registry, "schemaRegistryUrls"), (HttpPort::Api, "httpUrls")]
+        {
+            let all = urls.values().flatten().filter(|(serves, _)| *serves == port);
+            let all: Vec<&str> = all.map(|(_, url)| url.as_str()).collect();
+            if !all.is_empty() {
+                text += &format!("The {} is at {}\n", port.title(), all.join(","));
+            }
+            event[field] = all.into();
+        }
+        self.report(event, &(text + end));
     }
 
     /// Stops the nodes one by one, the last one first, so that each can move its leaderships. That
@@ -229,7 +245,7 @@ impl Cluster {
                 while self.running.contains_key(&id) {
                     match self.events.recv().await {
                         Some(Event::Ended(ended, ..)) => drop(self.running.remove(&ended)),
-                        Some(Event::Serves(_) | Event::Abandoned) => {}
+                        Some(Event::Serves(..) | Event::Abandoned) => {}
                         None => self.running.clear(),
                     }
                 }
@@ -278,11 +294,15 @@ fn spawn(args: &StartArgs, layout: &Layout, node: &Node) -> Result<Child, String
 
 /// Waits until a node serves requests, then until it ends. Runs on its own thread.
 fn follow(id: u16, mut child: Child, log: &std::path::Path, sender: &UnboundedSender<Event>) {
-    if let Some(pipe) = child.stdout.take()
-        && matches!(BufReader::new(pipe).lines().next(), Some(Ok(line)) if line == super::daemon::READY)
-    {
-        // The receiver may be gone.
-        let _ = sender.send(Event::Serves(id));
+    let mut urls = Vec::new();
+    let pipe = child.stdout.take().map(BufReader::new);
+    for line in pipe.into_iter().flat_map(|pipe| pipe.lines().map_while(Result::ok)) {
+        if line == super::daemon::READY {
+            // The receiver may be gone.
+            let _ = sender.send(Event::Serves(id, urls));
+            break;
+        }
+        urls.extend(http::told(&line));
     }
     let (ending, why) = match child.wait() {
         Ok(status) if status.success() => (Ending::Clean, "it was stopped".to_owned()),

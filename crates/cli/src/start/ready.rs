@@ -25,6 +25,9 @@ pub(super) fn announce(server: &Server, node: BrokerId) {
             tracing::info!("the console is at http://{address}/");
         }
     }
+    for (port, url) in server.http_urls() {
+        tracing::info!("the {} is at {url}", port.title());
+    }
     tracing::info!("[KafkaRaftServer nodeId={node}] Kafka Server started");
     if std::env::var_os(ZOOKEEPER).is_some() {
         tracing::info!("[KafkaServer id={node}] started");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use kalda_client::HostPort;
-use kalda_server::BrokerConfig;
+use kalda_server::{BrokerConfig, HttpPort};
 
 use crate::start::StartArgs;
 
@@ -31,7 +31,12 @@ impl Shared {
         let own = ANY_NODE.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         args.overrides.extend(own);
         let (config, _) = super::super::load(&args)?;
-        let BrokerConfig { values, .. } = config;
+        let BrokerConfig { mut values, .. } = config;
+        if cfg!(feature = "http") && args.is_temporary && args.file.is_none() {
+            for port in HttpPort::ALL {
+                values.entry(port.setting().to_owned()).or_insert_with(|| "127.0.0.1:0".to_owned());
+            }
+        }
         Ok(Self { values })
     }
 
@@ -59,6 +64,10 @@ impl Shared {
             match key.as_str() {
                 "metrics.listener" if !value.trim().is_empty() => {
                     push(key, next_address(value, id - 1)?);
+                }
+                "http.listener" | "schema.registry.listener" => {
+                    let wrong = || format!("{key}: `{value}` leaves no port for each node");
+                    push(key, super::http::of_node(value, id).ok_or_else(wrong)?);
                 }
                 "metadata.log.dir" | "cordoned.log.dirs" if value.trim() != "*" => {
                     let dirs = paths(value).iter().map(|dir| of_node(dir, id)).collect::<Vec<_>>();
