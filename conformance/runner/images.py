@@ -44,7 +44,8 @@ class Scene:
 def all_checks(scene):
     for name in JAVA_CLASSES:
         yield Check(f"testcontainers-java {JAVA}", name, again(java, scene, name))
-    yield Check(f"testcontainers-go {GO}", "kafka.Run", again(go, scene, None))
+    for name in ("kafka", "redpanda"):
+        yield Check(f"testcontainers-go {GO}", f"{name}.Run", again(go, scene, name))
     for name in PYTHON_CLASSES:
         yield Check(PYTHON[0].replace("==", "-python "), name, again(python, scene, name))
     yield Check(f"testcontainers-node {NODE}", "KafkaContainer", again(node, scene, None))
@@ -75,8 +76,8 @@ def java(rig, scene, name):
     rig.call(["java", settings, "-cp", f"{jars}/jars/*:{classes}", "Images", scene.image, name], env=scene.variables)
 
 
-def go(rig, scene, _):
-    rig.call([scene.cache.go("testcontainers", None, GO), scene.image], env=scene.variables)
+def go(rig, scene, name):
+    rig.call([scene.cache.go("testcontainers", None, GO), scene.image, name], env=scene.variables)
 
 
 def python(rig, scene, name):

@@ -1,4 +1,4 @@
-// Testcontainers' module for Kafka with another image: testcontainers IMAGE.
+// Testcontainers' modules for Kafka and Redpanda with another image: testcontainers IMAGE kafka|redpanda.
 package main
 
 import (
@@ -19,6 +19,12 @@ const records = 10
 func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), 80*time.Second)
 	defer cancel()
+	if os.Args[2] == "redpanda" {
+		if err := runRedpanda(ctx, os.Args[1]); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
 	container, err := kafka.Run(ctx, os.Args[1], kafka.WithClusterID("test-cluster"))
 	if container != nil {
 		defer container.Terminate(context.Background())

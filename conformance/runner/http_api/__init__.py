@@ -1,0 +1,1 @@
+"""The checks of conformance/http-api."""
