@@ -16,6 +16,7 @@ mod disks;
 mod downloads;
 mod figures;
 mod generators;
+mod http;
 mod idle;
 mod latency;
 mod load;
@@ -84,6 +85,8 @@ const PARTS: &[(&str, &str, Measure)] = &[
     ("cluster", "Three nodes", cluster::measure),
     ("secured", "Encryption, logins and access control lists", secured::measure),
     ("shares", "Share groups", shares::measure),
+    ("http", "The HTTP API", http::api::measure),
+    ("registry", "The schema registry", http::registry::measure),
     ("generators", "With other clients", generators::measure),
     ("clients", "Clients", clients::measure),
     ("peers", "Other systems", peers::measure),
