@@ -164,8 +164,18 @@ def quotas(rig):
         f'listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN} user_alice="x" user_bob="x";',
     ]
     with nodes(rig, *users, f"metrics.listener=127.0.0.1:{metrics}") as [node]:
-        rig.call([rig.broker.binary, "configs", "--bootstrap-server", node.bootstrap, "--alter", "--user", "alice", "--add-config", "producer_byte_rate=10000"])
-        for user, is_throttled in [(b"bob", False), (b"alice", True)]:
-            Api(node.url, {"Authorization": "Basic " + base64.b64encode(user + b":x").decode()}).write("t", [{"value": "x" * 500_000}])
+        rig.call([rig.broker.binary, "configs", "--bootstrap-server", node.bootstrap, "--alter", "--user", "alice", "--add-config", "producer_byte_rate=10000,consumer_byte_rate=10000"])
+        alice, bob = (Api(node.url, {"Authorization": "Basic " + base64.b64encode(pair).decode()}) for pair in (b"alice:x", b"bob:x"))
+        for api, is_throttled in [(bob, False), (alice, True)]:
+            api.write("t", [{"value": "x" * 500_000}])
             page = Api(f"http://127.0.0.1:{metrics}").open("GET", "/metrics").read().decode()
             same(any(float(it) for it in re.findall(r"^kalda\w*throttle\w*_total.* (\S+)$", page, re.M)), is_throttled)
+        # Each read has new connections, and must not get a new quota with them.
+        bob.write("small", [{"value": 1}])
+        alice.values("/topics/t/records?limit=1")
+        connection = alice.connect()
+        connection.timeout = 1
+        connection.request("GET", "/topics/small/records", headers=alice.headers)
+        same(bob.values("/topics/small/records"), [1])
+        with contextlib.suppress(TimeoutError):
+            raise Failed(f"above the quota: {connection.getresponse().read()}")

@@ -58,7 +58,7 @@ impl Read<'_> {
             now_ms: self.broker.node.clock.monotonic_ms(),
             is_rack_aware: self.broker.clients.is_rack_aware,
         };
-        let mut left = self.max_bytes;
+        let mut left = if self.is_paused { 0 } else { self.max_bytes };
         let mut found_bytes = 0;
         let mut is_ready = false;
         let mut throttled_left = self.throttled_max_bytes();
