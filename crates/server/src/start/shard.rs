@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::cluster::security::Login;
 use crate::config::settings::ClientSettings;
 use crate::replicas::replica_fetcher::NewFetcher;
 use crate::requests::broker::Broker;
-use crate::requests::connection::{Connection, Ended, Peer};
+use crate::requests::connection::{Connection, Ended, FrameError, Peer};
 #[cfg(feature = "http")]
 use crate::requests::http::InnerConnection;
 use crate::requests::metrics::Software;
@@ -224,6 +225,10 @@ fn report(connection: &Connection, ended: &Result<(), Ended>) {
     match ended {
         Ok(()) => {}
         Err(Ended::Io(error)) => tracing::debug!(%remote, %error, "connection lost"),
+        // A consumer that closes while a fetch is on its way.
+        Err(Ended::Frame(FrameError::Io(error))) if error.kind() == ErrorKind::ConnectionReset => {
+            tracing::debug!(%remote, %error, "connection lost");
+        }
         Err(error) if connection.is_newly_refused() => {
             tracing::warn!("closed the connection of {remote}: {error}");
         }
