@@ -61,6 +61,9 @@ def errors(rig):
         sizes = [900, 900, 900, 5000, 900, 2_000_000, 900]
         written = api.write("t", [{"value": "x" * size} for size in sizes], "text")["offsets"]
         same([it["offset"] for it in written], [0, 1, 2, None, 3, None, 4])
+        api.create("keyed", configs=[{"name": "cleanup.policy", "value": "compact"}])
+        written = api.write("keyed", [{"key": 1}, {"value": 1}, {"key": 1, "timestamp": 10**15}, {"key": 1}])["offsets"]
+        same([it["offset"] for it in written], [0, None, None, 1])
         good, bad = ({"value": {"type": type, "data": "%"}} for type in ("STRING", "BINARY"))
         reports = api.open("POST", f"{V3}/topics/t/records", "".join(map(json.dumps, [good, bad, good])) + "{")
         same([json.loads(line)["error_code"] for line in reports], [200, 422, 200, 400])

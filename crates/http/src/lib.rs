@@ -16,6 +16,7 @@ mod reading;
 mod routes;
 mod sites;
 mod split;
+mod topic_rules;
 mod upload;
 mod v2;
 mod v3;
@@ -49,8 +50,8 @@ pub trait Node {
     fn client(&self, user: &User) -> ClientBuilder;
     /// The id of the cluster.
     fn cluster_id(&self) -> &str;
-    /// `max.message.bytes` of a topic.
-    fn batch_bytes_max(&self, topic: &str) -> usize;
+    /// The value of a setting of a topic, or its default.
+    fn topic_setting(&self, topic: &str, name: &str) -> Option<String>;
     /// The address of a broker for Kafka clients. The API's own clients know only those between brokers.
     fn address_of(&self, broker: BrokerId) -> Option<HostPort>;
     /// Whether the rights of a principal depend on its address.

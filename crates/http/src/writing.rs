@@ -12,11 +12,14 @@ use tokio::time::Instant;
 use crate::accounts::Account;
 use crate::call::Call;
 use crate::failure::{Failure, code};
+use crate::topic_rules::TopicRules;
 
 /// How long a topic counts as existing. A producer alone would wait a minute for a missing one.
 const KNOWN_FOR: Duration = Duration::from_secs(1);
 /// How long records fail at once after one has waited in vain. Otherwise each would wait a minute.
 const STALLED_FOR: Duration = Duration::from_secs(5);
+/// The most producers that an account keeps between requests.
+const PRODUCERS_MAX: usize = 32;
 const BATCH_BYTES: usize = 256 << 10;
 const BUFFER_BYTES: usize = 8 << 20;
 /// A producer overestimates the size of a record. The leader decides about those near the limit.
@@ -26,14 +29,14 @@ const ESTIMATE_BYTES: usize = 1 << 10;
 #[derive(Default)]
 pub(crate) struct Producers {
     /// By `max.message.bytes`, because a batch of small records must not exceed it either.
-    by_limit: RefCell<BTreeMap<usize, Rc<Producer>>>,
+    by_limit: RefCell<Vec<(usize, Rc<Producer>)>>,
     topics: RefCell<BTreeMap<String, Known>>,
 }
 
 #[derive(Clone, Copy)]
 struct Known {
     partitions: i32,
-    batch_bytes_max: usize,
+    rules: TopicRules,
     since: Instant,
 }
 
@@ -45,6 +48,7 @@ pub(crate) struct Destination {
     pub(crate) topic: String,
     pub(crate) account: Rc<Account>,
     producer: Rc<Producer>,
+    rules: TopicRules,
     stalled: RefCell<Option<(Instant, Failure)>>,
 }
 
@@ -61,12 +65,13 @@ impl Destination {
         if !has_all(&known) {
             return Err(Failure::no_partition());
         }
-        let producer = producer(&account, known.batch_bytes_max)?;
-        Ok(Self { topic, account, producer, stalled: RefCell::new(None) })
+        let producer = producer(&account, known.rules)?;
+        Ok(Self { topic, account, producer, rules: known.rules, stalled: RefCell::new(None) })
     }
 
     /// Waits only while the producer's memory is full, which slows the client down.
     pub(crate) async fn send(&self, record: Record) -> Sent {
+        self.rules.check(&record)?;
         if let Some((since, failure)) = &*self.stalled.borrow()
             && since.elapsed() < STALLED_FOR
         {
@@ -90,7 +95,7 @@ impl Destination {
             .is_err_and(|it| [code::NOT_ALLOWED, code::KAFKA_ERROR].contains(&it.code))
         {
             let mut producers = self.account.producers.by_limit.borrow_mut();
-            producers.retain(|_, producer| !Rc::ptr_eq(producer, &self.producer));
+            producers.retain(|(_, producer)| !Rc::ptr_eq(producer, &self.producer));
         }
         stored
     }
@@ -108,7 +113,7 @@ async fn look_up(call: &Call<'_>, topic: &str) -> Result<Known, Failure> {
     };
     let known = Known {
         partitions: partitions as i32,
-        batch_bytes_max: call.api.node.batch_bytes_max(topic),
+        rules: TopicRules::of(topic, &*call.api.node),
         since: Instant::now(),
     };
     let mut topics = call.account.producers.topics.borrow_mut();
@@ -117,9 +122,12 @@ async fn look_up(call: &Call<'_>, topic: &str) -> Result<Known, Failure> {
     Ok(known)
 }
 
-fn producer(account: &Account, batch_bytes_max: usize) -> Result<Rc<Producer>, Error> {
+/// If the leader checks schemas, it is a producer that no other request uses now.
+fn producer(account: &Account, rules: TopicRules) -> Result<Rc<Producer>, Error> {
+    let TopicRules { batch_bytes_max, checks_schemas, .. } = rules;
     let mut producers = account.producers.by_limit.borrow_mut();
-    if let Some(producer) = producers.get(&batch_bytes_max) {
+    let mut fitting = producers.iter().filter(|it| it.0 == batch_bytes_max).map(|it| &it.1);
+    if let Some(producer) = fitting.find(|it| !checks_schemas || Rc::strong_count(it) == 1) {
         return Ok(Rc::clone(producer));
     }
     let request_bytes = batch_bytes_max.clamp(1 << 20, 1 << 30) + ESTIMATE_BYTES;
@@ -130,7 +138,8 @@ fn producer(account: &Account, batch_bytes_max: usize) -> Result<Rc<Producer>, E
         ("buffer.memory", &BUFFER_BYTES.max(request_bytes).to_string()),
     ])?;
     let producer = Rc::new(client.producer()?);
-    producers.insert(batch_bytes_max, Rc::clone(&producer));
+    producers.insert(0, (batch_bytes_max, Rc::clone(&producer)));
+    producers.truncate(PRODUCERS_MAX);
     Ok(producer)
 }
 

@@ -84,7 +84,7 @@ impl Reader {
             ("isolation.level", call.text("isolation.level").unwrap_or("read_committed")),
             ("auto.offset.reset", "earliest"),
             ("fetch.max.bytes", "1048576"),
-            ("fetch.max.wait.ms", "2000"),
+            ("fetch.max.wait.ms", "500"),
         ];
         let client =
             filter.with_settings(|shared| call.account.another(&[shared, &own].concat()))?;

@@ -72,13 +72,12 @@ impl kalda_http::Node for ThisNode {
         &self.broker.node.cluster_id
     }
 
-    fn batch_bytes_max(&self, topic: &str) -> usize {
-        let (node, key) =
-            (&self.broker.node, topic_key("max.message.bytes").expect("a setting of topics"));
+    fn topic_setting(&self, topic: &str, name: &str) -> Option<String> {
+        let (node, key) = (&self.broker.node, topic_key(name)?);
         let image = node.image();
         let own = image.configs.of(&ConfigResource::topic(topic));
         let value = node.config_sources(&image).topic(key, own.map(Arc::as_ref)).value;
-        value.and_then(|value| value.trim().parse().ok()).unwrap_or(0)
+        value.map(|value| value.trim().to_owned())
     }
 
     fn address_of(&self, broker: BrokerId) -> Option<HostPort> {
