@@ -10,7 +10,8 @@ use crate::limits::{self, Steps};
 /// More findings are only counted.
 const FINDINGS_MAX: usize = 30;
 /// The longest chain of types. References make it longer than the nesting of the text.
-const CHAIN_MAX: usize = 400;
+/// Without optimisation, each needs about 6 kB of a stack of 2 MiB.
+const CHAIN_MAX: usize = 200;
 
 /// Something of two schemas.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

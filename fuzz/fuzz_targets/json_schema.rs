@@ -1,0 +1,7 @@
+//! JSON Schemas and their data.
+
+#![no_main]
+
+mod schema;
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| schema::exercise(kalda_schemas::Format::Json, input));
