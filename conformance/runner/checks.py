@@ -1,5 +1,5 @@
 """The list of all checks, with the exact versions of all clients."""
-from . import connect, containers, flink, go_clients, group_tools, hostile_frames, java_clients, kafka_tools, kcat_client, logins, metrics, node_clients, old_clients, python_clients, rust_client, security, share_groups, streams, transaction_tools, web_console
+from . import connect, containers, flink, go_clients, group_tools, hostile_frames, java_clients, kafka_tools, kcat_client, logins, metrics, node_clients, old_clients, python_clients, rust_client, schema_registry, security, share_groups, streams, transaction_tools, web_console
 
 # Apache Kafka's broker and tools.
 KAFKA_TOOLS = "4.4.0"
@@ -40,6 +40,7 @@ def all_checks():
         *python_clients.kafka_python(KAFKA_PYTHON),
         *python_clients.aiokafka(AIOKAFKA),
         *node_clients.checks(KAFKAJS),
+        *schema_registry.checks(CONFLUENT_KAFKA, KAFKAJS),
         *containers.checks(),
         *web_console.checks(KAFKAJS),
         *security.checks(KAFKA_TOOLS, SARAMA, KAFKA_GO, FRANZ_GO, KAFKAJS, [("confluent-kafka", CONFLUENT_KAFKA), *(("kafka-python", version) for version in KAFKA_PYTHON), ("aiokafka", AIOKAFKA)]),

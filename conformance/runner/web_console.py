@@ -13,8 +13,12 @@ AVSC = "5.7.9"
 PROTOBUFJS = "8.8.1"
 
 
+def node_packages(kafkajs):
+    return [f"playwright-core@{PLAYWRIGHT}", f"kafkajs@{kafkajs}", f"avsc@{AVSC}", f"protobufjs@{PROTOBUFJS}"]
+
+
 def checks(kafkajs):
-    packages = [f"playwright-core@{PLAYWRIGHT}", f"kafkajs@{kafkajs}", f"avsc@{AVSC}", f"protobufjs@{PROTOBUFJS}"]
+    packages = node_packages(kafkajs)
     options = {"needs_binary": True, "alone": True}
     return [
         Check("web console", "every page and action in Chromium", lambda rig: pages(rig, packages), **options),
