@@ -447,6 +447,20 @@ impl Nullable for String {
     }
 }
 
+/// A string without Kafka's limit. In a tagged field, bytes have the encoding of a string.
+#[must_use]
+pub fn long_string(text: &str) -> Bytes {
+    Bytes::copy_from_slice(text.as_bytes())
+}
+
+/// Reads a [`long_string`].
+///
+/// # Errors
+/// It is incomplete, or not UTF-8.
+pub fn read_long_string(input: &mut Bytes, version: Version) -> Result<String, DecodeError> {
+    String::from_utf8(Bytes::read(input, version)?.into()).map_err(|_| DecodeError::Utf8)
+}
+
 impl Field for Bytes {
     non_null!();
 }

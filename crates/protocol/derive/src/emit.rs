@@ -167,10 +167,14 @@ fn write_tags(schema: &Schema) -> TokenStream {
     let writes = tagged.iter().zip(&flags).map(|((tag, field), flag)| {
         let ident = &field.ident;
         let null_check = write_null_check(schema, field);
+        let value = match field.is_long {
+            true => quote! { ::kalda_protocol::wire::long_string(&self.#ident) },
+            false => quote! { self.#ident },
+        };
         quote! {
             if #flag {
                 #null_check
-                ::kalda_protocol::wire::write_tag(#tag, &self.#ident, sink, version)?;
+                ::kalda_protocol::wire::write_tag(#tag, &#value, sink, version)?;
             }
         }
     });
@@ -222,9 +226,10 @@ fn read_tags(schema: &Schema) -> TokenStream {
         let guard = field.versions.map(within).map(|within| quote! { if #within });
         let ident = &field.ident;
         let null_check = read_null_check(schema, field);
+        let read = if field.is_long { quote!(read_long_string) } else { quote!(Field::read) };
         quote! {
             #tag #guard => {
-                message.#ident = ::kalda_protocol::wire::Field::read(body, version)?;
+                message.#ident = ::kalda_protocol::wire::#read(body, version)?;
                 #null_check
                 ::core::result::Result::Ok(::kalda_protocol::wire::Tag::Known)
             }

@@ -15,6 +15,7 @@
 //! - `#[tag(0)]`: a tagged field. It is written only if it differs from its default.
 //! - `#[default(-1)]`: the default value, if it differs from that of the type. `#[default(empty)]`
 //!   is `Some` of an empty value.
+//! - `#[long]`: a tagged string of Kalda, which can have more than Kafka's 32,767 bytes.
 //! - `#[ignorable]`: if the version does not have the field, its value is dropped instead of being
 //!   an error. In messages whose name ends with `Response`, this applies to every field, and null
 //!   becomes an empty value if the version does not allow null. So a client gets a response in
@@ -26,7 +27,10 @@ mod schema;
 use proc_macro::TokenStream;
 
 /// Generates `Default`, the field codec and, for whole messages, `kalda_protocol::Message`.
-#[proc_macro_derive(Message, attributes(message, versions, nullable, tag, default, ignorable))]
+#[proc_macro_derive(
+    Message,
+    attributes(message, versions, nullable, tag, default, ignorable, long)
+)]
 pub fn derive_message(input: TokenStream) -> TokenStream {
     let input = syn::parse_macro_input!(input as syn::DeriveInput);
     match schema::Schema::parse(&input) {

@@ -34,6 +34,7 @@ pub(crate) struct Field {
     pub(crate) tag: Option<u32>,
     pub(crate) default: FieldDefault,
     pub(crate) ignorable: bool,
+    pub(crate) is_long: bool,
 }
 
 /// The default value of a field.
@@ -155,6 +156,7 @@ impl Field {
             tag: None,
             default: FieldDefault::OfType,
             ignorable: false,
+            is_long: false,
         };
         for attribute in &field.attrs {
             let Some(name) = attribute.path().get_ident() else { continue };
@@ -163,6 +165,7 @@ impl Field {
                 "nullable" => parsed.nullable = Some(attribute.parse_args()?),
                 "tag" => parsed.tag = Some(attribute.parse_args::<LitInt>()?.base10_parse()?),
                 "ignorable" => parsed.ignorable = true,
+                "long" => parsed.is_long = true,
                 "default" => {
                     let tokens = attribute.meta.require_list()?.tokens.clone();
                     parsed.default = if tokens.to_string() == "empty" {

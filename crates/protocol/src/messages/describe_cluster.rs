@@ -18,9 +18,10 @@ pub struct DescribeClusterRequest {
     pub endpoint_type: i8,
     #[versions(2..)]
     pub include_fenced_brokers: bool,
-    /// What to return from the alerts and the history of this node.
+    /// What to return from the alerts, the history or the schema registry of this node.
     #[tag(10000)]
     #[ignorable]
+    #[long]
     pub kalda_query: String,
 }
 
@@ -43,6 +44,7 @@ pub struct DescribeClusterResponse {
     /// JSON.
     #[tag(10000)]
     #[ignorable]
+    #[long]
     pub kalda_result: String,
 }
 
