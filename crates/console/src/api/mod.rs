@@ -6,6 +6,7 @@ mod groups;
 mod parameters;
 mod produce;
 mod reset;
+mod schemas;
 mod session;
 mod settings;
 mod topics;
@@ -104,6 +105,10 @@ where
         (Method::GET, ["groups", group]) => groups::describe(&call, group).await,
         (Method::POST, ["groups", group, "preview"]) => reset::preview(&call, group).await,
         (Method::POST, ["groups", group, "offsets"]) => reset::commit(&call, group).await,
+        (Method::GET, ["schemas"]) => schemas::list(&call).await,
+        (Method::GET, ["schemas", "subject"]) => schemas::describe(&call).await,
+        (Method::GET, ["schemas", "version"]) => schemas::version(&call).await,
+        (Method::POST, ["schemas", "check"]) => schemas::check(&call).await,
         (Method::GET, ["transactions"]) => transactions::list(&call).await,
         (Method::POST, ["transactions", "abort"]) => transactions::abort(&call).await,
         _ => Err(Failure::missing("there is no such page")),

@@ -158,8 +158,8 @@ async fn ask(
     query: &str,
 ) -> Result<String, SchemaError> {
     let admin = client.admin();
-    let brokers = admin.endpoints(false).await.map_err(SchemaError::unavailable)?.nodes;
-    let (brokers, known) = (brokers.iter().map(|it| it.node.id), *last.lock());
+    let brokers = admin.nodes().await.map_err(SchemaError::unavailable)?;
+    let (brokers, known) = (brokers.iter().map(|it| it.id), *last.lock());
     let (first, others): (Vec<_>, Vec<_>) = brokers.partition(|id| Some(*id) == known);
     let mut why = OFF.to_owned();
     for id in first.into_iter().chain(others) {

@@ -1,0 +1,155 @@
+// The subjects of the built-in schema registry, their versions, and a trial of a change.
+import { useMemo, useState } from "preact/hooks";
+import { post, useData } from "../api";
+import { difference } from "../difference";
+import { many } from "../format";
+import { setQuery } from "../router";
+import { Card, Command, Empty, Header, Problem, Search, Table, Waiting, useCommand } from "../ui";
+import "./schemas.css";
+
+interface Version {
+  id: number;
+  schemaType: string;
+  schema: string;
+  references?: { name: string; subject: string; version: number }[];
+  metadata?: object;
+  ruleSet?: object;
+}
+
+function address(path: string, subject: string, version?: number): string {
+  return `${path}?subject=${encodeURIComponent(subject)}${version ? `&version=${version}` : ""}`;
+}
+
+export function Schemas({ query }: { query: URLSearchParams }) {
+  const name = query.get("subject");
+  return name ? <Subject key={name} name={name} query={query} /> : <Subjects />;
+}
+
+function Subjects() {
+  const { data, error } = useData<{ subjects: string[] }>("/api/schemas");
+  const [search, setSearch] = useState("");
+  const command = useCommand();
+  const link = (name: string) => (
+    <a class="name" href={address("/schemas", name)}>
+      {name}
+    </a>
+  );
+  return (
+    <>
+      <Header title="Schemas">
+        <Search value={search} placeholder="Search subjects" onInput={setSearch} />
+      </Header>
+      {!data ? (
+        <Waiting error={error} />
+      ) : data.subjects.length === 0 ? (
+        <Empty title="There are no schemas yet">
+          <Command of={command("produce --topic orders --schema-file order.avsc")}>Register one and send JSON:</Command>
+        </Empty>
+      ) : (
+        <Card>
+          <Table
+            rows={data.subjects.filter((name) => name.toLowerCase().includes(search.toLowerCase()))}
+            id={(name) => name}
+            columns={[{ name: "Subject", sort: (name) => name, cell: link }]}
+          />
+        </Card>
+      )}
+    </>
+  );
+}
+
+function Subject({ name, query }: { name: string; query: URLSearchParams }) {
+  const { data, error } = useData<{ versions: number[]; compatibility: string }>(address("/api/schemas/subject", name));
+  const versions = data?.versions ?? [];
+  const shown = Number(query.get("version") ?? versions.at(-1));
+  const base = Number(query.get("base") ?? versions[versions.indexOf(shown) - 1] ?? shown);
+  const now = useData<Version>(shown ? address("/api/schemas/version", name, shown) : null, 60);
+  const before = useData<Version>(base ? address("/api/schemas/version", name, base) : null, 60);
+  const choice = (label: string, value: number, parameter: string) => (
+    <select aria-label={label} value={value} onChange={(event) => setQuery({ base: undefined, [parameter]: event.currentTarget.value })}>
+      {versions.map((version) => (
+        <option value={version}>
+          {label} {version}
+        </option>
+      ))}
+    </select>
+  );
+  return (
+    <>
+      <Header title={name} up={["Schemas", "/schemas"]}>
+        {versions.length > 1 && [choice("Version", shown, "version"), choice("Compared with", base, "base")]}
+      </Header>
+      {!data || !now.data || !before.data ? (
+        <Waiting error={error ?? now.error ?? before.error} />
+      ) : (
+        <>
+          <p class="facts">
+            {now.data.schemaType} · id {now.data.id} · {many(versions.length, "version")} · compatibility {data.compatibility}
+          </p>
+          <Card title={base === shown ? `Version ${shown}` : `Changes from version ${base} to ${shown}`}>
+            <Changes before={before.data} now={now.data} />
+          </Card>
+          <Trial key={shown} subject={name} from={now.data} />
+        </>
+      )}
+    </>
+  );
+}
+
+/** Indents JSON without parsing it, because that would round large numbers. */
+function indented({ schema, schemaType }: Version): string {
+  if (schemaType === "PROTOBUF") return schema.trimEnd();
+  let depth = 0;
+  const line = (step: number) => "\n" + "  ".repeat(Math.max(0, (depth += step)));
+  return schema.replace(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === "{" || token === "[") return token + line(1);
+    if (token === "}" || token === "]") return line(-1) + token;
+    return token === "," ? token + line(0) : token === ":" ? ": " : token.trim();
+  });
+}
+
+/** Two versions can differ only in what belongs to the schema. */
+function linesOf(version: Version): string[] {
+  const parts = (["references", "metadata", "ruleSet"] as const).filter((part) => version[part]);
+  return [indented(version), ...parts.map((part) => `${part}: ${JSON.stringify(version[part], null, 2)}`)].join("\n\n").split("\n");
+}
+
+function Changes({ before, now }: { before: Version; now: Version }) {
+  const lines = useMemo(() => difference(linesOf(before), linesOf(now)), [before.id, now.id]);
+  return (
+    <div class="schema">
+      <pre>{lines.map(([change, text]) => (change === "added" ? <ins>{text}</ins> : change === "removed" ? <del>{text}</del> : <span>{text}</span>))}</pre>
+    </div>
+  );
+}
+
+function Trial({ subject, from }: { subject: string; from: Version }) {
+  const [schema, setSchema] = useState(() => indented(from));
+  const [result, setResult] = useState<{ schema: string; isCompatible: boolean; reasons: string[] }>();
+  const check = async (event: Event) => {
+    event.preventDefault();
+    try {
+      const body = { schema, schemaType: from.schemaType, references: from.references };
+      const found = await post<{ is_compatible: boolean; messages: string[] }>(address("/api/schemas/check", subject), body);
+      const reasons = found.messages.flatMap((message) => /^\{errorType:.*?description:'(.*)', additionalInfo/s.exec(message)?.[1] ?? []);
+      setResult({ schema, isCompatible: found.is_compatible, reasons });
+    } catch (error) {
+      setResult({ schema, isCompatible: false, reasons: [(error as Error).message] });
+    }
+  };
+  const current = result?.schema === schema ? result : undefined;
+  return (
+    <Card title="Try a change">
+      <form class="schema" onSubmit={check}>
+        <textarea aria-label="Changed schema" rows={14} spellcheck={false} value={schema} onInput={(event) => setSchema(event.currentTarget.value)} />
+        {current?.reasons.map((reason) => <Problem>{reason}</Problem>)}
+        <div class="actions">
+          <button type="submit">Check compatibility</button>
+          <span class={current?.isCompatible ? "done" : "dim"} role="status">
+            {current?.isCompatible ? "The change is compatible." : "The check registers nothing."}
+          </span>
+        </div>
+      </form>
+    </Card>
+  );
+}
