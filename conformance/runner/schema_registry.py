@@ -111,7 +111,9 @@ def failover(rig):
                 leader.await_ready()
                 cluster.await_whole(rig.broker.binary, nodes)
         for url in urls:
-            stored = {(it["subject"], it["id"], it["schema"]) for it in request(url, "GET /schemas", user="alice")[1]}
+            status, listed = request(url, "GET /schemas", user="alice")
+            expect(status == 200, f"{url}: {listed}")
+            stored = {(it["subject"], it["id"], it["schema"]) for it in listed}
             expect(acknowledged <= stored, f"{url} lacks {acknowledged - stored}")
             expect(len({it[1] for it in stored}) == len({it[2] for it in stored}) == len({it[1:] for it in stored}), f"ids are not unique: {stored}")
             statuses = [request(url, "GET /schemas/ids/1", user=user)[0] for user in (None, "bob", "alice")]

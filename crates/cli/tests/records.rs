@@ -128,3 +128,39 @@ async fn groups_are_described_as_data() {
     let yaml = run(&broker, "groups --list --format yaml", "").unwrap();
     assert_eq!(yaml, "- group: \"7\"\n  type: Classic\n  protocol: consumer\n");
 }
+
+#[cfg(feature = "http")]
+#[tokio::test]
+async fn json_is_sent_and_printed_with_a_schema() {
+    let mut broker = Broker::start_with(&[("schema.registry.listener", "localhost:0")]).await;
+    let file = tempfile::NamedTempFile::with_suffix(".proto").unwrap();
+    // Longer than a string of Kafka's protocol.
+    let fields: String = (2..3_000).map(|at| format!("int32 f{at} = {at};")).collect();
+    std::fs::write(&file, format!("message Order {{ int32 id = 1; {fields} }}")).unwrap();
+    let register = format!("produce -t t --schema-file {}", file.path().display());
+    let refusal = |broker: &Broker, line: &str, input| run(broker, line, input).unwrap_err();
+    assert!(refusal(&broker, "produce -t t --schema", "").contains("'t-value' not found"));
+
+    // A client has created the topic by mistake.
+    run(&broker, "produce -t _schemas", "no record of a registry").unwrap();
+    assert!(refusal(&broker, &register, "").contains("cleanup.policy"));
+    run(&broker, "configs --alter --topic _schemas --add-config cleanup.policy=compact", "")
+        .unwrap();
+
+    run(&broker, "topics --create --topic t --config confluent.value.schema.validation=true", "")
+        .unwrap();
+    run(&broker, &register, "{\"id\": 1}\r\n\r\n").unwrap();
+    broker.restart().await;
+    assert!(refusal(&broker, "produce -t t", "plain").contains("has no schema id"));
+    assert!(refusal(&broker, "produce -t t -z zstd", "\0\0\0\0\x02").contains("subject t-value"));
+    assert!(
+        refusal(&broker, "produce -t t --schema", "{\"id\": 2}\n{\"di\": 3}").contains("record 2")
+    );
+    assert_eq!(run(&broker, "consume -t t -e --schema", "").unwrap(), "{\"id\":1}\n{\"id\":2}\n");
+
+    run(&broker, "topics --delete --topic _schemas", "").unwrap();
+    assert!(refusal(&broker, "produce -t t --schema", "").contains("not found"));
+    assert!(refusal(&broker, "consume -t t -G g --schema", "").contains("Schema 1 not found"));
+    let unprinted = run(&broker, "consume -t t -G g -c 1", "").unwrap();
+    assert_eq!(unprinted, "\0\0\0\0\x01\0\x08\x01\n", "the group has not skipped it");
+}

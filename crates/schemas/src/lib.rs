@@ -192,11 +192,11 @@ impl Schema {
     ) -> Result<String, String> {
         let json = match &self.0 {
             Parsed::Avro(schema) => schema.to_json(data, style),
-            // Callers put the text into JSON of their own.
+            // Callers put the text into JSON of their own, or print one record on each line.
             Parsed::Json(_) => std::str::from_utf8(data)
                 .ok()
                 .filter(|it| json::parse(it).is_ok())
-                .map(str::to_owned),
+                .map(|it| it.replace(['\n', '\r'], " ")),
             Parsed::Protobuf(schema) => schema.to_json(position, data, style),
         };
         json.ok_or_else(limits::undecodable)

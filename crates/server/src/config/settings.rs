@@ -65,6 +65,9 @@ pub(crate) struct Settings {
     pub(crate) metrics: MetricsSettings,
     pub(crate) console: kalda_console::Settings,
     pub(crate) http: http::HttpSettings,
+    /// `schema.registry.topic`.
+    #[cfg(feature = "http")]
+    pub(crate) schemas_topic: String,
     /// `alerts.webhook.url`.
     pub(crate) alerts_url: Option<String>,
 }
@@ -319,6 +322,8 @@ impl Settings {
             metrics: MetricsSettings::read(&from)?,
             console: console::settings(&from)?,
             http: http::HttpSettings::read(&from)?,
+            #[cfg(feature = "http")]
+            schemas_topic: from.topic("schema.registry.topic")?,
             alerts_url: console::alerts_url(&from)?,
         })
     }
@@ -432,6 +437,14 @@ impl Reader<'_> {
         name: &str,
     ) -> Result<Option<N>, InvalidConfig> {
         self.given(name).then(|| self.number(name)).transpose()
+    }
+
+    #[cfg(feature = "http")]
+    fn topic(&self, name: &str) -> Result<String, InvalidConfig> {
+        let topic = self.text(name).unwrap_or_default().trim();
+        kalda_model::validate_topic_name(topic)
+            .map_err(|why| self.invalid(name, &why.to_string()))?;
+        Ok(topic.to_owned())
     }
 
     /// A time in milliseconds.

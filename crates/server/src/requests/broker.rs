@@ -21,7 +21,10 @@ use crate::requests::connection::{Peer, RequestMemory};
 use crate::requests::console;
 use crate::requests::handlers::fetch::FetchSessions;
 use crate::requests::metrics::{ConnectionMetrics, RequestMetrics, Traces};
+#[cfg(feature = "http")]
+use crate::requests::registry::SchemaRegistry;
 use crate::requests::reported::Reported;
+use crate::requests::schema_checks::SchemaChecks;
 
 /// The maximum number of fetches that search for consoles at the same time.
 const SEARCHES_MAX: usize = 2;
@@ -48,6 +51,8 @@ pub(crate) struct Broker {
     pub(crate) clients: Clients,
     /// The history and the alerts of this node.
     pub(crate) watch: Arc<Watch>,
+    #[cfg(feature = "http")]
+    pub(crate) registry: SchemaRegistry,
     warned_of_localhost: AtomicBool,
 }
 
@@ -61,6 +66,7 @@ pub(crate) struct Clients {
     /// The clients whose refused connections are in the log.
     pub(crate) reported: Reported,
     pub(crate) fetch_sessions: FetchSessions,
+    pub(crate) schema_checks: SchemaChecks,
     /// The places for searches of consoles.
     pub(crate) searches: Semaphore,
     pub(crate) metrics: Arc<RequestMetrics>,
@@ -90,6 +96,7 @@ impl Broker {
             request_memory: RequestMemory::new(request_memory_max),
             reported: Reported::default(),
             fetch_sessions: sessions,
+            schema_checks: SchemaChecks::default(),
             searches: Semaphore::new(SEARCHES_MAX),
             metrics: RequestMetrics::new(clock, traces, event_loops(config)),
             connections: ConnectionMetrics::default(),
@@ -106,6 +113,8 @@ impl Broker {
             replicas,
             cluster,
             clients,
+            #[cfg(feature = "http")]
+            registry: SchemaRegistry::default(),
             warned_of_localhost: AtomicBool::new(false),
             node,
         })
@@ -118,6 +127,7 @@ impl Broker {
         self.cluster.access_control.update(&before, &image);
         self.cluster.quotas.update(&before, &image);
         self.clients.telemetry.update(&before, &image);
+        self.clients.schema_checks.update(&before, &image);
         self.node.publish(image, end);
     }
 

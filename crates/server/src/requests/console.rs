@@ -25,6 +25,8 @@ const TRUST: &[&str] = &[
     "ssl.truststore.certificates",
 ];
 
+/// A query has one name of Kafka's protocol at most.
+const QUERY_BYTES_MAX: usize = 64 * 1024;
 /// The file of the history in the first log directory. Kafka ignores it.
 const HISTORY: &str = "kalda-history";
 
@@ -59,6 +61,13 @@ pub(crate) fn watch(node: &Node) -> Arc<Watch> {
 /// # Errors
 /// The client may not describe the subject.
 pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, ErrorCode> {
+    #[cfg(feature = "http")]
+    if let Some(query) = query.strip_prefix("registry ") {
+        return Box::pin(super::registry::select(cx, query)).await;
+    }
+    if query.len() > QUERY_BYTES_MAX {
+        return Ok(String::new());
+    }
     let Some(query) = NodeQuery::parse(query) else { return Ok(String::new()) };
     let access = cx.access();
     match &query {

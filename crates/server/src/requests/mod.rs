@@ -13,4 +13,7 @@ pub(crate) mod handlers;
 pub(crate) mod http;
 pub(crate) mod message_sets;
 pub(crate) mod metrics;
+#[cfg(feature = "http")]
+pub(crate) mod registry;
 pub(crate) mod reported;
+pub(crate) mod schema_checks;

@@ -13,9 +13,12 @@ use kalda_security::Principal;
 use tokio::time::Instant;
 
 use super::node::{Attach, ThisNode};
-use crate::cluster::security::{HttpLogins, ListenerSecurity, LoggedIn};
+use crate::cluster::security::{
+    Caller, HttpLogins, LastAllowed, ListenerSecurity, LoggedIn, OwnRow,
+};
 use crate::config::settings::HttpPort;
 use crate::requests::broker::Broker;
+use crate::requests::registry;
 
 /// A bound port.
 #[derive(Clone, Copy)]
@@ -84,7 +87,9 @@ impl Gate {
                 (Some(user), HttpPort::Api) => {
                     self.api.respond(request, self.sender(user, from)).await
                 }
-                (Some(_), HttpPort::Registry) => Failure::new(404, "Not Found").response(),
+                (Some(user), HttpPort::Registry) => {
+                    Box::pin(self.registry(request, user, from)).await
+                }
             },
         };
         Sites::label(origin, response.headers_mut());
@@ -122,6 +127,27 @@ impl Gate {
             user: User { principal, address },
             login_ends: lifetime.and_then(|time| Instant::now().checked_add(time)),
             scheme: from.port.scheme(),
+        }
+    }
+
+    async fn registry(
+        &self,
+        request: Request<Upload>,
+        user: LoggedIn,
+        from: &Visitor,
+    ) -> Response<Body> {
+        let (head, mut upload) = request.into_parts();
+        let caller = Caller {
+            principal: user.principal,
+            address: from.address,
+            client_id: None,
+            has_token: false,
+            allowed: LastAllowed::default(),
+            row: OwnRow::default(),
+        };
+        match upload.whole(registry::BODY_BYTES_MAX).await {
+            Ok(body) => registry::respond(&self.broker, &caller, &head, body).await.map(Body::from),
+            Err(failure) => failure.response(),
         }
     }
 

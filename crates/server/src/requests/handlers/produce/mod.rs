@@ -5,8 +5,10 @@
 //!
 //! The request is read in the receive buffer, and the response is written during the appends
 //! ([`kalda_protocol::produce`]), so a request that does not wait allocates no memory. A request
-//! that needs a transaction coordinator is copied first, and then appended in the same way.
+//! that needs a transaction coordinator or the schema registry is copied first, and then appended in
+//! the same way.
 
+mod schema_ids;
 mod trace_parent;
 mod verified;
 
@@ -35,6 +37,7 @@ use crate::requests::broker::Broker;
 use crate::requests::connection::{EncodedResponse, Frame, Peer};
 use crate::requests::dispatch::{InPlace, LaterResponse, Refusal, RequestContext, Served};
 use crate::requests::gate::{self, Admitted, Spent, Usage};
+use schema_ids::Refusals;
 use verified::Verified;
 
 /// From this version on, topics have ids instead of names.
@@ -62,11 +65,18 @@ pub(crate) fn serve_in_place(
     start: usize,
 ) -> Result<Option<InPlace>, Refusal> {
     let request = ProduceView::read(&frame[admitted.body_at..], admitted.version)?;
-    if verified::is_needed(&request) {
+    if verified::is_needed(&request) || schema_ids::are_checked(broker, admitted.version, &request)
+    {
         admitted.postpone();
         return Ok(None);
     }
-    let producing = Producing { broker, peer, admitted: &admitted, verified: &Verified::default() };
+    let producing = Producing {
+        broker,
+        peer,
+        admitted: &admitted,
+        verified: &Verified::default(),
+        refusals: None,
+    };
     Ok(Some(match producing.append_all(&request, out, start)? {
         Appended::Silent => InPlace::Silent,
         Appended::Complete => InPlace::Written,
@@ -82,9 +92,19 @@ pub(crate) async fn serve(
     mut out: BytesMut,
 ) -> Result<Served, Refusal> {
     let request = ProduceView::read(&frame.body[admitted.body_at..], admitted.version)?;
+    let refusals = match schema_ids::are_checked(&cx.broker, cx.version, &request) {
+        true => Some(Box::pin(schema_ids::refusals(&cx, &request)).await),
+        false => None,
+    };
     let verified = Verified::of(&cx, &request).await;
     let (broker, peer) = (&cx.broker, &cx.peer);
-    let producing = Producing { broker, peer, admitted: &admitted, verified: &verified };
+    let producing = Producing {
+        broker,
+        peer,
+        admitted: &admitted,
+        verified: &verified,
+        refusals: refusals.as_ref(),
+    };
     Ok(match producing.append_all(&request, &mut out, 0)? {
         Appended::Silent => Served::Silent,
         Appended::Complete => Served::Now(EncodedResponse::from_encoded(out)),
@@ -160,6 +180,7 @@ struct Producing<'a> {
     peer: &'a Peer,
     admitted: &'a Admitted,
     verified: &'a Verified,
+    refusals: Option<&'a Refusals>,
 }
 
 impl Producing<'_> {
@@ -272,6 +293,9 @@ impl Producing<'_> {
         let hosted = hosted(self.broker, topic, partition.index)?;
         if self.broker.clients.metrics.traces.are_sent() && self.admitted.parent.get().is_none() {
             self.admitted.parent.set(trace_parent::of_first_record(partition.records));
+        }
+        if let Some(refused) = self.refusals.and_then(|all| all.get(&appending.slot)) {
+            return Err(refused.clone());
         }
         if self.broker.replicas.space.refuses_producers(&hosted) {
             return Err(AppendRefused {

@@ -1,0 +1,65 @@
+//! Checks the schema ids of a request before its first append, because that may need the leader of the
+//! registry's topic.
+
+use std::collections::BTreeMap;
+
+use kalda_partitions::hosted::AppendRefused;
+use kalda_protocol::produce::ProduceView;
+use kalda_security::{Operation, ResourceKind};
+
+use super::{hosted, known};
+use crate::requests::broker::Broker;
+use crate::requests::dispatch::RequestContext;
+#[cfg(feature = "http")]
+use crate::requests::registry::check_batch;
+
+/// The refused batches by their position in the request.
+pub(super) type Refusals = BTreeMap<usize, AppendRefused>;
+
+pub(super) fn are_checked(broker: &Broker, version: i16, request: &ProduceView<'_>) -> bool {
+    let checks = &broker.clients.schema_checks;
+    checks.has_topics() && {
+        let image = broker.node.image();
+        request
+            .topics()
+            .any(|it| known(version, &image, &it).is_ok_and(|it| checks.of(&it.name).is_some()))
+    }
+}
+
+pub(super) async fn refusals(cx: &RequestContext, request: &ProduceView<'_>) -> Refusals {
+    let (image, mut refusals) = (cx.broker.node.image(), Refusals::new());
+    let mut slots = 0..;
+    for topic in request.topics() {
+        for (data, slot) in topic.partitions().zip(&mut slots) {
+            // What is unknown or forbidden now stays refused, or it could be appended without a check.
+            let check = async {
+                let topic = known(cx.version, &image, &topic)?;
+                let Some(checks) = cx.broker.clients.schema_checks.of(&topic.name) else {
+                    return Ok(());
+                };
+                if !cx.access().shows(Operation::Write, ResourceKind::Topic, &topic.name) {
+                    return Err(kalda_protocol::ErrorCode::TopicAuthorizationFailed.into());
+                }
+                let partition = hosted(&cx.broker, topic, data.index)?;
+                check_batch(&cx.broker, &partition, &checks, data.records.unwrap_or_default()).await
+            };
+            refusals.extend(check.await.err().map(|refused| (slot, refused)));
+        }
+    }
+    refusals
+}
+
+/// A build without the registry lets nothing through unchecked.
+#[cfg(not(feature = "http"))]
+async fn check_batch(
+    _: &Broker,
+    _: &kalda_partitions::HostedPartition,
+    _: &crate::requests::schema_checks::Checks,
+    _: &[u8],
+) -> Result<(), AppendRefused> {
+    let message = "The topic checks schemas, and this broker was built without the feature `http`.";
+    Err(AppendRefused {
+        message: Some(message.to_owned()),
+        ..kalda_protocol::ErrorCode::InvalidRecord.into()
+    })
+}

@@ -1,0 +1,78 @@
+//! Runs decisions with the ACLs of their client, and keeps long work off the event loops.
+
+use std::sync::Arc;
+
+use kalda_protocol::ApiKey;
+use kalda_registry::{Action, AllRights, Code, Error, Request, Resource, Rights};
+use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
+use tokio::sync::oneshot;
+
+use super::Decided;
+use super::copy::Snapshot;
+use crate::cluster::security::{Access, Caller, Place};
+use crate::requests::broker::Broker;
+
+/// Without a `caller`, the node that received the request has checked the rights.
+pub(super) async fn decide(
+    broker: &Arc<Broker>,
+    snapshot: Snapshot,
+    request: &Arc<Request>,
+    caller: Option<&Caller>,
+) -> Result<Decided, Error> {
+    let (cluster, own, caller) =
+        (Arc::clone(&broker.cluster), Arc::clone(request), caller.cloned());
+    let decide = move || {
+        let access = caller
+            .as_ref()
+            .map(|it| cluster.access_control.of(it, ApiKey::DescribeCluster, Place::Clients));
+        let rights: &dyn Rights = access.as_ref().map_or(&AllRights, |it| it);
+        let decision = snapshot.registry.decide(&own, rights, &cluster.node.cluster_id);
+        Decided { at: snapshot.at, decision }
+    };
+    if request.is_quick() {
+        return Ok(decide());
+    }
+    // The thread has the place, because it goes on when its client leaves.
+    let place = Arc::clone(&broker.registry.workers).acquire_owned().await;
+    aside(broker, move || (decide(), place).0).await
+}
+
+/// Runs `work` on a thread. A panic costs only this request.
+pub(super) async fn aside<T: Send + 'static>(
+    broker: &Broker,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Error> {
+    let (sender, result) = oneshot::channel();
+    let started =
+        broker.node.threads.run("kalda-schemas", Box::new(move || drop(sender.send(work()))));
+    started
+        .map_err(|error| Code::Store.with(format!("The node cannot start a thread: {error}")))?;
+    result
+        .await
+        .map_err(|_| Code::Store.with("The request has failed; the log of the node says why."))
+}
+
+impl Rights for Access<'_> {
+    fn allows(&self, action: Action, resource: Resource<'_>) -> bool {
+        let operation = match action {
+            Action::Describe => Operation::Describe,
+            Action::Write => Operation::Write,
+            Action::Delete => Operation::Delete,
+            Action::AlterConfigs => Operation::AlterConfigs,
+        };
+        let (kind, name) = named(resource);
+        Access::allows(self, operation, kind, name)
+    }
+
+    fn shows(&self, resource: Resource<'_>) -> bool {
+        let (kind, name) = named(resource);
+        Access::shows(self, Operation::Describe, kind, name)
+    }
+}
+
+fn named(resource: Resource<'_>) -> (ResourceKind, &str) {
+    match resource {
+        Resource::Cluster => (ResourceKind::Cluster, CLUSTER_NAME),
+        Resource::Topic(name) => (ResourceKind::Topic, name),
+    }
+}
