@@ -15,6 +15,7 @@ use crate::config::AdvertisedHost;
 use crate::config::connections::{event_loops, known_hosts};
 use crate::coordinators::Coordinators;
 use crate::node::Node;
+use crate::node::watched::Watched;
 use crate::replicas::Replicas;
 use crate::requests::client_telemetry::ClientTelemetry;
 use crate::requests::connection::{Peer, RequestMemory};
@@ -65,6 +66,8 @@ pub(crate) struct Clients {
     pub(crate) request_memory: Arc<RequestMemory>,
     /// The clients whose refused connections are in the log.
     pub(crate) reported: Reported,
+    /// Changes when the metadata loses a SCRAM password.
+    pub(crate) removed_passwords: Watched<()>,
     pub(crate) fetch_sessions: FetchSessions,
     pub(crate) schema_checks: SchemaChecks,
     /// The places for searches of consoles.
@@ -95,6 +98,7 @@ impl Broker {
             known_hosts: known_hosts(config),
             request_memory: RequestMemory::new(request_memory_max),
             reported: Reported::default(),
+            removed_passwords: Watched::default(),
             fetch_sessions: sessions,
             schema_checks: SchemaChecks::default(),
             searches: Semaphore::new(SEARCHES_MAX),
@@ -128,7 +132,14 @@ impl Broker {
         self.cluster.quotas.update(&before, &image);
         self.clients.telemetry.update(&before, &image);
         self.clients.schema_checks.update(&before, &image);
+        let has_lost_password = !image.shares_security_with(&before)
+            && before
+                .scram_credentials()
+                .any(|it| image.scram_credential(&it.name, it.mechanism).is_none());
         self.node.publish(image, end);
+        if has_lost_password {
+            self.clients.removed_passwords.replace(());
+        }
     }
 
     /// Whether `peer` is connected to a controller listener.

@@ -109,11 +109,16 @@ impl Shard {
     pub(crate) async fn run(mut self, broker: Arc<Broker>) {
         let open = Rc::new(OpenConnections::new(Arc::clone(&self.connections)));
         let sweep = tokio::task::spawn_local(sweep(Arc::clone(&broker), Rc::clone(&open)));
+        let mut removed = broker.clients.removed_passwords.subscribe();
         let mut number = 0_u64;
         loop {
             let assigned = tokio::select! {
                 biased;
                 () = broker.node.stopping() => None,
+                () = removed.changed() => {
+                    open.cut_removed_users(&broker);
+                    continue;
+                }
                 assigned = self.receiver.recv() => assigned,
             };
             match assigned {
@@ -266,6 +271,17 @@ impl OpenConnections {
     fn close_all(&self) {
         for peer in self.peers.borrow().values() {
             peer.close();
+        }
+    }
+
+    /// Closes the connections whose SCRAM password no longer exists.
+    fn cut_removed_users(&self, broker: &Broker) {
+        let image = broker.node.image();
+        for peer in self.peers.borrow().values() {
+            if peer.login.as_ref().is_some_and(|login| login.is_revoked(&image)) {
+                tracing::info!("closed the connection of {}: its user was removed", peer.remote);
+                peer.cut();
+            }
         }
     }
 

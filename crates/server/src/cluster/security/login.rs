@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use kalda_metadata::Image;
 use kalda_model::{MonotonicMs, Offset};
 use kalda_protocol::stored::metadata::{MetadataRecord, UserScramCredentialRecord};
 use kalda_protocol::{ApiKey, ErrorCode};
@@ -46,6 +47,8 @@ struct Exchange {
     mechanism: Mechanism,
     server: SaslServer,
     has_headers: bool,
+    /// Whether the SCRAM users come from the metadata, and not from `storage format`.
+    has_metadata: bool,
     /// The session that the client renews.
     before: Option<Session>,
 }
@@ -56,6 +59,15 @@ struct Session {
     mechanism: Mechanism,
     begun_ms: MonotonicMs,
     ends_ms: Option<MonotonicMs>,
+    is_token: bool,
+}
+
+impl Session {
+    /// Whether the session began with a SCRAM password that this metadata does not have.
+    fn is_revoked(&self, image: &Image) -> bool {
+        let Mechanism::Scram(scram) = self.mechanism else { return false };
+        !self.is_token && image.scram_credential(&self.principal.name, scram.code()).is_none()
+    }
 }
 
 /// The response to one message of an exchange.
@@ -71,6 +83,11 @@ pub(crate) struct Reply {
 }
 
 impl Reply {
+    fn challenge(bytes: Vec<u8>) -> Self {
+        let error = ErrorCode::None;
+        Self { error, message: None, bytes, session_lifetime_ms: 0, logged_in: None }
+    }
+
     fn refused(error: ErrorCode, message: &str) -> Self {
         let message = Some(message.to_owned());
         Self { error, message, bytes: Vec::new(), session_lifetime_ms: 0, logged_in: None }
@@ -89,6 +106,11 @@ impl Login {
     /// Whether the client is logged in, perhaps with a session that has ended.
     pub(crate) fn is_done(&self) -> bool {
         matches!(&*self.state.lock(), State::Done(_))
+    }
+
+    /// Whether the user was removed after the login.
+    pub(crate) fn is_revoked(&self, image: &Image) -> bool {
+        matches!(&*self.state.lock(), State::Done(session) if session.is_revoked(image))
     }
 
     /// Whether the next message of the client has no header.
@@ -138,8 +160,8 @@ impl Login {
             return Err(ErrorCode::UnsupportedSaslMechanism);
         };
         let image = cluster.node.image();
-        let first =
-            if image.end_offset == Offset::ZERO { first_users(&cluster.node) } else { Vec::new() };
+        let has_metadata = image.end_offset != Offset::ZERO;
+        let first = if has_metadata { Vec::new() } else { first_users(&cluster.node) };
         let accounts = Accounts {
             security: Arc::clone(&self.security),
             tokens: Arc::clone(&cluster.tokens),
@@ -150,7 +172,7 @@ impl Login {
         cluster.node.rng.fill(&mut nonce);
         let mechanism = enabled.mechanism;
         let server = SaslServer::new(mechanism, Arc::new(accounts), nonce);
-        *state = State::Exchange(Exchange { mechanism, server, has_headers, before });
+        *state = State::Exchange(Exchange { mechanism, server, has_headers, has_metadata, before });
         Ok(())
     }
 
@@ -196,15 +218,7 @@ impl Login {
         };
         let (bytes, principal, lifetime_ms, is_token) =
             match exchange.server.step(bytes, node.clock.wall_ms().0) {
-                Ok(Step::Continue(bytes)) => {
-                    return Reply {
-                        error: ErrorCode::None,
-                        message: None,
-                        bytes,
-                        session_lifetime_ms: 0,
-                        logged_in: None,
-                    };
-                }
+                Ok(Step::Continue(bytes)) => return Reply::challenge(bytes),
                 Ok(Step::Done { bytes, principal, lifetime_ms, is_token }) => {
                     (bytes, principal, lifetime_ms, is_token)
                 }
@@ -241,7 +255,13 @@ impl Login {
         let ends_ms = lifetime_ms.map(|ms| begun_ms + ms);
         let session_lifetime_ms = lifetime_ms.unwrap_or(0);
         let logged_in = Some((principal.clone(), is_token));
-        *state = State::Done(Session { principal, mechanism, begun_ms, ends_ms });
+        let session = Session { principal, mechanism, begun_ms, ends_ms, is_token };
+        // The exchange knows the users of the moment when it began.
+        if exchange.has_metadata && session.is_revoked(&node.image()) {
+            *state = State::Failed;
+            return Reply::refused(ErrorCode::SaslAuthenticationFailed, "The user was removed");
+        }
+        *state = State::Done(session);
         Reply { error: ErrorCode::None, message: None, bytes, session_lifetime_ms, logged_in }
     }
 }
