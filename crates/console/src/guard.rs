@@ -115,6 +115,7 @@ mod tests {
         let settings = Settings {
             access,
             hosts: vec!["console.example".to_owned()],
+            cluster_name: String::new(),
             allows_changes: true,
             registry: None,
         };

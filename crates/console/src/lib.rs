@@ -7,12 +7,14 @@
 mod api;
 mod assets;
 mod body;
+pub mod group_offsets;
 mod guard;
 mod history;
 mod records;
 mod remote;
 pub mod schemas;
 mod sessions;
+pub mod users;
 mod watch;
 
 use std::net::IpAddr;
@@ -52,6 +54,8 @@ pub struct Settings {
     /// `console.hosts`: the names under which browsers may reach the console, besides `localhost` and
     /// addresses.
     pub hosts: Vec<String>,
+    /// `console.cluster.name`; may be empty.
+    pub cluster_name: String,
     /// `console.write.enable`.
     pub allows_changes: bool,
     /// `console.schema.registry.url`.

@@ -40,6 +40,10 @@ impl Failure {
         Self { status: StatusCode::TOO_MANY_REQUESTS, text: text.to_owned() }
     }
 
+    pub(super) fn needs_login(&self) -> bool {
+        self.status == StatusCode::UNAUTHORIZED
+    }
+
     pub(super) fn response(&self) -> Response<Body> {
         let mut response = super::json(&json!({ "error": self.text }));
         *response.status_mut() = self.status;

@@ -5,89 +5,87 @@ use std::collections::{BTreeMap, BTreeSet};
 use kalda_client::admin::{
     GroupDescription, GroupListing, GroupMember, ShareGroupDescription, StreamsGroupDescription,
 };
-use kalda_client::{Admin, CommittedOffsets, Error, OffsetSpec};
+use kalda_client::{Admin, Error, OffsetSpec};
 use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
 use serde_json::{Value, json};
-use tokio::task::JoinSet;
 
 use super::{Call, Failure};
+use crate::group_offsets;
 
 /// The maximum number of groups in the list whose lag is computed.
 const LAGS_MAX: usize = 10_000;
-/// The maximum number of concurrent requests for offsets.
-const AT_ONCE: usize = 16;
 
-/// `GET /api/groups`: all groups, or those whose name contains `search`.
+/// `GET /api/groups`: all groups, or those whose name has all words of `search`, or those with offsets in
+/// `topic`. Their lag is then that in the topic.
 pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
     let admin = call.admin();
-    let search = call.parameters.text("search").unwrap_or_default();
+    let search = call.parameters.text("search").unwrap_or_default().to_lowercase();
+    let topic = call.parameters.text("topic");
     let mut groups = admin.list_groups().await?;
-    groups.retain(|group| group.group_id.contains(search));
-    let lags = lags(&admin, &groups).await?;
-    let rows = groups.iter().map(|group| {
-        json!({
+    groups.retain(|it| {
+        search.split_whitespace().all(|word| it.group_id.to_lowercase().contains(word))
+    });
+    let lags = lags(&admin, &groups[..groups.len().min(LAGS_MAX)], topic).await?;
+    let rows = groups.iter().filter_map(|group| {
+        let lags = lags.get(&group.group_id);
+        if topic.is_some() && lags.is_none_or(Vec::is_empty) {
+            return None;
+        }
+        let behind = lags.into_iter().flatten().filter(|it| it.lag > 0);
+        Some(json!({
             "id": group.group_id,
             "state": group.state,
             "type": group.group_type,
             "isOfConsumers": group.is_of_consumers(),
-            "lag": lags.get(&group.group_id),
-        })
+            "lag": lags.map(|lags| lags.iter().map(|it| it.lag).sum::<i64>()),
+            "worst": behind.max_by_key(|it| it.lag).map(|it| {
+                json!({ "topic": &*it.at.topic, "partition": it.at.partition, "offset": it.offset })
+            }),
+        }))
     });
     // The page must not take the rest for groups without a lag.
     Ok(json!({ "groups": rows.collect::<Vec<_>>(), "isLagComplete": groups.len() <= LAGS_MAX }))
 }
 
-/// How a group has read its partitions.
-enum Progress {
-    Offsets(CommittedOffsets),
-    /// Of a share group, which knows its lag.
-    Lag(i64),
+/// Where a group is in a partition.
+struct Position {
+    at: TopicPartition,
+    offset: i64,
+    lag: i64,
 }
 
-/// The records that each group has not read. Groups that the user may not read are left out.
-async fn lags(admin: &Admin, groups: &[GroupListing]) -> Result<BTreeMap<String, i64>, Failure> {
-    let (mut found, mut jobs) = (BTreeMap::new(), JoinSet::new());
-    for group in groups.iter().take(LAGS_MAX) {
-        let is_shared = group.group_type.eq_ignore_ascii_case("share");
-        if !is_shared
-            && !group.is_of_consumers()
-            && !group.group_type.eq_ignore_ascii_case("streams")
-        {
-            continue;
-        }
-        if jobs.len() >= AT_ONCE {
-            found.extend(jobs.join_next().await.and_then(Result::ok).flatten());
-        }
-        let (admin, id) = (admin.clone(), group.group_id.clone());
-        jobs.spawn_local(async move {
-            let progress = match is_shared {
-                true => {
-                    let offsets = admin.list_share_group_offsets(&id).await.ok()?;
-                    Progress::Lag(offsets.iter().filter_map(|it| it.lag).sum())
-                }
-                false => Progress::Offsets(admin.list_group_offsets(&id).await.ok()?),
-            };
-            Some((id, progress))
+/// The positions of each group. Groups that the user may not read are left out.
+async fn lags(
+    admin: &Admin,
+    groups: &[GroupListing],
+    topic: Option<&str>,
+) -> Result<BTreeMap<String, Vec<Position>>, Failure> {
+    let is_wanted = |at: &TopicPartition| topic.is_none_or(|topic| &*at.topic == topic);
+    let is = |group: &GroupListing, kind: &str| group.group_type.eq_ignore_ascii_case(kind);
+    let committing = groups.iter().filter(|it| it.is_of_consumers() || is(it, "streams"));
+    let ids: Vec<String> = committing.map(|group| group.group_id.clone()).collect();
+    let committed = group_offsets::of(admin, &ids).await;
+    let read = committed.values().flatten().flat_map(|offsets| offsets.keys());
+    let ends = ends(admin, read.filter(|at| is_wanted(at)).cloned()).await?;
+    let mut all = BTreeMap::new();
+    for (id, offsets) in committed {
+        let Ok(offsets) = offsets else { continue };
+        let positions = offsets.into_iter().filter_map(|(at, offset)| {
+            Some(Position { lag: (ends.get(&at)? - offset).max(0), at, offset })
         });
+        all.insert(id, positions.collect());
     }
-    found.extend(jobs.join_all().await.into_iter().flatten());
-    let read = found.values().filter_map(|progress| match progress {
-        Progress::Offsets(offsets) => Some(offsets.keys()),
-        Progress::Lag(_) => None,
-    });
-    let partitions: BTreeSet<&TopicPartition> = read.flatten().collect();
-    let ends = ends(admin, partitions.into_iter().cloned()).await?;
-    let lag = |progress| match progress {
-        Progress::Lag(lag) => lag,
-        Progress::Offsets(offsets) => {
-            let lag = |(at, offset): (_, &kalda_client::CommittedOffset)| {
-                ends.get(at).map(|end| (end - offset.offset).max(0))
-            };
-            offsets.iter().filter_map(lag).sum()
-        }
-    };
-    Ok(found.into_iter().map(|(id, progress)| (id, lag(progress))).collect())
+    // A share group knows its lag.
+    for group in groups.iter().filter(|it| is(it, "share")) {
+        let Ok(offsets) = admin.list_share_group_offsets(&group.group_id).await else { continue };
+        let positions =
+            offsets.into_iter().filter(|it| is_wanted(&it.partition)).filter_map(|it| {
+                Some(Position { offset: it.start_offset?, lag: it.lag?, at: it.partition })
+            });
+        all.insert(group.group_id.clone(), positions.collect());
+    }
+    Ok(all)
 }
 
 /// The ends of partitions. Those of deleted topics are left out.

@@ -1,5 +1,6 @@
 //! The JSON interface of the pages: one file for each subject.
 
+mod access;
 mod cluster;
 mod failure;
 mod groups;
@@ -9,6 +10,7 @@ mod reset;
 mod schemas;
 mod session;
 mod settings;
+mod topic_changes;
 mod topics;
 mod transactions;
 mod watch;
@@ -101,6 +103,13 @@ where
         (Method::GET, ["topics", topic]) => topics::describe(&call, topic).await,
         (Method::GET, ["topics", topic, "records"]) => return records::respond(&call, topic).await,
         (Method::POST, ["topics", topic, "records"]) => produce::send(&call, topic).await,
+        (Method::POST, ["topics"]) => topic_changes::create(&call).await,
+        (Method::POST, ["topics", topic, "settings"]) => topic_changes::set(&call, topic).await,
+        (Method::POST, ["topics", topic, "partitions"]) => topic_changes::grow(&call, topic).await,
+        (Method::POST, ["topics", topic, "delete"]) => topic_changes::delete(&call, topic).await,
+        (Method::GET, ["access"]) => access::list(&call).await,
+        (Method::POST, ["users", action]) => access::change_user(&call, action).await,
+        (Method::POST, ["acls", action]) => access::change_acl(&call, action).await,
         (Method::GET, ["groups"]) => groups::list(&call).await,
         (Method::GET, ["groups", group]) => groups::describe(&call, group).await,
         (Method::POST, ["groups", group, "preview"]) => reset::preview(&call, group).await,
@@ -113,6 +122,12 @@ where
         (Method::POST, ["transactions", "abort"]) => transactions::abort(&call).await,
         _ => Err(Failure::missing("there is no such page")),
     };
+    // The brokers no longer accept the password of this session.
+    if value.as_ref().is_err_and(Failure::needs_login)
+        && let Some(token) = session::token(&head.headers)
+    {
+        console.sessions.log_out(&token);
+    }
     value.map(|value| json(&value))
 }
 

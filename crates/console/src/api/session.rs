@@ -54,6 +54,7 @@ fn describe(console: &Console, token: Option<&str>) -> Value {
         "isReady": account.is_some(),
         "needsLogin": console.sessions.needs_login(),
         "allowsChanges": console.settings.allows_changes,
+        "clusterName": console.settings.cluster_name,
         "bootstrap": console.sessions.target.bootstrap,
         "version": env!("CARGO_PKG_VERSION"),
     })

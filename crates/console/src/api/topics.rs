@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_client::admin::{ConfigResource, ConfigSource, TopicDescription, TopicRef};
+use kalda_client::admin::{ConfigResource, ConfigSource, ResourceKind, TopicDescription, TopicRef};
 use kalda_client::{Admin, OffsetSpec};
 use kalda_model::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ use super::settings::entry_json;
 use super::{Call, Failure};
 
 /// The maximum number of partitions in one response of a broker.
-const PARTITIONS_AT_ONCE: i32 = 2_000;
+pub(super) const PARTITIONS_AT_ONCE: i32 = 2_000;
 
 /// `GET /api/topics`
 pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
@@ -72,11 +72,12 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
     let (earliest, latest) = (all(OffsetSpec::Earliest), all(OffsetSpec::Latest));
     let resource = ConfigResource::topic(topic);
     let topics = [described.clone()];
-    let (starts, ends, settings, sizes) = tokio::join!(
+    let (starts, ends, settings, sizes, allowed) = tokio::join!(
         admin.list_offsets(&earliest),
         admin.list_offsets(&latest),
         admin.describe_configs(&resource),
         sizes(&admin, &topics),
+        admin.allowed_operations(ResourceKind::Topic, topic),
     );
     let (starts, ends) = (starts?, ends?);
     let partitions = described.partitions.iter().map(|it| {
@@ -95,6 +96,8 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
             "size": sizes.as_ref().and_then(|sizes| sizes.get(&name)),
         })
     });
+    let names: Vec<String> = settings.iter().flatten().map(|it| it.name.clone()).collect();
+    let allowed: Vec<&str> = allowed?.iter().map(|operation| operation.name()).collect();
     let settings = settings.map_or_else(
         |error| json!({ "error": error.to_string() }),
         |all| {
@@ -108,5 +111,7 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
         "isInternal": described.is_internal,
         "partitions": partitions.collect::<Vec<_>>(),
         "settings": settings,
+        "settingNames": names,
+        "allowed": allowed,
     }))
 }

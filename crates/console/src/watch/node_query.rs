@@ -15,6 +15,8 @@ pub enum NodeQuery {
     Clients,
     /// What each client has sent and received, and its connections.
     Activity,
+    /// The name of each topic with the bytes that producers have written and consumers have read.
+    TopicBytes,
     /// The history of the node in the last hours.
     Node(i64),
     /// That of a topic.

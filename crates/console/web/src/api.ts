@@ -6,6 +6,7 @@ export interface Session {
   isReady: boolean;
   needsLogin: boolean;
   allowsChanges: boolean;
+  clusterName: string;
   bootstrap: string;
   version: string;
 }

@@ -1,6 +1,7 @@
 // The frame around every page: login, navigation and shortcuts.
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 import { type Session, get, post, useOutdated } from "./api";
+import { Access } from "./pages/access";
 import { Clients } from "./pages/clients";
 import { Cluster } from "./pages/cluster";
 import { Group } from "./pages/group";
@@ -13,7 +14,8 @@ import { Topic } from "./pages/topic";
 import { Topics } from "./pages/topics";
 import { Transactions } from "./pages/transactions";
 import { type Place, go, usePlace } from "./router";
-import { Dialog, Empty, Problem, SessionContext } from "./ui";
+import { Dialog, Empty, Problem, SessionContext, clusterName } from "./ui";
+import { ZONES, chooseZone, chosenZone, zoneName } from "./zone";
 
 // The path, the name, the second key of the shortcut, and the icon.
 const PAGES = [
@@ -24,6 +26,7 @@ const PAGES = [
   ["clients", "Clients", "l", "M4 5h16v11H4zM9 20h6M12 16v4"],
   ["moves", "Moves", "m", "M4 8h14l-3-3M20 16H6l3 3"],
   ["transactions", "Transactions", "x", "M5 12l4 4L19 6"],
+  ["access", "Access", "a", "M6 11h12v9H6zM9 11V8a3 3 0 0 1 6 0v3"],
   ["settings", "Settings", "s", "M4 7h9M17 7h3M4 17h3M11 17h9M15 5v4M9 15v4"],
 ] as const;
 
@@ -36,6 +39,7 @@ function page({ parts, query }: Place) {
   if (kind === "clients") return <Clients />;
   if (kind === "moves") return <Moves />;
   if (kind === "transactions") return <Transactions />;
+  if (kind === "access") return <Access />;
   if (kind === "settings") return <Settings />;
   return <Empty title="There is no such page" />;
 }
@@ -63,7 +67,13 @@ export function App() {
   }, [shown]);
   if (error) return <Problem>{error}</Problem>;
   if (!session) return null;
-  if (!session.isReady) return <Login onLogin={setSession} />;
+  if (!session.isReady) {
+    return (
+      <main class="alone">
+        <Login cluster={session.clusterName} onLogin={setSession} />
+      </main>
+    );
+  }
   return (
     <SessionContext.Provider value={session}>
       <a class="skip" href="#main">
@@ -72,7 +82,9 @@ export function App() {
       <aside>
         <a class="brand" href="/">
           <img src="/assets/icon.svg" alt="" width="26" height="26" />
-          Kalda
+          <span>
+            Kalda <small>{clusterName(session)}</small>
+          </span>
         </a>
         <nav aria-label="Pages">
           {PAGES.map(([path, name, , icon]) => (
@@ -113,6 +125,7 @@ function Account({ session, onChange, onKeys }: { session: Session; onChange: (s
         {session.user ?? "No login"}
         <small>{session.allowsChanges ? "can make changes" : "read-only"}</small>
       </span>
+      <Zone />
       <button type="button" class="plain" aria-label="Keyboard shortcuts" title="Keyboard shortcuts" onClick={onKeys}>
         ?
       </button>
@@ -128,12 +141,43 @@ function Account({ session, onChange, onKeys }: { session: Session; onChange: (s
   );
 }
 
+function Zone() {
+  const [isOpen, setOpen] = useState(false);
+  const choose = (zone: string) => {
+    chooseZone(zone);
+    // Draws the page again.
+    go(location.href, "replace");
+  };
+  return (
+    <>
+      <button type="button" class="plain" aria-label={`Time zone: ${zoneName()}`} title="Time zone" onClick={() => setOpen(true)}>
+        {zoneName().split("/").at(-1)}
+      </button>
+      {isOpen && (
+        <Dialog title="Time zone" onClose={() => setOpen(false)}>
+          <div class="fields">
+            <label>
+              Show and enter times in
+              <select value={chosenZone()} onChange={(event) => choose(event.currentTarget.value)}>
+                <option value="">the zone of this browser</option>
+                {ZONES.map((zone) => (
+                  <option>{zone}</option>
+                ))}
+              </select>
+            </label>
+          </div>
+        </Dialog>
+      )}
+    </>
+  );
+}
+
 /** `g t` goes to the topics, `/` to the search field, `?` shows the keys. */
 function useShortcuts(showKeys: () => void) {
   useEffect(() => {
     let isGoing = false;
     const press = (event: KeyboardEvent) => {
-      const isText = (event.target as Element).matches("input, textarea, select");
+      const isText = (event.target as Element).matches("input, textarea, select, dialog *");
       if (isText || event.ctrlKey || event.metaKey || event.altKey) return;
       const wasGoing = isGoing;
       isGoing = event.key === "g";

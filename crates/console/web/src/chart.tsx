@@ -1,6 +1,7 @@
 // A value over time.
 import { useState } from "preact/hooks";
 import { useData } from "./api";
+import { wallClock } from "./zone";
 
 export type Points = [number, number][];
 
@@ -39,7 +40,7 @@ function paths(points: Points, from: number, to: number, most: number): { line: 
 
 /** With the date if the chart is longer than a day. */
 function clock(at: number, span: number): string {
-  const text = new Date(at).toLocaleString("sv", { dateStyle: "short", timeStyle: "short" });
+  const text = wallClock(at).slice(0, 16);
   return span > 90_000_000 ? text.slice(5, 10) : text.slice(-5);
 }
 
@@ -60,7 +61,7 @@ export function Chart({ name, points, format, hours }: { name: string; points: P
     setHovered(best);
   };
   const shown = points[hovered ?? points.length - 1];
-  const when = hovered !== undefined && shown ? new Date(shown[0]).toLocaleString("sv", { dateStyle: "short", timeStyle: "short" }) : undefined;
+  const when = hovered !== undefined && shown ? wallClock(shown[0]).slice(0, 16) : undefined;
   return (
     <figure class="chart">
       <figcaption>

@@ -1,4 +1,5 @@
 // Numbers and times for people.
+import { wallClock } from "./zone";
 
 const whole = new Intl.NumberFormat("en");
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
@@ -34,12 +35,17 @@ export function duration(ms: number | null | undefined): string {
 
 export function time(ms: number): string {
   if (ms < 0) return "no time";
-  const date = new Date(ms);
-  const clock = date.toLocaleTimeString("sv", { hour12: false }) + "." + String(date.getMilliseconds()).padStart(3, "0");
-  return date.toDateString() === new Date().toDateString() ? clock : `${date.toLocaleDateString("sv")} ${clock}`;
+  const text = `${wallClock(ms)}.${String(ms % 1000).padStart(3, "0")}`;
+  return text.startsWith(wallClock(Date.now()).slice(0, 11)) ? text.slice(11) : text;
 }
 
 /** "1 topic", "2 topics" */
 export function many(value: number, one: string, more = one + "s"): string {
   return `${count(value)} ${value === 1 ? one : more}`;
+}
+
+/** Whether a text has all words of a search, in any order and case. */
+export function matches(search: string, text: string): boolean {
+  const lower = text.toLowerCase();
+  return search.toLowerCase().split(/\s+/).every((word) => lower.includes(word));
 }

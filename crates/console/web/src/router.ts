@@ -1,5 +1,6 @@
 // The address bar is the state: a link shows another person the same page.
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { arrive, leave } from "./scroll";
 
 export interface Place {
   parts: string[];
@@ -14,8 +15,14 @@ function here(): Place {
 const CHANGED = "kalda-place";
 
 export function go(to: string, how: "push" | "replace" = "push"): void {
-  if (how === "push") history.pushState(null, "", to);
-  else history.replaceState(null, "", to);
+  const before = location.pathname;
+  if (how === "push") {
+    leave();
+    history.pushState(null, "", to);
+  } else {
+    history.replaceState(history.state, "", to);
+  }
+  if (location.pathname !== before) scrollTo(0, 0);
   dispatchEvent(new Event(CHANGED));
 }
 
@@ -35,14 +42,20 @@ export function setQuery(changes: Record<string, string | undefined>, how: "push
   go(location.pathname + (text ? "?" + text : ""), how);
 }
 
+/** A parameter of the address as the state of a control, so that it survives Back. */
+export function parameter(name: string): [string, (value: string) => void] {
+  return [here().query.get(name) ?? "", (value) => setQuery({ [name]: value })];
+}
+
 export function usePlace(): Place {
   const [place, setPlace] = useState(here);
+  useLayoutEffect(arrive, [place]);
   useEffect(() => {
     const update = () => setPlace(here());
     const click = (event: MouseEvent) => {
       const link = (event.target as Element).closest?.("a");
       const isPlain = event.button === 0 && !event.metaKey && !event.ctrlKey && !event.shiftKey && !event.altKey;
-      if (!link || !isPlain || link.target || link.origin !== location.origin || link.hasAttribute("download")) return;
+      if (!link || !isPlain || link.target || link.hash || link.origin !== location.origin || link.hasAttribute("download")) return;
       event.preventDefault();
       go(link.pathname + link.search);
       scrollTo(0, 0);

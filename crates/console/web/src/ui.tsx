@@ -1,8 +1,11 @@
 // The parts that pages are made of.
 import type { ComponentChildren } from "preact";
-import { useContext, useEffect, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { createContext } from "preact";
 import type { Session } from "./api";
+import { parameter } from "./router";
+
+export { type Column, Table } from "./table";
 
 export const SessionContext = createContext<Session>(null!);
 
@@ -10,10 +13,16 @@ export function useSession(): Session {
   return useContext(SessionContext);
 }
 
+/** Without a name, the address tells two clusters apart. */
+export function clusterName(session: Session): string {
+  return session.clusterName || session.bootstrap;
+}
+
 export function Header({ title, up, children }: { title: string; up?: [string, string]; children?: ComponentChildren }) {
+  const cluster = clusterName(useSession());
   useEffect(() => {
-    document.title = `${title} · Kalda`;
-  }, [title]);
+    document.title = `${title} · ${cluster} · Kalda`;
+  }, [title, cluster]);
   return (
     <header class="page">
       <div>
@@ -70,7 +79,7 @@ export function Empty({ title, children }: { title: string; children?: Component
 export function Waiting({ error }: { error?: string }) {
   if (error) return <Problem>{error}</Problem>;
   return (
-    <div class="waiting" aria-label="loading">
+    <div class="waiting" role="status" aria-label="loading">
       <i />
       <i />
       <i />
@@ -88,73 +97,6 @@ export function Meter({ name, part, tone }: { name: string; part: number; tone?:
   );
 }
 
-export interface Column<T> {
-  name: string;
-  /** Numbers are aligned at the right. */
-  right?: boolean;
-  /** Left out on phones. */
-  wide?: boolean;
-  cell: (row: T) => ComponentChildren;
-  sort?: (row: T) => string | number;
-}
-
-/** A table that is sorted by a click on a header. Rows are added as the user scrolls. */
-export function Table<T>({ columns, rows, id, first }: { columns: Column<T>[]; rows: T[]; id: (row: T) => string; first?: string }) {
-  const [order, setOrder] = useState<{ name?: string; down: boolean }>({ name: first, down: true });
-  const [shown, setShown] = useState(100);
-  const end = useRef<HTMLDivElement>(null);
-  useEffect(() => {
-    const observer = new IntersectionObserver((seen) => {
-      if (seen.some((entry) => entry.isIntersecting)) setShown((shown) => shown + 200);
-    });
-    if (end.current) observer.observe(end.current);
-    return () => observer.disconnect();
-  }, [shown < rows.length]);
-  const by = columns.find((column) => column.name === order.name)?.sort;
-  const sorted = by
-    ? [...rows].sort((a, b) => {
-        const [x, y] = order.down ? [by(b), by(a)] : [by(a), by(b)];
-        return typeof x === "string" ? x.localeCompare(String(y), "en", { numeric: true }) : x - Number(y);
-      })
-    : rows;
-  const side = (column: Column<T>) => `${column.right ? "right" : ""} ${column.wide ? "wide" : ""}`;
-  return (
-    <div class="scroll">
-      <table>
-        <thead>
-          <tr>
-            {columns.map((column) => {
-              const isBy = order.name === column.name;
-              return (
-                <th class={side(column)} aria-sort={isBy ? (order.down ? "descending" : "ascending") : undefined}>
-                  {column.sort ? (
-                    <button type="button" onClick={() => setOrder({ name: column.name, down: isBy ? !order.down : !!column.right })}>
-                      {column.name}
-                      {isBy && <span aria-hidden="true">{order.down ? " ↓" : " ↑"}</span>}
-                    </button>
-                  ) : (
-                    column.name
-                  )}
-                </th>
-              );
-            })}
-          </tr>
-        </thead>
-        <tbody>
-          {sorted.slice(0, shown).map((row) => (
-            <tr key={id(row)}>
-              {columns.map((column) => (
-                <td class={side(column)}>{column.cell(row)}</td>
-              ))}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-      {shown < rows.length && <div ref={end} class="more" />}
-    </div>
-  );
-}
-
 export function Search({ value, placeholder, onInput }: { value: string; placeholder: string; onInput: (text: string) => void }) {
   return (
     <input
@@ -165,6 +107,18 @@ export function Search({ value, placeholder, onInput }: { value: string; placeho
       value={value}
       onInput={(event) => onInput(event.currentTarget.value)}
     />
+  );
+}
+
+/** A filter whose value is a parameter of the address. */
+export function Filter({ name, label, all }: { name: string; label: string; all: string[][] }) {
+  const [value, setValue] = parameter(name);
+  return (
+    <select aria-label={label} value={value} onChange={(event) => setValue(event.currentTarget.value)}>
+      {all.map(([value, text]) => (
+        <option value={value}>{text}</option>
+      ))}
+    </select>
   );
 }
 
@@ -204,21 +158,32 @@ export function quoted(text: string): string {
   return /^[\w.,:=@%/+-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
+/** An option of a command line, unless its value is empty. */
+export function option(name: string, value: string): string {
+  return value && ` --${name} ${quoted(value)}`;
+}
+
 /** `kalda …` with the address of this cluster. */
 export function useCommand(): (command: string) => string {
   const session = useSession();
   const account = session.needsLogin ? " --command-config client.properties" : "";
   return (command) => {
-    const [tool, ...rest] = command.split(" ");
-    return ["kalda", tool, `--bootstrap-server ${session.bootstrap}${account}`, ...rest].join(" ");
+    const [tool] = command.match(/^acls grant|^\S*/)!;
+    return `kalda ${tool} --bootstrap-server ${session.bootstrap}${account}${command.slice(tool.length)}`;
   };
 }
 
 export function Dialog({ title, onClose, children }: { title: string; onClose: () => void; children: ComponentChildren }) {
   const dialog = useRef<HTMLDialogElement>(null);
-  useEffect(() => dialog.current!.showModal(), []);
+  useLayoutEffect(() => {
+    const opened = dialog.current!;
+    opened.showModal();
+    opened.querySelector<HTMLElement>("input, select")?.focus();
+    // Closing gives the focus back to the button that opened the dialog.
+    return () => opened.close();
+  }, []);
   return (
-    <dialog ref={dialog} onClose={onClose} onClick={(event) => event.target === dialog.current && dialog.current!.close()}>
+    <dialog ref={dialog} aria-label={title} onClose={onClose} onClick={(event) => event.target === dialog.current && dialog.current!.close()}>
       <div class="inside">
         <div class="title">
           <h2>{title}</h2>
@@ -234,7 +199,7 @@ export function Dialog({ title, onClose, children }: { title: string; onClose: (
 
 export function Tabs({ all, current, onPick }: { all: [string, string][]; current: string; onPick: (id: string) => void }) {
   return (
-    <nav class="tabs">
+    <nav class="tabs" aria-label="Views">
       {all.map(([id, name]) => (
         <button type="button" aria-current={id === current ? "page" : undefined} onClick={() => onPick(id)}>
           {name}

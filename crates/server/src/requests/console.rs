@@ -13,7 +13,7 @@ use crate::config::AdvertisedHost;
 use crate::node::Node;
 use crate::requests::broker::Broker;
 use crate::requests::dispatch::RequestContext;
-use crate::requests::metrics::clients;
+use crate::requests::metrics::{clients, topic_bytes};
 
 /// The mechanisms with a user name and a password, the safest first.
 const MECHANISMS: &[&str] = &["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
@@ -74,6 +74,7 @@ pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, E
         NodeQuery::Alerts | NodeQuery::Clients | NodeQuery::Activity | NodeQuery::Node(_) => {
             access.cluster(Operation::Describe)?
         }
+        NodeQuery::TopicBytes => return Ok(topic_bytes::json(&cx.broker, access.caller)),
         NodeQuery::Topic(topic, _) => access.topic(Operation::Describe, topic)?,
         NodeQuery::Group(group, _) => access.group(Operation::Describe, group)?,
     }

@@ -1,7 +1,7 @@
 // The software of the clients, and the metrics that they send to the brokers (KIP-714).
-import { useState } from "preact/hooks";
 import { useData } from "../api";
 import { brief, count } from "../format";
+import { parameter } from "../router";
 import { Card, Command, Empty, Header, Search, Table, Waiting, useCommand } from "../ui";
 import { Activity } from "./activity";
 
@@ -28,7 +28,7 @@ function Metric({ name }: { name: string }) {
 
 export function Clients() {
   const { data, error } = useData<{ nodes: Node[] }>("/api/clients", 10);
-  const [search, setSearch] = useState("");
+  const [search, setSearch] = parameter("search");
   const command = useCommand();
   const software = new Map<string, number>();
   const values: Value[] = [];

@@ -2,6 +2,7 @@ import { useData, useOutdated } from "../api";
 import { History } from "../chart";
 import { brief, bytes, count, duration, many } from "../format";
 import { Badge, Card, Command, Header, Meter, Table, Waiting, useCommand } from "../ui";
+import { Alerts } from "./alerts";
 
 interface Directory {
   path: string;
@@ -57,7 +58,9 @@ export function Cluster() {
               ["Fullest disk", history.disk, (value) => `${Math.round(value * 100)} %`],
             ]}
           />
-          <Brokers data={data} />
+          <div id="brokers">
+            <Brokers data={data} />
+          </div>
           <Quorum data={data} />
           <Command of={command("cluster health")} />
         </>
@@ -112,38 +115,6 @@ function Health({ data }: { data: Overview }) {
         </div>
       )}
     </section>
-  );
-}
-
-interface Alert {
-  node: number;
-  rule: string;
-  subject: string;
-  isCritical: boolean;
-  text: string;
-  command: string;
-  since: number;
-}
-
-function Alerts() {
-  const { data } = useData<{ alerts: Alert[] }>("/api/alerts", 10);
-  const command = useCommand();
-  if (!data?.alerts.length) return null;
-  return (
-    <Card title="Alerts">
-      <ul class="alerts">
-        {data.alerts.map((alert) => (
-          <li key={alert.node + alert.rule + alert.subject}>
-            <Badge tone={alert.isCritical ? "bad" : "warn"}>{alert.isCritical ? "critical" : "warning"}</Badge>
-            <strong>{alert.text[0]!.toUpperCase() + alert.text.slice(1)}</strong>
-            <small class="dim">
-              for {duration(Date.now() - alert.since)} · broker {alert.node}
-            </small>
-            <Command of={command(alert.command)} />
-          </li>
-        ))}
-      </ul>
-    </Card>
   );
 }
 

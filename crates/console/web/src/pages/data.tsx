@@ -1,6 +1,7 @@
 // Keys and values: JSON, text, or binary data.
 import { useMemo, useState } from "preact/hooks";
 import type { ComponentChildren } from "preact";
+import { save } from "../download";
 import { bytes } from "../format";
 import { copyText } from "../ui";
 
@@ -13,6 +14,10 @@ export interface Data {
   schema?: string;
 }
 
+/** Beyond these limits, indentation and colours would freeze the page. */
+const DEPTH_MAX = 100;
+const COLOURED_MAX = 200_000;
+
 /** One line for a list. */
 export function preview(data: Data | null): ComponentChildren {
   if (!data) return <i class="dim">null</i>;
@@ -20,14 +25,14 @@ export function preview(data: Data | null): ComponentChildren {
   return data.text === "" ? <i class="dim">empty</i> : data.text.slice(0, 300);
 }
 
-export function DataView({ name, data }: { name: string; data: Data | null }) {
+export function DataView({ name, file, data }: { name: string; file: string; data: Data | null }) {
   const json = useMemo(() => pretty(data?.text), [data]);
   const [isRaw, setRaw] = useState(false);
   const text = data && (data.text ?? dump(data.hex!));
   const kind = !data ? "null" : (data.schema ?? (data.text === undefined ? "binary" : json ? "JSON" : "text"));
   return (
     <div>
-      <h3>
+      <h2>
         {name}{" "}
         <small class="dim">
           {kind}
@@ -43,8 +48,13 @@ export function DataView({ name, data }: { name: string; data: Data | null }) {
             Copy
           </button>
         )}
-      </h3>
-      {text && <pre>{json && !isRaw ? coloured(json) : text}</pre>}
+        {text && !data.isCut && (
+          <button type="button" class="plain" onClick={() => save(`${file}.${json ? "json" : data.hex ? "bin" : "txt"}`, data.text ?? binary(data.hex!))}>
+            Save
+          </button>
+        )}
+      </h2>
+      {text && <pre tabIndex={0}>{json && !isRaw ? coloured(json) : text}</pre>}
     </div>
   );
 }
@@ -59,26 +69,29 @@ function pretty(text?: string): string | undefined {
   }
   let depth = 0;
   let out = "";
+  let before = "";
   const line = () => "\n" + "  ".repeat(depth);
   for (const token of text.match(/"(?:[^"\\]|\\.)*"|[[\]{}:,]|[^\s[\]{}:,"]+/g) ?? []) {
-    if (token === "{" || token === "[") {
-      depth++;
-      out += token + line();
-    } else if (token === "}" || token === "]") {
-      depth--;
-      out = /[[{]\s*$/.test(out) ? out.trimEnd() + token : out + line() + token;
-    } else {
-      out += token === ":" ? ": " : token === "," ? "," + line() : token;
-    }
+    const [isFirst, isEnd] = [before === "{" || before === "[", token === "}" || token === "]"];
+    depth += Number(isFirst) - Number(isEnd);
+    if (depth > DEPTH_MAX) return undefined;
+    if (isFirst !== isEnd || before === ",") out += line();
+    out += token === ":" ? ": " : token;
+    before = token;
   }
   return out;
 }
 
 function coloured(json: string): ComponentChildren[] {
+  if (json.length > COLOURED_MAX) return [json];
   return json.split(/("(?:[^"\\]|\\.)*"(?:: )?)/).map((part, index) => {
     if (index % 2 === 0) return part;
     return <span class={part.endsWith(": ") ? "field" : "string"}>{part}</span>;
   });
+}
+
+function binary(hex: string) {
+  return Uint8Array.from(hex.match(/../g) ?? [], (pair) => parseInt(pair, 16));
 }
 
 /** Offsets, bytes and letters. */

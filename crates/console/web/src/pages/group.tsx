@@ -4,7 +4,7 @@ import { History } from "../chart";
 import { brief, count, duration, many } from "../format";
 import { to } from "../router";
 import { Card, Command, Empty, Header, Meter, Table, Waiting, quoted, useCommand } from "../ui";
-import { type GroupType, State } from "./groups";
+import { type GroupType, State, recordAt } from "./groups";
 import { Reset } from "./reset";
 
 export interface Position {
@@ -94,7 +94,18 @@ function Positions({ group }: { group: Described }) {
         columns={[
           { name: "Topic", sort: (it) => `${it.topic} ${it.partition}`, cell: (it) => <a href={to("topics", it.topic)}>{it.topic}</a> },
           { name: "Partition", right: true, sort: (it) => it.partition, cell: (it) => it.partition },
-          { name: "Next to read", right: true, wide: true, cell: (it) => count(it.offset) },
+          {
+            name: "Next to read",
+            right: true,
+            cell: (it) =>
+              it.lag && it.offset != null ? (
+                <a class="link" href={recordAt({ ...it, offset: it.offset })} title="Show this record">
+                  {count(it.offset)}
+                </a>
+              ) : (
+                count(it.offset)
+              ),
+          },
           { name: "End", right: true, wide: true, cell: (it) => count(it.end) },
           {
             name: "Records behind",

@@ -1,8 +1,10 @@
 import { useState } from "preact/hooks";
 import { useData } from "../api";
-import { count } from "../format";
-import { to } from "../router";
-import { Badge, Card, Command, Empty, Header, Search, Table, type Tone, Waiting, useCommand } from "../ui";
+import { count, matches } from "../format";
+import { parameter, to } from "../router";
+import { Badge, Card, Command, Empty, Filter, Header, Search, Table, type Tone, Waiting, useCommand } from "../ui";
+
+type At = { topic: string; partition: number; offset: number };
 
 interface Listed {
   id: string;
@@ -10,6 +12,8 @@ interface Listed {
   type: string;
   isOfConsumers: boolean;
   lag: number | null;
+  /** Its position in the partition where it is furthest behind. */
+  worst: At | null;
 }
 
 /** Each has its own tool. */
@@ -25,51 +29,86 @@ export function State({ state }: { state: string }) {
   return <Badge tone={tone}>{state || "unknown"}</Badge>;
 }
 
+/** The address of the records from an offset on, with the first one open. */
+export function recordAt({ topic, partition, offset }: At): string {
+  return `${to("topics", topic)}?partition=${partition}&from=offset&at=${offset}&open=1`;
+}
+
+const STATES = Object.entries({ "": "Any state", Stable: "Stable", Empty: "Empty", other: "Rebalancing" });
+const LAGS = [["", "Any lag"], ["0", "Up to date"], ...[1, 1000, 100_000].map((least) => [String(least), `${count(least)} or more behind`])];
+
 export function Groups() {
-  const [search, setSearch] = useState("");
-  const { data, error } = useData<{ groups: Listed[]; isLagComplete: boolean }>(`/api/groups?search=${encodeURIComponent(search)}`);
-  // The list stays while the next one loads.
-  const [last, setLast] = useState(data);
-  if (data && data !== last) setLast(data);
-  const groups = (data ?? last)?.groups;
-  const command = useCommand();
   return (
     <>
       <Header title="Groups">
-        <Search value={search} placeholder="Search groups" onInput={setSearch} />
+        <GroupFilters />
       </Header>
-      {!groups ? (
-        <Waiting error={error} />
-      ) : groups.length === 0 ? (
-        <Empty title={search ? "No group matches" : "There are no groups yet"}>{!search && "A consumer with a group.id creates one."}</Empty>
-      ) : (
-        <>
-          <Card>
-            <Table
-              rows={groups}
-              id={(group) => group.id}
-              columns={[
-                {
-                  name: "Group",
-                  sort: (group) => group.id,
-                  cell: (group) => (
-                    <a class="name" href={to("groups", group.id)}>
-                      {group.id}
-                    </a>
-                  ),
-                },
-                { name: "State", sort: (group) => group.state, cell: (group) => <State state={group.state} /> },
-                { name: "Protocol", wide: true, sort: (group) => group.type, cell: (group) => group.type },
-                { name: "Records behind", right: true, sort: (group) => group.lag ?? -1, cell: (group) => count(group.lag) },
-              ]}
-            />
-          </Card>
-          {(data ?? last)?.isLagComplete === false && <p class="dim">There are too many groups to count the records of all. Search for a part of the name.</p>}
-          {[...new Set(groups.map(typeOf))].sort().map((type) => (
-            <Command of={command(`${type}-groups --describe --all-groups`)} />
-          ))}
-        </>
-      )}
+      <GroupList />
+    </>
+  );
+}
+
+export function GroupFilters() {
+  const [search, setSearch] = parameter("search");
+  return (
+    <>
+      <Filter name="state" label="Filter by state" all={STATES} />
+      <Filter name="lag" label="Filter by lag" all={LAGS} />
+      <Search value={search} placeholder="Search groups" onInput={setSearch} />
+    </>
+  );
+}
+
+function filtered(groups: Listed[]): Listed[] {
+  const [[search], [state], [lag]] = [parameter("search"), parameter("state"), parameter("lag")];
+  const hasState = (group: Listed) => (state === "other" ? !["Stable", "Empty", "Dead"].includes(group.state) : !state || group.state === state);
+  const hasLag = (group: Listed) => (lag === "0" ? group.lag === 0 : (group.lag ?? 0) >= Number(lag));
+  return groups.filter((group) => matches(search, group.id) && hasState(group) && hasLag(group));
+}
+
+/** All groups, or those of a topic with their lag in it. */
+export function GroupList({ topic = "" }: { topic?: string }) {
+  // The browser searches, unless there are more groups than the node computes lags for.
+  const [isHuge, setHuge] = useState(false);
+  const search = isHuge ? parameter("search")[0] : "";
+  const { data, error } = useData<{ groups: Listed[]; isLagComplete: boolean }>(`/api/groups?${new URLSearchParams({ topic, search })}`);
+  const command = useCommand();
+  if (!data) return <Waiting error={error} />;
+  if (!data.isLagComplete && !isHuge) setHuge(true);
+  if (!data.groups.length && !isHuge) {
+    return <Empty title={topic ? "No group has offsets in this topic" : "There are no groups yet"}>A consumer with a group.id creates one.</Empty>;
+  }
+  return (
+    <>
+      {!data.isLagComplete && <p class="dim">There are too many groups to count the records of all. Search for a part of the name.</p>}
+      <Card>
+        <Table
+          rows={filtered(data.groups)}
+          id={(group) => group.id}
+          columns={[
+            {
+              name: "Group",
+              sort: (group) => group.id,
+              cell: (group) => (
+                <a class="name" href={to("groups", group.id)}>
+                  {group.id}
+                </a>
+              ),
+            },
+            { name: "State", sort: (group) => group.state, cell: (group) => <State state={group.state} /> },
+            { name: "Protocol", wide: true, sort: (group) => group.type, cell: (group) => group.type },
+            {
+              name: "Furthest behind at",
+              wide: true,
+              cell: ({ worst }) => (worst ? <a class="link" href={recordAt(worst)}>{`${worst.topic} ${worst.partition}:${worst.offset}`}</a> : "–"),
+            },
+            { name: "Records behind", right: true, sort: (group) => group.lag ?? -1, cell: (group) => count(group.lag) },
+          ]}
+        />
+      </Card>
+      {[...new Set(data.groups.map(typeOf))].sort().map((type) => (
+        <Command of={command(`${type}-groups --describe --all-groups${type === "consumer" && !topic ? " --totals" : ""}`)} />
+      ))}
     </>
   );
 }

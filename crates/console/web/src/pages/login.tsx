@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { type Session, post } from "../api";
 import { Problem } from "../ui";
 
-export function Login({ onLogin }: { onLogin: (session: Session) => void }) {
+export function Login({ cluster, onLogin }: { cluster: string; onLogin: (session: Session) => void }) {
   const [error, setError] = useState<string>();
   const [isBusy, setBusy] = useState(false);
   const submit = async (event: SubmitEvent) => {
@@ -19,7 +19,7 @@ export function Login({ onLogin }: { onLogin: (session: Session) => void }) {
   return (
     <form class="login card" onSubmit={submit}>
       <img src="/assets/icon.svg" alt="" width="44" height="44" />
-      <h1>Log in to Kalda</h1>
+      <h1>Log in to {cluster || "Kalda"}</h1>
       <p>Use the account of your Kafka client. Its ACLs apply here, too.</p>
       <label>
         User

@@ -1,20 +1,15 @@
 // Search and live view of the records of a topic. The address contains the whole search.
 import { useEffect, useRef, useState } from "preact/hooks";
 import { lines, path } from "../api";
+import { Download } from "../download";
 import { count, many, time } from "../format";
-import { setQuery } from "../router";
+import { parameter, setQuery } from "../router";
 import { Badge, Card, Command, Empty, Problem, quoted, useCommand } from "../ui";
-import { DataView, type Data, preview } from "./data";
+import { fromField, toField } from "../zone";
+import { DataView, preview } from "./data";
+import { type Record, isCut, loadWhole, rowsOf } from "./record";
 import type { Partition } from "./topic";
 
-interface Record {
-  partition: number;
-  offset: number;
-  timestamp: number;
-  key: Data | null;
-  value: Data | null;
-  headers: [string, Data | null][];
-}
 interface Progress {
   records: number;
   end?: "complete" | "limit" | "budget";
@@ -38,7 +33,7 @@ export function Records({ topic, partitions, query }: { topic: string; partition
   useEffect(() => setText(search.q), [search.q]);
   const [turn, setTurn] = useState(0);
   /** Every control starts a search, so none may forget the typed text. */
-  const change: typeof setQuery = (changes, how) => setQuery({ q: text, ...changes }, how);
+  const change: typeof setQuery = (changes, how) => setQuery({ q: text, open: "", ...changes }, how);
   const { records, progress, error, isBusy, stop } = useRecords(topic, search, turn);
   const submit = (event: Event) => {
     event.preventDefault();
@@ -74,7 +69,10 @@ export function Records({ topic, partitions, query }: { topic: string; partition
       </form>
       {error && <Problem>{error}</Problem>}
       <Card>
-        <Status search={search} progress={progress} shown={records.length} isBusy={isBusy} onStop={stop} />
+        <div class="found">
+          <Status search={search} progress={progress} shown={records.length} isBusy={isBusy} onStop={stop} />
+          {records.length > 0 && <Download name={topic} rows={() => rowsOf(topic, records)} />}
+        </div>
         {records.length > 0 && <List topic={topic} records={records} isLive={!!search.live} />}
         {!records.length && !isBusy && !error && <Empty title={search.q ? "No record matches" : "There are no records here"}>{search.q && <Syntax />}</Empty>}
       </Card>
@@ -128,7 +126,6 @@ function useRecords(topic: string, search: Search, turn: number) {
 }
 
 function From({ search, change }: { search: Search; change: typeof setQuery }) {
-  const local = (ms: number) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
   const pick = (from: string) => {
     const at = from === "time" ? String(Date.now() - 3_600_000) : from === "offset" ? "0" : undefined;
     change({ from: from === "newest" ? undefined : from, at, live: undefined });
@@ -145,8 +142,8 @@ function From({ search, change }: { search: Search; change: typeof setQuery }) {
         <input
           type="datetime-local"
           aria-label="Since"
-          value={local(Number(search.at))}
-          onChange={(event) => change({ at: String(new Date(event.currentTarget.value).getTime() || 0) })}
+          value={toField(Number(search.at))}
+          onChange={(event) => change({ at: String(fromField(event.currentTarget.value) || 0) })}
         />
       )}
       {search.from === "offset" && (
@@ -189,7 +186,7 @@ function Status({ search, progress, shown, isBusy, onStop }: { search: Search; p
 }
 
 function List({ topic, records, isLive }: { topic: string; records: Record[]; isLive: boolean }) {
-  const [open, setOpen] = useState<string>();
+  const [open, setOpen] = useState(parameter("open")[0] ? `${records[0]!.partition}:${records[0]!.offset}` : undefined);
   // New records would push an open one off the screen.
   const [held, setHeld] = useState<Record[]>();
   const shown = held ?? records;
@@ -225,16 +222,11 @@ function Detail({ topic, record: listed }: { topic: string; record: Record }) {
   const [whole, setWhole] = useState<Record>();
   const [error, setError] = useState<string>();
   const record = whole ?? listed;
-  const isCut = [record.key, record.value].some((data) => data?.isCut);
-  const load = () => {
-    const { partition, offset } = listed;
-    const parameters = new URLSearchParams({ partition: String(partition), from: "offset", at: String(offset), limit: "1", whole: "1" });
-    const each = (line: any) => (line.error ? setError(line.error) : line.offset === offset && setWhole(line));
-    lines(`${path("topics", topic, "records")}?${parameters}`, new AbortController().signal, each).catch((failure: Error) => setError(failure.message));
-  };
+  const load = () => loadWhole(topic, listed).then(setWhole, (failure: Error) => setError(failure.message));
+  const file = `${topic}-${record.partition}-${record.offset}`;
   return (
     <div class="detail">
-      {isCut && (
+      {isCut(record) && (
         <p>
           Only the first part is shown.{" "}
           <button type="button" onClick={load}>
@@ -243,11 +235,11 @@ function Detail({ topic, record: listed }: { topic: string; record: Record }) {
         </p>
       )}
       {error && <Problem>{error}</Problem>}
-      <DataView name="Value" data={record.value} />
-      <DataView name="Key" data={record.key} />
+      <DataView name="Value" file={`${file}-value`} data={record.value} />
+      <DataView name="Key" file={`${file}-key`} data={record.key} />
       {record.headers.length > 0 && (
         <div>
-          <h3>Headers</h3>
+          <h2>Headers</h2>
           <dl>
             {record.headers.map(([name, value]) => (
               <div>

@@ -3,6 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import { path, post } from "../api";
 import { count, many } from "../format";
 import { Command, Dialog, Problem, Table, quoted, useCommand, useSession } from "../ui";
+import { fromField } from "../zone";
 import type { Described } from "./group";
 
 interface Change {
@@ -32,7 +33,7 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
   const [done, setDone] = useState<number>();
   const session = useSession();
   const command = useCommand();
-  const number = kind === "time" ? new Date(value).getTime() : Number(value);
+  const number = kind === "time" ? fromField(value) : Number(value);
   const isComplete = kind === "earliest" || kind === "latest" || (value !== "" && !Number.isNaN(number));
   useEffect(() => {
     let isCurrent = true;

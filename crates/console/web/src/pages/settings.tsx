@@ -1,5 +1,6 @@
-import { useState } from "preact/hooks";
 import { useData } from "../api";
+import { matches } from "../format";
+import { parameter } from "../router";
 import { Badge, Card, Command, Empty, Header, Problem, Search, Table, Waiting, useCommand } from "../ui";
 
 export interface Setting {
@@ -63,16 +64,16 @@ export function SettingsTable({ settings }: { settings: Setting[] }) {
 }
 
 export function Settings() {
-  const [wantsAll, setWantsAll] = useState(false);
-  const [search, setSearch] = useState("");
+  const [wantsAll, setWantsAll] = parameter("all");
+  const [search, setSearch] = parameter("search");
   const { data, error } = useData<{ settings: Setting[]; failed: string[] }>(`/api/settings${wantsAll ? "?all=1" : ""}`, 15);
   const command = useCommand();
-  const rows = data?.settings.filter((it) => `${it.name} ${it.value}`.toLowerCase().includes(search.toLowerCase()));
+  const rows = data?.settings.filter((it) => matches(search, `${it.name} ${it.value}`));
   return (
     <>
       <Header title="Settings">
         <label class="check">
-          <input type="checkbox" checked={wantsAll} onChange={(event) => setWantsAll(event.currentTarget.checked)} /> Defaults
+          <input type="checkbox" checked={!!wantsAll} onChange={(event) => setWantsAll(event.currentTarget.checked ? "1" : "")} /> Defaults
         </label>
         <Search value={search} placeholder="Search settings" onInput={setSearch} />
       </Header>

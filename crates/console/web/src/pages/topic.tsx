@@ -4,9 +4,11 @@ import { History } from "../chart";
 import { brief, bytes, count, many } from "../format";
 import { setQuery } from "../router";
 import { Badge, Card, Command, Header, Table, Tabs, Waiting, quoted, useCommand, useSession } from "../ui";
+import { GroupFilters, GroupList } from "./groups";
 import { Produce } from "./produce";
 import { Records } from "./records";
 import { type Setting, SettingsTable } from "./settings";
+import { AddPartitions, ChangeSetting, DeleteTopic } from "./topic_changes";
 
 export interface Partition {
   partition: number;
@@ -17,12 +19,15 @@ export interface Partition {
   end: number | null;
   size: number | null;
 }
-interface Described {
+export interface Described {
   name: string;
   id: string;
   isInternal: boolean;
   partitions: Partition[];
   settings: Setting[] | { error: string };
+  settingNames: string[];
+  /** The operations that the ACLs allow the user. */
+  allowed: string[];
 }
 
 export function Topic({ name, query }: { name: string; query: URLSearchParams }) {
@@ -31,11 +36,16 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
   const session = useSession();
   const tab = query.get("tab") ?? "records";
   const records = data?.partitions.reduce((sum, it) => sum + ((it.end ?? 0) - (it.start ?? 0)), 0);
+  const may = (operation: string) => session.allowsChanges && data?.allowed.includes(operation);
   const isSizeKnown = data?.partitions.some((it) => it.size != null);
   return (
     <>
       <Header title={name} up={["Topics", "/topics"]}>
-        {session.allowsChanges && (
+        {tab === "groups" && <GroupFilters />}
+        {data && tab === "partitions" && may("ALTER") && !data.isInternal && <AddPartitions topic={data} onDone={reload} />}
+        {data && tab === "settings" && may("ALTER_CONFIGS") && <ChangeSetting topic={data} onDone={reload} />}
+        {data && tab === "settings" && may("DELETE") && !data.isInternal && <DeleteTopic topic={data} />}
+        {tab !== "groups" && may("WRITE") && (
           <button type="button" class="main" onClick={() => setProducing(true)}>
             Produce a record
           </button>
@@ -52,6 +62,7 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
           <Tabs
             all={[
               ["records", "Records"],
+              ["groups", "Groups"],
               ["partitions", "Partitions"],
               ["settings", "Settings"],
             ]}
@@ -65,6 +76,7 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
               <Partitions topic={data} />
             </>
           )}
+          {tab === "groups" && <GroupList topic={name} />}
           {tab === "settings" && <TopicSettings topic={data} />}
           {isProducing && (
             <Produce
@@ -91,10 +103,11 @@ function Partitions({ topic }: { topic: Described }) {
           rows={topic.partitions}
           id={(it) => String(it.partition)}
           columns={[
-            { name: "Partition", sort: (it) => it.partition, cell: (it) => <strong>{it.partition}</strong> },
-            { name: "Leader", sort: (it) => it.leader ?? -1, cell: (it) => it.leader ?? <Badge tone="bad">none</Badge> },
+            { name: "Partition", sort: (it) => it.partition, value: (it) => it.partition, cell: (it) => <strong>{it.partition}</strong> },
+            { name: "Leader", sort: (it) => it.leader ?? -1, value: (it) => it.leader, cell: (it) => it.leader ?? <Badge tone="bad">none</Badge> },
             {
               name: "Replicas",
+              value: (it) => it.replicas.join(" "),
               cell: (it) =>
                 it.replicas.map((id) => (
                   <Badge tone={it.isr.includes(id) ? "quiet" : "warn"}>{it.isr.includes(id) ? id : `${id} behind`}</Badge>
@@ -102,7 +115,7 @@ function Partitions({ topic }: { topic: Described }) {
             },
             { name: "First offset", right: true, wide: true, cell: (it) => count(it.start) },
             { name: "Next offset", right: true, sort: (it) => it.end ?? 0, cell: (it) => count(it.end) },
-            { name: "Size", right: true, sort: (it) => it.size ?? 0, cell: (it) => bytes(it.size) },
+            { name: "Size", right: true, sort: (it) => it.size ?? 0, value: (it) => it.size, cell: (it) => bytes(it.size) },
           ]}
         />
       </Card>

@@ -1,8 +1,8 @@
-import { useState } from "preact/hooks";
 import { useData } from "../api";
-import { bytes, count, many } from "../format";
-import { to } from "../router";
-import { Badge, Card, Command, Empty, Header, Search, Table, Waiting, useCommand } from "../ui";
+import { bytes, count, many, matches } from "../format";
+import { parameter, to } from "../router";
+import { Badge, Card, Command, Empty, Filter, Header, Search, Table, Waiting, useCommand, useSession } from "../ui";
+import { CreateTopic } from "./topic_changes";
 
 interface Listed {
   name: string;
@@ -14,20 +14,31 @@ interface Listed {
   size: number | null;
 }
 
+const STATES: [string, string, (topic: Listed) => boolean][] = [
+  ["", "Any state", () => true],
+  ["leaderless", "Without a leader", (topic) => topic.leaderless > 0],
+  ["under-replicated", "Under-replicated", (topic) => topic.underReplicated > 0],
+  ["empty", "Without records", (topic) => topic.size === 0],
+];
+
 export function Topics() {
   const { data, error } = useData<{ topics: Listed[] }>("/api/topics");
-  const [search, setSearch] = useState("");
-  const [showsInternal, setShowsInternal] = useState(false);
+  const [search, setSearch] = parameter("search");
+  const [showsInternal, setShowsInternal] = parameter("internal");
+  const [state] = parameter("state");
+  const session = useSession();
   const command = useCommand();
   const all = data?.topics.filter((topic) => showsInternal || !topic.isInternal) ?? [];
-  const rows = all.filter((topic) => topic.name.toLowerCase().includes(search.toLowerCase()));
+  const rows = all.filter((topic) => matches(search, topic.name) && (STATES.find(([id]) => id === state)?.[2](topic) ?? true));
   return (
     <>
       <Header title="Topics">
         <label class="check">
-          <input type="checkbox" checked={showsInternal} onChange={(event) => setShowsInternal(event.currentTarget.checked)} /> Internal
+          <input type="checkbox" checked={!!showsInternal} onChange={(event) => setShowsInternal(event.currentTarget.checked ? "1" : "")} /> Internal
         </label>
+        <Filter name="state" label="Filter by state" all={STATES.map(([id, name]) => [id, name])} />
         <Search value={search} placeholder="Search topics" onInput={setSearch} />
+        {session.allowsChanges && <CreateTopic />}
       </Header>
       {!data ? (
         <Waiting error={error} />
@@ -63,9 +74,9 @@ export function Topics() {
                       <Badge tone="good">available</Badge>
                     ),
                 },
-                { name: "Partitions", right: true, sort: (topic) => topic.partitions, cell: (topic) => count(topic.partitions) },
+                { name: "Partitions", right: true, wide: true, sort: (topic) => topic.partitions, cell: (topic) => count(topic.partitions) },
                 { name: "Replicas", right: true, wide: true, sort: (topic) => topic.replicas ?? 0, cell: (topic) => topic.replicas },
-                { name: "Size", right: true, sort: (topic) => topic.size ?? 0, cell: (topic) => bytes(topic.size) },
+                { name: "Size", right: true, sort: (topic) => topic.size ?? 0, value: (topic) => topic.size, cell: (topic) => bytes(topic.size) },
               ]}
             />
           </Card>

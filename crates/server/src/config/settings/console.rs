@@ -26,6 +26,7 @@ pub(super) fn settings(from: &Reader<'_>) -> Result<Settings, InvalidConfig> {
             _ => Access::Local,
         },
         hosts: hosts.map(|host| host.trim().to_owned()).filter(|host| !host.is_empty()).collect(),
+        cluster_name: from.text("console.cluster.name").unwrap_or_default().to_owned(),
         allows_changes: from.flag("console.write.enable"),
         registry: url(from, "console.schema.registry.url")?,
     })

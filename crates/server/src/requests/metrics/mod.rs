@@ -18,6 +18,7 @@ mod requests;
 mod software;
 #[cfg(test)]
 mod tests;
+pub(crate) mod topic_bytes;
 mod topics;
 mod traces;
 

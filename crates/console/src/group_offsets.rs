@@ -1,0 +1,85 @@
+//! The committed offsets of thousands of groups in a few requests (KIP-699, KIP-709), for the console and
+//! the tools.
+
+use std::collections::BTreeMap;
+
+use kalda_client::{Admin, BrokerId, Result, TopicPartition};
+use kalda_protocol::messages::find_coordinator::FindCoordinatorRequest;
+use kalda_protocol::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup,
+};
+
+/// The groups in one request.
+const BATCH: usize = 500;
+
+/// The next offset that a group reads in each partition.
+pub type Offsets = BTreeMap<TopicPartition, i64>;
+
+/// The offsets of each group, or why they cannot be read.
+pub async fn of(admin: &Admin, groups: &[String]) -> BTreeMap<String, Result<Offsets>> {
+    let mut all = BTreeMap::new();
+    let mut silence = None;
+    for batch in groups.chunks(BATCH) {
+        for (broker, groups) in coordinators(admin, batch).await.unwrap_or_default() {
+            let fetched = fetch(admin, broker, groups).await.unwrap_or_default();
+            all.extend(fetched.into_iter().filter_map(offsets).map(|(id, it)| (id, Ok(it))));
+        }
+    }
+    // The admin client retries, and knows the requests of older brokers.
+    for group in groups {
+        if all.contains_key(group) {
+            continue;
+        }
+        // Each further group of a missing coordinator would wait as long.
+        let listed = match silence.clone() {
+            Some(error) => Err(error),
+            None => admin.list_group_offsets(group).await,
+        };
+        let is_silence =
+            |error: &kalda_client::Error| error.code().is_none() || error.is_retriable();
+        silence = listed.as_ref().err().cloned().filter(is_silence);
+        let listed = listed.map(|all| all.into_iter().map(|(at, it)| (at, it.offset)).collect());
+        all.insert(group.clone(), listed);
+    }
+    all
+}
+
+async fn coordinators(admin: &Admin, groups: &[String]) -> Option<BTreeMap<BrokerId, Vec<String>>> {
+    let any = admin.nodes().await.ok()?.first()?.id;
+    let request =
+        FindCoordinatorRequest { coordinator_keys: groups.to_vec(), ..Default::default() };
+    let response = admin.connection(any).await.ok()?.call(&request).await.ok()?;
+    let mut all: BTreeMap<BrokerId, Vec<String>> = BTreeMap::new();
+    for found in response.coordinators.into_iter().filter(|found| found.error_code == 0) {
+        all.entry(BrokerId(found.node_id)).or_default().push(found.key);
+    }
+    Some(all)
+}
+
+async fn fetch(
+    admin: &Admin,
+    broker: BrokerId,
+    groups: Vec<String>,
+) -> Result<Vec<OffsetFetchResponseGroup>> {
+    let group = |group_id| OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };
+    let groups = groups.into_iter().map(group).collect();
+    let request = OffsetFetchRequest { groups, ..Default::default() };
+    Ok(admin.connection(broker).await?.call(&request).await?.groups)
+}
+
+/// `None` after any error.
+fn offsets(group: OffsetFetchResponseGroup) -> Option<(String, Offsets)> {
+    let mut offsets = Offsets::new();
+    for topic in group.topics {
+        for it in topic.partitions {
+            if it.error_code != 0 {
+                return None;
+            }
+            if it.committed_offset >= 0 {
+                let partition = TopicPartition::new(topic.name.as_str(), it.partition_index);
+                offsets.insert(partition, it.committed_offset);
+            }
+        }
+    }
+    (group.error_code == 0).then_some((group.group_id, offsets))
+}

@@ -1,0 +1,286 @@
+//! Users and their roles, as the console and the tools manage them. A user is a SCRAM password, and the
+//! ACLs and quotas with its name. A role is a set of ACLs; the cluster stores nothing else.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+
+use kalda_client::admin::{QuotaMatch, QuotaPart, ScramChange, ScramMechanism};
+use kalda_client::{Admin, Error, ErrorCode};
+use kalda_security::{
+    Acl, AclFilter, CLUSTER_NAME, Host, Operation, PatternFilter, PatternKind, Permission,
+    Principal, ResourceKind,
+};
+use serde::Serialize;
+
+/// A new user gets both, because listeners may have either.
+pub const MECHANISMS: [ScramMechanism; 2] = [ScramMechanism::Sha256, ScramMechanism::Sha512];
+/// How often brokers let a password be hashed. The least is the default.
+pub const ITERATIONS: RangeInclusive<i32> = 4096..=16384;
+
+/// What a user does.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Role {
+    /// Consumes topics with a prefix.
+    Reader,
+    /// Creates topics with a prefix and produces to them, also in transactions.
+    Writer,
+    /// Does everything with the names that have a prefix.
+    Admin,
+    /// Does everything that a person does in a cluster.
+    ClusterAdmin,
+}
+
+impl FromStr for Role {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        match name {
+            "reader" => Ok(Self::Reader),
+            "writer" => Ok(Self::Writer),
+            "admin" => Ok(Self::Admin),
+            "cluster-admin" => Ok(Self::ClusterAdmin),
+            _ => Err(format!("a role is reader, writer, admin or cluster-admin, not {name}")),
+        }
+    }
+}
+
+impl Role {
+    /// The ACLs of a user with this role. `group` takes the place of the groups with the prefix.
+    ///
+    /// # Errors
+    /// The user or the prefix is missing, or the role has no prefix.
+    pub fn acls(
+        self,
+        user: &str,
+        prefix: Option<&str>,
+        group: Option<&str>,
+    ) -> Result<Vec<Acl>, String> {
+        let prefix = match (self, prefix) {
+            _ if user.is_empty() => return Err("the name of the user is empty".to_owned()),
+            (Self::ClusterAdmin, None | Some("*")) => "*",
+            (Self::ClusterAdmin, _) => return Err("cluster-admin takes no prefix".to_owned()),
+            (_, None | Some("")) => {
+                return Err("this role needs a prefix; * is every name".to_owned());
+            }
+            (_, Some(prefix)) => prefix,
+        };
+        let mut acls = Vec::new();
+        for (resource, operations) in self.rights() {
+            let (pattern, name) = match (resource, group) {
+                (ResourceKind::Cluster, _) => (PatternKind::Literal, CLUSTER_NAME),
+                (ResourceKind::Group, Some(group)) => (PatternKind::Literal, group),
+                _ if prefix == "*" => (PatternKind::Literal, prefix),
+                _ => (PatternKind::Prefixed, prefix.strip_suffix('*').unwrap_or(prefix)),
+            };
+            acls.extend(operations.iter().map(|operation| Acl {
+                resource: *resource,
+                pattern,
+                name: name.into(),
+                principal: principal(user),
+                host: Host::new("*"),
+                operation: *operation,
+                permission: Permission::Allow,
+            }));
+        }
+        Ok(acls)
+    }
+
+    fn rights(self) -> &'static [(ResourceKind, &'static [Operation])] {
+        use Operation::{All, Alter, AlterConfigs, Create, Describe, DescribeConfigs, Read, Write};
+        use ResourceKind::{Cluster, DelegationToken, Group, Topic, TransactionalId};
+        // Describe follows from Read and Write, but operators look for it.
+        match self {
+            Self::Reader => &[(Topic, &[Read, Describe]), (Group, &[Read, Describe])],
+            Self::Writer => {
+                &[(Topic, &[Write, Describe, Create]), (TransactionalId, &[Write, Describe])]
+            }
+            Self::Admin => &[(Topic, &[All]), (Group, &[All]), (TransactionalId, &[All])],
+            // Without ClusterAction, with which a client acts as a broker.
+            Self::ClusterAdmin => &[
+                (Cluster, &[Create, Alter, Describe, AlterConfigs, DescribeConfigs]),
+                (Topic, &[All]),
+                (Group, &[All]),
+                (TransactionalId, &[All]),
+                (DelegationToken, &[Describe]),
+            ],
+        }
+    }
+}
+
+/// `bob` or `User:bob`.
+#[must_use]
+pub fn principal(name: &str) -> Principal {
+    name.parse().unwrap_or_else(|_| Principal::user(name))
+}
+
+/// The filter that finds this ACL and no other.
+#[must_use]
+pub fn filter_of(acl: &Acl) -> AclFilter {
+    AclFilter {
+        resource: Some(acl.resource),
+        name: Some(acl.name.to_string()),
+        pattern: PatternFilter::Exactly(acl.pattern),
+        principal: Some(acl.principal.to_string()),
+        host: Some(acl.host.text().to_owned()),
+        operation: Some(acl.operation),
+        permission: Some(acl.permission),
+    }
+}
+
+/// A user in a list.
+#[derive(Default, Debug, Serialize)]
+pub struct User {
+    /// Its name, without `User:`.
+    pub name: String,
+    /// The mechanisms for which the cluster has its password.
+    pub mechanisms: Vec<&'static str>,
+    /// The number of its ACLs.
+    pub acls: usize,
+}
+
+/// All ACLs; `None` if the cluster has no authorizer.
+///
+/// # Errors
+/// The cluster refuses, or does not respond.
+pub async fn acls(admin: &Admin) -> Result<Option<Vec<Acl>>, Error> {
+    unless_open(admin.describe_acls(&AclFilter::ANY).await)
+}
+
+/// The users that have a password or one of these ACLs.
+///
+/// # Errors
+/// The cluster refuses, or does not respond.
+pub async fn list(admin: &Admin, acls: &[Acl]) -> Result<Vec<User>, Error> {
+    let mut all: BTreeMap<String, User> = BTreeMap::new();
+    for user in admin.describe_scram_credentials(None).await? {
+        let mechanisms = user.credentials.iter().map(|(mechanism, _)| mechanism.name()).collect();
+        all.entry(user.name).or_default().mechanisms = mechanisms;
+    }
+    for acl in acls.iter().filter(|acl| &*acl.principal.kind == "User") {
+        all.entry(acl.principal.name.to_string()).or_default().acls += 1;
+    }
+    Ok(all.into_iter().map(|(name, user)| User { name, ..user }).collect())
+}
+
+/// Creates a user.
+///
+/// # Errors
+/// It has a password already, or the cluster refuses.
+pub async fn add(admin: &Admin, name: &str, password: &str, acls: &[Acl]) -> Result<(), Error> {
+    let name = bare(name);
+    // In an ACL, a star means all users, and a colon ends the type.
+    if name.is_empty() || name == "*" || name.contains(':') || password.is_empty() {
+        return Err(invalid("a user needs a password, and a name that is not * and has no colon"));
+    }
+    if !credentials(admin, name).await?.is_empty() {
+        return Err(invalid(format!("the user {name} exists already")));
+    }
+    // First, so that a cluster without an authorizer gets no user who may do more than its role.
+    if !acls.is_empty() {
+        admin.create_acls(acls).await?;
+    }
+    set_password(admin, name, password).await
+}
+
+/// Sets the password for the mechanisms that a user has, or else for all.
+///
+/// # Errors
+/// The password is empty, or the cluster refuses.
+pub async fn set_password(admin: &Admin, name: &str, password: &str) -> Result<(), Error> {
+    if password.is_empty() {
+        return Err(invalid("the password is empty"));
+    }
+    let mut all = credentials(admin, name).await?;
+    if all.is_empty() {
+        all.extend(MECHANISMS.map(|mechanism| (mechanism, *ITERATIONS.start())));
+    }
+    // Apache Kafka takes one change of a user in a request.
+    for (mechanism, iterations) in all {
+        let change = ScramChange::Set { mechanism, iterations, password: password.to_owned() };
+        admin.alter_scram_credentials(name, &[change]).await?;
+    }
+    Ok(())
+}
+
+/// Removes the password, the ACLs and the quotas of a user, and returns a report in sentences. Kalda's
+/// nodes then close the connections that used the password. `own` is the user of `admin`.
+///
+/// # Errors
+/// The user has none of these, or the cluster refuses. A second call removes the rest.
+pub async fn remove(admin: &Admin, name: &str, own: Option<&str>) -> Result<Vec<String>, Error> {
+    let name = bare(name);
+    if own == Some(name) {
+        return Err(invalid(format!(
+            "{name} cannot remove itself: log in as another administrator"
+        )));
+    }
+    let passwords = credentials(admin, name).await?;
+    for (mechanism, _) in &passwords {
+        admin.alter_scram_credentials(name, &[ScramChange::Remove(*mechanism)]).await?;
+    }
+    let principal = Principal::user(name);
+    let tokens = expire_tokens(admin, &principal).await;
+    // A user that can still log in would gain rights without its denials.
+    let permission = (passwords.is_empty() || tokens > 0).then_some(Permission::Allow);
+    let filter = AclFilter { principal: Some(principal.to_string()), permission, ..AclFilter::ANY };
+    let acls = unless_open(admin.delete_acls(&[filter]).await)?.unwrap_or_default().len();
+    let quotas = remove_quotas(admin, name).await?;
+    if passwords.len() + acls + quotas == 0 {
+        return Err(invalid(format!("{name} has no password, rights or quotas in this cluster")));
+    }
+    let mut report = vec![format!("Removed user {name} (ACLs: {acls}, quotas: {quotas}).")];
+    if passwords.is_empty() {
+        let text = "The cluster had no password for it: remove its account where it is defined.";
+        report.push(format!("{text} ACLs that deny remain."));
+    }
+    if tokens > 0 {
+        report.push(format!("{tokens} of its delegation tokens remain until they expire."));
+    }
+    Ok(report)
+}
+
+/// Returns how many tokens remain. Brokers let only owners and renewers expire one.
+async fn expire_tokens(admin: &Admin, owner: &Principal) -> usize {
+    // Most clusters have no tokens, and refuse the request.
+    let tokens = admin.describe_delegation_tokens(std::slice::from_ref(owner)).await;
+    let mut remaining = 0;
+    for token in tokens.unwrap_or_default().iter().filter(|token| token.owner == *owner) {
+        remaining += usize::from(admin.expire_delegation_token(&token.hmac, None).await.is_err());
+    }
+    remaining
+}
+
+async fn remove_quotas(admin: &Admin, name: &str) -> Result<usize, Error> {
+    let user = (QuotaPart::User, QuotaMatch::Name(name.to_owned()));
+    let parts = [user, (QuotaPart::ClientId, QuotaMatch::Any)];
+    let mut removed = 0;
+    for parts in [&parts[..1], &parts[..]] {
+        for (entity, quotas) in admin.describe_client_quotas(parts).await? {
+            let changes: Vec<_> = quotas.into_keys().map(|key| (key, None)).collect();
+            admin.alter_client_quotas(&entity, &changes).await?;
+            removed += changes.len();
+        }
+    }
+    Ok(removed)
+}
+
+async fn credentials(admin: &Admin, name: &str) -> Result<Vec<(ScramMechanism, i32)>, Error> {
+    let users = admin.describe_scram_credentials(Some(name)).await?;
+    Ok(users.into_iter().flat_map(|user| user.credentials).collect())
+}
+
+fn bare(name: &str) -> &str {
+    name.strip_prefix("User:").unwrap_or(name)
+}
+
+fn invalid(why: impl Into<String>) -> Error {
+    Error::InvalidArgument(why.into())
+}
+
+fn unless_open<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
+        Err(Error::Api { code: ErrorCode::SecurityDisabled, .. }) => Ok(None),
+        result => result.map(Some),
+    }
+}

@@ -1,0 +1,162 @@
+// The forms that change users and ACLs.
+import { path, post } from "../api";
+import { Action, Choice, Field, type Values } from "../form";
+import { many } from "../format";
+import { option, quoted, useSession } from "../ui";
+
+export interface User {
+  name: string;
+  mechanisms: string[];
+  acls: number;
+}
+export type Acl = Record<"principal" | "permission" | "operation" | "resource" | "pattern" | "name" | "host", string>;
+export type Done = (result: { report?: string }) => void;
+
+const ROLES = Object.entries({
+  reader: "reader: consumes",
+  writer: "writer: produces, and creates topics",
+  admin: "admin: everything on these names",
+  "cluster-admin": "cluster-admin: everything, also users",
+});
+const OPERATIONS = "READ WRITE DESCRIBE CREATE DELETE ALTER DESCRIBE_CONFIGS ALTER_CONFIGS ALL";
+
+/** One of Kafka's constants for people. */
+export function words(constant: string): string {
+  return constant.toLowerCase().replaceAll("_", " ");
+}
+
+const choices = (constants: string) => constants.split(" ").map((it) => [it, words(it)]);
+const hasPrefix = (value: Values) => !["", "cluster-admin"].includes(value("role"));
+const prefix = (value: Values) => (hasPrefix(value) ? value("prefix") : "");
+const roleOptions = (value: Values) => option("role", value("role")) + option("prefix", prefix(value));
+
+function changeUser(action: string, name: string, value: Values) {
+  return post<{ report?: string }>(path("users", action), { name, password: value("password"), role: value("role"), prefix: prefix(value) || null });
+}
+
+function Role({ value, all }: { value: Values; all: string[][] }) {
+  return (
+    <div class="row">
+      <Choice name="role" label="Role" all={all} />
+      {hasPrefix(value) && <Field name="prefix" label="Prefix of topics and groups, or *" />}
+    </div>
+  );
+}
+
+export function AddUser({ onDone }: { onDone: Done }) {
+  return (
+    <Action
+      title="Add a user"
+      verb="Add"
+      kind="main"
+      send={(value) => changeUser("add", value("name"), value).then(onDone)}
+      command={(value) => `users add ${quoted(value("name"))}${roleOptions(value)}`}
+    >
+      {(value) => (
+        <>
+          <div class="row">
+            <Field name="name" label="Name" />
+            <Field name="password" label="Password" />
+          </div>
+          <Role value={value} all={[["", "none"], ...ROLES]} />
+        </>
+      )}
+    </Action>
+  );
+}
+
+export function UserActions({ user, onDone }: { user: User; onDone: Done }) {
+  const { name, mechanisms } = user;
+  const isOwn = useSession().user === name;
+  const send = (action: string) => (value: Values) => changeUser(action, name, value).then(onDone);
+  const grant = (value: Values) => `acls grant --user ${quoted(name)}${roleOptions(value)}`;
+  const password = () => `configs --alter --user ${quoted(name)}${option("add-config", mechanisms.map((it) => `${it}=[password=…]`).join(","))}`;
+  const remove = () => `users remove ${quoted(name)}`;
+  return (
+    <>
+      <Action title={`Add role for ${name}`} label="Add role" kind="plain" verb="Add" start={{ role: "reader" }} send={send("grant")} command={grant}>
+        {(value) => <Role value={value} all={ROLES} />}
+      </Action>
+      {mechanisms.length > 0 && (
+        <Action title={`Password of ${name}`} label="Password" kind="plain" verb="Save" send={send("password")} command={password}>
+          {() => <Field name="password" label="New password" />}
+        </Action>
+      )}
+      {!isOwn && (
+        <Action title={`Remove ${name}`} label="Remove" kind="plain" verb="Remove" isDangerous send={send("remove")} command={remove}>
+          {() => <p>This removes the password, the quotas and {many(user.acls, "ACL")} of the user. Its clients stop working at once.</p>}
+        </Action>
+      )}
+    </>
+  );
+}
+
+function aclOptions(acl: Acl): string {
+  const way = words(acl.permission);
+  const kind = acl.resource === "USER" ? "user-principal" : words(acl.resource).replace(" ", "-");
+  return [
+    option(`${way}-principal`, acl.principal),
+    acl.host === "*" ? "" : option(`${way}-host`, acl.host),
+    option("operation", acl.operation.replaceAll("_", "")),
+    kind === "cluster" ? " --cluster" : option(kind, acl.name),
+    acl.pattern === "PREFIXED" ? " --resource-pattern-type prefixed" : "",
+  ].join("");
+}
+
+function aclOf(value: Values): Acl {
+  const name = value("resource") === "CLUSTER" ? "kafka-cluster" : value("name");
+  const isPrefix = /.\*$/.test(name);
+  return {
+    principal: value("user").includes(":") ? value("user") : `User:${value("user")}`,
+    permission: value("permission"),
+    operation: value("operation"),
+    resource: value("resource"),
+    pattern: isPrefix ? "PREFIXED" : "LITERAL",
+    name: isPrefix ? name.slice(0, -1) : name,
+    host: value("host") || "*",
+  };
+}
+
+export function AddAcl({ onDone }: { onDone: Done }) {
+  return (
+    <Action
+      title="Add an ACL"
+      verb="Add"
+      kind="main"
+      start={{ permission: "ALLOW", operation: "READ", resource: "TOPIC" }}
+      send={(value) => post<object>(path("acls", "add"), aclOf(value)).then(onDone)}
+      command={(value) => `acls --add${aclOptions(aclOf(value))}`}
+    >
+      {(value) => (
+        <>
+          <div class="row">
+            <Field name="user" label="User" />
+            <Choice name="permission" label="Permission" all={choices("ALLOW DENY")} />
+            <Choice name="operation" label="Operation" all={choices(OPERATIONS)} />
+          </div>
+          <div class="row">
+            <Choice name="resource" label="Resource" all={choices("TOPIC GROUP TRANSACTIONAL_ID CLUSTER")} />
+            {value("resource") !== "CLUSTER" && <Field name="name" label="Name, prefix*, or *" />}
+            <Field name="host" label="From address" hint="any" />
+          </div>
+        </>
+      )}
+    </Action>
+  );
+}
+
+export function RemoveAcl({ acl, onDone }: { acl: Acl; onDone: Done }) {
+  return (
+    <Action
+      title="Remove the ACL"
+      label="Remove"
+      kind="plain"
+      verb="Remove"
+      isDangerous
+      send={() => post<object>(path("acls", "remove"), acl).then(onDone)}
+      command={() => `acls --remove${aclOptions(acl)}`}
+    >
+      {() => <p>The change applies to the next request of {acl.principal}.</p>}
+    </Action>
+  );
+}

@@ -1,0 +1,81 @@
+// The alerts of all nodes. Those of one rule are combined, and each links to its cause.
+import { useData } from "../api";
+import { count, duration } from "../format";
+import { to } from "../router";
+import { Badge, Card, Command, Table, useCommand } from "../ui";
+
+interface Alert {
+  node: number;
+  rule: string;
+  subject: string;
+  isCritical: boolean;
+  text: string;
+  command: string;
+  since: number;
+}
+
+const LARGEST = "/topics?sort.Topic=-Size";
+
+/** What follows the number of a rule's alerts, and the page for the subject of one. */
+const RULES: Record<string, [string, (subject: string) => string]> = {
+  LeaderlessPartitions: ["brokers report partitions without a leader", () => "/topics?state=leaderless&internal=1"],
+  UnderMinIsr: ["brokers have partitions with too few in-sync replicas", () => "/topics?sort.Topic=-State&internal=1"],
+  StalledGroup: ["groups have stopped reading", (group) => to("groups", group)],
+  GrowingLag: ["groups fall further behind", (group) => to("groups", group)],
+  DiskFull: ["disks run out of space", () => LARGEST],
+  EarlyDeletion: ["disks lose records before their retention", () => LARGEST],
+  DiskFailed: ["log directories have failed", () => "#brokers"],
+  CertificateExpiry: ["certificates expire soon", () => "/settings?search=keystore"],
+};
+
+export function Alerts() {
+  const { data } = useData<{ alerts: Alert[] }>("/api/alerts", 10);
+  if (!data?.alerts.length) return null;
+  const sorted = [...data.alerts].sort((a, b) => Number(b.isCritical) - Number(a.isCritical) || a.since - b.since);
+  return (
+    <Card title="Alerts">
+      <ul class="alerts">
+        {[...new Set(sorted.map((it) => it.rule))].map((rule) => (
+          <li key={rule}>
+            <OfRule all={sorted.filter((it) => it.rule === rule)} />
+          </li>
+        ))}
+      </ul>
+    </Card>
+  );
+}
+
+function OfRule({ all }: { all: Alert[] }) {
+  const command = useCommand();
+  const worst = all[0]!;
+  const [summary, cause] = RULES[worst.rule] ?? [`alerts of the rule ${worst.rule}`, () => "#brokers"];
+  const badge = <Badge tone={worst.isCritical ? "bad" : "warn"}>{worst.isCritical ? "critical" : "warning"}</Badge>;
+  const link = (alert: Alert) => <a href={cause(alert.subject)}>{alert.text[0]!.toUpperCase() + alert.text.slice(1)}</a>;
+  const age = (alert: Alert) => duration(Date.now() - alert.since);
+  return all.length === 1 ? (
+    <>
+      {badge}
+      <strong>{link(worst)}</strong>
+      <small class="dim">
+        for {age(worst)} · broker {worst.node}
+      </small>
+      <Command of={command(worst.command)} />
+    </>
+  ) : (
+    <details>
+      <summary>
+        {badge} <strong>{`${count(all.length)} ${summary}`}</strong> <small class="dim">for {age(worst)}</small>
+      </summary>
+      <Table
+        rows={all}
+        id={(alert) => `${alert.node} ${alert.subject}`}
+        columns={[
+          { name: "Alert", cell: link },
+          { name: "Broker", right: true, wide: true, cell: (alert) => alert.node },
+          { name: "For", right: true, cell: age },
+        ]}
+      />
+      <Command of={command(worst.command)} />
+    </details>
+  );
+}

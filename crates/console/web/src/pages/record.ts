@@ -1,0 +1,38 @@
+// A record in full. Lists only have the beginning of large values.
+import { lines, path } from "../api";
+import type { Row } from "../download";
+import type { Data } from "./data";
+
+export interface Record {
+  partition: number;
+  offset: number;
+  timestamp: number;
+  key: Data | null;
+  value: Data | null;
+  headers: [string, Data | null][];
+}
+
+export function isCut(record: Record): boolean {
+  return [record.key, record.value, ...record.headers.map(([, value]) => value)].some((data) => data?.isCut);
+}
+
+export async function loadWhole(topic: string, { partition, offset }: Record): Promise<Record> {
+  const url = `${path("topics", topic, "records")}?partition=${partition}&from=offset&at=${offset}&whole=1`;
+  const all: (Record & { error?: string })[] = [];
+  await lines(url, new AbortController().signal, (line) => all.push(line));
+  const found = all.find((line) => line.offset === offset);
+  if (!found) throw new Error(all.find((line) => line.error)?.error ?? `The record ${partition}:${offset} no longer exists.`);
+  return found;
+}
+
+/** Whole records for a download. */
+export async function rowsOf(topic: string, records: Record[]): Promise<Row[]> {
+  const plain = (data: Data | null) => data && (data.text ?? { hex: data.hex });
+  const rows = [];
+  for (const listed of records) {
+    const { partition, offset, timestamp, key, value, headers } = isCut(listed) ? await loadWhole(topic, listed) : listed;
+    const time = timestamp < 0 ? null : new Date(timestamp).toJSON();
+    rows.push({ partition, offset, time, key: plain(key), value: plain(value), headers: headers.map(([name, it]) => [name, plain(it)]) });
+  }
+  return rows;
+}

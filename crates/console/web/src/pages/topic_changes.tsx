@@ -1,0 +1,107 @@
+// The forms that create, change and delete a topic.
+import { path, post } from "../api";
+import { Action, Field, type Values } from "../form";
+import { go, to } from "../router";
+import { option, quoted } from "../ui";
+import type { Described } from "./topic";
+
+type OfTopic = { topic: Described; onDone: () => void };
+
+/** Lines with `name=value`. */
+function pairs(value: Values): [string, string][] {
+  const lines = value("settings").split("\n").filter((line) => line.trim());
+  return lines.map((line) => line.split("=")).map(([name, ...rest]) => [name!.trim(), rest.join("=").trim()]);
+}
+
+export function CreateTopic() {
+  const send = async (value: Values) => {
+    const [partitions, replicas] = ["partitions", "replicas"].map((name) => Number(value(name)) || null);
+    await post(path("topics"), { name: value("name"), partitions, replicas, settings: Object.fromEntries(pairs(value)) });
+    go(to("topics", value("name")));
+  };
+  const command = (value: Values) =>
+    `topics --create --topic ${quoted(value("name"))}${option("partitions", value("partitions"))}${option("replication-factor", value("replicas"))}` +
+    pairs(value).map((pair) => option("config", pair.join("="))).join("");
+  return (
+    <Action title="Create a topic" verb="Create" kind="main" send={send} command={command}>
+      {() => (
+        <>
+          <Field name="name" label="Name" />
+          <div class="row">
+            <Field name="partitions" label="Partitions" hint="default" min={1} />
+            <Field name="replicas" label="Replicas" hint="default" min={1} />
+          </div>
+          <label>
+            Settings, one in each line
+            <textarea name="settings" rows={3} placeholder="cleanup.policy=compact" spellcheck={false} />
+          </label>
+        </>
+      )}
+    </Action>
+  );
+}
+
+export function ChangeSetting({ topic, onDone }: OfTopic) {
+  const change = (name: string, value: string) =>
+    value ? option("add-config", `${name}=${value.includes(",") ? `[${value}]` : value}`) : option("delete-config", name);
+  return (
+    <Action
+      title="Change a setting"
+      verb="Save"
+      send={(value) => post(path("topics", topic.name, "settings"), { [value("name")]: value("value") || null }).then(onDone)}
+      command={(value) => `configs --alter --topic ${quoted(topic.name)}${change(value("name"), value("value"))}`}
+    >
+      {() => (
+        <div class="row">
+          <Field name="name" label="Setting" choices={topic.settingNames} />
+          <Field name="value" label="Value" hint="back to the default" />
+        </div>
+      )}
+    </Action>
+  );
+}
+
+export function AddPartitions({ topic, onDone }: OfTopic) {
+  return (
+    <Action
+      title="Add partitions"
+      verb="Add"
+      send={(value) => post(path("topics", topic.name, "partitions"), { partitions: Number(value("count")) }).then(onDone)}
+      command={(value) => `topics --alter --topic ${pattern(topic)}${option("partitions", value("count"))}`}
+    >
+      {() => (
+        <>
+          <p>Producers then send most keys to another partition than before. Partitions cannot be removed.</p>
+          <Field name="count" label={`Partitions in total (now ${topic.partitions.length})`} min={topic.partitions.length + 1} />
+        </>
+      )}
+    </Action>
+  );
+}
+
+export function DeleteTopic({ topic }: { topic: Described }) {
+  return (
+    <Action
+      title="Delete the topic"
+      verb="Delete"
+      isDangerous
+      isReady={(value) => value("name") === topic.name}
+      send={() => post(path("topics", topic.name, "delete"), { id: topic.id }).then(() => go("/topics"))}
+      command={() => `topics --delete --topic ${pattern(topic)}`}
+    >
+      {() => (
+        <>
+          <p>
+            This deletes all records of <strong>{topic.name}</strong> and the offsets of its groups. It cannot be undone.
+          </p>
+          <Field name="name" label="Type the name of the topic" />
+        </>
+      )}
+    </Action>
+  );
+}
+
+/** The tool takes a regular expression, in which a dot would also match other topics. */
+function pattern(topic: Described): string {
+  return quoted(topic.name.replaceAll(".", "\\."));
+}
