@@ -9,6 +9,7 @@ pub(crate) mod describe;
 pub(crate) mod list;
 mod options;
 pub(crate) mod reset;
+mod summary;
 pub(crate) mod topics;
 
 use std::collections::BTreeMap;
@@ -88,7 +89,9 @@ async fn act(parsed: &Parsed, admin: &Admin, output: &mut Output) -> Outcome {
         return Ok(output.flush()?);
     }
     let groups = groups(parsed, admin).await?;
-    if parsed.has("describe") {
+    if parsed.has("short") || parsed.has("totals") {
+        summary::print(parsed, admin, &groups).await
+    } else if parsed.has("describe") {
         describe(parsed, admin, output, &groups).await
     } else if parsed.has("delete") {
         delete::groups(admin, &groups, &TOOL, None).await

@@ -74,6 +74,8 @@ const OWN: &[Opt] = &[
         "Only check whether a topic pattern is valid.",
         Show::Yes,
     ),
+    ("short", Arg::None, "With --describe: the offsets in 80 columns, and their total.", Show::Yes),
+    ("totals", Arg::None, "With --describe: one line for each group, with its lag.", Show::Yes),
     ("verbose", Arg::None, "With --describe: more columns.", Show::Yes),
 ];
 
@@ -85,6 +87,8 @@ const ACTIONS: &[&str] =
 const COMPANIONS: &[(&str, &[&str])] = &[
     ("members", &["describe"]),
     ("offsets", &["describe"]),
+    ("short", &["describe"]),
+    ("totals", &["describe"]),
     ("verbose", &["describe"]),
     ("state", &["describe", "list"]),
     ("type", &["list"]),
@@ -134,6 +138,8 @@ fn check_describe(parsed: &Parsed) -> Outcome {
     if !has_groups(parsed) {
         return Err(lacks_groups("describe"));
     }
+    GRAMMAR.forbid(parsed, "short", &["members", "state", "verbose", "totals"])?;
+    GRAMMAR.forbid(parsed, "totals", &["members", "state", "verbose"])?;
     let views = ["members", "offsets", "state"].iter().filter(|view| parsed.has(view));
     if views.count() > 1 {
         return Err(GRAMMAR.usage(

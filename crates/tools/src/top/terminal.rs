@@ -39,14 +39,12 @@ impl Keys {
         Self { before, pressed }
     }
 
-    /// Returns when the user presses `q`.
-    pub(super) async fn quit(&mut self) {
-        while let Some(key) = self.pressed.recv().await {
-            if matches!(key, b'q' | b'Q') {
-                return;
-            }
+    /// The next key. Without a terminal there is never one.
+    pub(super) async fn next(&mut self) -> u8 {
+        match self.pressed.recv().await {
+            Some(key) => key,
+            None => std::future::pending().await,
         }
-        std::future::pending().await
     }
 }
 
