@@ -46,6 +46,9 @@ These tools are Kalda's own:
 |---|---|
 | `kalda consume -b HOST:PORT -t TOPIC -f '%o %k %s\n' -e` | Prints records as kcat does. `kalda produce` sends them |
 | `kalda topic copy --topic TOPIC --to-server HOST:PORT` | Copies a topic, with `--keep-offsets` also its offsets. `export` and `import` use a file of JSON lines |
+| `kalda apply -f cluster.yaml`, `kalda export-config` | Keep [the cluster as a file](cluster-file.md) |
+| `kalda users list`, `add` and `remove` | Manage [users with their rights](security.md#users-and-their-rights) |
+| `kalda consumer-groups --describe … --totals`, `--short` | Shows [the lag of whole groups](console.md#in-a-terminal), or a group in 80 columns |
 | `kalda doctor`, `kalda cluster health`, `kalda top` | [Find problems](operations.md#check-the-cluster) and busy topics |
 | `kalda broker drain`, `undrain` and `decommission` | [Take a broker out](operations.md#take-a-broker-out-for-maintenance) |
 | `kalda reassign-partitions --execute … --wait` | Waits until the partitions are moved, with a progress bar |

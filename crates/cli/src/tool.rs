@@ -3,11 +3,12 @@
 use kalda_tools::call::Call;
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::{
-    acls, broker, broker_api_versions, client_metrics, cluster, configs, console_consumer,
-    console_producer, console_share_consumer, consume, consumer_groups, delegation_tokens,
-    delete_records, doctor, dump_log, features, get_offsets, groups, leader_election, log_dirs,
-    metadata_quorum, perf, produce, reassign_partitions, replica_verification, secure,
-    share_groups, stop, streams_groups, top, topic, topics, transactions, verifiable,
+    acls, broker, broker_api_versions, client_metrics, cluster, cluster_file, configs,
+    console_consumer, console_producer, console_share_consumer, consume, consumer_groups,
+    delegation_tokens, delete_records, doctor, dump_log, features, get_offsets, groups,
+    leader_election, log_dirs, metadata_quorum, perf, produce, reassign_partitions,
+    replica_verification, secure, share_groups, stop, streams_groups, top, topic, topics,
+    transactions, users, verifiable,
 };
 
 use crate::{completions, container, controller_file, links, man, node_file, storage};
@@ -42,6 +43,9 @@ pub(crate) enum Tool {
     Cluster,
     Doctor,
     Top,
+    Apply,
+    ExportConfig,
+    Users,
     MetadataQuorum,
     Features,
     LeaderElection,
@@ -148,6 +152,9 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     (Tool::Cluster, "cluster", &["kafka-cluster"], "Show the cluster's id, nodes and health"),
     (Tool::Doctor, "doctor", &[], "Find common problems, with the commands that fix them"),
     (Tool::Top, "top", &[], "Show the busiest topics, groups and consumers"),
+    (Tool::Apply, "apply", &[], "Make topics, settings, users and ACLs what a file says"),
+    (Tool::ExportConfig, "export-config", &[], "Write the file of a cluster for apply"),
+    (Tool::Users, "users", &[], "List, add and remove users with their rights"),
     (
         Tool::MetadataQuorum,
         "metadata-quorum",
@@ -342,6 +349,9 @@ impl Tool {
             Self::Cluster => cluster::run(call),
             Self::Doctor => doctor::run(call, node_file::log_dirs),
             Self::Top => top::run(call),
+            Self::Apply => cluster_file::apply::run(call),
+            Self::ExportConfig => cluster_file::export::run(call),
+            Self::Users => users::run(call),
             Self::MetadataQuorum => metadata_quorum::run(call, controller_file::read),
             Self::Features => features::run(call),
             Self::LeaderElection => leader_election::run(call),

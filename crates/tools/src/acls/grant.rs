@@ -1,9 +1,10 @@
 //! `acls grant`: adds all ACLs that a user needs for a role on the topics with a prefix, including
 //! those for groups and transactional ids.
 
-use kalda_security::{Acl, Operation, PatternKind, Permission, Principal, ResourceKind};
+use kalda_console::users::Role;
+use kalda_security::Acl;
 
-use super::{add, connect, every_host, text};
+use super::{add, connect, text};
 use crate::call::Call;
 use crate::connect::block_on;
 use crate::failure::{Failure, Outcome};
@@ -28,13 +29,13 @@ const GRAMMAR: Grammar = Grammar {
         (
             "prefix",
             Arg::Text("prefix"),
-            "REQUIRED: The beginning of the names of topics, groups and transactional ids; * is every name.",
+            "REQUIRED, except for cluster-admin: The beginning of the names of topics, groups and transactional ids; * is every name.",
             Show::Yes,
         ),
         (
             "role",
             Arg::Text("role"),
-            "REQUIRED: reader (consume), writer (produce, also in transactions, and create topics) or admin (everything on these names).",
+            "REQUIRED: reader (consume), writer (produce, also in transactions, and create topics), admin (everything on these names) or cluster-admin (also users, ACLs and brokers).",
             Show::Yes,
         ),
         ("user", Arg::Text("name"), "REQUIRED: The user, such as bob.", Show::Yes),
@@ -44,7 +45,7 @@ const GRAMMAR: Grammar = Grammar {
 /// Runs the command.
 pub(super) fn run(call: &Call) -> Outcome {
     let CommandLine::Run(parsed) = GRAMMAR.parse(call)? else { return Ok(()) };
-    GRAMMAR.require(&parsed, &["user", "role", "prefix"])?;
+    GRAMMAR.require(&parsed, &["user", "role"])?;
     let acls = acls(&parsed)?;
     if parsed.has("dry-run") {
         for group in text::by_resource(&acls) {
@@ -58,50 +59,13 @@ pub(super) fn run(call: &Call) -> Outcome {
 }
 
 fn acls(parsed: &Parsed) -> Outcome<Vec<Acl>> {
-    use Operation::{All, Create, Describe, Read, Write};
-    use ResourceKind::{Group, Topic, TransactionalId};
-    let text = |option| Ok::<_, Failure>(parsed.value(option)?.unwrap_or_default().trim());
-    let (user, prefix) = (text("user")?, text("prefix")?);
-    if user.is_empty() || prefix.is_empty() {
-        return Err(Failure::usage(
-            "--user and --prefix must not be empty; the prefix * is every name",
-        ));
+    let text = |option| Ok::<_, Failure>(parsed.value(option)?.map(str::trim));
+    let role: Role = text("role")?.unwrap_or_default().parse().map_err(Failure::usage)?;
+    if role != Role::ClusterAdmin {
+        GRAMMAR.require(parsed, &["prefix"])?;
     }
-    // Describe follows from Read and Write, but operators look for it.
-    let needed: &[(ResourceKind, &[Operation])] = match text("role")? {
-        "reader" => &[(Topic, &[Read, Describe]), (Group, &[Read, Describe])],
-        "writer" => &[(Topic, &[Write, Describe, Create]), (TransactionalId, &[Write, Describe])],
-        "admin" => &[(Topic, &[All]), (Group, &[All]), (TransactionalId, &[All])],
-        other => {
-            return Err(Failure::usage(format!(
-                "--role takes reader, writer or admin, not {other}"
-            )));
-        }
-    };
-    let principal = match user.contains(':') {
-        true => user.parse().map_err(|_| Failure::usage("--user is not valid"))?,
-        false => Principal::user(user),
-    };
-    let by_prefix = match prefix.strip_suffix('*') {
-        Some("") => (PatternKind::Literal, prefix),
-        Some(prefix) => (PatternKind::Prefixed, prefix),
-        None => (PatternKind::Prefixed, prefix),
-    };
-    let group = parsed.value("group")?.map(|group| (PatternKind::Literal, group.trim()));
-    let mut acls = Vec::new();
-    for (resource, operations) in needed {
-        let (pattern, name) = group.filter(|_| *resource == Group).unwrap_or(by_prefix);
-        acls.extend(operations.iter().map(|operation| Acl {
-            resource: *resource,
-            pattern,
-            name: name.into(),
-            principal: principal.clone(),
-            host: every_host(),
-            operation: *operation,
-            permission: Permission::Allow,
-        }));
-    }
-    Ok(acls)
+    let user = text("user")?.unwrap_or_default();
+    role.acls(user, text("prefix")?, text("group")?).map_err(Failure::usage)
 }
 
 #[cfg(test)]

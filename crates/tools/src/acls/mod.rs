@@ -6,7 +6,7 @@
 mod explain;
 mod grant;
 mod request;
-mod text;
+pub(crate) mod text;
 
 use std::io::BufRead as _;
 

@@ -81,7 +81,7 @@ pub(super) fn options(acl: &Acl) -> String {
 }
 
 /// `DescribeConfigs` for `DESCRIBE_CONFIGS`, as Kafka's documentation writes it.
-pub(super) fn operation(operation: Operation) -> String {
+pub(crate) fn operation(operation: Operation) -> String {
     let words = operation.name().split('_').map(|word| {
         let (first, rest) = word.split_at(1);
         format!("{first}{}", rest.to_ascii_lowercase())

@@ -1,0 +1,180 @@
+//! Finds what a cluster would refuse of a plan, before anything changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kalda_client::admin::{ConfigResource, Operation, Permission, ResourceKind, ResourceType};
+use kalda_client::{Error, Result};
+
+use super::current::{BATCH, Current};
+use super::document::unknown;
+use super::perform::{Mode, config_changes, new_topic};
+use super::plan::{Action, Change, Plan};
+use super::replicas::resized;
+use super::state::{DEFAULT, PARTITIONS, REPLICAS, Rule, Subject, Wanted, is_temporary};
+
+/// After this number of problems, more of them do not help.
+const PROBLEMS_MAX: usize = 20;
+const MIN_ISR: &str = "min.insync.replicas";
+
+struct Checker<'a> {
+    current: &'a Current,
+    wanted: &'a Wanted,
+    /// The user of this tool.
+    own: Option<&'a str>,
+    /// What it may do with the cluster.
+    allowed: Vec<Operation>,
+    /// A topic for each name in metrics, where `.` and `_` are the same.
+    metric_names: BTreeMap<String, &'a str>,
+}
+
+/// The problems of a plan, each with its line.
+pub(super) async fn problems(
+    plan: &Plan,
+    current: &Current,
+    wanted: &Wanted,
+    own: Option<&str>,
+) -> Result<Vec<String>> {
+    let allowed = current.admin.allowed_operations(ResourceKind::Cluster, "").await?;
+    let metric_names = plan.changes.iter().filter_map(|change| match &change.subject {
+        Subject::Topic(name) => Some((name.replace('.', "_"), name.as_str())),
+        _ => None,
+    });
+    let checker = Checker { current, wanted, own, allowed, metric_names: metric_names.collect() };
+    let mut problems = Vec::new();
+    for batch in plan.changes.chunks(BATCH) {
+        let valid = current.try_create(batch, Mode::Check).await;
+        for change in batch {
+            match checker.check(change, &valid).await {
+                Ok(()) => {}
+                Err(Error::Api { message, .. } | Error::InvalidArgument(message)) => {
+                    problems.push(wanted.locate(&change.subject, &message));
+                }
+                Err(error) => return Err(error),
+            }
+            if problems.len() == PROBLEMS_MAX {
+                return Ok(problems);
+            }
+        }
+    }
+    Ok(problems)
+}
+
+fn refuse(why: impl Into<String>) -> Result<()> {
+    Err(Error::InvalidArgument(why.into()))
+}
+
+impl Checker<'_> {
+    async fn check(&self, change: &Change, valid: &BTreeSet<String>) -> Result<()> {
+        let admin = &self.current.admin;
+        match (&change.subject, change.action) {
+            (Subject::Topic(name), Action::Create) => {
+                self.min_isr(change)?;
+                return match self.metric_names.get(&name.replace('.', "_")) {
+                    Some(other) if *other != name.as_str() => {
+                        refuse(format!("the name collides with {other}"))
+                    }
+                    _ if valid.contains(name) => Ok(()),
+                    _ => admin.create_topic(&new_topic(name, change), true).await,
+                };
+            }
+            (Subject::Topic(name), Action::Change) => self.sizes(name, change).await?,
+            (Subject::Topic(name), Action::Delete) => {
+                let allowed = admin.allowed_operations(ResourceKind::Topic, name).await?;
+                if !allowed.contains(&Operation::Delete) {
+                    return refuse("this needs the right Delete on the topic");
+                }
+            }
+            (Subject::Broker(name), _) => self.broker(name, change).await?,
+            (Subject::User(name), _) => {
+                if self.own == Some(name.as_str())
+                    && change.edits.values().any(|it| it.to.is_none())
+                {
+                    return refuse("this command logs in as this user, and cannot remove it");
+                }
+                self.need(Operation::Alter)?;
+            }
+            (Subject::Quota(_), _) => self.need(Operation::AlterConfigs)?,
+            (Subject::Acl(rule, operation), action) => self.acl(rule, *operation, action)?,
+            (Subject::Group(_) | Subject::ClientMetrics(_), _) => {}
+        }
+        match config_changes(change) {
+            Some((resource, changes)) => admin.check_configs(&resource, &changes).await,
+            None => Ok(()),
+        }
+    }
+
+    fn need(&self, operation: Operation) -> Result<()> {
+        match self.allowed.contains(&operation) {
+            true => Ok(()),
+            false => refuse(format!("this needs the right {operation:?} on the cluster")),
+        }
+    }
+
+    fn acl(&self, rule: &Rule, operation: Operation, action: Action) -> Result<()> {
+        if self.current.is_open {
+            return refuse("the cluster has no authorizer; see authorizer.class.name");
+        }
+        if action == Action::Create && rule.permission == Permission::Allow {
+            let denial = Rule { permission: Permission::Deny, ..rule.clone() };
+            if let Some((place, _)) = self.wanted.places.get(&Subject::Acl(denial, operation)) {
+                return refuse(format!("{place} denies the same"));
+            }
+        }
+        self.need(Operation::Alter)
+    }
+
+    /// Brokers accept a minimum that the topic can never reach.
+    fn min_isr(&self, change: &Change) -> Result<()> {
+        let after = |key: &str| match change.edits.contains_key(key) {
+            true => change.number::<i32>(key),
+            false => self.current.state.get(&change.subject)?.get(key)?.parse().ok(),
+        };
+        let is_changed = change.edits.contains_key(MIN_ISR) || change.edits.contains_key(REPLICAS);
+        match after(MIN_ISR).zip(after(REPLICAS)) {
+            Some((min, replicas)) if is_changed && min > replicas => {
+                refuse(format!("{MIN_ISR} is {min}, but replicas is {replicas}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn sizes(&self, name: &str, change: &Change) -> Result<()> {
+        self.min_isr(change)?;
+        let topic = &self.current.topics[name];
+        if let Some(count) = change.number::<i32>(PARTITIONS) {
+            let now = topic.partitions.len();
+            if usize::try_from(count).is_ok_and(|count| count < now) {
+                return refuse(format!("partitions cannot go down from {now} to {count}"));
+            }
+            self.current.admin.check_partitions(name, count, &[]).await?;
+        }
+        if let Some(factor) = change.number(REPLICAS) {
+            self.need(Operation::Alter)?;
+            if self.current.moving.keys().any(|partition| &*partition.topic == name) {
+                return refuse("replicas cannot change while the topic is moving; try again later");
+            }
+            resized(topic, factor, &self.current.racks()).map_err(Error::InvalidArgument)?;
+        }
+        Ok(())
+    }
+
+    /// Brokers accept any name, because it could belong to a plugin.
+    async fn broker(&self, name: &str, change: &Change) -> Result<()> {
+        let mut ids = self.current.nodes.iter().map(|node| node.id.to_string());
+        let Some(id) = ids.find(|id| name == DEFAULT || id == name) else {
+            return refuse(format!("no running broker has this id; {DEFAULT} stands for all"));
+        };
+        let resource = ConfigResource { kind: ResourceType::Broker, name: id };
+        let entries = self.current.admin.describe_configs(&resource).await?;
+        let known: Vec<&str> = entries.iter().map(|entry| entry.name.as_str()).collect();
+        let is_known = |key: &str| {
+            let is_of_listener = key.starts_with("listener.name.");
+            is_temporary(key)
+                || known.iter().any(|it| key == *it || (is_of_listener && key.ends_with(it)))
+        };
+        match change.edits.iter().find(|(key, edit)| edit.from.is_none() && !is_known(key)) {
+            Some((key, _)) => refuse(unknown(key, &known)),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! `export-config`: writes the file of a running cluster, or converts the files of another tool.
+
+use std::collections::BTreeSet;
+
+use super::apply::listed;
+use super::current::Current;
+use super::document::load;
+use super::state::{HIDDEN, REPLICAS, SECTIONS, State, Subject, is_temporary};
+use super::{convert, write};
+use crate::call::Call;
+use crate::columns::visible;
+use crate::connect::{admin_client, block_on};
+use crate::failure::{Failure, Outcome};
+use crate::options::{Arg, BROKERS, Encoding, Grammar, Parsed, SETTINGS, Shorts, Show};
+use crate::output::complain;
+
+const GRAMMAR: Grammar = Grammar {
+    about: "Prints the topics, settings, users, quotas and ACLs of a cluster as a YAML file for `kalda apply`.",
+    options: &[
+        BROKERS,
+        SETTINGS,
+        (
+            "only",
+            Arg::Text("sections"),
+            "Some of brokers, topics, groups, client-metrics, users, quotas and acls, with commas between them.",
+            Show::Yes,
+        ),
+        (
+            "from",
+            Arg::Text("julie or kafka-gitops"),
+            "Convert the files of this tool, which follow the options, instead of reading a cluster.",
+            Show::Yes,
+        ),
+    ],
+};
+const SHORTS: Shorts = &[('b', "bootstrap-server"), ('F', "command-config")];
+
+/// Runs the tool.
+pub fn run(call: &Call) -> Outcome {
+    let Some((parsed, files)) = GRAMMAR.parse_short(SHORTS, call)? else { return Ok(()) };
+    GRAMMAR.require_one(&parsed, &["bootstrap-server", "from"])?;
+    if parsed.has("from") == files.is_empty() {
+        return Err(Failure::usage("Files belong to --from, as in: --from julie descriptor.yaml"));
+    }
+    let sections = match parsed.has("only") {
+        true => listed(&parsed, "only", &SECTIONS)?,
+        false => SECTIONS.into(),
+    };
+    let (mut state, ignored) = match parsed.value("from")? {
+        Some(tool) => {
+            let converted = convert::from(tool, &load(files.iter().map(String::as_str))?)?;
+            converted.left_out.iter().for_each(|note| complain!("{}", visible(note)));
+            (converted.wanted.state, converted.wanted.ignored)
+        }
+        None => (of_cluster(&parsed, &sections)?, BTreeSet::new()),
+    };
+    state.retain(|subject, _| sections.contains(subject.section()));
+    Encoding::Yaml.print(&write::document(&state, &ignored))
+}
+
+fn of_cluster(parsed: &Parsed, sections: &BTreeSet<&'static str>) -> Outcome<State> {
+    let admin = admin_client(parsed, "kalda-export-config")?.admin();
+    let mut state = block_on(Current::read(&admin, sections, &|topic| !topic.is_internal))?.state;
+    for (subject, settings) in &mut state {
+        if matches!(subject, Subject::Topic(_)) && !settings.contains_key(REPLICAS) {
+            complain!("{subject}: replicas is left out, because the partitions differ");
+        }
+        for (key, _) in settings.iter().filter(|(_, value)| *value == HIDDEN) {
+            complain!("{subject}: {key} is left out, because brokers do not return secrets");
+        }
+        settings.retain(|key, value| value.as_str() != HIDDEN && !is_temporary(key));
+    }
+    state.retain(|subject, settings| !settings.is_empty() || matches!(subject, Subject::Acl(..)));
+    Ok(state)
+}

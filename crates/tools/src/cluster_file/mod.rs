@@ -1,0 +1,19 @@
+//! The cluster as a file: the tools `apply` and `export-config`. See `docs/cluster-file.md`.
+//!
+//! A file and a running cluster both become a `State`. The plan is their difference. Only `current`,
+//! `check` and `perform` use the network.
+
+pub mod apply;
+mod check;
+mod convert;
+mod current;
+mod document;
+pub mod export;
+mod perform;
+mod plan;
+mod read;
+mod replicas;
+mod state;
+#[cfg(test)]
+mod tests;
+mod write;

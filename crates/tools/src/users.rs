@@ -1,0 +1,127 @@
+//! `users`: lists users, adds one with a password and a role, and removes one with all that it has.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kalda_client::{Admin, Error};
+use kalda_console::users::{self, Role};
+use kalda_env::{OsRng, Rng as _};
+use kalda_security::jaas::JaasConfig;
+
+use crate::call::Call;
+use crate::connect::{admin_client, block_on, gather};
+use crate::failure::{Failure, Outcome};
+use crate::options::{
+    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, Chosen, Commands, Format, Grammar, Parsed, Show,
+};
+use crate::output::print_line;
+use crate::table::print_table;
+use crate::text_file;
+
+const TOOL: Commands = Commands {
+    grammar: Grammar {
+        about: "usage: kalda users {list,add,remove} [NAME] --bootstrap-server HOST:PORT\n\n  list    shows the users that have a password or ACLs\n  add     creates a user with a password for SCRAM, and gives it a role\n  remove  removes the password, ACLs and quotas of a user, and closes its connections",
+        options: &[
+            BOOTSTRAP_SERVER,
+            COMMAND_CONFIG,
+            Format::OPTION,
+            Format::JSON,
+            (
+                "password-file",
+                Arg::Text("file"),
+                "add: the file with the password. (default: a random password is printed)",
+                Show::Yes,
+            ),
+            (
+                "role",
+                Arg::Text("role"),
+                "add: reader, writer or admin of --prefix, or cluster-admin.",
+                Show::Yes,
+            ),
+            (
+                "prefix",
+                Arg::Text("prefix"),
+                "add: the beginning of the names that the role is for.",
+                Show::Yes,
+            ),
+        ],
+    },
+    names: &["list", "add", "remove"],
+    shorts: &[("-b", "--bootstrap-server"), ("-F", "--command-config")],
+};
+
+/// Runs the tool.
+pub fn run(call: &Call) -> Outcome {
+    let Some(Chosen { command, operand, parsed }) = TOOL.parse(call)? else { return Ok(()) };
+    TOOL.require(&call.name, &parsed, &["bootstrap-server"])?;
+    // `remove bob --role reader` must not remove all of bob.
+    if command != "add" && ["role", "prefix", "password-file"].iter().any(|it| parsed.has(it)) {
+        return Err(TOOL.refuse(&call.name, "--role, --prefix and --password-file belong to add"));
+    }
+    let admin = admin_client(&parsed, "kalda-users")?.admin();
+    let outcome = match (command, operand) {
+        ("list", _) => block_on(list(&admin, Format::of(&parsed)?)),
+        (_, None) => Err(TOOL.refuse(&call.name, &format!("name the user: {command} NAME"))),
+        ("add", Some(name)) => block_on(add(&admin, &name, &parsed)),
+        (_, Some(name)) => block_on(async {
+            let report = users::remove(&admin, &name, own_user(&parsed)?.as_deref()).await?;
+            Ok(print_line(&report.join("\n"))?)
+        }),
+    };
+    // Without the name of a Java exception, which only scripts for Kafka's tools need.
+    outcome.map_err(|failure| match failure {
+        Failure::Client(Error::InvalidArgument(why)) => Failure::Message(why),
+        other => other,
+    })
+}
+
+async fn list(admin: &Admin, format: Format) -> Outcome {
+    let all = users::list(admin, &users::acls(admin).await?.unwrap_or_default()).await?;
+    if let Format::Data(encoding) = format {
+        return encoding.print(&serde_json::json!(all));
+    }
+    let rows =
+        all.into_iter().map(|it| vec![it.name, it.mechanisms.join(","), it.acls.to_string()]);
+    print_table(format, &["USER", "MECHANISMS", "ACLS"], &rows.collect::<Vec<_>>())
+}
+
+async fn add(admin: &Admin, name: &str, parsed: &Parsed) -> Outcome {
+    let acls = match (parsed.value("role")?, parsed.value("prefix")?) {
+        (Some(role), prefix) => role.parse().and_then(|role: Role| role.acls(name, prefix, None)),
+        (None, Some(_)) => Err("--prefix needs --role".to_owned()),
+        (None, None) => Ok(Vec::new()),
+    };
+    let acls = acls.map_err(Failure::usage)?;
+    let password = match parsed.value("password-file")? {
+        Some(path) => password_in(path).map_err(Failure::Message)?,
+        None => {
+            let mut random = [0; 18];
+            OsRng.fill(&mut random);
+            URL_SAFE_NO_PAD.encode(random)
+        }
+    };
+    let format = Format::of(parsed)?;
+    users::add(admin, name, &password, &acls).await?;
+    let shown = (!parsed.has("password-file")).then_some(password);
+    if let Format::Data(encoding) = format {
+        return encoding.print(&serde_json::json!({ "name": name, "password": shown }));
+    }
+    print_line(&format!("Created user {name} with {} ACLs.", acls.len()))?;
+    Ok(shown.map_or(Ok(()), |password| print_line(&format!("Password: {password}")))?)
+}
+
+/// The password in a file, without the end of its line.
+pub(crate) fn password_in(path: &str) -> Result<String, String> {
+    match text_file::read(path).as_ref().map(|text| text.trim_end_matches('\n')) {
+        Ok(line) if !line.is_empty() && !line.contains('\n') => Ok(line.to_owned()),
+        Err(Failure::Message(why)) => Err(why.clone()),
+        _ => Err(format!("{path} must have one line with the password")),
+    }
+}
+
+/// The user of the tool, if `--command-config` names it.
+pub(crate) fn own_user(parsed: &Parsed) -> Outcome<Option<String>> {
+    let mut properties = gather(parsed, &["command-config"], &[])?;
+    properties.resolve()?;
+    let account = properties.get("sasl.jaas.config").and_then(|it| it.parse::<JaasConfig>().ok());
+    Ok(account.and_then(|account| account.option("username").map(str::to_owned)))
+}
