@@ -150,6 +150,7 @@ class Scene:
 
 def all_checks(scene, dashboards):
     alone = {"alone": True}
+    yield Check("promtool", "raises the alerts for disks", disk_alerts, **alone)
     yield Check("prometheus", "evaluates docs/monitoring/alerts.yaml", lambda _: rules(scene), **alone)
     for path in [ROOM.parent / "docs" / "monitoring" / "dashboard.json", *dashboards]:
         yield Check("prometheus", f"has data for every query of {path.name}", functools.partial(dashboard, scene, path), **alone)
@@ -161,6 +162,10 @@ def all_checks(scene, dashboards):
     yield Check("prometheus", "alerts when a node is dead", lambda _: dead_node(scene), **alone)
     yield Check(f"opentelemetry collector {COLLECTOR}", "receives the span of a request as a child of the client's span", traced, **alone)
     yield from doctor.checks(scene)
+
+
+def disk_alerts(rig):
+    rig.call([rig.cache.program("promtool", "prometheus"), "test", "rules", ROOM / "disk_alerts.yaml"])
 
 
 def rules(scene):

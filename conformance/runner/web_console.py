@@ -77,7 +77,7 @@ def browse(rig, packages, script, *arguments):
     browser = rig.cache.program("chromium")
     modules = rig.cache.node(packages) / "node_modules"
     environment = {"NODE_PATH": str(modules), "KAFKAJS_NO_PARTITIONER_WARNING": "1", "SCREENSHOTS": os.environ.get("SCREENSHOTS", "")}
-    rig.call(["node", ROOM / "node" / script, *arguments, browser], env=environment)
+    return rig.call(["node", ROOM / "node" / script, *arguments, browser], env=environment)
 
 
 def fill(rig, kalda, bootstrap):

@@ -1,0 +1,145 @@
+// A second administrator manages topics, users and ACLs with the keyboard, and kafkajs sees the results:
+// node console_admin.js URL USERS_ADDRESS PASSWORD KALDA BROWSER
+const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const { ConfigResourceTypes, Kafka } = require("kafkajs");
+const { button, inBrowser, inspect, text } = require("./browser");
+
+const [url, address, password, kalda, executablePath] = process.argv.slice(2);
+
+async function connect(username, password) {
+  const sasl = { mechanism: "scram-sha-512", username, password };
+  const admin = new Kafka({ brokers: [address], sasl, logLevel: 0, connectionTimeout: 10_000, retry: { retries: 0 } }).admin();
+  await admin.connect();
+  return admin;
+}
+
+async function tabTo(page, target) {
+  for (let presses = 0; !(await target.evaluate((it) => it === document.activeElement)); presses++) {
+    assert(presses < 80, `Tab does not reach ${target}`);
+    await page.keyboard.press("Tab");
+  }
+}
+
+/** Opens a form and types into its fields, one after the other. */
+async function fill(page, title, ...values) {
+  await tabTo(page, button(page, title));
+  await page.keyboard.press("Enter");
+  await page.getByRole("dialog", { name: title }).waitFor();
+  for (const value of values) {
+    await page.keyboard.type(value);
+    await page.keyboard.press("Tab");
+  }
+}
+
+async function submit(page, error) {
+  await tabTo(page, page.locator("dialog .main"));
+  await page.keyboard.press("Enter");
+  if (error) {
+    await page.getByRole("alert").getByText(error).waitFor();
+    await page.keyboard.press("Escape");
+  }
+  await page.locator("dialog").waitFor({ state: "detached" });
+}
+
+async function topics(page, admin) {
+  await fill(page, "Create a topic", "shop.orders", "2", "", "colour=red");
+  await inspect(page, "create");
+  await submit(page, "colour");
+  await fill(page, "Create a topic", "shop.orders", "2", "", "segment.ms = 9000");
+  await submit(page);
+  await button(page, "Partitions").press("Enter");
+  await fill(page, "Add partitions", "3");
+  await submit(page);
+  assert(await button(page, "Add partitions").evaluate((it) => it === document.activeElement), "the focus is lost");
+  await button(page, "Settings").press("Enter");
+  await fill(page, "Change a setting", "retention.ms", "77000");
+  await submit(page);
+  await text(page, "77000");
+  const resource = { type: ConfigResourceTypes.TOPIC, name: "shop.orders", configNames: ["retention.ms", "segment.ms"] };
+  const { resources } = await admin.describeConfigs({ resources: [resource] });
+  assert.deepEqual(resources[0].configEntries.map((it) => it.configValue).sort(), ["77000", "9000"]);
+  assert.equal((await admin.fetchTopicOffsets("shop.orders")).length, 3);
+  await admin.createTopics({ topics: [{ topic: "secret" }] });
+}
+
+async function access(page) {
+  await page.keyboard.type("ga");
+  await fill(page, "Add a user", "bob", "first", "reader", "shop.");
+  await submit(page);
+  await fill(page, "Password of bob", "second");
+  await submit(page);
+  await assert.rejects(connect("bob", "first"), /Authentication failed/i);
+  const bob = await connect("bob", "second");
+  assert.deepEqual(await bob.listTopics(), ["shop.orders"]);
+  await inspect(page, "users");
+  await page.getByRole("link", { name: "bob" }).press("Enter");
+  await fill(page, "Add an ACL", "bob", "", "", "", "sec*");
+  await submit(page);
+  await text(page, "topic prefix sec");
+  await inspect(page, "acls");
+  assert.equal((await bob.listTopics()).length, 2);
+  await page.getByRole("searchbox").fill("sec bob");
+  await text(page, /^1 row$/);
+  await fill(page, "Remove the ACL");
+  await submit(page);
+  await text(page, /^0 rows$/);
+  assert.deepEqual(await bob.listTopics(), ["shop.orders"]);
+  return bob;
+}
+
+async function fewRights(page) {
+  await text(page, /^1 row$/);
+  await page.goto("/topics/shop.orders?tab=settings");
+  await text(page, "3 partitions");
+  assert.equal(await page.locator("header button").count(), 0);
+  await page.goto("/access");
+  await text(page, "need the right Describe");
+  await inspect(page, "refused");
+  const { id } = await (await page.request.get("/api/topics/shop.orders")).json();
+  for (const [place, data] of Object.entries({
+    topics: { name: "other" },
+    "topics/shop.orders/delete": { id },
+    "topics/shop.orders/settings": { "retention.ms": "1" },
+    "users/grant": { name: "bob", role: "cluster-admin" },
+    "users/remove": { name: "root" },
+  })) {
+    assert.equal((await page.request.post(`/api/${place}`, { data })).status(), 403, place);
+  }
+}
+
+/** Runs the command line that the open form shows. */
+async function runCommand(page) {
+  const login = `org.apache.kafka.common.security.scram.ScramLoginModule required username="root" password="${password}";`;
+  const settings = `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=${login}\n`;
+  const command = (await page.locator("dialog code").innerText()).replace("kalda", kalda).replace("client.properties", '"$file"');
+  execFileSync("sh", ["-c", `file=$(mktemp); trap 'rm "$file"' EXIT; cat >"$file"; ${command}`], { input: settings });
+  await page.keyboard.press("Escape");
+}
+
+async function removal(page, bob, bobsPage) {
+  await page.goto("/access");
+  await fill(page, "Add role for bob", "writer", "shop.");
+  await runCommand(page);
+  await fill(page, "Remove bob");
+  await submit(page);
+  await text(page, "Removed user bob (ACLs: 8,");
+  // Without ACLs alone, the open connection would get an empty list.
+  await assert.rejects(bob.listTopics());
+  await bobsPage.goto("/topics");
+  await bobsPage.getByLabel("Password").waitFor();
+  await page.goto("/topics/shop.orders?tab=settings");
+  await fill(page, "Delete the topic", "shop.orders");
+  await inspect(page, "delete");
+  await submit(page);
+}
+
+inBrowser(executablePath, url, async (logIn) => {
+  const [page, admin] = [await logIn("root", password), await connect("root", password)];
+  await topics(page, admin);
+  const bob = await access(page);
+  const bobsPage = await logIn("bob", "second");
+  await fewRights(bobsPage);
+  await removal(page, bob, bobsPage);
+  assert.deepEqual((await admin.listTopics()).filter((name) => !name.startsWith("_")), ["secret"]);
+});
