@@ -29,7 +29,7 @@ async function main() {
     const [own, foreign] = [await site(browser, allowed), await site(browser, other)];
     assert.deepEqual([own.state, foreign.state], ["open", "error"]);
     await foreign.post("/topics/live", { body: "foreign", mode: "no-cors" }).catch(() => {});
-    // With this type, the browser asks for permission first.
+    // With this type, the browser requests permission first.
     await own.post("/topics/live/partitions/0", { body: "1", headers: { "Content-Type": "application/x-ndjson" } });
     await own.post("/topics/live/partitions/1", { body: "2" });
     await own.has(2);

@@ -13,7 +13,7 @@ use crate::split::{Splitter, Unit};
 use crate::writing::{Destination, Sent};
 use crate::{formats, json};
 
-/// What curl sends unless it is told a type.
+/// What curl sends by default.
 pub(crate) const FORM: &str = "application/x-www-form-urlencoded";
 pub(crate) const JSON_LINES: [&str; 2] = ["application/x-ndjson", "application/jsonl"];
 /// The most records that wait for the leader's response.

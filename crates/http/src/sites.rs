@@ -10,7 +10,7 @@ use crate::failure::{Failure, code};
 /// Where a port listens.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Bound {
-    /// Its operator counts on nobody else reaching it. So it must not respond to a name that another
+    /// Its operator expects only local clients. So it must not respond to a name that another
     /// site has pointed at this machine (DNS rebinding).
     Loopback,
     /// Containers and load balancers give it names that the node cannot know.
@@ -27,7 +27,7 @@ pub struct Sites {
 }
 
 impl Sites {
-    /// The response to a request that goes no further: a refusal, or the permission that a browser asks for.
+    /// The response to a request that goes no further: a refusal, or the permission that a browser requests.
     pub fn intercept<B>(&self, bound: Bound, request: &Request<B>) -> Option<Response<Body>> {
         let headers = request.headers();
         let refuse = |why: &str| Some(Failure::new(code::NOT_ALLOWED, why).response());

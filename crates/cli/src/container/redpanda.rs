@@ -58,7 +58,7 @@ pub(super) fn prepare(options: &[String]) -> Outcome<BTreeMap<String, String>> {
     Ok(settings)
 }
 
-/// The addresses of the schema registry and of the HTTP API. A port that asks for protection stops the start.
+/// The addresses of the schema registry and of the HTTP API. A port that requires protection stops the start.
 fn http(options: &[String], file: &str) -> Result<BTreeMap<String, String>, String> {
     let mut settings = BTreeMap::new();
     for (port, option, key) in [
