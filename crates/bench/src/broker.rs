@@ -24,6 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_micros(500);
 pub(crate) struct Kalda {
     /// `target/dist/kalda`.
     pub(crate) binary: PathBuf,
+    /// The nodes of a cluster run as many threads as on this many cores.
+    pub(crate) cores: Option<usize>,
 }
 
 impl Kalda {

@@ -22,7 +22,7 @@ const LIBRDKAFKA: &str = "librdkafka";
 const JAVA: &str = "Java client";
 
 /// The sizes of the records in bytes.
-const SIZES: [usize; 3] = [100, 1024, 65_536];
+const SIZES: [usize; 3] = [200, 1024, 65_536];
 const RECORDS_MAX: usize = 3_000_000;
 /// The size of the records that are marked.
 const MARKED_BYTES: usize = 1024;

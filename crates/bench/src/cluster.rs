@@ -2,6 +2,7 @@
 //! partitions, recovery of a lost replica.
 
 mod failover;
+pub(crate) mod followers;
 mod loads;
 mod nodes;
 mod pause;
@@ -61,12 +62,14 @@ pub(crate) struct Scale {
 /// A measurement on a running cluster. It leaves all nodes running, or fails.
 type Work = fn(&mut Pass<'_>, &mut Cluster) -> Outcome<()>;
 
-/// In their order. The last ones leave the most behind.
-const WORKS: [(&str, Work); 6] = [
+/// In their order.
+const WORKS: &[(&str, Work)] = &[
     ("loads", put_loads),
     ("the kill of a leader", kill_leader),
     ("the kill of the active controller", kill_controller),
     ("catching up", catch_up),
+];
+const WORKS_WITH_MANY: &[(&str, Work)] = &[
     ("many partitions", create_many),
     ("the death of a node with many partitions", kill_with_many),
 ];
@@ -124,11 +127,27 @@ impl Pass<'_> {
     }
 }
 
-/// Runs all measurements on all clusters: one cluster at a time, Kalda first, then in alternating
-/// order.
+/// Loads, failovers, and a replica that catches up.
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    notes(bench.scale.cluster, part);
+    run_all(bench, part, WORKS)
+}
+
+/// Many partitions are created, and a node dies that has a replica of each.
+pub(crate) fn measure_death(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    part.note(format!(
+        "{} partitions with three replicas, {PER_TOPIC} per topic, until every node knows all \
+         leaders and they serve; measured once. Then a node that is not the active controller is \
+         killed. The pause is the longest response time of the active controller to \
+         DescribeQuorum, one request at a time, until the others lead all partitions.",
+        bench.scale.cluster.created
+    ));
+    run_all(bench, part, WORKS_WITH_MANY)
+}
+
+/// Runs measurements on all clusters: one cluster at a time, Kalda first, then in alternating order.
+fn run_all(bench: &Bench, part: &mut Part, works: &[(&str, Work)]) -> Outcome<()> {
     let scale = bench.scale.cluster;
-    notes(scale, part);
     let subjects = idle::brokers(bench);
     let mut found = Found { subjects: subjects.clone(), rows: Vec::new() };
     let mut failures = Vec::new();
@@ -139,7 +158,7 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
         }
         for system in order {
             let mut pass = Pass { bench, scale, number, system, found: &mut found };
-            failures.extend(pass.run());
+            failures.extend(pass.run(works));
         }
     }
     for row in found.rows {
@@ -152,10 +171,10 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
 impl Pass<'_> {
     /// Runs all measurements on one cluster, and starts a new cluster after a failure. Returns the
     /// failures.
-    fn run(&mut self) -> Vec<String> {
+    fn run(&mut self, works: &[(&str, Work)]) -> Vec<String> {
         let mut running = None;
         let mut failures = Vec::new();
-        for (name, work) in WORKS {
+        for (name, work) in works {
             println!("   {}, pass {}: {name}", self.system.name(), self.number);
             let cluster = match running.take() {
                 Some(cluster) => Ok(cluster),
@@ -211,13 +230,8 @@ fn notes(scale: Scale, part: &mut Part) {
     part.note(format!(
         "Catching up: a node is stopped, {} MiB are written, its partitions are deleted (but not \
          its identity and its metadata log), and it is started again. The time ends when it is \
-         in sync with every partition. Many partitions: {} partitions, {PER_TOPIC} per topic, \
-         until every node knows all leaders and they serve; measured once. Then a node that is not \
-         the active controller is killed. It has a replica of each of these partitions. The pause is \
-         the longest response time of the active controller to DescribeQuorum, one request at a \
-         time, until the others lead all partitions.",
-        scale.caught_up_bytes >> 20,
-        scale.created
+         in sync with every partition.",
+        scale.caught_up_bytes >> 20
     ));
 }
 

@@ -83,6 +83,8 @@ const PARTS: &[(&str, &str, Measure)] = &[
     ("coordinators", "Coordinators", coordinators::measure),
     ("coordinator-load", "Load of a coordinator", coordinators::measure_load),
     ("cluster", "Three nodes", cluster::measure),
+    ("followers", "Replication on several cores", cluster::followers::measure),
+    ("death", "Three nodes with many partitions", cluster::measure_death),
     ("secured", "Encryption, logins and access control lists", secured::measure),
     ("shares", "Share groups", shares::measure),
     ("http", "The HTTP API", http::api::measure),
@@ -132,8 +134,11 @@ fn put(load: &options::Load) -> Outcome<()> {
 
 fn measure(options: &options::Options) -> Outcome<()> {
     let jars = if options.is_alone { None } else { Some(apache::jars(&options.root)?) };
-    let bench =
-        Bench { kalda: Kalda { binary: options.binary.clone() }, jars, scale: options.scale };
+    let bench = Bench {
+        kalda: Kalda { binary: options.binary.clone(), cores: None },
+        jars,
+        scale: options.scale,
+    };
     println!("{}", figures::machine()?);
     let started = Instant::now();
     machine::allow_files()?;

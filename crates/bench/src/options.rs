@@ -186,6 +186,7 @@ pub(crate) fn usage() -> String {
          --quick        two minutes: smaller loads, fewer rounds, the most important parts\n  \
          --alone        without Apache Kafka and the other peers\n  \
          --only PART    of {}\n  \
+         --partitions N instead of 10000, in the parts held and death\n  \
          --binary PATH  instead of target/dist/kalda\n  \
          --report DIR   writes report.md and its charts to DIR\n\n\
          kalda-bench load large|fetch|small:CONNECTIONS|fill|group|share ADDRESS TOPIC AMOUNT\n  \
@@ -255,6 +256,10 @@ pub(crate) fn parse(arguments: &[String]) -> Result<Command, String> {
                 let path = value()?;
                 options.binary =
                     std::fs::canonicalize(path).map_err(|error| format!("{path}: {error}"))?;
+            }
+            "--partitions" => {
+                let count = value()?.parse().map_err(|error| format!("{argument}: {error}"))?;
+                (options.scale.partitions, options.scale.cluster.created) = (count, count);
             }
             "--report" => options.report = Some(PathBuf::from(value()?)),
             "--only" => options.only.extend(value()?.split(',').map(str::to_owned)),

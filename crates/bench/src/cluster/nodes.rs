@@ -89,6 +89,11 @@ impl Cluster {
         Ok(self.node(id)?.address)
     }
 
+    /// The process of a node.
+    pub(super) fn broker(&self, id: i32) -> Outcome<&Broker> {
+        Ok(&self.node(id)?.broker)
+    }
+
     /// Connects to a node.
     pub(super) fn dial(&self, id: i32) -> Outcome<Connection> {
         Connection::open(self.address(id)?)
@@ -210,6 +215,7 @@ fn spawn(
     }
     let mut command = Command::new(&bench.kalda.binary);
     command.arg("start").env("CLUSTER_ID", apache::CLUSTER_ID);
+    command.envs(bench.kalda.cores.map(|cores| ("KALDA_BENCH_CORES", cores.to_string())));
     for setting in settings {
         command.args(["--override", setting]);
     }

@@ -28,10 +28,12 @@ struct Tansu {
 }
 
 /// Builds the broker if it is missing, and starts it.
-pub(super) fn start(bench: &Bench, part: &mut Part) -> Outcome<Box<dyn Peer>> {
+pub(super) fn start(_: &Bench, part: &mut Part) -> Outcome<Box<dyn Peer>> {
     let name = format!("tansu-{VERSION}");
-    if bench.scale.is_quick && !is_complete(&name)? {
-        return Err("building it takes a quarter of an hour, which only the full run does".into());
+    if std::env::var_os("KALDA_BENCH_TANSU").is_none() && !is_complete(&name)? {
+        return Err(
+            "building it takes a quarter of an hour; `KALDA_BENCH_TANSU=1` allows that".into()
+        );
     }
     let root = once(&name, |directory| {
         let mut install = Command::new("cargo");
