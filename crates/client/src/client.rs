@@ -132,7 +132,7 @@ impl ClientBuilder {
         config::check_names(&self.properties, self.unknown)?;
         Ok(Client {
             properties: self.properties,
-            cluster: Arc::new(Cluster::new(config, self.environment, self.interceptors)),
+            cluster: Cluster::new(config, self.environment, self.interceptors),
         })
     }
 }

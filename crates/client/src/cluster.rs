@@ -1,10 +1,12 @@
 //! The client's view of the cluster: one connection per node, and the metadata.
 //!
 //! Shared by producer, consumer and admin. It opens a connection at the first request to a node and
-//! waits longer after each failure. Its only task pushes metrics.
+//! waits longer after each failure.
+
+mod silence;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use kalda_model::{BrokerId, TopicPartition, Uuid};
@@ -103,7 +105,10 @@ type SharedLink = Arc<tokio::sync::Mutex<Link>>;
 pub(crate) struct Cluster {
     config: ClientConfig,
     environment: Environment,
-    metadata: Arc<Mutex<Metadata>>,
+    /// For tasks and connections, which must not keep a dropped client alive.
+    own: Weak<Self>,
+    inquiry: silence::Inquiry,
+    metadata: Mutex<Metadata>,
     /// Requests for metadata. They go on when their callers stop waiting.
     refreshing: Mutex<JoinSet<()>>,
     /// By address, so that a bootstrap server that is also a known broker uses one connection.
@@ -129,25 +134,27 @@ impl Cluster {
         config: ClientConfig,
         environment: Environment,
         interceptors: Interceptors,
-    ) -> Self {
-        Self {
+    ) -> Arc<Self> {
+        Arc::new_cyclic(|own| Self {
+            counters: Arc::default(),
             config,
             environment,
-            metadata: Arc::default(),
+            own: Weak::clone(own),
+            inquiry: silence::Inquiry::default(),
+            metadata: Mutex::default(),
             refreshing: Mutex::default(),
             links: Mutex::default(),
             interceptors,
-            counters: Arc::default(),
             pushing: OnceLock::new(),
             pushed: tokio::sync::Mutex::default(),
             instance_id: watch::Sender::new(Uuid::ZERO),
-        }
+        })
     }
 
     /// Other connections of the same client.
     pub(crate) fn another(&self, mut config: ClientConfig) -> Arc<Self> {
         config.tokens.clone_from(&self.config.tokens);
-        Arc::new(Self::new(config, self.environment.clone(), self.interceptors.clone()))
+        Self::new(config, self.environment.clone(), self.interceptors.clone())
     }
 
     pub(crate) fn config(&self) -> &ClientConfig {
@@ -179,13 +186,23 @@ impl Cluster {
         self.metadata.lock().nodes.get(&node.0).map(|node| node.address.clone())
     }
 
+    fn addresses(&self) -> Vec<HostPort> {
+        self.metadata.lock().nodes.values().map(|node| node.address.clone()).collect()
+    }
+
     /// A connection to this node.
     pub(crate) async fn node(&self, node: BrokerId) -> Result<Arc<Connection>> {
-        let address = self.address(node).ok_or_else(|| Error::Disconnected {
-            peer: format!("node {node}"),
+        let name = format!("node {node}");
+        let unknown = || Error::Disconnected {
+            peer: name.clone(),
             reason: "the metadata has no such broker".to_owned(),
-        })?;
-        self.connect(&address, &format!("node {node}")).await
+        };
+        let address = self.address(node).ok_or_else(unknown)?;
+        tokio::select! {
+            biased;
+            connected = self.connect(&address, &name) => connected,
+            () = self.until_gone(&address) => Err(unknown()),
+        }
     }
 
     /// The connection to an address, opened if needed. After a failure it waits before it connects
@@ -213,6 +230,10 @@ impl Cluster {
             Ok(connection) => {
                 self.counters.add(Count::Connections, 1);
                 connection.count_with(&self.counters);
+                let own = Weak::clone(&self.own);
+                connection.report_lateness(move |late| {
+                    own.upgrade().inspect(|cluster| cluster.on_late(late));
+                });
                 let unserved = link.unserved;
                 let opened = Some(Arc::clone(&connection));
                 *link = Link { connection: opened, unserved, has_worked: true, ..Link::default() };
@@ -245,8 +266,7 @@ impl Cluster {
     /// server. While there are other candidates, a broker that does not respond within a second is
     /// skipped: a frozen process still accepts connections.
     pub(crate) async fn any(&self) -> Result<Arc<Connection>> {
-        let known: Vec<HostPort> =
-            self.metadata.lock().nodes.values().map(|node| node.address.clone()).collect();
+        let known = self.addresses();
         let servers = &self.config.bootstrap_servers;
         for address in servers.iter().chain(&known) {
             let link = self.link(address);
@@ -338,6 +358,15 @@ impl Cluster {
         if self.config.bootstrap == Bootstrap::Controllers {
             return self.refresh_controllers(&connection).await;
         }
+        self.refresh_at(connection, topics, auto_create).await
+    }
+
+    async fn refresh_at(
+        &self,
+        connection: Arc<Connection>,
+        topics: Option<Vec<String>>,
+        auto_create: AutoCreate,
+    ) -> Result<MetadataResponse> {
         let version = connection.version::<MetadataRequest>(i16::MAX)?;
         let topics = topics.map(|names| {
             let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
@@ -354,14 +383,17 @@ impl Cluster {
             ..Default::default()
         };
         let pending = connection.start(&request, version)?;
-        let (metadata, (sender, refreshed)) = (Arc::clone(&self.metadata), oneshot::channel());
+        let (own, (sender, refreshed)) = (Weak::clone(&self.own), oneshot::channel());
         let refresh = async move {
             let response = pending.response(&connection).await?;
             if response.brokers.is_empty() {
                 // The whole cluster is restarting. The next attempt may find a broker.
                 return Err(connection.useless("it knows no running broker"));
             }
-            metadata.lock().update(response.clone());
+            let cluster = own.upgrade().ok_or(Error::Closed)?;
+            let before = cluster.addresses();
+            cluster.metadata.lock().update(response.clone());
+            cluster.on_brokers_replaced(&before);
             Ok(response)
         };
         {

@@ -3,6 +3,7 @@
 //! Opened by the client's cluster, and by brokers for requests to each other. Two tasks, one per
 //! direction, are aborted when the [`Connection`] is dropped. It does not retry.
 
+mod lateness;
 mod login;
 mod tokens;
 
@@ -58,6 +59,7 @@ pub struct Connection {
     session_ends: Option<Instant>,
     /// The broker's certificate (DER), if the connection uses TLS.
     certificate: Option<Vec<u8>>,
+    on_late: OnceLock<lateness::OnLate>,
 }
 
 #[derive(Debug)]
@@ -74,6 +76,8 @@ struct State {
     next_correlation_id: i32,
     /// Whether the broker has responded to a request other than ApiVersions.
     is_served: bool,
+    /// Whether the broker may have failed since its last response.
+    is_doubted: bool,
     /// Why the connection was closed.
     closed: Option<Closed>,
 }
@@ -184,6 +188,7 @@ impl Connection {
             waiting: VecDeque::new(),
             next_correlation_id: 0,
             is_served: false,
+            is_doubted: false,
             closed: None,
         };
         let shared = Arc::new(Shared { state: Mutex::new(state), counters: OnceLock::new() });
@@ -198,6 +203,7 @@ impl Connection {
             shared,
             session_ends: None,
             certificate: None,
+            on_late: OnceLock::new(),
             tasks: [reading.abort_handle(), writing.abort_handle()],
         }
     }
@@ -391,17 +397,17 @@ impl<T: Message> Pending<T> {
     }
 
     async fn frame(self, connection: &Connection) -> Result<Bytes> {
-        match timeout(connection.request_timeout, self.reply).await {
-            Ok(Ok(mut frame)) => {
+        match connection.await_reply(self.api, self.reply).await {
+            Some(Ok(mut frame)) => {
                 ResponseHeader::decode(&mut frame, self.api, self.version)?;
                 Ok(frame)
             }
-            Ok(Err(_)) => {
+            Some(Err(_)) => {
                 let closed = connection.shared.state.lock().closed.clone();
                 let dropped = || disconnected(&connection.peer, "the connection was dropped");
                 Err(closed.map_or_else(dropped, |closed| closed.error(&connection.peer)))
             }
-            Err(_) => {
+            None => {
                 let reason = format!("no response to {} within request.timeout.ms", self.api);
                 connection.shared.close(reason.clone());
                 Err(disconnected(&connection.peer, &reason))
@@ -520,6 +526,7 @@ fn deliver(frame: Bytes, shared: &Shared) -> std::result::Result<(), String> {
         return Err(format!("unexpected response with correlation id {id}"));
     };
     state.is_served |= waiting.api != ApiKey::ApiVersions;
+    state.is_doubted = false;
     drop(state);
     if waiting.correlation_id != id {
         let expected = waiting.correlation_id;

@@ -319,3 +319,48 @@ async fn a_broker_that_restarts_is_retried() {
         connection.call(&MetadataRequest::default()).await.unwrap_err();
     }
 }
+
+/// Two brokers. The client knows both, and has sent the first one a request without a response.
+async fn with_late_request() -> (Late, Broker, Broker, MetadataResponse) {
+    let ((first, one), (second, two)) = (listen().await, listen().await);
+    let cluster =
+        Cluster::new(config(&one.to_string()), Environment::default(), Interceptors::default());
+    let broker = |(node_id, HostPort { host, port })| MetadataResponseBroker {
+        node_id,
+        host,
+        port: port.into(),
+        rack: None,
+    };
+    let both =
+        MetadataResponse { brokers: [(1, one), (2, two)].map(broker).into(), ..Default::default() };
+    cluster.with_metadata(|metadata| metadata.update(both.clone()));
+    let late = tokio::spawn(async move {
+        cluster.node(crate::BrokerId(1)).await?.call(&MetadataRequest::default()).await
+    });
+    (late, Broker::accept(&first).await, Broker::accept(&second).await, both)
+}
+
+type Late = tokio::task::JoinHandle<Result<MetadataResponse>>;
+
+async fn respond_with(broker: &mut Broker, metadata: &MetadataResponse) {
+    let request = broker.request().await.unwrap();
+    broker.respond(request.correlation_id, ApiKey::Metadata, 9, metadata).await;
+}
+
+#[tokio::test]
+async fn a_silent_broker_is_left_when_the_cluster_has_lost_it() {
+    let (late, _silent, mut other, mut metadata) = with_late_request().await;
+    metadata.brokers.remove(0);
+    respond_with(&mut other, &metadata).await;
+    let error = late.await.unwrap().unwrap_err();
+    assert!(error.is_retriable() && error.to_string().contains("has lost a broker"), "{error}");
+}
+
+#[tokio::test]
+async fn a_slow_broker_keeps_its_connection() {
+    let (late, mut slow, mut other, metadata) = with_late_request().await;
+    respond_with(&mut other, &metadata).await;
+    respond_with(&mut other, &metadata).await;
+    respond_with(&mut slow, &metadata).await;
+    late.await.unwrap().unwrap();
+}
