@@ -3,7 +3,6 @@
 pub(super) const INTEGER: u8 = 0x02;
 pub(super) const BIT_STRING: u8 = 0x03;
 pub(super) const OCTET_STRING: u8 = 0x04;
-#[cfg(feature = "keystores")]
 pub(super) const OBJECT_ID: u8 = 0x06;
 pub(super) const SEQUENCE: u8 = 0x30;
 
@@ -22,6 +21,17 @@ pub(super) fn take(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     }
     let len = len.iter().fold(0, |len, byte| len << 8 | usize::from(*byte));
     rest.split_at_checked(len)
+}
+
+/// The tags and values of all elements.
+pub(super) fn elements(mut der: &[u8]) -> Option<Vec<(u8, &[u8])>> {
+    let mut found = Vec::new();
+    while let Some(&tag) = der.first() {
+        let (value, rest) = take(der, tag)?;
+        found.push((tag, value));
+        der = rest;
+    }
+    Some(found)
 }
 
 /// An element whose value consists of these parts.

@@ -1,8 +1,7 @@
 //! Private keys of elliptic curves from Java. Java stores them without the public key, which is
 //! optional, but ring requires it. The certificate has it too.
 
-use x509_parser::prelude::{FromDer as _, X509Certificate};
-
+use super::certificate::Certificate;
 use super::der::{BIT_STRING, INTEGER, OCTET_STRING, SEQUENCE, element, take};
 
 /// The object identifier `ecPublicKey`.
@@ -27,8 +26,8 @@ pub(super) fn with_public_key(pkcs8: &[u8], certificate: &[u8]) -> Option<Vec<u8
     if take(optional, PUBLIC_KEY).is_some() {
         return None;
     }
-    let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
-    let point = &*certificate.public_key().subject_public_key.data;
+    let certificate = Certificate::parse(certificate)?;
+    let point = certificate.public_key;
     let public_key = element(PUBLIC_KEY, &[&element(BIT_STRING, &[&[0], point])]);
     let secret = element(OCTET_STRING, &[secret]);
     let key = element(SEQUENCE, &[&element(INTEGER, &[key_version]), &secret, &public_key]);

@@ -15,14 +15,13 @@ use rustls::pki_types::{
 };
 use rustls::{Error, RootCertStore};
 use webpki::{EndEntityCert, KeyUsage};
-use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use super::certificate::{Certificate, EXTENSIONS};
 use super::der::{INTEGER, SEQUENCE, element, take};
 use super::refusal::of_chain;
 
 /// The first field of a certificate with version 3.
 const VERSION_3: &[u8] = &[0xa0, 3, 2, 1, 2];
-const EXTENSIONS: u8 = 0xa3;
 /// The object identifier `basicConstraints`, which marks an authority.
 const BASIC_CONSTRAINTS: &[u8] = &[0x06, 3, 0x55, 0x1d, 0x13];
 
@@ -89,13 +88,9 @@ fn restated(fields: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     if !has_version_3 {
         return rest.is_empty().then(|| [VERSION_3, fields].concat());
     }
-    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
-    let usage = parsed.key_usage().ok()?.map(|usage| usage.value);
+    let parsed = Certificate::parse(certificate)?;
     // As in Java and OpenSSL, a certificate that can only sign others does not take part in TLS.
-    let is_for_tls = usage.is_none_or(|usage| {
-        usage.digital_signature() || usage.key_encipherment() || usage.key_agreement()
-    });
-    if !parsed.is_ca() || !is_for_tls {
+    if !parsed.is_authority() || !parsed.is_for_tls() {
         return None;
     }
     let before = fields.strip_suffix(rest)?;

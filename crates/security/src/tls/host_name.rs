@@ -9,9 +9,8 @@ use rustls::Error;
 use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
-use x509_parser::extensions::GeneralName;
-use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use super::certificate::Certificate;
 use super::end_entity::readable;
 
 /// Checks that a server's certificate is for the name or the address that a client dialled.
@@ -28,19 +27,17 @@ pub(super) fn verify_host_name(
 }
 
 fn is_for(certificate: &CertificateDer<'_>, host: &str) -> bool {
-    let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return false };
-    let Ok(alternatives) = certificate.subject_alternative_name() else { return false };
-    let alternatives = alternatives.map(|names| names.value.general_names.as_slice());
-    let dns_names = alternatives.unwrap_or_default().iter().filter_map(|name| match name {
-        GeneralName::DNSName(name) => Some(*name),
-        _ => None,
-    });
-    let mut dns_names = dns_names.peekable();
-    if dns_names.peek().is_some() {
-        return dns_names.any(|name| is_like(name, host));
+    const COMMON_NAME: &str = "2.5.4.3";
+    /// UTF8String, NumericString, PrintableString and IA5String.
+    const TEXTS: [u8; 4] = [12, 18, 19, 22];
+    let Some(certificate) = Certificate::parse(certificate) else { return false };
+    let Some(dns_names) = certificate.dns_names() else { return false };
+    if !dns_names.is_empty() {
+        return dns_names.iter().any(|name| is_like(name, host));
     }
-    let common_name = certificate.subject().iter_common_name().last();
-    common_name.and_then(|name| name.as_str().ok()).is_some_and(|name| is_like(name, host))
+    let common_name = certificate.subject.iter().flatten().rfind(|it| it.id == COMMON_NAME);
+    let text = common_name.filter(|it| TEXTS.contains(&it.tag)).map(|it| str::from_utf8(it.value));
+    matches!(text, Some(Ok(name)) if is_like(name, host))
 }
 
 /// Whether a name in a certificate stands for this host.

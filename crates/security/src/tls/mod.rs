@@ -5,6 +5,7 @@
 
 #[cfg(feature = "authority")]
 pub mod authority;
+mod certificate;
 mod config;
 mod der;
 mod ec_key;

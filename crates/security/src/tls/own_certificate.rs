@@ -1,8 +1,8 @@
 //! What a node can know about its own certificate before the first client connects.
 
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use super::certificate::Certificate;
 use super::host_name::verify_host_name;
 use super::{InvalidTls, Lookup, config, keys, subject};
 
@@ -29,8 +29,8 @@ impl OwnCertificate {
     /// When the certificate expires, in seconds since 1970.
     #[must_use]
     pub fn expires_s(&self) -> Option<i64> {
-        let (_, certificate) = X509Certificate::from_der(&self.0).ok()?;
-        Some(certificate.validity().not_after.timestamp())
+        let certificate = Certificate::parse(&self.0)?;
+        Some(*certificate.valid_s.end())
     }
 
     /// Whether clients accept the certificate for this host name or address. Check every advertised

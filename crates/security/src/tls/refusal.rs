@@ -5,9 +5,8 @@ use std::sync::Arc;
 use rustls::pki_types::CertificateDer;
 use rustls::{CertificateError, Error, OtherError};
 use webpki::Error as ChainError;
-use x509_parser::prelude::{FromDer as _, X509Certificate};
-use x509_parser::public_key::PublicKey;
 
+use super::certificate::{Certificate, KeyKind};
 use super::subject;
 
 /// ring signs and verifies with no shorter keys.
@@ -91,15 +90,11 @@ fn unsupported_signature() -> String {
 
 /// Why the key of a certificate cannot be used. `None` if its kind is supported.
 pub(super) fn unsupported_key(certificate: &CertificateDer<'_>) -> Option<String> {
-    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
-    let key = parsed.public_key();
-    let curve = key.algorithm.parameters.as_ref().and_then(|curve| curve.as_oid().ok());
-    let kind = match key.parsed().ok()? {
-        PublicKey::RSA(rsa) if rsa.key_size() < RSA_BITS_MIN => {
-            format!("an RSA key of {} bits", rsa.key_size())
-        }
-        PublicKey::DSA(_) => "a DSA key".to_owned(),
-        PublicKey::EC(_) if !CURVES.contains(&&*curve?.to_id_string()) => {
+    let parsed = Certificate::parse(certificate)?;
+    let kind = match parsed.key_kind()? {
+        KeyKind::Rsa { bits } if bits < RSA_BITS_MIN => format!("an RSA key of {bits} bits"),
+        KeyKind::Dsa => "a DSA key".to_owned(),
+        KeyKind::Elliptic { curve } if !CURVES.contains(&&*curve) => {
             "a key with another curve than P-256 and P-384".to_owned()
         }
         _ => return None,

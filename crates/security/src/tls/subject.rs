@@ -3,10 +3,7 @@
 //! The text becomes the client's principal, and ACLs and `super.users` compare it. It must therefore
 //! escape separators: otherwise the organisation `x,CN=admin` would look like another user.
 
-use x509_parser::der_parser::asn1_rs::Tag;
-use x509_parser::prelude::{FromDer as _, X509Certificate};
-use x509_parser::x509::{AttributeTypeAndValue, X509Name};
-
+use super::certificate::{Attribute, Certificate};
 use super::der::element;
 
 /// The attributes that Java prints with a name.
@@ -22,26 +19,29 @@ const KEYWORDS: &[(&str, &str)] = &[
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
+/// The tags of UTF8String, PrintableString, T61String, IA5String, GeneralString and BMPString.
+const STRINGS: [u8; 6] = [12, 19, 20, 22, 27, 30];
+
 const ESCAPED: &str = ",=+<>#;\"\\";
 
 /// The subject of a certificate in DER. `None` if the bytes are not a certificate.
 #[must_use]
 pub fn subject(certificate: &[u8]) -> Option<String> {
-    let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
-    Some(name_text(certificate.subject()))
+    let certificate = Certificate::parse(certificate)?;
+    Some(name_text(&certificate.subject))
 }
 
 /// The time after which a certificate (DER) is no longer valid, in milliseconds.
 #[must_use]
 pub fn valid_until_ms(certificate: &[u8]) -> Option<i64> {
-    let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
-    Some(certificate.validity().not_after.timestamp() * 1000)
+    let certificate = Certificate::parse(certificate)?;
+    Some(*certificate.valid_s.end() * 1000)
 }
 
 /// The text of a name, its last part first.
-fn name_text(name: &X509Name<'_>) -> String {
+fn name_text(name: &[Vec<Attribute<'_>>]) -> String {
     let mut parts: Vec<String> = Vec::new();
-    for part in name.iter_rdn() {
+    for part in name {
         let attributes: Vec<String> = part.iter().map(attribute_text).collect();
         parts.push(attributes.join("+"));
     }
@@ -49,30 +49,14 @@ fn name_text(name: &X509Name<'_>) -> String {
     parts.join(",")
 }
 
-fn attribute_text(attribute: &AttributeTypeAndValue<'_>) -> String {
-    let oid = attribute.attr_type().to_id_string();
-    let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid).map(|(_, keyword)| *keyword);
-    let value = attribute.attr_value();
-    let tag = value.tag();
-    let is_string = [
-        Tag::PrintableString,
-        Tag::Utf8String,
-        Tag::T61String,
-        Tag::Ia5String,
-        Tag::GeneralString,
-        Tag::BmpString,
-    ]
-    .contains(&tag);
+fn attribute_text(Attribute { id, tag, value }: &Attribute<'_>) -> String {
+    let keyword = KEYWORDS.iter().find(|(known, _)| known == id).map(|(_, keyword)| *keyword);
     match keyword {
         // Java decodes every kind of string as UTF-8.
-        Some(keyword) if is_string => {
-            format!("{keyword}={}", escape(&String::from_utf8_lossy(value.data)))
+        Some(keyword) if STRINGS.contains(tag) => {
+            format!("{keyword}={}", escape(&String::from_utf8_lossy(value)))
         }
-        _ => format!(
-            "{}=#{}",
-            keyword.unwrap_or(&oid),
-            hex(&element(tag.0.to_le_bytes()[0], &[value.data]))
-        ),
+        _ => format!("{}=#{}", keyword.unwrap_or(id), hex(&element(*tag, &[value]))),
     }
 }
 
@@ -101,6 +85,8 @@ fn hex(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::super::certificate::name;
+    use super::super::der::{SEQUENCE, take};
     use super::*;
 
     /// What `new X500Principal(der).getName()` of Java 17 returned: the DER of a name in
@@ -115,7 +101,7 @@ mod tests {
             let der: Vec<u8> = (0..hex.len() / 2)
                 .map(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap())
                 .collect();
-            let (_, name) = X509Name::from_der(&der).unwrap();
+            let name = name(take(&der, SEQUENCE).unwrap().0).unwrap();
             assert_eq!(name_text(&name).escape_debug().to_string(), text);
             count += 1;
         }

@@ -18,8 +18,8 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 use webpki::KeyUsage;
-use x509_parser::prelude::{ASN1Time, FromDer as _, X509Certificate};
 
+use super::certificate::Certificate;
 use super::config::default_provider;
 use super::end_entity::{Restated, readable};
 use super::host_name::verify_host_name;
@@ -61,11 +61,9 @@ impl Trusted {
 
     /// Whether the trust store contains this certificate itself, and it is not expired.
     fn contains(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
-        let now =
-            i64::try_from(now.as_secs()).ok().and_then(|now| ASN1Time::from_timestamp(now).ok());
+        let now_s = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         self.certificates.iter().any(|known| **known == **certificate)
-            && X509Certificate::from_der(certificate)
-                .is_ok_and(|(_, parsed)| now.is_some_and(|now| parsed.validity().is_valid_at(now)))
+            && Certificate::parse(certificate).is_some_and(|parsed| parsed.valid_s.contains(&now_s))
     }
 }
 
