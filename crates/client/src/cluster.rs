@@ -136,7 +136,7 @@ impl Cluster {
         interceptors: Interceptors,
     ) -> Arc<Self> {
         Arc::new_cyclic(|own| Self {
-            counters: Arc::default(),
+            counters: Arc::new(Counters::new(&config.client_id)),
             config,
             environment,
             own: Weak::clone(own),

@@ -533,7 +533,7 @@ fn deliver(frame: Bytes, shared: &Shared) -> std::result::Result<(), String> {
         return Err(format!("response has correlation id {id} instead of {expected}"));
     }
     if let Some(counters) = shared.counters.get() {
-        counters.measured.on_response(waiting.api, waiting.since.elapsed());
+        counters.on_response(waiting.api, waiting.since.elapsed());
     }
     // The caller may have stopped waiting.
     let _ = waiting.reply.send(frame);

@@ -34,7 +34,7 @@
 //! - [`Interceptor`]: sees all records, for example to trace them. [`Metrics`]: what a client has done.
 //!   [`Statistics`]: latencies, queues and topics, too.
 //!
-//! The directory `examples` of the repository has a program for each.
+//! The page of each main type begins with an example. The directory `examples` of the repository has whole programs.
 //!
 //! # Rules
 //! - Settings have Kafka's names, defaults and units ([`ClientBuilder::set`]). Times are in
@@ -56,6 +56,18 @@
 //! | `tls-pem`, `tokens` | less than `tls` and `oauthbearer`: PEM and JKS without PKCS12 and without passwords of keys |
 //! | `scram` | `sasl.mechanism=SCRAM-SHA-256` and `SCRAM-SHA-512` |
 //! | `oauthbearer` | `sasl.mechanism=OAUTHBEARER`, and the module `http` |
+//! | `metrics` | the series below |
+//!
+//! # Metrics
+//! Install a recorder of the crate [`metrics`](https://docs.rs/metrics) before you build a client. All names
+//! begin with `kafka_client_`, and all series have the label `client_id`.
+//!
+//! | Series | Kind |
+//! |---|---|
+//! | each field of [`Metrics`], such as `sent_records_total` | counter |
+//! | `topic_sent_records_total`, `topic_sent_bytes_total`, `topic_failed_records_total`, `topic_fetched_bytes_total` | counter, by `topic` |
+//! | `request_seconds` by `api`, `delivery_seconds` | histogram |
+//! | `buffered_bytes`, `open_batches` | gauge |
 
 // The broker and the tools use this crate too. It must not depend on broker code.
 

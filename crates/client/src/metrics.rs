@@ -2,6 +2,8 @@
 //!
 //! The task that pushes ends with the connections that it uses.
 
+#[cfg_attr(not(feature = "metrics"), path = "metrics/unexported.rs")]
+mod exported;
 mod statistics;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,17 +12,18 @@ use std::time::Duration;
 
 use kalda_metrics::{Series, encode_sums};
 use kalda_model::Uuid;
-use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::get_telemetry_subscriptions::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
 };
 use kalda_protocol::messages::push_telemetry::PushTelemetryRequest;
+use kalda_protocol::{ApiKey, ErrorCode};
+use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::Cluster;
 use crate::{Error, Result};
 
-pub(crate) use statistics::Measured;
+use exported::Exported;
 pub use statistics::{Latency, Statistics, TopicStatistics};
 
 /// What a client has done since it was created.
@@ -67,15 +70,54 @@ const NAMES: [&str; 7] = [
 ];
 
 /// The counters of a client.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Counters {
     counts: [AtomicU64; NAMES.len()],
-    pub(crate) measured: Measured,
+    measured: Mutex<Statistics>,
+    exported: Exported,
 }
 
 impl Counters {
+    pub(crate) fn new(client_id: &str) -> Self {
+        let exported = Exported::new(client_id);
+        Self { counts: Default::default(), measured: Mutex::default(), exported }
+    }
+
     pub(crate) fn add(&self, count: Count, more: u64) {
         self.counts[count as usize].fetch_add(more, Ordering::Relaxed);
+        self.exported.add(count, more);
+    }
+
+    pub(crate) fn on_response(&self, api: ApiKey, took: Duration) {
+        self.measured.lock().requests.entry(api).or_default().add(took);
+        self.exported.on_response(api, took);
+    }
+
+    pub(crate) fn on_delivery(&self, took: Duration) {
+        self.measured.lock().deliveries.add(took);
+        self.exported.on_delivery(took);
+    }
+
+    pub(crate) fn on_fetched(&self, topic: &Arc<str>, fetched_bytes: u64) {
+        if fetched_bytes > 0 {
+            self.add(Count::FetchedBytes, fetched_bytes);
+            self.on_topic(topic, &TopicStatistics { fetched_bytes, ..TopicStatistics::default() });
+        }
+    }
+
+    /// Adds to the values of a topic.
+    pub(crate) fn on_topic(&self, topic: &Arc<str>, more: &TopicStatistics) {
+        self.exported.on_topic(topic, more);
+        let topics = &mut self.measured.lock().topics;
+        match topics.get_mut(&**topic) {
+            Some(known) => known.add(more),
+            None => topics.entry(topic.to_string()).or_default().add(more),
+        }
+    }
+
+    /// The buffered bytes and the open batches of a producer.
+    pub(crate) fn on_queues(&self, sizes: [usize; 2]) {
+        self.exported.on_queues(sizes);
     }
 
     fn all(&self) -> [u64; NAMES.len()] {
@@ -96,7 +138,7 @@ impl Counters {
     }
 
     pub(crate) fn statistics(&self) -> Statistics {
-        self.measured.snapshot(self.snapshot())
+        Statistics { totals: self.snapshot(), ..self.measured.lock().clone() }
     }
 }
 

@@ -20,6 +20,23 @@ use crate::{ConsumedRecord, Result, coordinator};
 ///
 /// Marks are committed every `auto.commit.interval.ms`, unless `enable.auto.commit` is off. The group
 /// must have no members. Share the manager between tasks with an `Arc`.
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> kalda_client::Result<()> {
+/// # let broker = kalda_testing::Broker::start().await;
+/// # let client = broker.client().set("group.id", "shop").set("auto.offset.reset", "earliest").build()?;
+/// # let producer = client.producer()?;
+/// # producer.send(kalda_client::Record::to("orders").value("2 apples")).await?.await?;
+/// let (mut consumer, offsets) = (client.consumer()?, client.offset_manager()?);
+/// let partitions = consumer.partitions_of("orders").await?;
+/// consumer.assign(partitions.clone());
+/// offsets.mark(&consumer.next().await?);
+/// offsets.commit().await?;
+/// assert_eq!(offsets.committed(&partitions).await?.len(), 1);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct OffsetManager {
     marks: Arc<Marks>,

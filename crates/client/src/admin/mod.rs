@@ -101,6 +101,21 @@ pub use transactions::{
 };
 
 /// The admin calls. Cloning is cheap.
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> kalda_client::Result<()> {
+/// # let broker = kalda_testing::Broker::start().await;
+/// # let client = broker.client().build()?;
+/// use kalda_client::admin::NewTopic;
+///
+/// let admin = client.admin();
+/// admin.create_topic(&NewTopic::new("orders", 3), false).await?;
+/// assert_eq!(admin.partition_counts(&["orders".to_owned()]).await?["orders"], 3);
+/// admin.delete_topic("orders").await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Admin {
     cluster: Arc<Cluster>,

@@ -15,7 +15,7 @@ use super::position::{Position, Standing};
 use super::records::Fetched;
 use super::session::Session;
 use super::truncation::{Check, Checked, Checks};
-use crate::metrics::{self, Count};
+use crate::metrics;
 use crate::offsets::{self, Listed, OffsetSpec};
 use crate::{Error, Result};
 
@@ -260,7 +260,7 @@ impl Consumer {
                 }
                 Ok(data) => {
                     assigned.high_watermark = Some(data.high_watermark);
-                    self.cluster.counters.add(Count::FetchedBytes, data.records.len() as u64);
+                    self.cluster.counters.on_fetched(&partition.topic, data.records.len() as u64);
                     let topic = self.cluster.route(&partition).map(|(topic, _)| topic);
                     assigned.valid_in = topic.map(|topic| (topic, fetch.epoch(&partition)));
                     let assigned = self.assigned.get_key_value(&partition);

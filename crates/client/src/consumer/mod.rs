@@ -60,6 +60,23 @@ pub enum Seek {
 }
 
 /// Reads records from assigned partitions.
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> kalda_client::Result<()> {
+/// # let broker = kalda_testing::Broker::start().await;
+/// # let client = broker.client().build()?;
+/// # let producer = client.producer()?;
+/// # producer.send(kalda_client::Record::to("orders").value("2 apples")).await?.await?;
+/// use kalda_client::{Seek, TopicPartition};
+///
+/// let (mut consumer, partition) = (client.consumer()?, TopicPartition::new("orders", 0));
+/// consumer.assign([partition.clone()]);
+/// consumer.seek(&partition, Seek::Earliest)?;
+/// assert_eq!(consumer.next().await?.value, Some("2 apples".into()));
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Consumer {
     config: ConsumerConfig,

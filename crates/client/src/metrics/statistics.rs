@@ -3,11 +3,9 @@
 //! Updated once for each response and batch, never for each record.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_protocol::ApiKey;
-use parking_lot::Mutex;
 
 use super::Metrics;
 
@@ -46,11 +44,11 @@ pub struct Statistics {
     pub buffered_bytes: usize,
     /// Batches without a final result, waiting or in flight.
     pub open_batches: usize,
-    /// The values of each topic to which the producer has sent.
+    /// The values of each topic that was written or read.
     pub topics: BTreeMap<String, TopicStatistics>,
 }
 
-/// The part of one topic in the [`Statistics`] of a producer.
+/// The part of one topic in the [`Statistics`].
 #[non_exhaustive]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct TopicStatistics {
@@ -62,6 +60,17 @@ pub struct TopicStatistics {
     pub failed_records: u64,
     /// Records that wait to be sent or sent again.
     pub waiting_records: u64,
+    /// The bytes in responses to fetches, compressed.
+    pub fetched_bytes: u64,
+}
+
+impl TopicStatistics {
+    pub(super) fn add(&mut self, more: &Self) {
+        self.sent_records += more.sent_records;
+        self.sent_bytes += more.sent_bytes;
+        self.failed_records += more.failed_records;
+        self.fetched_bytes += more.fetched_bytes;
+    }
 }
 
 /// How long something took, each time.
@@ -133,33 +142,6 @@ impl Latency {
             seen >= rank
         });
         reached.map_or(Duration::ZERO, |(bucket, _)| bound(*bucket).min(self.max))
-    }
-}
-
-/// What the connections and the producer of a client have measured.
-#[derive(Debug, Default)]
-pub(crate) struct Measured(Mutex<Statistics>);
-
-impl Measured {
-    pub(crate) fn on_response(&self, api: ApiKey, took: Duration) {
-        self.0.lock().requests.entry(api).or_default().add(took);
-    }
-
-    pub(crate) fn on_delivery(&self, took: Duration) {
-        self.0.lock().deliveries.add(took);
-    }
-
-    /// A batch of a topic has a final result.
-    pub(crate) fn on_batch(&self, topic: &Arc<str>, count: impl FnOnce(&mut TopicStatistics)) {
-        let topics = &mut self.0.lock().topics;
-        match topics.get_mut(&**topic) {
-            Some(known) => count(known),
-            None => count(topics.entry(topic.to_string()).or_default()),
-        }
-    }
-
-    pub(crate) fn snapshot(&self, totals: Metrics) -> Statistics {
-        Statistics { totals, ..self.0.lock().clone() }
     }
 }
 

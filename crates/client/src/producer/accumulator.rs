@@ -22,7 +22,7 @@ use super::partitioner::Weights;
 use super::reply::{Callbacks, Reply};
 use super::transaction::state::{ErrorSource, Transaction};
 use crate::config::ProducerConfig;
-use crate::metrics::{Count, Counters, Statistics};
+use crate::metrics::{Count, Counters, Statistics, TopicStatistics};
 use crate::{Error, Result};
 
 /// The settings that the accumulator needs.
@@ -408,13 +408,12 @@ impl Accumulator {
         let records = batch.count().unsigned_abs().into();
         let count = if outcome.is_ok() { Count::SentRecords } else { Count::FailedRecords };
         self.counters.add(count, records);
-        self.counters.measured.on_batch(&batch.partition.topic, |topic| match outcome {
-            Ok(_) => {
-                topic.sent_records += records;
-                topic.sent_bytes += batch.size() as u64;
-            }
-            Err(_) => topic.failed_records += records,
-        });
+        let mut more = TopicStatistics::default();
+        match outcome {
+            Ok(_) => (more.sent_records, more.sent_bytes) = (records, batch.size() as u64),
+            Err(_) => more.failed_records = records,
+        }
+        self.counters.on_topic(&batch.partition.topic, &more);
         self.used -= batch.reserved;
         self.is_starved = false;
         self.open.remove(&batch.number);
@@ -446,10 +445,14 @@ impl Accumulator {
         waiting.map(|(partition, _)| partition.topic.to_string()).collect()
     }
 
+    /// The buffered bytes and the open batches.
+    pub(super) fn sizes(&self) -> [usize; 2] {
+        [self.used, self.open.len()]
+    }
+
     /// Adds what waits now.
     pub(super) fn describe(&self, statistics: &mut Statistics) {
-        statistics.buffered_bytes = self.used;
-        statistics.open_batches = self.open.len();
+        [statistics.buffered_bytes, statistics.open_batches] = self.sizes();
         for (partition, queue) in &self.queues {
             let waiting = queue.waiting.iter().map(|batch| u64::from(batch.count().unsigned_abs()));
             let topic = statistics.topics.entry(partition.topic.to_string()).or_default();

@@ -231,6 +231,22 @@ impl Drop for Flush<'_> {
 }
 
 /// Sends records.
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> kalda_client::Result<()> {
+/// # let broker = kalda_testing::Broker::start().await;
+/// # let client = broker.client().build()?;
+/// use kalda_client::Record;
+///
+/// let producer = client.producer()?;
+/// // The first wait is for room in the buffer, the second for the broker.
+/// let delivery = producer.send(Record::to("orders").key("anna").value("2 apples")).await?;
+/// delivery.await?;
+/// assert_eq!(producer.metrics().sent_records, 1);
+/// # Ok(())
+/// # }
+/// ```
 pub struct Producer {
     config: ProducerConfig,
     cluster: Arc<Cluster>,

@@ -96,6 +96,8 @@ impl Sender {
             }
             self.shared.accumulator.lock().drop_if_failed();
             let next_ms = self.dispatch(now_ms);
+            let sizes = self.shared.accumulator.lock().sizes();
+            self.cluster.counters.on_queues(sizes);
             self.shared.run_callbacks();
             self.shared.done.notify_waiters();
             if self.shared.accumulator.lock().is_over() {
@@ -402,7 +404,7 @@ impl Sender {
 
     fn acknowledge(&self, batch: Batch, acknowledged: Acknowledged) {
         let took_ms = (self.clock.monotonic_ms() - batch.created_ms).unsigned_abs();
-        self.cluster.counters.measured.on_delivery(Duration::from_millis(took_ms));
+        self.cluster.counters.on_delivery(Duration::from_millis(took_ms));
         self.shared.accumulator.lock().acknowledge(batch, acknowledged);
     }
 

@@ -5,6 +5,8 @@
 mod admin;
 mod concurrent;
 mod dropping;
+#[cfg(feature = "metrics")]
+mod exporting;
 mod groups;
 mod interrupting;
 mod observing;

@@ -79,6 +79,20 @@ impl Drop for Polling {
 /// Every call can be dropped before it completes: no record is lost, and the next poll goes on with a
 /// rebalance that has begun. Close the consumer at the
 /// end: without it the other members wait for `session.timeout.ms` before they take over.
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> kalda_client::Result<()> {
+/// # let broker = kalda_testing::Broker::start().await;
+/// # let client = broker.client().set("group.id", "shop").set("auto.offset.reset", "earliest").build()?;
+/// # let producer = client.producer()?;
+/// # producer.send(kalda_client::Record::to("orders").value("2 apples")).await?.await?;
+/// let mut consumer = client.group_consumer("orders")?;
+/// assert_eq!(consumer.next().await?.value, Some("2 apples".into()));
+/// consumer.close().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct GroupConsumer {
     group: GroupConfig,

@@ -75,6 +75,29 @@ struct Session {
 type Fetched = (BrokerId, Result<ShareFetchResponse>);
 
 /// A member of a share group.
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> kalda_client::Result<()> {
+/// # let broker = kalda_testing::Broker::start().await;
+/// # let client = broker.client().set("group.id", "shop").set("share.acknowledgement.mode", "explicit").build()?;
+/// # let producer = client.producer()?;
+/// # producer.send(kalda_client::Record::to("orders").value("2 apples")).await?.await?;
+/// # use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
+/// # let group = ConfigResource { kind: ResourceType::Group, name: "shop".into() };
+/// # let (name, value) = ("share.auto.offset.reset".into(), Some("earliest".into()));
+/// # client.admin().alter_configs(&group, &[ConfigChange { name, value, op: AlterOp::Set }]).await?;
+/// use kalda_client::Acknowledge;
+///
+/// let mut consumer = client.share_consumer(["orders"])?;
+/// let jobs = consumer.poll(std::time::Duration::from_secs(60)).await?;
+/// assert_eq!(jobs[0].record.value, Some("2 apples".into()));
+/// // With `share.acknowledgement.mode=explicit`. `Release` would give the record to another member.
+/// consumer.acknowledge(&jobs[0].record, Acknowledge::Accept)?;
+/// consumer.close().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct ShareConsumer {
     config: ConsumerConfig,

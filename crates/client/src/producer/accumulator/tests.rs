@@ -55,7 +55,7 @@ fn drain_one(accumulator: &mut Accumulator, now: i64) -> Option<Drained> {
 
 #[test]
 fn a_batch_lingers_unless_it_is_full_or_a_flush_runs() {
-    let mut accumulator = Accumulator::new(limits(), Arc::default());
+    let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     append(&mut accumulator, 0, 10, 0);
     assert_eq!(accumulator.ready(MonotonicMs(9)), (vec![], Some(MonotonicMs(10))));
     assert_eq!(accumulator.ready(MonotonicMs(10)).0, [partition(0)]);
@@ -68,7 +68,7 @@ fn a_batch_lingers_unless_it_is_full_or_a_flush_runs() {
 
 #[test]
 fn records_share_a_batch_and_get_their_own_offsets() {
-    let mut accumulator = Accumulator::new(limits(), Arc::default());
+    let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     let mut first = append(&mut accumulator, 0, 10, 0).unwrap();
     let mut second = append(&mut accumulator, 0, 10, 3).unwrap();
     let drained = drain_one(&mut accumulator, 10).unwrap();
@@ -83,7 +83,7 @@ fn records_share_a_batch_and_get_their_own_offsets() {
 #[test]
 fn a_full_buffer_refuses_records_until_a_batch_completes() {
     let mut accumulator =
-        Accumulator::new(Limits { buffer_memory: 400, ..limits() }, Arc::default());
+        Accumulator::new(Limits { buffer_memory: 400, ..limits() }, Arc::new(Counters::new("")));
     append(&mut accumulator, 0, 200, 0).unwrap();
     // The sender is woken once, not at every attempt.
     for should_wake in [true, false, false] {
@@ -98,7 +98,7 @@ fn a_full_buffer_refuses_records_until_a_batch_completes() {
 
 #[test]
 fn a_retry_is_sent_first_and_alone() {
-    let mut accumulator = Accumulator::new(limits(), Arc::default());
+    let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     for _ in 0..3 {
         append(&mut accumulator, 0, 200, 0).unwrap();
     }
@@ -122,7 +122,7 @@ fn a_retry_is_sent_first_and_alone() {
 
 #[test]
 fn retries_stop_at_their_limit_and_at_the_delivery_timeout() {
-    let mut accumulator = Accumulator::new(limits(), Arc::default());
+    let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     append(&mut accumulator, 0, 200, 0).unwrap();
     let mut drained = drain_one(&mut accumulator, 20).unwrap();
     assert!(accumulator.may_retry(&drained.batch, MonotonicMs(999)));
@@ -133,7 +133,7 @@ fn retries_stop_at_their_limit_and_at_the_delivery_timeout() {
 
 #[test]
 fn a_late_batch_expires_with_the_text_of_the_java_client() {
-    let mut accumulator = Accumulator::new(limits(), Arc::default());
+    let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     let mut delivery = append(&mut accumulator, 0, 10, 0).unwrap();
     assert_eq!(accumulator.next_expiry_ms(), Some(MonotonicMs(1000)));
     assert!(!accumulator.expire(MonotonicMs(999)));
@@ -149,7 +149,7 @@ fn a_late_batch_expires_with_the_text_of_the_java_client() {
 
 #[test]
 fn a_new_identity_restarts_the_sequences() {
-    let mut accumulator = Accumulator::new(limits(), Arc::default());
+    let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     append(&mut accumulator, 0, 200, 0).unwrap();
     append(&mut accumulator, 0, 200, 0).unwrap();
     let first = drain_one(&mut accumulator, 20).unwrap();
@@ -164,7 +164,7 @@ fn a_new_identity_restarts_the_sequences() {
 
 #[test]
 fn partitions_are_drained_in_turn() {
-    let mut accumulator = Accumulator::new(limits(), Arc::default());
+    let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     for index in [0, 0, 1] {
         append(&mut accumulator, index, 200, 0).unwrap();
     }
@@ -176,7 +176,7 @@ fn partitions_are_drained_in_turn() {
 
 #[test]
 fn a_closed_accumulator_refuses_records_and_does_not_linger() {
-    let mut accumulator = Accumulator::new(limits(), Arc::default());
+    let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     append(&mut accumulator, 0, 10, 0).unwrap();
     accumulator.close();
     assert_eq!(accumulator.ready(MonotonicMs(0)).0, [partition(0)]);
@@ -194,7 +194,8 @@ fn a_closed_accumulator_refuses_records_and_does_not_linger() {
 fn a_failed_batch_forbids_the_commit_and_fails_the_waiting_batches() {
     use crate::producer::transaction::state::{Outcome, Protocol};
     let options = BatchOptions { is_transactional: true, ..BatchOptions::default() };
-    let mut accumulator = Accumulator::new(Limits { options, ..limits() }, Arc::default());
+    let mut accumulator =
+        Accumulator::new(Limits { options, ..limits() }, Arc::new(Counters::new("")));
     let record = Record::to("t").value("x");
     let refused = accumulator.append(&partition(0), &record, 10, 0, || MonotonicMs(0), &mut None);
     assert!(refused.is_err(), "no transaction is open");
@@ -216,7 +217,7 @@ fn a_failed_batch_forbids_the_commit_and_fails_the_waiting_batches() {
 
 #[test]
 fn partitions_whose_batches_wait_get_less_weight() {
-    let mut accumulator = Accumulator::new(limits(), Arc::default());
+    let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     let topic = "t".into();
     append(&mut accumulator, 0, 10, 0);
     assert_eq!(accumulator.weights(&topic, 2, &[0, 1]), None, "partition 1 had no batch yet");
@@ -230,7 +231,7 @@ fn partitions_whose_batches_wait_get_less_weight() {
 
 #[test]
 fn a_leader_is_busy_until_it_takes_a_batch() {
-    let mut accumulator = Accumulator::new(limits(), Arc::default());
+    let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     let node = BrokerId(1);
     accumulator.on_leader(node, false, MonotonicMs(10));
     accumulator.on_leader(node, false, MonotonicMs(20));
