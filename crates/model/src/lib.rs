@@ -12,7 +12,7 @@ mod uuid;
 pub use duration::iso_duration_ms;
 pub use ids::{BrokerEpoch, BrokerId, ProducerEpoch, ProducerId};
 pub use offsets::{LeaderEpoch, Offset, PartitionEpoch};
-pub use time::{MonotonicMs, WallMs};
+pub use time::{MonotonicMs, WallMs, days_since_1970};
 pub use topic::{
     CLUSTER_METADATA_TOPIC, InvalidTopicName, TOPIC_NAME_LEN_MAX, TopicPartition,
     topic_names_collide, validate_topic_name,

@@ -38,6 +38,16 @@ fn civil(days: i64) -> (i64, i64, i64) {
     (year_of_era + era * 400 + i64::from(month <= 2), month, day)
 }
 
+/// The days from 1970-01-01 to a year, month and day (Howard Hinnant's `days_from_civil`).
+#[must_use]
+pub fn days_since_1970([year, month, day]: [i64; 3]) -> i64 {
+    // Years that begin in March have the leap day at their end.
+    let year = if month <= 2 { year - 1 } else { year };
+    let (era, of_era) = (year.div_euclid(400), year.rem_euclid(400));
+    let of_year = (153 * (if month > 2 { month - 3 } else { month + 9 }) + 2) / 5 + day - 1;
+    era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
+}
+
 impl MonotonicMs {
     /// A time that never comes.
     pub const NEVER: Self = Self(i64::MAX);

@@ -175,10 +175,8 @@ fn seconds((tag, text): (u8, &[u8])) -> Option<i64> {
         (GENERALIZED_TIME, [century, year]) => 100 * century + year,
         _ => return None,
     };
-    // Years that begin in March have the leap day at their end.
-    let (year, month) = if month <= 2 { (year - 1, month + 9) } else { (year, month - 3) };
-    let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day;
-    Some((((days - 719_469) * 24 + hour) * 60 + minute) * 60 + second)
+    let days = kalda_model::days_since_1970([year, month, day]);
+    Some(((days * 24 + hour) * 60 + minute) * 60 + second)
 }
 
 #[cfg(test)]

@@ -41,11 +41,7 @@ fn days_of(date: &str) -> Option<i64> {
     if parts.next().is_some() || !(1..=length).contains(&day) {
         return None;
     }
-    // Howard Hinnant's `days_from_civil`: years begin in March.
-    let year = if month <= 2 { year - 1 } else { year };
-    let (era, of_era) = (year.div_euclid(400), year.rem_euclid(400));
-    let of_year = (153 * (if month > 2 { month - 3 } else { month + 9 }) + 2) / 5 + day - 1;
-    Some(era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468)
+    Some(kalda_model::days_since_1970([year, month, day]))
 }
 
 fn of_day_ms(time: &str) -> Option<i64> {
