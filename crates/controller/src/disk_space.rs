@@ -40,6 +40,11 @@ impl DiskSpace {
         self.by_broker.insert(id, Reported { short, full: full.clone() });
     }
 
+    /// Whether any log directory of the broker is short of space.
+    pub(crate) fn lacks_space(&self, id: BrokerId) -> bool {
+        self.by_broker.contains_key(&id)
+    }
+
     /// Whether the replica on broker `id` takes no records of producers.
     pub(crate) fn is_short(&self, partition: &PartitionRegistration, id: BrokerId) -> bool {
         let reported = self.by_broker.get(&id);
@@ -70,7 +75,7 @@ impl Controller<'_> {
         most: usize,
     ) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
-        if !space.by_broker.contains_key(&id) {
+        if !space.lacks_space(id) {
             return records;
         }
         let rules = TopicRules::new(self);

@@ -167,7 +167,7 @@ impl Controller<'_> {
     }
 
     /// The record of an election; `None` if no replica can be elected.
-    fn elect(
+    pub(crate) fn elect(
         &self,
         topic: &TopicImage,
         index: i32,

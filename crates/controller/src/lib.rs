@@ -8,6 +8,7 @@
 mod acls;
 mod alter_configs;
 mod alter_partition;
+pub mod balance;
 mod client_quotas;
 mod controllers;
 mod create_partitions;
@@ -105,7 +106,7 @@ impl Controller<'_> {
     fn broker_number(&self, name: &str) -> i64 {
         let key = kalda_metadata::config::broker_key(name).expect("the key is in the table");
         let value = self.sources().broker(key).value;
-        value.and_then(|value| value.parse().ok()).unwrap_or(1)
+        value.and_then(|value| value.trim().parse().ok()).unwrap_or(1)
     }
 
     fn random_id(&self) -> kalda_model::Uuid {

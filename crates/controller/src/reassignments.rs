@@ -26,7 +26,7 @@ use crate::{Controller, Decision, Refusal};
 
 /// Whether a reassignment can change the replication factor.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum FactorChange {
+pub(crate) enum FactorChange {
     Allowed,
     Refused,
 }
@@ -122,7 +122,7 @@ impl Controller<'_> {
         response
     }
 
-    fn reassign(
+    pub(crate) fn reassign(
         &self,
         topic: &TopicImage,
         wanted: &ReassignablePartition,
@@ -161,7 +161,7 @@ impl Controller<'_> {
     }
 
     /// Cancels a reassignment: restores the old replicas.
-    fn cancel(
+    pub(crate) fn cancel(
         &self,
         topic: &TopicImage,
         index: i32,

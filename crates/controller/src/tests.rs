@@ -1,5 +1,6 @@
 //! Tests of decisions: requests in, records and responses out.
 
+mod balance;
 mod brokers;
 mod bugs;
 mod cluster;

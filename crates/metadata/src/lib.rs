@@ -4,6 +4,7 @@
 //! The controller bases its decisions on the image, and brokers act on its changes. This crate does
 //! no IO.
 
+mod balance;
 mod brokers;
 mod chunks;
 pub mod client_metrics;
@@ -17,6 +18,7 @@ mod opaque;
 mod releases;
 mod topics;
 
+pub use balance::BalanceNote;
 pub use brokers::{BrokerRegistration, Endpoint, SupportedFeature};
 pub use configs::{ConfigMap, ConfigResource, ConfigsImage, ResourceType};
 pub use controllers::ControllerRegistration;

@@ -28,7 +28,8 @@ const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 
 /// The settings of every node. The timeouts are short because turmoil does not retransmit lost
 /// packets.
-const SETTINGS: [(&str, &str); 23] = [
+const SETTINGS: [(&str, &str); 24] = [
+    ("balance.interval.ms", "3000"),
     ("controller.listener.names", "CONTROLLER"),
     ("security.inter.broker.protocol", "SASL_PLAINTEXT"),
     ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT"),

@@ -4,7 +4,7 @@
 //! - v1: request adds `offline_log_dirs`.
 //! - v2: request adds `cordoned_log_dirs` (KIP-1066).
 //!
-//! Kalda adds two tagged fields to the request. Apache Kafka's controllers skip them.
+//! Kalda adds three tagged fields to the request. Apache Kafka's controllers skip them.
 
 use kalda_model::Uuid;
 
@@ -34,6 +34,29 @@ pub struct BrokerHeartbeatRequest {
     #[tag(10001)]
     #[ignorable]
     pub kalda_full_log_dirs: Vec<Uuid>,
+    /// For the balancer: one report every `balance.interval.ms`, and else none.
+    #[tag(10002)]
+    #[ignorable]
+    pub kalda_loads: Vec<LoadReport>,
+}
+
+/// The disks and the partitions of a broker.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct LoadReport {
+    pub total_bytes: i64,
+    pub usable_bytes: i64,
+    /// Those that it leads and that are not empty, and those with clients.
+    pub partitions: Vec<PartitionLoad>,
+}
+
+/// One of [`LoadReport::partitions`]. The rates are bytes per second since the last report.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct PartitionLoad {
+    pub topic_id: Uuid,
+    pub partition_index: i32,
+    pub size_bytes: i64,
+    pub produced_rate: i64,
+    pub consumed_rate: i64,
 }
 
 /// The state that the controller assigns.

@@ -10,6 +10,10 @@ pub struct ListPartitionReassignmentsRequest {
     #[default(60000)]
     pub timeout_ms: i32,
     pub topics: Option<Vec<ListPartitionReassignmentsTopics>>,
+    /// Asks Kalda for the state of its balancer. Apache Kafka skips it.
+    #[tag(10000)]
+    #[ignorable]
+    pub kalda_wants_balance: bool,
 }
 
 /// One of [`ListPartitionReassignmentsRequest::topics`].
@@ -28,6 +32,10 @@ pub struct ListPartitionReassignmentsResponse {
     #[default(empty)]
     pub error_message: Option<String>,
     pub topics: Vec<OngoingTopicReassignment>,
+    /// The state of the balancer as JSON, if it was requested.
+    #[tag(10000)]
+    #[ignorable]
+    pub kalda_balance: String,
 }
 
 /// One of [`ListPartitionReassignmentsResponse::topics`].

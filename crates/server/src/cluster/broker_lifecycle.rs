@@ -332,6 +332,7 @@ async fn heartbeat(
         cordoned_log_dirs: cordoned::for_controller(&cluster.node),
         kalda_short_log_dirs: with_room(&cluster.node, Room::Short),
         kalda_full_log_dirs: with_room(&cluster.node, Room::Full),
+        kalda_loads: cluster.balancing.outgoing.lock().take().into_iter().collect(),
     };
     cluster.controller_channel.call(cluster, &request).await
 }

@@ -1,6 +1,7 @@
 //! This node's place in the cluster: the metadata quorum, the connections to other nodes, and who may
 //! do what.
 
+pub(crate) mod balancing;
 pub(crate) mod broker_lifecycle;
 pub(crate) mod client_quotas;
 pub(crate) mod controller_registration;
@@ -19,6 +20,7 @@ use kalda_metrics::{Counter, Durations};
 
 use crate::config::{AdvertisedHost, Listener};
 use crate::node::Node;
+use balancing::Balancing;
 use broker_lifecycle::Lifecycle;
 use client_quotas::ClientQuotas;
 use peer::{ActiveController, ControllerChannel, Peers};
@@ -58,6 +60,7 @@ pub(crate) struct Cluster {
     /// The connections to other brokers.
     pub(crate) peers: Peers,
     pub(crate) lifecycle: Arc<Lifecycle>,
+    pub(crate) balancing: Balancing,
     /// Leaders that this node elected as the active controller although they may lack records.
     pub(crate) unclean_elections: Counter,
     /// How long the decisions of this node as the active controller took to be committed.
@@ -92,6 +95,7 @@ impl Cluster {
             peer_security: parts.peer_security,
             peers: Peers::default(),
             lifecycle: parts.lifecycle,
+            balancing: Balancing::default(),
             unclean_elections: Counter::default(),
             commits: Durations::default(),
             quorum_traffic: Traffic::default(),

@@ -138,6 +138,8 @@ pub(crate) struct ControllerSettings {
     pub(crate) heartbeat_interval_ms: i64,
     /// `unclean.leader.election.interval.ms`.
     pub(crate) unclean_interval_ms: i64,
+    /// `balance.interval.ms`.
+    pub(crate) load_interval: Duration,
     /// `leader.imbalance.check.interval.seconds`; `None` without `auto.leader.rebalance.enable`.
     pub(crate) balance_interval_ms: Option<i64>,
     /// `metadata.max.idle.interval.ms`; `None` if it is 0.
@@ -366,6 +368,7 @@ impl ControllerSettings {
                 .given("delegation.token.secret.key")
                 .then(|| from.number("delegation.token.expiry.check.interval.ms"))
                 .transpose()?,
+            load_interval: from.ms("balance.interval.ms")?,
             balance_interval_ms: is_balanced.then_some(balance_interval_ms),
             idle_interval_ms: Some(idle_interval_ms).filter(|ms| *ms > 0),
             snapshot_bytes: from.number("metadata.log.max.record.bytes.between.snapshots")?,

@@ -6,6 +6,7 @@ pub(crate) mod cleaner;
 pub(crate) mod damage;
 pub(crate) mod directory_move;
 pub(crate) mod housekeeping;
+pub(crate) mod load_report;
 pub(crate) mod replica_fetcher;
 pub(crate) mod replication_quotas;
 pub(crate) mod space;

@@ -5,9 +5,10 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kalda_metadata::Image;
 use kalda_metadata::config::broker_key;
+use kalda_metadata::{BalanceNote, Image};
 use kalda_model::MonotonicMs;
+use kalda_partitions::HostedPartition;
 use kalda_replication::{QuotaWindow, ReplicationQuota};
 use parking_lot::Mutex;
 
@@ -21,6 +22,8 @@ pub(crate) struct ReplicationQuotas {
     pub(crate) leader: SharedQuota,
     /// For the records that it copies (`follower.replication.throttled.rate`).
     pub(crate) follower: SharedQuota,
+    /// For the replicas that the balancer gives it (`balance.bytes.per.second`). Limited only during such moves.
+    balance: SharedQuota,
     /// For moves between its log directories (`replica.alter.log.dirs.io.max.bytes.per.second`).
     pub(crate) directory_moves: SharedQuota,
 }
@@ -37,6 +40,7 @@ impl ReplicationQuotas {
         Self {
             leader: SharedQuota::new(settings.replication),
             follower: SharedQuota::new(settings.replication),
+            balance: SharedQuota::new(settings.replication),
             directory_moves: SharedQuota::new(settings.directory_moves),
         }
     }
@@ -53,6 +57,31 @@ impl ReplicationQuotas {
         self.follower.set_rate(rate("follower.replication.throttled.rate"), now_ms);
         let moves = rate("replica.alter.log.dirs.io.max.bytes.per.second");
         self.directory_moves.set_rate(moves, now_ms);
+        let is_moving = image.balance_notes().any(|(it, _)| matches!(it, BalanceNote::Moving(..)));
+        self.balance.set_rate(rate("balance.bytes.per.second").filter(|_| is_moving), now_ms);
+    }
+
+    /// The quota with which this broker copies a partition. A replica in the ISR has none.
+    pub(crate) fn of_follower(
+        &self,
+        node: &Node,
+        hosted: &HostedPartition,
+    ) -> Option<&SharedQuota> {
+        let is_listed = self.follower.is_limited() && hosted.is_throttled_follower();
+        if !is_listed && !self.balance.is_limited() {
+            return None;
+        }
+        let image = node.image();
+        let topic = image.topics.by_id(hosted.topic_id);
+        match topic.and_then(|topic| topic.partitions.get(&hosted.index)) {
+            Some(partition) if partition.isr.contains(&node.id) => None,
+            _ if is_listed => Some(&self.follower),
+            Some(partition) if partition.adding_replicas.contains(&node.id) => {
+                let note = image.balance_note(BalanceNote::Moving(hosted.topic_id, hosted.index));
+                note.map(|_| &self.balance)
+            }
+            _ => None,
+        }
     }
 }
 

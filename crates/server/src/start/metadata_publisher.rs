@@ -7,7 +7,7 @@ use std::time::Duration;
 use kalda_controller::LastShutdown;
 use kalda_env::Disk;
 use kalda_metadata::{
-    Changes, ConfigResource, Image, PartitionRegistration, ResourceType, TopicChange, TopicImage,
+    BalanceNote, Changes, Image, PartitionRegistration, ResourceType, TopicChange, TopicImage,
 };
 use kalda_model::{BrokerId, DirectoryId, Offset, TopicPartition};
 use kalda_partitions::DataDirectory;
@@ -176,9 +176,12 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
 }
 
 fn apply_settings(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
-    let of_brokers = |resource: &ConfigResource| resource.kind == ResourceType::Broker;
-    let topics: Vec<_> = if changes.configs.iter().any(of_brokers) {
+    let mut of_brokers =
+        changes.configs.iter().filter(|it| it.kind == ResourceType::Broker).peekable();
+    if of_brokers.peek().is_some() {
         broker.replicas.replication_quotas.on_settings(&broker.replicas.node, image);
+    }
+    let topics: Vec<_> = if of_brokers.any(|it| *it != BalanceNote::resource()) {
         cordoned::on_settings(&broker.cluster, image);
         image.topics.iter().collect()
     } else {

@@ -34,7 +34,7 @@ use crate::cluster::publication::Publication;
 use crate::cluster::quorum::{QuorumHandle, QuorumLoop, QuorumParts, SharedMetadataLog};
 use crate::cluster::security::{AccessControl, ListenerSecurity, PeerSecurity};
 use crate::cluster::security::{reload, signing_keys};
-use crate::cluster::{BoundListener, Cluster, ClusterParts};
+use crate::cluster::{BoundListener, Cluster, ClusterParts, balancing};
 use crate::cluster::{broker_lifecycle, controller_registration};
 use crate::config::connections::event_loops;
 use crate::config::settings::HttpPort;
@@ -46,7 +46,9 @@ use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::StartError;
 use crate::node::{Environment, Node, Stop};
 use crate::replicas::cleaner::Cleaner;
-use crate::replicas::{alter_partition, assign_directories, damage, housekeeping, replica_fetcher};
+use crate::replicas::{
+    alter_partition, assign_directories, damage, housekeeping, load_report, replica_fetcher,
+};
 use crate::requests::broker::Broker;
 #[cfg(feature = "http")]
 use crate::requests::http::HttpPorts;
@@ -361,6 +363,7 @@ async fn run_first(broker: Arc<Broker>, first: First, shards: Vec<ShardHandle>, 
     if broker.node.config.roles.controller {
         let register = controller_registration::run(Arc::clone(&broker.cluster));
         spawn_essential(&broker, "the controller's registration", register);
+        spawn_essential(&broker, "the balancer", balancing::run(Arc::clone(&broker.cluster)));
     }
     if broker.node.config.roles.broker {
         let mut turn = 0;
@@ -414,6 +417,7 @@ fn serve_clients(broker: &Arc<Broker>, acceptors: Vec<impl Future<Output = ()> +
             "the transactions",
             transactions::run(Arc::clone(&broker.coordinators)),
         );
+        spawn_essential(broker, "the load reports", load_report::run(Arc::clone(&broker.replicas)));
         Cleaner::start(&broker.replicas);
     }
     spawn_essential(broker, "the traces", metrics::send_traces(Arc::clone(broker)));

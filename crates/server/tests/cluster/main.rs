@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "a test may read the system clock")]
 
+mod balancing;
 #[path = "../broker/client.rs"]
 mod client;
 mod damage;

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use kalda_controller::{BrokerSessions, bootstrap_records};
-use kalda_metadata::{Changes, Image, MetadataLoader};
+use kalda_metadata::{BalanceNote, Changes, Image, MetadataLoader};
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset};
 use kalda_partitions::DataDirectory;
 use kalda_protocol::stored::metadata::MetadataRecord;
@@ -21,7 +21,9 @@ pub(super) fn first_records(cluster: &Cluster, directory: &DataDirectory) -> Vec
         None
     });
     let records = records.filter(|records| !records.is_empty());
-    records.unwrap_or_else(bootstrap_records)
+    let mut records = records.unwrap_or_else(bootstrap_records);
+    records.push(BalanceNote::NewCluster.record(Some("true".to_owned())));
+    records
 }
 
 /// The controller while this node is the leader.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_client::HostPort;
 use kalda_controller::{BrokerSessions, Controller, Decision};
-use kalda_metadata::Image;
+use kalda_metadata::{BalanceNote, Image};
 use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs};
 use kalda_protocol::stored::metadata::{AbortTransactionRecord, MetadataRecord, NoOpRecord};
 use kalda_raft::decision_batches;
@@ -90,6 +90,7 @@ impl QuorumLoop {
             config: &self.cluster.node.config,
             has_authorizer: self.cluster.access_control.is_enabled(),
             quotas: &self.cluster.quotas,
+            balancing: &self.cluster.balancing,
             caller: None,
             quorum: &self.quorum,
             kraft_version_rises_to: None,
@@ -104,7 +105,7 @@ impl QuorumLoop {
             if let Some(version) = rises_to {
                 self.raise_kraft_version(version);
             }
-            let has_settings = records.iter().any(|it| matches!(it, MetadataRecord::Config(_)));
+            let has_settings = records.iter().any(is_setting);
             self.append(records, Some(completion));
             if has_settings {
                 self.elect_unclean_next();
@@ -316,6 +317,11 @@ impl QuorumLoop {
             self.elect_unclean_next();
         }
     }
+}
+
+/// Whether a record changes a setting, and not a note of the balancer.
+fn is_setting(record: &MetadataRecord) -> bool {
+    matches!(record, MetadataRecord::Config(it) if BalanceNote::parse(&it.name).is_none())
 }
 
 /// Checks whether a broker is alive, and notifies the loop if it is not. If a live broker is fenced

@@ -9,6 +9,7 @@ use kalda_raft::quorum::Quorum;
 
 use super::{Decided, Unavailable};
 use crate::cluster::Cluster;
+use crate::cluster::balancing::Balancing;
 use crate::cluster::client_quotas::{ClientQuotas, Excess, Mutations};
 use crate::cluster::security::Caller;
 use crate::config::BrokerConfig;
@@ -22,6 +23,7 @@ pub(crate) struct Deciding<'a> {
     /// Whether this node has an authorizer. Without one, ACLs cannot change.
     pub(crate) has_authorizer: bool,
     pub(crate) quotas: &'a ClientQuotas,
+    pub(crate) balancing: &'a Balancing,
     /// The client that sent the request. `None` for this node.
     pub(crate) caller: Option<Arc<Caller>>,
     /// The quorum, for `kraft.version`, which is not part of the metadata image.

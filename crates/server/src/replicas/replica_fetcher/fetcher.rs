@@ -224,24 +224,11 @@ impl Fetcher {
 
     /// When a partition can be fetched again that waits for the follower quota.
     fn throttled_until(&self, hosted: &HostedPartition) -> Option<Instant> {
-        let quota = &self.replicas.replication_quotas.follower;
-        if !quota.is_limited() || !self.is_throttled(hosted) {
-            return None;
-        }
+        let quota = self.replicas.replication_quotas.of_follower(&self.replicas.node, hosted)?;
         let now_ms = self.replicas.node.clock.monotonic_ms();
         let is_empty = quota.available(now_ms) == Some(0);
         let ms = u64::try_from(quota.ready_in_ms(now_ms)).unwrap_or(0);
         is_empty.then(|| Instant::now() + Duration::from_millis(ms))
-    }
-
-    /// Whether the follower quota applies to the partition: only while it is not in sync.
-    fn is_throttled(&self, hosted: &HostedPartition) -> bool {
-        hosted.is_throttled_follower() && {
-            let image = self.replicas.node.image();
-            let topic = image.topics.by_id(hosted.topic_id);
-            let registered = topic.and_then(|topic| topic.partitions.get(&hosted.index));
-            registered.is_none_or(|registered| !registered.isr.contains(&self.replicas.node.id))
-        }
     }
 
     /// Waits for flushes, up to [`FLUSH_WAIT`]. Partitions that are not done are left out of the
@@ -477,8 +464,8 @@ impl Fetcher {
             records,
             now_ms: self.replicas.node.clock.wall_ms(),
         };
-        let quota = &self.replicas.replication_quotas.follower;
-        if quota.is_limited() && self.is_throttled(&partition.hosted) {
+        let quotas = &self.replicas.replication_quotas;
+        if let Some(quota) = quotas.of_follower(&self.replicas.node, &partition.hosted) {
             quota.on_passed(copied.records.len(), self.replicas.node.clock.monotonic_ms());
         }
         let followed = partition.hosted.on_copied(&copied);

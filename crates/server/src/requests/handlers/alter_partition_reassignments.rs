@@ -16,7 +16,9 @@ impl ControllerRequest for AlterPartitionReassignmentsRequest {
         with: &mut Deciding<'_>,
         _version: i16,
     ) -> Decision<AlterPartitionReassignmentsResponse> {
-        with.controller.alter_partition_reassignments(self)
+        let mut decision = with.controller.alter_partition_reassignments(self);
+        with.controller.hold_reassigned(&mut decision.records, with.wall_ms);
+        decision
     }
 
     fn refused(&self, error: ErrorCode, message: &str) -> AlterPartitionReassignmentsResponse {

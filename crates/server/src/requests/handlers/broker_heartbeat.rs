@@ -10,7 +10,13 @@ use crate::requests::controlled::Controlled;
 
 impl ControllerRequest for BrokerHeartbeatRequest {
     fn decide(&self, with: &mut Deciding<'_>, _version: i16) -> Decision<BrokerHeartbeatResponse> {
-        with.controller.broker_heartbeat(self, with.sessions, with.now_ms)
+        let decision = with.controller.broker_heartbeat(self, with.sessions, with.now_ms);
+        if let Some(report) = self.kalda_loads.last()
+            && decision.response.error_code == ErrorCode::None.code()
+        {
+            with.balancing.incoming.lock().insert(BrokerId(self.broker_id), report.clone());
+        }
+        decision
     }
 
     fn refused(&self, error: ErrorCode, _message: &str) -> BrokerHeartbeatResponse {

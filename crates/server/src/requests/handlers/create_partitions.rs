@@ -26,6 +26,9 @@ impl ControllerRequest for CreatePartitionsRequest {
             mutations.admit(if self.validate_only { 0 } else { wanted.saturating_sub(known) })
         });
         let mut decision = with.controller.create_partitions(&asked);
+        let assigned = self.topics.iter().filter(|it| it.assignments.is_some());
+        let assigned = assigned.map(|it| it.name.as_str()).collect();
+        with.controller.hold_assigned(&assigned, &mut decision.records, with.wall_ms);
         decision.response.throttle_time_ms = mutations.throttle_time_ms();
         let refused = refused.into_iter();
         let refused = refused.map(|(topic, error)| refusal(&topic.name, error, error.message()));

@@ -44,6 +44,9 @@ impl ControllerRequest for CreateTopicsRequest {
             }
         }
         let mut decision = with.controller.create_topics(&completed);
+        let assigned = self.topics.iter().filter(|it| !it.assignments.is_empty());
+        let assigned = assigned.map(|it| it.name.as_str()).collect();
+        with.controller.hold_assigned(&assigned, &mut decision.records, with.wall_ms);
         decision.response.throttle_time_ms = throttle_time_ms;
         decision.response.topics.extend(
             refused.into_iter().map(|(topic, error)| refusal(&topic.name, error, error.message())),

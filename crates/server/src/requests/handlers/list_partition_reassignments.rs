@@ -15,7 +15,10 @@ impl ControllerRequest for ListPartitionReassignmentsRequest {
         with: &mut Deciding<'_>,
         _version: i16,
     ) -> Decision<ListPartitionReassignmentsResponse> {
-        let response = with.controller.list_partition_reassignments(self);
+        let mut response = with.controller.list_partition_reassignments(self);
+        if self.kalda_wants_balance {
+            response.kalda_balance = with.balancing.describe(&with.controller);
+        }
         Decision { records: Vec::new(), response }
     }
 
