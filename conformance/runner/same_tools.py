@@ -50,6 +50,7 @@ These tools are Kalda's own:
 | `kalda users list`, `add` and `remove` | Manage [users with their rights](security.md#users-and-their-rights) |
 | `kalda consumer-groups --describe … --totals`, `--short` | Shows [the lag of whole groups](console.md#in-a-terminal), or a group in 80 columns |
 | `kalda doctor`, `kalda cluster health`, `kalda top` | [Find problems](operations.md#check-the-cluster) and busy topics |
+| `kalda balance` | [See what the cluster moves, and why](balancing.md) |
 | `kalda broker drain`, `undrain` and `decommission` | [Take a broker out](operations.md#take-a-broker-out-for-maintenance) |
 | `kalda reassign-partitions --execute … --wait` | Waits until the partitions are moved, with a progress bar |
 | `kalda secure` | [Creates certificates, settings and an administrator](security.md#several-machines) |

@@ -3,7 +3,7 @@
 use kalda_tools::call::Call;
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::{
-    acls, broker, broker_api_versions, client_metrics, cluster, cluster_file, configs,
+    acls, balance, broker, broker_api_versions, client_metrics, cluster, cluster_file, configs,
     console_consumer, console_producer, console_share_consumer, consume, consumer_groups,
     delegation_tokens, delete_records, doctor, dump_log, features, get_offsets, groups,
     leader_election, log_dirs, metadata_quorum, perf, produce, reassign_partitions,
@@ -52,6 +52,7 @@ pub(crate) enum Tool {
     ReassignPartitions,
     ReplicaVerification,
     Broker,
+    Balance,
     BrokerApiVersions,
     Storage,
     Secure,
@@ -186,6 +187,7 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
         "Compare the replicas of topics",
     ),
     (Tool::Broker, "broker", &[], "Move leaders or all replicas off a broker"),
+    (Tool::Balance, "balance", &[], "Show how the cluster shares out disk, traffic and leaders"),
     (
         Tool::BrokerApiVersions,
         "broker-api-versions",
@@ -358,6 +360,7 @@ impl Tool {
             Self::ReassignPartitions => reassign_partitions::run(call),
             Self::ReplicaVerification => replica_verification::run(call),
             Self::Broker => broker::run(call),
+            Self::Balance => balance::run(call),
             Self::BrokerApiVersions => broker_api_versions::run(call),
             Self::Storage => storage::run(call),
             Self::Secure => secure::run(call),

@@ -1,6 +1,7 @@
 //! The tools of the `kalda` binary that need no server. Each has a module with a function `run`.
 
 pub mod acls;
+pub mod balance;
 pub mod broker;
 pub mod broker_api_versions;
 pub mod call;

@@ -63,6 +63,25 @@ impl Admin {
         .await
     }
 
+    /// The plan and the moves of Kalda's balancer, as JSON. Returns an empty text if the active
+    /// controller has no balancer.
+    ///
+    /// # Errors
+    /// The controller returns an error, or no node responds in time.
+    pub async fn describe_balance(&self) -> Result<String> {
+        let request = ListPartitionReassignmentsRequest {
+            topics: Some(Vec::new()),
+            kalda_wants_balance: true,
+            ..Default::default()
+        };
+        self.with_retries("describeBalance", async || {
+            let response = self.cluster.controller().await?.call(&request).await?;
+            Error::check(response.error_code, response.error_message)?;
+            Ok(response.kalda_balance)
+        })
+        .await
+    }
+
     /// Starts moving each partition to these brokers, or cancels its reassignment with `None`.
     /// Returns the result of each.
     ///

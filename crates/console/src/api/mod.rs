@@ -1,6 +1,7 @@
 //! The JSON interface of the pages: one file for each subject.
 
 mod access;
+mod balance;
 mod cluster;
 mod failure;
 mod groups;
@@ -97,6 +98,7 @@ where
         (Method::GET, ["clients"]) => watch::clients(&call).await,
         (Method::GET, ["activity"]) => watch::activity(&call).await,
         (Method::GET, ["history"]) => watch::history(&call).await,
+        (Method::GET, ["balance"]) => balance::status(&call).await,
         (Method::GET, ["moves"]) => cluster::moves(&call).await,
         (Method::GET, ["settings"]) => settings::list(&call).await,
         (Method::GET, ["topics"]) => topics::list(&call).await,

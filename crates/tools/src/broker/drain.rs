@@ -121,8 +121,7 @@ impl Work {
             )));
         }
         // Check that there are enough brokers before any replica moves.
-        let all = self.look().await?;
-        let orders = self.away(&all, &targets)?;
+        let orders = self.first_orders(&targets).await?;
         let voter = self.voter().await?;
         if self.is_dry {
             for (partition, replicas) in &orders {
@@ -133,9 +132,13 @@ impl Work {
                 orders.len()
             ))?);
         }
+        // The balancer gives a drained broker nothing. Apache Kafka has no such setting, and no balancer.
+        if let Err(error) = self.alter_deprioritized(AlterOp::Append).await {
+            tracing::debug!("broker {id} is not drained first: {error:?}");
+        }
         self.move_replicas(&targets).await?;
-        self.prioritize().await?;
         self.admin.unregister_broker(id).await?;
+        self.prioritize().await?;
         let Some(voter) = voter else {
             return Ok(print_line(&format!(
                 "Broker {id} has no replicas left and is no longer registered; its process ends."
@@ -179,6 +182,25 @@ impl Work {
 
     async fn look(&self) -> Outcome<Vec<Placed>> {
         Ok(placed(&self.admin.describe_all_topics().await?))
+    }
+
+    /// The orders for the replicas that the partitions have when their current moves are complete.
+    async fn first_orders(&self, targets: &[Target]) -> Outcome<Orders> {
+        const ATTEMPTS: u32 = 8;
+        let mut attempt = 1;
+        loop {
+            let (moving, mut all) = (self.admin.reassignments().await?, self.look().await?);
+            for it in &mut all {
+                let removing = moving.get(&it.partition).map_or(&[][..], |it| &it.removing);
+                it.replicas.retain(|id| !removing.contains(id));
+            }
+            match self.away(&all, targets) {
+                // A move that began between the two requests looks like one more replica.
+                Err(_) if attempt < ATTEMPTS => sleep(LOOK_EVERY).await,
+                orders => return orders,
+            }
+            attempt += 1;
+        }
     }
 
     fn away(&self, all: &[Placed], targets: &[Target]) -> Outcome<Orders> {

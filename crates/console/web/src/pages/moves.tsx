@@ -2,6 +2,7 @@ import { useRef } from "preact/hooks";
 import { useData } from "../api";
 import { bytes, duration } from "../format";
 import { Card, Command, Empty, Header, Meter, Table, Waiting, useCommand } from "../ui";
+import { type Balance, Plan, partitionName as name } from "./balance";
 
 interface Move {
   topic: string;
@@ -16,7 +17,8 @@ export function Moves() {
   const { data, error } = useData<{ moves: Move[] }>("/api/moves", 2);
   const started = useRef(new Map<string, { at: number; copied: number }>());
   const command = useCommand();
-  const name = (move: Move) => `${move.topic}-${move.partition}`;
+  const balance = useData<Balance | null>("/api/balance", 2).data;
+  const reasons = new Map([...(balance?.planned ?? []), ...(balance?.moving ?? [])].map((move) => [name(move), move.reason]));
   /** From the speed since the page was opened. */
   const left = (move: Move) => {
     const first = started.current.get(name(move));
@@ -33,7 +35,7 @@ export function Moves() {
       {!data ? (
         <Waiting error={error} />
       ) : data.moves.length === 0 ? (
-        <Empty title="No partition is moving">Partitions move between brokers when they are reassigned, or when a broker is drained.</Empty>
+        <Empty title="No partition is moving">Partitions move between brokers when the cluster balances itself, or when a command reassigns them.</Empty>
       ) : (
         <Card>
           <Table
@@ -54,11 +56,13 @@ export function Moves() {
                   </span>
                 ),
               },
+              { name: "Why", cell: (move) => reasons.get(name(move)) ?? (balance ? "reassigned by a command" : "–") },
               { name: "Time left", right: true, cell: left },
             ]}
           />
         </Card>
       )}
+      {balance && <Plan balance={balance} />}
       <Command of={command("reassign-partitions --list")} />
     </>
   );
