@@ -1,7 +1,7 @@
-"""Clients that work while a cluster is upgraded: `during_upgrade.py BOOTSTRAP`.
+"""Clients that work while a cluster is upgraded: `during_upgrade.py BOOTSTRAP [steady]`.
 
 Ends when the standard input does, and prints what they saw as JSON. A producer numbers its records, groups of both protocols read
-them, and topics are created and deleted.
+them, and topics are created and deleted, unless the load is steady.
 """
 import json
 import sys
@@ -14,6 +14,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 BOOTSTRAP = sys.argv[1]
 TOPIC, PARTITIONS = "orders", 6
 ended = threading.Event()
+# What the producer and the consumers have reported to the application.
+errors = set()
 
 
 def produce(acknowledged):
@@ -22,6 +24,8 @@ def produce(acknowledged):
     def delivered(error, message):
         if error is None:
             acknowledged.append(int(message.value()))
+        else:
+            errors.add(str(error))
 
     number = 0
     while not ended.is_set():
@@ -45,6 +49,8 @@ def consume(group, protocol, pauses):
             if last is not None:
                 pauses[group] = max(pauses[group], now - last)
             last = now
+        elif message is not None:
+            errors.add(str(message.error()))
     if last is not None:
         pauses[group] = max(pauses[group], time.monotonic() - last)
     consumer.close()
@@ -90,7 +96,9 @@ def main():
     # Several, because each node coordinates some.
     groups = {f"{protocol}-{number}": protocol for protocol in ("classic", "consumer") for number in range(4)}
     pauses = dict.fromkeys(groups, 0.0)
-    work = [(produce, acknowledged), (create_and_delete, problems), *((consume, group, protocol, pauses) for group, protocol in groups.items())]
+    work = [(produce, acknowledged), *((consume, group, protocol, pauses) for group, protocol in groups.items())]
+    if "steady" not in sys.argv:
+        work.append((create_and_delete, problems))
     threads = [threading.Thread(target=run, args=arguments) for run, *arguments in work]
     for thread in threads:
         thread.start()
@@ -105,6 +113,7 @@ def main():
         "lost": len(set(acknowledged) - set(numbers)),
         "twice": len(numbers) - len(set(numbers)),
         "pause": round(max(pauses.values()), 1),
+        "errors": sorted(errors),
         "refused": sorted({text.split(",")[0] for text in problems}),
     }
     print(json.dumps(seen), flush=True)

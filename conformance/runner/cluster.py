@@ -85,21 +85,23 @@ def running(nodes):
             node.complain_if_ended()
 
 
-def create(binary, directory, count, settings=()):
+def create(binary, directory, count, settings=(), controllers=None):
+    """With `controllers`, the nodes after that many are only brokers."""
     ports = free_ports(2 * count)
     pairs = list(enumerate(zip(ports[:count], ports[count:]), start=1))
-    voters = ",".join(f"{id}@127.0.0.1:{controller}" for id, (_, controller) in pairs)
+    voters = ",".join(f"{id}@127.0.0.1:{controller}" for id, (_, controller) in pairs[:controllers])
     cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
     nodes = []
     for id, (port, controller) in pairs:
         home = directory / f"node-{id}"
         home.mkdir()
+        is_controller = id <= (controllers or count)
         overrides = [
-            "process.roles=broker,controller",
+            "process.roles=broker,controller" if is_controller else "process.roles=broker",
             f"node.id={id}",
             f"controller.quorum.voters={voters}",
             "controller.listener.names=CONTROLLER",
-            f"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}",
+            f"listeners=PLAINTEXT://127.0.0.1:{port}" + (f",CONTROLLER://127.0.0.1:{controller}" if is_controller else ""),
             f"log.dirs={home / 'data'}",
             f"default.replication.factor={min(count, 3)}",
             f"min.insync.replicas={min(count, 2)}",

@@ -6,6 +6,7 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 
 mod apache;
+mod balance;
 mod broker;
 mod calls;
 mod ceiling;
@@ -85,6 +86,7 @@ const PARTS: &[(&str, &str, Measure)] = &[
     ("cluster", "Three nodes", cluster::measure),
     ("followers", "Replication on several cores", cluster::followers::measure),
     ("death", "Three nodes with many partitions", cluster::measure_death),
+    ("balance", "A plan of the balancer", balance::measure),
     ("secured", "Encryption, logins and access control lists", secured::measure),
     ("shares", "Share groups", shares::measure),
     ("http", "The HTTP API", http::api::measure),
