@@ -33,9 +33,9 @@ impl Samples {
         }
     }
 
-    /// The ratios of these samples to those of `other`.
+    /// The ratios of these samples to those of `other`, where that is not zero.
     pub(crate) fn by(&self, other: &Self) -> Self {
-        Self(self.0.iter().zip(&other.0).map(|(a, b)| a / b).collect())
+        Self(self.0.iter().zip(&other.0).map(|(a, b)| a / b).filter(|it| it.is_finite()).collect())
     }
 }
 

@@ -28,6 +28,7 @@ mod placement;
 mod plot;
 mod recovery;
 mod report;
+mod report_file;
 mod rounds;
 mod secured;
 mod sessions;
@@ -36,10 +37,9 @@ mod subjects;
 mod throughput;
 mod wire;
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use broker::Kalda;
 use load::{large, tiny};
@@ -56,9 +56,6 @@ struct Bench {
     jars: Option<PathBuf>,
     scale: Scale,
 }
-
-/// No part begins later, so that a run without supervision ends after forty minutes.
-const LAST_BEGIN: Duration = Duration::from_secs(35 * 60);
 
 /// A part: its name for `--only`, its title, and its function.
 type Measure = fn(&Bench, &mut Part) -> Outcome<()>;
@@ -153,13 +150,6 @@ fn measure(options: &options::Options) -> Outcome<()> {
         }
         println!("{title} (after {} s)", started.elapsed().as_secs());
         let mut part = Part::new(name, title);
-        if options.only.is_empty() && started.elapsed() > LAST_BEGIN {
-            part.note(format!(
-                "Not measured, because the time was over. Run it with `--only {name}`."
-            ));
-            parts.push(part);
-            continue;
-        }
         machine::touch_memory(options.scale.touched_bytes)?;
         if let Err(error) = measure(&bench, &mut part) {
             println!("  FAILED: {error}");
@@ -167,45 +157,12 @@ fn measure(options: &options::Options) -> Outcome<()> {
             failures.push(format!("{name}: {error}"));
         }
         parts.push(part);
-    }
-    if let Some(directory) = &options.report {
-        write_report(directory, options, &parts)?;
+        if let Some(directory) = &options.report {
+            report_file::update(directory, options, &parts)?;
+        }
     }
     match failures.is_empty() {
         true => Ok(()),
         false => Err(failures.join("\n").into()),
     }
-}
-
-/// Writes a document with all tables, and its pictures next to it.
-fn write_report(directory: &Path, options: &options::Options, parts: &[Part]) -> Outcome<()> {
-    fs::create_dir_all(directory)?;
-    let latency = parts.iter().find(|part| part.name == "latency");
-    let pictures = [
-        ("kafka.svg", "How many times better than Apache Kafka", plot::against_kafka(parts)),
-        ("ceiling.svg", "Against the bare ceiling", plot::against_ceiling(parts)),
-        ("latency.svg", "Latency at fixed rates", latency.and_then(plot::latencies)),
-    ];
-    let mut text = format!(
-        "# Results of `cargo xtask bench`\n\n\
-         Written by `{}` on {}; congestion control {}. Peers: Apache Kafka {}. A value is a median, with the \
-         smallest and largest in brackets; ratios are calculated per \
-         round. The method: \
-         `docs/benchmarks.md`.\n\n",
-        options.command,
-        figures::machine()?,
-        figures::congestion_control()?,
-        apache::VERSION,
-    );
-    for (file, title, svg) in pictures {
-        if let Some(svg) = svg {
-            fs::write(directory.join(file), svg)?;
-            text.push_str(&format!("![{title}]({file})\n\n"));
-        }
-    }
-    for part in parts {
-        text.push_str(&part.markdown());
-    }
-    fs::write(directory.join("report.md"), text.trim_end().to_owned() + "\n")?;
-    Ok(())
 }
