@@ -35,6 +35,7 @@ pub struct ListPartitionReassignmentsResponse {
     /// The state of the balancer as JSON, if it was requested.
     #[tag(10000)]
     #[ignorable]
+    #[long]
     pub kalda_balance: String,
 }
 
