@@ -5,6 +5,7 @@ use std::borrow::Cow;
 
 use kalda_records::compression::decompress;
 use kalda_records::{BatchView, Compression, RecordIter, RecordView, emptied};
+use kalda_schemas::Side;
 
 use super::query::{Parts, Query};
 
@@ -57,14 +58,17 @@ impl LeaderSearch {
     fn may_match_record(&self, record: &RecordView<'_>) -> bool {
         // Only the console has the schemas.
         let may_have_schema = |data: Option<&[u8]>| data.is_some_and(|data| data.starts_with(&[0]));
-        if may_have_schema(record.key) || may_have_schema(record.value) {
+        let headers = record.headers().filter_map(Result::ok);
+        let headers: Vec<_> = headers.map(|it| (it.key, it.value.unwrap_or_default())).collect();
+        let names_schema =
+            headers.iter().any(|(key, _)| [Side::Key.header(), Side::Value.header()].contains(key));
+        if names_schema || may_have_schema(record.key) || may_have_schema(record.value) {
             return true;
         }
-        let headers = record.headers().filter_map(Result::ok);
         self.0.matches(Parts {
             key: record.key.map(Cow::Borrowed),
             value: record.value.map(Cow::Borrowed),
-            headers: headers.map(|it| (it.key, it.value.unwrap_or_default())).collect(),
+            headers,
         })
     }
 }
@@ -82,6 +86,15 @@ mod tests {
         });
         values.into_iter().for_each(|value| builder.append(1, None, Some(value), &[]));
         builder.build().unwrap().to_vec()
+    }
+
+    #[test]
+    fn a_batch_with_a_schema_id_in_a_header_is_kept() {
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        let header = kalda_records::NewHeader { key: "__value_schema_id", value: Some(&[1; 17]) };
+        builder.append(1, None, Some(b"\x02"), &[header]);
+        let batch = builder.build().unwrap().to_vec();
+        assert_eq!(LeaderSearch::parse("paid").unwrap().reduce(&batch), batch);
     }
 
     #[test]
