@@ -40,10 +40,10 @@ impl Connection {
     /// The broker may have failed. If its next response is late, the connection closes.
     pub(crate) fn doubt(&self) {
         self.shared.state.lock().is_doubted = true;
-        self.close_if_given_up();
+        self.close_if_doubted_and_late();
     }
 
-    fn close_if_given_up(&self) {
+    fn close_if_doubted_and_late(&self) {
         let state = self.shared.state.lock();
         let oldest = state.waiting.front().filter(|_| state.is_doubted);
         if oldest.is_some_and(|oldest| oldest.since.elapsed() >= patience(oldest.api)) {
@@ -64,7 +64,7 @@ impl Connection {
                 return Some(reply);
             }
             left -= patience(api);
-            self.close_if_given_up();
+            self.close_if_doubted_and_late();
             report(&self.peer);
         }
         timeout(left, reply).await.ok()

@@ -138,6 +138,8 @@ impl Write for Log {
 
 #[tokio::test]
 async fn the_log_says_which_partitions_a_member_has() {
+    // With only one subscriber, `tracing` turns a line off for good if another test reaches it first.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::default());
     let broker = Broker::start().await;
     create(&broker, "t", 3).await;
     let log = Log::default();

@@ -99,6 +99,7 @@ async fn calls_of_an_admin() {
             add_voter(OTHER, Uuid::ZERO, &[]),
             remove_voter(OTHER, Uuid::ZERO),
             reassignments(),
+            describe_balance(),
             alter_reassignments(&[(partition(), None)].into(), FactorChange::Allowed),
             alter_replica_log_dirs(node, &[(partition(), "/none".to_owned())].into()),
             alter_scram_credentials("u", &[ScramChange::Remove(ScramMechanism::Sha256)]),
