@@ -104,7 +104,7 @@ def rights(admin, alice):
 def client_certificates(rig):
     home, settings = certificates(rig, "admin", "alice")
     settings += ["listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT", "ssl.client.auth=required", "ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/"]
-    admin, alice, stranger = (ssl.create_default_context(cafile=home / "ca.pem") for _ in range(3))
+    admin, alice, untrusted = (ssl.create_default_context(cafile=home / "ca.pem") for _ in range(3))
     admin.load_cert_chain(home / "admin")
     alice.load_cert_chain(home / "alice")
     with nodes(rig, *settings, "audit.log.file=audit", count=3, scheme="https") as [node, other, _]:
@@ -114,7 +114,7 @@ def client_certificates(rig):
         same(Api(node.registry, tls=admin).open("GET", "/subjects").status, 200)
         for url in (node.url, node.registry):
             with contextlib.suppress(OSError):
-                raise Failed(f"status {Api(url, tls=stranger).open('GET', '/').status} without a certificate")
+                raise Failed(f"status {Api(url, tls=untrusted).open('GET', '/').status} without a certificate")
 
 
 def logins(rig):
@@ -148,7 +148,7 @@ def logins(rig):
         bearer = f"Bearer {issuer.token('alice')}"
         same(Api(node.url, tls=tls)("GET", "/topics", authorization=bearer), ["t"])
         for url, code in [(node.url, 40101), (node.registry, 401)]:
-            for wrong in [Api(url, tls=tls), basic("alice:first:ä", url), basic("stranger:", url), Api(url, {"Authorization": bearer[:-8]}, tls)]:
+            for wrong in [Api(url, tls=tls), basic("alice:first:ä", url), basic("untrusted:", url), Api(url, {"Authorization": bearer[:-8]}, tls)]:
                 wrong("GET", "/", code=code)
                 same([it.split()[0] for it in wrong.last.headers.get_all("WWW-Authenticate")], ["Basic", "Bearer"])
         register = ("POST", "/subjects/t-value/versions", {"schema": '"int"'})

@@ -59,7 +59,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
     }
 }
 
-/// Returns `None` if the balancer must begin anew.
+/// Returns `None` if the balancer must begin again.
 async fn step(cluster: &Arc<Cluster>, balancer: Balancer) -> Option<Balancer> {
     let (mut balancer, moves) = match cluster.node.image().brokers.len() {
         ..2 => (Balancer::default(), Vec::new()),
