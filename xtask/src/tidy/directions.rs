@@ -28,6 +28,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     // The network is passed in like the clock and the disk. It uses tokio and therefore has no
     // layer.
     ("kalda-server", "kalda-net"),
+    ("kalda-server", "kalda-bucket"),
     // The node serves the console, which uses the cluster as a client.
     ("kalda-server", "kalda-console"),
     ("kalda-server", "kalda-http"),
@@ -36,6 +37,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
 /// Crates outside of the layers, with the workspace crates that they may use.
 const BESIDE: &[(&str, &[&str])] = &[
     ("kalda-net", &[]),
+    ("kalda-bucket", &["kalda-model", "kalda-env", "kalda-net"]),
     (
         "kalda-client",
         &[
@@ -67,6 +69,7 @@ const BESIDE: &[(&str, &[&str])] = &[
         &[
             "kalda-model",
             "kalda-env",
+            "kalda-bucket",
             "kalda-records",
             "kalda-protocol",
             "kalda-storage",

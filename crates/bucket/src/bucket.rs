@@ -1,0 +1,72 @@
+//! What Kalda needs from an object store.
+
+use std::fmt::Debug;
+use std::ops::Range;
+use std::pin::Pin;
+
+use bytes::Bytes;
+
+/// A request to the store. It may be polled on any event loop, and never blocks that loop.
+pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, BucketError>> + Send + 'a>>;
+
+/// Why a request failed. A write that fails as `Unavailable` may have happened.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum BucketError {
+    /// There is no object with this key.
+    #[error("the object {0} does not exist")]
+    Missing(String),
+    /// The object ends before the requested range.
+    #[error("the object {0} is shorter than expected")]
+    Short(String),
+    /// [`Bucket::create`] found another object with this key.
+    #[error("the object {0} exists already")]
+    Exists(String),
+    /// The store refuses the login or the request, or has no such bucket. An operator must act.
+    #[error("the object store refuses the request: {0}")]
+    Refused(String),
+    /// The store cannot be reached, is slow or throttles. The request can be repeated.
+    #[error("the object store is not available: {0}")]
+    Unavailable(String),
+}
+
+/// An entry of a listing.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Object {
+    /// The whole key.
+    pub key: String,
+    /// The size in bytes.
+    pub size: u64,
+    /// When it was written, in milliseconds since 1970.
+    pub modified_ms: i64,
+}
+
+/// Objects by key. Keys have `/` between their parts. A write that has succeeded is durable, and a
+/// reader never sees a part of an object.
+pub trait Bucket: Send + Sync + Debug {
+    /// Reads a whole object. For small objects.
+    fn read<'a>(&'a self, key: &'a str) -> Pending<'a, Bytes>;
+    /// Reads exactly a range of an object. The range must not be empty.
+    fn read_range<'a>(&'a self, key: &'a str, range: Range<u64>) -> Pending<'a, Bytes>;
+    /// The size of an object in bytes.
+    fn size<'a>(&'a self, key: &'a str) -> Pending<'a, u64>;
+    /// Writes an object, and replaces an existing one.
+    fn put<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, ()>;
+    /// Writes an object unless it exists.
+    fn create<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, ()>;
+    /// Begins to write a large object in parts.
+    fn upload<'a>(&'a self, key: &'a str) -> Pending<'a, Box<dyn Upload>>;
+    /// The objects below a prefix of whole parts, at any depth, in the order of their keys.
+    fn list<'a>(&'a self, prefix: &'a str) -> Pending<'a, Vec<Object>>;
+    /// Removes an object. It is no error if it does not exist.
+    fn delete<'a>(&'a self, key: &'a str) -> Pending<'a, ()>;
+}
+
+/// An object that is written in parts. Readers see nothing until it is finished.
+pub trait Upload: Send + Debug {
+    /// Adds a part. All but the last must have the same size of at least 5 MiB.
+    fn add(&mut self, part: Bytes) -> Pending<'_, ()>;
+    /// Makes the object visible.
+    fn finish(&mut self) -> Pending<'_, ()>;
+    /// Removes the parts.
+    fn abort(&mut self) -> Pending<'_, ()>;
+}
