@@ -61,7 +61,8 @@ pub trait Bucket: Send + Sync + Debug {
     fn delete<'a>(&'a self, key: &'a str) -> Pending<'a, ()>;
 }
 
-/// An object that is written in parts. Readers see nothing until it is finished.
+/// An object that is written in parts. Readers see nothing until it is finished. After a part has
+/// failed, the upload can only be aborted.
 pub trait Upload: Send + Debug {
     /// Adds a part. All but the last must have the same size of at least 5 MiB.
     fn add(&mut self, part: Bytes) -> Pending<'_, ()>;

@@ -1,7 +1,18 @@
 //! Object stores for tiered topics and backups.
 //!
 //! Callers take an `Arc<dyn Bucket>`, so that a simulation can lose responses and tear uploads.
+//! A [`Location`] names a store, and [`Buckets`] opens it.
 
 mod bucket;
+mod buckets;
+#[cfg(feature = "cloud")]
+mod cloud;
+mod directory;
+mod key;
+mod location;
+mod memory;
 
 pub use bucket::{Bucket, BucketError, Object, Pending, Upload};
+pub use buckets::{Buckets, SystemBuckets};
+pub use location::{Location, LocationError};
+pub use memory::{Fault, MemoryBucket};
