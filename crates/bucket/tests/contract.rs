@@ -12,10 +12,14 @@ use kalda_bucket::{
 const PART_BYTES: usize = 5 * 1024 * 1024;
 
 async fn contract(bucket: Arc<dyn Bucket>) {
+    one_creator_wins(&bucket).await;
+    contract_without_conditions(bucket).await;
+}
+
+async fn contract_without_conditions(bucket: Arc<dyn Bucket>) {
     objects_are_read_as_written(&*bucket).await;
     listings_take_whole_parts(&*bucket).await;
     no_key_leaves_the_store(&*bucket).await;
-    one_creator_wins(&bucket).await;
     uploads_appear_at_once(&*bucket).await;
     for object in bucket.list("").await.unwrap() {
         bucket.delete(&object.key).await.unwrap();
@@ -121,7 +125,13 @@ async fn a_server_keeps_the_contract() {
     let url = words.next().unwrap();
     let options = words.map(|word| word.split_once('=').unwrap());
     let location = Location::parse(url, options.map(|(name, value)| (name.into(), value.into())));
-    contract(SystemBuckets.open(&location.unwrap()).unwrap()).await;
+    let bucket = SystemBuckets.open(&location.unwrap()).unwrap();
+    // The server that stands in for Google does not know its conditions.
+    if url.starts_with("gs:") {
+        contract_without_conditions(bucket).await
+    } else {
+        contract(bucket).await
+    }
 }
 
 #[tokio::test]

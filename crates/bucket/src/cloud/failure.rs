@@ -36,6 +36,10 @@ pub(super) fn explain(error: &Error, seen: Seen, key: &str, missing: Missing) ->
             BucketError::Refused(text)
         }
         (_, Some(416)) => BucketError::Short(key.to_owned()),
+        // Azurite sends an empty range instead. `object_store` has no type for its complaint.
+        (_, Some(206)) if whole.contains("Wanted range starting at") => {
+            BucketError::Short(key.to_owned())
+        }
         (_, Some(408 | 409 | 429)) => BucketError::Unavailable(text),
         (_, Some(300..=499 | 501)) => BucketError::Refused(text),
         _ => BucketError::Unavailable(text),

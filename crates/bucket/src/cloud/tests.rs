@@ -161,3 +161,12 @@ async fn create_recognises_its_own_lost_write() {
         assert_eq!(bucket.create("k", Bytes::from("mine")).await, expected);
     }
 }
+
+#[tokio::test]
+async fn create_sends_the_condition_of_google() {
+    let server = Server::start(&[(412, ""), (200, "other")]).await;
+    let bucket = server.open("gs://b", &[("anonymous", "true")], &[]).unwrap();
+    let created = bucket.create("k", Bytes::from("mine")).await;
+    assert_eq!(created, Err(BucketError::Exists("k".to_owned())));
+    assert!(server.requests.lock()[0].contains("x-goog-if-generation-match: 0"));
+}
