@@ -14,6 +14,8 @@ pub(crate) mod http;
 pub(crate) mod message_sets;
 pub(crate) mod metrics;
 #[cfg(feature = "http")]
+mod peer_login;
+#[cfg(feature = "http")]
 pub(crate) mod registry;
 pub(crate) mod reported;
 pub(crate) mod schema_checks;

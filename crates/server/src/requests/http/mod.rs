@@ -3,7 +3,6 @@
 
 mod gate;
 mod node;
-mod peer_login;
 mod ports;
 
 pub(crate) use node::{Attach, InnerConnection};

@@ -15,11 +15,10 @@ use kalda_metadata::config::topic_key;
 use kalda_model::BrokerId;
 use kalda_net::{Idle, Listener, Net, Pending, Stream};
 
-use super::peer_login;
 use crate::cluster::security::ActingFor;
 use crate::config::AdvertisedHost;
 use crate::requests::broker::Broker;
-use crate::requests::metrics;
+use crate::requests::{metrics, peer_login};
 
 /// The broker's end of a connection within the process.
 pub(crate) struct InnerConnection {
