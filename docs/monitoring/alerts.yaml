@@ -66,6 +66,13 @@ groups:
         annotations:
           summary: "Records in {{ $labels.path }} at {{ $labels.instance }} are deleted before their retention"
           action: "`log.retention.total.bytes` causes it. Add disk space, or lower the retention of large topics."
+      - alert: KaldaTierFailing
+        expr: kalda_tier_up == 0 or kalda_tier_copy_failing_partitions > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the object store of tiered topics, so its disks fill up"
+          action: "`kalda doctor` and the log of the node name the reason."
       - alert: KaldaDiskShort
         expr: kalda_log_dir_short > 0
         for: 1m

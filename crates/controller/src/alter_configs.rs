@@ -196,7 +196,24 @@ impl Controller<'_> {
         }
         self.check_one_min_insync(resource, &changes)?;
         self.check_group_sessions(resource, &changes)?;
+        self.check_topic(resource, &changes)?;
         Ok(changes)
+    }
+
+    /// Checks the settings that a topic has after the changes.
+    fn check_topic(&self, resource: &ConfigResource, changes: &Changes) -> Result<(), Refusal> {
+        if resource.kind != ResourceType::Topic {
+            return Ok(());
+        }
+        let old = self.image.configs.of(resource).map(|old| &**old);
+        let mut new = old.cloned().unwrap_or_default();
+        for (name, value) in changes {
+            match value {
+                Some(value) => new.insert(name.clone(), value.clone()),
+                None => new.remove(name),
+            };
+        }
+        self.check_tiering(old, &new)
     }
 
     /// A session that is shorter than the heartbeat interval would remove every member.
@@ -264,6 +281,7 @@ impl Controller<'_> {
         }
         self.check_one_min_insync(resource, &changes)?;
         self.check_group_sessions(resource, &changes)?;
+        self.check_topic(resource, &changes)?;
         Ok(changes)
     }
 }

@@ -128,6 +128,7 @@ impl Controller<'_> {
                 .map_err(|invalid| Refusal::new(ErrorCode::InvalidConfig, invalid.to_string()))?;
             settings.insert(config.name.clone(), value.clone());
         }
+        self.check_tiering(None, &settings)?;
         Ok(settings)
     }
 

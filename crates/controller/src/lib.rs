@@ -29,6 +29,7 @@ mod registration;
 mod scram_credentials;
 mod sessions;
 mod settling;
+mod tiered_topics;
 mod update_features;
 
 use std::collections::BTreeMap;

@@ -16,6 +16,7 @@ mod observe;
 mod read;
 mod relocate;
 mod shortage;
+mod tier;
 mod traffic;
 mod transactions;
 mod waits;
@@ -136,6 +137,8 @@ struct State {
     stable_seen: Offset,
     is_settled: bool,
     verifications: Verifications,
+    /// The number of reads from the tier that have ended.
+    tier_reads: u32,
     damage: Damage,
     /// Appends above the high watermark: end offset and size in bytes.
     unseen: VecDeque<(Offset, usize)>,
@@ -155,7 +158,8 @@ impl HostedPartition {
     /// Hosts a log with the role in `registration`.
     pub fn new(hosting: Hosting, registration: &PartitionRegistration) -> Arc<Self> {
         let Hosting { topic, index, topic_id, directory, local, log, settings, .. } = hosting;
-        let high_watermark = hosting.high_watermark.max(log.log_start_offset());
+        // Only committed records leave the disk (KAFKA-16452).
+        let high_watermark = hosting.high_watermark.max(log.local_start_offset());
         let end = log.log_end_offset();
         let partition = Partition::new(local, settings.replication, end, high_watermark);
         let state = State {
@@ -172,6 +176,7 @@ impl HostedPartition {
             stable_seen: Offset::ZERO,
             is_settled: true,
             verifications: Verifications::default(),
+            tier_reads: 0,
             damage: Damage::default(),
             unseen: VecDeque::new(),
             unflushed_since_ms: None,
@@ -252,7 +257,7 @@ impl HostedPartition {
     /// Applies changed settings of the topic.
     pub fn on_settings(self: &Arc<Self>, settings: Arc<TopicSettings>) {
         let mut state = self.state.lock();
-        state.log.set_config(Arc::clone(&settings.log));
+        state.with_log(|log, _| log.set_config(Arc::clone(&settings.log)));
         let effects = state.partition.on_settings(settings.replication);
         *self.settings.write() = settings;
         self.perform(&mut state, effects);

@@ -9,10 +9,14 @@ use kalda_metadata::{ConfigResource, config::ConfigSource};
 use kalda_records::{BatchRules, Compression, CompressionType, TimestampType};
 use kalda_replication::{Durability, Settings, ThrottledReplicas};
 use kalda_storage::config::RATIO_ONE;
-use kalda_storage::{CleanupPolicy, LogConfig};
+use kalda_storage::{CleanupPolicy, LogConfig, Tiering};
 
 /// Every poll of a share group appends a few bytes to it and waits for their sync.
 const SHARE_GROUP_STATE: &str = "__share_group_state";
+
+/// Brokers read these topics from their own disks, so `remote.storage.enable` does not apply.
+const NEVER_TIERED: [&str; 4] =
+    ["__consumer_offsets", "__transaction_state", SHARE_GROUP_STATE, "__remote_log_metadata"];
 
 /// The settings of one topic, shared by its partitions.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,6 +29,8 @@ pub struct TopicSettings {
     pub throttled_leaders: ThrottledReplicas,
     /// The partitions to which `follower.replication.throttled.rate` applies on this broker.
     pub throttled_followers: ThrottledReplicas,
+    /// `remote.log.delete.on.disable` without `remote.storage.enable`.
+    pub deletes_tier: bool,
 }
 
 /// Settings of the broker that apply to all topics.
@@ -80,6 +86,7 @@ impl TopicSettings {
             retention_ms: view.number("retention.ms"),
             retention_bytes: view.number("retention.bytes"),
             retention_min_ms: view.number("retention.min.ms"),
+            tiering: view.tiering().filter(|_| !NEVER_TIERED.contains(&topic)),
             max_message_bytes: usize::try_from(view.number("max.message.bytes")).unwrap_or(0),
             max_decompressed_bytes: view.max_decompressed_bytes(),
             flush_messages: view.number("flush.messages"),
@@ -94,19 +101,20 @@ impl TopicSettings {
             timestamp_before_max_ms: view.number("message.timestamp.before.max.ms"),
             timestamp_after_max_ms: view.number("message.timestamp.after.max.ms"),
             preallocate: durability == Durability::Fsync
-                && (topic == SHARE_GROUP_STATE || view.text("preallocate") == "true"),
+                && (topic == SHARE_GROUP_STATE || view.flag("preallocate")),
             producer_id_expiration_ms: wide.producer_id_expiration_ms,
         };
         let throttled = |name: &str| ThrottledReplicas::parse(&view.text(name), sources.broker);
         Arc::new(Self {
             throttled_leaders: throttled("leader.replication.throttled.replicas"),
             throttled_followers: throttled("follower.replication.throttled.replicas"),
+            deletes_tier: log.tiering.is_none() && view.flag("remote.log.delete.on.disable"),
             log: Arc::new(log),
             replication: Settings {
                 durability,
                 min_insync_replicas: MinInsyncReplicas::resolve(&sources, overrides.as_deref())
                     .configured(replication_factor),
-                unclean_leader_election: view.text("unclean.leader.election.enable") == "true",
+                unclean_leader_election: view.flag("unclean.leader.election.enable"),
                 lag_time_max_ms: wide.lag_time_max_ms,
             },
         })
@@ -131,6 +139,30 @@ impl View<'_> {
         } else {
             Durability::Fsync
         }
+    }
+
+    fn tiering(&self) -> Option<Tiering> {
+        let or = |name, special, other| {
+            Some(self.number(name)).filter(|it| *it != special).unwrap_or(other)
+        };
+        self.flag("remote.storage.enable").then(|| {
+            let local_retention_ms = or("local.retention.ms", -2, self.number("retention.ms"));
+            let local_retention_bytes =
+                or("local.retention.bytes", -2, self.number("retention.bytes"));
+            Tiering {
+                // The default of the broker can make a tiered topic compacted.
+                is_copying: !self.flag("remote.log.copy.disable")
+                    && !self.text("cleanup.policy").contains("compact"),
+                local_retention_ms,
+                local_retention_bytes,
+                copy_lag_ms: or("remote.copy.lag.ms", -1, local_retention_ms),
+                copy_lag_bytes: or("remote.copy.lag.bytes", -1, local_retention_bytes),
+            }
+        })
+    }
+
+    fn flag(&self, name: &str) -> bool {
+        self.text(name).trim().eq_ignore_ascii_case("true")
     }
 
     /// The part of `segment.jitter.ms` by which the segments of `topic` roll earlier. It is

@@ -12,6 +12,7 @@ pub mod group;
 pub mod metadata;
 pub mod principal;
 pub mod raft;
+pub mod remote_log;
 pub mod share;
 pub mod transaction;
 

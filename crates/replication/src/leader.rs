@@ -218,6 +218,14 @@ impl Partition {
         leading.remotes.iter().map(|remote| remote.end.unwrap_or(Offset::ZERO)).min()
     }
 
+    /// The lowest log start offset of this leader (`log_start`) and of the followers that may be elected.
+    #[must_use]
+    pub fn isr_log_start(&self, log_start: Offset) -> Offset {
+        let Role::Leader(leading) = &self.role else { return Offset(-1) };
+        let in_sync = leading.remotes.iter().filter(|remote| self.isr.may_hold(remote.id));
+        in_sync.map(|remote| remote.log_start.unwrap_or(Offset(-1))).fold(log_start, Offset::min)
+    }
+
     /// The lowest log start offset of this leader (`log_start`) and of all live replicas.
     #[must_use]
     pub fn low_watermark(&self, log_start: Offset, brokers: &dyn Brokers) -> Offset {

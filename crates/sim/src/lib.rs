@@ -23,6 +23,7 @@ mod operator;
 mod oracle;
 mod panics;
 mod shape;
+mod store;
 mod threads;
 mod trace;
 mod watch;
@@ -37,6 +38,7 @@ use faults::FaultInjector;
 use machine::Machine;
 use network::Cuts;
 use shape::Shape;
+use store::SimStore;
 use watch::Watch;
 use workload::{Phase, Workload};
 
@@ -60,6 +62,8 @@ pub struct Options {
     pub seconds: u64,
     /// Whether one of the disks flips bits in stored records.
     pub flips_bits: bool,
+    /// Whether the topics are tiered, with a store that has faults of its own.
+    pub is_tiered: bool,
     /// Whether to print the events.
     pub is_verbose: bool,
 }
@@ -71,6 +75,8 @@ pub struct Outcome {
     pub counts: Counts,
     /// A hash of all writes and responses, and the number of events.
     pub digest: (u64, u64),
+    /// The number of segments in the object store.
+    pub tiered_segments: u64,
     /// The simulated time.
     pub elapsed: Duration,
 }
@@ -95,9 +101,10 @@ pub fn run(options: Options) -> Outcome {
         .max_message_latency(Duration::from_millis(8))
         .tcp_capacity(65_536)
         .build();
-    let shape = Shape::of(seed);
+    let shape = Shape { is_tiered: options.is_tiered, ..Shape::of(seed) };
+    let store = SimStore::new(seed);
     trace.log(&shape.description());
-    let machine = |place| Machine::new(&shape, place, seed, &cuts, &trace);
+    let machine = |place| Machine::new(&shape, place, seed, (&cuts, &store), &trace);
     let machines: Vec<Machine> = shape.places.iter().map(machine).collect();
     machines.iter().for_each(|machine| machine.join(&mut sim));
     let workload = Workload::new(seed, &shape, &cuts, &trace);
@@ -109,6 +116,7 @@ pub fn run(options: Options) -> Outcome {
         run.step();
     }
     let mut faults = FaultInjector::new(options, &shape, &cuts, &run.trace, run.now_ms());
+    store.set_faults(true);
     let end_ms = run.now_ms() + seconds * 1000;
     while run.now_ms() < end_ms {
         run.step();
@@ -116,6 +124,7 @@ pub fn run(options: Options) -> Outcome {
         faults.step(&mut run.sim, &run.machines, now);
     }
     faults.end(&mut run.sim, &run.machines);
+    store.set_faults(false);
     workload.phase.set(Phase::Healed);
     run.trace.log("the faults end");
     let most_ms = run.now_ms() + END_MAX_MS;
@@ -129,7 +138,12 @@ pub fn run(options: Options) -> Outcome {
 
     let mut counts = workload.oracle.borrow().counts.clone();
     counts.add(&faults.counts);
-    Outcome { counts, digest: run.trace.digest(), elapsed: run.sim.elapsed() }
+    Outcome {
+        counts,
+        digest: run.trace.digest(),
+        tiered_segments: store.segments(),
+        elapsed: run.sim.elapsed(),
+    }
 }
 
 /// The state of a run.

@@ -19,6 +19,7 @@ use crate::clock::SimClock;
 use crate::disk::MachineDisk;
 use crate::network::{Cuts, SimNet};
 use crate::shape::{Place, Shape};
+use crate::store::{self, SimStore};
 use crate::threads::SimThreads;
 use crate::trace::Trace;
 
@@ -89,6 +90,8 @@ struct Shared {
     seed: u64,
     machine_disk: MachineDisk,
     cuts: Cuts,
+    store: SimStore,
+    is_tiered: bool,
     trace: Trace,
     skew_ms: Arc<AtomicI64>,
     desired: Cell<Process>,
@@ -106,7 +109,13 @@ struct Shared {
 }
 
 impl Machine {
-    pub(crate) fn new(shape: &Shape, place: &Place, seed: u64, cuts: &Cuts, trace: &Trace) -> Self {
+    pub(crate) fn new(
+        shape: &Shape,
+        place: &Place,
+        seed: u64,
+        (cuts, store): (&Cuts, &SimStore),
+        trace: &Trace,
+    ) -> Self {
         let name = place.host();
         let others = shape.hosts().into_iter().filter(|host| *host != name).collect();
         let machine_disk = MachineDisk::new(&name, shape.sync_ms, trace.clone());
@@ -117,6 +126,8 @@ impl Machine {
             seed,
             machine_disk: machine_disk.clone(),
             cuts: Arc::clone(cuts),
+            store: store.clone(),
+            is_tiered: shape.is_tiered,
             trace: trace.clone(),
             skew_ms: Arc::default(),
             desired: Cell::new(Process::Up),
@@ -285,6 +296,7 @@ impl Shared {
                 chance,
                 has_ended,
             }),
+            buckets: Arc::new(self.store.clone()),
         };
         let begun = |observer| *self.observer.borrow_mut() = Some(observer);
         let node = match LocalServer::start(self.config(), world, begun).await {
@@ -317,6 +329,8 @@ impl Shared {
         let own = own.into_iter().chain(self.place.settings());
         let mut settings: Vec<(String, String)> = Vec::new();
         settings.extend(SETTINGS.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        let of_tier = store::BROKER_SETTINGS.iter().filter(|_| self.is_tiered);
+        settings.extend(of_tier.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
         settings.extend(own.map(|(key, value)| (key.to_owned(), value)));
         let environment = [("CLUSTER_ID".to_owned(), CLUSTER_ID.to_owned())];
         let (config, _) =

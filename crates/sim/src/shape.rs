@@ -67,6 +67,8 @@ pub(crate) struct Shape {
     pub(crate) places: Vec<Place>,
     /// The average time of a sync in milliseconds.
     pub(crate) sync_ms: u64,
+    /// Whether the topics are tiered.
+    pub(crate) is_tiered: bool,
 }
 
 impl Shape {
@@ -84,7 +86,7 @@ impl Shape {
             3 => combined(5).collect(),
             _ => (1..=6).map(separate).collect(),
         };
-        Self { places, sync_ms: SYNC_MS[chance.index(SYNC_MS.len())] }
+        Self { places, sync_ms: SYNC_MS[chance.index(SYNC_MS.len())], is_tiered: false }
     }
 
     /// All hosts of the network; the last one runs the clients.

@@ -77,6 +77,7 @@ pub(crate) struct Workload {
     /// The ids of the brokers.
     pub(crate) brokers: Vec<i32>,
     bootstrap: String,
+    is_tiered: bool,
     cuts: Cuts,
 }
 
@@ -88,6 +89,7 @@ impl Workload {
             seed,
             brokers: shape.brokers(),
             bootstrap: shape.bootstrap(),
+            is_tiered: shape.is_tiered,
             cuts: Arc::clone(cuts),
             trace: trace.clone(),
         })
@@ -197,7 +199,9 @@ impl Workload {
 
     async fn create_topic(&self, topic: Topic) {
         let client = self.client("creator", 0);
+        let settings = crate::store::TOPIC_SETTINGS.iter().filter(|_| self.is_tiered);
         let new = NewTopic {
+            configs: settings.map(|(key, value)| ((*key).into(), (*value).into())).collect(),
             name: topic.name.to_owned(),
             partitions: Some(topic.partitions),
             replication_factor: Some(REPLICAS),

@@ -2,8 +2,8 @@
 //!
 //! `KALDA_SIM_SEEDS` is the number of seeds, starting at `KALDA_SIM_FIRST_SEED`, with
 //! `KALDA_SIM_SECONDS` of faults each. `KALDA_SIM_SEED` runs one seed and prints its events.
-//! `KALDA_SIM_FLIPS=1` makes one disk flip bits. `KALDA_SIM_LOG=debug` prints the logs of the
-//! nodes.
+//! `KALDA_SIM_FLIPS=1` makes one disk flip bits. `KALDA_SIM_TIERED=1` tiers the topics.
+//! `KALDA_SIM_LOG=debug` prints the logs of the nodes.
 
 use kalda_env::{Clock as _, SystemClock};
 use kalda_sim::{Counts, Options, Outcome, SEEDS_FOR_MOST, run};
@@ -18,9 +18,10 @@ struct Replay(Options);
 impl Drop for Replay {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let Options { seed, seconds, flips_bits, .. } = self.0;
+            let Options { seed, seconds, flips_bits, is_tiered, .. } = self.0;
+            let tiered = if is_tiered { " KALDA_SIM_TIERED=1" } else { "" };
             let flips = if flips_bits { " KALDA_SIM_FLIPS=1" } else { "" };
-            eprintln!("KALDA_SIM_SEED={seed} KALDA_SIM_SECONDS={seconds}{flips} {REPLAY}");
+            eprintln!("KALDA_SIM_SEED={seed} KALDA_SIM_SECONDS={seconds}{flips}{tiered} {REPLAY}");
         }
     }
 }
@@ -43,8 +44,12 @@ fn seeds() {
     }
     let seconds = number("KALDA_SIM_SECONDS").unwrap_or(SECONDS);
     let flips_bits = number("KALDA_SIM_FLIPS").is_some_and(|flips| flips > 0);
+    let is_tiered = number("KALDA_SIM_TIERED").is_some_and(|tiered| tiered > 0);
     if let Some(seed) = number("KALDA_SIM_SEED") {
-        println!("{:?}", watched(Options { seed, seconds, flips_bits, is_verbose: true }));
+        println!(
+            "{:?}",
+            watched(Options { seed, seconds, flips_bits, is_tiered, is_verbose: true })
+        );
         return;
     }
     let mut sum = Counts::default();
@@ -52,7 +57,7 @@ fn seeds() {
     let count = number("KALDA_SIM_SEEDS").unwrap_or(SEEDS);
     for seed in first..first + count {
         let begun = SystemClock::new();
-        let outcome = watched(Options { seed, seconds, flips_bits, is_verbose: false });
+        let outcome = watched(Options { seed, seconds, flips_bits, is_tiered, is_verbose: false });
         println!(
             "seed {seed}: {:016x} after {} events, {:.1} simulated s in {:.1} s",
             outcome.digest.0,
@@ -70,9 +75,21 @@ fn seeds() {
     }
 }
 
+/// The readers begin at offset 0 again and again, and a segment leaves the disks within seconds.
+#[test]
+fn tiered_topics_lose_nothing() {
+    for seed in [1, 9] {
+        let options =
+            Options { seed, seconds: 20, flips_bits: false, is_tiered: true, is_verbose: false };
+        let outcome = watched(options);
+        assert!(outcome.tiered_segments > 10, "{outcome:?}");
+    }
+}
+
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    let options = Options { seed: 7, seconds: 10, flips_bits: false, is_verbose: false };
+    let options =
+        Options { seed: 7, seconds: 10, flips_bits: false, is_tiered: false, is_verbose: false };
     let (first, second) = (watched(options), watched(options));
     assert_eq!(first, second);
     assert!(first.digest.1 > 1000, "{first:?}");

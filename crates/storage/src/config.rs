@@ -19,6 +19,22 @@ pub struct CleanupPolicy {
     pub compact: bool,
 }
 
+/// The settings of a topic with `remote.storage.enable`. -1 means "no limit".
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Tiering {
+    /// False with `remote.log.copy.disable`: the tier stays readable, and local segments follow the
+    /// retention of the topic.
+    pub is_copying: bool,
+    /// `local.retention.ms`.
+    pub local_retention_ms: i64,
+    /// `local.retention.bytes`.
+    pub local_retention_bytes: i64,
+    /// `remote.copy.lag.ms`: the age at which a segment is copied.
+    pub copy_lag_ms: i64,
+    /// `remote.copy.lag.bytes`: the size of the newer segments at which it is copied.
+    pub copy_lag_bytes: i64,
+}
+
 /// The settings, named like the topic configs. Sizes are in bytes and times in ms; -1 means "no
 /// limit" where Kafka allows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -41,6 +57,8 @@ pub struct LogConfig {
     pub retention_bytes: i64,
     /// `retention.min.ms`: the minimum age of a record for an early deletion.
     pub retention_min_ms: i64,
+    /// Set if old segments go to an object store.
+    pub tiering: Option<Tiering>,
     /// `max.message.bytes`.
     pub max_message_bytes: usize,
     /// `max.decompressed.message.bytes`.
@@ -90,6 +108,7 @@ impl Default for LogConfig {
             retention_ms: 7 * DAY_MS,
             retention_bytes: -1,
             retention_min_ms: 0,
+            tiering: None,
             max_message_bytes: 1_048_588,
             max_decompressed_bytes: 256 * 1024 * 1024,
             flush_messages: i64::MAX,

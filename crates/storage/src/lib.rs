@@ -23,7 +23,7 @@ pub mod log;
 pub mod producers;
 pub mod reserve;
 
-pub use config::{CleanupPolicy, LogConfig};
+pub use config::{CleanupPolicy, LogConfig, Tiering};
 pub use directory::{Checkpoint, Inspection, LogDirectory, MetaProperties, inspect};
 pub use epochs::EpochCache;
 pub use error::{AppendError, Blame, ReadError, StorageError};
@@ -31,9 +31,10 @@ pub use flusher::{Flushable, Flusher};
 pub use hop::Headers;
 pub use index::{AbortedTxn, OffsetEntry, TimeEntry};
 pub use log::{
-    Appended, CompactError, Compaction, FlushWork, Flushed, FoundTimestamp, Log, LogLife, LogSlice,
-    OpenOptions, Pace, Quarantined, ReadOptions, RecoveryReport, Retained, Rewriting, Rewritten,
-    Sealed, SegmentInfo, TornTail, perform_all,
+    Appended, CompactError, Compaction, Continuation, FlushWork, Flushed, FoundTimestamp, Log,
+    LogLife, LogSlice, OpenOptions, Pace, Quarantined, ReadOptions, RecoveryReport, Retained,
+    Rewriting, Rewritten, Sealed, SegmentCopy, SegmentInfo, TornTail, Untiered, first_record_at,
+    perform_all,
 };
 pub use producers::{CompletedTxn, ProducerEntry, Producers, RememberedBatch};
 pub use segment::Placed;

@@ -5,7 +5,7 @@
 //! removes the files. The log does not read a clock: the caller passes `now_ms`.
 //!
 //! Modules: `open`, `recovery` and `torn` (start), `append`, `read`, `lookup` (by time), `check`,
-//! `transactions`, `truncate`, `retention`, `compact`, `flush`, `indexes` (repair).
+//! `transactions`, `truncate`, `retention`, `compact`, `flush`, `indexes` (repair), `tier`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,6 +32,7 @@ mod open;
 mod read;
 mod recovery;
 mod retention;
+mod tier;
 mod torn;
 mod transactions;
 mod truncate;
@@ -40,11 +41,12 @@ pub use append::Appended;
 pub use compact::{CompactError, Compaction, LogLife, Pace, Rewriting, Rewritten};
 pub(crate) use flush::BULK_LEN_MIN;
 pub use flush::{FlushWork, Flushed, perform_all};
-pub use lookup::FoundTimestamp;
+pub use lookup::{FoundTimestamp, first_record_at};
 pub use open::OpenOptions;
 pub use read::{LogSlice, ReadOptions};
 pub use recovery::{Quarantined, RecoveryReport, TornTail};
 pub use retention::{Retained, Sealed};
+pub use tier::{Continuation, SegmentCopy, Untiered};
 
 use flush::Unsynced;
 use retention::DeletedFile;
@@ -57,8 +59,10 @@ pub struct Log {
     topic_id: Option<TopicId>,
     /// In order of their base offsets, at least one. The last one is the active segment.
     segments: Vec<Segment>,
-    /// The log start offset.
+    /// The log start offset. It is below the first segment only in a tiered log.
     log_start: i64,
+    /// The offset below which all records are in the tier.
+    tiered_end: Option<i64>,
     /// The log end offset.
     log_end: i64,
     /// The offset below which the log is compacted.
@@ -115,9 +119,13 @@ impl Log {
         &self.config
     }
 
-    /// Replaces the settings.
+    /// Replaces the settings. If they end tiering, the log begins at its first local record.
     pub fn set_config(&mut self, config: Arc<LogConfig>) {
-        self.config = config;
+        let was_tiered = std::mem::replace(&mut self.config, config).tiering.is_some();
+        if was_tiered && self.config.tiering.is_none() {
+            self.tiered_end = None;
+            self.on_front_moved(self.segments[0].base);
+        }
     }
 
     /// The first offset that can be read.

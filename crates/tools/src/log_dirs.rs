@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use kalda_client::Admin;
-use kalda_client::admin::LogDir;
-use kalda_model::BrokerId;
+use kalda_client::admin::{LogDir, TieredReplica};
+use kalda_model::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 
 use crate::call::Call;
@@ -91,7 +91,9 @@ async fn describe(admin: &Admin, wanted: &[i32], topics: &[String], format: Form
     }
     let ids: Vec<BrokerId> = brokers.iter().copied().map(BrokerId).collect();
     let dirs = admin.describe_log_dirs(&ids).await?;
-    let described = to_json(&dirs, topics);
+    let tiered = admin.describe_tiered_replicas(&ids).await?;
+    let tiered = tiered.iter().map(|it| ((it.broker, &it.partition), it)).collect();
+    let described = to_json(&dirs, &tiered, topics);
     if let Format::Data(encoding) = format {
         return encoding.print(&described);
     }
@@ -99,31 +101,46 @@ async fn describe(admin: &Admin, wanted: &[i32], topics: &[String], format: Form
     Ok(print_line(&described.to_string())?)
 }
 
-/// The fields have the same order as in Kafka's output.
-fn to_json(dirs: &BTreeMap<BrokerId, Vec<LogDir>>, topics: &[String]) -> Value {
+type Tiered<'a> = BTreeMap<(BrokerId, &'a TopicPartition), &'a TieredReplica>;
+
+/// The fields have the same order as in Kafka's output. Only tiered replicas have more.
+fn to_json(
+    dirs: &BTreeMap<BrokerId, Vec<LogDir>>,
+    tiered: &Tiered<'_>,
+    topics: &[String],
+) -> Value {
     let brokers: Vec<Value> = dirs
         .iter()
         .map(|(broker, dirs)| {
-            let dirs: Vec<Value> = dirs.iter().map(|dir| dir_json(dir, topics)).collect();
+            let dirs: Vec<Value> =
+                dirs.iter().map(|dir| dir_json(*broker, dir, tiered, topics)).collect();
             json!({ "broker": broker.0, "logDirs": dirs })
         })
         .collect();
     json!({ "brokers": brokers, "version": 1 })
 }
 
-fn dir_json(dir: &LogDir, topics: &[String]) -> Value {
+fn dir_json(broker: BrokerId, dir: &LogDir, tiered: &Tiered<'_>, topics: &[String]) -> Value {
     let is_wanted = |topic: &str| topics.is_empty() || topics.iter().any(|wanted| wanted == topic);
     let partitions: Vec<Value> = dir
         .replicas
         .iter()
         .filter(|replica| is_wanted(&replica.partition.topic))
         .map(|replica| {
-            json!({
+            let mut json = json!({
                 "partition": replica.partition.to_string(),
                 "size": replica.size,
                 "offsetLag": replica.offset_lag,
                 "isFuture": replica.is_future,
-            })
+            });
+            if let Some(it) =
+                tiered.get(&(broker, &replica.partition)).filter(|_| !replica.is_future)
+            {
+                json["tieredSize"] = it.tiered_size.into();
+                json["copyLag"] = it.copy_lag.into();
+                json["copyError"] = it.copy_error.clone().into();
+            }
+            json
         })
         .collect();
     let error = dir.error.as_ref().map(kalda_client::Error::exception_name);
@@ -134,7 +151,6 @@ fn dir_json(dir: &LogDir, topics: &[String]) -> Value {
 mod tests {
     use super::*;
     use kalda_client::admin::LogDirReplica;
-    use kalda_model::TopicPartition;
 
     #[test]
     fn json_matches_kafka() {
@@ -153,7 +169,7 @@ mod tests {
         };
         let dirs = BTreeMap::from([(BrokerId(1), vec![dir])]);
         assert_eq!(
-            to_json(&dirs, &["my_topic1".to_owned()]).to_string(),
+            to_json(&dirs, &Tiered::new(), &["my_topic1".to_owned()]).to_string(),
             r#"{"brokers":[{"broker":1,"logDirs":[{"partitions":[{"partition":"my_topic1-0","size":352,"offsetLag":0,"isFuture":false}],"error":null,"logDir":"/tmp/ak/data"}]}],"version":1}"#
         );
     }

@@ -7,7 +7,7 @@ const LAYERS: &[&[&str]] = &[
     &["kalda-model", "kalda-env", "kalda-metrics", "kalda-protocol-derive"],
     &["kalda-records", "kalda-protocol", "kalda-schemas"],
     &["kalda-storage", "kalda-raft", "kalda-metadata", "kalda-security", "kalda-registry"],
-    &["kalda-replication", "kalda-controller", "kalda-coordinator"],
+    &["kalda-replication", "kalda-controller", "kalda-coordinator", "kalda-tier"],
     &["kalda-partitions"],
     &["kalda-server"],
     &["kalda"],

@@ -131,16 +131,19 @@ impl Admin {
     ) -> Result<BTreeMap<BrokerId, Vec<LogDir>>> {
         let mut all = BTreeMap::new();
         for &broker in brokers {
-            let dirs = self.with_retries("describeLogDirs", async || {
-                let connection = self.cluster.node(broker).await?;
-                let request = DescribeLogDirsRequest { topics: None };
-                let response = connection.call(&request).await?;
-                Error::check(response.error_code, None)?;
-                Ok(response.results.into_iter().map(log_dir).collect())
-            });
-            all.insert(broker, dirs.await?);
+            all.insert(broker, self.log_dirs_of(broker).await?.into_iter().map(log_dir).collect());
         }
         Ok(all)
+    }
+
+    pub(super) async fn log_dirs_of(&self, broker: BrokerId) -> Result<Vec<DescribeLogDirsResult>> {
+        let dirs = self.with_retries("describeLogDirs", async || {
+            let connection = self.cluster.node(broker).await?;
+            let response = connection.call(&DescribeLogDirsRequest { topics: None }).await?;
+            Error::check(response.error_code, None)?;
+            Ok(response.results)
+        });
+        dirs.await
     }
 
     /// The directories in which a broker has the replicas of these partitions.

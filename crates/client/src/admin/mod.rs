@@ -61,6 +61,7 @@ mod reassign;
 mod scram_credentials;
 mod shares;
 mod streams;
+mod tiered;
 mod topics;
 mod transactions;
 
@@ -95,6 +96,7 @@ pub use reassign::{FactorChange, Reassignment};
 pub use scram_credentials::{ScramChange, ScramUser};
 pub use shares::{ShareGroupDescription, ShareGroupMember, ShareOffset};
 pub use streams::StreamsGroupDescription;
+pub use tiered::TieredReplica;
 pub use topics::{NewTopic, PartitionDescription, TopicDescription, TopicListing, TopicRef};
 pub use transactions::{
     AbortTransaction, TransactionDescription, TransactionFilter, TransactionListing,

@@ -1,8 +1,10 @@
 //! Topics: the list, and one with its partitions, offsets, sizes and settings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_client::admin::{ConfigResource, ConfigSource, ResourceKind, TopicDescription, TopicRef};
+use kalda_client::admin::{
+    ConfigEntry, ConfigResource, ConfigSource, ResourceKind, TopicDescription, TopicRef,
+};
 use kalda_client::{Admin, OffsetSpec};
 use kalda_model::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
@@ -60,6 +62,24 @@ async fn sizes(
     Some(sizes)
 }
 
+/// What the leaders of a tiered topic report, by partition. Empty if the user may not see it.
+async fn tiered(admin: &Admin, topic: &TopicDescription) -> BTreeMap<i32, Value> {
+    let led: BTreeSet<_> =
+        topic.partitions.iter().filter_map(|it| Some((it.leader?, it.index))).collect();
+    let mut leaders: Vec<_> = led.iter().map(|(leader, _)| BrokerId(*leader)).collect();
+    leaders.dedup();
+    let replicas = admin.describe_tiered_replicas(&leaders).await.unwrap_or_default().into_iter();
+    let own = replicas.filter(|it| {
+        *it.partition.topic == *topic.name && led.contains(&(it.broker.0, it.partition.partition))
+    });
+    own.map(|it| {
+        let tier =
+            json!({ "size": it.tiered_size, "copyLag": it.copy_lag, "error": it.copy_error });
+        (it.partition.partition, tier)
+    })
+    .collect()
+}
+
 /// `GET /api/topics/{topic}`
 pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Failure> {
     let admin = call.admin();
@@ -80,6 +100,14 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
         admin.allowed_operations(ResourceKind::Topic, topic),
     );
     let (starts, ends) = (starts?, ends?);
+    let is_on = |it: &ConfigEntry| {
+        it.name == "remote.storage.enable"
+            && it.value.as_ref().is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    };
+    let tiered = match settings.iter().flatten().any(is_on) {
+        true => tiered(&admin, &described).await,
+        false => BTreeMap::new(),
+    };
     let partitions = described.partitions.iter().map(|it| {
         let name = TopicPartition::new(topic, it.index);
         let offset = |listed: &BTreeMap<TopicPartition, kalda_client::Result<_>>| {
@@ -94,6 +122,7 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
             "start": offset(&starts),
             "end": offset(&ends),
             "size": sizes.as_ref().and_then(|sizes| sizes.get(&name)),
+            "tier": tiered.get(&it.index),
         })
     });
     let names: Vec<String> = settings.iter().flatten().map(|it| it.name.clone()).collect();

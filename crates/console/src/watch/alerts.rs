@@ -85,6 +85,7 @@ impl Rules {
         disks(measured, full_in_s, &mut all);
         self.early_deletions(now_ms, measured, &mut all);
         certificates(now_ms, measured, &mut all);
+        all.extend(tier(measured));
         self.groups.retain(|name, _| measured.groups.contains_key(name));
         for (name, group) in &measured.groups {
             let remembered = self.groups.entry(name.clone()).or_default();
@@ -133,6 +134,16 @@ fn quoted(text: &str) -> String {
         true => text.to_owned(),
         false => format!("'{}'", text.replace('\'', r"'\''")),
     }
+}
+
+fn tier(measured: &Measured) -> Option<Alert> {
+    measured.is_tier_failing.then(|| {
+        let text = format!(
+            "tiered storage fails: {:.0} MiB wait for their copy to the object store, and local segments stay",
+            measured.copy_lag / f64::from(1 << 20)
+        );
+        alert("TierFailing", "", text, "doctor".to_owned())
+    })
 }
 
 fn partitions(measured: &Measured, all: &mut Vec<Alert>) {

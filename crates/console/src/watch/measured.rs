@@ -18,6 +18,10 @@ pub(super) struct Measured {
     pub(super) leaderless: f64,
     /// Partitions under `min.insync.replicas`.
     pub(super) under_min_isr: f64,
+    /// Whether the object store of tiered topics cannot be used, or a copy to it has failed.
+    pub(super) is_tier_failing: bool,
+    /// The bytes that wait for their copy.
+    pub(super) copy_lag: f64,
     pub(super) disks: BTreeMap<String, Disk>,
     /// When the certificates of the listeners expire, in seconds since 1970.
     pub(super) certificates: BTreeMap<String, f64>,
@@ -77,6 +81,9 @@ impl Measured {
             match line.name {
                 "kalda_offline_partitions" => it.leaderless = value,
                 "kalda_under_min_isr_partitions" => it.under_min_isr = value,
+                "kalda_tier_up" => it.is_tier_failing |= value == 0.0,
+                "kalda_tier_copy_failing_partitions" => it.is_tier_failing |= value > 0.0,
+                "kalda_tier_copy_lag_bytes" => it.copy_lag += value,
                 "kalda_requests_total" => it.requests += value,
                 "kalda_request_bytes_total" if label("api") == "Produce" => it.bytes_in = value,
                 "kalda_request_duration_seconds_sum" if label("api") == "Produce" => {

@@ -86,16 +86,6 @@ const REFUSED: &[(&str, &[&str], &str)] = &[
         &["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"],
         "Kalda runs no Java classes, so principals would not be built by this one. Remove the setting.",
     ),
-    (
-        "remote.log.storage.system.enable",
-        &["false"],
-        "Kalda has no tiered storage yet. Remove the setting to keep all segments on local disks.",
-    ),
-    (
-        "remote.storage.enable",
-        &["false"],
-        "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.",
-    ),
     ("sasl.client.callback.handler.class", OWN, NO_LOGIN),
     ("sasl.login.callback.handler.class", OWN, NO_LOGIN),
     ("sasl.login.class", OWN, NO_LOGIN),
@@ -165,13 +155,23 @@ const WITHOUT: &[(&str, &[&str])] = &[
         &["share.coordinator.append.linger.ms", "share.coordinator.state.topic.compression.codec"],
     ),
     (
-        "They belong to tiered storage, which Kalda does not have yet.",
+        "Tiered storage copies four segments and reads six blocks at a time, and tries failed work again in its next round. It keeps no indexes on disk.",
         &[
-            "follower.fetch.last.tiered.offset.enable",
-            "local.retention.*",
-            "log.local.retention.*",
-            "log.remote.*",
-            "remote.*",
+            "remote.log.index.file.cache.*",
+            "remote.log.manager.copier.thread.pool.size",
+            "remote.log.manager.expiration.thread.pool.size",
+            "remote.log.manager.follower.thread.pool.size",
+            "remote.log.manager.task.retry.*",
+            "remote.log.manager.thread.pool.size",
+            "remote.log.reader.*",
+        ],
+    ),
+    (
+        "Tiered storage is part of Kalda. It reaches its metadata through inter.broker.listener.name.",
+        &[
+            "remote.log.metadata.manager.class.path",
+            "remote.log.metadata.manager.listener.name",
+            "remote.log.storage.manager.class.path",
         ],
     ),
     (
@@ -282,8 +282,8 @@ mod tests {
         assert!(authorizer.validate(standard).is_ok());
         let refusal = authorizer.validate("com.example.Authorizer").unwrap_err();
         assert!(refusal.reason.starts_with("Kalda runs no Java classes"));
-        let tiered = topic_key("remote.storage.enable").unwrap();
-        assert!(tiered.validate("false").is_ok() && tiered.validate("true").is_err());
+        let two_phase = broker_key("transaction.two.phase.commit.enable").unwrap();
+        assert!(two_phase.validate("false").is_ok() && two_phase.validate("true").is_err());
         for class in [
             "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
             "com.example.DirectoryHandler",

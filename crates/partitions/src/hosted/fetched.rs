@@ -34,6 +34,8 @@ pub struct FetchedRecords {
     pub is_on_older_segment: bool,
     /// The follower is not in sync and the quota limits these records: there may be more (KIP-73).
     pub is_throttled: bool,
+    /// Set while the records are only in the tier: the number of its reads that have ended.
+    pub(super) tier_reads: Option<u32>,
     records: Records,
 }
 
@@ -73,6 +75,7 @@ impl FetchedRecords {
             aborted_transactions: None,
             is_on_older_segment: false,
             is_throttled: false,
+            tier_reads: None,
             records: Records::Bytes(bytes),
         }
     }
@@ -83,6 +86,18 @@ impl FetchedRecords {
 
     pub(super) fn set_file(&mut self, file: Arc<dyn DiskFile>, position: u64, len: usize) {
         self.records = Records::File { file, position, len };
+    }
+
+    /// Whether the records are only in the tier, and must be read from there.
+    pub fn awaits_tier(&self) -> bool {
+        self.tier_reads.is_some()
+    }
+
+    /// Sets the records from the tier. A `read_committed` consumer also gets their aborted transactions.
+    pub fn set_from_tier(&mut self, records: Records, aborted: Vec<(ProducerId, Offset)>) {
+        self.records = records;
+        self.aborted_transactions = self.aborted_transactions.take().and(Some(aborted));
+        (self.tier_reads, self.is_on_older_segment) = (None, true);
     }
 
     /// Replaces the records by a part of them. May read them from the disk.

@@ -147,8 +147,8 @@ impl HostedPartition {
             state.partition.on_truncated(end, flushed);
         }
         appended.map_err(|error| self.not_appended(&mut state, error))?;
-        let log_start = state.log.log_start_offset();
-        let effects = state.partition.on_leader_high_watermark(copied.high_watermark, log_start);
+        let start = state.log.local_start_offset();
+        let effects = state.partition.on_leader_high_watermark(copied.high_watermark, start);
         self.perform(&mut state, effects);
         self.follow_log_start(&mut state, copied)?;
         let next = if has_grown {
@@ -207,11 +207,16 @@ impl HostedPartition {
                 state.partition.on_started_over(start);
             }
         }
+        Ok(self.on_log_replaced(state))
+    }
+
+    /// The log has lost records at its end, or all of them.
+    pub(super) fn on_log_replaced(self: &Arc<Self>, state: &mut State) -> Followed {
         state.unseen.clear();
         state.on_change();
         self.directory().note_removal();
         self.queue_flush();
-        Ok(Followed::Truncated)
+        Followed::Truncated
     }
 
     /// Deletes records that the leader has deleted, up to the high watermark.
@@ -233,7 +238,7 @@ impl HostedPartition {
         }
     }
 
-    fn not_written(&self, state: &mut State, error: &StorageError) -> FollowError {
+    pub(super) fn not_written(&self, state: &mut State, error: &StorageError) -> FollowError {
         self.on_error(state, error);
         FollowError::NotWritten
     }

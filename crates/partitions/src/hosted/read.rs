@@ -156,6 +156,10 @@ impl HostedPartition {
         let slice = match state.log.read(from, options) {
             Ok(Some(slice)) => slice,
             Ok(None) => return Ok(found),
+            Err(ReadError::OutOfRange { .. }) if state.is_only_in_tier(from) => {
+                found.tier_reads = Some(state.tier_reads);
+                return Ok(found);
+            }
             Err(ReadError::OutOfRange { .. }) => return Err(ErrorCode::OffsetOutOfRange),
             Err(ReadError::Storage(error)) => return Err(self.on_error(&mut state, &error)),
         };
@@ -192,7 +196,8 @@ impl HostedPartition {
         seen: &FetchedRecords,
     ) -> bool {
         let Ok(mut state) = self.serving() else { return false };
-        if state.upper(isolation) != seen.readable_end {
+        let has_read = seen.tier_reads.is_some_and(|reads| reads != state.tier_reads);
+        if has_read || state.upper(isolation) != seen.readable_end {
             return false;
         }
         match isolation {
@@ -224,8 +229,11 @@ impl HostedPartition {
         reading: &Reading<'_>,
     ) -> Result<(), ErrorCode> {
         let offset = Offset(want.fetch_offset);
-        if offset < state.log.log_start_offset() || offset > state.log.log_end_offset() {
-            return Err(ErrorCode::OffsetOutOfRange);
+        if offset < state.log.local_start_offset() || offset > state.log.log_end_offset() {
+            return Err(match state.is_only_in_tier(offset) {
+                true => ErrorCode::OffsetMovedToTieredStorage,
+                false => ErrorCode::OffsetOutOfRange,
+            });
         }
         let log_start = (want.log_start_offset >= 0).then_some(Offset(want.log_start_offset));
         let has_room = want.max_bytes > 0;
@@ -239,6 +247,10 @@ impl HostedPartition {
 }
 
 impl State {
+    fn is_only_in_tier(&self, offset: Offset) -> bool {
+        (self.log.log_start_offset()..self.log.local_start_offset()).contains(&offset)
+    }
+
     fn bounds(&self, isolation: Isolation) -> FetchedRecords {
         let mut found = FetchedRecords::default();
         found.high_watermark = self.partition.high_watermark();

@@ -70,4 +70,14 @@ pub struct DescribeLogDirsPartition {
     pub partition_size: i64,
     pub offset_lag: i64,
     pub is_future_key: bool,
+    /// The size of a tiered partition in the object store; -1 for other partitions.
+    #[tag(10000)]
+    #[default(-1)]
+    pub kalda_tiered_size: i64,
+    /// The size of the sealed segments that wait for their copy.
+    #[tag(10001)]
+    pub kalda_copy_lag: i64,
+    /// Why the last copy has failed.
+    #[tag(10002)]
+    pub kalda_copy_error: String,
 }

@@ -180,11 +180,8 @@ impl MetadataRecord {
 
     /// The value of the log record in a version.
     pub fn encode_value_in(&self, version: i16) -> Result<Bytes, EncodeError> {
-        // Frame version, type and version are below 128, so each takes one byte.
         let mut out = BytesMut::new();
-        wire::write_uvarint(FRAME_VERSION, &mut out);
-        wire::write_uvarint(u32::from(self.record_type().unsigned_abs()), &mut out);
-        wire::write_uvarint(u32::from(version.unsigned_abs()), &mut out);
+        write_frame(self.record_type(), version, &mut out);
         self.encode_body(&mut out, version)?;
         Ok(out.freeze())
     }
@@ -192,20 +189,31 @@ impl MetadataRecord {
     /// Decodes the value of a log record. Unknown versions and types, and remaining bytes, are
     /// errors.
     pub fn decode_value(mut value: Bytes) -> Result<Self, DecodeError> {
-        let frame_version = wire::read_uvarint(&mut value)?;
-        if frame_version != FRAME_VERSION {
-            return Err(DecodeError::UnknownFrameVersion(frame_version));
-        }
-        let record_type = wire::read_uvarint(&mut value)?;
-        let version = wire::read_uvarint(&mut value)?;
-        // No record has a version beyond the range of `i16`.
-        let version = i16::try_from(version).unwrap_or(i16::MAX);
+        let (record_type, version) = read_frame(&mut value)?;
         let record = Self::decode_body(&mut value, record_type, version)?;
         if value.has_remaining() {
             return Err(DecodeError::TrailingBytes(value.remaining()));
         }
         Ok(record)
     }
+}
+
+/// Frame version, type and version are below 128, so each takes one byte.
+pub(super) fn write_frame(record_type: i16, version: i16, out: &mut BytesMut) {
+    wire::write_uvarint(FRAME_VERSION, out);
+    wire::write_uvarint(u32::from(record_type.unsigned_abs()), out);
+    wire::write_uvarint(u32::from(version.unsigned_abs()), out);
+}
+
+/// Returns the type and the version of the record that follows.
+pub(super) fn read_frame(value: &mut Bytes) -> Result<(u32, i16), DecodeError> {
+    let frame_version = wire::read_uvarint(value)?;
+    if frame_version != FRAME_VERSION {
+        return Err(DecodeError::UnknownFrameVersion(frame_version));
+    }
+    let record_type = wire::read_uvarint(value)?;
+    // No record has a version beyond the range of `i16`.
+    Ok((record_type, i16::try_from(wire::read_uvarint(value)?).unwrap_or(i16::MAX)))
 }
 
 fn unknown_type(record_type: u32) -> DecodeError {

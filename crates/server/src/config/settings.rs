@@ -9,6 +9,7 @@ mod http;
 mod internal_topics;
 mod metrics;
 mod shares;
+mod tier;
 mod traces;
 mod transactions;
 
@@ -28,6 +29,7 @@ pub use http::HttpPort;
 pub(crate) use internal_topics::{InternalTopic, InternalTopicSettings, OFFSETS_TOPIC};
 pub(crate) use metrics::{Address, MetricsSettings};
 pub(crate) use shares::ShareSettings;
+pub(crate) use tier::{CacheSettings, TierSettings, is_for_tier};
 pub(crate) use traces::TraceSettings;
 
 /// The only supported replica selector, by its name in Kafka (KIP-392).
@@ -48,6 +50,7 @@ pub(crate) struct Settings {
     pub(crate) housekeeping: HousekeepingSettings,
     pub(crate) cleaner: CleanerSettings,
     pub(crate) topics: TopicDefaults,
+    pub(crate) tier: Option<TierSettings>,
     /// For the logs and the replicas of all topics.
     pub(crate) broker_wide: BrokerWide,
     pub(crate) groups: GroupSettings,
@@ -308,6 +311,7 @@ impl Settings {
                     .number_if_given("default.replication.factor")?
                     .unwrap_or(-1),
             },
+            tier: TierSettings::read(&from)?,
             broker_wide: BrokerWide {
                 producer_id_expiration_ms: from.number("producer.id.expiration.ms")?,
                 lag_time_max_ms: from.number("replica.lag.time.max.ms")?,

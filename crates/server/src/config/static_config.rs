@@ -1,6 +1,6 @@
 //! The settings that cannot change while the broker runs: read, checked and typed once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -16,7 +16,7 @@ use super::listeners::{
     Address, AdvertisedHost, Listener, parse_addresses, parse_protocol_map, protocol_of,
 };
 use super::quorum::QuorumConfig;
-use super::settings::Settings;
+use super::settings::{Settings, is_for_tier};
 use super::{relations, retired};
 use crate::config::connections::parse_overrides;
 use crate::config::cordoned;
@@ -237,9 +237,12 @@ fn check(
     variables: &BTreeMap<String, String>,
     warnings: &mut Vec<Warning>,
 ) -> Result<(), ConfigError> {
+    let mut of_tier = BTreeSet::new();
     for (name, value) in values.iter() {
         if is_for_authorizer(name) {
             // `AccessControl` checks them.
+        } else if is_for_tier(name, values) {
+            of_tier.insert(name.clone());
         } else if let Some(now) = retired::replacement(name) {
             warnings.push(Warning(format!("`{name}` is ignored, Kafka removed it: {now}")));
         } else if let Some(key) = broker_key(name) {
@@ -269,7 +272,9 @@ fn check(
             warnings.push(unknown(name, variables.get(name)));
         }
     }
-    values.retain(|name, _| broker_key(name).is_some() || is_for_authorizer(name));
+    values.retain(|name, _| {
+        broker_key(name).is_some() || is_for_authorizer(name) || of_tier.contains(name)
+    });
     Ok(())
 }
 

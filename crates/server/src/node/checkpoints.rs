@@ -48,7 +48,8 @@ pub(crate) fn write_checkpoint(
             Checkpoint::LogStart => {
                 let first = log.segments().next().map(|first| first.base_offset);
                 let start = log.log_start_offset();
-                (start > first.unwrap_or(Offset::ZERO)).then_some(start)
+                // The segments of a tiered log do not show its start (KAFKA-16146).
+                (Some(start) > first || log.config().tiering.is_some()).then_some(start)
             }
         });
         let name = TopicPartition::new(Arc::clone(&partition.topic), partition.index);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kalda_bucket::{Buckets, SystemBuckets};
 use kalda_env::{Clock, Disk, FsDisk, OsRng, Rng, SystemClock, SystemThreads, Threads};
 use kalda_net::{Net, SystemNet};
 
@@ -18,6 +19,8 @@ pub struct Environment {
     pub net: Arc<dyn Net>,
     /// Starts the threads for work beside the event loops.
     pub threads: Arc<dyn Threads>,
+    /// The object stores.
+    pub buckets: Arc<dyn Buckets>,
 }
 
 impl Default for Environment {
@@ -29,6 +32,7 @@ impl Default for Environment {
             disk: Arc::new(FsDisk),
             net: Arc::new(SystemNet),
             threads: Arc::new(SystemThreads),
+            buckets: Arc::new(SystemBuckets),
         }
     }
 }

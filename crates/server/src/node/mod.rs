@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 use std::time::Duration;
 
+use kalda_bucket::Buckets;
 use kalda_controller::Controller;
 use kalda_env::{Clock, Disk, Rng, Threads};
 use kalda_metadata::config::ConfigSources;
@@ -40,6 +41,7 @@ pub(crate) struct Node {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) net: Arc<dyn Net>,
     pub(crate) threads: Arc<dyn Threads>,
+    pub(crate) buckets: Arc<dyn Buckets>,
     /// The directories in `log.dirs`. Some may be offline.
     pub(crate) directories: Vec<Arc<DataDirectory>>,
     pub(crate) stop: Stop,
@@ -61,7 +63,7 @@ impl Node {
         directories: Vec<Arc<DataDirectory>>,
         stop: Stop,
     ) -> Arc<Self> {
-        let Environment { clock, rng, disk, net, threads } = environment;
+        let Environment { clock, rng, disk, net, threads, buckets } = environment;
         Arc::new(Self {
             id: config.node_id,
             config,
@@ -71,6 +73,7 @@ impl Node {
             disk,
             net,
             threads,
+            buckets,
             directories,
             stop,
             image: RwLock::default(),

@@ -212,7 +212,7 @@ fn clean(replicas: &Arc<Replicas>) {
         }
         let cleaned = partition.try_log(|log, state| {
             log.roll_if_needed(now_ms)?;
-            if !log.config().cleanup_policy.delete {
+            if !log.config().cleanup_policy.delete && log.config().tiering.is_none() {
                 // Compacted logs remove only the segments that DeleteRecords has made obsolete.
                 return Ok(Vec::new());
             }

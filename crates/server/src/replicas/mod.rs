@@ -10,6 +10,7 @@ pub(crate) mod load_report;
 pub(crate) mod replica_fetcher;
 pub(crate) mod replication_quotas;
 pub(crate) mod space;
+pub(crate) mod tier;
 pub(crate) mod unmade;
 pub(crate) mod wished_directories;
 
@@ -28,6 +29,7 @@ use housekeeping::Housekeeper;
 use replica_fetcher::Fetchers;
 use replication_quotas::ReplicationQuotas;
 use space::Space;
+use tier::Tier;
 use unmade::Unmade;
 use wished_directories::WishedDirectories;
 
@@ -50,6 +52,8 @@ pub(crate) struct Replicas {
     pub(crate) cleaner: Cleaner,
     pub(crate) housekeeper: Housekeeper,
     pub(crate) space: Space,
+    /// `None` without `remote.log.storage.system.enable`.
+    pub(crate) tier: Option<Arc<Tier>>,
 }
 
 impl Replicas {
@@ -70,6 +74,7 @@ impl Replicas {
             cleaner: Cleaner::default(),
             housekeeper: Housekeeper::default(),
             space: Space::default(),
+            tier: Tier::new(cluster),
             node: Arc::clone(node),
             cluster: Arc::clone(cluster),
         })

@@ -86,12 +86,12 @@ impl ReplicationQuotas {
 }
 
 impl SharedQuota {
-    fn new(window: QuotaWindow) -> Self {
+    pub(crate) fn new(window: QuotaWindow) -> Self {
         let quota = Mutex::new(ReplicationQuota::new(window));
         Self { is_limited: AtomicBool::new(false), quota }
     }
 
-    fn set_rate(&self, rate: Option<i64>, now_ms: MonotonicMs) {
+    pub(crate) fn set_rate(&self, rate: Option<i64>, now_ms: MonotonicMs) {
         self.quota.lock().set_rate(rate, now_ms);
         self.is_limited.store(rate.is_some(), Ordering::Release);
     }

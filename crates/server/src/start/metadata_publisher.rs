@@ -180,6 +180,7 @@ fn apply_settings(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
         changes.configs.iter().filter(|it| it.kind == ResourceType::Broker).peekable();
     if of_brokers.peek().is_some() {
         broker.replicas.replication_quotas.on_settings(&broker.replicas.node, image);
+        broker.replicas.tier.iter().for_each(|tier| tier.on_settings(image));
     }
     let topics: Vec<_> = if of_brokers.any(|it| *it != BalanceNote::resource()) {
         cordoned::on_settings(&broker.cluster, image);
@@ -366,6 +367,7 @@ pub(crate) fn host(
 /// Removes a topic's partitions from service.
 fn delete_topic(broker: &Arc<Broker>, topic: &TopicImage) {
     for partition in broker.replicas.partitions.of_topic(topic.id) {
+        broker.replicas.tier.iter().for_each(|tier| tier.on_topic_deleted(&partition));
         delete_partition(broker, &partition, ErrorCode::UnknownTopicOrPartition);
     }
 }

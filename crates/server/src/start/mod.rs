@@ -47,7 +47,7 @@ use crate::node::start_error::StartError;
 use crate::node::{Environment, Node, Stop};
 use crate::replicas::cleaner::Cleaner;
 use crate::replicas::{
-    alter_partition, assign_directories, damage, housekeeping, load_report, replica_fetcher,
+    alter_partition, assign_directories, damage, housekeeping, load_report, replica_fetcher, tier,
 };
 use crate::requests::broker::Broker;
 #[cfg(feature = "http")]
@@ -418,6 +418,7 @@ fn serve_clients(broker: &Arc<Broker>, acceptors: Vec<impl Future<Output = ()> +
             transactions::run(Arc::clone(&broker.coordinators)),
         );
         spawn_essential(broker, "the load reports", load_report::run(Arc::clone(&broker.replicas)));
+        spawn_essential(broker, "the tiered storage", tier::run(Arc::clone(&broker.replicas)));
         Cleaner::start(&broker.replicas);
     }
     spawn_essential(broker, "the traces", metrics::send_traces(Arc::clone(broker)));

@@ -59,7 +59,7 @@ fn ask_to_move(client: &mut Client, path: String, topic: &str, index: i32) -> i1
 }
 
 /// Moves a partition to the directory `to` and waits until it is there.
-fn move_to(rig: &Rig, topic: &str, index: i32, to: &str) {
+pub(crate) fn move_to(rig: &Rig, topic: &str, index: i32, to: &str) {
     let mut client = rig.client();
     assert_eq!(ask_to_move(&mut client, rig.path(to).display().to_string(), topic, index), 0);
     let deadline = Instant::now() + Duration::from_secs(45);

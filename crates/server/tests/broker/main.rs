@@ -8,6 +8,7 @@ mod client;
 mod cluster_probes;
 mod controller_probes;
 mod rig;
+mod tier_rig;
 
 mod certificates;
 mod compacting;
@@ -33,6 +34,7 @@ mod streams;
 mod streams_probes;
 mod taking_over;
 mod telemetry;
+mod tiered;
 mod tokens;
 mod tools;
 mod topics;

@@ -13,4 +13,7 @@ mod near;
 mod replicas;
 mod rig;
 mod throttles;
+#[path = "../broker/tier_rig.rs"]
+mod tier_rig;
+mod tiered;
 mod voters;

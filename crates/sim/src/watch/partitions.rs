@@ -108,9 +108,12 @@ impl PartitionWatch {
                     let machine = of.expect("brokers are machines");
                     self.compare(machine, &at, View::Durable, end);
                     let dir = directory(&at);
-                    let len =
-                        machine.machine_disk.with_log(&dir, View::Now, |_, bytes| bytes.len());
-                    let committed = self.logs.get(&at).map_or(0, |log| log.position(end));
+                    let position =
+                        |offset| self.logs.get(&at).map_or(0, |log| log.position(offset));
+                    // A tiered log begins later on the disk.
+                    let with_tier = |base, bytes: &[u8]| position(base) + bytes.len();
+                    let len = machine.machine_disk.with_log(&dir, View::Now, with_tier);
+                    let committed = position(end);
                     let name = &machine.name;
                     assert_eq!(len.unwrap_or(0), committed, "bytes of {dir} of {name}");
                 }

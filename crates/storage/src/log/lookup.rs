@@ -93,36 +93,48 @@ impl Log {
         let mut bytes = vec![0; placed.header.size];
         let file = segment.file(&self.home)?;
         file.read_exact_at(&mut bytes, placed.position).map_err(StorageError::disk(&path))?;
-        let damaged = |reason: &dyn std::fmt::Display| StorageError::Records {
-            path: path.clone(),
-            positions: placed.position..placed.position + placed.header.size as u64,
-            offsets: placed.header.base_offset..placed.header.last_offset().plus(1),
-            reason: reason.to_string(),
-        };
-        let view = BatchView::new(&bytes).map_err(|error| damaged(&error))?;
-        if !view.is_intact() {
-            return Err(damaged(&"the checksum does not match"));
-        }
-        let codec = view.compression().ok_or_else(|| damaged(&"unknown compression"))?;
-        let plain;
-        let payload = match codec {
-            Compression::None => view.payload(),
-            codec => {
-                plain = decompress(codec, view.payload(), DECOMPRESSED_BYTES_MAX)
-                    .map_err(|error| damaged(&error))?;
-                &plain
+        first_record_at(&bytes, timestamp, Offset(self.log_start)).map_err(|reason| {
+            StorageError::Records {
+                path,
+                positions: placed.position..placed.position + placed.header.size as u64,
+                offsets: placed.header.base_offset..placed.header.last_offset().plus(1),
+                reason,
             }
-        };
-        for record in RecordIter::new(payload, &view.header()) {
-            let record = record.map_err(|error| damaged(&error))?;
-            if record.timestamp >= timestamp && record.offset.0 >= self.log_start {
-                return Ok(Some(FoundTimestamp {
-                    timestamp: record.timestamp,
-                    offset: record.offset,
-                    leader_epoch: view.leader_epoch(),
-                }));
-            }
-        }
-        Ok(None)
+        })
     }
+}
+
+/// The first record of a batch from the offset `from` on, with a timestamp at or after `timestamp`.
+///
+/// # Errors
+/// What is damaged in the batch.
+pub fn first_record_at(
+    batch: &[u8],
+    timestamp: i64,
+    from: Offset,
+) -> Result<Option<FoundTimestamp>, String> {
+    let view = BatchView::new(batch).map_err(|error| error.to_string())?;
+    if !view.is_intact() {
+        return Err("the checksum does not match".to_owned());
+    }
+    let plain;
+    let payload = match view.compression().ok_or("unknown compression")? {
+        Compression::None => view.payload(),
+        codec => {
+            plain = decompress(codec, view.payload(), DECOMPRESSED_BYTES_MAX)
+                .map_err(|error| error.to_string())?;
+            &plain
+        }
+    };
+    for record in RecordIter::new(payload, &view.header()) {
+        let record = record.map_err(|error| error.to_string())?;
+        if record.timestamp >= timestamp && record.offset >= from {
+            return Ok(Some(FoundTimestamp {
+                timestamp: record.timestamp,
+                offset: record.offset,
+                leader_epoch: view.leader_epoch(),
+            }));
+        }
+    }
+    Ok(None)
 }

@@ -69,6 +69,7 @@ impl Log {
             topic_id,
             segments,
             log_start: 0,
+            tiered_end: None,
             log_end: 0,
             cleaned_upto: 0,
             epochs: EpochCache::default(),
@@ -126,7 +127,9 @@ impl Log {
             segments.push(Segment::create(&home, options.log_start.0, options.now_ms)?);
             options.is_synced = false;
         }
-        let log_start = options.log_start.0.max(segments[0].base);
+        let local_start = options.log_start.0.max(segments[0].base);
+        // A tiered log has records below its first segment (KAFKA-15351).
+        let log_start = if config.tiering.is_some() { options.log_start.0 } else { local_start };
         let mut log = Self {
             topic_id: topic_id(&home, listing.has_metadata)?,
             epochs: EpochCache::default(),
@@ -134,7 +137,8 @@ impl Log {
             config,
             segments,
             log_start,
-            log_end: log_start,
+            tiered_end: None,
+            log_end: local_start,
             cleaned_upto: 0,
             producers: Producers::default(),
             tail: Tail::default(),
@@ -155,7 +159,8 @@ impl Log {
                 log.log_end = log_end;
                 if log.log_start > log_end {
                     // The end is right, so the checkpoint with the start is damaged.
-                    log.log_start = log.segments[0].base;
+                    log.log_start =
+                        if log.config.tiering.is_some() { 0 } else { log.segments[0].base };
                 }
                 if log_end > log.log_start || !listing.snapshots.is_empty() {
                     log.producers = log.producers_at(log_end)?;
@@ -220,6 +225,7 @@ impl Log {
         }
         log.unsynced = Unsynced::after(&self.unsynced, log.log_end);
         log.topic_id = self.topic_id;
+        log.set_tiered_end(self.tiered_end());
         log.cleaned_upto = self.cleaned_upto.min(log.log_end);
         log.is_gone = Arc::clone(&self.is_gone);
         *self = log;

@@ -58,10 +58,10 @@ impl Log {
     /// after it. `None` if there are no batches below the limit.
     ///
     /// # Errors
-    /// `from` is outside the log, or the disk failed.
+    /// `from` is outside the local log, or the disk failed.
     pub fn read(&self, from: Offset, options: ReadOptions) -> Result<Option<LogSlice>, ReadError> {
-        if from.0 < self.log_start || from.0 > self.log_end {
-            let (log_start, log_end) = (Offset(self.log_start), Offset(self.log_end));
+        let (log_start, log_end) = (self.local_start_offset(), Offset(self.log_end));
+        if from < log_start || from > log_end {
             return Err(ReadError::OutOfRange { from, log_start, log_end });
         }
         let upper = options.upper.0.min(self.log_end);

@@ -30,6 +30,8 @@ pub enum Retained {
     Size,
     /// It is below the log start offset.
     LogStart,
+    /// It is in the tier, and beyond `local.retention.ms` or `local.retention.bytes`.
+    Tiered,
 }
 
 /// A segment that gets no more records.
@@ -47,13 +49,14 @@ impl fmt::Display for Retained {
             Self::Time => "its records are older than retention.ms",
             Self::Size => "the log is larger than retention.bytes",
             Self::LogStart => "it is below the log start offset",
+            Self::Tiered => "it is in the object store, and beyond the local retention",
         })
     }
 }
 
 impl Log {
     /// Removes the segments that the settings do not keep, and moves the log start offset. Segments
-    /// with records above `high_watermark` are kept. Returns the removed segments with the reasons.
+    /// with records above `high_watermark` are kept, and those that wait for their copy. Returns the removed segments with the reasons.
     ///
     /// # Errors
     /// The disk failed.
@@ -64,31 +67,43 @@ impl Log {
     ) -> Result<Vec<(SegmentInfo, Retained)>, StorageError> {
         let mut gone = Vec::new();
         while let Some(reason) = self.breach(now_ms, high_watermark.0)? {
+            // Only a sealed segment can be copied (KAFKA-15047).
             if self.segments.len() == 1 {
                 self.roll_at(self.log_end, now_ms)?;
             }
+            if reason == Retained::Tiered && !self.is_in_tier(self.segments[1].base) {
+                break;
+            }
             let segment = self.drop_oldest(now_ms)?;
-            self.on_front_moved(self.segments[0].base)?;
+            if matches!(reason, Retained::Time | Retained::Size) || self.config.tiering.is_none() {
+                self.on_front_moved(self.segments[0].base);
+            }
             let base_offset = Offset(segment.base);
             gone.push((SegmentInfo { base_offset, size: segment.size }, reason));
         }
         Ok(gone)
     }
 
-    /// The oldest segment, if all its records are below `high_watermark` and others follow it.
+    /// The oldest segment, if all its records are below `high_watermark` and others follow it. In a
+    /// tiered log, it must have a copy.
     ///
     /// # Errors
     /// The disk failed.
     pub fn oldest_sealed(&self, high_watermark: Offset) -> Result<Option<Sealed>, StorageError> {
         let [oldest, next, ..] = &self.segments[..] else { return Ok(None) };
-        if next.base > high_watermark.0 {
+        let lacks_copy = self.config.tiering.is_some() && !self.is_in_tier(next.base);
+        if next.base > high_watermark.0 || lacks_copy {
             return Ok(None);
         }
-        let newest_ms = match oldest.newest(&self.home)?.timestamp {
+        Ok(Some(Sealed { newest_ms: self.newest_ms(oldest)?, size: oldest.size }))
+    }
+
+    /// The timestamp that decides about the age of a segment.
+    pub(super) fn newest_ms(&self, segment: &Segment) -> Result<WallMs, StorageError> {
+        Ok(match segment.newest(&self.home)?.timestamp {
             timestamp if timestamp >= 0 => WallMs(timestamp),
-            _ => oldest.created_ms,
-        };
-        Ok(Some(Sealed { newest_ms, size: oldest.size }))
+            _ => segment.created_ms,
+        })
     }
 
     /// Removes the segment that [`Log::oldest_sealed`] finds now, whatever the topic's retention. Its
@@ -107,7 +122,9 @@ impl Log {
         let known = self.deleted_files.len();
         let segment = self.drop_oldest(now_ms)?;
         self.deleted_files[known..].iter_mut().for_each(|file| file.due_ms = now_ms);
-        self.on_front_moved(self.segments[0].base)?;
+        if self.config.tiering.is_none() {
+            self.on_front_moved(self.segments[0].base);
+        }
         Ok(Some(SegmentInfo { base_offset: Offset(segment.base), size: segment.size }))
     }
 
@@ -126,40 +143,40 @@ impl Log {
         if !is_last && end <= self.log_start {
             return Ok(Some(Retained::LogStart));
         }
+        let is_large = |max_bytes: i64| {
+            u64::try_from(max_bytes).is_ok_and(|kept| self.size_bytes() - oldest.size >= kept)
+        };
+        let is_old = |max_ms: i64| -> Result<bool, StorageError> {
+            Ok(max_ms >= 0 && now_ms - self.newest_ms(oldest)? > max_ms)
+        };
+        if let Some(local) = self.copying() {
+            let is_due = is_large(local.local_retention_bytes) || is_old(local.local_retention_ms)?;
+            return Ok(is_due.then_some(Retained::Tiered));
+        }
         if !self.config.cleanup_policy.delete {
             return Ok(None);
         }
-        let bytes_kept = u64::try_from(self.config.retention_bytes).ok();
-        if !is_last && bytes_kept.is_some_and(|kept| self.size_bytes() - oldest.size >= kept) {
+        if !is_last && is_large(self.config.retention_bytes) {
             return Ok(Some(Retained::Size));
         }
-        if self.config.retention_ms >= 0 {
-            let newest = match oldest.newest(&self.home)?.timestamp {
-                timestamp if timestamp >= 0 => WallMs(timestamp),
-                _ => oldest.created_ms,
-            };
-            if now_ms - newest > self.config.retention_ms {
-                return Ok(Some(Retained::Time));
-            }
-        }
-        Ok(None)
+        Ok(is_old(self.config.retention_ms)?.then_some(Retained::Time))
     }
 
     pub(super) fn drop_before_log_start(&mut self, now_ms: WallMs) -> Result<(), StorageError> {
         while self.segments.len() > 1 && self.segments[1].base <= self.log_start {
             self.drop_oldest(now_ms)?;
         }
-        self.on_front_moved(self.log_start)
+        self.on_front_moved(self.log_start);
+        Ok(())
     }
 
-    fn on_front_moved(&mut self, log_start: i64) -> Result<(), StorageError> {
+    pub(super) fn on_front_moved(&mut self, log_start: i64) {
         self.log_start = self.log_start.max(log_start);
         if self.epochs.truncate_from_start(Offset(self.log_start)) {
             self.unsynced.on_epochs_changed();
         }
         self.producers.on_log_start(Offset(self.log_start));
         self.check();
-        Ok(())
     }
 
     /// Removes the first segment, unless its files cannot be renamed.

@@ -15,6 +15,7 @@ mod flipped;
 mod model;
 mod reading;
 mod retention;
+mod tier;
 mod transactions;
 
 const DIR: &str = "/data/t-0";

@@ -52,11 +52,7 @@ impl Log {
     ) -> Result<Vec<AbortedTxn>, StorageError> {
         let mut found = Vec::new();
         'segments: for index in self.segment_index(from.0)..self.segments.len() {
-            let aborted = match self.segments[index].aborted(&self.home)? {
-                Some(aborted) => aborted,
-                None => self.aborted_in(index)?,
-            };
-            for txn in aborted {
+            for txn in self.aborted_of(index)? {
                 if txn.last_offset >= from && txn.first_offset < upto {
                     found.push(txn);
                 }
@@ -68,5 +64,10 @@ impl Log {
         }
         found.sort_by_key(|txn| txn.first_offset);
         Ok(found)
+    }
+
+    /// The aborted transactions whose markers are in a segment.
+    pub(super) fn aborted_of(&self, index: usize) -> Result<Vec<AbortedTxn>, StorageError> {
+        self.segments[index].aborted(&self.home)?.map_or_else(|| self.aborted_in(index), Ok)
     }
 }

@@ -36,6 +36,11 @@ impl Log {
             self.truncate_fully_and_start_at(target, now_ms)?;
             return Ok(target);
         }
+        if target < self.local_start_offset() {
+            // The follower gets the state at the end of the tier again, so it keeps its log start offset.
+            self.truncate_fully_and_start_at(Offset(self.log_start), now_ms)?;
+            return Ok(Offset(self.log_end));
+        }
         let truncated = self.truncate(target.0, now_ms);
         truncated.inspect_err(|error| self.note_half_done(error)).map(|()| Offset(self.log_end))
     }
@@ -70,6 +75,7 @@ impl Log {
             return self.empty(self.log_start, now_ms);
         }
         self.log_end = log_end;
+        self.set_tiered_end(self.tiered_end());
         self.cleaned_upto = self.cleaned_upto.min(log_end);
         self.epochs.truncate_from_end(Offset(log_end));
         self.unsynced.on_truncated(log_end);
@@ -136,6 +142,7 @@ impl Log {
         }
         self.log_start = start;
         self.log_end = start;
+        self.tiered_end = None;
         self.cleaned_upto = 0;
         self.tail.clear();
         self.epochs.clear();
@@ -169,7 +176,7 @@ impl Log {
     /// The state of the producers at `upto`, from the last snapshot and the batches after it.
     pub(super) fn producers_at(&self, upto: i64) -> Result<Producers, StorageError> {
         let mut producers = Producers::default();
-        let mut from = self.log_start;
+        let mut from = self.local_start_offset().0;
         for offset in self.snapshots()?.into_iter().rev().filter(|offset| *offset <= upto) {
             let path = self.home.path(offset, SNAPSHOT);
             match self.read_snapshot(&path)? {

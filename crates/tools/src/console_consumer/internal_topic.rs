@@ -7,7 +7,7 @@ use kalda_protocol::DecodeError;
 use serde_json::{Value, json};
 
 use crate::dump_log::group_json::Decoded;
-use crate::dump_log::{group_json, share_json, transaction_json};
+use crate::dump_log::{group_json, remote_log, share_json, transaction_json};
 
 /// A formatter for an internal topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,6 +22,8 @@ pub(crate) enum InternalTopic {
     Transactions,
     /// All records of `__share_group_state`.
     ShareState,
+    /// All records of `__remote_log_metadata`.
+    RemoteLog,
     /// The translated offsets of MirrorMaker.
     MirrorCheckpoints,
     /// The heartbeats of MirrorMaker.
@@ -39,6 +41,7 @@ impl InternalTopic {
             "ShareGroupMessageFormatter" => Self::ShareGroups,
             "TransactionLogMessageFormatter" => Self::Transactions,
             "ShareGroupStateMessageFormatter" => Self::ShareState,
+            "RemoteLogMetadataFormatter" => Self::RemoteLog,
             "CheckpointFormatter" => Self::MirrorCheckpoints,
             "HeartbeatFormatter" => Self::MirrorHeartbeats,
             "OffsetSyncFormatter" => Self::MirrorOffsetSyncs,
@@ -56,6 +59,16 @@ impl InternalTopic {
             })?;
             out.extend_from_slice(line.as_bytes());
             out.push(b'\n');
+            return Ok(());
+        }
+        if self == Self::RemoteLog {
+            let (partition, offset) = (record.partition.partition, record.offset);
+            let text = remote_log::text(value.unwrap_or_default()).map_err(|error| {
+                format!("Could not read record at offset {offset} due to: {error}")
+            })?;
+            out.extend(
+                format!("partition: {partition}, offset: {offset}, value: {text}\n").bytes(),
+            );
             return Ok(());
         }
         let Some(key) = key else { return Ok(()) };

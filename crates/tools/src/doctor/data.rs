@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::Admin;
-use kalda_client::admin::LogDir;
+use kalda_client::admin::{LogDir, TieredReplica};
 use kalda_model::{BrokerId, TopicPartition};
 use serde_json::Value;
 
@@ -101,6 +101,8 @@ pub(super) async fn disks(admin: &Admin, state: &ClusterState, target: &Target) 
             Ok(all) => {
                 let dirs = all.values().flatten();
                 findings.extend(dirs.filter_map(|dir| disk(id, dir, target)));
+                let tiered = admin.describe_tiered_replicas(&[id]).await.unwrap_or_default();
+                findings.extend(failing_copies(id, &tiered, target));
             }
             Err(error) => {
                 let what = format!("The log directories of broker {id}");
@@ -109,6 +111,25 @@ pub(super) async fn disks(admin: &Admin, state: &ClusterState, target: &Target) 
         }
     }
     findings
+}
+
+/// One finding for all partitions, because they usually share the reason.
+fn failing_copies(broker: BrokerId, tiered: &[TieredReplica], target: &Target) -> Option<Finding> {
+    let failing: Vec<_> = tiered.iter().filter(|it| it.copy_error.is_some()).collect();
+    let (first, behind) = (failing.first()?, failing.iter().map(|it| it.copy_lag).sum::<i64>());
+    Some(Finding::new(
+        format!(
+            "Broker {broker} cannot copy {} tiered partition(s), and is {} MiB behind. Its disk fills up. {}: {}",
+            failing.len(),
+            behind >> 20,
+            first.partition,
+            first.copy_error.as_deref()?
+        ),
+        format!(
+            "Check the object store and the settings rsm.config.storage.*. This shows each partition: {}",
+            target.command("log-dirs", "--describe")
+        ),
+    ))
 }
 
 /// The alerts of the last hour about records that were deleted before their retention.

@@ -5,6 +5,7 @@
 pub(crate) mod group_json;
 mod index;
 mod metadata_json;
+pub(crate) mod remote_log;
 pub(crate) mod segment;
 pub(crate) mod share_json;
 mod snapshot;
@@ -75,7 +76,12 @@ const GRAMMAR: Grammar = Grammar {
             "Check an index against its segment without printing it.",
             Show::Yes,
         ),
-        ("remote-log-metadata-decoder", Arg::None, "", Show::Old),
+        (
+            "remote-log-metadata-decoder",
+            Arg::None,
+            "Print the records of __remote_log_metadata.",
+            Show::Yes,
+        ),
         ("key-decoder-class", Arg::Maybe("class"), "", Show::Old),
         ("value-decoder-class", Arg::Maybe("class"), "", Show::Old),
     ],
@@ -104,6 +110,8 @@ enum Decoder {
     Transactions,
     /// Records of `__share_group_state`.
     ShareState,
+    /// Records of `__remote_log_metadata`.
+    RemoteLog,
 }
 
 /// What to do with an index.
@@ -141,17 +149,14 @@ pub fn run(call: &Call) -> Outcome {
 }
 
 fn depth(parsed: &Parsed) -> Outcome<Depth> {
-    if parsed.has("remote-log-metadata-decoder") {
-        return Err(Failure::usage(
-            "--remote-log-metadata-decoder is not supported; --print-data-log prints the undecoded records",
-        ));
-    }
     let decoder = if parsed.has("offsets-decoder") {
         Decoder::Offsets
     } else if parsed.has("transaction-log-decoder") {
         Decoder::Transactions
     } else if parsed.has("share-group-state-decoder") {
         Decoder::ShareState
+    } else if parsed.has("remote-log-metadata-decoder") {
+        Decoder::RemoteLog
     } else if parsed.has("cluster-metadata-decoder") {
         Decoder::Metadata
     } else {

@@ -188,6 +188,11 @@ fn write_contents(record: &RecordView<'_>, decoder: Decoder, line: &mut Vec<u8>)
             let json = metadata_json::record(record.value.unwrap_or_default());
             (None, Some(json.into_bytes()))
         }
+        Decoder::RemoteLog => {
+            let text = super::remote_log::text(record.value.unwrap_or_default());
+            let failed = |error| format!("Error at offset {}, skipping. {error}", record.offset);
+            (None, Some(text.unwrap_or_else(failed).into_bytes()))
+        }
         Decoder::Offsets => coordinated(record, group_json::decode),
         Decoder::Transactions => coordinated(record, transaction_json::decode),
         Decoder::ShareState => coordinated(record, share_json::decode),

@@ -24,6 +24,7 @@ const RULES: Record<string, [string, (subject: string) => string]> = {
   GrowingLag: ["groups fall further behind", (group) => to("groups", group)],
   DiskFull: ["disks run out of space", () => LARGEST],
   EarlyDeletion: ["disks lose records before their retention", () => LARGEST],
+  TierFailing: ["brokers cannot use their object store", () => LARGEST],
   DiskFailed: ["log directories have failed", () => "#brokers"],
   CertificateExpiry: ["certificates expire soon", () => "/settings?search=keystore"],
 };

@@ -3,7 +3,7 @@ import { useData } from "../api";
 import { History } from "../chart";
 import { brief, bytes, count, many } from "../format";
 import { setQuery } from "../router";
-import { Badge, Card, Command, Header, Table, Tabs, Waiting, quoted, useCommand, useSession } from "../ui";
+import { Badge, Card, type Column, Command, Header, Table, Tabs, Waiting, quoted, useCommand, useSession } from "../ui";
 import { GroupFilters, GroupList } from "./groups";
 import { Produce } from "./produce";
 import { Records } from "./records";
@@ -18,6 +18,8 @@ export interface Partition {
   start: number | null;
   end: number | null;
   size: number | null;
+  /** Only in a tiered topic: the size in the object store, and of the segments that wait for their copy. */
+  tier: { size: number; copyLag: number; error: string | null } | null;
 }
 export interface Described {
   name: string;
@@ -58,6 +60,7 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
           <p class="facts">
             {many(data.partitions.length, "partition")} · about {many(records ?? 0, "record")}
             {isSizeKnown && ` · ${bytes(data.partitions.reduce((sum, it) => sum + (it.size ?? 0), 0))}`}
+            {isTiered(data) && ` local · ${bytes(data.partitions.reduce((sum, it) => sum + (it.tier?.size ?? 0), 0))} tiered`}
           </p>
           <Tabs
             all={[
@@ -94,6 +97,19 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
   );
 }
 
+const isTiered = (topic: Described) => topic.partitions.some((it) => it.tier);
+
+const TIER_COLUMNS: Column<Partition>[] = [
+  { name: "Tiered", right: true, sort: (it) => it.tier?.size ?? 0, value: (it) => it.tier?.size ?? null, cell: (it) => bytes(it.tier?.size ?? null) },
+  {
+    name: "To copy",
+    right: true,
+    sort: (it) => it.tier?.copyLag ?? 0,
+    value: (it) => it.tier?.copyLag ?? null,
+    cell: (it) => (it.tier?.error ? <Badge tone="bad">{bytes(it.tier.copyLag)}, failing</Badge> : bytes(it.tier?.copyLag ?? null)),
+  },
+];
+
 function Partitions({ topic }: { topic: Described }) {
   const command = useCommand();
   return (
@@ -115,7 +131,8 @@ function Partitions({ topic }: { topic: Described }) {
             },
             { name: "First offset", right: true, wide: true, cell: (it) => count(it.start) },
             { name: "Next offset", right: true, sort: (it) => it.end ?? 0, cell: (it) => count(it.end) },
-            { name: "Size", right: true, sort: (it) => it.size ?? 0, value: (it) => it.size, cell: (it) => bytes(it.size) },
+            { name: isTiered(topic) ? "Local" : "Size", right: true, sort: (it) => it.size ?? 0, value: (it) => it.size, cell: (it) => bytes(it.size) },
+            ...(isTiered(topic) ? TIER_COLUMNS : []),
           ]}
         />
       </Card>

@@ -23,12 +23,12 @@ use kalda_protocol::messages::produce::{PartitionProduceData, ProduceRequest, To
 use kalda_records::{
     BatchBuilder, BatchIter, BatchOptions, Compression, NewHeader, RecordIter, compression,
 };
-use kalda_storage::ReadOptions;
 
 use super::partition::LivePartition;
 use super::rules::{GroupRules, dead_letter_topic};
 use crate::coordinators::Coordinators;
 use crate::node::Node;
+use crate::replicas::Replicas;
 
 /// The maximum number of dead letters in one batch.
 const AT_ONCE_MAX: i64 = 100;
@@ -100,7 +100,7 @@ async fn write(
     // One record that the topic refuses fails its whole batch. So halves are tried, down to one record.
     let mut parts = vec![letters];
     while let Some(letters) = parts.pop() {
-        let records = batch(&coordinators.node, partition, rules, &letters, None)?;
+        let records = batch(&coordinators.replicas, partition, rules, &letters, None).await?;
         let halves = DeadLetters::halves(&letters);
         let outcome = match halves.is_some() && records.len() > BATCH_BYTES_MAX {
             true => Err(Refusal::Record("the batch is too large".to_owned())),
@@ -110,7 +110,9 @@ async fn write(
             (Ok(()), _) => partition.on_dead_letters(coordinators, &letters),
             (Err(Refusal::Record(_)), Some((first, second))) => parts.extend([second, first]),
             (Err(Refusal::Record(reason)), None) => {
-                let records = batch(&coordinators.node, partition, rules, &letters, Some(&reason))?;
+                let records =
+                    batch(&coordinators.replicas, partition, rules, &letters, Some(&reason))
+                        .await?;
                 match produce(coordinators, topic, index, records).await {
                     Ok(()) => partition.on_dead_letters(coordinators, &letters),
                     Err(Refusal::Record(reason) | Refusal::All(reason)) => return Err(reason),
@@ -173,19 +175,19 @@ struct Original {
 }
 
 /// The letters. If the topic has refused one, it contains that reason and no copy of its record.
-fn batch(
-    node: &Node,
+async fn batch(
+    replicas: &Replicas,
     partition: &LivePartition,
     rules: &GroupRules,
     letters: &[DeadLetters],
     refused: Option<&str>,
 ) -> Result<Bytes, String> {
-    let now_ms = node.clock.wall_ms();
+    let now_ms = replicas.node.clock.wall_ms();
     let from = format!("{}-{}", partition.hosted().topic, partition.key().partition);
     let mut batch = BatchBuilder::new(BatchOptions::default());
     for letters in letters {
         let mut originals = match rules.copies_dead_letters && refused.is_none() {
-            true => originals(partition.hosted(), letters.first, letters.last)?,
+            true => originals(replicas, partition.hosted(), letters.first, letters.last).await?,
             false => BTreeMap::new(),
         };
         // The state does not say why a record is dead.
@@ -223,22 +225,18 @@ fn batch(
 }
 
 /// Reads records of the log.
-fn originals(
-    partition: &HostedPartition,
+async fn originals(
+    replicas: &Replicas,
+    partition: &Arc<HostedPartition>,
     first: Offset,
     last: Offset,
 ) -> Result<BTreeMap<i64, Original>, String> {
     let mut found = BTreeMap::new();
     let mut from = first;
     while from <= last {
-        let slice = partition.with_log(|log, state| {
-            let upper = state.high_watermark();
-            log.read(from, ReadOptions { max_bytes: 1, upper, min_one_batch: true })
-        });
-        let slice = slice.map_err(|error| error.message().to_owned())?;
+        let bytes = replicas.read_batch(partition, from).await;
+        let bytes = bytes.map_err(|error| error.message().to_owned())?;
         // The records may be deleted by now.
-        let Ok(Some(slice)) = slice else { break };
-        let bytes = slice.read_bytes().map_err(|error| error.to_string())?;
         let Some(Ok(batch)) = BatchIter::new(&bytes).next() else { break };
         from = batch.next_offset();
         let payload = match batch.compression() {

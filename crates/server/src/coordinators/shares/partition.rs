@@ -28,7 +28,8 @@ use super::reading::{Batches, Sizes};
 use super::rules::GroupRules;
 use super::{dead_letters, delayed, persister};
 use crate::coordinators::Coordinators;
-use crate::node::Node;
+use crate::replicas::Replicas;
+use crate::replicas::tier::{Search, Sought};
 
 /// A share partition.
 #[derive(Debug)]
@@ -125,7 +126,7 @@ impl LivePartition {
                 persister::ask(coordinators, request).await.map_err(|error| self.refused(error))?;
             let start = match stored.start {
                 Some(start) => start,
-                None => self.first_offset(coordinators)?,
+                None => self.first_offset(coordinators).await?,
             };
             Ok(Mutex::new(State {
                 partition: SharePartition::load(stored.start, start, &stored.batches),
@@ -167,20 +168,23 @@ impl LivePartition {
     }
 
     /// Where a group starts that has never read this partition.
-    fn first_offset(&self, coordinators: &Coordinators) -> Result<Offset, ErrorCode> {
+    async fn first_offset(&self, coordinators: &Coordinators) -> Result<Offset, ErrorCode> {
         let rules = GroupRules::of(coordinators, &coordinators.node.image(), &self.key.group);
         let now_ms = coordinators.node.clock.wall_ms();
-        self.hosted.try_leader_log(self.leader_epoch, |log, state| {
-            let latest = state.high_watermark();
+        let (offset, search) = self.hosted.try_leader_log(self.leader_epoch, |log, state| {
             Ok(match rules.start {
-                ShareStart::Latest => latest,
-                ShareStart::Earliest => log.log_start_offset(),
+                ShareStart::Latest => (state.high_watermark(), None),
+                ShareStart::Earliest => (log.log_start_offset(), None),
                 ShareStart::Age { ms } => {
-                    let first = log.offset_for_timestamp(now_ms.0.saturating_sub(ms))?;
-                    first.map_or(latest, |found| found.offset.min(latest))
+                    let sought = Sought::At(now_ms.0.saturating_sub(ms));
+                    (state.high_watermark(), Some(Search::begin(log, sought)?))
                 }
             })
-        })
+        })?;
+        let Some(search) = search else { return Ok(offset) };
+        let (replicas, hosted) = (Arc::clone(&coordinators.replicas), Arc::clone(&self.hosted));
+        let first = search.complete(replicas, hosted, None).await?;
+        Ok(first.map_or(offset, |found| found.offset.min(offset)))
     }
 
     /// Locks the next records for a member, and reads them.
@@ -212,7 +216,7 @@ impl LivePartition {
                 at_least_one_batch: records.is_empty(),
                 throttled_max_bytes: None,
             };
-            let read = match self.read(&coordinators.node, image, rules, from, limits) {
+            let read = match self.read(&coordinators.replicas, image, rules, from, limits) {
                 // The log was truncated at its start.
                 Err(ErrorCode::OffsetOutOfRange) => {
                     let log_start = self
@@ -235,7 +239,7 @@ impl LivePartition {
                         continue;
                     }
                     // This read has detected the damage. The next one ends before it.
-                    None => self.read(&coordinators.node, image, rules, from, limits)?,
+                    None => self.read(&coordinators.replicas, image, rules, from, limits)?,
                 },
                 read => read?,
             };
@@ -274,7 +278,7 @@ impl LivePartition {
 
     fn read(
         &self,
-        node: &Node,
+        replicas: &Replicas,
         image: &Image,
         rules: &GroupRules,
         from: Offset,
@@ -294,10 +298,10 @@ impl LivePartition {
             who: Who::Consumer { rack: None },
             isolation: rules.isolation,
             image,
-            now_ms: node.clock.monotonic_ms(),
+            now_ms: replicas.node.clock.monotonic_ms(),
             is_rack_aware: false,
         };
-        self.hosted.read(&wanted, &reading, limits).map_err(|error| match error {
+        replicas.read(&self.hosted, &wanted, &reading, limits).map_err(|error| match error {
             ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch => {
                 ErrorCode::NotLeaderOrFollower
             }

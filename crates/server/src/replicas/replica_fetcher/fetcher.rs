@@ -25,7 +25,7 @@ use super::session::Session;
 use super::{Key, Slot, error_of, leader_offsets};
 use crate::cluster::peer::{Link, PeerError, PeerListener};
 use crate::node::checkpoints;
-use crate::replicas::Replicas;
+use crate::replicas::{Replicas, tier};
 
 /// How often partitions on a full disk look for space, and for records that the leader has deleted.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
@@ -445,7 +445,14 @@ impl Fetcher {
                 round.out_of_range.push((key, asked));
                 return;
             }
-            error => return self.pause(key, &error.to_string()),
+            error => {
+                if let (ErrorCode::OffsetMovedToTieredStorage, Some(tier)) =
+                    (error, &self.replicas.tier)
+                {
+                    tier::start_after_tier(tier, &partition.hosted, asked);
+                }
+                return self.pause(key, &error.to_string());
+            }
         }
         let diverging = (data.diverging_epoch.epoch >= 0).then_some((
             LeaderEpoch(data.diverging_epoch.epoch),

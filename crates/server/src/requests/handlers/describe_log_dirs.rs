@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kalda_partitions::DataDirectory;
+use kalda_partitions::{DataDirectory, HostedPartition};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsRequest,
@@ -13,6 +13,7 @@ use kalda_protocol::messages::describe_log_dirs::{
 
 use crate::cluster::cordoned;
 use crate::replicas::directory_move::Move;
+use crate::replicas::tier::Tier;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 impl Handle for DescribeLogDirsRequest {
@@ -23,7 +24,7 @@ impl Handle for DescribeLogDirsRequest {
         let are_cordons_known = cordoned::are_known(&cx.broker.node.image());
         let results = directories.map(|directory| DescribeLogDirsResult {
             is_cordoned: are_cordons_known && directory.is_cordoned(),
-            ..describe(directory, &moves, wanted)
+            ..describe(directory, cx.broker.replicas.tier.as_deref(), &moves, wanted)
         });
         let results = results.collect();
         DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() }
@@ -32,6 +33,7 @@ impl Handle for DescribeLogDirsRequest {
 
 fn describe(
     directory: &Arc<DataDirectory>,
+    tier: Option<&Tier>,
     moves: &[Arc<Move>],
     wanted: Option<&[DescribableLogDirTopic]>,
 ) -> DescribeLogDirsResult {
@@ -64,7 +66,7 @@ fn describe(
             partition_index: partition.index,
             partition_size: i64::try_from(size).unwrap_or(i64::MAX),
             offset_lag: lag.max(0),
-            is_future_key: false,
+            ..tiered(tier, &partition).unwrap_or_default()
         });
     }
     for coming in moves.iter().filter(|coming| Arc::ptr_eq(&coming.target, directory)) {
@@ -102,5 +104,18 @@ fn future(coming: &Move) -> DescribeLogDirsPartition {
         partition_size: i64::try_from(copied).unwrap_or(i64::MAX),
         offset_lag: lag.ok().and_then(Result::ok).unwrap_or(0),
         is_future_key: true,
+        ..DescribeLogDirsPartition::default()
     }
+}
+
+/// Kalda's own fields for a tiered replica.
+fn tiered(tier: Option<&Tier>, partition: &HostedPartition) -> Option<DescribeLogDirsPartition> {
+    let (ledger, key) = (&tier?.ledger, (partition.topic_id, partition.index));
+    let usage = partition.is_tiered().then(|| ledger.usage(key).unwrap_or_default())?;
+    Some(DescribeLogDirsPartition {
+        kalda_tiered_size: usage.bytes.cast_signed(),
+        kalda_copy_lag: usage.copy_lag_bytes.cast_signed(),
+        kalda_copy_error: ledger.copy_error(key).unwrap_or_default(),
+        ..DescribeLogDirsPartition::default()
+    })
 }

@@ -3,6 +3,9 @@
 //! largest timestamp (KIP-734), v8 the earliest offset on local disk (KIP-405), v9 the last one in
 //! tiered storage (KIP-1005), v11 the first one that is not there yet (KIP-1023).
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use kalda_model::{LeaderEpoch, Offset};
 use kalda_partitions::hosted::Isolation;
 use kalda_protocol::ErrorCode;
@@ -11,8 +14,9 @@ use kalda_protocol::messages::list_offsets::{
     ListOffsetsTopicResponse,
 };
 use kalda_replication::Partition;
-use kalda_storage::{Log, StorageError};
+use kalda_storage::{FoundTimestamp, Log, StorageError};
 
+use crate::replicas::tier::{Search, Sought};
 use crate::requests::dispatch::{Handle, RequestContext};
 
 /// From this version on, the response has leader epochs.
@@ -73,7 +77,9 @@ impl Handle for ListOffsetsRequest {
             CONSUMER => Isolation::from_wire(self.isolation_level),
             _ => Isolation::LogEnd,
         };
-        let mut topics = Vec::new();
+        let timeout =
+            u64::try_from(self.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+        let (mut topics, mut searches) = (Vec::new(), Vec::new());
         for topic in self.topics {
             let known = image.topics.by_name(&topic.name);
             let mut partitions = Vec::new();
@@ -97,14 +103,35 @@ impl Handle for ListOffsetsRequest {
                     let options = Options { version: cx.version, isolation };
                     let look =
                         |log: &mut Log, state: &Partition| look_up(log, state, requested, options);
-                    match self.replica_id {
+                    let looked = match self.replica_id {
                         ANY_REPLICA => hosted.try_replica_log(epoch, look)?,
                         _ => hosted.try_leader_log(epoch, look)?,
+                    };
+                    match looked {
+                        Looked::Done(found) => found,
+                        Looked::Search(search, visible) if search.needs_tier() => {
+                            // All partitions wait for the store at the same time.
+                            let found =
+                                search.complete(Arc::clone(&cx.broker.replicas), hosted, timeout);
+                            let place = (topics.len(), partitions.len());
+                            searches.push((place, visible, tokio::task::spawn_local(found)));
+                            Ok(Found::NOTHING)
+                        }
+                        Looked::Search(search, visible) => visible.result(search.local),
                     }
                 });
                 partitions.push(response(cx.version, requested.partition_index, found));
             }
             topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
+        }
+        for ((topic, partition), visible, search) in searches {
+            let found = search.await.unwrap_or(Err(ErrorCode::UnknownServerError));
+            let known = &mut topics[topic].partitions[partition];
+            *known = response(
+                cx.version,
+                known.partition_index,
+                found.and_then(|it| visible.result(it)),
+            );
         }
         ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }
     }
@@ -134,7 +161,7 @@ fn look_up(
     state: &Partition,
     requested: &ListOffsetsPartition,
     options: Options,
-) -> Result<Result<Found, ErrorCode>, StorageError> {
+) -> Result<Looked, StorageError> {
     let high_watermark = state.high_watermark();
     let latest = match options.isolation {
         Isolation::ReadUncommitted => high_watermark,
@@ -145,29 +172,59 @@ fn look_up(
     // watermark counts.
     let is_known = options.isolation == Isolation::LogEnd
         || state.epoch_start().is_none_or(|start| high_watermark >= start);
-    let by_timestamp = match requested.timestamp {
-        position::LATEST if !is_known => return Ok(Err(options.unknown_error())),
+    let at = |offset: Option<Offset>| Ok(offset.map_or(Found::NOTHING, |it| Found::at(log, it)));
+    let sought = match requested.timestamp {
+        position::LATEST if !is_known => return Ok(Looked::Done(Err(options.unknown_error()))),
         position::LATEST => {
             let leader_epoch = state.leader_epoch().0;
-            return Ok(Ok(Found { offset: latest.0, timestamp: -1, leader_epoch }));
+            return Ok(Looked::Done(Ok(Found { offset: latest.0, timestamp: -1, leader_epoch })));
         }
-        position::EARLIEST | position::EARLIEST_LOCAL => {
-            return Ok(Ok(Found::at(log, log.log_start_offset())));
+        position::EARLIEST => return Ok(Looked::Done(at(Some(log.log_start_offset())))),
+        position::EARLIEST_LOCAL => return Ok(Looked::Done(at(Some(log.local_start_offset())))),
+        position::LATEST_TIERED => {
+            return Ok(Looked::Done(at(log.tiered_end().map(|it| it.plus(-1)))));
         }
-        // There is no tiered storage.
-        position::LATEST_TIERED | position::EARLIEST_NOT_TIERED => return Ok(Ok(Found::NOTHING)),
-        position::MAX_TIMESTAMP => log.max_timestamp()?,
-        timestamp => log.offset_for_timestamp(timestamp)?,
+        position::EARLIEST_NOT_TIERED => return Ok(Looked::Done(at(first_untiered(log)))),
+        position::MAX_TIMESTAMP => Sought::Newest,
+        timestamp => Sought::At(timestamp),
     };
-    Ok(match by_timestamp {
-        Some(found) if found.offset < latest => Ok(Found {
-            offset: found.offset.0,
-            timestamp: found.timestamp,
-            leader_epoch: found.leader_epoch.0,
-        }),
-        _ if !is_known => Err(options.unknown_error()),
-        _ => Ok(Found::NOTHING),
-    })
+    let unknown = (!is_known).then(|| options.unknown_error());
+    Ok(Looked::Search(Search::begin(log, sought)?, Visible { latest, unknown }))
+}
+
+/// `None` without tiering, and until the broker has read what is in the tier.
+fn first_untiered(log: &Log) -> Option<Offset> {
+    let start = log.log_start_offset();
+    let is_all_local = log.config().tiering.is_some() && log.local_start_offset() == start;
+    log.tiered_end().map(|end| end.max(start)).or(is_all_local.then_some(start))
+}
+
+/// The result of a look at the local log.
+enum Looked {
+    Done(Result<Found, ErrorCode>),
+    /// The tier may have a better record.
+    Search(Search, Visible),
+}
+
+/// The records that the client may learn of.
+#[derive(Clone, Copy)]
+struct Visible {
+    latest: Offset,
+    /// The error while later records may be committed without this leader knowing it.
+    unknown: Option<ErrorCode>,
+}
+
+impl Visible {
+    fn result(self, found: Option<FoundTimestamp>) -> Result<Found, ErrorCode> {
+        match found.filter(|found| found.offset < self.latest) {
+            Some(found) => Ok(Found {
+                offset: found.offset.0,
+                timestamp: found.timestamp,
+                leader_epoch: found.leader_epoch.0,
+            }),
+            None => self.unknown.map_or(Ok(Found::NOTHING), Err),
+        }
+    }
 }
 
 fn response(

@@ -336,7 +336,7 @@ fn first_batch(topic: String, topic_id: TopicId, partition: i32, offset: Offset)
 /// The timestamp of the batch at `offset`, or of the first one if that was deleted.
 fn timestamp_at(hosted: &HostedPartition, offset: Offset, end: Offset) -> Option<i64> {
     let one = ReadOptions { max_bytes: 0, upper: end, min_one_batch: true };
-    let slice = hosted.with_log(|log, _| log.read(offset.max(log.log_start_offset()), one));
+    let slice = hosted.with_log(|log, _| log.read(offset.max(log.local_start_offset()), one));
     let slice = slice.ok()?.ok()??;
     let mut header = [0; BATCH_OVERHEAD];
     slice.file.read_exact_at(&mut header, slice.position).ok()?;

@@ -18,6 +18,7 @@ mod requests;
 mod software;
 #[cfg(test)]
 mod tests;
+mod tier;
 pub(crate) mod topic_bytes;
 mod topics;
 mod traces;

@@ -14,6 +14,7 @@ use super::families::{CLIENT_SERIES_REFUSED, SERIES_LEFT_OUT};
 use super::groups::Groups;
 use super::lag::Lags;
 use super::machine;
+use super::tier;
 use super::topics::Topics;
 use crate::requests::broker::Broker;
 use crate::requests::console;
@@ -89,6 +90,9 @@ impl Pages {
         if broker.node.config.roles.broker {
             cluster::write_transactions(broker, &mut page);
             Groups::collect(broker, &image, &self.lags).await.write(&mut page);
+        }
+        if let Some(tiered) = &broker.replicas.tier {
+            tier::write(tiered, &image, settings.is_like_strimzi, &mut page);
         }
         let topics = Topics::collect(broker, &image, is_reporter);
         topics.write(broker, &mut page);

@@ -7,13 +7,21 @@ use std::path::{Path, PathBuf};
 
 use kalda_metrics::{Family, Kind};
 
-use super::{compat, families};
+use super::{compat, families, tier};
 
 const HEADING: &str = "## All metrics\n\n";
 const COMPAT: &str = "\n## Names for existing dashboards\n\n`metrics.compat=strimzi`, the default, repeats values under these names.\n\n";
 
 fn docs(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(path)
+}
+
+fn own() -> Vec<Family> {
+    [families::ALL, tier::ALL].concat()
+}
+
+fn repeated() -> Vec<Family> {
+    [compat::ALL, tier::COMPAT].concat()
 }
 
 fn table(families: &[Family]) -> String {
@@ -28,7 +36,7 @@ fn table(families: &[Family]) -> String {
 
 #[test]
 fn the_documentation_lists_every_metric() {
-    let tables = format!("{}{COMPAT}{}", table(families::ALL), table(compat::ALL));
+    let tables = format!("{}{COMPAT}{}", table(&own()), table(&repeated()));
     let path = docs("metrics.md");
     let page = std::fs::read_to_string(&path).unwrap();
     let (text, written) = page.split_once(HEADING).unwrap();
@@ -41,7 +49,7 @@ fn the_documentation_lists_every_metric() {
 #[test]
 fn every_metric_has_a_name_a_unit_and_a_sentence() {
     let mut names = BTreeSet::new();
-    for it in families::ALL.iter().chain(compat::ALL) {
+    for it in own().into_iter().chain(repeated()) {
         assert!(names.insert(it.name), "{} is there twice", it.name);
         assert!(!it.unit.is_empty(), "{} has no unit", it.name);
         let is_sentence = !it.help.starts_with(char::is_lowercase) && it.help.ends_with('.');
@@ -55,7 +63,7 @@ fn every_metric_has_a_name_a_unit_and_a_sentence() {
 fn rules_and_dashboards_use_only_existing_metrics() {
     let is_known = |name: &str| {
         let base = ["_bucket", "_count", "_sum"].iter().find_map(|end| name.strip_suffix(end));
-        families::ALL
+        own()
             .iter()
             .any(|it| it.name == name || it.kind == Kind::Histogram && Some(it.name) == base)
     };

@@ -103,7 +103,7 @@ impl Log {
             return Ok(None);
         }
         self.roll_if_needed(now_ms)?;
-        let start = self.cleaned_upto.max(self.log_start);
+        let start = self.cleaned_upto.max(self.local_start_offset().0);
         let first_dirty = self.segment_index(start);
         let after = self.cleanable_segments(first_dirty, high_watermark, now_ms)?;
         if after <= first_dirty || self.segments[after].base <= start {

@@ -111,16 +111,21 @@ pub(crate) async fn serve(
     };
     let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
     let mut thread_us = 0;
-    let mut deadline = tokio::time::Instant::now() + std::time::Duration::from_millis(wait_ms);
+    let begun_at = tokio::time::Instant::now();
+    let mut deadline = begun_at + std::time::Duration::from_millis(wait_ms);
     let fetched = loop {
         let begun_us = cx.broker.node.clock.monotonic_us();
-        let Outcome { fetched, is_ready, missing_bytes, is_throttled } = read.once(&wanted);
+        let Outcome { fetched, is_ready, missing_bytes, is_throttled, awaits_tier } =
+            read.once(&wanted);
         thread_us += cx.broker.node.clock.monotonic_us() - begun_us;
         // A session without changes waits for them. Without partitions there is nothing to wait
         // for.
         let is_ready = is_ready || wanted.is_empty() && session.is_empty();
+        if let (true, Some(tier)) = (awaits_tier, &cx.broker.replicas.tier) {
+            deadline = deadline.max(begun_at + tier.fetch_wait());
+        }
         if is_ready
-            || wait_ms == 0
+            || deadline == begun_at
             || read.is_paused
             || tokio::time::Instant::now() >= deadline
             || cx.peer.is_closing()

@@ -36,6 +36,8 @@ pub(super) struct Outcome {
     pub(super) missing_bytes: usize,
     /// Whether records are left out because the replica is throttled.
     pub(super) is_throttled: bool,
+    /// Whether there are no records, and some are on their way from the tier.
+    pub(super) awaits_tier: bool,
 }
 
 impl Outcome {
@@ -86,7 +88,8 @@ impl Read<'_> {
         }
         is_ready |= found_bytes >= self.min_bytes;
         let missing_bytes = self.min_bytes.saturating_sub(found_bytes);
-        Outcome { fetched, is_ready, missing_bytes, is_throttled }
+        let awaits_tier = found_bytes == 0 && fetched.iter().any(|one| one.records.awaits_tier());
+        Outcome { fetched, is_ready, missing_bytes, is_throttled, awaits_tier }
     }
 
     fn throttled_max_bytes(&self) -> Option<usize> {
@@ -108,7 +111,7 @@ impl Read<'_> {
             if let Some(watch) = &want.watch {
                 partition.tell(watch);
             }
-            hosted.insert(partition).read(want, reading, limits)
+            self.broker.replicas.read(hosted.insert(partition), want, reading, limits)
         });
         let (error, records) = match read {
             Ok(records) => (ErrorCode::None, records),

@@ -1,0 +1,101 @@
+//! Checks that the settings of a tiered topic fit together (`LogConfig.validateTopicLogConfigValues`).
+
+use kalda_metadata::ConfigMap;
+use kalda_metadata::config::{ConfigSources, topic_key};
+use kalda_protocol::ErrorCode;
+
+use crate::{Controller, Refusal};
+
+const ENABLE: &str = "remote.storage.enable";
+/// The local retention that means "as the total one".
+const AS_TOTAL: i64 = -2;
+const UNLIMITED: i64 = -1;
+
+/// The total limit, the local limit and the delay of the copy, for size and for time.
+const LIMITS: [[&str; 3]; 2] = [
+    ["retention.bytes", "local.retention.bytes", "remote.copy.lag.bytes"],
+    ["retention.ms", "local.retention.ms", "remote.copy.lag.ms"],
+];
+
+impl Controller<'_> {
+    /// Checks the `new` settings of a topic that has the settings `old`.
+    pub(crate) fn check_tiering(
+        &self,
+        old: Option<&ConfigMap>,
+        new: &ConfigMap,
+    ) -> Result<(), Refusal> {
+        let (dynamic, static_config) = (&self.image.configs, self.static_config);
+        let sources = ConfigSources { dynamic, broker: self.node, static_config };
+        let text = |name: &str| {
+            topic_key(name).and_then(|key| sources.topic(key, Some(new)).value).unwrap_or_default()
+        };
+        let was_enabled = old.and_then(|old| old.get(ENABLE)).is_some_and(|it| is_true(it));
+        if !is_true(&text(ENABLE)) {
+            if was_enabled && !is_true(&text("remote.log.delete.on.disable")) {
+                return refuse(
+                    "It is invalid to disable remote storage without deleting remote data. If you want to keep the remote data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. If you want to disable remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.",
+                );
+            }
+            return Ok(());
+        }
+        let system = static_config.get("remote.log.storage.system.enable");
+        if !was_enabled && !system.is_some_and(|it| is_true(it)) {
+            return refuse(
+                "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.",
+            );
+        }
+        if text("cleanup.policy").contains("compact") {
+            return refuse(
+                "Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.",
+            );
+        }
+        let is_read_only = is_true(&text("remote.log.copy.disable"));
+        LIMITS.iter().try_for_each(|names| {
+            let [total, local, lag] = names.map(|name| text(name).trim().parse().unwrap_or(UNLIMITED));
+            if is_read_only && ![AS_TOTAL, total].contains(&local) {
+                return refuse(format!(
+                    "When `remote.log.copy.disable` is set to true, the `{}` and `{}` must be set to the identical value because there will be no more logs copied to the remote storage.",
+                    names[1], names[0]
+                ));
+            }
+            check_order(names, [total, local, lag])
+        })
+    }
+}
+
+/// A segment is copied before it leaves the disk, and leaves the disk before it leaves the log.
+fn check_order(names: &[&str; 3], [total, local, lag]: [i64; 3]) -> Result<(), Refusal> {
+    let [of_total, of_local, of_lag] = names;
+    let invalid =
+        |name, value, why| refuse(format!("Invalid value {value} for configuration {name}: {why}"));
+    let effective = if local == AS_TOTAL { total } else { local };
+    if total >= 0 && local == UNLIMITED {
+        invalid(
+            of_local,
+            local,
+            format!("Value must not be -1 as {of_total} value is set as {total}."),
+        )
+    } else if total >= 0 && local > total {
+        invalid(
+            of_local,
+            local,
+            format!("Value must not be more than {of_total} property value: {total}"),
+        )
+    } else if effective >= 0 && lag > effective {
+        invalid(
+            of_lag,
+            lag,
+            format!("Value must not exceed {of_local} (effective value: {effective})"),
+        )
+    } else {
+        Ok(())
+    }
+}
+
+fn is_true(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("true")
+}
+
+fn refuse(text: impl Into<String>) -> Result<(), Refusal> {
+    Err(Refusal::new(ErrorCode::InvalidConfig, text.into()))
+}

@@ -1,0 +1,213 @@
+//! Tiered storage (KIP-405): leaders copy sealed segments to an object store, and any replica serves them
+//! from there.
+//!
+//! `kalda_tier` decides. This folder talks to the store and to `__remote_log_metadata`. Produce never
+//! waits for anything here. A task that needs both locks takes that of a catalog before that of a
+//! partition.
+
+mod catalogs;
+mod peers;
+mod store;
+mod work;
+
+mod copy;
+mod removal;
+mod round;
+
+mod follow;
+mod loads;
+mod lookup;
+mod read;
+mod rescue;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kalda_env::LogLimit;
+use kalda_metadata::Image;
+use kalda_metadata::config::broker_key;
+use kalda_partitions::HostedPartition;
+use kalda_protocol::ErrorCode;
+use kalda_protocol::stored::remote_log::TopicIdPartition;
+use kalda_tier::{Author, PartitionKey};
+use tokio::sync::{Notify, Semaphore, oneshot};
+
+pub(crate) use follow::start_after_tier;
+pub(crate) use lookup::{Search, Sought};
+pub(crate) use round::run;
+pub(crate) use work::{Counts, Usage};
+
+use crate::cluster::Cluster;
+use crate::config::settings::TierSettings;
+use crate::node::Node;
+use crate::replicas::replication_quotas::SharedQuota;
+use catalogs::Catalogs;
+use loads::Loads;
+use store::Store;
+use work::Ledger;
+
+/// The number of segments that are copied at a time. Each needs up to 16 MiB of memory.
+const COPIES: usize = 4;
+/// The number of partitions whose objects are deleted at a time.
+const REMOVALS: usize = 4;
+/// How often a task that waits for its quota looks at it again.
+const QUOTA_STEP: Duration = Duration::from_millis(50);
+
+/// The tiered storage of one broker.
+#[derive(Debug)]
+pub(crate) struct Tier {
+    node: Arc<Node>,
+    cluster: Arc<Cluster>,
+    settings: TierSettings,
+    store: Store,
+    catalogs: Catalogs,
+    loads: Loads,
+    pub(crate) ledger: Ledger,
+    copies: Semaphore,
+    removals: Semaphore,
+    copy_quota: SharedQuota,
+    fetch_quota: SharedQuota,
+    damage_lines: LogLimit,
+    /// Starts a round before its time.
+    due: Notify,
+}
+
+/// Why work on the tier has failed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+enum TierError {
+    /// The store or another broker cannot be used now. The work can be repeated.
+    #[error("{0}")]
+    Unavailable(String),
+    /// An object is missing, or has other bytes than it should.
+    #[error("{0}")]
+    Damaged(String),
+    /// The replica on this broker is gone, has failed, or has another role.
+    #[error("{0}")]
+    Replica(ErrorCode),
+}
+
+impl From<ErrorCode> for TierError {
+    fn from(code: ErrorCode) -> Self {
+        Self::Replica(code)
+    }
+}
+
+impl TierError {
+    /// The error for a consumer. It repeats its request after KAFKA_STORAGE_ERROR.
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::Unavailable(_) => ErrorCode::KafkaStorageError,
+            Self::Damaged(_) => ErrorCode::CorruptMessage,
+            Self::Replica(code) => *code,
+        }
+    }
+}
+
+impl Tier {
+    /// `None` without `remote.log.storage.system.enable`. It makes no request to the store.
+    pub(crate) fn new(cluster: &Arc<Cluster>) -> Option<Arc<Self>> {
+        let node = &cluster.node;
+        let settings = node.config.settings.tier.clone()?;
+        Some(Arc::new(Self {
+            store: Store::new(node, &settings),
+            catalogs: Catalogs::default(),
+            loads: Loads::new(node, &settings.cache),
+            ledger: Ledger::default(),
+            copies: Semaphore::new(COPIES),
+            removals: Semaphore::new(REMOVALS),
+            copy_quota: SharedQuota::new(settings.copy_window),
+            fetch_quota: SharedQuota::new(settings.fetch_window),
+            damage_lines: LogLimit::default(),
+            due: Notify::new(),
+            node: Arc::clone(node),
+            cluster: Arc::clone(cluster),
+            settings,
+        }))
+    }
+
+    /// Applies the broker's settings, which may have changed.
+    pub(crate) fn on_settings(&self, image: &Image) {
+        let now_ms = self.node.clock.monotonic_ms();
+        let rate = |name| self.number(image, name).filter(|rate| *rate < i64::MAX);
+        let copies =
+            [rate("remote.log.manager.copy.max.bytes.per.second"), self.settings.upload_rate];
+        self.copy_quota.set_rate(copies.into_iter().flatten().min(), now_ms);
+        self.fetch_quota.set_rate(rate("remote.log.manager.fetch.max.bytes.per.second"), now_ms);
+    }
+
+    /// Whether the store and the metadata can be used.
+    pub(crate) fn is_up(&self) -> bool {
+        self.store.is_up() && self.catalogs.are_readable()
+    }
+
+    /// Logs why records cannot be read. Consumers repeat their requests, so the lines are limited.
+    fn on_damage(&self, why: &str) {
+        if self.damage_lines.due(self.node.clock.monotonic_ms()).is_some() {
+            tracing::error!("{why}");
+        }
+    }
+
+    /// How long a fetch waits for records from the store, even if the client allows less.
+    pub(crate) fn fetch_wait(&self) -> Duration {
+        self.duration("remote.fetch.max.wait.ms")
+    }
+
+    /// How long a lookup by timestamp may take, unless the client says it.
+    fn lookup_timeout(&self) -> Duration {
+        self.duration("remote.list.offsets.request.timeout.ms")
+    }
+
+    fn duration(&self, name: &str) -> Duration {
+        Duration::from_millis(self.number(&self.node.image(), name).map_or(0, i64::unsigned_abs))
+    }
+
+    fn number(&self, image: &Image, name: &str) -> Option<i64> {
+        self.setting(image, name)?.trim().parse().ok()
+    }
+
+    fn setting(&self, image: &Image, name: &str) -> Option<String> {
+        self.node.config_sources(image).broker(broker_key(name)?).value
+    }
+
+    fn author(&self) -> Author {
+        Author { broker: self.node.id, now_ms: self.node.clock.wall_ms() }
+    }
+
+    /// Runs work that reads a disk or takes long on another thread.
+    async fn aside<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, TierError> {
+        let (sender, result) = oneshot::channel();
+        let job = Box::new(move || drop(sender.send(work())));
+        let failed = |why: String| TierError::Unavailable(format!("a thread has failed: {why}"));
+        self.node.threads.run("kalda-tier", job).map_err(|error| failed(error.to_string()))?;
+        result.await.map_err(|_| failed("see the log lines above".to_owned()))
+    }
+
+    /// Waits until the quota allows `bytes`. So a rate also holds within a segment.
+    async fn pace(&self, quota: &SharedQuota, mut bytes: usize) {
+        loop {
+            let now_ms = self.node.clock.monotonic_ms();
+            let Some(allowed) = quota.available(now_ms) else { return };
+            quota.on_passed(allowed.min(bytes), now_ms);
+            bytes = bytes.saturating_sub(allowed);
+            if bytes == 0 {
+                return;
+            }
+            tokio::time::sleep(QUOTA_STEP).await;
+        }
+    }
+}
+
+fn key_of(hosted: &HostedPartition) -> PartitionKey {
+    (hosted.topic_id, hosted.index)
+}
+
+fn name_of(hosted: &HostedPartition) -> TopicIdPartition {
+    TopicIdPartition {
+        name: hosted.topic.to_string(),
+        id: hosted.topic_id,
+        partition: hosted.index,
+    }
+}

@@ -1,0 +1,267 @@
+//! Serves a consumer whose records are only in the tier, from the cached blocks.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use kalda_model::{LeaderEpoch, Offset, ProducerId};
+use kalda_partitions::HostedPartition;
+use kalda_partitions::hosted::{FetchedRecords, Isolation, ReadLimits, Reading, Records, Wanted};
+use kalda_protocol::ErrorCode;
+use kalda_storage::ReadOptions;
+use kalda_tier::{Cached, Lineage, Segment, Selected, Urgency};
+
+use super::loads::{BlockKey, Loaded, Opened, Reader, Want};
+use super::{TierError, key_of};
+use crate::replicas::Replicas;
+
+/// The number of blocks that are requested before a consumer needs them.
+const BLOCKS_AHEAD: usize = 3;
+
+impl Replicas {
+    /// Like [`HostedPartition::read`], also for records in the tier. The result has none while they are on
+    /// their way, and the partition wakes a fetch that waits for them.
+    #[inline]
+    pub(crate) fn read(
+        &self,
+        hosted: &Arc<HostedPartition>,
+        want: &Wanted,
+        reading: &Reading<'_>,
+        limits: ReadLimits,
+    ) -> Result<FetchedRecords, ErrorCode> {
+        match hosted.read(want, reading, limits) {
+            Ok(found) if found.awaits_tier() => {
+                self.read_tier(hosted, want, reading, limits, found)
+            }
+            read => read,
+        }
+    }
+
+    #[cold]
+    fn read_tier(
+        &self,
+        hosted: &Arc<HostedPartition>,
+        want: &Wanted,
+        reading: &Reading<'_>,
+        limits: ReadLimits,
+        mut found: FetchedRecords,
+    ) -> Result<FetchedRecords, ErrorCode> {
+        let tier = self.tier.clone().ok_or(ErrorCode::KafkaStorageError)?;
+        let options = ReadOptions {
+            max_bytes: limits.max_bytes,
+            upper: found.readable_end,
+            min_one_batch: limits.at_least_one_batch,
+        };
+        let reader = Reader { tier, hosted: Arc::clone(hosted) };
+        match reader.serve(Offset(want.fetch_offset), options, reading.isolation)? {
+            None | Some(Served::Nothing) => {}
+            Some(Served::Batches { records, aborted }) => found.set_from_tier(records, aborted),
+            Some(Served::Local(from)) => {
+                return hosted.read(
+                    &Wanted { fetch_offset: from.0, ..want.clone() },
+                    reading,
+                    limits,
+                );
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// The result of a read.
+pub(super) enum Served {
+    Batches {
+        records: Records,
+        aborted: Vec<(ProducerId, Offset)>,
+    },
+    /// The limits allow no batch.
+    Nothing,
+    /// The next records are on this disk, from this offset on.
+    Local(Offset),
+}
+
+/// The segment with an offset.
+struct Located {
+    segment: Segment,
+    /// The offset up to which it belongs to this log.
+    end: Offset,
+    leader_epoch: LeaderEpoch,
+}
+
+/// A read in one segment.
+struct Request<'a> {
+    located: &'a Located,
+    from: Offset,
+    options: ReadOptions,
+    isolation: Isolation,
+}
+
+impl Reader {
+    /// Reads from `from` on. `None` while a load is under way.
+    pub(super) fn serve(
+        &self,
+        mut from: Offset,
+        options: ReadOptions,
+        isolation: Isolation,
+    ) -> Result<Option<Served>, ErrorCode> {
+        loop {
+            if from >= self.hosted.with_log(|log, _| log.local_start_offset())? {
+                return Ok(Some(Served::Local(from)));
+            }
+            if from >= options.upper {
+                return Ok(Some(Served::Nothing));
+            }
+            let Some(located) = self.locate(from) else { return self.on_miss(from).map(|()| None) };
+            let options = ReadOptions { upper: options.upper.min(located.end), ..options };
+            let request = Request { located: &located, from, options, isolation };
+            let served = match self.serve_stored(&request) {
+                Err(ErrorCode::CorruptMessage) => self.serve_rescued(&request)?,
+                served => served?,
+            };
+            match served {
+                // Compaction has removed the last records of the segment (KAFKA-15388).
+                Some(None) => from = located.end,
+                served => return Ok(served.flatten()),
+            }
+        }
+    }
+
+    fn locate(&self, offset: Offset) -> Option<Located> {
+        let key = key_of(&self.hosted);
+        let shelf = self.tier.loaded_shelf(key)?;
+        let catalog = shelf.catalog.lock();
+        self.hosted.with_state(|log, state| {
+            let piece = catalog.of(key).find(Lineage::of(log), offset)?;
+            let (segment, end) = (piece.segment.clone(), piece.offsets.end);
+            Some(Located { segment, end, leader_epoch: state.leader_epoch() })
+        })?
+    }
+
+    /// Reads the newest metadata. Consumers wait for that, and get no error (KAFKA-19599).
+    fn on_miss(&self, from: Offset) -> Result<(), ErrorCode> {
+        let key = key_of(&self.hosted);
+        let want = Want { cache: |it| &it.misses, key, weight: 0, urgency: Urgency::Now };
+        let load = async move |this: Self| {
+            let shelf = this.tier.current_shelf(this.tier.shelf_index(key)).await;
+            // A leader that has restarted may have an old log start offset.
+            super::round::survey(&this.tier, &shelf, &this.hosted)?;
+            if this.locate(from).is_some()
+                || this.hosted.with_log(|log, _| log.log_start_offset())? > from
+            {
+                return Ok(());
+            }
+            let (topic, index) = (&this.hosted.topic, this.hosted.index);
+            let why = format!("{topic}-{index}: no tiered segment has offset {from}");
+            this.tier.on_damage(&why);
+            Err(TierError::Unavailable(why))
+        };
+        self.get(want, |()| false, load).map(drop)
+    }
+
+    /// The inner `None` means that the segment has no records from that offset on.
+    fn serve_stored(&self, request: &Request<'_>) -> Result<Option<Option<Served>>, ErrorCode> {
+        let segment = &request.located.segment;
+        let Some(opened) = self.opened(segment)? else { return Ok(None) };
+        let mut position = opened.outline.lock().position_of(request.from);
+        loop {
+            let Some(place) = opened.outline.lock().place(position) else { return Ok(Some(None)) };
+            if self.begins_before(BlockKey::Stored(segment.id, place.limit), request.from) {
+                position = place.limit;
+                continue;
+            }
+            let Some(loaded) = self.block((segment, &opened), place, Urgency::Now)? else {
+                return Ok(None);
+            };
+            let next = position + loaded.block.len as u64;
+            let served = self.serve_block(request, BlockKey::Stored(segment.id, position), &loaded);
+            match served {
+                Ok(Some(None)) => position = next,
+                Err(ErrorCode::CorruptMessage) => {
+                    let object = opened.described.objects.log();
+                    let why = format!("the object {object} is damaged at offset {}", request.from);
+                    return Err(self.on_failed(&TierError::Damaged(why)));
+                }
+                served => {
+                    // A single read, such as that of a lookup, needs no more.
+                    if loaded.reads.fetch_add(1, Ordering::Relaxed) > 0
+                        || loaded.block.len <= request.options.max_bytes
+                    {
+                        self.read_ahead(segment.clone(), opened, next);
+                    }
+                    return served;
+                }
+            }
+        }
+    }
+
+    fn begins_before(&self, key: BlockKey, from: Offset) -> bool {
+        let cached = self.tier.loads.blocks.lock().peek(&key, self.tier.node.clock.monotonic_ms());
+        matches!(cached, Some(Cached::Ready(it)) if it.block.start().is_some_and(|at| at <= from))
+    }
+
+    fn serve_rescued(&self, request: &Request<'_>) -> Result<Option<Option<Served>>, ErrorCode> {
+        let key = BlockKey::Rescued(request.located.segment.id, request.from);
+        let Some(loaded) = self.rescued(key, request.from)? else { return Ok(None) };
+        self.serve_block(request, key, &loaded)
+    }
+
+    fn serve_block(
+        &self,
+        request: &Request<'_>,
+        key: BlockKey,
+        loaded: &Loaded,
+    ) -> Result<Option<Option<Served>>, ErrorCode> {
+        let (now_ms, mut options) = (self.tier.node.clock.monotonic_ms(), request.options);
+        self.tier.loads.blocks.lock().on_read(&key, now_ms);
+        let mut decided = None;
+        if request.isolation == Isolation::ReadCommitted && loaded.block.has_transactions {
+            decided = match &loaded.decided {
+                Some(known) => Some(Arc::clone(known)),
+                None => {
+                    self.decided(key, &loaded.block, (request.from, request.located.leader_epoch))?
+                }
+            };
+            let Some(decided) = &decided else { return Ok(None) };
+            options.upper = options.upper.min(decided.below);
+        }
+        let headers = |part| loaded.records.slice(part).headers();
+        let selected = loaded.block.select(request.from, options, headers);
+        let (bytes, offsets) = match selected.map_err(|_| ErrorCode::KafkaStorageError)? {
+            Selected::Batches { bytes, offsets } => (bytes, offsets),
+            Selected::Nothing => return Ok(Some(Some(Served::Nothing))),
+            Selected::Damaged => return Err(ErrorCode::CorruptMessage),
+            Selected::Beyond => {
+                self.tier.loads.blocks.lock().on_spent(&key, now_ms);
+                return Ok(Some(None));
+            }
+        };
+        if bytes.end == loaded.block.len {
+            self.tier.loads.blocks.lock().on_spent(&key, now_ms);
+        }
+        let aborted = decided.iter().flat_map(|it| &it.aborted);
+        let aborted =
+            aborted.filter(|it| it.last_offset >= offsets.start && it.first_offset < offsets.end);
+        let aborted = aborted.map(|txn| (txn.producer_id, txn.first_offset)).collect();
+        Ok(Some(Some(Served::Batches { records: loaded.records.slice(bytes), aborted })))
+    }
+
+    /// Starts the loads of the next blocks, also in later segments. Their errors wait for a reader.
+    fn read_ahead(
+        &self,
+        mut segment: Segment,
+        mut opened: Arc<Opened>,
+        mut position: u64,
+    ) -> Option<()> {
+        for _ in 0..BLOCKS_AHEAD {
+            if position >= u64::from(segment.size) {
+                let local_start = self.hosted.with_state(|log, _| log.local_start_offset())?;
+                segment = self.locate(segment.end).filter(|_| segment.end < local_start)?.segment;
+                (opened, position) = (self.opened(&segment).ok()??, 0);
+            }
+            let place = opened.outline.lock().place(position)?;
+            let (end, limit) = (place.bytes.end, place.limit);
+            self.block((&segment, &opened), place, Urgency::Ahead).ok()?;
+            position = (end == limit).then_some(limit)?;
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,199 @@
+//! The periodic look at all tiered partitions (`remote.log.manager.task.interval.ms`).
+//!
+//! Every replica learns how much of its log is in the tier. A leader also applies retention, and starts
+//! copies and deletions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use kalda_partitions::HostedPartition;
+use kalda_replication::Partition;
+use kalda_storage::{Log, StorageError};
+use kalda_tier::{Lineage, Local, METADATA_TOPIC, PartitionTier, Retention};
+
+use super::catalogs::Shelf;
+use super::work::{Job, Usage};
+use super::{Tier, TierError, copy, key_of, removal};
+use crate::replicas::Replicas;
+
+/// The number of partitions to look at before other tasks get a turn.
+const PARTITIONS_PER_TURN: usize = 64;
+
+/// Runs until the broker stops.
+pub(crate) async fn run(replicas: Arc<Replicas>) {
+    let Some(tier) = &replicas.tier else { return report_unserved(&replicas) };
+    tier.on_settings(&tier.node.image());
+    probe(tier);
+    loop {
+        round(&replicas, tier);
+        tokio::select! {
+            biased;
+            () = tier.node.stopping() => return,
+            () = tier.due.notified() => {}
+            () = tokio::time::sleep(tier.settings.interval) => {}
+        }
+        if !tier.store.is_up() {
+            probe(tier);
+        }
+    }
+}
+
+fn report_unserved(replicas: &Replicas) {
+    if let Some(tiered) = replicas.partitions.all().iter().find(|it| it.is_tiered()) {
+        tracing::error!(
+            "{} has remote.storage.enable, and this broker lacks remote.log.storage.system.enable. It serves only the local records of such topics, and keeps them all",
+            tiered.topic
+        );
+    }
+}
+
+fn probe(tier: &Arc<Tier>) {
+    tier.spawn(
+        Job::Probe,
+        || "the probe of the store".to_owned(),
+        async |tier| {
+            tier.store.probe().await;
+            Ok(())
+        },
+    );
+}
+
+fn round(replicas: &Replicas, tier: &Arc<Tier>) {
+    let mut by_shelf: BTreeMap<i32, Vec<Arc<HostedPartition>>> = BTreeMap::new();
+    let mut tiered = BTreeSet::new();
+    for hosted in replicas.partitions.all() {
+        if hosted.is_tiered() || hosted.deletes_tier() {
+            tiered.insert(key_of(&hosted));
+            by_shelf.entry(tier.shelf_index(key_of(&hosted))).or_default().push(hosted);
+        }
+    }
+    tier.ledger.keep_only(&tiered);
+    // These shelves may have segments of deleted topics.
+    let image = tier.node.image();
+    let of_metadata =
+        image.topics.by_name(METADATA_TOPIC).into_iter().flat_map(|it| &it.partitions);
+    let led = of_metadata.filter(|(_, it)| it.leader == tier.node.id).map(|(index, _)| *index);
+    let deleted: Vec<_> = tier.ledger.deleted.lock().iter().copied().collect();
+    for index in led.chain(deleted.into_iter().map(|key| tier.shelf_index(key))) {
+        by_shelf.entry(index).or_default();
+    }
+    for (index, mut partitions) in by_shelf {
+        partitions.sort_unstable_by_key(|hosted| key_of(hosted));
+        tier.spawn(
+            Job::Survey(index),
+            || "the look at tiered topics".to_owned(),
+            async move |tier| {
+                let shelf = tier.current_shelf(index).await;
+                for part in partitions.chunks(PARTITIONS_PER_TURN) {
+                    // A partition that is gone needs nothing.
+                    part.iter().for_each(|hosted| drop(start_due(&tier, &shelf, hosted)));
+                    tokio::task::yield_now().await;
+                }
+                removal::of_deleted_topics(&tier, &shelf, index).await
+            },
+        );
+    }
+    tier.loads.expire(tier.node.clock.monotonic_ms() - tier.settings.cache.idle_ms_max);
+}
+
+fn start_due(
+    tier: &Arc<Tier>,
+    shelf: &Arc<Shelf>,
+    hosted: &Arc<HostedPartition>,
+) -> Result<(), TierError> {
+    let due = survey(tier, shelf, hosted)?;
+    if due.has_copy {
+        copy::start(tier, shelf, hosted);
+    } else {
+        tier.ledger.forget_error(Job::Copy(key_of(hosted)));
+    }
+    if due.has_removals {
+        removal::start(tier, shelf, hosted);
+    }
+    Ok(())
+}
+
+/// The work of a leader.
+pub(super) struct Due {
+    pub(super) has_copy: bool,
+    has_removals: bool,
+}
+
+/// Compares a log with its catalog, and moves its start.
+pub(super) fn survey(
+    tier: &Tier,
+    shelf: &Shelf,
+    hosted: &HostedPartition,
+) -> Result<Due, TierError> {
+    let now_ms = tier.node.clock.wall_ms();
+    let catalog = shelf.catalog.lock();
+    let segments = catalog.of(key_of(hosted));
+    let deletes_all = hosted.deletes_tier();
+    let (usage, has_copy, has_moved) = hosted.try_log(|log, state| {
+        let (start, leads) = (log.log_start_offset(), removal::leads(segments, state));
+        if log.config().tiering.is_some() {
+            log.set_tiered_end(segments.tiered_end(Lineage::of(log), log.local_start_offset()));
+            if leads {
+                expire(segments, log, state, now_ms)?;
+            }
+        }
+        let has_copy = leads && log.is_copy_due(state.high_watermark(), now_ms)?;
+        Ok((usage(segments, log, state, deletes_all), has_copy, log.log_start_offset() > start))
+    })?;
+    drop(catalog);
+    if has_moved {
+        hosted.directory().note_removal();
+    }
+    tier.ledger.usage.lock().insert(key_of(hosted), usage);
+    Ok(Due { has_copy, has_removals: usage.delete_lag_segments > 0 })
+}
+
+fn expire(
+    segments: &PartitionTier,
+    log: &mut Log,
+    state: &Partition,
+    now_ms: kalda_model::WallMs,
+) -> Result<(), StorageError> {
+    let config = log.config();
+    let retention = match config.cleanup_policy.delete {
+        true => Retention { ms: config.retention_ms, bytes: config.retention_bytes },
+        false => Retention { ms: -1, bytes: -1 },
+    };
+    let local = Local {
+        start: log.local_start_offset(),
+        high_watermark: state.high_watermark(),
+        untiered_bytes: log.untiered().bytes,
+    };
+    let start = segments.plan_start(Lineage::of(log), local, retention, now_ms);
+    if start > log.log_start_offset() {
+        tracing::info!(
+            "{} begins at offset {start}: older tiered records are due",
+            log.dir().display()
+        );
+        log.delete_records_before(start, now_ms)?;
+    }
+    Ok(())
+}
+
+fn usage(segments: &PartitionTier, log: &Log, state: &Partition, deletes_all: bool) -> Usage {
+    let bytes = segments.pieces(Lineage::of(log)).map(|piece| piece.size()).sum();
+    let (config, untiered) = (log.config(), log.untiered());
+    let copying = config.tiering.filter(|tiering| tiering.is_copying);
+    let percent = |size: u64, limit: i64| match u64::try_from(limit) {
+        Ok(limit @ 1..) => size * 100 / limit,
+        _ => 0,
+    };
+    let removals = removal::due(segments, log, state, deletes_all);
+    Usage {
+        is_leader: state.is_leader(),
+        bytes,
+        segments: segments.segments().len() as u64,
+        copy_lag_bytes: copying.map_or(0, |_| untiered.sealed_bytes),
+        copy_lag_segments: copying.map_or(0, |_| untiered.segments),
+        delete_lag_bytes: removals.iter().map(|segment| u64::from(segment.size)).sum(),
+        delete_lag_segments: removals.len() as u64,
+        retention_percent: percent(bytes + untiered.bytes, config.retention_bytes),
+        local_retention_percent: copying
+            .map_or(0, |it| percent(log.size_bytes(), it.local_retention_bytes)),
+    }
+}

@@ -1,0 +1,155 @@
+//! Tiered topics with several replicas. The numbers are bugs of Kafka.
+
+use kalda_protocol::ErrorCode;
+
+use crate::client::{Batch, Client, list_offsets_request};
+use crate::replicas::{await_leader, create_on, in_sync, move_to, produce};
+use crate::rig::Cluster;
+use crate::tier_rig::{
+    EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, Store, TIERED, await_offset, expect, fill, first_at,
+    until, value,
+};
+
+const ANY_REPLICA: i32 = -2;
+const BROKER: i8 = 4;
+
+fn local_start(client: &mut Client) -> i64 {
+    let mut request = list_offsets_request("t", 0, EARLIEST_LOCAL);
+    request.replica_id = ANY_REPLICA;
+    client.call(9, &request).topics[0].partitions[0].offset
+}
+
+fn create(cluster: &Cluster, replicas: &[i32], settings: &[(&str, &str)]) -> Client {
+    create_on(cluster, "t", replicas, &[settings, &[("min.insync.replicas", "1")]].concat());
+    cluster.client(await_leader(cluster, 0, "t", replicas.len()))
+}
+
+#[test]
+fn a_new_replica_starts_after_the_tier_and_can_lead_15695_16105_19523() {
+    let store = Store::new();
+    let cluster = Cluster::start(3, &store.settings(&[]));
+    let mut leader = create(&cluster, &[2], &TIERED);
+    let id = leader.producer_id();
+    let first = || Batch::of(id, 0, 0).build([value(0)]);
+    leader.produce_ok("t", 0, first());
+    fill(&mut leader, 1..20);
+    leader.alter("t", &[("local.retention.ms", "1")]);
+    await_offset(&mut leader, EARLIEST_LOCAL, 20);
+
+    move_to(&cluster, "t", &[3]);
+    until("the move", || in_sync(&cluster, 0, "t") == [3]);
+    let mut leader = cluster.client(await_leader(&cluster, 0, "t", 1));
+    assert_eq!((leader.list_offset("t", 0, EARLIEST).offset, local_start(&mut leader)), (0, 20));
+    assert_eq!(
+        produce(&mut leader, "t", -1, first()),
+        (ErrorCode::None, 0),
+        "it knows the producer"
+    );
+    fill(&mut leader, 20..24);
+    await_offset(&mut leader, EARLIEST_LOCAL, 24);
+    expect(&mut leader, 0..24);
+}
+
+#[test]
+fn a_follower_can_skip_all_tiered_records() {
+    let store = Store::new();
+    let skips = [("follower.fetch.last.tiered.offset.enable", "true")];
+    let cluster = Cluster::start(3, &store.settings(&skips));
+    let mut leader = create(
+        &cluster,
+        &[2],
+        &[TIERED[0], TIERED[1], TIERED[3], ("local.retention.bytes", "5000")],
+    );
+    fill(&mut leader, 0..20);
+    await_offset(&mut leader, EARLIEST_LOCAL, 8);
+    await_offset(&mut leader, LATEST_TIERED, 17);
+    move_to(&cluster, "t", &[2, 3]);
+    until("the new replica", || in_sync(&cluster, 0, "t") == [2, 3]);
+    assert_eq!(local_start(&mut cluster.client(2)), 18);
+}
+
+#[test]
+fn followers_free_their_disks_and_the_next_leader_keeps_all_records_20732() {
+    let store = Store::new();
+    let mut cluster = Cluster::start(3, &store.settings(&[]));
+    // The limit is just above the size of the log.
+    let mut leader =
+        create(&cluster, &[2, 3], &[TIERED[0], TIERED[1], TIERED[3], ("retention.bytes", "9500")]);
+    fill(&mut leader, 0..20);
+    await_offset(&mut leader, LATEST_TIERED, 17);
+    cluster.stop_node(1);
+    until("the election", || in_sync(&cluster, 0, "t") == [3]);
+    let mut leader = cluster.client(await_leader(&cluster, 0, "t", 1));
+    await_offset(&mut leader, LATEST_TIERED, 17);
+    cluster.start_node(1);
+    leader.alter("t", &[TIERED[2]]);
+    until("both disks", || (1..3).all(|node| local_start(&mut cluster.client(node)) == 18));
+    expect(&mut cluster.client(await_leader(&cluster, 0, "t", 2)), 0..20);
+    assert_eq!(store.objects(".log").len(), 9);
+}
+
+#[test]
+fn a_lost_object_is_read_from_a_replica_that_still_has_it() {
+    let store = Store::new();
+    let cluster = Cluster::start(3, &store.settings(&[]));
+    let short =
+        cluster.client(1).alter_resource(BROKER, "2", &[("log.local.retention.bytes", "1")]);
+    assert_eq!(short, (0, None));
+    let mut leader = create(&cluster, &[2, 3], &[TIERED[0], TIERED[1], TIERED[3]]);
+    fill(&mut leader, 0..20);
+    await_offset(&mut leader, EARLIEST_LOCAL, 18);
+    std::fs::remove_file(&store.objects(".log")[2]).unwrap();
+    assert_eq!(first_at(&mut leader, 5), Ok(5));
+    expect(&mut leader, 0..20);
+}
+
+#[test]
+fn the_winner_of_an_unclean_election_serves_only_its_own_records() {
+    let store = Store::new();
+    let one_replica = [("rlmm.config.remote.log.metadata.topic.min.isr", "1")];
+    let mut cluster = Cluster::start(3, &store.settings(&one_replica));
+    let unclean = [("unclean.leader.election.enable", "true")];
+    let mut leader = create(&cluster, &[2, 3], &[&TIERED[..], &unclean].concat());
+    fill(&mut leader, 0..6);
+    await_offset(&mut leader, LATEST_TIERED, 3);
+    cluster.stop_node(2);
+    until("a smaller ISR", || in_sync(&cluster, 0, "t") == [2]);
+    for _ in 0..10 {
+        leader.produce_ok("t", 0, Batch::default().build([value(-1)]));
+    }
+    await_offset(&mut leader, EARLIEST_LOCAL, 14);
+    cluster.stop_node(1);
+    cluster.start_node(2);
+    until("the election", || in_sync(&cluster, 0, "t") == [3]);
+    let mut leader = cluster.client(await_leader(&cluster, 0, "t", 1));
+    fill(&mut leader, 6..20);
+    await_offset(&mut leader, EARLIEST_LOCAL, 18);
+    expect(&mut leader, 0..20);
+
+    cluster.start_node(1);
+    until("the old leader follows", || in_sync(&cluster, 0, "t") == [2, 3]);
+    cluster.stop_node(2);
+    until("the old leader leads", || in_sync(&cluster, 0, "t") == [2]);
+    expect(&mut cluster.client(await_leader(&cluster, 0, "t", 1)), 0..20);
+}
+
+#[test]
+fn leaders_change_while_the_store_is_down_and_the_last_one_copies_each_segment_once() {
+    let store = Store::new();
+    let mut cluster = Cluster::start(3, &store.settings(&[]));
+    let mut leader = create(&cluster, &[2, 3], &TIERED);
+    fill(&mut leader, 0..6);
+    await_offset(&mut leader, EARLIEST_LOCAL, 4);
+    store.set_available(false);
+    fill(&mut leader, 6..12);
+    cluster.stop_node(1);
+    until("the election", || in_sync(&cluster, 0, "t") == [3]);
+    let mut leader = cluster.client(await_leader(&cluster, 0, "t", 1));
+    fill(&mut leader, 12..20);
+    expect(&mut leader, 6..20);
+    cluster.start_node(1);
+    store.set_available(true);
+    await_offset(&mut leader, EARLIEST_LOCAL, 18);
+    expect(&mut leader, 0..20);
+    assert_eq!(store.objects(".log").len(), 9);
+}

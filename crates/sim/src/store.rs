@@ -1,0 +1,137 @@
+//! The object store of a run with tiered topics. Each request takes its time, and while faults are
+//! injected it may be throttled, lose its response, or tear an upload.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kalda_bucket::{Bucket, BucketError, Buckets, Location, MemoryBucket, Object, Pending, Upload};
+
+use crate::chance::Chance;
+
+/// The settings of the brokers. A segment is copied and leaves the disk within about a second.
+pub(crate) const BROKER_SETTINGS: [(&str, &str); 7] = [
+    ("remote.log.storage.system.enable", "true"),
+    ("rsm.config.storage.url", "file:///store"),
+    ("rlmm.config.remote.log.metadata.topic.num.partitions", "2"),
+    ("rlmm.config.remote.log.metadata.topic.replication.factor", "3"),
+    ("remote.log.manager.task.interval.ms", "500"),
+    ("log.retention.check.interval.ms", "500"),
+    ("log.initial.task.delay.ms", "0"),
+];
+/// The settings of the topics.
+pub(crate) const TOPIC_SETTINGS: [(&str, &str); 5] = [
+    ("remote.storage.enable", "true"),
+    ("segment.ms", "1500"),
+    ("local.retention.bytes", "1"),
+    ("retention.ms", "-1"),
+    ("file.delete.delay.ms", "0"),
+];
+
+/// One store for all machines. It outlives their processes.
+#[derive(Clone, Debug)]
+pub(crate) struct SimStore {
+    objects: MemoryBucket,
+    chance: Arc<Chance>,
+    has_faults: Arc<AtomicBool>,
+}
+
+#[derive(Debug)]
+struct SimUpload {
+    store: SimStore,
+    upload: Box<dyn Upload>,
+}
+
+impl SimStore {
+    pub(crate) fn new(seed: u64) -> Self {
+        let chance = Chance::of(seed, 12_000_000);
+        Self { objects: MemoryBucket::new(), chance, has_faults: Arc::default() }
+    }
+
+    pub(crate) fn set_faults(&self, has_faults: bool) {
+        self.has_faults.store(has_faults, Ordering::Relaxed);
+    }
+
+    /// The number of segments whose records are in the store.
+    pub(crate) fn segments(&self) -> u64 {
+        self.objects.objects().keys().filter(|key| key.ends_with(".log")).count() as u64
+    }
+
+    /// A process that ends during the second wait has had its effect, and never learns it.
+    fn serve<'a, T: Send + 'a>(&'a self, request: Pending<'a, T>) -> Pending<'a, T> {
+        Box::pin(async move {
+            self.pass().await.map_err(|()| BucketError::Unavailable("503 Slow Down".to_owned()))?;
+            let result = request.await;
+            self.pass().await.map_err(|()| BucketError::Unavailable("no response".to_owned()))?;
+            result
+        })
+    }
+
+    /// The way to the store, or back.
+    async fn pass(&self) -> Result<(), ()> {
+        let happens =
+            |percent| self.has_faults.load(Ordering::Relaxed) && self.chance.percent(percent);
+        let longest_ms = if happens(1) { 4_000 } else { 10 };
+        tokio::time::sleep(Duration::from_millis(self.chance.between(1, longest_ms))).await;
+        if happens(2) { Err(()) } else { Ok(()) }
+    }
+}
+
+impl Buckets for SimStore {
+    fn open(&self, _: &Location) -> Result<Arc<dyn Bucket>, BucketError> {
+        Ok(Arc::new(self.clone()))
+    }
+}
+
+impl Bucket for SimStore {
+    fn read<'a>(&'a self, key: &'a str) -> Pending<'a, Bytes> {
+        self.serve(self.objects.read(key))
+    }
+
+    fn read_range<'a>(&'a self, key: &'a str, range: Range<u64>) -> Pending<'a, Bytes> {
+        self.serve(self.objects.read_range(key, range))
+    }
+
+    fn size<'a>(&'a self, key: &'a str) -> Pending<'a, u64> {
+        self.serve(self.objects.size(key))
+    }
+
+    fn put<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, ()> {
+        self.serve(self.objects.put(key, content))
+    }
+
+    fn create<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, ()> {
+        self.serve(self.objects.create(key, content))
+    }
+
+    fn upload<'a>(&'a self, key: &'a str) -> Pending<'a, Box<dyn Upload>> {
+        Box::pin(async move {
+            let upload = self.serve(self.objects.upload(key)).await?;
+            Ok(Box::new(SimUpload { store: self.clone(), upload }) as _)
+        })
+    }
+
+    fn list<'a>(&'a self, prefix: &'a str) -> Pending<'a, Vec<Object>> {
+        self.serve(self.objects.list(prefix))
+    }
+
+    fn delete<'a>(&'a self, key: &'a str) -> Pending<'a, ()> {
+        self.serve(self.objects.delete(key))
+    }
+}
+
+impl Upload for SimUpload {
+    fn add(&mut self, part: Bytes) -> Pending<'_, ()> {
+        self.store.serve(self.upload.add(part))
+    }
+
+    fn finish(&mut self) -> Pending<'_, ()> {
+        self.store.serve(self.upload.finish())
+    }
+
+    fn abort(&mut self) -> Pending<'_, ()> {
+        self.store.serve(self.upload.abort())
+    }
+}
