@@ -168,5 +168,9 @@ async fn create_sends_the_condition_of_google() {
     let bucket = server.open("gs://b", &[("anonymous", "true")], &[]).unwrap();
     let created = bucket.create("k", Bytes::from("mine")).await;
     assert_eq!(created, Err(BucketError::Exists("k".to_owned())));
-    assert!(server.requests.lock()[0].contains("x-goog-if-generation-match: 0"));
+    let put = server.requests.lock()[0].clone();
+    assert!(
+        put.contains("x-goog-if-generation-match: 0") && !put.contains("authorization"),
+        "{put}"
+    );
 }

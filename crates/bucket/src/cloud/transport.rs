@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::{CONTENT_LENGTH, HOST, HeaderValue, USER_AGENT};
+use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, HOST, HeaderValue, USER_AGENT};
 use hyper::{Method, Uri};
 use hyper_util::rt::TokioIo;
 use kalda_net::{Net as _, SystemNet};
@@ -186,6 +186,10 @@ fn address(request: &mut HttpRequest) -> Result<String, AnyError> {
     let headers = request.headers_mut();
     headers.entry(HOST).or_insert(authority.try_into()?);
     headers.entry(USER_AGENT).or_insert(HeaderValue::from_static("kalda"));
+    // `object_store` sends Google an empty token with anonymous writes, which is an invalid login.
+    if headers.get(AUTHORIZATION).is_some_and(|login| login == "Bearer ") {
+        headers.remove(AUTHORIZATION);
+    }
     if is_write {
         // Stores require the header also for an empty body.
         headers.entry(CONTENT_LENGTH).or_insert(length.into());
