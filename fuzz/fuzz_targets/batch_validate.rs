@@ -9,7 +9,7 @@ use kalda_model::{LeaderEpoch, Offset};
 use kalda_records::compression::{compress, decompress};
 use kalda_records::{
     BATCH_OVERHEAD, BatchIter, BatchRules, BatchView, Compression, CompressionType, ControlType,
-    EndTxnMarker, LOG_OVERHEAD, RecordIter, TimestampType, ValidBatch, crc32c,
+    EndTxnMarker, ImportedBatches, LOG_OVERHEAD, RecordIter, TimestampType, ValidBatch, crc32c,
 };
 use libfuzzer_sys::fuzz_target;
 
@@ -99,6 +99,10 @@ fuzz_target!(|data: &[u8]| {
         repair(&mut bytes, repair_choice);
     }
     iterate(&bytes);
+    if let Ok(mut batches) = ImportedBatches::validate(&bytes, Offset(0), DECOMPRESSED_BYTES_MAX) {
+        let mut views = BatchIter::new(batches.stamped(LeaderEpoch(7)));
+        assert!(views.all(|view| view.is_ok_and(|view| view.is_intact())));
+    }
     let rules = rules(rules_choice);
     let Ok(mut batch) = ValidBatch::validate(&bytes, &rules) else { return };
     batch.stamp(Offset(42), LeaderEpoch(7));

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
-    AlterUserScramCredentialsResult, ScramCredentialUpsertion,
+    AlterUserScramCredentialsResult, RestoredScramCredential, ScramCredentialUpsertion,
 };
 use kalda_protocol::stored::metadata::{MetadataRecord, RemoveUserScramCredentialRecord};
 use kalda_security::sasl::ScramMechanism;
@@ -27,7 +27,9 @@ impl Controller<'_> {
             deletions.map(|it| ((&*it.name, it.mechanism), self.deletion(&it.name, it.mechanism)));
         let upsertions =
             request.upsertions.iter().map(|it| ((&*it.name, it.mechanism), upsertion(it)));
-        for (credential, decided) in deletions.chain(upsertions) {
+        let restored =
+            request.kalda_restored.iter().map(|it| ((&*it.name, it.mechanism), restoration(it)));
+        for (credential, decided) in deletions.chain(upsertions).chain(restored) {
             let is_first = !changes.contains_key(&credential);
             let twice = "A user credential cannot be altered twice in the same request";
             let twice = Err(Refusal::new(ErrorCode::DuplicateResource, twice));
@@ -71,6 +73,26 @@ impl Controller<'_> {
         }
         let record = RemoveUserScramCredentialRecord { name: name.to_owned(), mechanism };
         Ok(MetadataRecord::RemoveUserScramCredential(record))
+    }
+}
+
+/// A credential from a backup passes the checks of a new one, and its keys must be as long.
+fn restoration(saved: &RestoredScramCredential) -> Result<MetadataRecord, Refusal> {
+    let mut record = upsertion(&ScramCredentialUpsertion {
+        name: saved.name.clone(),
+        mechanism: saved.mechanism,
+        iterations: saved.iterations,
+        salt: saved.salt.clone(),
+        ..ScramCredentialUpsertion::default()
+    })?;
+    match &mut record {
+        MetadataRecord::UserScramCredential(new)
+            if [saved.stored_key.len(), saved.server_key.len()] == [new.stored_key.len(); 2] =>
+        {
+            (new.stored_key, new.server_key) = (saved.stored_key.clone(), saved.server_key.clone());
+            Ok(record)
+        }
+        _ => Err(Refusal::new(ErrorCode::UnacceptableCredential, "The keys have the wrong length")),
     }
 }
 

@@ -62,6 +62,8 @@ pub struct TransactionEnding {
     pub transaction_version: i16,
     /// Whether the transaction commits or aborts.
     pub commit: bool,
+    /// When that was decided. All markers get this timestamp, also from a later coordinator.
+    pub decided_ms: kalda_model::WallMs,
     /// The partitions of the transaction.
     pub partitions: TopicPartitions,
 }

@@ -78,6 +78,13 @@ pub struct EndTxnMarker {
 }
 
 impl EndTxnMarker {
+    /// The marker in a batch, if it has one.
+    #[must_use]
+    pub fn of(batch: &crate::BatchView<'_>) -> Option<Self> {
+        let record = batch.is_control().then(|| batch.records().next())??.ok()?;
+        Self::parse(record.key?, record.value?)
+    }
+
     /// Decodes a control record. `None` if it is not a transaction marker.
     #[must_use]
     pub fn parse(key: &[u8], value: &[u8]) -> Option<Self> {

@@ -5,6 +5,7 @@
 
 mod emptied;
 mod header;
+mod imported;
 mod message_set;
 mod record;
 mod varint;
@@ -22,6 +23,7 @@ pub use header::{
     BATCH_OVERHEAD, BatchHeader, BatchIter, BatchView, LOG_OVERHEAD, MAGIC_V2, MalformedBatch,
     NO_SEQUENCE, NO_TIMESTAMP, TimestampType, claimed_size, sequence_plus, stamp,
 };
+pub use imported::{IMPORT_STEP_MAX, ImportedBatches, InvalidImport};
 pub use message_set::{InvalidMessageSet, MessageFormat, from_message_set, to_message_set};
 pub use record::{HeaderIter, MalformedRecord, RecordHeader, RecordIter, RecordView};
 pub use validate::{BatchError, BatchFacts, BatchRules, RecordError, RecordFault, ValidBatch};

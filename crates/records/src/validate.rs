@@ -20,6 +20,7 @@ mod error;
 mod walk;
 
 pub use error::{BatchError, RecordError, RecordFault};
+pub(crate) use walk::walk_with_gaps;
 
 /// The rules for a batch: topic settings, request version and time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

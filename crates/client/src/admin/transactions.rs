@@ -214,7 +214,9 @@ impl Admin {
                 coordinator_epoch: abort.coordinator_epoch,
                 // Version 0 accepts the producer's current epoch; version 2 needs a higher one.
                 transaction_version: 0,
+                ..WritableTxnMarker::default()
             }],
+            ..WriteTxnMarkersRequest::default()
         };
         self.with_retries("abortTransaction", async || {
             let connection = self.leader_of(&abort.partition).await?;

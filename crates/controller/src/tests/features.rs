@@ -174,7 +174,8 @@ fn registered_brokers_get_producer_ids_and_no_id_twice() {
     let mut cluster = Cluster::with_brokers(1);
     let epoch = cluster.epoch(1);
     let mut allocate = |broker_epoch| {
-        let request = AllocateProducerIdsRequest { broker_id: 1, broker_epoch };
+        let request =
+            AllocateProducerIdsRequest { broker_id: 1, broker_epoch, ..Default::default() };
         let block = cluster.decide(|controller, _, _| controller.allocate_producer_ids(&request));
         (block.error_code, block.producer_id_start, block.producer_id_len)
     };

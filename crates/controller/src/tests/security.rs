@@ -85,6 +85,7 @@ fn credentials_are_set_and_removed() {
         let request = AlterUserScramCredentialsRequest {
             deletions: deleted.iter().map(deletion).collect(),
             upsertions: set.iter().map(upsertion).collect(),
+            ..Default::default()
         };
         let response = cluster.decide(|it, _, _| it.alter_scram_credentials(&request));
         let codes: Vec<_> = response.results.iter().map(|result| result.error_code).collect();

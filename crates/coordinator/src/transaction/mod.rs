@@ -164,6 +164,7 @@ impl TransactionShard {
             coordinator_epoch: self.coordinator_epoch,
             transaction_version: ended.version,
             commit: ended.state == State::PrepareCommit,
+            decided_ms: ended.last_update_ms,
             partitions: ended.partitions.clone(),
         }
     }

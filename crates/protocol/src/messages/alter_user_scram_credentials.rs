@@ -1,5 +1,7 @@
 //! AlterUserScramCredentials (key 51, versions 0, flexible from 0): sets and removes SCRAM
 //! credentials (KIP-554).
+//!
+//! Kalda adds a tagged field for the credentials in a backup. Apache Kafka skips it.
 
 use bytes::Bytes;
 
@@ -11,6 +13,19 @@ use crate::Message;
 pub struct AlterUserScramCredentialsRequest {
     pub deletions: Vec<ScramCredentialDeletion>,
     pub upsertions: Vec<ScramCredentialUpsertion>,
+    #[tag(10000)]
+    pub kalda_restored: Vec<RestoredScramCredential>,
+}
+
+/// A credential as a cluster stores it. The salted password cannot be derived from it.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct RestoredScramCredential {
+    pub name: String,
+    pub mechanism: i8,
+    pub iterations: i32,
+    pub salt: Bytes,
+    pub stored_key: Bytes,
+    pub server_key: Bytes,
 }
 
 /// One of [`AlterUserScramCredentialsRequest::deletions`].

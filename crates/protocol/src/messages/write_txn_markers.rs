@@ -1,5 +1,10 @@
 //! WriteTxnMarkers (key 27, versions 1–2, flexible from 1): writes the outcome of transactions into
 //! the logs they touched; sent by transaction coordinators to leaders (KIP-98).
+//!
+//! Kalda adds tagged fields for imports and for the time of a decision. Apache Kafka skips them.
+
+use bytes::Bytes;
+use kalda_model::Uuid;
 
 use crate::Message;
 
@@ -8,6 +13,32 @@ use crate::Message;
 #[message(key = 27, versions = 1..=2, flexible = 1.., response = WriteTxnMarkersResponse)]
 pub struct WriteTxnMarkersRequest {
     pub markers: Vec<WritableTxnMarker>,
+    #[tag(10000)]
+    pub kalda_imports: Vec<ImportPartition>,
+}
+
+/// Batches that keep the offsets, producers and markers of another log.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct ImportPartition {
+    pub topic_id: Uuid,
+    pub partition_index: i32,
+    /// The leader appends only if its log ends here.
+    pub log_end_offset: i64,
+    /// Whole batches. Without any, the request only learns where the log ends.
+    pub records: Bytes,
+    /// If it is above 0, the log starts here afterwards.
+    pub log_start_offset: i64,
+}
+
+/// The result of the [`ImportPartition`] at the same index.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct ImportResult {
+    pub error_code: i16,
+    pub error_message: Option<String>,
+    /// False if the log had another end offset.
+    pub is_appended: bool,
+    /// All records below it are committed.
+    pub log_end_offset: i64,
 }
 
 /// One of [`WriteTxnMarkersRequest::markers`].
@@ -22,6 +53,9 @@ pub struct WritableTxnMarker {
     #[versions(2..)]
     #[ignorable]
     pub transaction_version: i8,
+    /// When the coordinator decided, or 0. It becomes the timestamp of the marker.
+    #[tag(10000)]
+    pub kalda_decided_ms: i64,
 }
 
 /// One of [`WritableTxnMarker::topics`].
@@ -36,6 +70,8 @@ pub struct WritableTxnMarkerTopic {
 #[message(versions = 1..=2, flexible = 1..)]
 pub struct WriteTxnMarkersResponse {
     pub markers: Vec<WritableTxnMarkerResult>,
+    #[tag(10000)]
+    pub kalda_imports: Vec<ImportResult>,
 }
 
 /// One of [`WriteTxnMarkersResponse::markers`].

@@ -30,6 +30,42 @@ pub(super) fn walk(
     }
 }
 
+/// Checks the structure of a batch from which compaction may have removed records.
+pub(crate) fn walk_with_gaps(
+    view: &BatchView<'_>,
+    compression: Compression,
+    decompressed_bytes_max: usize,
+) -> Result<(), BatchError> {
+    match compression {
+        Compression::None => check_with_gaps(view, Plain { rest: view.payload(), at: 0 }),
+        codec => {
+            let stream = Decompressor::new(codec, view.payload(), decompressed_bytes_max)?;
+            check_with_gaps(view, Streamed::new(stream))
+        }
+    }
+}
+
+fn check_with_gaps(view: &BatchView<'_>, mut source: impl Source) -> Result<(), BatchError> {
+    let mut last_delta = -1;
+    for index in 0..view.count() {
+        let delta = match read_record(&mut source) {
+            Ok(Some(record)) => record.offset_delta,
+            Ok(None) | Err(Stop::End) => return Err(malformed(index)),
+            Err(Stop::Batch(error)) => return Err(error),
+        };
+        if delta <= last_delta || delta > view.last_offset_delta() {
+            let fault = RecordFault::OffsetDelta(delta);
+            return Err(BatchError::InvalidRecord(vec![RecordError { index, fault }]));
+        }
+        last_delta = delta;
+    }
+    match source.byte() {
+        Err(Stop::End) => Ok(()),
+        Ok(_) => Err(BatchError::TrailingBytes),
+        Err(Stop::Batch(error)) => Err(error),
+    }
+}
+
 /// Why a source has no next byte.
 enum Stop {
     /// It has ended.

@@ -117,6 +117,7 @@ async fn block(coordinators: &Arc<Coordinators>) -> Result<Range<i64>, ErrorCode
     let request = AllocateProducerIdsRequest {
         broker_id: coordinators.node.id.0,
         broker_epoch: coordinators.node.epoch().0,
+        ..AllocateProducerIdsRequest::default()
     };
     let result =
         coordinators.cluster.controller_channel.call(&coordinators.cluster, &request).await;

@@ -78,6 +78,7 @@ pub(crate) fn probe(
             let request = AlterUserScramCredentialsRequest {
                 deletions: if is_known { Vec::new() } else { vec![deletion] },
                 upsertions: if is_known { vec![upsertion] } else { Vec::new() },
+                ..Default::default()
             };
             let response = client.call(version, &request);
             response.results.iter().map(|result| result.error_code).collect()

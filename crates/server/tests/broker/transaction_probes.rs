@@ -208,7 +208,9 @@ impl Transactional {
                 }],
                 coordinator_epoch: 0,
                 transaction_version: 0,
+                ..WritableTxnMarker::default()
             }],
+            ..WriteTxnMarkersRequest::default()
         };
         let response = client.call(version, &request);
         let topics = response.markers.into_iter().flat_map(|marker| marker.topics);

@@ -32,6 +32,7 @@ pub(super) async fn deliver(
         producer_epoch: ending.producer_epoch,
         end: EndTxnMarker { committed: ending.commit, coordinator_epoch: ending.coordinator_epoch },
         transaction_version: ending.transaction_version,
+        decided_ms: Some(ending.decided_ms).filter(|decided| decided.0 > 0),
     };
     let mut left = ending.partitions.clone();
     let mut pause = RETRY;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_coordinator::TopicPartitions;
-use kalda_model::{BrokerId, ProducerEpoch, ProducerId};
+use kalda_model::{BrokerId, ProducerEpoch, ProducerId, WallMs};
 use kalda_partitions::hosted::{MarkerToAppend, ProduceWaits};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::write_txn_markers::{
@@ -28,6 +28,9 @@ pub(crate) struct Marker {
     pub(crate) producer_epoch: ProducerEpoch,
     pub(crate) end: EndTxnMarker,
     pub(crate) transaction_version: i16,
+    /// The timestamp of all markers of the transaction, so that a restore to a point in time takes all
+    /// of them or none. Apache Kafka's coordinators do not send it.
+    pub(crate) decided_ms: Option<WallMs>,
 }
 
 /// A marker for partitions with the same leader.
@@ -91,7 +94,7 @@ fn write_marker(
         producer_epoch: marker.producer_epoch,
         marker: marker.end,
         transaction_version: marker.transaction_version,
-        now_ms: coordinators.node.clock.wall_ms(),
+        now_ms: marker.decided_ms.unwrap_or_else(|| coordinators.node.clock.wall_ms()),
     };
     if topic == OFFSETS_TOPIC {
         let shard = coordinators.groups.shard(coordinators, index);
@@ -155,9 +158,10 @@ fn request(gathered: &[MarkersToWrite]) -> WriteTxnMarkersRequest {
             topics: topics.collect(),
             coordinator_epoch: marker.end.coordinator_epoch,
             transaction_version: i8::try_from(marker.transaction_version).unwrap_or(i8::MAX),
+            kalda_decided_ms: marker.decided_ms.map_or(0, |decided| decided.0),
         }
     });
-    WriteTxnMarkersRequest { markers: markers.collect() }
+    WriteTxnMarkersRequest { markers: markers.collect(), ..WriteTxnMarkersRequest::default() }
 }
 
 /// The results for the partitions of each request. A partition that is missing in the response gets

@@ -66,8 +66,8 @@ use kalda_protocol::messages::update_raft_voter::{
 };
 use kalda_protocol::messages::vote::{VoteRequest, VoteResponse};
 use kalda_protocol::messages::write_txn_markers::{
-    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
-    WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+    ImportResult, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
+    WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
 
@@ -242,7 +242,9 @@ impl Authorize for WriteTxnMarkersRequest {
                     })
                     .collect(),
             });
-            WriteTxnMarkersResponse { markers: markers.collect() }
+            let import = ImportResult { error_code: error.code(), ..ImportResult::default() };
+            let kalda_imports = vec![import; self.kalda_imports.len()];
+            WriteTxnMarkersResponse { markers: markers.collect(), kalda_imports }
         })
     }
 }
@@ -288,7 +290,10 @@ macro_rules! alter_configs {
             fn authorize(&mut self, access: &Access<'_>, _: &Image) -> Refused<Self::Response> {
                 let refused = take_refused(&mut self.resources, |resource| {
                     let (kind, name) = (resource.resource_type, &resource.resource_name);
-                    check_configs(access, Operation::AlterConfigs, kind, name)
+                    check_configs(access, Operation::AlterConfigs, kind, name)?;
+                    // With these settings, brokers send all records and the keys of users anywhere.
+                    let is_backup = resource.configs.iter().any(|it| it.name.trim().starts_with("backup."));
+                    if is_backup { access.cluster(Operation::Alter) } else { Ok(()) }
                 });
                 let refusals = refused.into_iter().flat_map(|(resource, error)| {
                     let one = Self { resources: vec![resource], ..self.clone() };

@@ -84,6 +84,7 @@ impl ControllerRequest for AlterUserScramCredentialsRequest {
     fn refused(&self, error: ErrorCode, message: &str) -> AlterUserScramCredentialsResponse {
         let deleted = self.deletions.iter().map(|it| &it.name);
         let users = deleted.chain(self.upsertions.iter().map(|it| &it.name));
+        let users = users.chain(self.kalda_restored.iter().map(|it| &it.name));
         let results = users.map(|user| AlterUserScramCredentialsResult {
             user: user.clone(),
             error_code: error.code(),

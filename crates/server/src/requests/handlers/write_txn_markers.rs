@@ -1,11 +1,13 @@
 //! WriteTxnMarkers (key 27, v1–2): writes the end markers of transactions to partitions that this
 //! broker leads. Coordinators send it, and operators to abort a hanging transaction (KIP-664). v2
 //! adds whether a marker has its own epoch (KIP-1228).
+//!
+//! Kalda adds [imports](super::import), which need the same rights.
 
 use std::collections::BTreeMap;
 
 use kalda_coordinator::TopicPartitions;
-use kalda_model::{ProducerEpoch, ProducerId};
+use kalda_model::{ProducerEpoch, ProducerId, WallMs};
 use kalda_protocol::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
@@ -23,7 +25,8 @@ impl Handle for WriteTxnMarkersRequest {
             .iter()
             .zip(written)
             .map(|(to_write, written)| result(to_write.marker.producer_id, written));
-        WriteTxnMarkersResponse { markers: results.collect() }
+        let kalda_imports = super::import::import(cx, &self.kalda_imports).await;
+        WriteTxnMarkersResponse { markers: results.collect(), kalda_imports }
     }
 }
 
@@ -38,6 +41,7 @@ fn marker(request: WritableTxnMarker) -> MarkersToWrite {
         // v1 does not have it: 0 has the weaker epoch check, so that an operator can end a hanging
         // transaction.
         transaction_version: i16::from(request.transaction_version),
+        decided_ms: (request.kalda_decided_ms > 0).then_some(WallMs(request.kalda_decided_ms)),
     };
     let mut partitions = TopicPartitions::new();
     for topic in request.topics {

@@ -198,6 +198,7 @@ fn a_marker_of_an_older_coordinator_is_refused() {
                 coordinator_epoch: rig.epoch(STATE_TOPIC).0 - 1,
             },
             transaction_version: 2,
+            decided_ms: None,
         };
         let partitions = TopicPartitions::from([("t".to_owned(), [0].into())]);
         let refused =

@@ -1,0 +1,112 @@
+//! Imports, which are a tagged field of WriteTxnMarkers: batches that keep the offsets, producers
+//! and markers of another log. See `docs/decisions/0039-backups-are-clients.md`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kalda_model::Offset;
+use kalda_partitions::hosted::{HostedPartition, Imported, ProduceWaits, Registered};
+use kalda_protocol::ErrorCode;
+use kalda_protocol::messages::write_txn_markers::{ImportPartition, ImportResult};
+use kalda_security::Operation;
+
+use crate::config::settings::InternalTopic;
+use crate::requests::dispatch::RequestContext;
+
+/// How long an import waits for the replicas: less than a client's `request.timeout.ms`.
+const WAIT: Duration = Duration::from_secs(10);
+
+type Outcome = Result<(Arc<HostedPartition>, Imported), Refusal>;
+
+struct Refusal(ErrorCode, Option<String>);
+
+impl From<ErrorCode> for Refusal {
+    fn from(error: ErrorCode) -> Self {
+        Self(error, None)
+    }
+}
+
+/// Returns a result for each partition, in their order, when its end offset is committed.
+pub(super) async fn import(cx: &RequestContext, wanted: &[ImportPartition]) -> Vec<ImportResult> {
+    let waits = ProduceWaits::default();
+    let appended = wanted.iter().enumerate().map(|(slot, it)| append(cx, it, &waits, slot));
+    let mut outcomes: Vec<Outcome> = appended.collect();
+    await_replicas(waits, &mut outcomes).await;
+    if wanted.iter().any(|it| it.log_start_offset > 0) {
+        move_log_starts(cx, wanted, &mut outcomes).await;
+    }
+    let results = outcomes.into_iter().map(|outcome| match outcome {
+        Ok((_, Imported { is_appended, end })) => {
+            ImportResult { is_appended, log_end_offset: end.0, ..ImportResult::default() }
+        }
+        Err(Refusal(error, error_message)) => {
+            ImportResult { error_code: error.code(), error_message, ..ImportResult::default() }
+        }
+    });
+    results.collect()
+}
+
+fn append(
+    cx: &RequestContext,
+    wanted: &ImportPartition,
+    waits: &ProduceWaits,
+    slot: usize,
+) -> Outcome {
+    let (node, index) = (&cx.broker.node, wanted.partition_index);
+    let image = node.image();
+    let topic = image.topics.by_id(wanted.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
+    cx.access().topic(Operation::Write, &topic.name)?;
+    // A coordinator would not replay the records.
+    if InternalTopic::named(&topic.name).is_some() {
+        return Err(ErrorCode::InvalidTopicException.into());
+    }
+    let hosted = cx.broker.replicas.partitions.find(topic.id, index);
+    let hosted = hosted.ok_or_else(|| node.why_not_hosted(topic, index))?;
+    let batches = hosted
+        .validate_import(&wanted.records, Offset(wanted.log_end_offset))
+        .map_err(|error| Refusal(ErrorCode::InvalidRecord, Some(error.to_string())))?;
+    // A later producer with this id could have its records dropped as duplicates.
+    let producer_id = batches.producer_id_max();
+    if producer_id.0 >= image.next_producer_id {
+        let text = format!("the producer id {producer_id} is not reserved in this cluster");
+        return Err(Refusal(ErrorCode::UnknownProducerId, Some(text)));
+    }
+    let imported = hosted.import(batches, node.clock.wall_ms(), waits, slot)?;
+    Ok((hosted, imported))
+}
+
+async fn move_log_starts(
+    cx: &RequestContext,
+    wanted: &[ImportPartition],
+    outcomes: &mut [Outcome],
+) {
+    let (node, waits) = (&cx.broker.node, ProduceWaits::default());
+    let image = node.image();
+    for (slot, (wanted, outcome)) in wanted.iter().zip(outcomes.iter_mut()).enumerate() {
+        let start = Offset(wanted.log_start_offset);
+        let Ok((hosted, Imported { is_appended: true, .. })) = outcome else { continue };
+        let moved = cx.access().topic(Operation::Delete, &hosted.topic);
+        let moved = moved
+            .and_then(|()| hosted.import_log_start(start, node.clock.wall_ms()))
+            .and_then(|()| hosted.await_log_start(start, &Registered(&image), &waits, slot));
+        if let Err(error) = moved {
+            *outcome = Err(error.into());
+        }
+    }
+    cx.broker.replicas.housekeeper.write_log_starts(node).await;
+    await_replicas(waits, outcomes).await;
+}
+
+async fn await_replicas(waits: ProduceWaits, outcomes: &mut [Outcome]) {
+    let Some(pending) = waits.into_pending() else { return };
+    if tokio::time::timeout(WAIT, pending.done()).await.is_err() {
+        pending.give_up();
+        // It is unknown which partitions are late. The client may repeat all of them.
+        for outcome in outcomes.iter_mut().filter(|outcome| outcome.is_ok()) {
+            *outcome = Err(ErrorCode::RequestTimedOut.into());
+        }
+    }
+    for (slot, error) in pending.failures() {
+        outcomes[slot] = Err(error.into());
+    }
+}
