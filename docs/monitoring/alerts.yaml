@@ -102,6 +102,13 @@ groups:
         annotations:
           summary: "Consumers with read_committed wait for a transaction that has no end"
           action: "`kalda transactions find-hanging --broker-id ID` names it, and `kalda transactions abort` ends it."
+      - alert: KaldaBackupFails
+        expr: kalda_backup_failed == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The scheduled backups of {{ $labels.instance }} fail"
+          action: "`kalda backup status` shows the cause."
       - alert: KaldaEventLoopBusy
         expr: rate(kalda_thread_cpu_seconds_total{thread=~"kalda-[0-9]+"}[5m]) > 0.9
         for: 10m

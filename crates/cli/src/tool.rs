@@ -3,11 +3,11 @@
 use kalda_tools::call::Call;
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::{
-    acls, balance, broker, broker_api_versions, client_metrics, cluster, cluster_file, configs,
-    console_consumer, console_producer, console_share_consumer, consume, consumer_groups,
+    acls, backup, balance, broker, broker_api_versions, client_metrics, cluster, cluster_file,
+    configs, console_consumer, console_producer, console_share_consumer, consume, consumer_groups,
     delegation_tokens, delete_records, doctor, dump_log, features, get_offsets, groups,
     leader_election, log_dirs, metadata_quorum, perf, produce, reassign_partitions,
-    replica_verification, secure, share_groups, stop, streams_groups, top, topic, topics,
+    replica_verification, restore, secure, share_groups, stop, streams_groups, top, topic, topics,
     transactions, users, verifiable,
 };
 
@@ -53,6 +53,8 @@ pub(crate) enum Tool {
     ReplicaVerification,
     Broker,
     Balance,
+    Backup,
+    Restore,
     BrokerApiVersions,
     Storage,
     Secure,
@@ -188,6 +190,8 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     ),
     (Tool::Broker, "broker", &[], "Move leaders or all replicas off a broker"),
     (Tool::Balance, "balance", &[], "Show how the cluster shares out disk, traffic and leaders"),
+    (Tool::Backup, "backup", &[], "Save a cluster in an object store, now or on a schedule"),
+    (Tool::Restore, "restore", &[], "Bring a backup back, with the same offsets"),
     (
         Tool::BrokerApiVersions,
         "broker-api-versions",
@@ -361,6 +365,8 @@ impl Tool {
             Self::ReplicaVerification => replica_verification::run(call),
             Self::Broker => broker::run(call),
             Self::Balance => balance::run(call),
+            Self::Backup => backup::run(call),
+            Self::Restore => restore::run(call),
             Self::BrokerApiVersions => broker_api_versions::run(call),
             Self::Storage => storage::run(call),
             Self::Secure => secure::run(call),

@@ -1,6 +1,7 @@
 //! The tools of the `kalda` binary that need no server. Each has a module with a function `run`.
 
 pub mod acls;
+pub mod backup;
 pub mod balance;
 pub mod broker;
 pub mod broker_api_versions;
@@ -38,6 +39,7 @@ pub mod progress;
 pub mod random_id;
 pub mod reassign_partitions;
 pub mod replica_verification;
+pub mod restore;
 #[cfg(feature = "authority")]
 pub mod secure;
 #[cfg(not(feature = "authority"))]

@@ -32,6 +32,8 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     // The node serves the console, which uses the cluster as a client.
     ("kalda-server", "kalda-console"),
     ("kalda-server", "kalda-http"),
+    // A broker makes scheduled backups as a client.
+    ("kalda-server", "kalda-backup"),
 ];
 
 /// Crates outside of the layers, with the workspace crates that they may use.
@@ -63,12 +65,24 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-client",
         ],
     ),
+    (
+        "kalda-backup",
+        &[
+            "kalda-model",
+            "kalda-env",
+            "kalda-bucket",
+            "kalda-records",
+            "kalda-protocol",
+            "kalda-client",
+        ],
+    ),
     ("kalda-http", &["kalda-model", "kalda-env", "kalda-client", "kalda-console"]),
     (
         "kalda-tools",
         &[
             "kalda-model",
             "kalda-env",
+            "kalda-backup",
             "kalda-bucket",
             "kalda-records",
             "kalda-protocol",

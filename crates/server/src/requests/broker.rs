@@ -17,6 +17,7 @@ use crate::coordinators::Coordinators;
 use crate::node::Node;
 use crate::node::watched::Watched;
 use crate::replicas::Replicas;
+use crate::requests::backup::Scheduled;
 use crate::requests::client_telemetry::ClientTelemetry;
 use crate::requests::connection::{Peer, RequestMemory};
 use crate::requests::console;
@@ -52,6 +53,7 @@ pub(crate) struct Broker {
     pub(crate) clients: Clients,
     /// The history and the alerts of this node.
     pub(crate) watch: Arc<Watch>,
+    pub(crate) backups: Scheduled,
     #[cfg(feature = "http")]
     pub(crate) registry: SchemaRegistry,
     warned_of_localhost: AtomicBool,
@@ -113,6 +115,7 @@ impl Broker {
         let replicas = Replicas::new(&cluster);
         Arc::new(Self {
             watch: console::watch(&node),
+            backups: Scheduled::default(),
             coordinators: Coordinators::new(&replicas),
             replicas,
             cluster,

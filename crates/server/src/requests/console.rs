@@ -68,6 +68,9 @@ pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, E
     if query.len() > QUERY_BYTES_MAX {
         return Ok(String::new());
     }
+    if let Some(query) = query.strip_prefix(kalda_backup::query::PREFIX) {
+        return Box::pin(super::backup::select(cx, query)).await;
+    }
     let Some(query) = NodeQuery::parse(query) else { return Ok(String::new()) };
     let access = cx.access();
     match &query {

@@ -1,6 +1,7 @@
 //! The requests of clients, from the connection through the gate to the handler.
 
 pub(crate) mod authorization;
+pub(crate) mod backup;
 pub(crate) mod broker;
 pub(crate) mod client_telemetry;
 pub(crate) mod connection;
@@ -13,7 +14,6 @@ pub(crate) mod handlers;
 pub(crate) mod http;
 pub(crate) mod message_sets;
 pub(crate) mod metrics;
-#[cfg(feature = "http")]
 mod peer_login;
 #[cfg(feature = "http")]
 pub(crate) mod registry;

@@ -1,5 +1,5 @@
-//! Opens a connection to another broker on which this node [acts for](ActingFor) a user. It ends with
-//! the bare stream, so the Kafka client that gets it never holds the credentials of the node.
+//! Logs in at another broker as this node, which may then act for a user. It ends with the bare
+//! stream, so the Kafka client that gets it never holds the credentials of the node.
 
 use std::future::poll_fn;
 use std::io::{self, Error, ErrorKind};
@@ -17,20 +17,20 @@ use kalda_security::sasl::{
 
 use crate::cluster::Cluster;
 use crate::cluster::peer::PeerListener;
+#[cfg(feature = "http")]
 use crate::cluster::security::ActingFor;
 
 /// Of both requests. Every broker with KRaft has it.
 const VERSION: i16 = 1;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-pub(super) async fn connect(
+/// Secures a new connection to the broker `host`, and logs in as this node.
+pub(super) async fn as_broker(
     cluster: &Cluster,
+    mut stream: Stream,
     host: &str,
-    port: u16,
-    user: &ActingFor,
 ) -> io::Result<Stream> {
     let security = cluster.peer_security.of(PeerListener::Brokers);
-    let mut stream = cluster.node.net.connect(host, port).await?;
     stream.set_nodelay()?;
     if let Some(tls) = &security.tls {
         let name = ClientSecurity::server_name(host).map_err(Error::other)?;
@@ -40,6 +40,19 @@ pub(super) async fn connect(
     if let Some((mechanism, credentials)) = &security.login {
         log_in(cluster, &stream, *mechanism, current(cluster, credentials).await?).await?;
     }
+    Ok(stream)
+}
+
+/// Opens a connection on which this node [acts for](ActingFor) a user.
+#[cfg(feature = "http")]
+pub(super) async fn connect(
+    cluster: &Cluster,
+    host: &str,
+    port: u16,
+    user: &ActingFor,
+) -> io::Result<Stream> {
+    let security = cluster.peer_security.of(PeerListener::Brokers);
+    let stream = as_broker(cluster, cluster.node.net.connect(host, port).await?, host).await?;
     // If both are anonymous and no rule looks at addresses, there is nothing to tell.
     let is_same =
         security.tls.is_none() && security.login.is_none() && user.principal.is_anonymous();

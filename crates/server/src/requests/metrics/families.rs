@@ -186,6 +186,10 @@ families! { ALL;
         "When the process started, in seconds since 1970.";
     CERTIFICATE_EXPIRY: Gauge "kalda_certificate_expiry_timestamp_seconds" ["listener"] "seconds",
         "When the certificate of the listener expires, in seconds since 1970.";
+    BACKUP_TIME: Gauge "kalda_backup_timestamp_seconds" [] "seconds",
+        "Time of the newest scheduled backup, in seconds since 1970. The broker that makes them reports it.";
+    BACKUP_FAILED: Gauge "kalda_backup_failed" [] "boolean",
+        "1 if the last scheduled backup of this broker has failed.";
 
     CLIENT_SERIES_REFUSED: Counter "kalda_refused_client_values_total" [] "values",
         "Values from clients that were dropped, because their metrics have more than a fifth of metrics.series.max series, or 2000 for one client.";

@@ -9,8 +9,9 @@ use kalda_partitions::Room;
 use rustix::process::{Resource, getrlimit};
 
 use super::families::{
-    CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE, DISK_OFFLINE, DISK_SHORT, DISK_TOTAL,
-    EARLY_DELETED, FLUSH_SECONDS, MEMORY, OPEN_FILES, OPEN_FILES_MAX, START_TIME, THREAD_SECONDS,
+    BACKUP_FAILED, BACKUP_TIME, CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE, DISK_OFFLINE,
+    DISK_SHORT, DISK_TOTAL, EARLY_DELETED, FLUSH_SECONDS, MEMORY, OPEN_FILES, OPEN_FILES_MAX,
+    START_TIME, THREAD_SECONDS,
 };
 use crate::node::Node;
 use crate::requests::broker::Broker;
@@ -33,6 +34,12 @@ pub(super) fn write(broker: &Broker, page: &mut Page) {
     page.family(&THREAD_SECONDS);
     for (name, threads) in threads() {
         page.value(&Labels::new([("thread", &*name)]), threads.seconds);
+    }
+    let backups = broker.backups.state();
+    page.single(&BACKUP_FAILED, backups.error.is_some());
+    page.family(&BACKUP_TIME);
+    if let Some(newest) = backups.newest {
+        page.value(&Labels::default(), newest.time_ms / 1000);
     }
     page.family(&CERTIFICATE_EXPIRY);
     for bound in &broker.cluster.listeners {

@@ -1,0 +1,326 @@
+//! What a cluster has beside its topics: settings, quotas, users, ACLs, and the offsets of share
+//! groups. A restore only adds. What the target has already stays as it is.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kalda_client::admin::{
+    Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, ConfigSource, PatternFilter,
+    QuotaEntity, QuotaMatch, QuotaPart, Quotas, ResourceType,
+};
+use kalda_client::{Admin, ErrorCode, Uuid};
+use kalda_protocol::messages::alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, RestoredScramCredential,
+};
+use kalda_protocol::stored::metadata::AccessControlEntryRecord;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{check, refuse};
+use crate::leaders::any_broker;
+use crate::manifest::Settings;
+use crate::patience::Patience;
+use crate::query::{Credential, Query};
+use crate::{Error, Notes, Result};
+
+const QUOTA_PARTS: [QuotaPart; 3] = [QuotaPart::User, QuotaPart::ClientId, QuotaPart::Ip];
+/// The most ACLs or credentials in one request. A controller limits the records of a decision.
+const CHANGES_MAX: usize = 5000;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct ClusterState {
+    /// The dynamic defaults of all brokers.
+    defaults: Settings,
+    group_settings: BTreeMap<String, Settings>,
+    client_metrics: BTreeMap<String, Settings>,
+    quotas: Vec<(BTreeMap<String, Option<String>>, Quotas)>,
+    pub(crate) credentials: Vec<Credential>,
+    pub(crate) acls: Vec<SavedAcl>,
+    /// Topic, partition and start offset, by group.
+    pub(crate) share_offsets: BTreeMap<String, Vec<(String, i32, i64)>>,
+}
+
+/// An ACL with the numbers of Kafka's protocol.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SavedAcl {
+    resource_type: i8,
+    resource_name: String,
+    pattern_type: i8,
+    principal: String,
+    host: String,
+    operation: i8,
+    permission_type: i8,
+}
+
+impl ClusterState {
+    pub(crate) async fn read(admin: &Admin, notes: Notes<'_>) -> Result<Self> {
+        let quotas = quotas(admin).await?;
+        let named = |entity: QuotaEntity| {
+            entity.into_iter().map(|(part, name)| (part.name().to_owned(), name)).collect()
+        };
+        Ok(Self {
+            defaults: own_settings(admin, &defaults(), notes).await?,
+            group_settings: settings_of_all(admin, ResourceType::Group, notes).await?,
+            client_metrics: settings_of_all(admin, ResourceType::ClientMetrics, notes).await?,
+            quotas: quotas.into_iter().map(|(entity, quotas)| (named(entity), quotas)).collect(),
+            credentials: credentials(admin, notes).await?,
+            acls: acls(admin).await?.unwrap_or_default().iter().map(SavedAcl::of).collect(),
+            share_offsets: share_offsets(admin).await?,
+        })
+    }
+
+    pub(crate) async fn restore_settings(&self, admin: &Admin, notes: Notes<'_>) -> Result<()> {
+        let of_kind = |kind, all: &BTreeMap<String, Settings>| -> Vec<_> {
+            let resource = |name: &String| ConfigResource { kind, name: name.clone() };
+            all.iter().map(|(name, settings)| (resource(name), settings.clone())).collect()
+        };
+        let mut of_brokers = self.defaults.clone();
+        // The target must not write to the place of the source's backups.
+        of_brokers.retain(|name, _| !name.starts_with("backup."));
+        let all = [
+            vec![(defaults(), of_brokers)],
+            of_kind(ResourceType::Group, &self.group_settings),
+            of_kind(ResourceType::ClientMetrics, &self.client_metrics),
+        ];
+        for (resource, mut settings) in all.concat() {
+            let existing = own_settings(admin, &resource, &|_| {}).await?;
+            settings.retain(|name, value| {
+                if existing.get(name).is_some_and(|kept| kept != value) {
+                    notes(format!(
+                        "{name} keeps its value in this cluster; the backup has {value}."
+                    ));
+                }
+                !existing.contains_key(name)
+            });
+            set(admin, &resource, &settings).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn restore_quotas(&self, admin: &Admin) -> Result<()> {
+        let existing = quotas(admin).await?;
+        for (named, quotas) in &self.quotas {
+            let part = |part: QuotaPart| Some((part, named.get(part.name())?.clone()));
+            let entity: QuotaEntity = QUOTA_PARTS.into_iter().filter_map(part).collect();
+            let is_new = |name: &str| existing.get(&entity).is_none_or(|it| !it.contains_key(name));
+            let new = quotas.iter().filter(|(name, _)| is_new(name));
+            let changes: Vec<_> = new.map(|(name, value)| (name.clone(), Some(*value))).collect();
+            if !changes.is_empty() {
+                admin
+                    .alter_client_quotas(&entity, &changes)
+                    .await
+                    .map_err(Error::about("quotas"))?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn restore_users(&self, admin: &Admin, notes: Notes<'_>) -> Result<()> {
+        let existing =
+            admin.describe_scram_credentials(None).await.map_err(Error::about("users"))?;
+        let mut new = Vec::new();
+        for saved in &self.credentials {
+            if existing.iter().any(|user| user.name == saved.name) {
+                notes(format!("The user {} exists and keeps its password.", saved.name));
+                continue;
+            }
+            let decode = |text: &str| STANDARD.decode(text).unwrap_or_default().into();
+            new.push(RestoredScramCredential {
+                name: saved.name.clone(),
+                mechanism: saved.mechanism,
+                iterations: saved.iterations,
+                salt: decode(&saved.salt),
+                stored_key: decode(&saved.stored_key),
+                server_key: decode(&saved.server_key),
+            });
+        }
+        for some in new.chunks(CHANGES_MAX) {
+            let request = AlterUserScramCredentialsRequest {
+                kalda_restored: some.to_vec(),
+                ..Default::default()
+            };
+            Patience::default().repeat(|| send_credentials(admin, &request)).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn restore_acls(&self, admin: &Admin) -> Result<()> {
+        let acls: Vec<Acl> = self.acls.iter().map(SavedAcl::acl).collect::<Result<_>>()?;
+        for some in acls.chunks(CHANGES_MAX) {
+            admin.create_acls(some).await.map_err(Error::about("ACLs"))?;
+        }
+        Ok(())
+    }
+}
+
+impl SavedAcl {
+    fn of(acl: &Acl) -> Self {
+        let record = acl.to_record(Uuid::default());
+        Self {
+            resource_type: record.resource_type,
+            resource_name: record.resource_name,
+            pattern_type: record.pattern_type,
+            principal: record.principal,
+            host: record.host,
+            operation: record.operation,
+            permission_type: record.permission_type,
+        }
+    }
+
+    fn acl(&self) -> Result<Acl> {
+        let record = AccessControlEntryRecord {
+            id: Uuid::default(),
+            resource_type: self.resource_type,
+            resource_name: self.resource_name.clone(),
+            pattern_type: self.pattern_type,
+            principal: self.principal.clone(),
+            host: self.host.clone(),
+            operation: self.operation,
+            permission_type: self.permission_type,
+        };
+        Acl::from_record(&record).or_else(|error| refuse(format!("an ACL is not valid: {error}")))
+    }
+}
+
+/// All ACLs, or `None` if the cluster has no authorizer.
+pub(crate) async fn acls(admin: &Admin) -> Result<Option<Vec<Acl>>> {
+    let all = AclFilter {
+        resource: None,
+        name: None,
+        pattern: PatternFilter::Any,
+        principal: None,
+        host: None,
+        operation: None,
+        permission: None,
+    };
+    match admin.describe_acls(&all).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(None),
+        described => described.map(Some).map_err(Error::about("ACLs")),
+    }
+}
+
+pub(crate) async fn set(
+    admin: &Admin,
+    resource: &ConfigResource,
+    settings: &Settings,
+) -> Result<()> {
+    let change = |(name, value): (&String, &String)| ConfigChange {
+        name: name.clone(),
+        value: Some(value.clone()),
+        op: AlterOp::Set,
+    };
+    let changes: Vec<_> = settings.iter().map(change).collect();
+    if changes.is_empty() {
+        return Ok(());
+    }
+    admin.alter_configs(resource, &changes).await.map_err(Error::about(subject(resource)))
+}
+
+async fn send_credentials(admin: &Admin, request: &AlterUserScramCredentialsRequest) -> Result<()> {
+    let response = any_broker(admin).await?.call(request).await?;
+    if response.results.is_empty() {
+        return refuse(
+            "users can be restored only if all nodes run this release of Kalda or a later one",
+        );
+    }
+    for result in response.results {
+        check(result.error_code, result.error_message).map_err(Error::about(&result.user))?;
+    }
+    Ok(())
+}
+
+fn defaults() -> ConfigResource {
+    ConfigResource { kind: ResourceType::Broker, name: String::new() }
+}
+
+fn subject(resource: &ConfigResource) -> String {
+    format!(
+        "the settings of {}",
+        if resource.name.is_empty() { "all brokers" } else { &resource.name }
+    )
+}
+
+async fn own_settings(
+    admin: &Admin,
+    resource: &ConfigResource,
+    notes: Notes<'_>,
+) -> Result<Settings> {
+    let entries =
+        admin.describe_configs(resource).await.map_err(Error::about(subject(resource)))?;
+    let mut settings = Settings::new();
+    for entry in entries {
+        use ConfigSource::{ClientMetrics, DynamicDefaultBroker, Group};
+        let is_own = match resource.kind {
+            ResourceType::Broker => entry.source == DynamicDefaultBroker,
+            _ => matches!(entry.source, Group | ClientMetrics),
+        };
+        match entry.value.filter(|_| !entry.is_sensitive) {
+            Some(value) if is_own => drop(settings.insert(entry.name, value)),
+            None if is_own => {
+                notes(format!("The setting {} is secret and is not saved.", entry.name))
+            }
+            _ => {}
+        }
+    }
+    Ok(settings)
+}
+
+async fn settings_of_all(
+    admin: &Admin,
+    kind: ResourceType,
+    notes: Notes<'_>,
+) -> Result<BTreeMap<String, Settings>> {
+    let resources = match admin.list_config_resources(kind).await {
+        // Apache Kafka lists them from 4.1 on.
+        Err(
+            kalda_client::Error::UnsupportedApi { .. } | kalda_client::Error::InvalidArgument(_),
+        ) => Vec::new(),
+        Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => Vec::new(),
+        listed => listed.map_err(Error::about("settings"))?,
+    };
+    let mut all = BTreeMap::new();
+    for resource in resources {
+        all.insert(resource.name.clone(), own_settings(admin, &resource, notes).await?);
+    }
+    Ok(all)
+}
+
+async fn quotas(admin: &Admin) -> Result<BTreeMap<QuotaEntity, Quotas>> {
+    use QuotaPart::{ClientId, Ip, User};
+    let mut all = BTreeMap::new();
+    for parts in [&[User][..], &[ClientId], &[User, ClientId], &[Ip]] {
+        let parts: Vec<_> = parts.iter().map(|part| (*part, QuotaMatch::Any)).collect();
+        all.extend(admin.describe_client_quotas(&parts).await.map_err(Error::about("quotas"))?);
+    }
+    Ok(all)
+}
+
+async fn credentials(admin: &Admin, notes: Notes<'_>) -> Result<Vec<Credential>> {
+    let users = admin.describe_scram_credentials(None).await.map_err(Error::about("users"))?;
+    if users.is_empty() {
+        return Ok(Vec::new());
+    }
+    let saved = Query::Credentials.ask_any(admin).await?;
+    if saved.is_none() {
+        let names: Vec<_> = users.into_iter().map(|user| user.name).collect();
+        notes(format!("No broker shows the keys of users. Not saved: {}.", names.join(", ")));
+    }
+    Ok(saved.unwrap_or_default())
+}
+
+async fn share_offsets(admin: &Admin) -> Result<BTreeMap<String, Vec<(String, i32, i64)>>> {
+    let mut all = BTreeMap::new();
+    let groups = admin.list_groups().await.map_err(Error::about("groups"))?;
+    for group in groups.into_iter().filter(|it| it.group_type.eq_ignore_ascii_case("share")) {
+        let listed = match admin.list_share_group_offsets(&group.group_id).await {
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => continue,
+            listed => listed.map_err(Error::about(&group.group_id))?,
+        };
+        let offsets = listed.into_iter().filter_map(|it| {
+            let start = it.start_offset.filter(|start| *start >= 0)?;
+            Some((it.partition.topic.to_string(), it.partition.partition, start))
+        });
+        all.insert(group.group_id, offsets.collect());
+    }
+    Ok(all)
+}

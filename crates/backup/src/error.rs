@@ -1,0 +1,65 @@
+//! Why a backup or a restore failed.
+
+use kalda_bucket::BucketError;
+
+/// Why a backup or a restore failed. After any error, it can be started again.
+#[derive(Clone, PartialEq, Debug, thiserror::Error)]
+pub enum Error {
+    /// The object store failed for longer than the patience lasts, or refuses.
+    #[error(transparent)]
+    Store(#[from] BucketError),
+    /// The cluster failed for longer than the patience lasts, or refuses.
+    #[error(transparent)]
+    Cluster(#[from] kalda_client::Error),
+    /// An object is not what was written.
+    #[error("the object {object} is damaged: {problem}")]
+    Damaged {
+        /// Its key.
+        object: String,
+        /// What is wrong with it.
+        problem: String,
+    },
+    /// The operator must change something. The text says what.
+    #[error("{0}")]
+    Refused(String),
+}
+
+impl Error {
+    pub(crate) fn damaged(object: &str, problem: impl ToString) -> Self {
+        Self::Damaged { object: object.to_owned(), problem: problem.to_string() }
+    }
+
+    pub(crate) fn is_retriable(&self) -> bool {
+        match self {
+            Self::Store(error) => matches!(error, BucketError::Unavailable(_)),
+            Self::Cluster(error) => error.is_retriable(),
+            Self::Damaged { .. } | Self::Refused(_) => false,
+        }
+    }
+
+    /// Names what an error of the cluster is about.
+    pub(crate) fn about(
+        subject: impl std::fmt::Display,
+    ) -> impl FnOnce(kalda_client::Error) -> Self {
+        move |error| match error {
+            kalda_client::Error::Api { code, message } => {
+                kalda_client::Error::Api { code, message: format!("{subject}: {message}") }.into()
+            }
+            other => other.into(),
+        }
+    }
+}
+
+pub(crate) fn refuse<T>(text: impl Into<String>) -> crate::Result<T> {
+    Err(Error::Refused(text.into()))
+}
+
+/// An error that may pass.
+pub(crate) fn waiting_for(what: impl std::fmt::Display) -> Error {
+    kalda_client::Error::Timeout(format!("Timed out waiting for {what}")).into()
+}
+
+/// `Err` if a response has an error code.
+pub(crate) fn check(code: i16, message: Option<String>) -> kalda_client::Result<()> {
+    kalda_client::Error::from_code(code, message).map_or(Ok(()), Err)
+}

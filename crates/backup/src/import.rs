@@ -1,0 +1,217 @@
+//! Appends batches to a partition so that they keep their offsets.
+//!
+//! Every request names the end that the log must have. If the log has another end, because a
+//! response was lost or an earlier attempt got that far, the import finds the batch that ends there
+//! and compares it with the leader's. So it never doubles a batch, and never continues a log that
+//! another client has written to.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kalda_client::{Connection, ErrorCode, Offset, TopicPartition, Uuid};
+use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use kalda_protocol::messages::write_txn_markers::{
+    ImportPartition, ImportResult, WriteTxnMarkersRequest,
+};
+use kalda_records::{BatchBuilder, BatchOptions, BatchView, IMPORT_STEP_MAX};
+
+use crate::error::{check, refuse, waiting_for};
+use crate::leaders::Leaders;
+use crate::patience::Patience;
+use crate::{Error, Result};
+
+/// The size of a request. The leader validates it on an event loop.
+const REQUEST_BYTES: usize = 2 * 1024 * 1024;
+
+pub(crate) struct Import {
+    leaders: Arc<Leaders>,
+    name: TopicPartition,
+    topic_id: Uuid,
+    /// The offset after the last batch that was pushed.
+    next: i64,
+    /// The log end offset of the leader.
+    log_end: i64,
+    /// Whether the log is known to end with a batch of this import.
+    is_own: bool,
+    pending: Vec<Bytes>,
+    pending_bytes: usize,
+}
+
+impl Import {
+    pub(crate) fn new(leaders: &Arc<Leaders>, name: TopicPartition, topic_id: Uuid) -> Self {
+        let (leaders, pending) = (Arc::clone(leaders), Vec::new());
+        Self {
+            leaders,
+            name,
+            topic_id,
+            next: 0,
+            log_end: 0,
+            is_own: true,
+            pending,
+            pending_bytes: 0,
+        }
+    }
+
+    /// Learns how far an earlier attempt got.
+    pub(crate) async fn resume(&mut self) -> Result<()> {
+        self.flush(0).await
+    }
+
+    /// Skips batches up to `end` if the log has them and at least one more. Returns whether it did.
+    pub(crate) fn skip_to(&mut self, end: i64) -> bool {
+        let is_there = end < self.log_end;
+        if is_there {
+            self.next = self.next.max(end);
+        }
+        is_there
+    }
+
+    /// Adds a whole batch with higher offsets than the last.
+    pub(crate) async fn push(&mut self, batch: Bytes) -> Result<()> {
+        let view = view(&batch);
+        let (base, next) = (view.base_offset().0, view.next_offset().0);
+        while next - self.next >= IMPORT_STEP_MAX && self.next < base {
+            self.add(empty_batch((self.next + IMPORT_STEP_MAX / 2).min(base - 1))).await?;
+        }
+        self.add(batch).await
+    }
+
+    /// Gives the log its start offset, and an end offset of at least `end`. Returns the end offset.
+    pub(crate) async fn finish(mut self, start: i64, end: i64) -> Result<i64> {
+        if self.next < end.max(start) {
+            self.push(empty_batch(end.max(start) - 1)).await?;
+        }
+        self.flush(start).await?;
+        if self.is_own && self.log_end == self.next { Ok(self.next) } else { self.foreign() }
+    }
+
+    async fn add(&mut self, batch: Bytes) -> Result<()> {
+        self.next = view(&batch).next_offset().0;
+        self.pending_bytes += batch.len();
+        self.pending.push(batch);
+        if self.pending_bytes >= REQUEST_BYTES { self.flush(0).await } else { Ok(()) }
+    }
+
+    /// Returns when the pending batches are committed, or are below the end of the log.
+    async fn flush(&mut self, log_start_offset: i64) -> Result<()> {
+        let mut pending = std::mem::take(&mut self.pending);
+        self.pending_bytes = 0;
+        loop {
+            let there =
+                pending.partition_point(|batch| view(batch).next_offset().0 <= self.log_end);
+            if let Some(last) = pending[..there].last().filter(|_| !self.is_own)
+                && view(last).next_offset().0 == self.log_end
+            {
+                self.is_own = Patience::default().repeat(|| self.is_in_log(last)).await?;
+            }
+            pending.drain(..there);
+            match (self.is_own, self.next < self.log_end) {
+                (false, true) => return Ok(()),
+                (false, false) => return self.foreign(),
+                (true, _) => {}
+            }
+            let (topic_id, partition_index) = (self.topic_id, self.name.partition);
+            let (log_end_offset, records) = (self.log_end, pending.concat().into());
+            let import = ImportPartition {
+                topic_id,
+                partition_index,
+                log_end_offset,
+                records,
+                log_start_offset,
+            };
+            let request =
+                WriteTxnMarkersRequest { kalda_imports: vec![import], ..Default::default() };
+            let result = Patience::default().repeat(|| self.send(&request)).await?;
+            if result.log_end_offset < self.log_end {
+                return refuse(format!(
+                    "{} has lost records during the restore; start it again",
+                    self.name
+                ));
+            }
+            (self.log_end, self.is_own) = (result.log_end_offset, result.is_appended);
+            if result.is_appended {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn send(&self, request: &WriteTxnMarkersRequest) -> Result<ImportResult> {
+        let attempt = async {
+            let Some(result) = self.leader().await?.call(request).await?.kalda_imports.pop() else {
+                return refuse(format!(
+                    "the leader of {} cannot import records: it runs Apache Kafka or an earlier release",
+                    self.name
+                ));
+            };
+            // The leader may not have seen the reservation yet.
+            if result.error_code == ErrorCode::UnknownProducerId.code() {
+                return Err(waiting_for(format!(
+                    "the leader of {} to reserve producer ids",
+                    self.name
+                )));
+            }
+            check(result.error_code, result.error_message.clone())
+                .map_err(Error::about(&self.name))?;
+            Ok(result)
+        };
+        self.refreshing(attempt.await).await
+    }
+
+    async fn is_in_log(&self, batch: &Bytes) -> Result<bool> {
+        let own = view(batch);
+        let partition = FetchPartition {
+            partition: self.name.partition,
+            fetch_offset: own.last_offset().0,
+            partition_max_bytes: 1,
+            ..FetchPartition::default()
+        };
+        let (topic, topic_id) = (self.name.topic.to_string(), self.topic_id);
+        let topics = vec![FetchTopic { topic, topic_id, partitions: vec![partition] }];
+        let request =
+            FetchRequest { topics, max_wait_ms: 2000, min_bytes: 1, ..FetchRequest::default() };
+        let attempt = async {
+            let response = self.leader().await?.call(&request).await?;
+            let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+            let data = data.ok_or_else(|| waiting_for(&self.name))?;
+            // The log has its start offset already, or retention has removed all of it.
+            if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+                return Ok(true);
+            }
+            check(data.error_code, None).map_err(Error::about(&self.name))?;
+            let records = data.records.unwrap_or_default();
+            let found = BatchView::new(&records).map_err(|_| waiting_for(&self.name))?;
+            Ok((found.base_offset(), found.crc()) == (own.base_offset(), own.crc()))
+        };
+        self.refreshing(attempt.await).await
+    }
+
+    async fn leader(&self) -> Result<Arc<Connection>> {
+        let leader = self.leaders.of(self.topic_id, self.name.partition);
+        let leader = leader.ok_or_else(|| waiting_for(format!("a leader of {}", self.name)))?;
+        Ok(self.leaders.admin.connection(leader).await?)
+    }
+
+    async fn refreshing<T>(&self, result: Result<T>) -> Result<T> {
+        if result.as_ref().is_err_and(Error::is_retriable) {
+            self.leaders.refresh().await?;
+        }
+        result
+    }
+
+    fn foreign<T>(&self) -> Result<T> {
+        refuse(format!(
+            "a client has written to {} during the restore: stop it, delete the topic, and restore again",
+            self.name
+        ))
+    }
+}
+
+/// A batch without records, as compaction leaves them. It makes a log end after `offset`.
+fn empty_batch(offset: i64) -> Bytes {
+    let options = BatchOptions { base_offset: Offset(offset), ..BatchOptions::default() };
+    BatchBuilder::new(options).build().expect("nothing is compressed")
+}
+
+fn view(batch: &Bytes) -> BatchView<'_> {
+    BatchView::new(batch).expect("callers push whole batches")
+}

@@ -1,0 +1,88 @@
+//! The leaders of partitions, for requests that the client has no method for.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kalda_client::admin::TopicDescription;
+use kalda_client::{Admin, BrokerId, Connection, OffsetSpec, TopicPartition, Uuid};
+use kalda_env::{OsRng, Rng as _};
+use parking_lot::Mutex;
+
+use crate::error::waiting_for;
+use crate::patience::Patience;
+use crate::{Error, Result};
+
+pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
+
+#[derive(Debug)]
+pub(crate) struct Leaders {
+    pub(crate) admin: Admin,
+    known: Mutex<BTreeMap<(Uuid, i32), Option<i32>>>,
+}
+
+impl Leaders {
+    pub(crate) fn new(admin: &Admin) -> Self {
+        Self { admin: admin.clone(), known: Mutex::default() }
+    }
+
+    /// Reads the metadata of all topics.
+    pub(crate) async fn refresh(&self) -> Result<Vec<TopicDescription>> {
+        let topics = self.admin.describe_all_topics().await?;
+        let leaders = topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|partition| ((topic.id, partition.index), partition.leader))
+        });
+        *self.known.lock() = leaders.collect();
+        Ok(topics)
+    }
+
+    pub(crate) fn of(&self, topic: Uuid, index: i32) -> Option<BrokerId> {
+        self.known.lock().get(&(topic, index)).copied().flatten().map(BrokerId)
+    }
+
+    pub(crate) fn exists(&self, topic: Uuid) -> bool {
+        self.known.lock().contains_key(&(topic, 0))
+    }
+
+    /// An offset of each partition. Leaves out topics that are deleted meanwhile.
+    pub(crate) async fn offsets(
+        &self,
+        topics: &[&TopicDescription],
+        spec: OffsetSpec,
+    ) -> Result<Offsets> {
+        let mut patience = Patience::default();
+        loop {
+            let existing = topics.iter().filter(|topic| self.exists(topic.id));
+            let wanted = existing.flat_map(|topic| {
+                let named = |index| (TopicPartition::new(topic.name.as_str(), index), spec);
+                topic.partitions.iter().map(move |partition| named(partition.index))
+            });
+            match self.list(wanted.collect()).await {
+                Ok(offsets) => return Ok(offsets),
+                Err(error) => patience.after(error).await?,
+            }
+            self.refresh().await?;
+        }
+    }
+
+    pub(crate) async fn list(
+        &self,
+        wanted: BTreeMap<TopicPartition, OffsetSpec>,
+    ) -> Result<Offsets> {
+        let mut offsets = Offsets::new();
+        if wanted.is_empty() {
+            return Ok(offsets);
+        }
+        for (partition, listed) in self.admin.list_offsets(&wanted).await? {
+            let offset = listed.map_err(Error::about(&partition))?.offset;
+            offsets.insert(partition, offset.map_or(0, |offset| offset.0));
+        }
+        Ok(offsets)
+    }
+}
+
+/// A connection to a broker that runs. Each call may choose another one.
+pub(crate) async fn any_broker(admin: &Admin) -> Result<Arc<Connection>> {
+    let nodes = admin.nodes().await?;
+    let chosen = nodes.get(OsRng.below(nodes.len().max(1) as u64) as usize);
+    Ok(admin.connection(chosen.ok_or_else(|| waiting_for("a broker"))?.id).await?)
+}

@@ -1,0 +1,33 @@
+//! Backups of a running cluster in an object store, and their restore with the same offsets.
+//!
+//! The tools and the brokers' schedule call this crate. It is a client of the cluster, and never
+//! reads a log directory. See `docs/decisions/0039-backups-are-clients.md`.
+
+mod cluster_state;
+mod error;
+mod import;
+mod keep;
+mod leaders;
+mod manifest;
+mod patience;
+pub mod query;
+mod repository;
+mod restore;
+mod save;
+mod seal;
+mod topic_settings;
+mod verify;
+
+pub use error::Error;
+pub use keep::{Keep, duration_ms};
+pub use manifest::Summary;
+pub use repository::Repository;
+pub use restore::{Part, Point, RestoreOptions, Restored, restore};
+pub use save::{SaveOptions, save};
+pub use seal::Key;
+pub use verify::{Verified, verify};
+
+/// Receives lines for the operator: what is left out, or differs from the source.
+pub type Notes<'a> = &'a (dyn Fn(String) + Sync);
+
+type Result<T> = std::result::Result<T, Error>;

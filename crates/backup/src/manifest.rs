@@ -1,0 +1,124 @@
+//! What a backup consists of. These types are stored as JSON: a new field needs a default.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster_state::ClusterState;
+
+/// Its records are the offsets of all groups.
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// Producer ids are listed in blocks of this size.
+pub(crate) const PRODUCER_BLOCK: i64 = 1000;
+
+pub(crate) type Settings = BTreeMap<String, String>;
+
+/// The figures of a backup.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Summary {
+    /// The backups at one place are numbered from 1.
+    pub number: u64,
+    /// The backup has all that was acknowledged before this time, in milliseconds since 1970.
+    pub time_ms: i64,
+    /// The number of topics.
+    pub topics: usize,
+    /// The stored size of its records, with those that it shares with other backups.
+    pub bytes: u64,
+    /// The part of that size that it has added.
+    pub new_bytes: u64,
+}
+
+/// A whole backup. It names all its records, so it needs no other manifest.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Manifest {
+    pub(crate) summary: Summary,
+    pub(crate) topics: Vec<Topic>,
+    pub(crate) state: ClusterState,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Topic {
+    pub(crate) name: String,
+    pub(crate) id: String,
+    pub(crate) replication_factor: usize,
+    /// What is set on the topic.
+    pub(crate) settings: Settings,
+    /// The values in effect of the settings that decide which records stay.
+    pub(crate) effective: Settings,
+    pub(crate) partitions: Vec<Partition>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Partition {
+    /// The log start offset.
+    pub(crate) start: i64,
+    /// The high watermark before the time of the backup.
+    pub(crate) certain: i64,
+    /// The offset after the saved records.
+    pub(crate) end: i64,
+    /// The leader epoch of the last batch, with which the leader finds a truncation.
+    pub(crate) last_epoch: Option<i32>,
+    /// The time of the last backup that read the partition.
+    pub(crate) read_ms: i64,
+    /// The stored size when the partition was last read from its start.
+    pub(crate) whole_bytes: u64,
+    pub(crate) pieces: Vec<Piece>,
+}
+
+/// Consecutive batches of one partition, as the leader sent them.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Piece {
+    pub(crate) pack: Pack,
+    /// The position and the length in the pack.
+    pub(crate) at: u64,
+    pub(crate) len: u64,
+    /// The first offset, and the offset after the last.
+    pub(crate) first: i64,
+    pub(crate) end: i64,
+    /// The timestamp of the first batch.
+    pub(crate) first_ms: i64,
+    /// The lowest timestamp of a transaction marker.
+    pub(crate) marker_ms: Option<i64>,
+    pub(crate) has_transactions: bool,
+    /// The producer ids, divided by [`PRODUCER_BLOCK`].
+    pub(crate) producers: BTreeSet<i64>,
+}
+
+/// An object with pieces of any partitions: the backup that wrote it, and a random number.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Pack(pub(crate) u64, pub(crate) u64);
+
+impl Manifest {
+    pub(crate) fn pieces(&self) -> impl Iterator<Item = &Piece> {
+        self.topics.iter().flat_map(|topic| &topic.partitions).flat_map(|it| &it.pieces)
+    }
+}
+
+impl Topic {
+    pub(crate) fn is_compacted(&self) -> bool {
+        self.effective.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    }
+
+    pub(crate) fn number(&self, setting: &str) -> Option<i64> {
+        self.effective.get(setting)?.trim().parse().ok()
+    }
+}
+
+impl Partition {
+    pub(crate) fn bytes(&self) -> u64 {
+        self.pieces.iter().map(|piece| piece.len).sum()
+    }
+}
+
+impl Pack {
+    pub(crate) fn key(self) -> String {
+        format!("records/{:010}/{:016x}", self.0, self.1)
+    }
+}
+
+impl Piece {
+    /// The place for which it is sealed.
+    pub(crate) fn place(&self) -> String {
+        format!("{} at {}", self.pack.key(), self.at)
+    }
+}

@@ -1,0 +1,59 @@
+//! Waits out failures that may pass: an election, a restart, a store that throttles.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::{Error, Result};
+
+/// How long work may make no progress.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub(crate) struct Patience {
+    limit: Duration,
+    first_failure: Option<Instant>,
+}
+
+impl Patience {
+    pub(crate) fn new(limit: Duration) -> Self {
+        Self { limit, first_failure: None }
+    }
+
+    /// Returns when the caller should try again, or returns the error.
+    pub(crate) async fn after(&mut self, error: impl Into<Error>) -> Result<()> {
+        let (error, waited) =
+            (error.into(), self.first_failure.get_or_insert_with(Instant::now).elapsed());
+        if !error.is_retriable() || waited >= self.limit {
+            return Err(error);
+        }
+        sleep((waited / 2).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        Ok(())
+    }
+
+    pub(crate) fn on_progress(&mut self) {
+        self.first_failure = None;
+    }
+
+    /// Repeats an attempt until it succeeds.
+    pub(crate) async fn repeat<T, E: Into<Error>, F>(mut self, attempt: impl Fn() -> F) -> Result<T>
+    where
+        F: Future<Output = std::result::Result<T, E>>,
+    {
+        loop {
+            let error: Error = match attempt().await {
+                Ok(value) => return Ok(value),
+                Err(error) => error.into(),
+            };
+            self.after(error).await?;
+        }
+    }
+}
+
+impl Default for Patience {
+    fn default() -> Self {
+        Self::new(PATIENCE)
+    }
+}

@@ -1,0 +1,123 @@
+//! What backups need from a broker that Kafka's protocol does not have. The queries and their
+//! results are JSON in the tagged fields of DescribeCluster. Apache Kafka and earlier releases
+//! return nothing.
+
+use kalda_client::{Admin, BrokerId};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::{Error, Result, Summary};
+
+/// All queries begin with this.
+pub const PREFIX: &str = "backup ";
+
+/// A query.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Query {
+    /// Returns [`Facts`].
+    Facts,
+    /// Returns all [`Credential`]s.
+    Credentials,
+    /// Reserves producer ids for an import. Returns the first, or null if the wanted ones are in use.
+    Reserve {
+        /// The first id, or `None` for any.
+        first: Option<i64>,
+        /// The number of ids.
+        count: i64,
+    },
+}
+
+/// What a broker knows.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Facts {
+    /// Its wall clock.
+    pub now_ms: i64,
+    /// The number of topics that the client may not describe.
+    pub hidden_topics: usize,
+    /// Its scheduled backups.
+    pub schedule: Schedule,
+}
+
+/// The scheduled backups of one broker, since its start.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Schedule {
+    /// Whether it is making one.
+    pub is_running: bool,
+    /// The newest backup that it has seen.
+    pub newest: Option<Summary>,
+    /// Why its last attempt failed.
+    pub error: Option<String>,
+}
+
+/// The SCRAM credential of a user, with its bytes in Base64.
+#[derive(Clone, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the fields of Kafka's UserScramCredentialRecord")]
+pub struct Credential {
+    pub name: String,
+    pub mechanism: i8,
+    pub iterations: i32,
+    pub salt: String,
+    pub stored_key: String,
+    pub server_key: String,
+}
+
+impl std::fmt::Debug for Credential {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(out, "credential of {}", self.name)
+    }
+}
+
+impl Credential {
+    /// The text of a salt or a key.
+    #[must_use]
+    pub fn encode(bytes: &[u8]) -> String {
+        base64::Engine::encode(&base64::engine::general_purpose::STANDARD, bytes)
+    }
+}
+
+impl Query {
+    /// Reads what follows the [`PREFIX`].
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        serde_json::from_str(text).ok()
+    }
+
+    /// The text of the request.
+    #[must_use]
+    pub fn text(self) -> String {
+        format!("{PREFIX}{}", serde_json::to_string(&self).expect("it has no map"))
+    }
+
+    /// Sends the query. Returns `None` if the broker does not know it.
+    ///
+    /// # Errors
+    /// The broker refuses, or cannot be reached.
+    pub async fn ask<T: DeserializeOwned>(
+        self,
+        admin: &Admin,
+        broker: BrokerId,
+    ) -> Result<Option<T>> {
+        let result = match admin.query_kalda(broker, &self.text()).await {
+            Err(kalda_client::Error::UnsupportedApi { .. }) => return Ok(None),
+            result => result.map_err(Error::about(format!("broker {broker}")))?,
+        };
+        let malformed = |error: serde_json::Error| kalda_client::Error::Protocol(error.to_string());
+        Ok((!result.is_empty())
+            .then(|| serde_json::from_str(&result))
+            .transpose()
+            .map_err(malformed)?)
+    }
+
+    /// Sends the query to one broker after the other, until one knows it.
+    pub(crate) async fn ask_any<T: DeserializeOwned>(self, admin: &Admin) -> Result<Option<T>> {
+        let mut unknown = Ok(());
+        for node in admin.nodes().await? {
+            match self.ask(admin, node.id).await {
+                Ok(None) => {}
+                Err(error) if error.is_retriable() => unknown = Err(error),
+                known => return known,
+            }
+        }
+        unknown.map(|()| None)
+    }
+}

@@ -1,0 +1,292 @@
+//! The objects of all backups of one cluster. `docs/backup.md` describes their layout.
+//!
+//! A backup exists when its manifest does. The manifest is written last, and only if its number is
+//! free. Packs are never changed.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use kalda_bucket::{Bucket, BucketError, Buckets, Location, Object};
+use kalda_client::Properties;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::error::refuse;
+use crate::manifest::{Manifest, Piece};
+use crate::patience::{PATIENCE, Patience};
+use crate::seal::{self, Key};
+use crate::{Error, Result, Summary};
+
+const FORMAT: u32 = 1;
+const DESCRIPTOR: &str = "kalda-backup.json";
+/// A manifest begins with its summary, padded to this size, so that a listing reads little.
+const HEAD_BYTES: usize = 512;
+
+/// A place with backups.
+#[derive(Clone, Debug)]
+pub struct Repository {
+    bucket: Arc<dyn Bucket>,
+    key: Option<Key>,
+    patience: Duration,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Descriptor {
+    format: u32,
+    cluster_id: String,
+    /// Something that only the right key opens, if the backups are encrypted.
+    key_check: Option<String>,
+}
+
+impl Repository {
+    /// Backups in a bucket, encrypted if there is a key.
+    #[must_use]
+    pub fn new(bucket: Arc<dyn Bucket>, key: Option<Key>) -> Self {
+        Self { bucket, key, patience: PATIENCE }
+    }
+
+    /// Reads a URL, and the options of its store from a properties file.
+    ///
+    /// # Errors
+    /// The file cannot be read, or the URL or an option is not valid.
+    pub fn locate(url: &str, options_file: Option<&Path>) -> Result<Location> {
+        let read = |path: &Path| {
+            let failed =
+                |error| Error::Refused(format!("{} cannot be read: {error}", path.display()));
+            std::fs::read(path).map(|bytes| Properties::from_bytes(&bytes)).map_err(failed)
+        };
+        let options = options_file.map(read).transpose()?.unwrap_or_default();
+        let options = options.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+        Location::parse(url, options).or_else(|error| refuse(error.to_string()))
+    }
+
+    /// Opens the store. Sends no request.
+    ///
+    /// # Errors
+    /// The key or the credentials cannot be used.
+    pub fn open(
+        buckets: &dyn Buckets,
+        location: &Location,
+        key_file: Option<&Path>,
+    ) -> Result<Self> {
+        let key = key_file.map(Key::of_file).transpose()?;
+        Ok(Self::new(buckets.open(location)?, key))
+    }
+
+    /// Sets how long a request to the store is repeated. The default is two minutes.
+    #[must_use]
+    pub fn with_patience(self, patience: Duration) -> Self {
+        Self { patience, ..self }
+    }
+
+    /// All backups, the oldest first.
+    ///
+    /// # Errors
+    /// The store fails, the key is wrong, or a manifest is damaged.
+    pub async fn list(&self) -> Result<Vec<Summary>> {
+        self.cluster_id().await?;
+        self.summaries(&self.numbers().await?).await
+    }
+
+    /// The newest backup, if there is one.
+    ///
+    /// # Errors
+    /// As [`Repository::list`].
+    pub async fn newest(&self) -> Result<Option<Summary>> {
+        let Some(number) = self.numbers().await?.pop() else { return Ok(None) };
+        self.cluster_id().await?;
+        Ok(self.summaries(&[number]).await?.pop())
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.key.is_some()
+    }
+
+    /// The cluster whose backups are here. Checks the format and the key.
+    pub(crate) async fn cluster_id(&self) -> Result<String> {
+        let bytes = match self.read(DESCRIPTOR).await {
+            Err(Error::Store(BucketError::Missing(_))) => {
+                return refuse("there are no backups at this URL");
+            }
+            read => read?,
+        };
+        let found: Descriptor = from_json(DESCRIPTOR, &bytes)?;
+        if found.format != FORMAT {
+            return refuse("these backups are from a later release of Kalda");
+        }
+        let opens = |check: &str| {
+            STANDARD.decode(check).is_ok_and(|check| self.unseal(DESCRIPTOR, &check).is_ok())
+        };
+        match (&found.key_check, &self.key) {
+            (Some(_), None) => refuse("these backups are encrypted: name the file with their key"),
+            (None, Some(_)) => {
+                refuse("these backups are not encrypted: use no key, or another URL")
+            }
+            (Some(check), Some(_)) if !opens(check) => {
+                refuse("this is not the key of these backups")
+            }
+            _ => Ok(found.cluster_id),
+        }
+    }
+
+    /// Makes this the place of a cluster. An empty cluster must never push out the backups of the
+    /// one that it is about to replace.
+    pub(crate) async fn claim(&self, cluster_id: &str) -> Result<()> {
+        if let Err(Error::Store(BucketError::Missing(_))) = self.read(DESCRIPTOR).await {
+            let check = self.key.is_some().then(|| self.seal(DESCRIPTOR, b"kalda")).transpose()?;
+            let key_check = check.map(|check| STANDARD.encode(check));
+            let own = Descriptor { format: FORMAT, cluster_id: cluster_id.to_owned(), key_check };
+            self.create(DESCRIPTOR, to_json(&own).into()).await?;
+        }
+        match self.cluster_id().await? {
+            owner if owner == cluster_id => Ok(()),
+            owner => refuse(format!(
+                "this URL has the backups of the cluster {owner}: use another one for {cluster_id}"
+            )),
+        }
+    }
+
+    /// The numbers of all backups, in order.
+    pub(crate) async fn numbers(&self) -> Result<Vec<u64>> {
+        let objects = self.patient().repeat(|| self.bucket.list("backups")).await?;
+        let number = |object: &Object| {
+            let number = object.key.strip_prefix("backups/")?.parse().ok()?;
+            (object.key == manifest_key(number)).then_some(number)
+        };
+        Ok(objects.iter().filter_map(number).collect())
+    }
+
+    /// The packs, and the progress of interrupted backups, each with the number of its backup.
+    pub(crate) async fn packs(&self) -> Result<Vec<(u64, Object)>> {
+        let objects = self.patient().repeat(|| self.bucket.list("records")).await?;
+        let numbered = |object: Object| {
+            let (number, name) = object.key.strip_prefix("records/")?.split_once('/')?;
+            let is_own = name == "progress" || u64::from_str_radix(name, 16).is_ok();
+            let number = number.parse().ok().filter(|_| is_own && number.len() == 10)?;
+            Some((number, object))
+        };
+        Ok(objects.into_iter().filter_map(numbered).collect())
+    }
+
+    pub(crate) async fn summaries(&self, numbers: &[u64]) -> Result<Vec<Summary>> {
+        let mut summaries = Vec::new();
+        for key in numbers.iter().map(|number| manifest_key(*number)) {
+            let read = || self.bucket.read_range(&key, 0..HEAD_BYTES as u64);
+            let head = self.patient().repeat(read).await?;
+            let length = usize::from(u16::from_be_bytes([head[0], head[1]]));
+            let sealed = head[2..].get(..length).unwrap_or_default();
+            summaries.push(from_json(&key, &self.unseal(&format!("{key} at 0"), sealed)?)?);
+        }
+        Ok(summaries)
+    }
+
+    pub(crate) async fn manifest(&self, number: u64) -> Result<Manifest> {
+        match self.read_manifest(&manifest_key(number)).await {
+            Err(Error::Store(BucketError::Missing(_))) => {
+                refuse(format!("there is no backup {number}"))
+            }
+            read => read,
+        }
+    }
+
+    /// What an interrupted backup with this number has saved.
+    pub(crate) async fn progress(&self, number: u64) -> Result<Option<Manifest>> {
+        match self.read_manifest(&progress_key(number)).await {
+            Err(Error::Store(BucketError::Missing(_)) | Error::Damaged { .. }) => Ok(None),
+            read => read.map(Some),
+        }
+    }
+
+    pub(crate) async fn save_progress(&self, manifest: &Manifest) -> Result<()> {
+        let key = progress_key(manifest.summary.number);
+        let content = self.encode(&key, manifest)?;
+        self.patient().repeat(|| self.bucket.put(&key, content.clone())).await
+    }
+
+    /// Makes a backup exist.
+    pub(crate) async fn commit(&self, manifest: &Manifest) -> Result<()> {
+        let number = manifest.summary.number;
+        let key = manifest_key(number);
+        let content = self.encode(&key, manifest)?;
+        // The number may be free again because later backups have removed its manifest and packs.
+        let is_overtaken = self.numbers().await?.last().is_some_and(|newest| *newest >= number);
+        if is_overtaken || !self.create(&key, content).await? {
+            return refuse(format!("another process has written backup {number} in the meantime"));
+        }
+        Ok(())
+    }
+
+    /// Returns false if another object has this key.
+    pub(crate) async fn create(&self, key: &str, content: Bytes) -> Result<bool> {
+        match self.patient().repeat(|| self.bucket.create(key, content.clone())).await {
+            // The response to an earlier attempt may have been lost.
+            Err(Error::Store(BucketError::Exists(_))) => Ok(self.read(key).await? == content),
+            created => created.map(|()| true),
+        }
+    }
+
+    /// The batches of a piece.
+    pub(crate) async fn piece(&self, piece: &Piece) -> Result<Bytes> {
+        let (key, range) = (piece.pack.key(), piece.at..piece.at.saturating_add(piece.len));
+        let sealed = self.patient().repeat(|| self.bucket.read_range(&key, range.clone())).await?;
+        Ok(self.unseal(&piece.place(), &sealed)?.into())
+    }
+
+    pub(crate) async fn read(&self, key: &str) -> Result<Bytes> {
+        self.patient().repeat(|| self.bucket.read(key)).await
+    }
+
+    pub(crate) async fn delete_manifest(&self, number: u64) -> Result<()> {
+        self.delete(&manifest_key(number)).await
+    }
+
+    pub(crate) async fn delete(&self, key: &str) -> Result<()> {
+        self.patient().repeat(|| self.bucket.delete(key)).await
+    }
+
+    pub(crate) fn seal(&self, place: &str, plain: &[u8]) -> Result<Vec<u8>> {
+        seal::seal(self.key.as_ref(), place, plain)
+    }
+
+    pub(crate) fn unseal(&self, place: &str, sealed: &[u8]) -> Result<Vec<u8>> {
+        seal::open(self.key.as_ref(), place, sealed)
+    }
+
+    async fn read_manifest(&self, key: &str) -> Result<Manifest> {
+        let content = self.read(key).await?;
+        from_json(key, &self.unseal(key, content.get(HEAD_BYTES..).unwrap_or_default())?)
+    }
+
+    fn encode(&self, key: &str, manifest: &Manifest) -> Result<Bytes> {
+        let summary = self.seal(&format!("{key} at 0"), &to_json(&manifest.summary))?;
+        let mut content = [&(summary.len() as u16).to_be_bytes()[..], &summary].concat();
+        assert!(content.len() <= HEAD_BYTES, "a summary has five numbers");
+        content.resize(HEAD_BYTES, 0);
+        content.extend(self.seal(key, &to_json(manifest))?);
+        Ok(content.into())
+    }
+
+    fn patient(&self) -> Patience {
+        Patience::new(self.patience)
+    }
+}
+
+fn manifest_key(number: u64) -> String {
+    format!("backups/{number:010}")
+}
+
+fn progress_key(number: u64) -> String {
+    format!("records/{number:010}/progress")
+}
+
+pub(crate) fn to_json(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).expect("all maps have strings as keys")
+}
+
+fn from_json<T: DeserializeOwned>(key: &str, json: &[u8]) -> Result<T> {
+    serde_json::from_slice(json).map_err(|error| Error::damaged(key, error))
+}

@@ -1,0 +1,173 @@
+//! The offsets of groups: replayed from the saved log of `__consumer_offsets`, and committed again.
+//!
+//! That log is cut like any other. So offsets that were committed in a transaction are restored
+//! exactly if its records are.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kalda_client::{Admin, CommittedOffset, CommittedOffsets, TopicPartition};
+use kalda_model::ProducerId;
+use kalda_protocol::DecodeError;
+use kalda_protocol::stored::decode_versioned_lenient;
+use kalda_protocol::stored::group::{GroupKey, OffsetCommitValue};
+use kalda_records::{BatchView, EndTxnMarker, RecordView};
+
+use super::cut::{Cut, each_record};
+use super::marks::GROUP_PREFIX;
+use super::point::Snapshot;
+use crate::error::refuse;
+use crate::leaders::Offsets;
+use crate::manifest::OFFSETS_TOPIC;
+use crate::{Error, Repository, Result};
+
+/// Group, topic and partition.
+type Key = (String, String, i32);
+/// The offset of a record in the log, and its value.
+type Commit = (i64, Option<CommittedOffset>);
+
+/// The offsets of each group, with the names that the topics have in the target.
+#[derive(Default)]
+pub(super) struct Groups {
+    of_consumers: BTreeMap<String, CommittedOffsets>,
+    of_shares: BTreeMap<String, Offsets>,
+}
+
+#[derive(Default)]
+struct Replay {
+    committed: BTreeMap<Key, Commit>,
+    pending: BTreeMap<ProducerId, Vec<(Key, Commit)>>,
+}
+
+impl Groups {
+    /// `names` has the new name of each topic that is restored.
+    pub(super) async fn read(
+        repository: &Repository,
+        snapshot: &Snapshot,
+        names: &BTreeMap<String, String>,
+    ) -> Result<Self> {
+        let renamed =
+            |topic: &str, index| Some(TopicPartition::new(names.get(topic)?.as_str(), index));
+        let mut groups = Self::default();
+        for history in snapshot.topics.get(OFFSETS_TOPIC).map_or(&[][..], |(_, it)| it) {
+            let (mut cut, mut replay) = (Cut::new(history, snapshot.times), Replay::default());
+            for piece in &history.pieces {
+                if cut.is_over(piece) {
+                    break;
+                }
+                let kept = cut.apply(piece, &repository.piece(piece).await?);
+                let replayed =
+                    kept.and_then(|kept| kept.iter().try_for_each(|batch| replay.apply(batch)));
+                replayed.map_err(|problem| Error::damaged(&piece.place(), problem))?;
+            }
+            for ((group, topic, index), (_, offset)) in replay.committed {
+                if let Some((partition, offset)) = renamed(&topic, index).zip(offset)
+                    && !group.starts_with(GROUP_PREFIX)
+                {
+                    groups.of_consumers.entry(group).or_default().insert(partition, offset);
+                }
+            }
+        }
+        for (group, offsets) in &snapshot.state.share_offsets {
+            for (topic, index, offset) in offsets {
+                if let Some(partition) = renamed(topic, *index) {
+                    groups.of_shares.entry(group.clone()).or_default().insert(partition, *offset);
+                }
+            }
+        }
+        Ok(groups)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.of_consumers.len() + self.of_shares.len()
+    }
+
+    /// A coordinator accepts offsets from outside only for a group without members.
+    pub(super) async fn check_unused(&self, admin: &Admin) -> Result<()> {
+        let listed = admin.list_groups().await.map_err(Error::about("groups"))?;
+        let is_restored =
+            |id: &String| self.of_consumers.contains_key(id) || self.of_shares.contains_key(id);
+        let used = listed.into_iter().filter(|it| !["Empty", "Dead"].contains(&it.state.as_str()));
+        let used: Vec<_> = used.map(|group| group.group_id).filter(is_restored).collect();
+        if used.is_empty() {
+            return Ok(());
+        }
+        refuse(format!(
+            "these groups have members: {}. Stop them, or use --skip groups",
+            used.join(", ")
+        ))
+    }
+
+    /// Commits the offsets, none beyond the end of its restored log.
+    pub(super) async fn commit(self, admin: &Admin, ends: &Offsets) -> Result<()> {
+        for (group, mut offsets) in self.of_consumers {
+            offsets.retain(|partition, it| {
+                ends.get(partition).map(|end| it.offset = it.offset.min(*end)).is_some()
+            });
+            if !offsets.is_empty() {
+                admin.alter_group_offsets(&group, &offsets).await.map_err(Error::about(&group))?;
+            }
+        }
+        for (group, mut offsets) in self.of_shares {
+            offsets.retain(|partition, it| {
+                ends.get(partition).map(|end| *it = (*it).min(*end)).is_some()
+            });
+            if !offsets.is_empty() {
+                admin
+                    .alter_share_group_offsets(&group, &offsets)
+                    .await
+                    .map_err(Error::about(&group))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Replay {
+    fn apply(&mut self, batch: &Bytes) -> std::result::Result<(), String> {
+        let view = BatchView::new(batch).map_err(|error| error.to_string())?;
+        if view.is_control() {
+            if let Some(marker) = EndTxnMarker::of(&view) {
+                let pending = self.pending.remove(&view.producer_id()).filter(|_| marker.committed);
+                pending.into_iter().flatten().for_each(|(key, commit)| self.commit(key, commit));
+            }
+            return Ok(());
+        }
+        each_record(&view, |record| {
+            match decode(&record).map_err(|error| format!("offset {}: {error}", record.offset))? {
+                Some(commit) if view.is_transactional() => {
+                    self.pending.entry(view.producer_id()).or_default().push(commit);
+                }
+                Some((key, commit)) => self.commit(key, commit),
+                None => {}
+            }
+            Ok(true)
+        })
+    }
+
+    /// The later record wins, also over a transaction that ends after it, as in a coordinator.
+    fn commit(&mut self, key: Key, commit: Commit) {
+        if self.committed.get(&key).is_none_or(|known| known.0 < commit.0) {
+            self.committed.insert(key, commit);
+        }
+    }
+}
+
+/// `None` for records that are not about an offset.
+fn decode(record: &RecordView<'_>) -> std::result::Result<Option<(Key, Commit)>, DecodeError> {
+    let Some(key) = record.key else { return Ok(None) };
+    let key = match GroupKey::decode(Bytes::copy_from_slice(key)) {
+        Ok(GroupKey::OffsetCommit(key)) => (key.group, key.topic, key.partition),
+        Ok(GroupKey::LegacyOffsetCommit(key)) => (key.group, key.topic, key.partition),
+        Ok(_) | Err(DecodeError::UnknownRecordType { .. }) => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    let value = record.value.map(|value| decode_versioned_lenient(Bytes::copy_from_slice(value)));
+    // The leader epochs of the source mean nothing in the target.
+    let offset = value.transpose()?.map(|value: OffsetCommitValue| CommittedOffset {
+        offset: value.offset,
+        leader_epoch: None,
+        metadata: value.metadata,
+    });
+    Ok(Some((key, (record.offset.0, offset))))
+}

@@ -1,0 +1,112 @@
+//! Creates the topics of a restore. It never changes a topic that has records of its own.
+
+use std::collections::BTreeMap;
+
+use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
+use kalda_client::{OffsetSpec, Uuid};
+
+use super::marks::Marks;
+use crate::error::{refuse, waiting_for};
+use crate::leaders::Leaders;
+use crate::manifest::{Settings, Topic};
+use crate::patience::Patience;
+use crate::{Error, Notes, Result, cluster_state, topic_settings};
+
+/// A topic in the target.
+pub(super) struct Planned {
+    new: NewTopic,
+    effective: Settings,
+    exists: bool,
+}
+
+impl Planned {
+    pub(super) fn new(saved: &Topic, mut new: NewTopic, brokers: usize, notes: Notes<'_>) -> Self {
+        if saved.replication_factor > brokers {
+            let had = saved.replication_factor;
+            notes(format!(
+                "{} gets {brokers} instead of {had} replicas: there are no more brokers.",
+                new.name
+            ));
+        }
+        new.replication_factor = i16::try_from(saved.replication_factor.min(brokers)).ok();
+        let mut effective = saved.effective.clone();
+        for (name, value) in &saved.settings {
+            // Throttles name the brokers of the source.
+            if !name.ends_with(".throttled.replicas") {
+                new.configs.entry(name.clone()).or_insert_with(|| value.clone());
+            }
+        }
+        effective.retain(|name, _| !new.configs.contains_key(name));
+        Self { new, effective, exists: false }
+    }
+
+    pub(super) fn retention_ms(&self) -> Option<i64> {
+        let value = |name| self.new.configs.get(name).or(self.effective.get(name));
+        value("cleanup.policy").filter(|policy| policy.contains("delete"))?;
+        value("retention.ms")?.parse().ok().filter(|ms| *ms >= 0)
+    }
+}
+
+/// Checks that each topic can be created, is empty, or belongs to an earlier attempt.
+pub(super) async fn check(leaders: &Leaders, planned: &mut [Planned], marks: &Marks) -> Result<()> {
+    let existing = leaders.refresh().await?;
+    let by_name: BTreeMap<_, _> = existing.iter().map(|topic| (&topic.name, topic)).collect();
+    let mut unmarked: Vec<&TopicDescription> = Vec::new();
+    for Planned { new, exists, .. } in planned {
+        let Some(found) = by_name.get(&new.name) else {
+            leaders.admin.create_topic(new, true).await.map_err(Error::about(&new.name))?;
+            continue;
+        };
+        if new.partitions != i32::try_from(found.partitions.len()).ok() {
+            return taken(&new.name, "with another number of partitions");
+        }
+        *exists = true;
+        unmarked.extend((!marks.has(&new.name)).then_some(*found));
+    }
+    let ends = leaders.offsets(&unmarked, OffsetSpec::Latest).await?;
+    match ends.iter().find(|(_, end)| **end > 0) {
+        Some((partition, _)) => taken(&partition.topic, "and has been written to"),
+        None => Ok(()),
+    }
+}
+
+/// Returns the id of each topic when it has its settings.
+pub(super) async fn create(
+    leaders: &Leaders,
+    planned: &[Planned],
+) -> Result<BTreeMap<String, Uuid>> {
+    let admin = &leaders.admin;
+    for Planned { new, exists, .. } in planned {
+        match exists {
+            true => {
+                cluster_state::set(admin, &ConfigResource::topic(&new.name), &new.configs).await?
+            }
+            false => admin.create_topic(new, false).await.map_err(Error::about(&new.name))?,
+        }
+    }
+    let names: Vec<String> = planned.iter().map(|it| it.new.name.clone()).collect();
+    if names.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let look = || async {
+        let ids: BTreeMap<_, _> =
+            leaders.refresh().await?.into_iter().map(|it| (it.name, it.id)).collect();
+        let effective = topic_settings::read(admin, &names).await?;
+        match names.iter().find(|name| !ids.contains_key(*name) || !effective.contains_key(*name)) {
+            Some(name) => Err(waiting_for(format!("the topic {name} and its settings"))),
+            None => Ok((ids, effective)),
+        }
+    };
+    let (ids, effective) = Patience::default().repeat(look).await?;
+    for topic in planned {
+        let mut differing = topic.effective.clone();
+        differing
+            .retain(|name, value| effective[&topic.new.name].effective.get(name) != Some(value));
+        cluster_state::set(admin, &ConfigResource::topic(&topic.new.name), &differing).await?;
+    }
+    Ok(ids)
+}
+
+fn taken<T>(topic: &str, how: &str) -> Result<T> {
+    refuse(format!("the topic {topic} exists {how}: delete it, or use --rename or --topic"))
+}

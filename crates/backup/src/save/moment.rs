@@ -1,0 +1,77 @@
+//! Chooses the time of a backup: one up to which every decided transaction has all its markers.
+//!
+//! A marker has the time at which its coordinator decided. So the time must have passed on every
+//! broker's clock, and the transactions that are being completed then must end.
+
+use std::time::Duration;
+
+use kalda_client::Admin;
+use kalda_client::admin::{TransactionDescription, TransactionFilter};
+use kalda_env::{Clock as _, SystemClock};
+
+use crate::error::{refuse, waiting_for};
+use crate::patience::Patience;
+use crate::query::{Facts, Query};
+use crate::{Notes, Result};
+
+/// The most that the clocks of brokers may differ. The backup waits as long.
+const SKEW_MS_MAX: i64 = 60_000;
+
+pub(super) async fn choose(admin: &Admin, notes: Notes<'_>) -> Result<i64> {
+    let (clocks, is_complete) = Patience::default().repeat(|| clocks(admin)).await?;
+    let (earliest, time_ms) = (clocks[0], clocks[clocks.len() - 1]);
+    if time_ms - earliest > SKEW_MS_MAX {
+        return refuse(format!(
+            "the clocks of the brokers differ by {} s",
+            (time_ms - earliest) / 1000
+        ));
+    }
+    tokio::time::sleep(Duration::from_millis((time_ms - earliest + 2).unsigned_abs())).await;
+
+    let all = TransactionFilter::default();
+    let listed = Patience::default().repeat(|| admin.list_transactions(&all)).await?;
+    if !is_complete && !listed.is_empty() {
+        notes(
+            "Not all brokers run this release of Kalda. A transaction that ends just now may be saved in part."
+                .to_owned(),
+        );
+    }
+    for ending in listed.iter().filter(|listed| listed.state.starts_with("Prepare")) {
+        await_end(admin, &ending.transactional_id).await?;
+    }
+    Ok(time_ms)
+}
+
+/// The times of all brokers in order, and whether each broker has told its own.
+async fn clocks(admin: &Admin) -> Result<(Vec<i64>, bool)> {
+    let (mut clocks, mut is_complete) = (Vec::new(), true);
+    for node in admin.nodes().await? {
+        let facts: Option<Facts> = Query::Facts.ask(admin, node.id).await?;
+        if let Some(hidden) = facts.as_ref().map(|it| it.hidden_topics).filter(|count| *count > 0) {
+            return refuse(format!("this user may not describe {hidden} of the topics"));
+        }
+        is_complete &= facts.is_some();
+        clocks.push(facts.map_or_else(|| SystemClock::new().wall_ms().0, |facts| facts.now_ms));
+    }
+    clocks.sort_unstable();
+    if clocks.is_empty() { Err(waiting_for("a broker")) } else { Ok((clocks, is_complete)) }
+}
+
+async fn await_end(admin: &Admin, id: &str) -> Result<()> {
+    let ending = |it: TransactionDescription| {
+        it.state.starts_with("Prepare").then_some((
+            it.producer_id,
+            it.producer_epoch,
+            it.start_time_ms,
+        ))
+    };
+    let (mut patience, mut first) = (Patience::default(), None);
+    while let Some(now) = admin.describe_transaction(id).await?.and_then(ending) {
+        // A busy producer may already be ending its next transaction.
+        if *first.get_or_insert(now) != now {
+            break;
+        }
+        patience.after(waiting_for(format!("the markers of the transaction {id}"))).await?;
+    }
+    Ok(())
+}

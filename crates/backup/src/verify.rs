@@ -1,0 +1,122 @@
+//! Reads backups back, and checks every batch as a leader does when it is restored.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kalda_bucket::BucketError;
+use kalda_model::Offset;
+use kalda_records::{BatchIter, ImportedBatches};
+
+use crate::error::refuse;
+use crate::manifest::{Pack, Piece};
+use crate::{Error, Repository, Result};
+
+const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
+
+/// The result of a verification.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Verified {
+    /// The number of backups.
+    pub backups: usize,
+    /// The number of records and markers. Those that backups share count once.
+    pub records: u64,
+    /// Their stored size.
+    pub bytes: u64,
+    /// What is missing or damaged, and which backups and partitions need it.
+    pub problems: Vec<String>,
+}
+
+/// The partition of a piece, and the first and the last backup that has it.
+type Use = (String, u64, u64);
+
+/// Checks one backup, or all of them.
+///
+/// # Errors
+/// The store fails, or the key is wrong. Damage is not an error: it is in the result.
+pub async fn verify(repository: &Repository, only: Option<u64>) -> Result<Verified> {
+    repository.cluster_id().await?;
+    let numbers = match only {
+        Some(number) => vec![number],
+        None => repository.numbers().await?,
+    };
+    if numbers.is_empty() {
+        return refuse("there is no finished backup at this URL");
+    }
+    let mut verified = Verified { backups: numbers.len(), ..Verified::default() };
+    let mut packs: BTreeMap<Pack, BTreeMap<Piece, Use>> = BTreeMap::new();
+    for number in numbers {
+        let read =
+            async { repository.summaries(&[number]).await.and(repository.manifest(number).await) };
+        let manifest = match damage(read.await)? {
+            Ok(manifest) => manifest,
+            Err(problem) => {
+                verified.problems.push(format!("backup {number}: {problem}"));
+                continue;
+            }
+        };
+        for topic in manifest.topics {
+            for (index, partition) in topic.partitions.into_iter().enumerate() {
+                let name = format!("{}-{index}", topic.name);
+                if !partition.pieces.is_sorted_by(|a, b| a.end <= b.first) {
+                    verified.problems.push(format!("backup {number}, {name}: its pieces overlap"));
+                }
+                for piece in partition.pieces {
+                    let pieces = packs.entry(piece.pack).or_default();
+                    pieces.entry(piece).or_insert((name.clone(), number, number)).2 = number;
+                }
+            }
+        }
+    }
+    for (pack, pieces) in packs {
+        let content = damage(repository.read(&pack.key()).await)?;
+        let mut problems = BTreeSet::new();
+        for (piece, (name, first, last)) in pieces {
+            match content
+                .as_ref()
+                .map_err(Error::clone)
+                .and_then(|it| check(repository, it, &piece))
+            {
+                Ok(records) => {
+                    (verified.records, verified.bytes) =
+                        (verified.records + records, verified.bytes + piece.len)
+                }
+                Err(problem) => drop(problems.insert(format!(
+                    "backups {first} to {last}, {name}, offsets {} to {}: {problem}",
+                    piece.first,
+                    piece.end - 1
+                ))),
+            }
+        }
+        verified.problems.extend(problems);
+    }
+    Ok(verified)
+}
+
+/// Separates damage from failures of the store.
+fn damage<T>(read: Result<T>) -> Result<Result<T>> {
+    match read {
+        Err(
+            Error::Damaged { .. } | Error::Store(BucketError::Missing(_) | BucketError::Short(_)),
+        ) => Ok(read),
+        other => other.map(Ok),
+    }
+}
+
+/// Returns the number of records.
+fn check(repository: &Repository, pack: &[u8], piece: &Piece) -> Result<u64> {
+    let place = piece.place();
+    let sealed = pack.get(piece.at as usize..).and_then(|rest| rest.get(..piece.len as usize));
+    let batches = repository.unseal(&place, sealed.ok_or(BucketError::Short(piece.pack.key()))?)?;
+    let (mut end, mut records) = (Offset(piece.first), 0);
+    for batch in BatchIter::new(&batches) {
+        let view = batch.map_err(|error| Error::damaged(&place, error))?;
+        let after = end.max(view.base_offset());
+        let valid = ImportedBatches::validate(view.bytes(), after, DECOMPRESSED_BYTES_MAX);
+        let valid = valid.map_err(|error| Error::damaged(&place, error))?;
+        (end, records) = (valid.end(), records + valid.count() as u64);
+    }
+    if end.0 == piece.end {
+        Ok(records)
+    } else {
+        Err(Error::damaged(&place, "it has other offsets"))
+    }
+}

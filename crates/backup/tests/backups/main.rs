@@ -1,0 +1,152 @@
+//! Backups of a broker in this process, in a store in memory.
+#![allow(clippy::unwrap_used)]
+
+mod imports;
+mod interruptions;
+mod restores;
+mod stores;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kalda_backup::{Error, Key, Point, Repository, RestoreOptions, Restored, SaveOptions, Summary};
+use kalda_bucket::MemoryBucket;
+use kalda_client::admin::NewTopic;
+use kalda_client::{Admin, CommittedOffset, OffsetSpec, Producer, Record, Seek, TopicPartition};
+use kalda_testing::Broker;
+
+/// Offset, timestamp, key, value and headers.
+type Read = (i64, i64, Option<Bytes>, Option<Bytes>, Vec<(Bytes, Option<Bytes>)>);
+
+/// Each piece is an object, and the progress is saved often, so that a small backup has many steps.
+const SMALL: SaveOptions = SaveOptions { is_full: false, pack_bytes: 1, packs_per_progress: 2 };
+
+struct Cluster {
+    broker: Broker,
+    admin: Admin,
+}
+
+impl Cluster {
+    async fn start(settings: &[(&str, &str)]) -> Self {
+        let broker = Broker::start_with(settings).await;
+        Self { admin: broker.client().build().unwrap().admin(), broker }
+    }
+
+    async fn create(&self, topic: &str, partitions: i32, settings: &[(&str, &str)]) {
+        let configs =
+            settings.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+        let topic = NewTopic { configs, ..NewTopic::new(topic, partitions) };
+        self.admin.create_topic(&topic, false).await.unwrap();
+    }
+
+    fn producer(&self) -> Producer {
+        self.broker.client().build().unwrap().producer().unwrap()
+    }
+
+    /// A producer whose first transaction has begun.
+    async fn transaction(&self, id: &str) -> Producer {
+        let producer =
+            self.broker.client().set("transactional.id", id).build().unwrap().producer().unwrap();
+        producer.init_transactions().await.unwrap();
+        producer.begin_transaction().unwrap();
+        producer
+    }
+
+    async fn offset(&self, topic: &str, spec: OffsetSpec) -> i64 {
+        let listed = self.admin.list_offsets(&[(first(topic), spec)].into()).await.unwrap();
+        listed[&first(topic)].as_ref().unwrap().offset.unwrap().0
+    }
+
+    /// The committed records of the first partition. It fails if a transaction is open.
+    async fn read(&self, topic: &str) -> Vec<Read> {
+        let client = self
+            .broker
+            .client()
+            .set("isolation.level", "read_committed")
+            .set("fetch.max.wait.ms", "10");
+        let mut consumer = client.build().unwrap().consumer().unwrap();
+        let (start, end) = (
+            self.offset(topic, OffsetSpec::Earliest).await,
+            self.offset(topic, OffsetSpec::Latest).await,
+        );
+        consumer.assign([first(topic)]);
+        consumer.seek(&first(topic), Seek::Offset(start)).unwrap();
+        let mut read = Vec::new();
+        let reading = async {
+            while consumer.position(&first(topic)).is_none_or(|position| position.0 < end) {
+                let records = consumer.poll(Duration::from_millis(20)).await.unwrap().into_iter();
+                read.extend(
+                    records.map(|it| (it.offset.0, it.timestamp, it.key, it.value, it.headers)),
+                );
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), reading).await.expect("the end can be read");
+        read
+    }
+
+    async fn values(&self, topic: &str) -> String {
+        let values = self.read(topic).await.into_iter().map(|it| it.3.unwrap_or_default());
+        values.map(|value| String::from_utf8(value.to_vec()).unwrap()).collect::<Vec<_>>().join(" ")
+    }
+
+    async fn commit(&self, group: &str, topic: &str, offset: i64) {
+        let offsets = [(first(topic), CommittedOffset::at(offset))].into();
+        self.admin.alter_group_offsets(group, &offsets).await.unwrap();
+    }
+
+    async fn committed(&self, group: &str, topic: &str) -> Option<i64> {
+        self.admin.list_group_offsets(group).await.unwrap().get(&first(topic)).map(|it| it.offset)
+    }
+
+    async fn save(&self, bucket: &MemoryBucket) -> Result<Summary, Error> {
+        kalda_backup::save(&self.admin, &repository(bucket), SMALL, &drop).await
+    }
+
+    async fn restore(
+        &self,
+        bucket: &MemoryBucket,
+        options: &RestoreOptions<'_>,
+    ) -> Result<Restored, Error> {
+        kalda_backup::restore(&self.admin, &repository(bucket), options, &drop).await
+    }
+
+    /// Restores the topic `t` under another name.
+    async fn restore_as(
+        &self,
+        bucket: &MemoryBucket,
+        point: Point,
+        name: &str,
+    ) -> Result<Restored, Error> {
+        let renames = BTreeMap::from([("t".to_owned(), name.to_owned())]);
+        let options = RestoreOptions {
+            point,
+            filter: Some(&|name| name == "t"),
+            renames,
+            ..Default::default()
+        };
+        self.restore(bucket, &options).await
+    }
+}
+
+fn repository(bucket: &MemoryBucket) -> Repository {
+    let key = Key::new(&[b'k'; 32]).unwrap();
+    Repository::new(Arc::new(bucket.clone()), Some(key)).with_patience(Duration::ZERO)
+}
+
+fn first(topic: &str) -> TopicPartition {
+    TopicPartition::new(topic, 0)
+}
+
+fn record(topic: &str, value: &str) -> Record {
+    Record::to(topic).partition(0).value(value.to_owned())
+}
+
+/// Writes each word to the first partition, as a batch of its own.
+async fn write(producer: &Producer, topic: &str, words: &str) {
+    for word in words.split(' ') {
+        let record = record(topic, word).key(word.to_owned()).header("h", Some(Bytes::from("v")));
+        producer.send(record).await.unwrap().await.unwrap();
+    }
+}

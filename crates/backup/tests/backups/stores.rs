@@ -1,0 +1,96 @@
+//! Damage, wrong keys, other clusters and other processes at the place of the backups.
+
+use kalda_backup::{Keep, verify};
+use kalda_bucket::Bucket as _;
+
+use super::*;
+
+async fn saved() -> (Cluster, MemoryBucket) {
+    let (cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    cluster.create("t", 1, &[]).await;
+    write(&cluster.producer(), "t", "a b").await;
+    cluster.save(&bucket).await.unwrap();
+    (cluster, bucket)
+}
+
+#[tokio::test]
+async fn a_changed_cut_or_missing_object_is_reported_and_never_restored() {
+    let (cluster, bucket) = saved().await;
+    for (key, content) in bucket.objects().into_iter().filter(|(key, _)| key.contains('/')) {
+        let mut flipped = content.to_vec();
+        flipped[content.len() - 40] ^= 1;
+        for damaged in [flipped.into(), content.slice(..content.len() - 1), Bytes::new()] {
+            bucket.put(&key, damaged).await.unwrap();
+            let problems = verify(&repository(&bucket), None).await.unwrap().problems;
+            assert!(problems.len() == 1 && problems[0].contains(&key), "{problems:?}");
+            assert!(cluster.restore_as(&bucket, Point::Newest, "copy").await.is_err());
+        }
+        bucket.put(&key, content).await.unwrap();
+    }
+    let pack = bucket.objects().into_keys().find(|key| key.starts_with("records/")).unwrap();
+    bucket.delete(&pack).await.unwrap();
+    cluster.save(&bucket).await.unwrap();
+    let problems = verify(&repository(&bucket), None).await.unwrap().problems;
+    assert_eq!(
+        problems,
+        [format!("backups 1 to 1, t-0, offsets 0 to 1: the object {pack} does not exist")]
+    );
+    cluster.restore_as(&bucket, Point::Newest, "healed").await.unwrap();
+    assert_eq!(cluster.values("healed").await, "a b");
+}
+
+#[tokio::test]
+async fn another_key_or_another_cluster_changes_nothing() {
+    let (cluster, bucket) = saved().await;
+    let before = bucket.objects();
+    for (key, expected) in [(None, "are encrypted"), (Key::new(&[b'x'; 32]).ok(), "not the key")] {
+        let other = Repository::new(Arc::new(bucket.clone()), key);
+        let error = kalda_backup::save(&cluster.admin, &other, SMALL, &drop).await.unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+    let error = Cluster::start(&[]).await.save(&bucket).await.unwrap_err();
+    assert!(error.to_string().contains("the backups of the cluster"), "{error}");
+    assert_eq!(bucket.objects(), before);
+}
+
+#[tokio::test]
+async fn backups_at_the_same_time_never_remove_what_a_kept_one_uses() {
+    let (cluster, bucket) = saved().await;
+    bucket.put("records/notes.txt", "of an operator".into()).await.unwrap();
+    let producer = cluster.producer();
+    let repeat = async |word| {
+        let mut lost_races = 0;
+        for _ in 0..5 {
+            write(&producer, "t", word).await;
+            match cluster.save(&bucket).await {
+                Ok(_) => drop(repository(&bucket).prune(Some(Keep::Count(1))).await.unwrap()),
+                Err(error) => {
+                    lost_races += usize::from(error.to_string().contains("another process"))
+                }
+            }
+            assert_eq!(verify(&repository(&bucket), None).await.unwrap().problems, [""; 0]);
+        }
+        lost_races
+    };
+    let (one, other) = tokio::join!(repeat("x"), repeat("y"));
+    assert!(one + other > 0);
+    assert_eq!(repository(&bucket).list().await.unwrap().len(), 1);
+    assert!(bucket.objects().contains_key("records/notes.txt"));
+}
+
+#[tokio::test]
+async fn every_kept_backup_stays_whole_while_records_come_and_go() {
+    let (cluster, bucket) = saved().await;
+    let producer = cluster.producer();
+    for round in 0..8 {
+        write(&producer, "t", "c").await;
+        cluster.admin.delete_records(&first("t"), round).await.unwrap();
+        let options = SaveOptions { is_full: round == 4, ..SMALL };
+        kalda_backup::save(&cluster.admin, &repository(&bucket), options, &drop).await.unwrap();
+        repository(&bucket).prune(Some(Keep::Count(4))).await.unwrap();
+        let verified = verify(&repository(&bucket), None).await.unwrap();
+        assert_eq!((verified.backups, verified.problems.len()), (4.min(round as usize + 2), 0));
+        let packs = bucket.objects().into_iter().filter(|(key, _)| key.starts_with("records/"));
+        assert_eq!(packs.map(|(_, content)| content.len() as u64).sum::<u64>(), verified.bytes);
+    }
+}

@@ -1,0 +1,68 @@
+//! What a broker does for backups: it responds to their queries, and makes the scheduled ones.
+
+mod schedule;
+
+use kalda_backup::query::{Credential, Facts, Query};
+use kalda_protocol::ErrorCode;
+use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
+use kalda_security::Operation;
+use serde_json::json;
+
+use crate::requests::dispatch::RequestContext;
+pub(crate) use schedule::{Scheduled, run};
+
+/// The result of a query; empty for one of a later release.
+pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, ErrorCode> {
+    let Some(query) = Query::parse(query) else { return Ok(String::new()) };
+    // A client with Alter can give itself any right, and set any user's password.
+    let needed = if query == Query::Facts { Operation::Describe } else { Operation::Alter };
+    cx.access().cluster(needed)?;
+    let (broker, image) = (&cx.broker, cx.broker.node.image());
+    let result = match query {
+        Query::Facts => {
+            let shows = |topic: &str| broker.cluster.access_control.shows_topic(&cx.caller, topic);
+            json!(Facts {
+                now_ms: broker.node.clock.wall_ms().0,
+                hidden_topics: image.topics.iter().filter(|topic| !shows(&topic.name)).count(),
+                schedule: broker.backups.state(),
+            })
+        }
+        Query::Credentials => {
+            let credentials = image.scram_credentials().map(|it| Credential {
+                name: it.name.clone(),
+                mechanism: it.mechanism,
+                iterations: it.iterations,
+                salt: Credential::encode(&it.salt),
+                stored_key: Credential::encode(&it.stored_key),
+                server_key: Credential::encode(&it.server_key),
+            });
+            json!(credentials.collect::<Vec<_>>())
+        }
+        Query::Reserve { first, count } => json!(reserve(cx, first, count).await?),
+    };
+    Ok(result.to_string())
+}
+
+/// Returns the first reserved id, or `None` if the wanted ones are in use.
+async fn reserve(
+    cx: &RequestContext,
+    first: Option<i64>,
+    count: i64,
+) -> Result<Option<i64>, ErrorCode> {
+    let (node, cluster) = (&cx.broker.node, &cx.broker.cluster);
+    let request = AllocateProducerIdsRequest {
+        broker_id: node.id.0,
+        broker_epoch: node.epoch().0,
+        kalda_count: count,
+        kalda_first: first.unwrap_or(-1),
+    };
+    let response = cluster.controller_channel.call(cluster, &request).await;
+    let response = response.map_err(|error| error.code().unwrap_or(ErrorCode::RequestTimedOut))?;
+    match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
+        ErrorCode::None if response.kalda_count == count => Ok(Some(response.producer_id_start)),
+        // The controller runs Apache Kafka or an earlier release, and has sent an ordinary block.
+        ErrorCode::None => Err(ErrorCode::UnsupportedVersion),
+        ErrorCode::DuplicateResource => Ok(None),
+        error => Err(error),
+    }
+}

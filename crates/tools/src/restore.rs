@@ -1,0 +1,170 @@
+//! `restore`, which Kafka does not have: brings a backup back into a running cluster, with the same
+//! offsets.
+
+use std::collections::BTreeMap;
+
+use kalda_backup::{Part, Point, RestoreOptions};
+use serde_json::json;
+
+use crate::backup::{FROM, KEY_FILE, STORE_CONFIG, open, print, time};
+use crate::call::Call;
+use crate::connect::{admin_client, block_on};
+use crate::consumer_groups::reset::moment::datetime_ms;
+use crate::failure::{Failure, Outcome};
+use crate::options::{
+    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar, Parsed, Show,
+};
+use crate::output::complain;
+use crate::topic_filter::TopicFilter;
+
+const GRAMMAR: Grammar = Grammar {
+    about: "Restores a backup into this cluster. Records keep their offsets, and groups continue where they were. The same command continues an interrupted restore.",
+    options: &[
+        BOOTSTRAP_SERVER,
+        COMMAND_CONFIG,
+        FROM,
+        KEY_FILE,
+        STORE_CONFIG,
+        ("backup", Arg::Long("number"), "The backup to restore. (default: the newest)", Show::Yes),
+        (
+            "at",
+            Arg::Text("time"),
+            "Restore the state at this time: 2026-03-01T12:00:00Z, or milliseconds since 1970.",
+            Show::Yes,
+        ),
+        (
+            "topic",
+            Arg::Text("pattern"),
+            "Restore only these topics and the offsets of groups in them. Can be repeated.",
+            Show::Yes,
+        ),
+        (
+            "rename",
+            Arg::Text("old=new"),
+            "Restore a topic under another name. Can be repeated.",
+            Show::Yes,
+        ),
+        (
+            "config",
+            Arg::Text("name=value"),
+            "A setting for all restored topics. Can be repeated.",
+            Show::Yes,
+        ),
+        (
+            "skip",
+            Arg::Text("parts"),
+            "Do not restore these: groups, settings, quotas, users, acls.",
+            Show::Yes,
+        ),
+        (
+            "dry-run",
+            Arg::None,
+            "Check and print what would be restored, without doing it.",
+            Show::Yes,
+        ),
+        Format::OPTION,
+        Format::JSON,
+    ],
+};
+
+/// Runs the tool.
+pub fn run(call: &Call) -> Outcome {
+    let CommandLine::Run(parsed) = GRAMMAR.parse(call)? else { return Ok(()) };
+    GRAMMAR.require(&parsed, &["bootstrap-server", "from"])?;
+    GRAMMAR.forbid(&parsed, "at", &["backup"])?;
+    let format = Format::of(&parsed)?;
+    let filters = parsed.values("topic").map(|pattern| TopicFilter::new(Some(pattern)));
+    let filters = filters.collect::<Outcome<Vec<_>>>()?;
+    let filter = |name: &str| filters.iter().any(|filter| filter.matches(name));
+    let skipped = parsed.values("skip").flat_map(|parts| parts.split(',')).map(part);
+    let options = RestoreOptions {
+        point: point(&parsed)?,
+        filter: if filters.is_empty() { None } else { Some(&filter) },
+        renames: pairs(&parsed, "rename")?,
+        settings: pairs(&parsed, "config")?,
+        skipped: skipped.collect::<Outcome<_>>()?,
+        is_dry_run: parsed.has("dry-run"),
+    };
+    let (admin, repository) =
+        (admin_client(&parsed, "kalda-restore")?.admin(), open(&parsed, "from")?);
+    block_on(async {
+        let it = kalda_backup::restore(&admin, &repository, &options, &|note| complain!("{note}"))
+            .await?;
+        let verb = if options.is_dry_run { "Would restore" } else { "Restored" };
+        let backups =
+            it.backups.iter().map(|number| format!("backup {number}")).collect::<Vec<_>>();
+        let text = format!(
+            "{verb} the state of {} from {}: {} topics and the offsets of {} groups.",
+            time(it.time_ms),
+            backups.join(" and "),
+            it.topics.len(),
+            it.groups
+        );
+        let names =
+            it.topics.iter().filter(|_| options.is_dry_run).map(|name| format!("\n  {name}"));
+        let data = json!({"backups": it.backups, "timeMs": it.time_ms, "topics": it.topics, "groups": it.groups});
+        print(format, &(text + &names.collect::<String>()), &data)
+    })
+}
+
+fn point(parsed: &Parsed) -> Outcome<Point> {
+    let Some(text) = parsed.value("at")? else {
+        return Ok(parsed.number("backup")?.map_or(Point::Newest, Point::Backup));
+    };
+    let invalid =
+        || Failure::usage(format!("--at: {text} is not a time such as 2026-03-01T12:00:00Z."));
+    time_ms(text).map(Point::Time).ok_or_else(invalid)
+}
+
+fn time_ms(text: &str) -> Option<i64> {
+    // A shorter number is a year, a date or a time in seconds.
+    if let Ok(ms) = text.parse() {
+        return (text.len() >= 12).then_some(ms);
+    }
+    let (seconds, rest) = text.split_at_checked("2026-03-01T12:00:00".len())?;
+    datetime_ms(&format!("{seconds}{}{rest}", if rest.starts_with('.') { "" } else { ".000" })).ok()
+}
+
+fn pairs(parsed: &Parsed, option: &str) -> Outcome<BTreeMap<String, String>> {
+    let mut pairs = BTreeMap::new();
+    for pair in parsed.values(option) {
+        let is_new =
+            |(name, value): (&str, &str)| pairs.insert(name.to_owned(), value.to_owned()).is_none();
+        if !pair.split_once('=').is_some_and(is_new) {
+            return Err(Failure::usage(format!("--{option} takes a=b, once for each a: {pair}")));
+        }
+    }
+    Ok(pairs)
+}
+
+fn part(name: &str) -> Outcome<Part> {
+    Ok(match name.trim() {
+        "groups" => Part::Groups,
+        "settings" => Part::Settings,
+        "quotas" => Part::Quotas,
+        "users" => Part::Users,
+        "acls" => Part::Acls,
+        _ => {
+            return Err(Failure::usage(format!(
+                "--skip takes groups, settings, quotas, users and acls: {name}"
+            )));
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_has_seconds_and_may_have_a_zone() {
+        let printed = time(1_772_366_400_000);
+        for text in [&printed, "2026-03-01T12:00:00", "2026-03-01T13:00:00+01:00", "1772366400000"]
+        {
+            assert_eq!(time_ms(text), Some(1_772_366_400_000), "{text}");
+        }
+        for text in ["2026", "1772366400", "2026-03-01", "yesterday", "2026-02-30T12:00:00Z"] {
+            assert_eq!(time_ms(text), None, "{text}");
+        }
+    }
+}
