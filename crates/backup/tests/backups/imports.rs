@@ -4,7 +4,8 @@ use kalda_client::admin::TopicRef;
 use kalda_client::{BrokerId, ErrorCode, Offset};
 use kalda_model::{ProducerEpoch, ProducerId};
 use kalda_protocol::messages::write_txn_markers::{
-    ImportPartition, ImportResult, WriteTxnMarkersRequest,
+    ImportPartition, ImportResult, WritableTxnMarker, WritableTxnMarkerTopic,
+    WriteTxnMarkersRequest,
 };
 use kalda_records::{BatchBuilder, BatchOptions};
 
@@ -82,4 +83,16 @@ async fn a_log_that_starts_beyond_32_bits_is_restored_there() {
     assert_eq!(cluster.offset("copy", OffsetSpec::Earliest).await, 8_000_000_000);
     let offsets: Vec<_> = cluster.read("copy").await.iter().map(|it| it.0).collect();
     assert_eq!(offsets, [8_000_000_000, 10_000_000_000]);
+}
+
+#[tokio::test]
+async fn a_marker_from_another_broker_has_the_time_of_its_decision() {
+    let cluster = Cluster::start(&[]).await;
+    cluster.create("t", 1, &[]).await;
+    let topics = vec![WritableTxnMarkerTopic { name: "t".into(), partition_indexes: vec![0] }];
+    let marker = WritableTxnMarker { topics, kalda_decided_ms: 1234, ..Default::default() };
+    let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
+    cluster.admin.connection(BrokerId(1)).await.unwrap().call(&request).await.unwrap();
+    let producers = cluster.admin.describe_producers(&first("t"), None).await.unwrap();
+    assert_eq!(producers[0].last_timestamp, 1234);
 }

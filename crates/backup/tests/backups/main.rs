@@ -3,6 +3,7 @@
 
 mod imports;
 mod interruptions;
+mod logs;
 mod restores;
 mod stores;
 
