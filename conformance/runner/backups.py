@@ -18,7 +18,6 @@ from .checks import KAFKA_CLIENTS, KAFKA_TOOLS
 from .java_clients import java
 from .object_stores import seaweedfs
 
-RECORDS = 30000
 SECONDS_MAX = 3600
 FORMAT = "%p %o %T %k %h %s\n"
 # The old client has one producer epoch for all its transactions, the new one an epoch for each.
@@ -123,6 +122,8 @@ def sizes(scene, nodes, topic):
 
 
 def under_load(scene):
+    # Enough to keep the copiers busy until the last backup.
+    records = max(30000, 100 * scene.megabytes)
     outputs = [f"{name}-{side}" for name in COPIERS for side in "ab"]
     with seaweedfs(scene.cache, scene.folder("store")) as store:
         (scene.directory / "store.properties").write_text("".join(f"{name}={value}\n" for name, value in store.options.items()))
@@ -130,7 +131,7 @@ def under_load(scene):
         with scene.nodes("source", 3) as source, contextlib.ExitStack() as copiers:
             for topic in ("in", "bulk", *outputs):
                 scene.kalda("topics", source, "--create", "--topic", topic, "--partitions", 3)
-            scene.kcat(servers(source), "-P", "-t", "in", "-K", ":", "-H", "origin=kcat", "-z", "lz4", "-X", "enable.idempotence=true", stdin="".join(f"k{n}:v{n}\n" for n in range(RECORDS)))
+            scene.kcat(servers(source), "-P", "-t", "in", "-K", ":", "-H", "origin=kcat", "-z", "lz4", "-X", "enable.idempotence=true", stdin="".join(f"k{n}:v{n}\n" for n in range(records)))
             for part in range(0, scene.megabytes, 10):
                 scene.kcat(servers(source), "-P", "-t", "bulk", "-K", ":", "-X", "enable.idempotence=true", stdin="".join(f"{part}-{n}:{os.urandom(500).hex()}\n" for n in range(10000)))
             for name in COPIERS:
@@ -147,7 +148,7 @@ def under_load(scene):
             with_a_kill(scene, target[2], "restore", target, ["--from", store.url, *access], lambda: sizes(scene, target, "bulk") > 0)
             expect((scene.read(servers(target), "in"), scene.read(servers(target), "bulk", "%p %o %T %k %S\n")) == originals, "the records differ")
             newest = expect_whole_transactions(scene, target, "")
-            expect(all(0 < count < RECORDS for count in newest), f"the copiers were not at work during the backup: {newest}")
+            expect(all(0 < count < records for count in newest), f"the copiers were not at work during the backup: {newest}")
             renames = [part for topic in ("in", *outputs) for part in ("--topic", topic, "--rename", f"{topic}={topic}-then")]
             scene.kalda("restore", target, "--from", store.url, *access, "--at", (backups[0]["timeMs"] + backups[1]["timeMs"]) // 2, *renames)
             then = expect_whole_transactions(scene, target, "-then")
@@ -156,7 +157,7 @@ def under_load(scene):
                 for copier in [stack.enter_context(background(scene.copier(target, name, 5000))) for name in COPIERS]:
                     output = copier.communicate(timeout=SECONDS_MAX)[0]
                     expect(copier.returncode == 0, output)
-            expect(expect_whole_transactions(scene, target, "") == [RECORDS] * len(COPIERS), "the copiers did not reach the end")
+            expect(expect_whole_transactions(scene, target, "") == [records] * len(COPIERS), "the copiers did not reach the end")
 
 
 def scheduled(scene):

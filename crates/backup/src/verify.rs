@@ -34,12 +34,11 @@ type Use = (String, u64, u64);
 /// The store fails, or the key is wrong. Damage is not an error: it is in the result.
 pub async fn verify(repository: &Repository, only: Option<u64>) -> Result<Verified> {
     repository.cluster_id().await?;
-    let numbers = match only {
-        Some(number) => vec![number],
-        None => repository.numbers().await?,
-    };
+    let mut numbers = repository.numbers().await?;
+    numbers.retain(|number| only.is_none_or(|only| only == *number));
     if numbers.is_empty() {
-        return refuse("there is no finished backup at this URL");
+        let which = only.map_or("finished backup".to_owned(), |number| format!("backup {number}"));
+        return refuse(format!("there is no {which} at this URL"));
     }
     let mut verified = Verified { backups: numbers.len(), ..Verified::default() };
     let mut packs: BTreeMap<Pack, BTreeMap<Piece, Use>> = BTreeMap::new();

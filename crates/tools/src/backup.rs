@@ -79,7 +79,7 @@ const SCHEDULE_WAIT: Duration = Duration::from_secs(5);
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
     let mut call = call.clone();
-    let command = take_command(&mut call.args);
+    let command = take_command(&mut call.args)?;
     let CommandLine::Run(parsed) = GRAMMAR.parse(&call)? else { return Ok(()) };
     let format = Format::of(&parsed)?;
     let (needed, unused): (&[&str], &[&str]) = match (command.as_deref(), parsed.value("schedule")?)
@@ -108,19 +108,21 @@ pub fn run(call: &Call) -> Outcome {
     })
 }
 
-/// Removes the first word that is a command and not the value of an option.
-fn take_command(args: &mut Vec<String>) -> Option<String> {
+/// Removes the word that is neither an option nor its value. A misspelt command must not make a backup.
+fn take_command(args: &mut Vec<String>) -> Outcome<Option<String>> {
     let takes_value = |arg: &str| {
-        GRAMMAR
-            .options
-            .iter()
-            .any(|(name, takes, ..)| arg.strip_prefix("--") == Some(name) && *takes != Arg::None)
+        let name = arg.trim_start_matches('-');
+        let is_it = |(option, takes, ..): &Opt| option.starts_with(name) && *takes != Arg::None;
+        arg.starts_with('-') && GRAMMAR.options.iter().any(is_it)
     };
-    let is_command = |at: &usize| {
-        ["list", "verify", "status"].contains(&args[*at].as_str())
-            && (*at == 0 || !takes_value(&args[at - 1]))
-    };
-    (0..args.len()).find(is_command).map(|at| args.remove(at))
+    let is_word =
+        |at: &usize| !args[*at].starts_with('-') && (*at == 0 || !takes_value(&args[at - 1]));
+    match (0..args.len()).find(is_word).map(|at| args.remove(at)) {
+        Some(word) if !["list", "verify", "status"].contains(&word.as_str()) => Err(
+            Failure::usage(format!("{word} is not a command. There are list, verify and status.")),
+        ),
+        command => Ok(command),
+    }
 }
 
 /// The backups at the URL of an option.
@@ -150,11 +152,10 @@ async fn save(admin: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     let options = SaveOptions { is_full: parsed.has("full"), ..SaveOptions::default() };
     let saved =
         kalda_backup::save(admin, &repository, options, &|note| complain!("{note}")).await?;
-    let Summary { number, topics, .. } = saved;
+    let (number, topics) = (saved.number, counted(saved.topics as u64, "topic"));
     let (time, size, new) = (time(saved.time_ms), mega(saved.bytes), mega(saved.new_bytes));
-    let text = format!(
-        "Saved backup {number} of {time}: {topics} topics, {size} MB, {new} MB of them new."
-    );
+    let text =
+        format!("Saved backup {number} of {time}: {topics}, {size} MB, {new} MB of them new.");
     print(format, &text, &data(&saved))?;
     let removed = repository.prune(keep).await?;
     if removed > 0 && format == Format::Text {
@@ -185,9 +186,9 @@ async fn verify(repository: &Repository, parsed: &Parsed, format: Format) -> Out
     let it = kalda_backup::verify(repository, parsed.number("backup")?).await?;
     let text = match it.problems.is_empty() {
         true => format!(
-            "Intact: {} backups with {} records in {} MB.",
-            it.backups,
-            it.records,
+            "Intact: {} with {} in {} MB.",
+            counted(it.backups as u64, "backup"),
+            counted(it.records, "record"),
             mega(it.bytes)
         ),
         false => format!(
@@ -330,6 +331,10 @@ pub(crate) fn time(ms: i64) -> String {
     WallMs(ms).as_text().replace(' ', "T").replace(',', ".") + "Z"
 }
 
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 fn mega(bytes: u64) -> String {
     format!("{:.1}", bytes as f64 / 1e6)
 }
@@ -345,5 +350,19 @@ impl From<kalda_backup::Error> for Failure {
         };
         complain!("Error: {error}.");
         Self::Reported(blame)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_may_stand_anywhere_but_is_never_the_value_of_an_option() {
+        let command =
+            |line: &str| take_command(&mut line.split(' ').map(str::to_owned).collect()).ok();
+        assert_eq!(command("--from u --json verify"), Some(Some("verify".to_owned())));
+        assert_eq!(command("--to=u --key-file list"), Some(None));
+        assert_eq!(command("verfy --to u"), None);
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kalda_backup::{Part, Point, RestoreOptions};
 use serde_json::json;
 
-use crate::backup::{FROM, KEY_FILE, STORE_CONFIG, open, print, time};
+use crate::backup::{FROM, KEY_FILE, STORE_CONFIG, counted, open, print, time};
 use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::consumer_groups::reset::moment::datetime_ms;
@@ -94,11 +94,11 @@ pub fn run(call: &Call) -> Outcome {
         let backups =
             it.backups.iter().map(|number| format!("backup {number}")).collect::<Vec<_>>();
         let text = format!(
-            "{verb} the state of {} from {}: {} topics and the offsets of {} groups.",
+            "{verb} the state of {} from {}: {} and the offsets of {}.",
             time(it.time_ms),
             backups.join(" and "),
-            it.topics.len(),
-            it.groups
+            counted(it.topics.len() as u64, "topic"),
+            counted(it.groups as u64, "group")
         );
         let names =
             it.topics.iter().filter(|_| options.is_dry_run).map(|name| format!("\n  {name}"));

@@ -101,7 +101,7 @@ pub async fn restore(
     notes: Notes<'_>,
 ) -> Result<Restored> {
     let source = repository.cluster_id().await?;
-    let mut snapshot = point::snapshot(repository, options.point).await?;
+    let mut snapshot = point::snapshot(repository, options.point, notes).await?;
     let names = names(&snapshot, options)?;
     let groups = match options.has(Part::Groups) {
         true => Groups::read(repository, &snapshot, &names).await?,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use crate::cluster_state::ClusterState;
 use crate::error::refuse;
 use crate::manifest::{Manifest, Partition, Piece, Topic};
-use crate::{Repository, Result};
+use crate::{Notes, Repository, Result};
 
 /// What is restored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -50,7 +50,11 @@ pub(super) struct Snapshot {
     pub(super) state: ClusterState,
 }
 
-pub(super) async fn snapshot(repository: &Repository, point: Point) -> Result<Snapshot> {
+pub(super) async fn snapshot(
+    repository: &Repository,
+    point: Point,
+    notes: Notes<'_>,
+) -> Result<Snapshot> {
     let numbers = repository.numbers().await?;
     let Some(&newest) = numbers.last() else {
         return refuse("there is no finished backup at this URL");
@@ -63,6 +67,14 @@ pub(super) async fn snapshot(repository: &Repository, point: Point) -> Result<Sn
     let summaries = repository.summaries(&numbers).await?;
     let (older, newer) =
         summaries.split_at(summaries.iter().take_while(|it| it.time_ms <= at_ms).count());
+    if older.is_empty() {
+        notes(
+            "The time is before the first backup: records that were gone by then are missing."
+                .to_owned(),
+        );
+    } else if older.last().is_some_and(|newest| newer.is_empty() && newest.time_ms < at_ms) {
+        notes("The time is after the newest backup: later records are missing.".to_owned());
+    }
     let mut manifests = [None, None];
     for (manifest, summary) in manifests.iter_mut().zip([older.last(), newer.first()]) {
         if let Some(summary) = summary {

@@ -49,7 +49,7 @@ const PROVIDERS: &[&str] = &[
     "InstanceProfileCredentialsProvider",
 ];
 
-/// A setting with such a word in its name asks for protection.
+/// A setting with such a word in its name requires protection.
 const PROTECTION: &[&str] = &["proxy", "sse", "kms", "encryption", "encrypt", "ssl", "tls"];
 
 impl Location {
@@ -58,7 +58,7 @@ impl Location {
     /// ignored, and so are those that only tune the plugin.
     ///
     /// # Errors
-    /// The store is not named, a value is not valid, or a setting asks for protection that Kalda
+    /// The store is not named, a value is not valid, or a setting requires protection that Kalda
     /// cannot give.
     pub fn of_plugin(settings: &BTreeMap<String, String>) -> Result<Self, LocationError> {
         let setting =
@@ -113,7 +113,7 @@ fn refuse_protection(settings: &BTreeMap<String, String>) -> Result<(), Location
     for (name, value) in settings.iter().filter(|(name, _)| name.starts_with("storage.")) {
         let is_off = matches!(value.trim(), "" | "false");
         if !is_off && name.split(['.', '_', '-']).any(|word| PROTECTION.contains(&word)) {
-            return fail(format!("{name} asks for protection, and Kalda cannot apply it"));
+            return fail(format!("{name} requires protection, and Kalda cannot apply it"));
         }
     }
     Ok(())
