@@ -87,6 +87,29 @@ async fn copies_have_the_same_records() {
     assert!(error.starts_with("line 1 of the standard input: `topic` is missing"), "{error}");
 }
 
+#[tokio::test]
+async fn records_go_to_no_other_place_than_the_named_one() {
+    let broker = Broker::start().await;
+    run(&broker, "produce -t source", "a\n").unwrap();
+    let exported = run(&broker, "topic export --topic source", "").unwrap();
+    for (line, reason) in [
+        ("topic import --topic other", "use --to-topic other"),
+        ("topic import --to-server localhost:1", "import does not take --to-server"),
+        ("topic import source.jsonl", "import does not take source.jsonl"),
+        ("topic export --topic source --to-topic other", "export does not take --to-topic"),
+        ("topic copy --topic source --to-topic other --file x", "copy does not take --file"),
+    ] {
+        let error = run(&broker, line, &exported).unwrap_err();
+        assert!(error.contains(reason), "{line}: {error}");
+    }
+    assert_eq!(content(&broker, "source").await.len(), 1);
+
+    run(&broker, "topic import --topic source --to-topic other", &exported).unwrap();
+    assert_eq!(content(&broker, "other").await.len(), 1);
+    run(&broker, "topic import --topic source", &exported).unwrap();
+    assert_eq!(content(&broker, "source").await.len(), 2);
+}
+
 /// The directory has committed and aborted transactions.
 #[tokio::test]
 async fn the_directory_of_a_replica_can_be_imported() {

@@ -19,7 +19,9 @@ use crate::call::Call;
 use crate::connect::{block_on, client, client_of, gather};
 use crate::failure::{Failure, Outcome};
 use crate::offset_range::{OffsetRange, Selection, Start};
-use crate::options::{Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, Commands, Grammar, Parsed, Show};
+use crate::options::{
+    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, Chosen, Commands, Grammar, Parsed, Show,
+};
 use crate::output::{complain, stdout};
 use crate::progress::Progress;
 use crate::whole_file::{Readers, WholeFile};
@@ -31,7 +33,7 @@ use target::{Placement, Target};
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda topic {copy,export,import} --bootstrap-server HOST:PORT --topic TOPIC ...\n\ncopy: to another topic or cluster. export: to a file. import: from a file.",
+        about: "usage: kalda topic {copy,export,import} --bootstrap-server HOST:PORT ...\n\n  copy    writes the records of --topic to --to-topic, or to the cluster of --to-server\n  export  writes the records of --topic to --file\n  import  writes the records of --file to the topic that the file names, or to --to-topic",
         options: &[
             BOOTSTRAP_SERVER,
             (
@@ -91,6 +93,7 @@ const BATCH_BYTES: &str = "262144";
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
     let Some(chosen) = TOOL.parse(call)? else { return Ok(()) };
+    refuse_unused(call, &chosen)?;
     let parsed = chosen.parsed;
     TOOL.require(&call.name, &parsed, &["bootstrap-server"])?;
     let settings = |config: &str| {
@@ -125,6 +128,26 @@ pub fn run(call: &Call) -> Outcome {
         refuse_same(&source, &target, &parsed).await?;
         copy(&source, &target, &parsed).await
     })
+}
+
+/// Refuses a source or a target that the command would not use, because its records would come from or
+/// go to another place than the user has named.
+fn refuse_unused(call: &Call, chosen: &Chosen) -> Outcome {
+    let Chosen { command, operand, parsed } = chosen;
+    let (unused, hint): (&[&str], _) = match *command {
+        "copy" => {
+            (&["file", "log-dir"], "it reads --topic, and writes to --to-topic or --to-server")
+        }
+        "export" => (&["log-dir", "to-server", "to-topic"], "it reads --topic, and writes --file"),
+        _ => (&["to-server"], "it reads --file or --log-dir, and writes to --bootstrap-server"),
+    };
+    let option = unused.iter().find(|name| parsed.has(name)).map(|name| format!("--{name}"));
+    match option.or_else(|| operand.clone()) {
+        Some(word) => {
+            Err(TOOL.refuse(&call.name, &format!("{command} does not take {word}: {hint}")))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Refuses to copy a topic to itself, which would double its records.
@@ -214,6 +237,16 @@ async fn import(to: &Client, parsed: &Parsed) -> Outcome {
         Source::Export(export) => (export.shape.clone(), export.records),
         Source::Replica(replica) => (replica.shape(), replica.records),
     };
+    // A user who names another topic does not want the records in the one that they came from.
+    if let Some(name) = parsed.value("topic")?
+        && name != shape.topic
+        && !parsed.has("to-topic")
+    {
+        return Err(Failure::Message(format!(
+            "These are records of the topic {}. To write them to {name}, use --to-topic {name}. Nothing was imported",
+            shape.topic
+        )));
+    }
     let mut target = open_target(to, shape, parsed).await?;
     let mut progress = Progress::new(Some(records), "records");
     while let Some(entry) = source.next()? {
