@@ -40,7 +40,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
         (
             "formatter",
             Arg::Text("class"),
-            "How records are printed: DefaultMessageFormatter, LoggingMessageFormatter or NoOpMessageFormatter, by Java's full name. (default: org.apache.kafka.tools.consumer.DefaultMessageFormatter)",
+            "How records are printed: DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter, or one of Kafka's formatters for internal topics, such as OffsetsMessageFormatter, by Java's full name. (default: org.apache.kafka.tools.consumer.DefaultMessageFormatter)",
             Show::Yes,
         ),
         (
