@@ -209,6 +209,9 @@ async function partitions(page) {
 }
 
 async function groups(page) {
+  await page.goto(new URL("/groups/without-commits", page.url()).href);
+  await text(page, "lag unknown");
+  await page.goBack();
   await page.getByRole("link", { name: "Groups" }).click();
   await text(page, "billing");
   await page.getByRole("link", { name: "billing" }).click();

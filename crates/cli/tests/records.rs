@@ -3,10 +3,12 @@
 #![allow(clippy::disallowed_methods, reason = "a test starts processes")]
 
 use std::io::Write as _;
+use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use kalda_client::{ConsumedRecord, Record};
+use kalda_client::{ConsumedRecord, Environment, Record, http};
 use kalda_testing::Broker;
+use serde_json::Value;
 
 /// Runs a tool. Returns its output, or its errors if it failed.
 fn run(broker: &Broker, line: &str, input: &str) -> Result<String, String> {
@@ -60,6 +62,29 @@ async fn records_are_sent_and_printed_as_with_kcat() {
     assert_eq!(printed("-G g -c 1 -K="), "x=\n", "the group continues");
     let absent = run(&broker, "consume -t nope -e", "").unwrap_err();
     assert!(absent.contains("UnknownTopicOrPartitionException"), "{absent}");
+}
+
+#[tokio::test]
+async fn a_group_that_has_never_committed_is_not_up_to_date() {
+    let port = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).unwrap().to_string();
+    let broker = Broker::start_with(&[("metrics.listener", &port)]).await;
+    run(&broker, "produce -t orders", "a\nb\nc\n").unwrap();
+    let client = broker.client().set("group.id", "new").set("enable.auto.commit", "false");
+    let client = client.set("auto.offset.reset", "earliest").build().unwrap();
+    let mut consumer = client.group_consumer("orders").unwrap();
+    consumer.next().await.unwrap();
+    let lags = async || {
+        let parse = |text: &[u8]| serde_json::from_slice::<Value>(text).unwrap();
+        let printed = |line| parse(run(&broker, line, "").unwrap().as_bytes());
+        let (net, page) = (Environment::default().net, format!("http://{port}/api/groups"));
+        let listed = parse(http::get(&*net, &page, None).await.unwrap().as_ref());
+        let top = printed("top --views 1 --interval 1 --json");
+        let totals = printed("consumer-groups --describe --group new --totals --json");
+        [&listed["groups"], &top["groups"], &totals].map(|groups| groups[0].get("lag").cloned())
+    };
+    assert_eq!(lags().await, [const { Some(Value::Null) }; 3]);
+    consumer.commit().await.unwrap();
+    assert_eq!(lags().await, [2, 2, 2].map(|lag| Some(Value::from(lag))));
 }
 
 #[tokio::test]

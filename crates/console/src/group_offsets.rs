@@ -15,6 +15,12 @@ const BATCH: usize = 500;
 /// The next offset that a group reads in each partition.
 pub type Offsets = BTreeMap<TopicPartition, i64>;
 
+/// The lag of a group from those of its partitions. Unknown if it has none: a group that has never
+/// committed is not up to date.
+pub fn total_lag(lags: impl IntoIterator<Item = i64>) -> Option<i64> {
+    lags.into_iter().reduce(|sum, lag| sum + lag)
+}
+
 /// The offsets of each group, or why they cannot be read.
 pub async fn of(admin: &Admin, groups: &[String]) -> BTreeMap<String, Result<Offsets>> {
     let mut all = BTreeMap::new();

@@ -38,7 +38,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
             "state": group.state,
             "type": group.group_type,
             "isOfConsumers": group.is_of_consumers(),
-            "lag": lags.map(|lags| lags.iter().map(|it| it.lag).sum::<i64>()),
+            "lag": group_offsets::total_lag(lags.into_iter().flatten().map(|it| it.lag)),
             "worst": behind.max_by_key(|it| it.lag).map(|it| {
                 json!({ "topic": &*it.at.topic, "partition": it.at.partition, "offset": it.offset })
             }),

@@ -38,7 +38,7 @@ impl Position {
 
 /// Unknown if a part is unknown: a smaller number would look like progress.
 fn total(positions: &[Position]) -> Option<i64> {
-    positions.iter().map(Position::lag).sum()
+    group_offsets::total_lag(positions.iter().map(Position::lag).collect::<Option<Vec<_>>>()?)
 }
 
 pub(super) async fn print(parsed: &Parsed, admin: &Admin, ids: &[String]) -> Outcome {

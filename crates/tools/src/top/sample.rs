@@ -76,7 +76,7 @@ fn advance(before: &Offsets, now: &Offsets, partition: &TopicPartition) -> i64 {
 }
 
 /// The groups with their lag and the records that they committed, the busiest first.
-pub(super) fn by_group(before: &Sample, now: &Sample) -> Vec<(String, i64, i64)> {
+pub(super) fn by_group(before: &Sample, now: &Sample) -> Vec<(String, Option<i64>, i64)> {
     let none = Offsets::new();
     let mut groups: Vec<_> = now
         .groups
@@ -87,10 +87,10 @@ pub(super) fn by_group(before: &Sample, now: &Sample) -> Vec<(String, i64, i64)>
             let lag = offsets
                 .iter()
                 .map(|(partition, at)| now.ends.get(partition).map_or(0, |end| (end - at).max(0)));
-            (group.clone(), lag.sum(), read)
+            (group.clone(), group_offsets::total_lag(lag), read)
         })
         .collect();
-    groups.sort_by_key(|(_, lag, read): &(_, i64, i64)| std::cmp::Reverse((*read, *lag)));
+    groups.sort_by_key(|(_, lag, read): &(_, _, i64)| std::cmp::Reverse((*read, *lag)));
     groups
 }
 
@@ -180,7 +180,7 @@ mod tests {
         };
         let (before, now) = (sample(0, 100, 50), sample(2, 300, 90));
         let groups = by_group(&before, &now);
-        assert_eq!(groups, [("g".to_owned(), 210, 40)]);
+        assert_eq!(groups, [("g".to_owned(), Some(210), 40)]);
         let reader = |name: &str, topic| Reader {
             group: "g".to_owned(),
             name: name.to_owned(),

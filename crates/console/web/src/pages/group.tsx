@@ -52,8 +52,8 @@ export function Group({ name }: { name: string }) {
       ) : (
         <>
           <p class="facts">
-            <State state={data.state} /> {many(data.members.length, "member")} · {count(data.partitions.reduce((sum, it) => sum + (it.lag ?? 0), 0))} records
-            behind{data.coordinator != null && ` · coordinated by broker ${data.coordinator}`}
+            <State state={data.state} /> {many(data.members.length, "member")} · {behind(data.partitions)}
+            {data.coordinator != null && ` · coordinated by broker ${data.coordinator}`}
           </p>
           {!isShared && (
             <History
@@ -80,6 +80,12 @@ export function Group({ name }: { name: string }) {
       )}
     </>
   );
+}
+
+/** A group that has never committed is not up to date. */
+function behind(partitions: Position[]): string {
+  const lags = partitions.flatMap((it) => it.lag ?? []);
+  return lags.length ? `${count(lags.reduce((sum, lag) => sum + lag))} records behind` : "lag unknown";
 }
 
 function Positions({ group }: { group: Described }) {
