@@ -160,10 +160,17 @@ impl Segment {
         self.times.make_room(home.at(self.base, TIME_INDEX))
     }
 
-    /// The size of the offset index in bytes.
-    pub(crate) fn index_bytes(&self, home: &Home) -> Result<u64, StorageError> {
-        let entries = self.offsets.len(home.at(self.base, INDEX))?;
-        Ok((entries * OffsetEntry::BYTES) as u64)
+    /// Whether another entry could take an index beyond `bytes_max`. The time index gets one more when
+    /// the segment is sealed (Kafka's `TimeIndex.isFull`).
+    pub(crate) fn has_full_index(&self, home: &Home, bytes_max: u64) -> Result<bool, StorageError> {
+        let exceeds = |entries: usize, len: usize| (entries * len) as u64 > bytes_max;
+        let offsets = self.offsets.len(home.at(self.base, INDEX))?;
+        // The time index grows with the offset index, so it rarely needs a look.
+        if !exceeds(offsets + 2, TimeEntry::BYTES) {
+            return Ok(false);
+        }
+        let times = self.times.len(home.at(self.base, TIME_INDEX))?;
+        Ok(exceeds(offsets + 1, OffsetEntry::BYTES) || exceeds(times + 2, TimeEntry::BYTES))
     }
 
     /// Updates the state for a batch that was written at `position`. Call [`Segment::prepare`]

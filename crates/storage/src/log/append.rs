@@ -365,7 +365,7 @@ impl Log {
         if !fits_index || used + header.size as u64 > room {
             return Ok(true);
         }
-        if active.index_bytes(&self.home)? + 8 > self.config.segment_index_bytes {
+        if active.has_full_index(&self.home, self.config.segment_index_bytes)? {
             return Ok(true);
         }
         Ok(active.size > 0 && self.age(WallMs(header.max_timestamp), now_ms)? > self.roll_ms())

@@ -106,13 +106,16 @@ fn segments_roll_by_record_timestamps() {
 
 #[test]
 fn segments_roll_when_the_index_is_full() {
-    let config =
-        LogConfig { segment_index_bytes: 16, index_interval_bytes: 0, ..LogConfig::default() };
-    let mut rig = Rig::new(config);
-    for index in 0..10 {
-        rig.append(&batch(1, 10, index));
+    // With rising timestamps, the time index is full first. Kafka's own tests rely on these numbers.
+    for (segment_index_bytes, step_ms, segments) in [(12, 1, 12), (36, 1, 4), (40, 0, 2)] {
+        let config =
+            LogConfig { segment_index_bytes, index_interval_bytes: 1, ..LogConfig::default() };
+        let mut rig = Rig::new(config);
+        for index in 0..12 {
+            rig.append(&batch(1, 10, index * step_ms));
+        }
+        assert_eq!(rig.log.segments().len(), segments, "{segment_index_bytes}");
     }
-    assert!(rig.log.segments().len() >= 3);
 }
 
 #[test]
