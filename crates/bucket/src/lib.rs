@@ -11,8 +11,10 @@ mod directory;
 mod key;
 mod location;
 mod memory;
+mod small_file;
 
 pub use bucket::{Bucket, BucketError, Object, Pending, Upload};
 pub use buckets::{Buckets, SystemBuckets};
 pub use location::{Location, LocationError};
 pub use memory::{Fault, MemoryBucket};
+pub use small_file::read_small_file;

@@ -166,6 +166,10 @@ impl Location {
         let known = self.kind.options();
         if !known.contains(&name) {
             let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+            // The name may be a line of the wrong file, which must stay secret.
+            let is_word = |it: u8| it.is_ascii_lowercase() || b"._-3".contains(&it);
+            let name =
+                if name.len() <= 40 && name.bytes().all(is_word) { name } else { "of that name" };
             return fail(format!("{self} has no option {name}; its options are: {known}"));
         }
         let value = value.trim();

@@ -16,6 +16,7 @@ use super::transport::Transport;
 use super::{AnyError, Store, Variables, retries, variable};
 use crate::Location;
 use crate::location::is_endpoint;
+use crate::small_file::read_small_text;
 
 /// Ways of a profile to log in that need the vendor's SDK.
 const UNSUPPORTED: &[&str] = &["role_arn", "sso_session", "sso_start_url", "credential_process"];
@@ -174,7 +175,7 @@ impl Profile {
     /// dots and may have a prefix.
     fn read(&self) -> BTreeMap<String, String> {
         let mut settings = BTreeMap::new();
-        for text in self.files.iter().filter_map(|path| std::fs::read_to_string(path).ok()) {
+        for text in self.files.iter().filter_map(|path| read_small_text(path).ok()) {
             let mut is_own = true;
             for line in text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';'])) {
                 if let Some((section, _)) = line.strip_prefix('[').and_then(|it| it.split_once(']'))

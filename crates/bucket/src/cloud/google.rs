@@ -13,6 +13,7 @@ use object_store::{CredentialProvider, StaticCredentialProvider};
 use super::transport::Transport;
 use super::{AnyError, Store, Variables, retries, variable};
 use crate::Location;
+use crate::small_file::read_small_text;
 
 /// A file with an `access_token`, which another program renews. Aiven's plugin reads such files.
 #[derive(Debug)]
@@ -40,7 +41,7 @@ pub(super) fn store(
             None => builder.with_service_account_key(json),
         }
     } else if let Some(path) = file {
-        let json = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
+        let json = read_small_text(path).map_err(|error| format!("{path}: {error}"))?;
         match access_token(&json) {
             Some(_) => builder.with_credentials(Arc::new(TokenFile(path.to_owned()))),
             None => builder.with_application_credentials(path),
@@ -61,7 +62,7 @@ impl CredentialProvider for TokenFile {
     type Credential = GcpCredential;
 
     async fn get_credential(&self) -> object_store::Result<Arc<GcpCredential>> {
-        let token = std::fs::read_to_string(&self.0).ok().and_then(|json| access_token(&json));
+        let token = read_small_text(&self.0).ok().and_then(|json| access_token(&json));
         let missing = || object_store::Error::Generic {
             store: "GCS",
             source: format!("{} has no access_token", self.0).into(),

@@ -78,7 +78,8 @@ type Sender = SendRequest<HttpRequestBody>;
 impl Transport {
     pub(super) fn new(ca_file: Option<&str>) -> Result<Self, AnyError> {
         let read = |path| {
-            let found = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
+            let pem = crate::read_small_file(path).map_err(|error| format!("{path}: {error}"))?;
+            let found: Result<_, _> = CertificateDer::pem_slice_iter(&pem).collect();
             let found: Vec<_> = found.map_err(|error| format!("{path}: {error}"))?;
             if found.is_empty() { Err(format!("{path} has no certificate")) } else { Ok(found) }
         };
