@@ -16,6 +16,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 struct Cluster {
     dir: TempDir,
     nodes: Vec<Child>,
+    /// More lines for the file of each node.
+    settings: String,
 }
 
 impl Drop for Cluster {
@@ -41,6 +43,10 @@ fn kalda(args: &[&str]) -> (bool, String) {
 }
 
 impl Cluster {
+    fn new() -> Self {
+        Self { dir: tempfile::tempdir().unwrap(), nodes: Vec::new(), settings: String::new() }
+    }
+
     fn path(&self, file: &str) -> String {
         self.dir.path().join(file).display().to_string()
     }
@@ -49,7 +55,7 @@ impl Cluster {
     fn add(&mut self, host: &str) {
         let (_, printed) = kalda(&["secure", "--dir", &self.path(""), "--hosts", host]);
         let file = self.path(&format!("{host}.properties"));
-        listen_at(Path::new(&file), host, &self.path(&format!("data-{host}")));
+        listen_at(Path::new(&file), host, &self.path(&format!("data-{host}")), &self.settings);
         let line = printed.lines().find(|line| line.starts_with("2. ")).unwrap();
         let (_, commands) = line.split_once(": kalda ").unwrap();
         let start = match commands.split_once(" && kalda ") {
@@ -71,35 +77,74 @@ impl Cluster {
         std::thread::spawn(move || lines.for_each(drop));
     }
 
-    fn status(&self, server: &str) -> String {
+    /// Runs a tool as the administrator. The words of `command` have no blanks.
+    fn tool(&self, server: &str, command: &str) -> String {
         let (server, login) = (format!("{server}:9092"), self.path("client.properties"));
         let options = ["--bootstrap-server", &server, "--command-config", &login];
-        kalda(&[&["metadata-quorum"], &options[..], &["describe", "--status"]].concat()).1
+        let words: Vec<&str> = command.split(' ').collect();
+        kalda(&[&words[..1], &options, &words[1..]].concat()).1
+    }
+
+    /// Repeats a command until its output is as expected.
+    fn until(&self, server: &str, command: &str, is_expected: impl Fn(&str) -> bool) {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            let printed = self.tool(server, command);
+            if is_expected(&printed) {
+                return;
+            }
+            assert!(Instant::now() < deadline, "{command}: {printed}");
+            std::thread::sleep(Duration::from_millis(50));
+        }
     }
 }
 
 /// Lets a node listen at its own address only.
-fn listen_at(file: &Path, host: &str, data: &str) {
+fn listen_at(file: &Path, host: &str, data: &str, settings: &str) {
     let text = std::fs::read_to_string(file).unwrap();
     let text = text.replace("://:", &format!("://{host}:"));
     let text = text.replace("log.dirs=kalda-data", &format!("log.dirs={data}\nmetrics.listener="));
-    std::fs::write(file, text).unwrap();
+    std::fs::write(file, text + settings).unwrap();
 }
 
 #[test]
 fn a_new_host_joins_the_running_cluster_with_one_command() {
-    let mut cluster = Cluster { dir: tempfile::tempdir().unwrap(), nodes: Vec::new() };
+    let mut cluster = Cluster::new();
     let (first, second) = (host(1), host(2));
     cluster.add(&first);
     cluster.add(&second);
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        let status = cluster.status(&first);
+    cluster.until(&first, "metadata-quorum describe --status", |status| {
         let voters = status.lines().find(|line| line.starts_with("CurrentVoters:"));
-        if voters.is_some_and(|line| line.matches("\"id\"").count() == 2) {
-            break;
-        }
-        assert!(Instant::now() < deadline, "it does not vote: {status}");
-        std::thread::sleep(Duration::from_millis(50));
+        voters.is_some_and(|line| line.matches("\"id\"").count() == 2)
+    });
+}
+
+#[test]
+fn a_tiered_topic_waits_for_its_store_and_is_then_read_by_both_kinds_of_groups() {
+    let mut cluster = Cluster::new();
+    let (store, first) = (cluster.path("store"), host(3));
+    cluster.settings = format!(
+        "remote.log.storage.system.enable=true\nrsm.config.storage.url=file://{store}\n\
+         rlmm.config.remote.log.metadata.topic.num.partitions=4\nlog.initial.task.delay.ms=0\n\
+         remote.log.manager.task.interval.ms=100\nlog.retention.check.interval.ms=100\n"
+    );
+    cluster.add(&first);
+    cluster.add(&host(4));
+    let create = "topics --create --topic t --replication-factor 2 --config local.retention.ms=1 \
+        --config remote.storage.enable=true";
+    cluster.until(&first, create, |printed| printed.contains("Created"));
+    let fill = "producer-perf-test --topic t --num-records 50 --record-size 9 --throughput -1";
+    assert!(cluster.tool(&first, fill).contains("50 records sent"));
+    cluster.until(&first, "doctor", |printed| printed.contains("cannot copy 1 tiered partition"));
+
+    std::fs::create_dir(store).unwrap();
+    let local_start = "get-offsets --topic t --time earliest-local";
+    cluster.until(&first, local_start, |printed| printed.trim() == "t:0:50");
+    cluster.until(&first, "doctor", |printed| !printed.contains("tiered"));
+    cluster.tool(&first, "configs --alter --group q --add-config share.auto.offset.reset=earliest");
+    for reader in ["console-consumer --from-beginning", "console-share-consumer --group q"] {
+        let read = format!("{reader} --topic t --max-messages 50 --timeout-ms 60000");
+        let printed = cluster.tool(&first, &read);
+        assert!(printed.contains("Processed a total of 50 messages"), "{reader}: {printed}");
     }
 }

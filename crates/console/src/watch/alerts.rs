@@ -304,6 +304,17 @@ mod tests {
     }
 
     #[test]
+    fn a_store_that_fails_or_refuses_copies_is_an_alert() {
+        for (page, expected) in [
+            ("kalda_tier_up 0\nkalda_tier_copy_failing_partitions 0\n", &["TierFailing"][..]),
+            ("kalda_tier_up 1\nkalda_tier_copy_failing_partitions 2\n", &["TierFailing"]),
+            ("kalda_tier_up 1\nkalda_tier_copy_lag_bytes{topic=\"t\"} 9\n", &[]),
+        ] {
+            assert_eq!(fires(40, |_| Measured::of(page)), expected, "{page}");
+        }
+    }
+
+    #[test]
     fn a_group_that_reads_nothing_is_stalled() {
         assert_eq!(fires(40, |_| group(1.0, 9.0, 60.0, 5.0)), ["StalledGroup"]);
         let streams = Group { is_streams: true, members: 1.0, lag: 9.0, ..Group::default() };

@@ -143,18 +143,18 @@ fn one_fetch_of_many_tiered_partitions_keeps_its_limit_19462_19763_19795() {
 #[test]
 fn a_gap_at_the_end_of_a_segment_is_passed_15388() {
     let store = Store::new();
-    let rig = Rig::start(&store.settings(&[("log.cleaner.backoff.ms", "10")]));
+    let rig = Rig::start(&store.settings(&[]));
     let mut client = rig.client();
-    let compacted =
-        [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), TIERED[1], TIERED[3]];
-    client.create("t", 1, &compacted);
-    for (offset, key) in (0..).zip(["a", "b", "c", "b", "d", "e", "f"]) {
-        let mut keyed = kalda_records::BatchBuilder::new(kalda_records::BatchOptions::default());
-        keyed.append(NOON, Some(key.as_bytes()), Some(&value(offset)), &[]);
-        client.produce_ok("t", 0, keyed.build().unwrap());
-    }
-    until("a compaction", || first_at(&mut client, 1) == Ok(2));
-    client.alter("t", &[("cleanup.policy", "delete"), TIERED[0], TIERED[2]]);
+    client.create("t", 1, &[TIERED[1], TIERED[3]]);
+    fill(&mut client, 0..7);
+    // Kafka's cleaner leaves such a segment. That of Kalda keeps an empty batch at the end.
+    let rig = rig.restart_damaged(|home| {
+        let path = home.join("a/t-0/00000000000000000000.log");
+        let both = std::fs::read(&path).unwrap();
+        std::fs::write(path, &both[..both.len() / 2]).unwrap();
+    });
+    let mut client = rig.client();
+    client.alter("t", &[TIERED[0], TIERED[2]]);
     await_offset(&mut client, EARLIEST_LOCAL, 6);
     assert_eq!(first_at(&mut client, 1), Ok(2));
 }

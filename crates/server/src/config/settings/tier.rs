@@ -15,6 +15,7 @@ use kalda_tier::{CustomField, Layout, Packing, PluginLayout};
 
 use super::Reader;
 
+const ENABLE: &str = "remote.log.storage.system.enable";
 const CLASS: &str = "remote.log.storage.manager.class.name";
 const STORE_PREFIX: &str = "remote.log.storage.manager.impl.prefix";
 const METADATA_PREFIX: &str = "remote.log.metadata.manager.impl.prefix";
@@ -96,9 +97,7 @@ impl TierSettings {
     /// `None` without tiered storage. A controller only needs to know that it is on.
     pub(super) fn read(from: &Reader<'_>) -> Result<Option<Self>, InvalidConfig> {
         const METADATA_CLASS: &str = "remote.log.metadata.manager.class.name";
-        if !from.flag("remote.log.storage.system.enable")
-            || from.text("process.roles") == Some("controller")
-        {
+        if !from.flag(ENABLE) || from.text("process.roles") == Some("controller") {
             return Ok(None);
         }
         if from.text(METADATA_CLASS) != Some(TOPIC_BASED) {
@@ -114,7 +113,8 @@ impl TierSettings {
                 return Err(from.invalid(CLASS, &reason));
             }
         };
-        let unnamed = |error| from.invalid(CLASS, &format!("in {}…: {error}", store.prefix));
+        let unnamed =
+            |error| from.invalid(ENABLE, &format!("in the settings {}*, {error}", store.prefix));
         let window = |size, count| -> Result<_, InvalidConfig> {
             Ok(QuotaWindow { size_ms: from.seconds_in_ms(size)?, count: from.number(count)? })
         };

@@ -132,7 +132,10 @@ pub(super) fn survey(
     let (usage, has_copy, has_moved) = hosted.try_log(|log, state| {
         let (start, leads) = (log.log_start_offset(), removal::leads(segments, state));
         if log.config().tiering.is_some() {
-            log.set_tiered_end(segments.tiered_end(Lineage::of(log), log.local_start_offset()));
+            // As in Kafka, ListOffsets still has the last tiered offset when retention has passed it.
+            let passed = log.tiered_end().filter(|end| *end <= start);
+            let end = segments.tiered_end(Lineage::of(log), log.local_start_offset());
+            log.set_tiered_end(end.or(passed));
             if leads {
                 expire(segments, log, state, now_ms)?;
             }

@@ -23,7 +23,7 @@ pub(super) struct Store {
     location: Location,
     layout: Layout,
     bucket: Mutex<Option<Arc<dyn Bucket>>>,
-    /// Whether the last request has failed because of the store itself.
+    /// Whether a probe has failed, and no request has succeeded since.
     is_down: AtomicBool,
 }
 
@@ -56,11 +56,34 @@ impl Store {
             Layout::Plugin(plugin) => format!("{}{PROBE}", plugin.prefix),
             Layout::Files => PROBE.to_owned(),
         };
-        let _noted = self.request(async |bucket| bucket.size(&key).await).await;
+        match self.attempt(async |bucket| bucket.size(&key).await).await {
+            Err(TierError::Unavailable(why)) if !self.is_down.swap(true, Ordering::Relaxed) => {
+                tracing::warn!(
+                    "tiered storage waits for {}: {why}. Local records are served, and stay until they are copied",
+                    self.location
+                );
+            }
+            Err(TierError::Unavailable(_)) => {}
+            _ => self.on_response(),
+        }
     }
 
-    /// Makes requests, and logs when the store begins or ends to fail.
+    /// Makes requests. Only a probe declares the store down: one that refuses just the writes would
+    /// otherwise fail and recover in every round.
     pub(super) async fn request<T>(
+        &self,
+        requests: impl AsyncFnOnce(&dyn Bucket) -> Result<T, BucketError>,
+    ) -> Result<T, TierError> {
+        let result = self.attempt(requests).await;
+        match &result {
+            Err(TierError::Unavailable(_)) if self.is_up() => self.probe().await,
+            Err(TierError::Unavailable(_)) => {}
+            _ => self.on_response(),
+        }
+        result
+    }
+
+    async fn attempt<T>(
         &self,
         requests: impl AsyncFnOnce(&dyn Bucket) -> Result<T, BucketError>,
     ) -> Result<T, TierError> {
@@ -68,27 +91,20 @@ impl Store {
             Ok(bucket) => requests(&*bucket).await,
             Err(error) => Err(error),
         };
-        let result = result.map_err(|error| match error {
+        result.map_err(|error| match error {
             BucketError::Missing(_) | BucketError::Short(_) | BucketError::Exists(_) => {
                 TierError::Damaged(error.to_string())
             }
             BucketError::Refused(_) | BucketError::Unavailable(_) => {
                 TierError::Unavailable(error.to_string())
             }
-        });
-        let trouble = match &result {
-            Err(TierError::Unavailable(why)) => Some(why),
-            _ => None,
-        };
-        match (self.is_down.swap(trouble.is_some(), Ordering::Relaxed), trouble) {
-            (false, Some(why)) => tracing::warn!(
-                "tiered storage waits for {}: {why}. Local records are served, and stay until they are copied",
-                self.location
-            ),
-            (true, None) => tracing::info!("{} can be used again", self.location),
-            _ => {}
+        })
+    }
+
+    fn on_response(&self) {
+        if self.is_down.swap(false, Ordering::Relaxed) {
+            tracing::info!("{} can be used again", self.location);
         }
-        result
     }
 
     /// Reads the manifest of a segment, if the layout has one.

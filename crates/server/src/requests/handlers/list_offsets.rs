@@ -64,6 +64,8 @@ impl Found {
 
     fn at(log: &Log, offset: Offset) -> Self {
         let epoch = log.epochs().epoch_at(offset).or(log.latest_epoch());
+        // Retention may have passed the last tiered offset.
+        let epoch = epoch.filter(|_| offset >= log.log_start_offset());
         let leader_epoch = epoch.unwrap_or(LeaderEpoch::UNKNOWN).0;
         Self { offset: offset.0, timestamp: -1, leader_epoch }
     }
