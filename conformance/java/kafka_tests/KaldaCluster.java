@@ -219,6 +219,7 @@ class KaldaCluster implements ClusterInstance {
         }
         isStopped = true;
         try {
+            TierViews.endAll();
             for (KaldaNode node : nodes.values()) {
                 node.kill();
             }

@@ -126,7 +126,7 @@ class KaldaNode {
 
     /** A connection with all permissions. */
     Socket connect() throws IOException {
-        return OwnListener.connect(ownPort(), OwnListener.ADMIN);
+        return hasOwnListener() ? OwnListener.connect(ownPort(), OwnListener.ADMIN) : new Socket("localhost", brokerPort);
     }
 
     Admin admin() {

@@ -95,8 +95,13 @@ final class NodeViews {
         offsets.setProperty("cleanup.policy", "compact");
         doReturn(offsets).when(groups).groupMetadataTopicConfigs();
         doReturn(groups).when(broker).groupCoordinator();
+        Option<?> tier = TierViews.manager(node);
+        doReturn(tier).when(broker).remoteLogManagerOpt();
         if (node.hasOwnListener()) {
             addState(node, broker);
+        } else if (tier.isDefined()) {
+            LogManager logs = ReplicaViews.logs(node);
+            doReturn(logs).when(broker).logManager();
         }
         return broker;
     }

@@ -18,12 +18,15 @@ import kafka.server.ReplicaManager;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.message.ListOffsetsRequestData.ListOffsetsPartition;
 import org.apache.kafka.common.message.ListOffsetsRequestData.ListOffsetsTopic;
+import org.apache.kafka.common.message.ListOffsetsResponseData.ListOffsetsPartitionResponse;
 import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.requests.ListOffsetsRequest;
 import org.apache.kafka.common.requests.ListOffsetsResponse;
 import org.apache.kafka.image.TopicImage;
 import org.apache.kafka.metadata.PartitionRegistration;
 import org.apache.kafka.server.IntegrationTestUtils;
+import org.apache.kafka.storage.internals.epoch.LeaderEpochFileCache;
+import org.apache.kafka.storage.internals.log.EpochEntry;
 import org.apache.kafka.storage.internals.log.LogManager;
 import org.apache.kafka.storage.internals.log.UnifiedLog;
 import scala.Option;
@@ -78,6 +81,10 @@ final class ReplicaViews {
             doAnswer(call -> segments(node, which).mapToLong(File::length).sum()).when(log).size();
             doAnswer(call -> offset(node, which, ListOffsetsRequest.EARLIEST_TIMESTAMP)).when(log).logStartOffset();
             doAnswer(call -> offset(node, which, ListOffsetsRequest.LATEST_TIMESTAMP)).when(log).logEndOffset();
+            LeaderEpochFileCache epochs = mock(LeaderEpochFileCache.class, NodeViews::onlyInJava);
+            doAnswer(call -> Optional.of(listed(node, which, ListOffsetsRequest.EARLIEST_TIMESTAMP))
+                    .map(first -> new EpochEntry(first.leaderEpoch(), first.offset()))).when(epochs).earliestEntry();
+            doReturn(epochs).when(log).leaderEpochCache();
             return log;
         });
     }
@@ -90,8 +97,12 @@ final class ReplicaViews {
         return Stream.of(directory(node, which).orElseThrow().listFiles((directory, name) -> name.endsWith(".log")));
     }
 
-    /** Followers respond to this replica id too. */
     private static long offset(KaldaNode node, TopicPartition which, long position) throws IOException {
+        return listed(node, which, position).offset();
+    }
+
+    /** Followers respond to this replica id too. */
+    private static ListOffsetsPartitionResponse listed(KaldaNode node, TopicPartition which, long position) throws IOException {
         ListOffsetsTopic topic = new ListOffsetsTopic().setName(which.topic()).setPartitions(
                 List.of(new ListOffsetsPartition().setPartitionIndex(which.partition()).setTimestamp(position)));
         short version = ApiKeys.LIST_OFFSETS.latestVersion();
@@ -99,7 +110,7 @@ final class ReplicaViews {
                 .setTargetTimes(List.of(topic)).build(version);
         try (Socket socket = node.connect()) {
             ListOffsetsResponse response = IntegrationTestUtils.sendAndReceive(request, socket);
-            return response.topics().get(0).partitions().get(0).offset();
+            return response.topics().get(0).partitions().get(0);
         }
     }
 }
