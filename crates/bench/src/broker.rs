@@ -176,9 +176,19 @@ impl Broker {
 
     /// The resident memory (`VmRSS`) in MiB.
     pub(crate) fn resident_mib(&self) -> Outcome<f64> {
+        self.status_mib("VmRSS:")
+    }
+
+    /// The most resident memory since the start (`VmHWM`) in MiB.
+    pub(crate) fn peak_mib(&self) -> Outcome<f64> {
+        self.status_mib("VmHWM:")
+    }
+
+    fn status_mib(&self, field: &str) -> Outcome<f64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process.id()))?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let kib = line.and_then(|line| line.split_whitespace().next()).ok_or("VmRSS is missing")?;
+        let line = status.lines().find_map(|line| line.strip_prefix(field));
+        let kib =
+            line.and_then(|line| line.split_whitespace().next()).ok_or("no size in status")?;
         Ok(kib.parse::<f64>()? / 1024.0)
     }
 

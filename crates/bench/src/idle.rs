@@ -15,7 +15,7 @@ use crate::{Bench, Outcome};
 
 /// How long a broker gets to settle before it is measured.
 const SETTLE: Duration = Duration::from_secs(3);
-const PER_TOPIC: i32 = 1000;
+pub(crate) const PER_TOPIC: i32 = 1000;
 
 /// Kalda, and Kafka if it was requested.
 pub(crate) fn brokers(bench: &Bench) -> Vec<System> {
@@ -133,17 +133,21 @@ fn idle_costs(bench: &Bench, subject: &Subject) -> Outcome<Vec<f64>> {
     Ok(vec![subject.broker.resident_mib()?, spent])
 }
 
-fn name(topic: usize) -> String {
+pub(crate) fn name(topic: usize) -> String {
     format!("many-{topic}")
 }
 
 /// Whether each partition has a leader that serves it.
-fn serves_all(
+pub(crate) fn serves_all(
     connection: &mut Connection,
     metadata: &MetadataResponse,
     topics: usize,
 ) -> Outcome<bool> {
-    let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    let own = metadata
+        .topics
+        .iter()
+        .filter(|it| it.name.as_ref().is_some_and(|it| it.starts_with("many-")));
+    let partitions = own.flat_map(|topic| &topic.partitions);
     let led = partitions.filter(|partition| partition.error_code == 0 && partition.leader_id >= 0);
     if led.count() < topics * PER_TOPIC as usize {
         return Ok(false);

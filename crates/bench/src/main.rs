@@ -35,6 +35,7 @@ mod sessions;
 mod shares;
 mod subjects;
 mod throughput;
+mod tiered;
 mod wire;
 
 use std::path::PathBuf;
@@ -77,6 +78,8 @@ const PARTS: &[(&str, &str, Measure)] = &[
     ("latency", "Latency at fixed rates", latency::measure),
     ("recovery", "After a kill", recovery::after_kill),
     ("lagging", "Readers that lag behind", recovery::lagging),
+    ("tiered", "Tiered storage", tiered::measure),
+    ("tiered-start", "Start with many tiered segments", tiered::start::measure),
     ("calls", "System calls", calls::measure),
     ("coordinators", "Coordinators", coordinators::measure),
     ("coordinator-load", "Load of a coordinator", coordinators::measure_load),

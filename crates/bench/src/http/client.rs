@@ -9,13 +9,13 @@ use crate::Outcome;
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// A connection that stays open.
-pub(super) struct Http {
+pub(crate) struct Http {
     stream: BufReader<TcpStream>,
     address: SocketAddr,
 }
 
 impl Http {
-    pub(super) fn open(address: SocketAddr) -> Outcome<Self> {
+    pub(crate) fn open(address: SocketAddr) -> Outcome<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(SILENCE_MAX))?;
@@ -24,7 +24,7 @@ impl Http {
 
     /// Sends a request such as `GET /topics`. `kind` is the type of its body, or without one the type
     /// of the response. Any status but success is an error.
-    pub(super) fn call(&mut self, request: &str, kind: &str, body: &str) -> Outcome<String> {
+    pub(crate) fn call(&mut self, request: &str, kind: &str, body: &str) -> Outcome<String> {
         let header = if body.is_empty() { "Accept" } else { "Content-Type" };
         let (host, len) = (self.address, body.len());
         let text = format!(

@@ -2,7 +2,7 @@
 //! Kalda node as its broker. They are in no package registry, so environment variables name them.
 
 pub(crate) mod api;
-mod client;
+pub(crate) mod client;
 pub(crate) mod registry;
 
 use std::ffi::OsString;
