@@ -247,20 +247,20 @@ CHECKS = {
 }
 
 
-def main():
-    parser = argparse.ArgumentParser(prog="conformance/backup", description=__doc__)
+def main(name="backup", description=__doc__, checks=CHECKS):
+    parser = argparse.ArgumentParser(prog=f"conformance/{name}", description=description)
     parser.add_argument("--kalda", metavar="BINARY", required=True)
     parser.add_argument("--only", metavar="REGEX", default="", help="run only checks whose line matches")
     parser.add_argument("--megabytes", metavar="N", type=int, default=100, help="further data in the check under load (default %(default)s)")
     options = parser.parse_args()
     cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
     passed = []
-    for line, check in CHECKS.items():
+    for line, check in checks.items():
         if not re.search(options.only, line):
             continue
         began, problem = time.monotonic(), ""
         try:
-            with tempfile.TemporaryDirectory(prefix="kalda-backup-") as directory:
+            with tempfile.TemporaryDirectory(prefix=f"kalda-{name}-") as directory:
                 check(Scene(options, cache, directory))
         except (Failed, BrokerFailed, Unprepared, subprocess.TimeoutExpired) as failure:
             problem = str(failure)

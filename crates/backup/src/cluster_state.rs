@@ -54,19 +54,30 @@ pub(crate) struct SavedAcl {
 
 impl ClusterState {
     pub(crate) async fn read(admin: &Admin, notes: Notes<'_>) -> Result<Self> {
-        let quotas = quotas(admin).await?;
-        let named = |entity: QuotaEntity| {
-            entity.into_iter().map(|(part, name)| (part.name().to_owned(), name)).collect()
-        };
+        let quotas = Self::read_quotas(admin).await?.quotas;
         Ok(Self {
             defaults: own_settings(admin, &defaults(), notes).await?,
             group_settings: settings_of_all(admin, ResourceType::Group, notes).await?,
             client_metrics: settings_of_all(admin, ResourceType::ClientMetrics, notes).await?,
-            quotas: quotas.into_iter().map(|(entity, quotas)| (named(entity), quotas)).collect(),
+            quotas,
             credentials: credentials(admin, notes).await?,
             acls: acls(admin).await?.unwrap_or_default().iter().map(SavedAcl::of).collect(),
             share_offsets: share_offsets(admin).await?,
         })
+    }
+
+    /// A state with nothing but the quotas.
+    pub(crate) async fn read_quotas(admin: &Admin) -> Result<Self> {
+        let named = |entity: QuotaEntity| {
+            entity.into_iter().map(|(part, name)| (part.name().to_owned(), name)).collect()
+        };
+        let quotas = quotas(admin).await?.into_iter().map(|(entity, it)| (named(entity), it));
+        Ok(Self { quotas: quotas.collect(), ..Self::default() })
+    }
+
+    /// A state with nothing but these ACLs.
+    pub(crate) fn of_acls(acls: &[Acl]) -> Self {
+        Self { acls: acls.iter().map(SavedAcl::of).collect(), ..Self::default() }
     }
 
     pub(crate) async fn restore_settings(&self, admin: &Admin, notes: Notes<'_>) -> Result<()> {
@@ -75,8 +86,8 @@ impl ClusterState {
             all.iter().map(|(name, settings)| (resource(name), settings.clone())).collect()
         };
         let mut of_brokers = self.defaults.clone();
-        // The target must not write to the place of the source's backups.
-        of_brokers.retain(|name, _| !name.starts_with("backup."));
+        // The target must not write to the place of the source's backups, nor run its mirror.
+        of_brokers.retain(|name, _| !name.starts_with("backup.") && !name.starts_with("mirror."));
         let all = [
             vec![(defaults(), of_brokers)],
             of_kind(ResourceType::Group, &self.group_settings),
@@ -229,7 +240,7 @@ async fn send_credentials(admin: &Admin, request: &AlterUserScramCredentialsRequ
     Ok(())
 }
 
-fn defaults() -> ConfigResource {
+pub(crate) fn defaults() -> ConfigResource {
     ConfigResource { kind: ResourceType::Broker, name: String::new() }
 }
 
@@ -240,7 +251,7 @@ fn subject(resource: &ConfigResource) -> String {
     )
 }
 
-async fn own_settings(
+pub(crate) async fn own_settings(
     admin: &Admin,
     resource: &ConfigResource,
     notes: Notes<'_>,
@@ -265,7 +276,7 @@ async fn own_settings(
     Ok(settings)
 }
 
-async fn settings_of_all(
+pub(crate) async fn settings_of_all(
     admin: &Admin,
     kind: ResourceType,
     notes: Notes<'_>,

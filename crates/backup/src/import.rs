@@ -70,8 +70,8 @@ impl Import {
     pub(crate) async fn push(&mut self, batch: Bytes) -> Result<()> {
         let view = view(&batch);
         let (base, next) = (view.base_offset().0, view.next_offset().0);
-        while next - self.next >= IMPORT_STEP_MAX && self.next < base {
-            self.add(empty_batch((self.next + IMPORT_STEP_MAX / 2).min(base - 1))).await?;
+        while let Some(filler) = filler(self.next, base..next) {
+            self.add(filler).await?;
         }
         self.add(batch).await
     }
@@ -118,6 +118,7 @@ impl Import {
                 log_end_offset,
                 records,
                 log_start_offset,
+                is_mirrored: false,
             };
             let request =
                 WriteTxnMarkersRequest { kalda_imports: vec![import], ..Default::default() };
@@ -206,12 +207,18 @@ impl Import {
     }
 }
 
+/// The empty batch that a log with this end needs first, if a batch with these offsets is too far.
+pub(crate) fn filler(end: i64, batch: std::ops::Range<i64>) -> Option<Bytes> {
+    (batch.end - end >= IMPORT_STEP_MAX && end < batch.start)
+        .then(|| empty_batch((end + IMPORT_STEP_MAX / 2).min(batch.start - 1)))
+}
+
 /// A batch without records, as compaction leaves them. It makes a log end after `offset`.
-fn empty_batch(offset: i64) -> Bytes {
+pub(crate) fn empty_batch(offset: i64) -> Bytes {
     let options = BatchOptions { base_offset: Offset(offset), ..BatchOptions::default() };
     BatchBuilder::new(options).build().expect("nothing is compressed")
 }
 
-fn view(batch: &Bytes) -> BatchView<'_> {
+pub(crate) fn view(batch: &Bytes) -> BatchView<'_> {
     BatchView::new(batch).expect("callers push whole batches")
 }

@@ -1,6 +1,7 @@
 //! Backups of a running cluster in an object store, and their restore with the same offsets.
+//! A [`mirror`] does both at once, from one cluster to another.
 //!
-//! The tools and the brokers' schedule call this crate. It is a client of the cluster, and never
+//! The tools and the brokers call this crate. It is a client of the cluster, and never
 //! reads a log directory. See `docs/decisions/0039-backups-are-clients.md`.
 
 mod cluster_state;
@@ -9,6 +10,7 @@ mod import;
 mod keep;
 mod leaders;
 mod manifest;
+pub mod mirror;
 mod patience;
 pub mod query;
 mod repository;

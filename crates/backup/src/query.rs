@@ -18,6 +18,8 @@ pub enum Query {
     Facts,
     /// Returns all [`Credential`]s.
     Credentials,
+    /// Returns the [`Report`](crate::mirror::Report) of the mirror.
+    Mirror,
     /// Reserves producer ids for an import. Returns the first, or null if the wanted ones are in use.
     Reserve {
         /// The first id, or `None` for any.
@@ -36,6 +38,9 @@ pub struct Facts {
     pub hidden_topics: usize,
     /// Its scheduled backups.
     pub schedule: Schedule,
+    /// No producer of the cluster has this id or a higher one. Earlier releases do not tell it.
+    #[serde(default)]
+    pub next_producer_id: i64,
 }
 
 /// The scheduled backups of one broker, since its start.

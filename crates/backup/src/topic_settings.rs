@@ -37,7 +37,15 @@ pub(crate) async fn read(
     admin: &Admin,
     topics: &[String],
 ) -> Result<BTreeMap<String, TopicSettings>> {
-    let mut all: BTreeMap<String, TopicSettings> = BTreeMap::new();
+    read_each(admin, topics).await?.into_iter().map(|(name, it)| Ok((name, it?))).collect()
+}
+
+/// Like [`read`], with an error of its own for each topic.
+pub(crate) async fn read_each(
+    admin: &Admin,
+    topics: &[String],
+) -> Result<BTreeMap<String, Result<TopicSettings>>> {
+    let mut all = BTreeMap::new();
     for some in topics.chunks(TOPICS_PER_REQUEST) {
         let resources = some.iter().map(|name| DescribeConfigsResource {
             resource_type: TOPIC,
@@ -52,8 +60,8 @@ pub(crate) async fn read(
                 continue;
             }
             let subject = format!("the settings of {}", result.resource_name);
-            check(result.error_code, result.error_message).map_err(Error::about(subject))?;
-            let settings = all.entry(result.resource_name).or_default();
+            let checked = check(result.error_code, result.error_message);
+            let mut settings = TopicSettings::default();
             for config in result.configs {
                 let Some(value) = config.value else { continue };
                 if EFFECTIVE.contains(&config.name.as_str()) {
@@ -63,6 +71,8 @@ pub(crate) async fn read(
                     settings.own.insert(config.name, value);
                 }
             }
+            let read = checked.map(|()| settings).map_err(Error::about(subject));
+            all.insert(result.resource_name, read);
         }
     }
     Ok(all)

@@ -6,7 +6,7 @@ use kalda_tools::{
     acls, backup, balance, broker, broker_api_versions, client_metrics, cluster, cluster_file,
     configs, console_consumer, console_producer, console_share_consumer, consume, consumer_groups,
     delegation_tokens, delete_records, doctor, dump_log, features, get_offsets, groups,
-    leader_election, log_dirs, metadata_quorum, perf, produce, reassign_partitions,
+    leader_election, log_dirs, metadata_quorum, mirror, perf, produce, reassign_partitions,
     replica_verification, restore, secure, share_groups, stop, streams_groups, top, topic, topics,
     transactions, users, verifiable,
 };
@@ -55,6 +55,7 @@ pub(crate) enum Tool {
     Balance,
     Backup,
     Restore,
+    Mirror,
     BrokerApiVersions,
     Storage,
     Secure,
@@ -192,6 +193,7 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     (Tool::Balance, "balance", &[], "Show how the cluster shares out disk, traffic and leaders"),
     (Tool::Backup, "backup", &[], "Save a cluster in an object store, now or on a schedule"),
     (Tool::Restore, "restore", &[], "Bring a backup back, with the same offsets"),
+    (Tool::Mirror, "mirror", &[], "Follow another cluster with the same offsets, and take over"),
     (
         Tool::BrokerApiVersions,
         "broker-api-versions",
@@ -367,6 +369,7 @@ impl Tool {
             Self::Balance => balance::run(call),
             Self::Backup => backup::run(call),
             Self::Restore => restore::run(call),
+            Self::Mirror => mirror::run(call),
             Self::BrokerApiVersions => broker_api_versions::run(call),
             Self::Storage => storage::run(call),
             Self::Secure => secure::run(call),

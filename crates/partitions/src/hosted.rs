@@ -53,7 +53,7 @@ use crate::directory::DataDirectory;
 use crate::fetcher_inbox::Inbox;
 use crate::isr_changes::IsrChanges;
 use crate::open_files::PartitionFiles;
-use crate::topic_settings::TopicSettings;
+use crate::topic_settings::{TopicSettings, Writer};
 use damage::Damage;
 use transactions::Verifications;
 use waits::ProduceWait;
@@ -120,6 +120,8 @@ pub struct Hosting {
 struct State {
     log: Log,
     partition: Partition,
+    /// A copy from the settings, so that no append can pass a change of it.
+    writer: Writer,
     produce_waits: Vec<ProduceWait>,
     fetch_waits: Vec<Arc<ParkedFetch>>,
     /// Waiting `read_committed` fetches. The end of a transaction can make many records visible to
@@ -167,6 +169,7 @@ impl HostedPartition {
         let state = State {
             log,
             partition,
+            writer: settings.writer,
             produce_waits: Vec::new(),
             fetch_waits: Vec::new(),
             committed_waits: Vec::new(),
@@ -261,6 +264,7 @@ impl HostedPartition {
         let mut state = self.state.lock();
         state.with_log(|log, _| log.set_config(Arc::clone(&settings.log)));
         let effects = state.partition.on_settings(settings.replication);
+        state.writer = settings.writer;
         *self.settings.write() = settings;
         self.perform(&mut state, effects);
         let is_dirty = state.log.flushed_offset() < state.log.log_end_offset();

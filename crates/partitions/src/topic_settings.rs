@@ -31,6 +31,19 @@ pub struct TopicSettings {
     pub throttled_followers: ThrottledReplicas,
     /// `remote.log.delete.on.disable` without `remote.storage.enable`.
     pub deletes_tier: bool,
+    /// `mirror.state`.
+    pub writer: Writer,
+}
+
+/// Who may append to the partitions of a topic.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Writer {
+    /// Producers and restores.
+    Clients,
+    /// Only the mirror, because each offset belongs to a record of the source.
+    Mirror,
+    /// Nobody adds records while a switch checks the ends of the logs.
+    Nobody,
 }
 
 /// Settings of the broker that apply to all topics.
@@ -109,6 +122,11 @@ impl TopicSettings {
             throttled_leaders: throttled("leader.replication.throttled.replicas"),
             throttled_followers: throttled("follower.replication.throttled.replicas"),
             deletes_tier: log.tiering.is_none() && view.flag("remote.log.delete.on.disable"),
+            writer: match view.text("mirror.state").trim() {
+                "following" => Writer::Mirror,
+                "switching" => Writer::Nobody,
+                _ => Writer::Clients,
+            },
             log: Arc::new(log),
             replication: Settings {
                 durability,

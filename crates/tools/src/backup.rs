@@ -73,13 +73,14 @@ const GRAMMAR: Grammar = Grammar {
     ],
 };
 
+const COMMANDS: &[&str] = &["list", "verify", "status"];
 /// How long the tool waits for the brokers to begin a new schedule.
 const SCHEDULE_WAIT: Duration = Duration::from_secs(5);
 
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
     let mut call = call.clone();
-    let command = take_command(&mut call.args)?;
+    let command = take_command(&GRAMMAR, COMMANDS, &mut call.args)?;
     let CommandLine::Run(parsed) = GRAMMAR.parse(&call)? else { return Ok(()) };
     let format = Format::of(&parsed)?;
     let (needed, unused): (&[&str], &[&str]) = match (command.as_deref(), parsed.value("schedule")?)
@@ -109,18 +110,24 @@ pub fn run(call: &Call) -> Outcome {
 }
 
 /// Removes the word that is neither an option nor its value. A misspelt command must not make a backup.
-fn take_command(args: &mut Vec<String>) -> Outcome<Option<String>> {
+pub(crate) fn take_command(
+    grammar: &Grammar,
+    commands: &[&str],
+    args: &mut Vec<String>,
+) -> Outcome<Option<String>> {
     let takes_value = |arg: &str| {
         let name = arg.trim_start_matches('-');
         let is_it = |(option, takes, ..): &Opt| option.starts_with(name) && *takes != Arg::None;
-        arg.starts_with('-') && GRAMMAR.options.iter().any(is_it)
+        arg.starts_with('-') && grammar.options.iter().any(is_it)
     };
     let is_word =
         |at: &usize| !args[*at].starts_with('-') && (*at == 0 || !takes_value(&args[at - 1]));
     match (0..args.len()).find(is_word).map(|at| args.remove(at)) {
-        Some(word) if !["list", "verify", "status"].contains(&word.as_str()) => Err(
-            Failure::usage(format!("{word} is not a command. There are list, verify and status.")),
-        ),
+        Some(word) if !commands.contains(&word.as_str()) => {
+            let (others, last) = commands.split_at(commands.len() - 1);
+            let (others, last) = (others.join(", "), last[0]);
+            Err(Failure::usage(format!("{word} is not a command. There are {others} and {last}.")))
+        }
         command => Ok(command),
     }
 }
@@ -359,8 +366,9 @@ mod tests {
 
     #[test]
     fn a_command_may_stand_anywhere_but_is_never_the_value_of_an_option() {
-        let command =
-            |line: &str| take_command(&mut line.split(' ').map(str::to_owned).collect()).ok();
+        let command = |line: &str| {
+            take_command(&GRAMMAR, COMMANDS, &mut line.split(' ').map(str::to_owned).collect()).ok()
+        };
         assert_eq!(command("--from u --json verify"), Some(Some("verify".to_owned())));
         assert_eq!(command("--to=u --key-file list"), Some(None));
         assert_eq!(command("verfy --to u"), None);

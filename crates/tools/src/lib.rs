@@ -29,6 +29,7 @@ pub mod input;
 pub mod leader_election;
 pub mod log_dirs;
 pub mod metadata_quorum;
+pub mod mirror;
 pub mod offset_range;
 pub mod options;
 pub mod outbox;

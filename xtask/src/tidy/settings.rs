@@ -16,7 +16,8 @@ use crate::workspace::Source;
 /// The page.
 pub(crate) const PAGE: &str = "docs/configuration.md";
 /// The crates that read settings.
-const READERS: [&str; 8] = [
+const READERS: [&str; 9] = [
+    "backup",
     "server",
     "partitions",
     "controller",

@@ -127,7 +127,7 @@ impl Cut {
 }
 
 /// Calls `visit` with the records of a batch until it returns false.
-pub(super) fn each_record(
+pub(crate) fn each_record(
     view: &BatchView<'_>,
     mut visit: impl FnMut(RecordView<'_>) -> Result<bool, String>,
 ) -> Result<(), String> {

@@ -25,6 +25,7 @@ use crate::leaders::{Leaders, Offsets};
 use crate::manifest::{OFFSETS_TOPIC, Topic};
 use crate::{Error, Notes, Repository, Result};
 use cut::Cut;
+pub(crate) use cut::each_record;
 use groups::Groups;
 use marks::{Mark, Marks};
 pub use point::Point;

@@ -31,8 +31,8 @@ impl Planned {
         new.replication_factor = i16::try_from(saved.replication_factor.min(brokers)).ok();
         let mut effective = saved.effective.clone();
         for (name, value) in &saved.settings {
-            // Throttles name the brokers of the source.
-            if !name.ends_with(".throttled.replicas") {
+            // Throttles name the brokers of the source. The mirror of the source is not restored.
+            if !name.ends_with(".throttled.replicas") && !name.starts_with("mirror.") {
                 new.configs.entry(name.clone()).or_insert_with(|| value.clone());
             }
         }

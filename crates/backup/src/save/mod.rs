@@ -26,7 +26,8 @@ use crate::{Error, Notes, Repository, Result, Summary, topic_settings};
 use copy::Copier;
 
 /// Topics whose records mean nothing in another cluster.
-const LEFT_OUT: &[&str] = &["__transaction_state", "__share_group_state", "__remote_log_metadata"];
+pub(crate) const LEFT_OUT: &[&str] =
+    &["__transaction_state", "__share_group_state", "__remote_log_metadata"];
 /// A compacted partition is read from its start again when its backup has doubled, plus this.
 const GROWTH_BYTES: u64 = 16 * 1024 * 1024;
 

@@ -4,6 +4,7 @@
 mod imports;
 mod interruptions;
 mod logs;
+mod mirrors;
 mod restores;
 mod stores;
 

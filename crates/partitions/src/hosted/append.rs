@@ -12,6 +12,7 @@ use super::condition::AppendCondition;
 use super::transactions::VerificationGuard;
 use super::waits::{ProduceWait, ProduceWaits};
 use super::{Count, HostedPartition, State, refused, watch};
+use crate::topic_settings::Writer;
 
 /// One append of a Produce request.
 pub struct Appending<'a> {
@@ -102,6 +103,9 @@ impl HostedPartition {
         let mut state = self.serving()?;
         state.check_condition(condition)?;
         state.partition.check_append(append.acks).map_err(refused)?;
+        if state.writer != Writer::Clients {
+            return Err(read_only(state.writer));
+        }
         state.check_verified(batch.facts(), append.guard)?;
         let (size, count) = (batch.size(), batch.facts().count);
         let producer_id = batch.facts().producer_id;
@@ -207,6 +211,15 @@ pub(super) enum FlushTime {
     Now,
     /// After `flush.ms`.
     Later,
+}
+
+#[cold]
+fn read_only(writer: Writer) -> AppendRefused {
+    // Producers repeat a batch after NOT_ENOUGH_REPLICAS, and so wait for the end of a switch.
+    let is_brief = writer == Writer::Nobody;
+    let error = if is_brief { ErrorCode::NotEnoughReplicas } else { ErrorCode::PolicyViolation };
+    let text = "The topic is a mirror, and is read-only until `kalda mirror switch` has ended.";
+    AppendRefused { error, message: Some(text.to_owned()), records: Vec::new() }
 }
 
 fn invalid(error: BatchError) -> AppendRefused {

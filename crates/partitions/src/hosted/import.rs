@@ -1,4 +1,4 @@
-//! Appends of batches that keep the offsets and producers of another log, for restores.
+//! Appends of batches that keep the offsets and producers of another log, for restores and mirrors.
 //!
 //! An import names the end offset that the log must have. So a repeated or late request appends
 //! nothing, and neither does one that meets the records of a producer. From there on the batches
@@ -13,6 +13,7 @@ use kalda_replication::Acks;
 
 use super::waits::{ProduceWait, ProduceWaits};
 use super::{Count, HostedPartition, refused};
+use crate::topic_settings::Writer;
 
 /// The state of a log after an import.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,8 +40,13 @@ impl HostedPartition {
 
     /// Appends batches if the log ends where they expect it. In both cases it registers a wait until
     /// the end offset in the result is committed.
+    ///
+    /// # Errors
+    /// POLICY_VIOLATION if `writer` may not write to the topic. Anyone may learn the end offset
+    /// during a switch.
     pub fn import(
         self: &Arc<Self>,
+        writer: Writer,
         mut batches: ImportedBatches,
         now_ms: WallMs,
         waits: &ProduceWaits,
@@ -48,6 +54,10 @@ impl HostedPartition {
     ) -> Result<Imported, ErrorCode> {
         let mut state = self.serving()?;
         state.partition.check_append(Acks::All).map_err(refused)?;
+        let is_look = state.writer == Writer::Nobody && batches.end() == batches.after();
+        if state.writer != writer && !is_look {
+            return Err(ErrorCode::PolicyViolation);
+        }
         let before = state.log.log_end_offset();
         let is_appended = before == batches.after();
         let mut written = Ok(before);

@@ -20,6 +20,7 @@ use super::append::{AppendRefused, Appending};
 use super::condition::AppendCondition;
 use super::waits::{ProduceWait, ProduceWaits};
 use super::{HostedPartition, State, refused};
+use crate::topic_settings::Writer;
 
 /// Allows a producer's batch to begin its transaction in the partition, once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -138,6 +139,10 @@ impl HostedPartition {
             }
             return Ok(None);
         }
+        // Only the source ends its transactions.
+        if state.writer == Writer::Mirror {
+            return Err(ErrorCode::PolicyViolation);
+        }
         let appended = state.append_control(marker);
         let (appended, size) =
             appended.map_err(|error| self.append_failed(&mut state, error).error)?;
@@ -200,6 +205,12 @@ impl State {
     fn check_marker(&self, marker: &MarkerToAppend) -> Result<bool, AppendError> {
         let producers = self.log.producers();
         let (id, epoch) = (marker.producer_id, marker.producer_epoch);
+        // A producer aborts after a mirrored topic has refused its records. The marker must not take
+        // an offset of the source.
+        let is_open = producers.entry(id).is_some_and(|it| it.current_txn_first_offset.is_some());
+        if self.writer != Writer::Clients && !is_open {
+            return Ok(false);
+        }
         if marker.transaction_version >= 2 {
             return producers.check_marker_of_its_own_epoch(id, epoch, marker.marker);
         }

@@ -28,6 +28,9 @@ pub struct ImportPartition {
     pub records: Bytes,
     /// If it is above 0, the log starts here afterwards.
     pub log_start_offset: i64,
+    /// The leader accepts such an import, and no other, while the topic follows a source.
+    #[tag(0)]
+    pub is_mirrored: bool,
 }
 
 /// The result of the [`ImportPartition`] at the same index.

@@ -1,5 +1,7 @@
-//! What a broker does for backups: it responds to their queries, and makes the scheduled ones.
+//! What a broker does for backups and mirrors: it responds to their queries, makes the scheduled
+//! backups, and runs its part of the mirror.
 
+pub(crate) mod mirror;
 mod schedule;
 
 use kalda_backup::query::{Credential, Facts, Query};
@@ -25,8 +27,10 @@ pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, E
                 now_ms: broker.node.clock.wall_ms().0,
                 hidden_topics: image.topics.iter().filter(|topic| !shows(&topic.name)).count(),
                 schedule: broker.backups.state(),
+                next_producer_id: image.next_producer_id,
             })
         }
+        Query::Mirror => json!(*broker.mirror.lock()),
         Query::Credentials => {
             let credentials = image.scram_credentials().map(|it| Credential {
                 name: it.name.clone(),

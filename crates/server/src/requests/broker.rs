@@ -54,6 +54,7 @@ pub(crate) struct Broker {
     /// The history and the alerts of this node.
     pub(crate) watch: Arc<Watch>,
     pub(crate) backups: Scheduled,
+    pub(crate) mirror: parking_lot::Mutex<kalda_backup::mirror::Report>,
     #[cfg(feature = "http")]
     pub(crate) registry: SchemaRegistry,
     warned_of_localhost: AtomicBool,
@@ -116,6 +117,7 @@ impl Broker {
         Arc::new(Self {
             watch: console::watch(&node),
             backups: Scheduled::default(),
+            mirror: parking_lot::Mutex::default(),
             coordinators: Coordinators::new(&replicas),
             replicas,
             cluster,

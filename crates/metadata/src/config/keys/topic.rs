@@ -64,5 +64,7 @@ pub(super) static INTERNAL: &[ConfigKey] = &[
     topic("confluent.value.schema.validation", Boolean, Some("false"), Any, &[], "Whether the broker refuses a value without a schema id of its subject."),
     topic("confluent.value.subject.name.strategy", String, Some(STRATEGIES[0]), OneOf(STRATEGIES), &[], "How the subject of a value is named."),
     topic("internal.segment.bytes", Int, None, Any, &[], ""),
+    topic("mirror.origin", String, None, Any, &[], "The cluster and the topic that this one is copied from. kalda mirror sets it."),
+    topic("mirror.state", String, None, OneOf(&["following", "switching", "switched"]), &[], "Whether the mirror or producers write to this topic. kalda mirror sets it."),
     topic("retention.min.ms", Long, Some("0"), AtLeast(0), &[("log.retention.min.ms", 1)], "Minimum age of a record for a deletion because of log.retention.total.bytes. A setting of Kalda."),
 ];

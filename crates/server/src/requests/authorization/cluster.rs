@@ -291,9 +291,11 @@ macro_rules! alter_configs {
                 let refused = take_refused(&mut self.resources, |resource| {
                     let (kind, name) = (resource.resource_type, &resource.resource_name);
                     check_configs(access, Operation::AlterConfigs, kind, name)?;
-                    // With these settings, brokers send all records and the keys of users anywhere.
-                    let is_backup = resource.configs.iter().any(|it| it.name.trim().starts_with("backup."));
-                    if is_backup { access.cluster(Operation::Alter) } else { Ok(()) }
+                    // With these settings, brokers send all records and the keys of users anywhere,
+                    // or read a file and log in with it anywhere.
+                    let is_guarded = |name: &str| name.starts_with("backup.") || name.starts_with("mirror.");
+                    let is_guarded = resource.configs.iter().any(|it| is_guarded(it.name.trim()));
+                    if is_guarded { access.cluster(Operation::Alter) } else { Ok(()) }
                 });
                 let refusals = refused.into_iter().flat_map(|(resource, error)| {
                     let one = Self { resources: vec![resource], ..self.clone() };

@@ -80,7 +80,9 @@ async fn follow(broker: &Arc<Broker>, plan: Option<&Plan>) {
             due_ms.min(check_ms)
         } else if has_duty(broker).await {
             state.lock().is_running = true;
-            let outcome = on_thread(broker, plan).await;
+            let (broker, plan) = (Arc::clone(broker), plan.clone());
+            let outcome =
+                on_thread("kalda-backup", async move || back_up(&broker, &plan).await).await;
             let mut state = state.lock();
             (state.is_running, state.error) = (false, outcome.err());
             state
@@ -110,8 +112,10 @@ async fn has_duty(broker: &Broker) -> bool {
 }
 
 /// Compression and encryption must not delay an event loop. The thread ends with this future.
-async fn on_thread(broker: &Arc<Broker>, plan: &Plan) -> Result<(), String> {
-    let (broker, plan) = (Arc::clone(broker), plan.clone());
+pub(super) async fn on_thread(
+    name: &str,
+    work: impl AsyncFnOnce() -> Result<(), Error> + Send + 'static,
+) -> Result<(), String> {
     let (mut done, outcome) = oneshot::channel();
     let work = move || {
         let outcome = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -120,16 +124,13 @@ async fn on_thread(broker: &Arc<Broker>, plan: &Plan) -> Result<(), String> {
                 tokio::select! {
                     biased;
                     () = done.closed() => Ok(()),
-                    outcome = back_up(&broker, &plan) => outcome.map_err(|error| error.to_string()),
+                    outcome = work() => outcome.map_err(|error| error.to_string()),
                 }
             }),
         };
         let _cancelled = done.send(outcome);
     };
-    std::thread::Builder::new()
-        .name("kalda-backup".to_owned())
-        .spawn(work)
-        .map_err(|it| it.to_string())?;
+    std::thread::Builder::new().name(name.to_owned()).spawn(work).map_err(|it| it.to_string())?;
     outcome.await.map_err(|_| "its thread has failed")?
 }
 
@@ -149,7 +150,7 @@ async fn back_up(broker: &Broker, plan: &Plan) -> Result<(), Error> {
         Err(Error::Damaged { .. }) => {}
         Err(error) => return Err(error),
     }
-    let admin = client(broker)?.admin();
+    let admin = client(broker, "kalda-backup")?.admin();
     let notes = |note| tracing::warn!("backup: {note}");
     let saved = kalda_backup::save(&admin, &repository, SaveOptions::default(), &notes).await?;
     tracing::info!("backup {} is at {location}, with {} new bytes", saved.number, saved.new_bytes);
@@ -157,7 +158,7 @@ async fn back_up(broker: &Broker, plan: &Plan) -> Result<(), Error> {
     repository.prune(keep).await.map(drop)
 }
 
-fn client(broker: &Broker) -> Result<Client, Error> {
+pub(super) fn client(broker: &Broker, id: &str) -> Result<Client, Error> {
     let (cluster, name) = (Arc::clone(&broker.cluster), &broker.node.config.inter_broker_listener);
     let bound = cluster.listeners.iter().find(|bound| bound.listener.name == *name);
     let bound = bound.ok_or_else(|| Error::Refused(format!("there is no listener {name}")))?;
@@ -165,7 +166,7 @@ fn client(broker: &Broker) -> Result<Client, Error> {
     let ip = bound.address.ip();
     let host = if ip.is_unspecified() { "localhost".to_owned() } else { ip.to_string() };
     let own = (cluster.advertised(bound), HostPort { host, port: bound.address.port() });
-    let builder = Client::builder(&own.0.to_string()).client_id("kalda-backup");
+    let builder = Client::builder(&own.0.to_string()).client_id(id);
     let net = Arc::new(BrokerNet { cluster, own });
     Ok(builder.environment(Environment { net, ..Environment::default() }).build()?)
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kalda_model::Offset;
 use kalda_partitions::hosted::{HostedPartition, Imported, ProduceWaits, Registered};
+use kalda_partitions::topic_settings::Writer;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::write_txn_markers::{ImportPartition, ImportResult};
 use kalda_security::Operation;
@@ -71,7 +72,12 @@ fn append(
         let text = format!("the producer id {producer_id} is not reserved in this cluster");
         return Err(Refusal(ErrorCode::UnknownProducerId, Some(text)));
     }
-    let imported = hosted.import(batches, node.clock.wall_ms(), waits, slot)?;
+    if wanted.is_mirrored && cx.broker.replicas.space.refuses_producers(&hosted) {
+        let text = "the disk is nearly full".to_owned();
+        return Err(Refusal(ErrorCode::KafkaStorageError, Some(text)));
+    }
+    let writer = if wanted.is_mirrored { Writer::Mirror } else { Writer::Clients };
+    let imported = hosted.import(writer, batches, node.clock.wall_ms(), waits, slot)?;
     Ok((hosted, imported))
 }
 

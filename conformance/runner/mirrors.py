@@ -1,0 +1,216 @@
+"""Mirrors with foreign clients: kcat writes and reads, and Java applications run transactions."""
+import contextlib
+import functools
+import json
+import os
+import types
+
+from . import backups, cluster
+from .backups import COPIERS, background, call, expect_whole_transactions, servers, sizes, until
+from .broker import apache_broker, free_ports, started
+from .check import expect, expect_contains
+from .checks import KAFKA_TOOLS
+from .mixed import Node
+
+RECORDS = 6000
+GROUPS = 10
+OUTPUTS = [f"{name}-{side}" for name in COPIERS for side in "ab"]
+TOPICS = ["in", "compacted", "trimmed", *OUTPUTS]
+COMPACTED = ["cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0.001"]
+UNDER_ZOOKEEPER = {"2.1.1": "kafka_2.12", "2.8.2": "kafka_2.13"}
+
+
+@contextlib.contextmanager
+def apache(scene, version):
+    """One broker of this release."""
+    home = scene.folder("source")
+    if version not in UNDER_ZOOKEEPER:
+        with apache_broker(scene.cache.kafka_jars(version), version, home) as broker:
+            yield [broker]
+        return
+    old, newer = (scene.cache.jars(f"kafka-{it}", [f"org.apache.kafka:{UNDER_ZOOKEEPER[it]}:{it}"]) for it in (version, "2.8.2"))
+    port, keeper_port = free_ports(2)
+    java = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Dlog4j2.configurationFile={old / 'server.properties'}", "-cp"]
+    keeper = Node("zookeeper", home, None, None)
+    (home / "zookeeper.properties").write_text(f"dataDir={keeper.data}\nclientPort={keeper_port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n")
+    keeper.command = [*java, f"{scene.cache.kafka_jars('3.9.2')}/jars/*", "org.apache.zookeeper.server.ZooKeeperServerMain", home / "zookeeper.properties"]
+    (home / "server.properties").write_text(
+        f"broker.id=1\nlisteners=PLAINTEXT://127.0.0.1:{port}\nzookeeper.connect=127.0.0.1:{keeper_port}\nzookeeper.connection.timeout.ms=60000\n"
+        f"log.dirs={home / 'data'}\nlog.cleaner.backoff.ms=100\nlog.cleaner.dedupe.buffer.size=4000000\noffsets.topic.num.partitions=3\noffsets.topic.replication.factor=1\n"
+        "transaction.state.log.num.partitions=3\ntransaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n"
+    )
+    # The ZooKeeper client of Kafka 2.1 does not work with Java 17.
+    path = ":".join([*map(str, (newer / "jars").glob("zookeeper*.jar")), f"{old}/jars/*"])
+    keeper.start()
+    try:
+        with started([*java, path, "kafka.Kafka", home / "server.properties"], home, f"127.0.0.1:{port}"):
+            yield [types.SimpleNamespace(bootstrap=f"127.0.0.1:{port}")]
+    finally:
+        keeper.end()
+
+
+def status(scene, nodes, *arguments):
+    return json.loads(scene.kalda("mirror", nodes, "status", "--json", *arguments, check=False).stdout or "{}")
+
+
+def kill(node):
+    node.process.kill()
+    node.process.wait()
+
+
+def fill(scene, source):
+    for topic in TOPICS:
+        settings = [part for setting in COMPACTED if topic == "compacted" for part in ("--config", setting)]
+        scene.kalda("topics", source, "--create", "--topic", topic, "--partitions", 3, "--replication-factor", len(source), *settings)
+    write = functools.partial(scene.kcat, servers(source), "-P", "-K", ":", "-H", "origin=kcat", "-z", "lz4", "-X", "enable.idempotence=true", "-t")
+    write("in", stdin="".join(f"k{n}:v{n}\n" for n in range(RECORDS)))
+    for turn in range(3):
+        write("compacted", stdin="".join(f"k{n % (50 - 10 * turn)}:{turn}-{n}\n" for n in range(100)))
+    write("trimmed", "-p", 0, stdin="a:1\nb:2\nc:3\n")
+    write("trimmed", "-p", 1, stdin="d:4\ne:5\n")
+    deleted = [{"topic": "trimmed", "partition": partition, "offset": 2} for partition in (0, 1)]
+    (scene.directory / "deleted.json").write_text(json.dumps({"version": 1, "partitions": deleted}))
+    scene.kalda("delete-records", source, "--offset-json-file", scene.directory / "deleted.json")
+    for group in range(GROUPS):
+        scene.kalda("consumer-groups", source, "--reset-offsets", "--group", f"g{group}", "--topic", "in", "--to-offset", 10 + group, "--execute")
+
+
+def contents(scene, nodes):
+    latest = {line.split()[0]: line for line in sorted(scene.read(servers(nodes), "compacted", "%k %o %s\n"), key=lambda line: int(line.split()[1]))}
+    groups = [scene.committed(nodes, group, "in") for group in (*COPIERS, *(f"g{n}" for n in range(GROUPS)))]
+    return [scene.read(servers(nodes), topic) for topic in TOPICS if topic != "compacted"], latest, groups
+
+
+def move(scene, source, target, disturb=lambda: None):
+    """Mirrors while applications run transactions, stops them, switches, and lets them finish in the target."""
+    fill(scene, source)
+    with contextlib.ExitStack() as stack:
+        copiers = [stack.enter_context(background(scene.copier(source, name, 2))) for name in COPIERS]
+        scene.kalda("mirror", target, "start", "--source", servers(source))
+        until("mirrored transactions", lambda: all(scene.committed(target, name, "in") for name in COPIERS))
+        refused = scene.kcat(servers(target), "-P", "-t", "in", stdin="early\n", check=False)
+        expect_contains(refused.stderr, "Policy violation")
+        disturb()
+        expect(all(copier.poll() is None for copier in copiers), "the applications ended too early")
+        busy = scene.kalda("mirror", target, "switch", "--all", "--timeout", "1s", check=False)
+        expect_contains(busy.stderr, "nothing was switched")
+    # The applications were killed. Their coordinator aborts what they left open.
+    for name in COPIERS:
+        scene.kalda("transactions", source, "forceTerminateTransaction", "--transactionalId", name)
+    until("lag of 0", lambda: (it := status(scene, target)) and not it["problems"] and [topic["lag"] for topic in it["topics"]] == [0] * len(TOPICS))
+    expect_contains(scene.kalda("mirror", target, "verify").stdout, f"in {len(TOPICS)} topics")
+    switched = scene.kalda("mirror", target, "switch", "--all", "--quiet-time", "1s", "--timeout", "1m")
+    expect_contains(switched.stdout, f"Switched {len(TOPICS)} topics. The mirror has ended.")
+    expect(contents(scene, target) == contents(scene, source), "records or offsets differ")
+    expect(all(0 < count < RECORDS for count in expect_whole_transactions(scene, target, "")), "the applications were not at work")
+    with contextlib.ExitStack() as stack:
+        for copier in [stack.enter_context(background(scene.copier(target, name, RECORDS))) for name in COPIERS]:
+            output = copier.communicate(timeout=backups.SECONDS_MAX)[0]
+            expect(copier.returncode == 0, output)
+    expect(expect_whole_transactions(scene, target, "") == [RECORDS] * len(COPIERS), "the applications did not reach the end")
+    scene.kcat(servers(target), "-P", "-t", "trimmed", "-p", 1, stdin="f\n")
+    expect(scene.read(servers(target), "trimmed", "%p %o %s\n") == ["0 2 3", "1 2 f"], "the trimmed logs have other offsets")
+
+
+def from_apache(version, scene):
+    with apache(scene, version) as source, scene.nodes("target", 1) as target:
+        move(scene, source, target)
+
+
+def with_kills(scene):
+    with scene.nodes("source", 3) as source, scene.nodes("target", 3) as target:
+        def disturb():
+            # The first node of the target also copies the offsets of the groups.
+            for node in (target[0], source[1]):
+                kill(node)
+                others = target[1:]
+                before = sum(scene.committed(others, "new", "in").values())
+                until("progress without the node", lambda: sum(scene.committed(others, "new", "in").values()) > before + 20)
+                node.start()
+                node.await_ready()
+
+        move(scene, source, target, disturb)
+
+
+def share_groups_and_back(scene):
+    jars = scene.cache.kafka_jars(KAFKA_TOOLS)
+    starts = lambda nodes: [line.split()[:4] for line in scene.kalda("share-groups", nodes, "--describe", "--group", "workers", check=False).stdout.splitlines() if line.startswith("workers")]
+    with apache(scene, KAFKA_TOOLS) as source, scene.nodes("target", 1) as target:
+        scene.kalda("topics", source, "--create", "--topic", "jobs")
+        scene.kcat(servers(source), "-P", "-t", "jobs", stdin="a\nb\nc\n")
+        scene.kalda("configs", source, "--alter", "--group", "workers", "--add-config", "share.auto.offset.reset=earliest")
+        scene.kalda("configs", source, "--alter", "--client", "app", "--add-config", "producer_byte_rate=1000000")
+        scene.kalda("console-share-consumer", source, "--topic", "jobs", "--group", "workers", "--max-messages", 3)
+        until("acknowledgements", lambda: starts(source) == [["workers", "jobs", "0", "3"]])
+        scene.kcat(servers(source), "-P", "-t", "jobs", stdin="d\n")
+        scene.kalda("mirror", target, "start", "--source", servers(source))
+        expect_contains(scene.kalda("configs", target, "--describe", "--client", "app").stdout, "producer_byte_rate")
+        scene.kalda("mirror", target, "switch", "--group", "workers", "--quiet-time", "1s", "--timeout", "1m")
+        read = scene.kalda("console-share-consumer", target, "--topic", "jobs", "--group", "workers", "--max-messages", 1)
+        expect(read.stdout == "d\n", f"the share group continues with {read.stdout}")
+        refused = scene.kalda("mirror", source, "start", "--source", servers(target), check=False)
+        expect_contains(refused.stderr, "cannot run a mirror")
+    (target[0].directory / "data").rename(scene.folder("again") / "kafka-data")
+    with apache_broker(jars, KAFKA_TOOLS, scene.directory / "again") as again:
+        until("leaders", lambda: sizes(scene, [again], "jobs") == 4)
+        expect(scene.read(again.bootstrap, "jobs", "%o %s\n") == ["0 a", "1 b", "2 c", "3 d"], "Apache Kafka serves other records")
+
+
+def with_logins(scene):
+    plain, secret = "org.apache.kafka.common.security.plain.PlainLoginModule required", os.urandom(8).hex()
+    secure = [
+        "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+        "inter.broker.listener.name=PLAINTEXT",
+        "sasl.enabled.mechanisms=PLAIN",
+        "sasl.mechanism.inter.broker.protocol=PLAIN",
+        f"listener.name.plaintext.plain.sasl.jaas.config={plain} username=admin password=admin user_admin=admin user_reader={secret};",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:admin;User:ANONYMOUS",
+    ]
+
+    def login(name, user, password):
+        (scene.directory / name).write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={plain} username={user} password={password};\n")
+        return scene.directory / name
+
+    admin, reader = ["--command-config", login("admin", "admin", "admin")], login("reader", "reader", secret)
+    source, target = (cluster.create(scene.binary, scene.folder(name), 1, secure) for name in ("source", "target"))
+    allow = lambda nodes, operations, *resource: scene.kalda("acls", nodes, *admin, "--add", "--allow-principal", "User:reader", *(f"--operation={it}" for it in operations), *resource)
+    start = lambda file: scene.kalda("mirror", target, *admin, "start", "--source", servers(source), "--source-config", file, check=False)
+    with contextlib.ExitStack() as stack:
+        for nodes in (source, target):
+            nodes[0].start()
+            stack.callback(nodes[0].stop)
+            until("a broker", lambda: scene.kalda("broker-api-versions", nodes, *admin, check=False).returncode == 0)
+        for topic in ("orders", "payments"):
+            scene.kalda("topics", source, *admin, "--create", "--topic", topic)
+        call([scene.binary, "console-producer", "--bootstrap-server", servers(source), *admin, "--topic", "orders"], "one\n")
+        scene.kalda("configs", source, *admin, "--alter", "--user", "alice", "--add-config", "SCRAM-SHA-512=[password=wonder]")
+        expect_contains(start(login("wrong", "reader", "guess")).stderr, "Authentication failed")
+        allow(source, ["Describe"], "--cluster")
+        allow(source, ["Describe"], "--topic", "*", "--group", "*")
+        expect_contains(start(reader).stderr, "orders: this user may not read it", "the settings of payments")
+        expect(not scene.kalda("topics", target, *admin, "--list").stdout.strip(), "a topic was created")
+        allow(source, ["Read", "DescribeConfigs"], "--topic", "*")
+        allow(target, ["AlterConfigs"], "--cluster")
+        refused = scene.kalda("configs", target, "--command-config", reader, "--alter", "--broker-defaults", "--add-config", f"mirror.source.config.file={reader}", check=False)
+        expect_contains((refused.stdout + refused.stderr).lower(), "authorization")
+        begun = start(reader)
+        expect(begun.returncode == 0, begun.stdout + begun.stderr)
+        expect_contains(begun.stderr, "These users need a new password: alice.")
+        described = scene.kalda("configs", target, *admin, "--describe", "--broker-defaults").stdout
+        scene.kalda("mirror", target, *admin, "switch", "--all", "--source-config", reader, "--quiet-time", "1s", "--timeout", "1m")
+        read = scene.kalda("console-consumer", target, "--command-config", reader, "--topic", "orders", "--partition", 0, "--offset", 0, "--max-messages", 1)
+        expect(read.stdout == "one\n", "the ACLs of the source do not apply")
+    expect(secret not in described + target[0].output().read_text(), "the password is shown")
+
+
+CHECKS = {
+    **{f"Apache Kafka {it}: applications move with their transactions and offsets": functools.partial(from_apache, it) for it in (KAFKA_TOOLS, "3.9.2", *UNDER_ZOOKEEPER)},
+    "kills: the same between two Kalda clusters, while a node of each is killed": with_kills,
+    "share group: moves first; Apache Kafka starts on the directory of a running mirror": share_groups_and_back,
+    "logins: a wrong password and missing rights are named; ACLs move; no password is shown": with_logins,
+}
+
+
+def main():
+    return backups.main("mirror", __doc__, CHECKS)

@@ -1,0 +1,101 @@
+//! The ACLs, quotas, users and settings of groups of the source.
+//!
+//! Only the tool copies them, with the rights of its user. If the brokers did, whoever controls the
+//! source could grant rights in the target at any time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kalda_client::admin::{Acl, ConfigResource, ResourceType};
+
+use super::{Clusters, Plan};
+use crate::cluster_state::{self, ClusterState};
+use crate::error::refuse;
+use crate::manifest::Settings;
+use crate::{Notes, Result};
+
+/// What the source shows.
+#[derive(Default)]
+pub(super) struct Access {
+    /// Those that the target lacks.
+    pub(super) acls: Vec<Acl>,
+    quotas: ClusterState,
+    group_settings: BTreeMap<String, Settings>,
+}
+
+impl Access {
+    /// Changes nothing, and notes what cannot be copied.
+    pub(super) async fn read(
+        clusters: Clusters<'_>,
+        plan: &Plan,
+        notes: Notes<'_>,
+    ) -> Result<Self> {
+        let (source, mut access) = (clusters.source, Self::default());
+        if plan.has("acls") {
+            access.acls =
+                shown("ACLs", cluster_state::acls(source).await, notes)?.unwrap_or_default();
+        }
+        if !access.acls.is_empty() {
+            let Some(here) = cluster_state::acls(clusters.target).await? else {
+                return refuse(
+                    "the source has ACLs, and this cluster has no authorizer: set one, or start with --skip acls",
+                );
+            };
+            let only_here = here.iter().filter(|acl| !access.acls.contains(acl)).count();
+            if only_here > 0 {
+                notes(format!("{only_here} of the ACLs here are not in the source. They stay."));
+            }
+            access.acls.retain(|acl| !here.contains(acl));
+        }
+        if plan.has("quotas") {
+            access.quotas = shown("quotas", ClusterState::read_quotas(source).await, notes)?;
+        }
+        if plan.has("groups") {
+            let read = cluster_state::settings_of_all(source, ResourceType::Group, notes).await;
+            access.group_settings = shown("settings of groups", read, notes)?;
+        }
+        let users = source.describe_scram_credentials(None).await.map_err(Into::into);
+        let mut users: BTreeSet<_> =
+            shown("SCRAM users", users, notes)?.into_iter().map(|it| it.name).collect();
+        if !users.is_empty() {
+            for known in clusters.target.describe_scram_credentials(None).await? {
+                users.remove(&known.name);
+            }
+        }
+        if !users.is_empty() {
+            notes(format!(
+                "These users need a new password: {}.",
+                Vec::from_iter(users).join(", ")
+            ));
+        }
+        Ok(access)
+    }
+
+    /// Adds what the target lacks. ACLs are last, because they may take rights from the user.
+    pub(super) async fn copy(&self, clusters: Clusters<'_>, notes: Notes<'_>) -> Result<()> {
+        let target = clusters.target;
+        for (name, settings) in &self.group_settings {
+            let group = ConfigResource { kind: ResourceType::Group, name: name.clone() };
+            let here = cluster_state::own_settings(target, &group, notes).await?;
+            let mut new = settings.clone();
+            new.retain(|name, _| !here.contains_key(name));
+            if let Err(error) = cluster_state::set(target, &group, &new).await {
+                notes(format!("Not copied: {error}"));
+            }
+        }
+        self.quotas.restore_quotas(target).await?;
+        ClusterState::of_acls(&self.acls).restore_acls(target).await
+    }
+}
+
+/// Old and managed clusters hide some things from every client.
+fn shown<T: Default>(what: &str, read: Result<T>, notes: Notes<'_>) -> Result<T> {
+    match read {
+        Err(error) if !error.is_retriable() => {
+            notes(format!(
+                "The source does not show its {what}, so they are not copied ({error})."
+            ));
+            Ok(T::default())
+        }
+        read => read,
+    }
+}

@@ -1,0 +1,162 @@
+//! Decides what one partition fetches and appends. It sends nothing.
+//!
+//! The target's log is the only lasting state. A cursor appends to it only if the source continues
+//! it. Two batches in a row with one leader epoch prove that. In every other case the cursor fetches
+//! the last batch again, together with the next ones, and compares it with that of the target.
+
+use bytes::Bytes;
+
+use super::ProducerIds;
+use super::compare::{Likeness, batches, likeness};
+use crate::import::{empty_batch, filler, view};
+
+const ADVICE: &str = "delete the topic here to copy it again, or switch it with --force";
+
+#[derive(Debug, Default)]
+pub(super) struct Cursor {
+    /// The log end offset of the target.
+    end: i64,
+    /// The log start offset of the source, as far as it is known.
+    start: i64,
+    /// The log start offset that the target has been given.
+    start_given: i64,
+    /// The leader epoch that the last batch of the target has in the source.
+    epoch: Option<i32>,
+    /// The source has contradicted the target. Only an equal batch ends the doubt.
+    is_in_doubt: bool,
+}
+
+/// The response of the source.
+pub(super) struct Fetched {
+    pub(super) records: Bytes,
+    pub(super) log_start_offset: i64,
+    pub(super) high_watermark: i64,
+}
+
+/// What the target must append.
+#[derive(Debug)]
+pub(super) struct Append {
+    pub(super) after: i64,
+    pub(super) records: Bytes,
+    /// The new log start offset, or 0.
+    pub(super) start: i64,
+}
+
+impl Cursor {
+    /// The target has told its end, at first or after a failure.
+    pub(super) fn on_end(&mut self, end: i64) {
+        (self.end, self.epoch, self.start_given) = (end, None, 0);
+    }
+
+    /// The source may have another leader now.
+    pub(super) fn on_failure(&mut self) {
+        self.epoch = None;
+    }
+
+    /// A source without topic ids lacks the topic. A later one with this name may be another.
+    pub(super) fn on_absence(&mut self) {
+        (self.epoch, self.is_in_doubt) = (None, true);
+    }
+
+    /// Whether [`Cursor::on_fetched`] needs the batch of the target at the position.
+    pub(super) fn compares(&self) -> bool {
+        self.epoch.is_none() && self.end > self.start
+    }
+
+    pub(super) fn position(&self) -> i64 {
+        if self.compares() { self.end - 1 } else { self.end.max(self.start) }
+    }
+
+    /// The source has no such offset, and begins at `start`. Returns the offsets that it has deleted
+    /// before they were copied.
+    pub(super) fn on_out_of_range(&mut self, start: i64) -> Result<Option<[i64; 2]>, String> {
+        if start <= self.position() {
+            (self.epoch, self.is_in_doubt) = (None, true);
+            return Err(self.truncated());
+        }
+        (self.start, self.epoch) = (start, None);
+        Ok((self.end > 0 && start > self.end).then_some([self.end, start - 1]))
+    }
+
+    /// Assumes that the append succeeds. If it does not, [`Cursor::on_end`] must follow.
+    pub(super) fn on_fetched(
+        &mut self,
+        fetched: &Fetched,
+        last: Option<&Bytes>,
+        ids: ProducerIds,
+    ) -> Result<Option<Append>, String> {
+        let mut new = batches(&fetched.records, Some(ids))?;
+        let epoch_of = |batch: &Bytes| view(batch).leader_epoch().0;
+        let newest_epoch = new.last().map(epoch_of);
+        match new.first() {
+            None if fetched.high_watermark < self.end => {
+                // A new leader may only be late with its high watermark.
+                self.epoch = None;
+                return Err(self.truncated());
+            }
+            None => {}
+            Some(first) if self.compares() && view(first).base_offset().0 < self.end => {
+                self.compare(first, last)?;
+                new.remove(0);
+            }
+            Some(first) if self.epoch.is_some() && self.end > self.start => {
+                if self.epoch != Some(epoch_of(first)) || view(first).base_offset().0 < self.end {
+                    self.epoch = None;
+                    return Ok(None);
+                }
+            }
+            Some(first) => self.is_in_doubt |= view(first).base_offset().0 < self.end,
+        }
+        if self.is_in_doubt && self.end > 0 {
+            self.epoch = None;
+            return Err(self.diverged());
+        }
+        (self.epoch, self.is_in_doubt) = (newest_epoch.or(self.epoch), false);
+        self.start = self.start.max(fetched.log_start_offset);
+        if new.is_empty() && self.end < self.start && self.start == fetched.high_watermark {
+            new.push(empty_batch(self.start - 1));
+        }
+        Ok(self.append(new))
+    }
+
+    fn compare(&mut self, first: &Bytes, last: Option<&Bytes>) -> Result<(), String> {
+        let ends_here = view(first).next_offset().0 == self.end;
+        // Retention or compaction in the target may have removed its batch.
+        let last = last.map(view).filter(|it| it.count() > 0 && it.next_offset().0 == self.end);
+        let found = last.map(|last| likeness(&view(first), &last));
+        if !ends_here || found == Some(Likeness::Different) {
+            self.is_in_doubt = true;
+            return Err(self.diverged());
+        }
+        self.is_in_doubt &= found != Some(Likeness::Same);
+        Ok(())
+    }
+
+    fn append(&mut self, batches: Vec<Bytes>) -> Option<Append> {
+        let (after, mut all) = (self.end, Vec::new());
+        for batch in batches {
+            let offsets = view(&batch).base_offset().0..view(&batch).next_offset().0;
+            while let Some(filler) = filler(self.end, offsets.clone()) {
+                self.end = view(&filler).next_offset().0;
+                all.push(filler);
+            }
+            self.end = offsets.end;
+            all.push(batch);
+        }
+        let is_moved = self.start > self.start_given && self.start <= self.end;
+        let start = if is_moved { self.start } else { 0 };
+        self.start_given = self.start_given.max(start);
+        (is_moved || !all.is_empty()).then(|| Append { after, records: all.concat().into(), start })
+    }
+
+    fn truncated(&self) -> String {
+        format!("the source ends below offset {}, so it has lost records; {ADVICE}", self.end)
+    }
+
+    fn diverged(&self) -> String {
+        format!("the source has other records before offset {} than it had; {ADVICE}", self.end)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,128 @@
+//! The work of the broker with the lowest id: topics, the offsets of groups, and the lags.
+//!
+//! Each round compares both clusters and remembers nothing that matters. So another broker can take
+//! over at any time.
+
+use std::time::Duration;
+
+use kalda_client::OffsetSpec::{Earliest, Latest};
+use kalda_client::TopicPartition;
+use kalda_env::{Clock as _, SystemClock};
+use tokio::time::{Instant, sleep};
+
+use super::plan::{Filter, STATE, switched_groups};
+use super::requests::{self, Topics, partitions};
+use super::topics::{self, Planner, Target};
+use super::{Clusters, Host, Plan, Problem, Survey, TopicStatus, groups};
+use crate::Result;
+use crate::leaders::Offsets;
+
+/// The pause between two rounds. In a large cluster it is twice as long as the round.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+
+pub(super) async fn run(host: &dyn Host, plan: &Plan, filter: &Filter) -> Result<()> {
+    let (mut source, target, mut planner) = (plan.connect()?, host.client()?, Planner::default());
+    loop {
+        let (began, mut is_refused) = (Instant::now(), false);
+        let before = host.report().lock().survey.clone().unwrap_or_default();
+        let clusters = Clusters { source: &source, target: &target };
+        let survey = match host.has_duty() {
+            false => None,
+            true => {
+                Some(round(clusters, plan, filter, &mut planner).await.unwrap_or_else(|error| {
+                    is_refused = !error.is_retriable();
+                    let text = format!("topics and groups are not compared: {error}");
+                    Survey { problems: vec![Problem::general(text)], ..before.clone() }
+                }))
+            }
+        };
+        let problems = survey.iter().flat_map(|it| &it.problems);
+        problems.filter(|it| !before.problems.contains(it)).for_each(|it| host.warn(&it.text));
+        host.report().lock().survey = survey;
+        if is_refused {
+            sleep(PAUSE_MAX).await;
+            // The operator may have corrected the file.
+            source = plan.connect()?;
+        } else {
+            sleep((2 * began.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        }
+    }
+}
+
+async fn round(
+    clusters: Clusters<'_>,
+    plan: &Plan,
+    filter: &Filter,
+    planner: &mut Planner,
+) -> Result<Survey> {
+    let source = topics::selected(clusters.source, plan, filter).await?;
+    let mut target = Target::read(clusters.target).await?;
+    let mut changes = planner.changes(clusters, plan, &source, &target).await?;
+    if !changes.pending().is_empty() {
+        changes.apply(clusters.target).await;
+        target = Target::read(clusters.target).await?;
+    }
+    let time_ms = SystemClock::new().wall_ms().0;
+    let mut survey =
+        Survey { time_ms, problems: changes.problems, notes: changes.notes, ..Survey::default() };
+    let ends = measure(clusters, plan, &source, &target, &mut survey).await?;
+    if plan.has("groups")
+        && let Err(error) = copy_offsets(clusters, &ends, &mut survey).await
+    {
+        survey.problems.push(Problem::general(error));
+    }
+    Ok(survey)
+}
+
+/// Adds the topics with their lags. Returns the end offsets in the target of those that are copied.
+async fn measure(
+    clusters: Clusters<'_>,
+    plan: &Plan,
+    source: &Topics,
+    target: &Target,
+    survey: &mut Survey,
+) -> Result<Offsets> {
+    let original = |name: &str| {
+        let origin = super::followed_origin(&target.settings[name].own)?;
+        plan.check_origin(origin, source.get(name)).ok()
+    };
+    let copied = || target.topics.keys().filter_map(|name| original(name)).flat_map(partitions);
+    let starts = requests::offsets(clusters.source, copied(), Earliest).await?;
+    let source_ends = requests::offsets(clusters.source, copied(), Latest).await?;
+    let ends = requests::offsets(clusters.target, copied(), Latest).await?;
+    let lag = |it: TopicPartition| {
+        Some((source_ends.get(&it)? - ends.get(&it)?.max(starts.get(&it)?)).max(0))
+    };
+    for (name, topic) in &target.topics {
+        survey.topics.extend(target.own(name, STATE).map(|state| TopicStatus {
+            name: name.clone(),
+            state: state.to_owned(),
+            partitions: topic.partitions.len(),
+            lag: original(name).and_then(|it| partitions(it).map(lag).sum()),
+        }));
+    }
+    Ok(ends)
+}
+
+async fn copy_offsets(clusters: Clusters<'_>, ends: &Offsets, survey: &mut Survey) -> Result<()> {
+    let listed = groups::list(clusters.source, &switched_groups(clusters.target).await?).await?;
+    let (mut groups, problems) = groups::compare(clusters, listed, ends).await;
+    survey.groups = groups.len();
+    survey.problems.extend(problems);
+    groups.retain(|group| !group.missing.is_empty());
+    if groups.is_empty() {
+        return Ok(());
+    }
+    // After a switch, the offsets differ because consumers commit here. So the states must be newer
+    // than the offsets.
+    let target = Target::read(clusters.target).await?;
+    let switched = switched_groups(clusters.target).await?;
+    for mut group in groups.into_iter().filter(|it| !switched.contains(&it.listing.group_id)) {
+        group.missing.retain(|name, _| target.is_following(&name.topic));
+        if !group.missing.is_empty() {
+            survey.problems.extend(group.commit(clusters.target).await.err());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,80 @@
+//! Follows another cluster, and keeps its offsets.
+//!
+//! Each broker copies the partitions that it leads. One of them also creates topics and commits the
+//! offsets of groups. The tool starts, checks and ends a mirror. All state is in settings and in the
+//! logs. See `docs/decisions/0040-leaders-mirror-their-partitions.md`.
+
+mod access;
+mod compare;
+mod copier;
+mod cursor;
+mod duty;
+mod groups;
+mod plan;
+mod report;
+mod requests;
+mod start;
+mod switch;
+mod topics;
+mod verify;
+
+use kalda_client::{Admin, BrokerId, TopicPartition, Uuid};
+use parking_lot::Mutex;
+
+use crate::Result;
+pub use plan::{Plan, ProducerIds, followed_origin};
+pub use report::{Problem, Report, Status, Survey, TopicStatus, status};
+pub use start::{StartOptions, start};
+pub use switch::{Scope, SwitchOptions, Switched, switch};
+pub use verify::{Compared, verify};
+
+/// The broker in which a mirror runs.
+pub trait Host: Sync {
+    /// Its id.
+    fn id(&self) -> BrokerId;
+    /// A new client of its cluster.
+    ///
+    /// # Errors
+    /// The broker has no listener for it.
+    fn client(&self) -> Result<Admin>;
+    /// Whether it is the running broker with the lowest id.
+    fn has_duty(&self) -> bool;
+    /// The partitions of following topics that it leads.
+    fn led(&self) -> Vec<Led>;
+    /// What it tells the tool.
+    fn report(&self) -> &Mutex<Report>;
+    /// Logs a warning.
+    fn warn(&self, text: &str);
+}
+
+/// A partition that a broker must copy.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Led {
+    /// Its name in both clusters.
+    pub name: TopicPartition,
+    /// The id of the topic in the target.
+    pub topic_id: Uuid,
+    /// The result of [`followed_origin`].
+    pub origin: String,
+}
+
+/// The clients of both clusters.
+#[derive(Clone, Copy, Debug)]
+pub struct Clusters<'a> {
+    /// The mirror only reads from it.
+    pub source: &'a Admin,
+    /// The cluster that runs the mirror.
+    pub target: &'a Admin,
+}
+
+/// Does a broker's part of the mirror until the future is dropped.
+///
+/// # Errors
+/// The plan or the file with the login cannot be used.
+pub async fn run(host: &dyn Host, plan: &Plan) -> Result<()> {
+    let filter = plan.filter()?;
+    *host.report().lock() = Report { plan: Some(plan.clone()), ..Report::default() };
+    // A fetch that waits holds up its connection, so each part has its own clients.
+    let copying = copier::run(host, plan, &filter);
+    tokio::try_join!(copying, duty::run(host, plan, &filter)).map(drop)
+}

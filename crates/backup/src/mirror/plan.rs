@@ -1,0 +1,244 @@
+//! The state of a mirror: settings of all brokers, and two settings of each topic.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, TopicDescription};
+use kalda_client::{Admin, Client, Properties, Uuid};
+use regex_lite::Regex;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster_state::{defaults, own_settings};
+use crate::error::refuse;
+use crate::manifest::{OFFSETS_TOPIC, Settings};
+use crate::save::LEFT_OUT;
+use crate::{Error, Result};
+
+const SERVERS: &str = "mirror.source.bootstrap.servers";
+const CLUSTER_ID: &str = "mirror.source.cluster.id";
+const CONFIG_FILE: &str = "mirror.source.config.file";
+const TOPICS: &str = "mirror.topics";
+const EXCLUDE: &str = "mirror.topics.exclude";
+const SKIP: &str = "mirror.skip";
+const PRODUCER_IDS: &str = "mirror.producer.ids";
+const SWITCHED_GROUPS: &str = "mirror.switched.groups";
+
+pub(super) const ORIGIN: &str = "mirror.origin";
+pub(super) const STATE: &str = "mirror.state";
+pub(super) const FOLLOWING: &str = "following";
+pub(super) const SWITCHING: &str = "switching";
+pub(super) const SWITCHED: &str = "switched";
+
+/// How long a broker waits for the source before it reports a problem.
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// What a cluster mirrors. It has no secret.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Plan {
+    /// The bootstrap servers of the source.
+    pub servers: String,
+    /// The id of the source.
+    pub cluster_id: String,
+    /// The file with the login at the source, on every broker.
+    pub config_file: Option<String>,
+    /// The pattern of the topics; `None` for all.
+    pub topics: Option<String>,
+    /// The pattern of the topics that are left out.
+    pub exclude: Option<String>,
+    /// `groups`, `acls` or `quotas`.
+    pub skipped: BTreeSet<String>,
+    /// The ids that the producers of the source have in the target.
+    pub producer_ids: ProducerIds,
+}
+
+/// A range that no producer of the target gets. The id `n` of the source becomes `first + n`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ProducerIds {
+    /// The first id.
+    pub first: i64,
+    /// The number of ids.
+    pub count: i64,
+}
+
+/// Selects the topics of the source.
+pub(super) struct Filter {
+    topics: Option<Regex>,
+    exclude: Option<Regex>,
+}
+
+impl Plan {
+    /// The plan in the dynamic defaults of all brokers.
+    #[must_use]
+    pub fn of(settings: &Settings) -> Option<Self> {
+        let text = |name| settings.get(name).filter(|value| !value.is_empty()).cloned();
+        let (first, count) = settings.get(PRODUCER_IDS)?.split_once('+')?;
+        let (first, count) = (first.parse().ok()?, count.parse().ok()?);
+        (first >= 0 && i64::checked_add(first, count).is_some()).then_some(())?;
+        Some(Self {
+            servers: text(SERVERS)?,
+            cluster_id: text(CLUSTER_ID)?,
+            config_file: text(CONFIG_FILE),
+            topics: text(TOPICS),
+            exclude: text(EXCLUDE),
+            skipped: text(SKIP).iter().flat_map(|it| it.split(',')).map(Into::into).collect(),
+            producer_ids: ProducerIds { first, count },
+        })
+    }
+
+    /// The plan of a cluster.
+    ///
+    /// # Errors
+    /// The cluster refuses, or cannot be reached.
+    pub async fn read(target: &Admin) -> Result<Option<Self>> {
+        Ok(Self::of(&own_settings(target, &defaults(), &drop).await?))
+    }
+
+    pub(super) async fn write(&self, target: &Admin) -> Result<()> {
+        let ProducerIds { first, count } = self.producer_ids;
+        let skipped = Vec::from_iter(self.skipped.iter().cloned()).join(",");
+        let settings = [
+            (SERVERS, Some(self.servers.clone())),
+            (CLUSTER_ID, Some(self.cluster_id.clone())),
+            (CONFIG_FILE, self.config_file.clone()),
+            (TOPICS, self.topics.clone()),
+            (EXCLUDE, self.exclude.clone()),
+            (SKIP, Some(skipped).filter(|it| !it.is_empty())),
+            (PRODUCER_IDS, Some(format!("{first}+{count}"))),
+        ];
+        alter(target, &defaults(), settings).await
+    }
+
+    pub(super) async fn remove(target: &Admin) -> Result<()> {
+        let names = [
+            SERVERS,
+            CLUSTER_ID,
+            CONFIG_FILE,
+            TOPICS,
+            EXCLUDE,
+            SKIP,
+            PRODUCER_IDS,
+            SWITCHED_GROUPS,
+        ];
+        alter(target, &defaults(), names.map(|name| (name, None))).await
+    }
+
+    pub(super) fn has(&self, part: &str) -> bool {
+        !self.skipped.contains(part)
+    }
+
+    pub(super) fn filter(&self) -> Result<Filter> {
+        let whole = |pattern: &String| {
+            Regex::new(&format!("^(?:{pattern})$"))
+                .or_else(|error| refuse(format!("{pattern} is not a valid pattern: {error}")))
+        };
+        Ok(Filter {
+            topics: self.topics.as_ref().map(whole).transpose()?,
+            exclude: self.exclude.as_ref().map(whole).transpose()?,
+        })
+    }
+
+    /// A broker's client of the source. No error quotes the file, because it has secrets.
+    pub(super) fn connect(&self) -> Result<Admin> {
+        let path = self.config_file.as_deref();
+        let read = |path| {
+            std::fs::read(path).or_else(|error| refuse(format!("{path} cannot be read: {error}")))
+        };
+        let file = path.map(read).transpose()?.unwrap_or_default();
+        let builder = Client::builder(&self.servers)
+            .client_id("kalda-mirror")
+            .set("default.api.timeout.ms", &SOURCE_TIMEOUT.as_millis().to_string())
+            .set("request.timeout.ms", &SOURCE_TIMEOUT.as_millis().to_string())
+            .properties(Properties::from_bytes(&file))
+            .set("bootstrap.servers", &self.servers);
+        builder.build().map(|client| client.admin()).or_else(|_| {
+            refuse(format!(
+                "a client cannot use {}: a setting is not valid, or names a file that this broker lacks",
+                path.unwrap_or(&self.servers)
+            ))
+        })
+    }
+
+    /// An address can come to name another cluster, for example the target.
+    pub(super) async fn check_source(&self, source: &Admin) -> Result<()> {
+        let (found, wanted) = (cluster_id(source).await?, &self.cluster_id);
+        if found == *wanted {
+            return Ok(());
+        }
+        refuse(format!("{} belongs to the cluster {found}, not to {wanted}", self.servers))
+    }
+
+    pub(super) fn origin_of(&self, topic: &TopicDescription) -> String {
+        format!("{}/{}", self.cluster_id, topic.id)
+    }
+
+    /// Checks that a topic of the source is the one that the target has begun to copy.
+    pub(super) fn check_origin<'a>(
+        &self,
+        origin: &str,
+        topic: Option<&'a TopicDescription>,
+    ) -> std::result::Result<&'a TopicDescription, &'static str> {
+        // Kafka has topic ids from 2.8 on.
+        let without_id = format!("{}/{}", self.cluster_id, Uuid::default());
+        match topic {
+            None => {
+                Err("the source has deleted it or hides it, or the mirror no longer selects it")
+            }
+            Some(topic) if origin == self.origin_of(topic) || origin == without_id => Ok(topic),
+            Some(_) => Err(
+                "the source has deleted it and created it again; delete it here to copy the new one",
+            ),
+        }
+    }
+}
+
+impl Filter {
+    pub(super) fn selects(&self, topic: &TopicDescription) -> bool {
+        let name = topic.name.as_str();
+        !(topic.is_internal || name == OFFSETS_TOPIC || LEFT_OUT.contains(&name))
+            && self.topics.as_ref().is_none_or(|it| it.is_match(name))
+            && self.exclude.as_ref().is_none_or(|it| !it.is_match(name))
+    }
+}
+
+/// Where a topic with these settings is copied from; `None` unless it follows a source.
+#[must_use]
+pub fn followed_origin(settings: &Settings) -> Option<&str> {
+    let is_following = settings.get(STATE).is_some_and(|state| state == FOLLOWING);
+    is_following.then(|| settings.get(ORIGIN).map_or("", String::as_str))
+}
+
+pub(super) async fn cluster_id(admin: &Admin) -> Result<String> {
+    let id = admin.describe_cluster().await?.cluster_id.filter(|id| !id.is_empty());
+    Ok(id.unwrap_or_else(|| "unknown".to_owned()))
+}
+
+/// The groups whose offsets are no longer copied.
+pub(super) async fn switched_groups(target: &Admin) -> Result<BTreeSet<String>> {
+    let list = own_settings(target, &defaults(), &drop).await?.remove(SWITCHED_GROUPS);
+    let items = list.iter().flat_map(|it| it.split(',')).filter(|item| !item.is_empty());
+    Ok(items.map(|it| it.replace("%2C", ",").replace("%20", " ").replace("%25", "%")).collect())
+}
+
+pub(super) async fn add_switched_groups(target: &Admin, groups: &[String]) -> Result<()> {
+    let escaped = |it: &String| it.replace('%', "%25").replace(',', "%2C").replace(' ', "%20");
+    let value = Some(groups.iter().map(escaped).collect::<Vec<_>>().join(","));
+    let change = ConfigChange { name: SWITCHED_GROUPS.to_owned(), value, op: AlterOp::Append };
+    Ok(target.alter_configs(&defaults(), &[change]).await?)
+}
+
+/// Sets the settings that have a value, and removes the others.
+pub(super) async fn alter(
+    target: &Admin,
+    resource: &ConfigResource,
+    settings: impl IntoIterator<Item = (impl Into<String>, Option<String>)>,
+) -> Result<()> {
+    let changes = settings.into_iter().map(|(name, value)| {
+        let op = if value.is_some() { AlterOp::Set } else { AlterOp::Delete };
+        ConfigChange { name: name.into(), value, op }
+    });
+    let changes: Vec<_> = changes.collect();
+    if changes.is_empty() {
+        return Ok(());
+    }
+    target.alter_configs(resource, &changes).await.map_err(Error::about("settings"))
+}

@@ -1,0 +1,132 @@
+//! What the brokers tell of a mirror, and its sum for the operator.
+
+use kalda_client::Admin;
+use serde::{Deserialize, Serialize};
+
+use super::Plan;
+use super::topics::Target;
+use crate::Result;
+use crate::query::Query;
+
+/// What one broker knows.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Report {
+    /// The plan that it works on.
+    pub plan: Option<Plan>,
+    /// Whether it has tried to reach the source.
+    pub has_begun: bool,
+    /// Why it cannot copy partitions.
+    pub problems: Vec<Problem>,
+    /// The records that the source deleted before it could copy them.
+    pub losses: Vec<Problem>,
+    /// Its last look at both clusters, if it has that duty.
+    pub survey: Option<Survey>,
+}
+
+/// Something that is not copied.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct Problem {
+    /// The topic, if it concerns only one.
+    pub topic: Option<String>,
+    /// A sentence that names its subject.
+    pub text: String,
+}
+
+/// A look at both clusters.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Survey {
+    /// When the lags were measured, or 0.
+    pub time_ms: i64,
+    /// The topics of the mirror.
+    pub topics: Vec<TopicStatus>,
+    /// The number of groups whose offsets are copied.
+    pub groups: usize,
+    /// What needs the operator.
+    pub problems: Vec<Problem>,
+    /// What is left out, and does not prevent a switch.
+    pub notes: Vec<String>,
+}
+
+/// A topic of the mirror.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TopicStatus {
+    /// Its name.
+    pub name: String,
+    /// `following`, `switching` or `switched`.
+    pub state: String,
+    /// The number of its partitions in the target.
+    pub partitions: usize,
+    /// The number of offsets that the source has and the target lacks, if it is known.
+    pub lag: Option<i64>,
+}
+
+/// The reports of all brokers.
+#[derive(Clone, Debug, Default)]
+pub struct Status {
+    /// `None` without a mirror.
+    pub plan: Option<Plan>,
+    /// Whether every broker has tried to reach the source.
+    pub has_begun: bool,
+    /// The newest survey, with the problems of all brokers.
+    pub survey: Survey,
+}
+
+impl Report {
+    /// The report of a broker that cannot begin.
+    #[must_use]
+    pub fn failed(plan: &Plan, error: &str) -> Self {
+        let (plan, problems) = (Some(plan.clone()), vec![Problem::general(error)]);
+        Self { plan, has_begun: true, problems, ..Self::default() }
+    }
+}
+
+impl Problem {
+    pub(super) fn general(text: impl ToString) -> Self {
+        Self { topic: None, text: text.to_string() }
+    }
+
+    pub(super) fn of(topic: &str, text: impl std::fmt::Display) -> Self {
+        Self { topic: Some(topic.to_owned()), text: format!("{topic}: {text}") }
+    }
+}
+
+/// Asks every broker. It does not need the source.
+///
+/// # Errors
+/// The cluster refuses, or cannot be reached.
+pub async fn status(target: &Admin) -> Result<Status> {
+    let Some(plan) = Plan::read(target).await? else { return left_over(target).await };
+    let (mut has_begun, mut surveys) = (true, Vec::new());
+    let (mut problems, mut losses) = (Vec::new(), Vec::new());
+    for node in target.nodes().await? {
+        let at_broker = |text: &str| Problem::general(format!("broker {}: {text}", node.id));
+        match Query::Mirror.ask::<Report>(target, node.id).await {
+            Ok(Some(report)) if report.plan.as_ref() == Some(&plan) => {
+                has_begun &= report.has_begun;
+                let named = |it: Problem| if it.topic.is_some() { it } else { at_broker(&it.text) };
+                problems.extend(report.problems.into_iter().map(named));
+                losses.extend(report.losses.into_iter().map(|loss| loss.text));
+                surveys.extend(report.survey);
+            }
+            Ok(Some(_)) => has_begun = false,
+            Ok(None) => problems.push(at_broker("it runs Apache Kafka or an earlier release")),
+            Err(error) if error.is_retriable() => problems.push(at_broker(&error.to_string())),
+            Err(error) => return Err(error),
+        }
+    }
+    has_begun &= !surveys.is_empty() || !problems.is_empty();
+    let mut survey = surveys.into_iter().max_by_key(|it| it.time_ms).unwrap_or_default();
+    survey.problems.extend(problems);
+    survey.problems.sort();
+    survey.problems.dedup();
+    survey.notes.extend(losses);
+    Ok(Status { plan: Some(plan), has_begun, survey })
+}
+
+/// Topics stay read-only if someone removes the settings of the brokers.
+async fn left_over(target: &Admin) -> Result<Status> {
+    let text = "it is read-only without a mirror; `kalda mirror switch --all --force` opens it";
+    let topics = Target::read(target).await?;
+    let problems = topics.unswitched().map(|topic| Problem::of(&topic.name, text)).collect();
+    Ok(Status { survey: Survey { problems, ..Survey::default() }, ..Status::default() })
+}

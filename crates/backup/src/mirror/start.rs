@@ -1,0 +1,148 @@
+//! Checks both clusters, and tells the brokers of the target to follow the source.
+
+use std::collections::BTreeMap;
+
+use kalda_client::{Admin, BrokerId, ErrorCode};
+use kalda_protocol::messages::init_producer_id::InitProducerIdRequest;
+
+use super::access::Access;
+use super::plan::cluster_id;
+use super::requests::{self, Position, Topics};
+use super::topics::{self, Planner, Target};
+use super::{Clusters, Plan, Problem, ProducerIds, Report};
+use crate::error::refuse;
+use crate::leaders::any_broker;
+use crate::query::{Facts, Query};
+use crate::{Error, Notes, Result};
+
+/// How many more producer ids the source may give out during the mirror.
+const SPARE_IDS: i64 = 1 << 36;
+
+/// What [`start`] does.
+#[derive(Clone, Debug, Default)]
+pub struct StartOptions {
+    /// The plan, without the id of the cluster and the producer ids.
+    pub plan: Plan,
+    /// Whether it only checks, and changes nothing in the target.
+    pub is_dry_run: bool,
+}
+
+/// Starts the mirror, or changes the one from the same source. Returns the selected topics.
+///
+/// # Errors
+/// A cluster cannot be reached, or something is in the way. The error names all topics that are.
+pub async fn start(
+    clusters: Clusters<'_>,
+    options: StartOptions,
+    notes: Notes<'_>,
+) -> Result<Vec<String>> {
+    let Clusters { source, target } = clusters;
+    let (mut plan, running) = (options.plan, Plan::read(target).await?);
+    let filter = plan.filter()?;
+    check_brokers(target).await?;
+    plan.cluster_id = cluster_id(source).await.map_err(|error| match error {
+        Error::Cluster(error) => Error::about("the source")(error),
+        other => other,
+    })?;
+    if plan.cluster_id == cluster_id(target).await? {
+        return refuse(format!("source and target have the same cluster id, {}", plan.cluster_id));
+    }
+    if let Some(other) = running.as_ref().filter(|it| it.cluster_id != plan.cluster_id) {
+        return refuse(format!(
+            "this cluster mirrors {} already; end that with `kalda mirror switch --all`",
+            other.servers
+        ));
+    }
+    let (selected, here) =
+        (topics::selected(source, &plan, &filter).await?, Target::read(target).await?);
+    if selected.is_empty() && plan.topics.is_some() {
+        return refuse("no topic that this user may describe in the source matches --topic");
+    }
+    let mut changes = Planner::default().changes(clusters, &plan, &selected, &here).await?;
+    changes.problems.extend(unreadable(source, &selected).await?);
+    for new in &changes.new {
+        let refused = target.create_topic(new, true).await.err();
+        changes.problems.extend(refused.map(|error| Problem::of(&new.name, error)));
+    }
+    // Their producers have the ids of another reservation.
+    for topic in here.unswitched().filter(|_| running.is_none()) {
+        changes.problems.push(Problem::of(&topic.name, "an earlier mirror has left it; delete it"));
+    }
+    changes.notes.into_iter().for_each(|note| notes(format!("{note}.")));
+    let access = Access::read(clusters, &plan, notes).await;
+    changes.problems.extend(access.as_ref().err().map(Problem::general));
+    if !changes.problems.is_empty() {
+        let lines: Vec<_> = changes.problems.into_iter().map(|it| it.text).collect();
+        return refuse(format!("nothing was changed, because of this:\n  {}", lines.join("\n  ")));
+    }
+    if !options.is_dry_run {
+        plan.producer_ids = match running {
+            Some(running) => running.producer_ids,
+            None => reserve(clusters).await?,
+        };
+        plan.write(target).await?;
+        access?.copy(clusters, notes).await?;
+    }
+    Ok(selected.into_keys().collect())
+}
+
+/// Any other broker would let producers write to a mirrored topic.
+async fn check_brokers(target: &Admin) -> Result<()> {
+    for node in target.nodes().await? {
+        if Query::Mirror.ask::<Report>(target, node.id).await?.is_none() {
+            return refuse(format!(
+                "broker {} cannot run a mirror: it runs Apache Kafka or an earlier release",
+                node.id
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Fetches beyond the end of each topic. That needs the right to read, and returns no records.
+async fn unreadable(source: &Admin, topics: &Topics) -> Result<Vec<Problem>> {
+    let mut by_leader: BTreeMap<BrokerId, Vec<Position>> = BTreeMap::new();
+    for topic in topics.values() {
+        let led = |name: kalda_client::TopicPartition| {
+            Some((requests::leader(topic, name.partition)?, name))
+        };
+        if let Some((leader, name)) = requests::partitions(topic).find_map(led) {
+            let position = Position { name, topic_id: topic.id, offset: i64::MAX / 2 };
+            by_leader.entry(leader).or_default().push(position);
+        }
+    }
+    let mut problems = Vec::new();
+    for (leader, positions) in by_leader {
+        for (name, data) in requests::fetch(source, leader, &positions).await? {
+            if data.error_code == ErrorCode::TopicAuthorizationFailed.code() {
+                problems.push(Problem::of(&name.topic, "this user may not read it in the source"));
+            }
+        }
+    }
+    Ok(problems)
+}
+
+/// The ids stay the same if the target has given out none.
+async fn reserve(clusters: Clusters<'_>) -> Result<ProducerIds> {
+    let count = ids_in_use(clusters.source).await.saturating_add(SPARE_IDS);
+    for first in [Some(0), None] {
+        let reserved = Query::Reserve { first, count }.ask_any::<Option<i64>>(clusters.target);
+        if let Some(first) = reserved.await?.flatten() {
+            return Ok(ProducerIds { first, count });
+        }
+    }
+    refuse("this cluster has no producer ids left")
+}
+
+/// About the highest producer id of the source, or 0 if it does not tell. It is far from 0 only in
+/// a cluster that was the target of a mirror.
+async fn ids_in_use(source: &Admin) -> i64 {
+    if let Ok(Some(facts)) = Query::Facts.ask_any::<Facts>(source).await
+        && facts.next_producer_id > 0
+    {
+        return facts.next_producer_id;
+    }
+    let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
+    let Ok(connection) = any_broker(source).await else { return 0 };
+    connection.call(&request).await.map_or(0, |response| response.producer_id.max(0))
+}

@@ -1,0 +1,327 @@
+//! Ends the mirror for groups, for topics, or for all.
+//!
+//! A client cannot stop the producers of the source. So a switch waits until the source has been
+//! still for a while and the target has all of it. Then the leaders refuse the mirror, the ends are
+//! compared once more, and the leaders accept producers. The same call continues after a failure.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use kalda_client::admin::{AbortTransaction, ConfigResource, TopicDescription};
+use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec::Latest};
+use tokio::time::{Instant, sleep};
+
+use super::access::Access;
+use super::plan::{self, FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING, alter};
+use super::requests::{self, partitions};
+use super::topics::{self, Planner, Target};
+use super::{Clusters, Plan, Problem, groups, status};
+use crate::error::{check, refuse, waiting_for};
+use crate::leaders::Offsets;
+use crate::patience::Patience;
+use crate::{Error, Notes, Result};
+
+const LOOK_PAUSE: Duration = Duration::from_millis(250);
+/// How often the operator is told what the switch waits for.
+const NOTE_PAUSE: Duration = Duration::from_secs(5);
+
+/// What is switched.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Scope {
+    /// The offsets of these groups are no longer copied. Their topics stay read-only.
+    Groups(Vec<String>),
+    /// These topics accept producers, and no offset in them is copied any more.
+    Topics(Vec<String>),
+    /// All topics and groups. The mirror ends.
+    All,
+}
+
+/// How a switch waits.
+#[derive(Clone, Debug)]
+pub struct SwitchOptions {
+    /// What is switched.
+    pub scope: Scope,
+    /// How long the source must have no new record and no new commit.
+    pub quiet: Duration,
+    /// How long it waits for that.
+    pub timeout: Duration,
+}
+
+/// What a switch has done.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Switched {
+    /// The topics that accept producers now.
+    pub topics: Vec<String>,
+    /// The number of transactions that it has aborted, counted in each partition.
+    pub aborted: usize,
+}
+
+/// The part of the source that must stand still.
+#[derive(PartialEq, Default)]
+struct Still {
+    ends: Offsets,
+    offsets: Vec<CommittedOffsets>,
+}
+
+/// Switches. Without a source it takes what the target has, and aborts open transactions.
+///
+/// # Errors
+/// The source does not stand still in time, or a cluster fails.
+pub async fn switch(
+    target: &Admin,
+    source: Option<&Admin>,
+    options: &SwitchOptions,
+    notes: Notes<'_>,
+) -> Result<Switched> {
+    let (scope, plan, here) =
+        (&options.scope, Plan::read(target).await?, Target::read(target).await?);
+    if let Scope::Topics(names) = scope
+        && let Some(name) = names.iter().find(|name| here.own(name, STATE).is_none())
+    {
+        return refuse(format!("{name} is not a topic of the mirror"));
+    }
+    if plan.is_none() && (*scope != Scope::All || source.is_some()) {
+        return refuse("this cluster has no mirror");
+    }
+    let mut awaited = None;
+    if let Some((source, plan)) = source.zip(plan.as_ref()) {
+        let clusters = Clusters { source, target };
+        // An interrupted switch has left them so, and the source may have gone on.
+        set_state(target, &chosen(&here, scope), FOLLOWING).await?;
+        Access::read(clusters, plan, notes).await?.copy(clusters, notes).await?;
+        awaited = Some((source, await_still(clusters, plan, options, notes).await?));
+    }
+    if let Scope::Groups(groups) = scope {
+        return plan::add_switched_groups(target, groups).await.map(|()| Switched::default());
+    }
+    let here = Target::read(target).await?;
+    let topics = chosen(&here, scope);
+    set_state(target, &topics, SWITCHING).await?;
+    let ends = Patience::default().repeat(|| final_ends(target, &topics)).await?;
+    let mut aborted = 0;
+    if let Some((source, still)) = awaited {
+        let now = requests::offsets(source, ends.keys().cloned(), Latest).await;
+        if ends != still.ends || now.ok().as_ref() != Some(&ends) {
+            set_state(target, &topics, FOLLOWING).await?;
+            return refuse("the source has changed during the switch, so nothing was switched");
+        }
+    } else {
+        for open in open_transactions(target, &ends).await? {
+            target.abort_transaction(&open).await.map_err(Error::about(&open.partition))?;
+            aborted += 1;
+        }
+    }
+    set_state(target, &topics, SWITCHED).await?;
+    if *scope == Scope::All {
+        end(target, notes).await?;
+    }
+    Ok(Switched { topics: topics.iter().map(|it| it.name.clone()).collect(), aborted })
+}
+
+fn chosen<'a>(here: &'a Target, scope: &Scope) -> Vec<&'a TopicDescription> {
+    here.unswitched().filter(|it| scope.has_topic(&it.name)).collect()
+}
+
+impl Scope {
+    fn has_topic(&self, name: &String) -> bool {
+        match self {
+            Self::Groups(_) => false,
+            Self::Topics(names) => names.contains(name),
+            Self::All => true,
+        }
+    }
+}
+
+async fn await_still(
+    clusters: Clusters<'_>,
+    plan: &Plan,
+    options: &SwitchOptions,
+    notes: Notes<'_>,
+) -> Result<Still> {
+    let (began, mut planner) = (Instant::now(), Planner::default());
+    let (mut last, mut since, mut noted) = (Still::default(), began, began);
+    loop {
+        let asked = Instant::now();
+        let (still, mut obstacles) = match look(clusters, plan, &options.scope, &mut planner).await
+        {
+            Err(error) if error.is_retriable() => (Still::default(), vec![Problem::general(error)]),
+            looked => looked?,
+        };
+        let is_same = still == last;
+        if !is_same {
+            (last, since) = (still, Instant::now());
+        }
+        if obstacles.is_empty() {
+            if is_same && asked.saturating_duration_since(since) >= options.quiet {
+                return Ok(last);
+            }
+            obstacles.push(Problem::general("the source has had new records or commits just now"));
+        }
+        let lines = Vec::from_iter(obstacles.into_iter().map(|it| it.text)).join("\n  ");
+        if began.elapsed() >= options.timeout {
+            return refuse(format!("nothing was switched, because of this:\n  {lines}"));
+        }
+        if noted.elapsed() >= NOTE_PAUSE {
+            notes(format!("Waiting, because of this:\n  {lines}"));
+            noted = Instant::now();
+        }
+        sleep(LOOK_PAUSE).await;
+    }
+}
+
+/// Returns also what prevents the switch.
+async fn look(
+    clusters: Clusters<'_>,
+    plan: &Plan,
+    scope: &Scope,
+    planner: &mut Planner,
+) -> Result<(Still, Vec<Problem>)> {
+    let source = topics::selected(clusters.source, plan, &plan.filter()?).await?;
+    let here = Target::read(clusters.target).await?;
+    let changes = planner.changes(clusters, plan, &source, &here).await?;
+    let mut obstacles = [changes.pending(), changes.problems].concat();
+    obstacles.extend(status(clusters.target).await?.survey.problems);
+    obstacles.retain(|it| it.topic.as_ref().is_some_and(|topic| scope.has_topic(topic)));
+    let is_of_groups = matches!(scope, Scope::Groups(_));
+    let mut names = Vec::new();
+    for topic in here.unswitched().filter(|it| is_of_groups || scope.has_topic(&it.name)) {
+        let origin = here.own(&topic.name, ORIGIN).unwrap_or_default();
+        match plan.check_origin(origin, source.get(&topic.name)) {
+            Ok(original) => names.extend(partitions(original)),
+            Err(_) if is_of_groups => {}
+            Err(problem) => obstacles.push(Problem::of(&topic.name, problem)),
+        }
+    }
+    let mut still = Still {
+        ends: requests::offsets(clusters.source, names.clone(), Latest).await?,
+        ..Still::default()
+    };
+    if let Some(name) = names.iter().find(|name| !still.ends.contains_key(name)) {
+        return Err(waiting_for(format!("the end of {name} in the source")));
+    }
+    if plan.has("groups") {
+        look_at_groups(clusters, scope, &mut still, &mut obstacles).await?;
+    }
+    if is_of_groups {
+        still.ends.clear();
+        return Ok((still, obstacles));
+    }
+    let ends = requests::offsets(clusters.target, names, Latest).await?;
+    for (name, end) in still.ends.iter().filter(|(name, end)| ends.get(name) != Some(end)) {
+        let here = ends.get(name).copied().unwrap_or(0);
+        obstacles
+            .push(Problem::general(format!("{name} ends at {here}, and in the source at {end}")));
+    }
+    if obstacles.is_empty() {
+        let open = open_transactions(clusters.target, &ends).await?.into_iter();
+        obstacles.extend(
+            open.map(|it| Problem::general(format!("{} has an open transaction", it.partition))),
+        );
+    }
+    Ok((still, obstacles))
+}
+
+async fn look_at_groups(
+    clusters: Clusters<'_>,
+    scope: &Scope,
+    still: &mut Still,
+    obstacles: &mut Vec<Problem>,
+) -> Result<()> {
+    let switched = plan::switched_groups(clusters.target).await?;
+    let mut listed = groups::list(clusters.source, &switched).await?;
+    let mut concerned = Vec::new();
+    if let Scope::Groups(names) = scope {
+        listed.retain(|it| names.contains(&it.group_id));
+        let known: BTreeSet<_> = listed.iter().map(|it| &it.group_id).chain(&switched).collect();
+        if let Some(name) = names.iter().find(|name| !known.contains(name)) {
+            return refuse(format!("the source does not show a group {name}"));
+        }
+        concerned.clone_from(&listed);
+    }
+    let (groups, problems) = groups::compare(clusters, listed, &still.ends).await;
+    obstacles.extend(problems);
+    for group in groups {
+        if !group.missing.is_empty() {
+            let text = "its last offsets are not copied; it must have no members in this cluster";
+            obstacles.push(groups::problem(&group.listing.group_id, text));
+        }
+        still.offsets.push(group.offsets);
+        concerned.extend((!matches!(scope, Scope::Groups(_))).then_some(group.listing));
+    }
+    for listing in concerned {
+        if groups::has_members(clusters.source, &listing).await? {
+            obstacles.push(groups::problem(&listing.group_id, "it has members in the source"));
+        }
+    }
+    Ok(())
+}
+
+async fn set_state(target: &Admin, topics: &[&TopicDescription], state: &str) -> Result<()> {
+    for topic in topics {
+        alter(target, &ConfigResource::topic(&topic.name), [(STATE, Some(state.to_owned()))])
+            .await?;
+    }
+    Ok(())
+}
+
+/// The committed ends of the logs, once every leader refuses the mirror.
+async fn final_ends(target: &Admin, topics: &[&TopicDescription]) -> Result<Offsets> {
+    let (current, mut ends) = (requests::topics(target).await?, Offsets::new());
+    let mut by_leader = std::collections::BTreeMap::<BrokerId, (Vec<_>, Vec<_>)>::new();
+    for topic in topics.iter().filter_map(|it| current.get(&it.name)) {
+        for name in partitions(topic) {
+            let leader = requests::leader(topic, name.partition);
+            let leader = leader.ok_or_else(|| waiting_for(format!("a leader of {name}")))?;
+            let (looks, names) = by_leader.entry(leader).or_default();
+            looks.push(requests::look(topic.id, name.partition));
+            names.push(name);
+        }
+    }
+    for (leader, (looks, names)) in by_leader {
+        for (name, result) in names.into_iter().zip(requests::import(target, leader, looks).await?)
+        {
+            if result.error_code == ErrorCode::PolicyViolation.code() {
+                return Err(waiting_for(format!("the leader of {name} to stop the mirror")));
+            }
+            check(result.error_code, result.error_message).map_err(Error::about(&name))?;
+            ends.insert(name, result.log_end_offset);
+        }
+    }
+    Ok(ends)
+}
+
+async fn open_transactions(target: &Admin, partitions: &Offsets) -> Result<Vec<AbortTransaction>> {
+    let mut open = Vec::new();
+    for (partition, _) in partitions.iter().filter(|(_, end)| **end > 0) {
+        let producers = target.describe_producers(partition, None).await?.into_iter();
+        open.extend(producers.filter(|it| it.current_txn_start_offset >= 0).map(|it| {
+            AbortTransaction {
+                partition: partition.clone(),
+                producer_id: it.producer_id,
+                producer_epoch: it.producer_epoch as i16,
+                coordinator_epoch: it.coordinator_epoch.max(0),
+            }
+        }));
+    }
+    Ok(open)
+}
+
+/// Leaves no setting that Apache Kafka does not know.
+async fn end(target: &Admin, notes: Notes<'_>) -> Result<()> {
+    Plan::remove(target).await?;
+    let here = Target::read(target).await?;
+    for name in here.topics.keys() {
+        match here.own(name, STATE) {
+            // A broker may not have seen the last state yet.
+            Some(SWITCHED | SWITCHING) => {
+                alter(target, &ConfigResource::topic(name), [(STATE, None), (ORIGIN, None)])
+                    .await?;
+            }
+            Some(_) => notes(format!(
+                "{name} was created during the switch, and is read-only. Delete it, or repeat the switch with --force."
+            )),
+            None => {}
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,227 @@
+//! Gives the target the topics, partitions and settings of the source. It never changes a topic that
+//! does not follow the source.
+
+use std::collections::BTreeMap;
+
+use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
+use kalda_client::{Admin, ErrorCode};
+
+use super::plan::{FOLLOWING, Filter, ORIGIN, STATE, SWITCHED, alter, followed_origin};
+use super::requests::{self, Topics};
+use super::{Clusters, Plan, Problem};
+use crate::manifest::Settings;
+use crate::topic_settings::{self, TopicSettings};
+use crate::{Error, Result};
+
+/// The name for requests that only validate a setting.
+const PROBE: &str = "kalda-mirror-probe";
+const TAKEN: &str = "this cluster has such a topic of its own; delete it, or use --exclude";
+
+/// The topics of the target with their settings.
+pub(super) struct Target {
+    pub(super) topics: Topics,
+    pub(super) settings: BTreeMap<String, TopicSettings>,
+}
+
+/// What the target lacks.
+#[derive(Default)]
+pub(super) struct Changes {
+    pub(super) new: Vec<NewTopic>,
+    pub(super) partitions: Vec<(String, i32)>,
+    pub(super) settings: Vec<(String, BTreeMap<String, Option<String>>)>,
+    pub(super) problems: Vec<Problem>,
+    pub(super) notes: Vec<String>,
+}
+
+/// Remembers which settings the target accepts, by name and value.
+#[derive(Default)]
+pub(super) struct Planner(BTreeMap<(String, String), bool>);
+
+impl Target {
+    pub(super) async fn read(admin: &Admin) -> Result<Self> {
+        let mut topics = requests::topics(admin).await?;
+        topics.retain(|_, topic| !topic.is_internal);
+        let settings = topic_settings::read(admin, &Vec::from_iter(topics.keys().cloned())).await?;
+        topics.retain(|name, _| settings.contains_key(name));
+        Ok(Self { topics, settings })
+    }
+
+    pub(super) fn own(&self, topic: &str, name: &str) -> Option<&str> {
+        self.settings.get(topic)?.own.get(name).map(String::as_str)
+    }
+
+    pub(super) fn is_following(&self, topic: &str) -> bool {
+        self.own(topic, STATE) == Some(FOLLOWING)
+    }
+
+    /// The topics that are read-only.
+    pub(super) fn unswitched(&self) -> impl Iterator<Item = &TopicDescription> {
+        self.topics.values().filter(|it| self.own(&it.name, STATE).is_some_and(|it| it != SWITCHED))
+    }
+}
+
+/// The selected topics of the source.
+pub(super) async fn selected(source: &Admin, plan: &Plan, filter: &Filter) -> Result<Topics> {
+    plan.check_source(source).await?;
+    let mut topics = requests::topics(source).await?;
+    topics.retain(|_, topic| filter.selects(topic));
+    Ok(topics)
+}
+
+impl Planner {
+    /// Changes nothing.
+    pub(super) async fn changes(
+        &mut self,
+        clusters: Clusters<'_>,
+        plan: &Plan,
+        source: &Topics,
+        target: &Target,
+    ) -> Result<Changes> {
+        let mut changes = Changes::default();
+        let (names, brokers) = (Vec::from_iter(source.keys().cloned()), clusters.target.nodes());
+        let brokers = brokers.await?.len();
+        for (name, settings) in topic_settings::read_each(clusters.source, &names).await? {
+            let (Some(topic), here) = (source.get(&name), target.settings.get(&name)) else {
+                continue;
+            };
+            if let Some(here) = here {
+                if !here.own.contains_key(STATE) {
+                    changes.problems.push(Problem::of(&name, TAKEN));
+                }
+                // Its leaders report a topic with another origin.
+                let origin = followed_origin(&here.own);
+                if origin.is_none_or(|it| plan.check_origin(it, Some(topic)).is_err()) {
+                    continue;
+                }
+            }
+            let mut settings = match settings {
+                Ok(settings) => settings,
+                Err(error) => {
+                    changes.problems.push(Problem::of(&name, error));
+                    continue;
+                }
+            };
+            self.keep_supported(clusters.target, &name, &mut settings, &mut changes.notes).await?;
+            let Some(here) = here else {
+                changes.add_topic(plan, topic, settings, brokers);
+                continue;
+            };
+            if topic.partitions.len() > target.topics[&name].partitions.len() {
+                changes.partitions.push((name.clone(), topic.partitions.len() as i32));
+            }
+            let differing = differences(&settings, here);
+            changes.settings.extend((!differing.is_empty()).then_some((name, differing)));
+        }
+        Ok(changes)
+    }
+
+    async fn keep_supported(
+        &mut self,
+        target: &Admin,
+        topic: &str,
+        settings: &mut TopicSettings,
+        notes: &mut Vec<String>,
+    ) -> Result<()> {
+        settings.own.retain(|name, _| !is_of_cluster(name));
+        let mut all = settings.effective.clone();
+        all.extend(settings.own.clone());
+        for setting in all {
+            if !self.0.contains_key(&setting) {
+                let probe = NewTopic {
+                    configs: [setting.clone()].into(),
+                    replication_factor: Some(1),
+                    ..NewTopic::new(PROBE, 1)
+                };
+                let is_accepted = match target.create_topic(&probe, true).await {
+                    Err(error) if error.code() == Some(ErrorCode::InvalidConfig) => false,
+                    checked => checked.map(|()| true).map_err(Error::about(PROBE))?,
+                };
+                self.0.insert(setting.clone(), is_accepted);
+            }
+            if !self.0[&setting] {
+                let (name, value) = setting;
+                notes.push(format!("{topic}: this cluster does not support {name}={value}"));
+                settings.own.remove(&name);
+                settings.effective.remove(&name);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Changes {
+    fn add_topic(
+        &mut self,
+        plan: &Plan,
+        topic: &TopicDescription,
+        it: TopicSettings,
+        brokers: usize,
+    ) {
+        // A partition that is being moved has more.
+        let had = topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(1).max(1);
+        if had > brokers {
+            self.notes.push(format!("{}: it gets {brokers} instead of {had} replicas", topic.name));
+        }
+        // With the defaults of the target, retention could delete the first records at once.
+        let mut configs: Settings = it.effective.into_iter().chain(it.own).collect();
+        configs.insert(STATE.to_owned(), FOLLOWING.to_owned());
+        configs.insert(ORIGIN.to_owned(), plan.origin_of(topic));
+        self.new.push(NewTopic {
+            configs,
+            replication_factor: i16::try_from(had.min(brokers)).ok(),
+            ..NewTopic::new(&topic.name, topic.partitions.len() as i32)
+        });
+    }
+
+    /// Each change that fails becomes a problem.
+    pub(super) async fn apply(&mut self, target: &Admin) {
+        let mut outcomes: Vec<(&String, Result<()>)> = Vec::new();
+        for new in &self.new {
+            outcomes.push((&new.name, target.create_topic(new, false).await.map_err(Into::into)));
+        }
+        for (name, count) in &self.partitions {
+            let created = target.create_partitions(name, *count, &[]).await;
+            outcomes.push((name, created.map_err(Into::into)));
+        }
+        for (name, settings) in &self.settings {
+            outcomes
+                .push((name, alter(target, &ConfigResource::topic(name), settings.clone()).await));
+        }
+        let failed =
+            outcomes.into_iter().filter_map(|(name, it)| Some(Problem::of(name, it.err()?)));
+        self.problems.extend(failed);
+    }
+
+    /// A sentence for each change.
+    pub(super) fn pending(&self) -> Vec<Problem> {
+        let new = self.new.iter().map(|it| Problem::of(&it.name, "it is not created yet"));
+        let partitions = self.partitions.iter().map(|(name, count)| {
+            Problem::of(name, format!("it does not have the {count} partitions of the source yet"))
+        });
+        let settings = self.settings.iter().map(|(name, settings)| {
+            let names = Vec::from_iter(settings.keys().cloned()).join(", ");
+            Problem::of(name, format!("the source has other values for {names}"))
+        });
+        new.chain(partitions).chain(settings).collect()
+    }
+}
+
+/// Settings about the brokers and the stores of one cluster. The target has its own.
+fn is_of_cluster(name: &str) -> bool {
+    name.ends_with(".throttled.replicas")
+        || ["mirror.", "remote.", "local.retention."].iter().any(|it| name.starts_with(it))
+}
+
+/// The settings that the target must set, or remove.
+fn differences(source: &TopicSettings, target: &TopicSettings) -> BTreeMap<String, Option<String>> {
+    let effective =
+        source.effective.iter().filter(|(name, it)| target.effective.get(*name) != Some(it));
+    let own = source.own.iter().filter(|(name, it)| target.own.get(*name) != Some(it));
+    let removed = target.own.keys().filter(|name| {
+        !(is_of_cluster(name)
+            || source.own.contains_key(*name)
+            || target.effective.contains_key(*name))
+    });
+    let set = effective.chain(own).map(|(name, value)| (name.clone(), Some(value.clone())));
+    set.chain(removed.map(|name| (name.clone(), None))).collect()
+}

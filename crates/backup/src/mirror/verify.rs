@@ -1,0 +1,191 @@
+//! Reads both clusters and compares them, while the mirror goes on.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kalda_client::admin::TopicDescription;
+use kalda_client::{Admin, OffsetSpec, TopicPartition};
+
+use super::access::Access;
+use super::compare::{Likeness, batches, likeness};
+use super::plan::{ORIGIN, switched_groups};
+use super::requests::{self, Position, partitions};
+use super::topics::{self, Planner, Target};
+use super::{Clusters, Plan, Problem, ProducerIds, groups};
+use crate::error::{refuse, waiting_for};
+use crate::import::view;
+use crate::leaders::Offsets;
+use crate::patience::Patience;
+use crate::{Error, Notes, Result};
+
+/// How long a leader may take to return the next batch.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// The result of a comparison.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Compared {
+    /// The number of topics.
+    pub topics: usize,
+    /// The number of records in batches that are the same, with aborted ones.
+    pub records: u64,
+    /// The number of batches that compaction has changed or removed on one side.
+    pub compacted: u64,
+    /// The number of offsets that the target did not have yet.
+    pub lag: i64,
+    /// The number of groups whose offsets are the same.
+    pub groups: usize,
+    /// What differs, and does not come from the lag.
+    pub differences: Vec<String>,
+}
+
+/// The batches with records in a range of one log.
+struct Reader<'a> {
+    admin: &'a Admin,
+    topic: &'a TopicDescription,
+    name: &'a TopicPartition,
+    ids: Option<ProducerIds>,
+    unread: Range<i64>,
+    read: VecDeque<Bytes>,
+}
+
+/// Compares the topics that are not switched, and the offsets of groups in them.
+///
+/// # Errors
+/// A cluster refuses, or cannot be reached.
+pub async fn verify(clusters: Clusters<'_>, plan: &Plan, notes: Notes<'_>) -> Result<Compared> {
+    let source = topics::selected(clusters.source, plan, &plan.filter()?).await?;
+    let here = Target::read(clusters.target).await?;
+    let changes = Planner::default().changes(clusters, plan, &source, &here).await?;
+    let mut problems = [changes.pending(), changes.problems].concat();
+    changes.notes.into_iter().for_each(|note| notes(format!("{note}.")));
+    let (mut compared, mut ends) = (Compared::default(), Offsets::new());
+    for copy in here.unswitched() {
+        let origin = here.own(&copy.name, ORIGIN).unwrap_or_default();
+        let original = match plan.check_origin(origin, source.get(&copy.name)) {
+            Ok(original) => original,
+            Err(problem) => {
+                problems.push(Problem::of(&copy.name, problem));
+                continue;
+            }
+        };
+        compared.topics += 1;
+        let policy = here.settings[&copy.name].effective.get("cleanup.policy");
+        let is_compacted = policy.is_some_and(|it| it.contains("compact"));
+        for name in partitions(copy) {
+            let pair = Pair { clusters, name: &name, original, copy, is_compacted };
+            match pair.compare(plan.producer_ids, &mut compared).await {
+                Ok(end) => drop(ends.insert(name, end)),
+                Err(error) => problems.push(Problem::general(format!("{name}: {error}"))),
+            }
+        }
+    }
+    if plan.has("groups") {
+        let listed =
+            groups::list(clusters.source, &switched_groups(clusters.target).await?).await?;
+        let (groups, unread) = groups::compare(clusters, listed, &ends).await;
+        problems.extend(unread);
+        let (same, behind): (Vec<_>, Vec<_>) = groups.iter().partition(|it| it.missing.is_empty());
+        compared.groups = same.len();
+        for group in behind {
+            notes(format!(
+                "The last offsets of the group {} are not copied yet.",
+                group.listing.group_id
+            ));
+        }
+    }
+    let lacking = Access::read(clusters, plan, notes).await?.acls.len();
+    if lacking > 0 {
+        let text =
+            format!("{lacking} of the ACLs of the source are missing; start and switch copy them");
+        problems.push(Problem::general(text));
+    }
+    compared.differences = problems.into_iter().map(|it| it.text).collect();
+    Ok(compared)
+}
+
+struct Pair<'a> {
+    clusters: Clusters<'a>,
+    name: &'a TopicPartition,
+    original: &'a TopicDescription,
+    copy: &'a TopicDescription,
+    is_compacted: bool,
+}
+
+impl Pair<'_> {
+    /// Returns the end offset of the source.
+    async fn compare(&self, ids: ProducerIds, compared: &mut Compared) -> Result<i64> {
+        // The target comes first, so that it cannot be ahead of a source that only grows.
+        let here = self.range(self.clusters.target).await?;
+        let there = self.range(self.clusters.source).await?;
+        if here.end > there.end {
+            return refuse(format!("it ends at {}, and in the source at {}", here.end, there.end));
+        }
+        let common = here.start.max(there.start)..here.end;
+        compared.lag += there.end - here.end.max(there.start);
+        let reader = |admin, topic, ids| {
+            let (unread, read) = (common.clone(), VecDeque::new());
+            Reader { admin, topic, name: self.name, ids, unread, read }
+        };
+        let mut source = reader(self.clusters.source, self.original, Some(ids));
+        let mut target = reader(self.clusters.target, self.copy, None);
+        loop {
+            let (one, other) = (source.peek().await?, target.peek().await?);
+            let base =
+                |it: &Option<Bytes>| it.as_ref().map_or(i64::MAX, |it| view(it).base_offset().0);
+            let at = base(&one).min(base(&other));
+            let one = (base(&one) == at).then(|| source.read.pop_front()).flatten();
+            let other = (base(&other) == at).then(|| target.read.pop_front()).flatten();
+            let found = match (&one, &other) {
+                (None, None) => return Ok(there.end),
+                (Some(one), Some(other)) => likeness(&view(one), &view(other)),
+                _ => Likeness::Compacted,
+            };
+            match found {
+                Likeness::Same => {
+                    let records = one.as_ref().map(view).filter(|it| !it.is_control());
+                    compared.records += records.map_or(0, |it| it.count() as u64);
+                }
+                Likeness::Compacted if self.is_compacted => compared.compacted += 1,
+                _ => return refuse(format!("the records at offset {at} differ")),
+            }
+        }
+    }
+
+    async fn range(&self, admin: &Admin) -> Result<Range<i64>> {
+        let list = async |spec| {
+            let listed = requests::offsets(admin, [self.name.clone()], spec).await?;
+            listed.into_values().next().ok_or_else(|| waiting_for("its leader"))
+        };
+        Ok(list(OffsetSpec::Earliest).await?..list(OffsetSpec::Latest).await?)
+    }
+}
+
+impl Reader<'_> {
+    async fn peek(&mut self) -> Result<Option<Bytes>> {
+        while self.read.is_empty() && !self.unread.is_empty() {
+            for batch in Patience::new(PATIENCE).repeat(|| self.fetch()).await? {
+                let header = view(&batch);
+                self.unread.start = header.next_offset().0;
+                if header.base_offset().0 < self.unread.end && header.count() > 0 {
+                    self.read.push_back(batch);
+                }
+            }
+        }
+        Ok(self.read.front().cloned())
+    }
+
+    async fn fetch(&self) -> Result<Vec<Bytes>> {
+        let (name, offset) = (self.name.clone(), self.unread.start);
+        let leader = requests::leader(self.topic, name.partition);
+        let leader = leader.ok_or_else(|| waiting_for("its leader"))?;
+        let position = Position { name, topic_id: self.topic.id, offset };
+        let records = requests::fetch_one(self.admin, leader, position).await?;
+        let whole = batches(&records, self.ids).map_err(Error::Refused)?;
+        match whole.last().is_some_and(|last| view(last).next_offset().0 > offset) {
+            true => Ok(whole),
+            false => Err(waiting_for(format!("the records at offset {offset}"))),
+        }
+    }
+}

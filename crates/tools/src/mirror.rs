@@ -1,0 +1,259 @@
+//! `mirror`, which Kafka does not have: lets a cluster follow another one with the same offsets,
+//! shows and checks how far it is, and ends the move.
+
+use std::time::Duration;
+
+use kalda_backup::duration_ms;
+use kalda_backup::mirror::{self, Clusters, Plan, Scope, StartOptions, Status, SwitchOptions};
+use kalda_client::Admin;
+use serde_json::json;
+
+use crate::backup::{counted, print, take_command, time};
+use crate::call::Call;
+use crate::connect::{admin_client, block_on, client_of, gather};
+use crate::failure::{Blame, Failure, Outcome};
+use crate::options::{
+    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar, Parsed, Show,
+};
+use crate::output::complain;
+use crate::table::render;
+
+const GRAMMAR: Grammar = Grammar {
+    about: "usage: kalda mirror start|status|verify|switch OPTIONS\n\nThe cluster at --bootstrap-server copies another one, and keeps the offsets of records and groups.\n\n  start   checks both clusters, and lets the brokers follow --source\n  status  shows the lag of each topic, and what is not copied\n  verify  reads both clusters and compares them\n  switch  waits for the last records and offsets, and lets clients continue here",
+    options: &[
+        BOOTSTRAP_SERVER,
+        COMMAND_CONFIG,
+        ("source", Arg::Text("host:port"), "start: brokers of the cluster to follow.", Show::Yes),
+        (
+            "source-config",
+            Arg::Text("file"),
+            "A properties file with the login at the source. For start, every broker needs it at the same path.",
+            Show::Yes,
+        ),
+        (
+            "topic",
+            Arg::Text("topic"),
+            "start: copy only topics with this pattern. switch: switch this topic. Can be repeated.",
+            Show::Yes,
+        ),
+        (
+            "exclude",
+            Arg::Text("pattern"),
+            "start: leave out these topics. Can be repeated.",
+            Show::Yes,
+        ),
+        ("skip", Arg::Text("parts"), "start: leave out groups, acls or quotas.", Show::Yes),
+        ("dry-run", Arg::None, "start: check and print what would be copied.", Show::Yes),
+        ("group", Arg::Text("group"), "switch: switch this group. Can be repeated.", Show::Yes),
+        ("all", Arg::None, "switch: switch all topics and groups, and end the mirror.", Show::Yes),
+        (
+            "quiet-time",
+            Arg::Text("time"),
+            "switch: how long the source must have no new record or commit (default: 3s).",
+            Show::Yes,
+        ),
+        (
+            "timeout",
+            Arg::Text("time"),
+            "switch: how long to wait for that (default: 5m).",
+            Show::Yes,
+        ),
+        (
+            "force",
+            Arg::None,
+            "switch: do not ask the source. What is not copied is lost, and open transactions are aborted.",
+            Show::Yes,
+        ),
+        Format::OPTION,
+        Format::JSON,
+    ],
+};
+
+const COMMANDS: &[&str] = &["start", "status", "verify", "switch"];
+/// The commands of each option that not all of them have.
+const USES: &[(&[&str], &[&str])] = &[
+    (&["source", "exclude", "skip", "dry-run"], &["start"]),
+    (&["source-config"], &["start", "verify", "switch"]),
+    (&["topic"], &["start", "switch"]),
+    (&["group", "all", "quiet-time", "timeout", "force"], &["switch"]),
+];
+/// How long the tool waits for the brokers to reach the source.
+const START_WAIT: Duration = Duration::from_secs(30);
+const WAY_BACK: &str = "After the switch, another mirror can lead back only to Kalda. The way back to Apache Kafka is on this cluster's disks, node by node, or with translated offsets.";
+
+/// Runs the tool.
+pub fn run(call: &Call) -> Outcome {
+    let mut call = call.clone();
+    let command = take_command(&GRAMMAR, COMMANDS, &mut call.args)?;
+    let CommandLine::Run(parsed) = GRAMMAR.parse(&call)? else { return Ok(()) };
+    let command = command
+        .ok_or_else(|| Failure::usage("Name a command: start, status, verify or switch."))?;
+    let format = Format::of(&parsed)?;
+    GRAMMAR.require(&parsed, &["bootstrap-server"])?;
+    let unused = USES.iter().filter(|(_, commands)| !commands.contains(&command.as_str()));
+    if let Some(option) = unused.flat_map(|(options, _)| *options).find(|it| parsed.has(it)) {
+        return Err(Failure::usage(format!("--{option} has no meaning in this command.")));
+    }
+    block_on(async {
+        let target = admin_client(&parsed, "kalda-mirror")?.admin();
+        match command.as_str() {
+            "start" => start(&target, &parsed, format).await,
+            "status" => show(&mirror::status(&target).await?, format),
+            "verify" => verify(&target, &parsed, format).await,
+            _ => switch(&target, &parsed, format).await,
+        }
+    })
+}
+
+fn note(text: String) {
+    complain!("{text}");
+}
+
+/// The tool never reads a file because a cluster names it.
+fn source(parsed: &Parsed, plan: &Plan) -> Outcome<Admin> {
+    if let Some(file) = plan.config_file.as_ref().filter(|_| !parsed.has("source-config")) {
+        let text = format!("The source needs --source-config. The brokers use {file}.");
+        return Err(Failure::usage(text));
+    }
+    let mut properties = gather(parsed, &["source-config"], &[])?;
+    properties.set("bootstrap.servers", &plan.servers);
+    Ok(client_of(properties, "kalda-mirror")?.admin())
+}
+
+async fn running(target: &Admin) -> Outcome<Plan> {
+    let plan = Plan::read(target).await?;
+    plan.ok_or_else(|| Failure::Message("This cluster has no mirror.".to_owned()))
+}
+
+async fn start(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
+    GRAMMAR.require(parsed, &["source"])?;
+    // As in the other tools, commas separate alternatives.
+    let pattern = |option| {
+        let all: Vec<_> = parsed.values(option).map(|it| it.replace(',', "|")).collect();
+        (!all.is_empty()).then(|| all.join("|").replace(' ', ""))
+    };
+    let skipped = parsed.values("skip").flat_map(|parts| parts.split(',')).map(str::trim);
+    let file = parsed.value("source-config")?.map(std::path::absolute).transpose()?;
+    let plan = Plan {
+        servers: parsed.value("source")?.unwrap_or_default().trim().to_owned(),
+        config_file: file.map(|it| it.display().to_string()),
+        topics: pattern("topic"),
+        exclude: pattern("exclude"),
+        skipped: skipped.map(str::to_owned).collect(),
+        ..Plan::default()
+    };
+    if let Some(it) = plan.skipped.iter().find(|it| !["groups", "acls", "quotas"].contains(&&***it))
+    {
+        return Err(Failure::usage(format!("--skip takes groups, acls and quotas: {it}")));
+    }
+    let (source, is_dry_run) = (&source(parsed, &plan)?, parsed.has("dry-run"));
+    let options = StartOptions { plan, is_dry_run };
+    let topics = mirror::start(Clusters { source, target }, options, &note).await?;
+    if is_dry_run {
+        let names: String = topics.iter().map(|name| format!("\n  {name}")).collect();
+        let text = format!("Would mirror {}.{names}", counted(topics.len() as u64, "topic"));
+        return print(format, &text, &json!({"topics": topics}));
+    }
+    // A broker that lacks the file or cannot reach the source shows at once.
+    let deadline = tokio::time::Instant::now() + START_WAIT;
+    loop {
+        let status = mirror::status(target).await?;
+        if status.has_begun || tokio::time::Instant::now() > deadline {
+            return show(&status, format);
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+fn show(status: &Status, format: Format) -> Outcome {
+    let survey = &status.survey;
+    let mut lines = vec![match &status.plan {
+        None => "This cluster has no mirror.".to_owned(),
+        Some(plan) if survey.time_ms == 0 => {
+            format!("Mirror of {}: no lag is known yet.", plan.servers)
+        }
+        Some(plan) => format!(
+            "Mirror of {}: {} and {}, as of {}.",
+            plan.servers,
+            counted(survey.topics.len() as u64, "topic"),
+            counted(survey.groups as u64, "group"),
+            time(survey.time_ms)
+        ),
+    }];
+    let rows = survey.topics.iter().map(|it| {
+        let lag = it.lag.map_or_else(|| "-".to_owned(), |lag| lag.to_string());
+        vec![it.name.clone(), it.state.clone(), it.partitions.to_string(), lag]
+    });
+    if !survey.topics.is_empty() {
+        let table = render(&["TOPIC", "STATE", "PARTITIONS", "LAG"], &rows.collect::<Vec<_>>());
+        lines.push(table.trim_end().to_owned());
+    }
+    let problems: Vec<_> = survey.problems.iter().map(|it| &it.text).collect();
+    lines.extend(survey.notes.iter().map(|note| format!("Note: {note}")));
+    lines.extend(problems.iter().map(|problem| format!("Problem: {problem}")));
+    let data = json!({
+        "source": status.plan.as_ref().map(|it| &it.servers),
+        "timeMs": (survey.time_ms > 0).then_some(survey.time_ms),
+        "topics": survey.topics, "groups": survey.groups, "notes": survey.notes, "problems": problems,
+    });
+    print(format, &lines.join("\n"), &data)?;
+    if problems.is_empty() { Ok(()) } else { Err(Failure::Reported(Blame::Refused)) }
+}
+
+async fn verify(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
+    let plan = running(target).await?;
+    let it =
+        mirror::verify(Clusters { source: &source(parsed, &plan)?, target }, &plan, &note).await?;
+    let mut lines = vec![format!(
+        "The same in both clusters: {} in {}, and the offsets of {}. The lag is {}.",
+        counted(it.records, "record"),
+        counted(it.topics as u64, "topic"),
+        counted(it.groups as u64, "group"),
+        it.lag
+    )];
+    if it.compacted > 0 {
+        lines.push(format!("Compaction has changed {} of the batches on one side.", it.compacted));
+    }
+    lines.extend(it.differences.iter().map(|text| format!("Difference: {text}")));
+    let data = json!({"topics": it.topics, "records": it.records, "compacted": it.compacted, "lag": it.lag, "groups": it.groups, "differences": it.differences});
+    print(format, &lines.join("\n"), &data)?;
+    if it.differences.is_empty() { Ok(()) } else { Err(Failure::Reported(Blame::Refused)) }
+}
+
+async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
+    let names = |option| parsed.values(option).map(str::to_owned).collect();
+    let scope = match (parsed.has("group"), parsed.has("topic"), parsed.has("all")) {
+        (true, false, false) => Scope::Groups(names("group")),
+        (false, true, false) => Scope::Topics(names("topic")),
+        (false, false, true) => Scope::All,
+        _ => return Err(Failure::usage("switch needs one of --group, --topic and --all.")),
+    };
+    let duration = |option, default| {
+        let ms = duration_ms(parsed.value(option)?.unwrap_or(default));
+        let invalid = || Failure::usage(format!("--{option} takes a time such as 10s or 5m."));
+        ms.map(|ms| Duration::from_millis(ms.unsigned_abs())).ok_or_else(invalid)
+    };
+    let (quiet, timeout) = (duration("quiet-time", "3s")?, duration("timeout", "5m")?);
+    let source = match parsed.has("force") {
+        true => None,
+        false => Some(source(parsed, &running(target).await?)?),
+    };
+    if !matches!(scope, Scope::Groups(_)) {
+        complain!("{WAY_BACK}");
+    }
+    let options = SwitchOptions { scope, quiet, timeout };
+    let it = mirror::switch(target, source.as_ref(), &options, &note).await?;
+    let topics = counted(it.topics.len() as u64, "topic");
+    let (mut text, groups) = match options.scope {
+        Scope::Groups(groups) => {
+            (format!("Switched {}.", counted(groups.len() as u64, "group")), groups)
+        }
+        Scope::Topics(_) => (format!("Switched {topics}."), Vec::new()),
+        Scope::All => (format!("Switched {topics}. The mirror has ended."), Vec::new()),
+    };
+    if it.aborted > 0 {
+        text += &format!(" Aborted {}.", counted(it.aborted as u64, "open transaction"));
+    }
+    text += " Start the clients with the address of this cluster.";
+    print(format, &text, &json!({"topics": it.topics, "groups": groups, "aborted": it.aborted}))
+}
