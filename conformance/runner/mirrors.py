@@ -64,8 +64,13 @@ def fill(scene, source):
         scene.kalda("topics", source, "--create", "--topic", topic, "--partitions", 3, "--replication-factor", len(source), *settings)
     write = functools.partial(scene.kcat, servers(source), "-P", "-K", ":", "-H", "origin=kcat", "-z", "lz4", "-X", "enable.idempotence=true", "-t")
     write("in", stdin="".join(f"k{n}:v{n}\n" for n in range(RECORDS)))
-    for turn in range(3):
-        write("compacted", stdin="".join(f"k{n % (50 - 10 * turn)}:{turn}-{n}\n" for n in range(100)))
+    write("compacted", stdin="".join(f"k{n % 50}:{n}\n" for n in range(100)))
+
+    def has_gaps():
+        write("compacted", stdin="".join(f"k{n}:new\n" for n in range(20)))
+        return len(scene.read(servers(source), "compacted")) < sizes(scene, source, "compacted")
+
+    until("compaction", has_gaps)
     write("trimmed", "-p", 0, stdin="a:1\nb:2\nc:3\n")
     write("trimmed", "-p", 1, stdin="d:4\ne:5\n")
     deleted = [{"topic": "trimmed", "partition": partition, "offset": 2} for partition in (0, 1)]
@@ -134,18 +139,17 @@ def with_kills(scene):
 
 def share_groups_and_back(scene):
     jars = scene.cache.kafka_jars(KAFKA_TOOLS)
-    starts = lambda nodes: [line.split()[:4] for line in scene.kalda("share-groups", nodes, "--describe", "--group", "workers", check=False).stdout.splitlines() if line.startswith("workers")]
     with apache(scene, KAFKA_TOOLS) as source, scene.nodes("target", 1) as target:
         scene.kalda("topics", source, "--create", "--topic", "jobs")
         scene.kcat(servers(source), "-P", "-t", "jobs", stdin="a\nb\nc\n")
         scene.kalda("configs", source, "--alter", "--group", "workers", "--add-config", "share.auto.offset.reset=earliest")
         scene.kalda("configs", source, "--alter", "--client", "app", "--add-config", "producer_byte_rate=1000000")
         scene.kalda("console-share-consumer", source, "--topic", "jobs", "--group", "workers", "--max-messages", 3)
-        until("acknowledgements", lambda: starts(source) == [["workers", "jobs", "0", "3"]])
-        scene.kcat(servers(source), "-P", "-t", "jobs", stdin="d\n")
         scene.kalda("mirror", target, "start", "--source", servers(source))
         expect_contains(scene.kalda("configs", target, "--describe", "--client", "app").stdout, "producer_byte_rate")
         scene.kalda("mirror", target, "switch", "--group", "workers", "--quiet-time", "1s", "--timeout", "1m")
+        scene.kcat(servers(source), "-P", "-t", "jobs", stdin="d\n")
+        until("the new record", lambda: sizes(scene, target, "jobs") == 4)
         read = scene.kalda("console-share-consumer", target, "--topic", "jobs", "--group", "workers", "--max-messages", 1)
         expect(read.stdout == "d\n", f"the share group continues with {read.stdout}")
         refused = scene.kalda("mirror", source, "start", "--source", servers(target), check=False)

@@ -42,8 +42,8 @@ pub enum Writer {
     Clients,
     /// Only the mirror, because each offset belongs to a record of the source.
     Mirror,
-    /// Nobody adds records while a switch checks the ends of the logs.
-    Nobody,
+    /// Neither adds records while a switch checks the ends of the logs.
+    Neither,
 }
 
 /// Settings of the broker that apply to all topics.
@@ -124,7 +124,7 @@ impl TopicSettings {
             deletes_tier: log.tiering.is_none() && view.flag("remote.log.delete.on.disable"),
             writer: match view.text("mirror.state").trim() {
                 "following" => Writer::Mirror,
-                "switching" => Writer::Nobody,
+                "switching" => Writer::Neither,
                 _ => Writer::Clients,
             },
             log: Arc::new(log),

@@ -1,6 +1,6 @@
 //! The ACLs, quotas, users and settings of groups of the source.
 //!
-//! Only the tool copies them, with the rights of its user. If the brokers did, whoever controls the
+//! Only the tool copies them, with the rights of its user. If the brokers did, an operator of the
 //! source could grant rights in the target at any time.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kalda_client::admin::GroupListing;
+use kalda_client::admin::{GroupListing, ShareOffset};
 use kalda_client::{Admin, CommittedOffset, CommittedOffsets, ErrorCode};
 use tokio::task::JoinSet;
 
@@ -68,12 +68,12 @@ pub(super) fn problem(group: &str, text: impl std::fmt::Display) -> Problem {
 
 impl Group {
     async fn read(clusters: Clusters<'_>, listing: GroupListing, ends: &Offsets) -> Result<Self> {
-        let mut offsets = committed(clusters.source, &listing).await?;
+        let mut offsets = committed(clusters.source, &listing, finished).await?;
         offsets
             .retain(|name, it| ends.get(name).map(|end| it.offset = it.offset.min(*end)).is_some());
         let mut missing = offsets.clone();
         if !missing.is_empty() {
-            let here = committed(clusters.target, &listing).await?;
+            let here = committed(clusters.target, &listing, stored_start).await?;
             missing.retain(|name, wanted| here.get(name) != Some(wanted));
         }
         Ok(Self { listing, offsets, missing })
@@ -108,14 +108,16 @@ fn is_share(listing: &GroupListing) -> bool {
     listing.group_type.eq_ignore_ascii_case("share")
 }
 
-async fn committed(admin: &Admin, listing: &GroupListing) -> Result<CommittedOffsets> {
+/// `start` tells where a share group continues.
+async fn committed(
+    admin: &Admin,
+    listing: &GroupListing,
+    start: fn(&ShareOffset) -> Option<i64>,
+) -> Result<CommittedOffsets> {
     let read = if is_share(listing) {
         admin.list_share_group_offsets(&listing.group_id).await.map(|all| {
-            let starts = all.into_iter().filter_map(|it| Some((it.partition, it.start_offset?)));
-            starts
-                .filter(|it| it.1 >= 0)
-                .map(|(name, at)| (name, CommittedOffset::at(at)))
-                .collect()
+            let starts = all.into_iter().filter_map(|it| Some((start(&it)?, it.partition)));
+            starts.map(|(at, name)| (name, CommittedOffset::at(at))).collect()
         })
     } else {
         admin.list_group_offsets(&listing.group_id).await
@@ -127,4 +129,14 @@ async fn committed(admin: &Admin, listing: &GroupListing) -> Result<CommittedOff
     // The leader epochs of the source mean nothing in the target.
     offsets.values_mut().for_each(|it| it.leader_epoch = None);
     Ok(offsets)
+}
+
+fn stored_start(offset: &ShareOffset) -> Option<i64> {
+    offset.start_offset.filter(|start| *start >= 0)
+}
+
+/// Apache Kafka stores a start offset only with a later acknowledgement. A group without lag has
+/// finished all records up to any end that was read before.
+fn finished(offset: &ShareOffset) -> Option<i64> {
+    stored_start(offset).map(|start| if offset.lag == Some(0) { i64::MAX } else { start })
 }

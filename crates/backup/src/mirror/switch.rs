@@ -22,7 +22,7 @@ use crate::patience::Patience;
 use crate::{Error, Notes, Result};
 
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
-/// How often the operator is told what the switch waits for.
+/// How often the switch says what it waits for.
 const NOTE_PAUSE: Duration = Duration::from_secs(5);
 
 /// What is switched.
@@ -86,8 +86,10 @@ pub async fn switch(
     let mut awaited = None;
     if let Some((source, plan)) = source.zip(plan.as_ref()) {
         let clusters = Clusters { source, target };
-        // An interrupted switch has left them so, and the source may have gone on.
-        set_state(target, &chosen(&here, scope), FOLLOWING).await?;
+        // An interrupted switch has left them closed, and the source may have gone on.
+        let mut left = chosen(&here, scope);
+        left.retain(|it| !here.is_following(&it.name));
+        set_state(target, &left, FOLLOWING).await?;
         Access::read(clusters, plan, notes).await?.copy(clusters, notes).await?;
         awaited = Some((source, await_still(clusters, plan, options, notes).await?));
     }

@@ -122,6 +122,11 @@ impl Planner {
         settings: &mut TopicSettings,
         notes: &mut Vec<String>,
     ) -> Result<()> {
+        if settings.own.get("remote.storage.enable").is_some_and(|it| it == "true") {
+            notes.push(format!(
+                "{topic}: remote.storage.enable is not copied; set it here if needed"
+            ));
+        }
         settings.own.retain(|name, _| !is_of_cluster(name));
         let mut all = settings.effective.clone();
         all.extend(settings.own.clone());

@@ -86,7 +86,7 @@ async fn only_the_mirror_writes_until_the_switch() {
     let open = pair.source.transaction("open").await;
     write(&open, "t", "c").await;
     pair.reaches("t", 3).await;
-    pair.reports("groups: 1").await;
+    until(async || pair.target.committed("g", "t").await == Some(1)).await;
     let refused = pair.switch(Scope::All, 0).await.unwrap_err().to_string();
     assert!(refused.contains("t-0 has an open transaction"), "{refused}");
     open.commit_transaction().await.unwrap();
@@ -169,7 +169,8 @@ async fn a_forced_switch_aborts_open_transactions_and_a_mirror_leads_back() {
     pair.start().await.unwrap();
     pair.reaches("t", 2).await;
     pair.source.broker.stop().await;
-    let options = SwitchOptions { scope: Scope::All, quiet: Duration::ZERO, timeout: Duration::ZERO };
+    let options =
+        SwitchOptions { scope: Scope::All, quiet: Duration::ZERO, timeout: Duration::ZERO };
     let switched = mirror::switch(&pair.target.admin, None, &options, &drop).await.unwrap();
     assert_eq!(switched, Switched { topics: vec!["t".into()], aborted: 1 });
     write(&pair.target.producer(), "t", "b").await;

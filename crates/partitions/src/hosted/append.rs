@@ -216,7 +216,7 @@ pub(super) enum FlushTime {
 #[cold]
 fn read_only(writer: Writer) -> AppendRefused {
     // Producers repeat a batch after NOT_ENOUGH_REPLICAS, and so wait for the end of a switch.
-    let is_brief = writer == Writer::Nobody;
+    let is_brief = writer == Writer::Neither;
     let error = if is_brief { ErrorCode::NotEnoughReplicas } else { ErrorCode::PolicyViolation };
     let text = "The topic is a mirror, and is read-only until `kalda mirror switch` has ended.";
     AppendRefused { error, message: Some(text.to_owned()), records: Vec::new() }

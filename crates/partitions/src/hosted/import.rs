@@ -54,7 +54,7 @@ impl HostedPartition {
     ) -> Result<Imported, ErrorCode> {
         let mut state = self.serving()?;
         state.partition.check_append(Acks::All).map_err(refused)?;
-        let is_look = state.writer == Writer::Nobody && batches.end() == batches.after();
+        let is_look = state.writer == Writer::Neither && batches.end() == batches.after();
         if state.writer != writer && !is_look {
             return Err(ErrorCode::PolicyViolation);
         }

@@ -182,7 +182,7 @@ impl fmt::Display for Subject {
     }
 }
 
-/// Whether moves and maintenance set this for a while. Such settings are neither exported nor removed.
+/// Whether moves, mirrors and maintenance set this for a while. Such settings are neither exported nor removed.
 pub(super) fn is_temporary(key: &str) -> bool {
     let others = [
         "leader.deprioritized.list",
@@ -192,4 +192,5 @@ pub(super) fn is_temporary(key: &str) -> bool {
     let throttle = key.strip_prefix("leader.").or(key.strip_prefix("follower."));
     matches!(throttle, Some("replication.throttled.rate" | "replication.throttled.replicas"))
         || others.contains(&key)
+        || key.starts_with("mirror.")
 }

@@ -266,8 +266,10 @@ async fn open(client: &Client, parsed: &Parsed) -> Outcome<(OffsetRange, Shape)>
     let range = OffsetRange::open(client, &selection).await?;
     let mut overrides = client.admin().topic_overrides(std::slice::from_ref(&topic)).await?;
     let configs = overrides.remove(&topic).unwrap_or_default().into_iter();
-    // These name replicas of the source.
-    let configs = configs.filter(|(name, _)| !name.ends_with(".throttled.replicas")).collect();
+    // These name replicas of the source, or make it read-only.
+    let is_of_cluster =
+        |name: &str| name.ends_with(".throttled.replicas") || name.starts_with("mirror.");
+    let configs = configs.filter(|(name, _)| !is_of_cluster(name)).collect();
     let shape = Shape { topic, partitions: range.partition_count, configs, is_counted: true };
     Ok((range, shape))
 }

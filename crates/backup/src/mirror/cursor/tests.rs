@@ -118,7 +118,7 @@ fn compaction_of_the_last_batch_is_no_contradiction() {
 }
 
 #[test]
-fn the_start_of_the_source_is_kept_and_a_loss_is_told() {
+fn the_start_of_the_source_is_kept_and_a_loss_is_reported() {
     let mut pair = Pair::default();
     pair.follow(11, &[batch(10, 0, "abc")]).unwrap();
     assert_eq!((pair.start, pair.end(), pair.losses.len()), (11, 13, 0));
