@@ -137,7 +137,25 @@ def with_kills(scene):
         move(scene, source, target, disturb)
 
 
-def share_groups_and_back(scene):
+def move_group(scene, source, target, protocol):
+    """A group cannot be switched while it has a member, and then continues with the next record."""
+    topic = f"for-{protocol}"
+    consume = ["--topic", topic, "--group", protocol, "--from-beginning", "--command-property", f"group.protocol={protocol}", "--command-property", "auto.commit.interval.ms=100"]
+    switch = ["switch", "--group", protocol, "--quiet-time", "1s", "--timeout"]
+    scene.kalda("topics", source, "--create", "--topic", topic)
+    scene.kcat(servers(source), "-P", "-t", topic, stdin="a\nb\n")
+    with background([scene.binary, "console-consumer", "--bootstrap-server", servers(source), *consume]) as member:
+        until("a commit", lambda: scene.committed(target, protocol, topic) == {0: 2})
+        expect_contains(scene.kalda("mirror", target, *switch, "1s", check=False).stderr, "it has members in the source")
+        member.terminate()
+        member.wait()
+    scene.kcat(servers(source), "-P", "-t", topic, stdin="c\n")
+    scene.kalda("mirror", target, *switch, "1m")
+    read = scene.kalda("console-consumer", target, *consume, "--max-messages", 1).stdout
+    expect(read == "c\n", f"the {protocol} group continues with {read}")
+
+
+def groups_and_back(scene):
     jars = scene.cache.kafka_jars(KAFKA_TOOLS)
     with apache(scene, KAFKA_TOOLS) as source, scene.nodes("target", 1) as target:
         scene.kalda("topics", source, "--create", "--topic", "jobs")
@@ -152,6 +170,8 @@ def share_groups_and_back(scene):
         until("the new record", lambda: sizes(scene, target, "jobs") == 4)
         read = scene.kalda("console-share-consumer", target, "--topic", "jobs", "--group", "workers", "--max-messages", 1)
         expect(read.stdout == "d\n", f"the share group continues with {read.stdout}")
+        for protocol in ("classic", "consumer"):
+            move_group(scene, source, target, protocol)
         refused = scene.kalda("mirror", source, "start", "--source", servers(target), check=False)
         expect_contains(refused.stderr, "cannot run a mirror")
     (target[0].directory / "data").rename(scene.folder("again") / "kafka-data")
@@ -211,7 +231,7 @@ def with_logins(scene):
 CHECKS = {
     **{f"Apache Kafka {it}: applications move with their transactions and offsets": functools.partial(from_apache, it) for it in (KAFKA_TOOLS, "3.9.2", *UNDER_ZOOKEEPER)},
     "kills: the same between two Kalda clusters, while a node of each is killed": with_kills,
-    "share group: moves first; Apache Kafka starts on the directory of a running mirror": share_groups_and_back,
+    "groups: share, classic and consumer groups move first; Apache Kafka starts on the directory of a running mirror": groups_and_back,
     "logins: a wrong password and missing rights are named; ACLs move; no password is shown": with_logins,
 }
 

@@ -86,8 +86,7 @@ impl Cursor {
         ids: ProducerIds,
     ) -> Result<Option<Append>, String> {
         let mut new = batches(&fetched.records, Some(ids))?;
-        let epoch_of = |batch: &Bytes| view(batch).leader_epoch().0;
-        let newest_epoch = new.last().map(epoch_of);
+        let newest_epoch = new.last().map(|batch| view(batch).leader_epoch().0);
         match new.first() {
             None if fetched.high_watermark < self.end => {
                 // A new leader may only be late with its high watermark.
@@ -99,11 +98,9 @@ impl Cursor {
                 self.compare(first, last)?;
                 new.remove(0);
             }
-            Some(first) if self.epoch.is_some() && self.end > self.start => {
-                if self.epoch != Some(epoch_of(first)) || view(first).base_offset().0 < self.end {
-                    self.epoch = None;
-                    return Ok(None);
-                }
+            Some(first) if self.end > self.start && self.is_new_history(first) => {
+                self.epoch = None;
+                return Ok(None);
             }
             Some(first) => self.is_in_doubt |= view(first).base_offset().0 < self.end,
         }
@@ -117,6 +114,12 @@ impl Cursor {
             new.push(empty_batch(self.start - 1));
         }
         Ok(self.append(new))
+    }
+
+    /// Whether the next batch fails to prove that it follows the last one.
+    fn is_new_history(&self, next: &Bytes) -> bool {
+        let next = view(next);
+        self.epoch.is_some_and(|it| it != next.leader_epoch().0 || next.base_offset().0 < self.end)
     }
 
     fn compare(&mut self, first: &Bytes, last: Option<&Bytes>) -> Result<(), String> {

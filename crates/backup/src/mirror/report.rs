@@ -4,6 +4,7 @@ use kalda_client::Admin;
 use serde::{Deserialize, Serialize};
 
 use super::Plan;
+use super::plan::STATE;
 use super::topics::Target;
 use crate::Result;
 use crate::query::Query;
@@ -116,6 +117,13 @@ pub async fn status(target: &Admin) -> Result<Status> {
     }
     has_begun &= !surveys.is_empty() || !problems.is_empty();
     let mut survey = surveys.into_iter().max_by_key(|it| it.time_ms).unwrap_or_default();
+    // A switch may have ended since the survey.
+    let here = Target::read(target).await?;
+    for topic in survey.topics.iter_mut().filter(|it| !here.is_following(&it.name)) {
+        if let Some(state) = here.own(&topic.name, STATE) {
+            (topic.state, topic.lag) = (state.to_owned(), None);
+        }
+    }
     survey.problems.extend(problems);
     survey.problems.sort();
     survey.problems.dedup();
