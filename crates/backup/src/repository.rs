@@ -57,7 +57,9 @@ impl Repository {
         let read = |path: &Path| {
             let failed =
                 |error| Error::Refused(format!("{} cannot be read: {error}", path.display()));
-            std::fs::read(path).map(|bytes| Properties::from_bytes(&bytes)).map_err(failed)
+            kalda_bucket::read_small_file(path)
+                .map(|bytes| Properties::from_bytes(&bytes))
+                .map_err(failed)
         };
         let options = options_file.map(read).transpose()?.unwrap_or_default();
         let options = options.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));

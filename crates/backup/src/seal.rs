@@ -43,7 +43,7 @@ impl Key {
     /// # Errors
     /// The file cannot be read, or the secret is too short.
     pub fn of_file(path: &Path) -> Result<Self> {
-        match std::fs::read(path) {
+        match kalda_bucket::read_small_file(path) {
             Ok(secret) => Self::new(&secret),
             Err(error) => refuse(format!("{} cannot be read: {error}", path.display())),
         }

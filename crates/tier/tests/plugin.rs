@@ -4,6 +4,8 @@
 //! `plugin/metadata.log` the partition of `__remote_log_metadata`. The plugin had `chunk.size=500`,
 //! `compression.enabled=true`, `key.prefix=p/` and all custom fields.
 
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use std::path::Path;
 
 use bytes::Bytes;

@@ -141,7 +141,8 @@ impl Plan {
     pub(super) fn connect(&self) -> Result<Admin> {
         let path = self.config_file.as_deref();
         let read = |path| {
-            std::fs::read(path).or_else(|error| refuse(format!("{path} cannot be read: {error}")))
+            kalda_bucket::read_small_file(path)
+                .or_else(|error| refuse(format!("{path} cannot be read: {error}")))
         };
         let file = path.map(read).transpose()?.unwrap_or_default();
         let builder = Client::builder(&self.servers)
