@@ -174,13 +174,13 @@ class ThreeNodes:
         expect(not shown, f"{shown} can be seen")
 
     def while_killed(self, *arguments):
-        """Runs a tool, and kills a node as soon as the tool has begun."""
+        """Runs a tool, and kills a leader when the tool has moved a hundredth of the records."""
         self.await_in_sync()
         command = [self.cluster.binary, arguments[0], "--bootstrap-server", self.cluster.bootstrap(), *map(str, arguments[1:])]
-        traffic = lambda: self.metric("kalda_tier_fetched_bytes_total") + self.metric("kalda_tier_copied_bytes_total")
+        traffic = lambda: self.metric("kalda_topic_bytes_in_total") + self.metric("kalda_topic_bytes_out_total")
         before = traffic()
         with subprocess.Popen(["timeout", "1800", *command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as tool:
-            eventually(lambda: tool.poll() is not None or traffic() > before, "the tool to begin")
+            eventually(lambda: tool.poll() is not None or traffic() > before + self.megabytes * 1e4, "the tool to begin")
             node = self.cluster.nodes[int(self.cluster.partition(TOPIC)[0])]
             node.end(signal.SIGKILL)
             node.start()

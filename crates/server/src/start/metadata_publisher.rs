@@ -213,6 +213,9 @@ pub(crate) fn apply_partition(
     let is_replica = registration.replicas.contains(&broker.node.id);
     match broker.replicas.partitions.find(topic.id, index) {
         Some(hosted) if is_replica => {
+            if registration.leader == broker.node.id {
+                broker.replicas.tier.iter().for_each(|tier| tier.on_led(&hosted));
+            }
             hosted.on_settings_if_new(settings);
             hosted.on_metadata(registration, broker.node.clock.monotonic_ms());
             broker.replicas.fetchers.on_partitions_changed(&[hosted]);

@@ -89,6 +89,16 @@ fn followers_free_their_disks_and_the_next_leader_keeps_all_records_20732() {
 }
 
 #[test]
+fn an_elected_leader_does_not_wait_for_the_next_interval() {
+    let store = Store::new();
+    let rarely = [("remote.log.manager.task.interval.ms", "3600000")];
+    let mut cluster = Cluster::start(3, &store.settings(&rarely));
+    fill(&mut create(&cluster, &[2, 3], &TIERED), 0..6);
+    cluster.stop_node(1);
+    until("the copies", || store.objects(".log").len() == 2);
+}
+
+#[test]
 fn a_lost_object_is_read_from_a_replica_that_still_has_it() {
     let store = Store::new();
     let cluster = Cluster::start(3, &store.settings(&[]));

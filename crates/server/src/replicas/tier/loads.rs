@@ -31,7 +31,7 @@ use crate::node::Node;
 use crate::node::watched::Watched;
 
 /// The number of blocks that are requested at a time.
-const READS: usize = 6;
+const READS: usize = 4;
 /// The default size of the cache, and the part of a small file system that replaces it.
 const CACHE_BYTES: u64 = 1 << 30;
 const CACHE_PART: u64 = 20;

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use kalda_partitions::HostedPartition;
 use kalda_replication::Partition;
@@ -18,6 +19,17 @@ use crate::replicas::Replicas;
 
 /// The number of partitions to look at before other tasks get a turn.
 const PARTITIONS_PER_TURN: usize = 64;
+/// Elections come in bursts, and one early round serves them all.
+const GATHER: Duration = Duration::from_millis(500);
+
+impl Tier {
+    /// Called before a leader gets new metadata. One that is elected must not wait a whole interval.
+    pub(crate) fn on_led(&self, hosted: &HostedPartition) {
+        if hosted.is_tiered() && hosted.with_state(|_, state| state.is_leader()) == Some(false) {
+            self.due.notify_one();
+        }
+    }
+}
 
 /// Runs until the broker stops.
 pub(crate) async fn run(replicas: Arc<Replicas>) {
@@ -29,7 +41,7 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
         tokio::select! {
             biased;
             () = tier.node.stopping() => return,
-            () = tier.due.notified() => {}
+            () = tier.due.notified() => tokio::time::sleep(GATHER.min(tier.settings.interval)).await,
             () = tokio::time::sleep(tier.settings.interval) => {}
         }
         if !tier.store.is_up() {
