@@ -11,8 +11,8 @@ use super::materials::Materials;
 
 /// The oldest glibc that the binaries run with.
 const GLIBC_MIN: &str = "2.28";
-/// Just above the present size, so that growth is noticed. The goal is 30 MB.
-const BYTES_MAX: u64 = 36_000_000;
+/// The published size. A larger binary does not fit into the images.
+const BYTES_MAX: u64 = 30_000_000;
 
 /// Builds the binaries for which this machine has Rust's standard library.
 pub(super) fn build(kit: &Kit) -> Result<Vec<PathBuf>, String> {
