@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kalda_client::admin::{
-    Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, ConfigSource, PatternFilter,
-    QuotaEntity, QuotaMatch, QuotaPart, Quotas, ResourceType,
+    Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, ConfigSource, QuotaEntity, QuotaMatch,
+    QuotaPart, Quotas, ResourceType,
 };
 use kalda_client::{Admin, ErrorCode, Uuid};
 use kalda_protocol::messages::alter_user_scram_credentials::{
@@ -195,16 +195,7 @@ impl SavedAcl {
 
 /// All ACLs, or `None` if the cluster has no authorizer.
 pub(crate) async fn acls(admin: &Admin) -> Result<Option<Vec<Acl>>> {
-    let all = AclFilter {
-        resource: None,
-        name: None,
-        pattern: PatternFilter::Any,
-        principal: None,
-        host: None,
-        operation: None,
-        permission: None,
-    };
-    match admin.describe_acls(&all).await {
+    match admin.describe_acls(&AclFilter::ANY).await {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(None),
         described => described.map(Some).map_err(Error::about("ACLs")),
     }
