@@ -58,7 +58,7 @@ class Records:
         """Each partition gets one transaction. A second producer with the same id aborts an open one."""
         count = int(megabytes * 1e6 / VALUE_BYTES / PARTITIONS)
         for partition, first in enumerate(self.counts):
-            settings = ["-X", "transactional.id=writer", "-X", "transaction.timeout.ms=600000", "-X", "enable.idempotence=true"]
+            settings = ["-m", "60", "-X", "transactional.id=writer", "-X", "transaction.timeout.ms=600000", "-X", "enable.idempotence=true"]
             before = self.offsets(-1)[partition]
             with subprocess.Popen(self.command("-P", "-p", partition, *settings), stdin=subprocess.PIPE, stderr=subprocess.PIPE) as writer:
                 for number in range(first, first + count):

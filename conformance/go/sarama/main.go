@@ -39,6 +39,7 @@ var checks = map[string]func(run) error{
 	"manual":      checkManualCommit,
 	"two":         checkTwoMembers,
 	"offsets":     checkOffsetManager,
+	"print":       printRecords,
 }
 
 func main() {

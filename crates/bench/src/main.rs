@@ -80,6 +80,7 @@ const PARTS: &[(&str, &str, Measure)] = &[
     ("lagging", "Readers that lag behind", recovery::lagging),
     ("tiered", "Tiered storage", tiered::measure),
     ("tiered-start", "Start with many tiered segments", tiered::start::measure),
+    ("diskless", "Diskless topics", tiered::diskless::measure),
     ("calls", "System calls", calls::measure),
     ("coordinators", "Coordinators", coordinators::measure),
     ("coordinator-load", "Load of a coordinator", coordinators::measure_load),

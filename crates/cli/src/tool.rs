@@ -5,7 +5,7 @@ use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::{
     acls, backup, balance, broker, broker_api_versions, client_metrics, cluster, cluster_file,
     configs, console_consumer, console_producer, console_share_consumer, consume, consumer_groups,
-    delegation_tokens, delete_records, doctor, dump_log, features, get_offsets, groups,
+    delegation_tokens, delete_records, diskless, doctor, dump_log, features, get_offsets, groups,
     leader_election, log_dirs, metadata_quorum, mirror, perf, produce, reassign_partitions,
     replica_verification, restore, secure, share_groups, stop, streams_groups, top, topic, topics,
     transactions, users, verifiable,
@@ -56,6 +56,7 @@ pub(crate) enum Tool {
     Backup,
     Restore,
     Mirror,
+    Diskless,
     BrokerApiVersions,
     Storage,
     Secure,
@@ -194,6 +195,12 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     (Tool::Backup, "backup", &[], "Save a cluster in an object store, now or on a schedule"),
     (Tool::Restore, "restore", &[], "Bring a backup back, with the same offsets"),
     (Tool::Mirror, "mirror", &[], "Follow another cluster with the same offsets, and take over"),
+    (
+        Tool::Diskless,
+        "diskless",
+        &[],
+        "List topics that are only in the object store, or convert them",
+    ),
     (
         Tool::BrokerApiVersions,
         "broker-api-versions",
@@ -370,6 +377,7 @@ impl Tool {
             Self::Backup => backup::run(call),
             Self::Restore => restore::run(call),
             Self::Mirror => mirror::run(call),
+            Self::Diskless => diskless::run(call),
             Self::BrokerApiVersions => broker_api_versions::run(call),
             Self::Storage => storage::run(call),
             Self::Secure => secure::run(call),

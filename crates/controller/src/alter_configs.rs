@@ -213,6 +213,8 @@ impl Controller<'_> {
                 None => new.remove(name),
             };
         }
+        crate::views::check_change(old, &new)?;
+        self.check_diskless(&resource.name, old, &new)?;
         self.check_tiering(old, &new)
     }
 

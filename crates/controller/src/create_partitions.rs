@@ -57,6 +57,12 @@ impl Controller<'_> {
         let topic = topic.ok_or_else(|| Refusal::plain(ErrorCode::UnknownTopicOrPartition))?;
         let current = topic.partitions.len();
         let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidPartitions, text));
+        if let Some(view) = &topic.view {
+            return invalid(format!(
+                "A view grows with its source. Add partitions to {}.",
+                view.source
+            ));
+        }
         let wanted = match usize::try_from(asked.count) {
             Ok(wanted) if wanted > current => wanted,
             Ok(wanted) if wanted == current => {
@@ -69,12 +75,15 @@ impl Controller<'_> {
                 ));
             }
         };
-        let new_replicas = self.new_replicas(asked, topic, wanted - current)?;
         let mut records = Vec::new();
-        for (index, replicas) in (current..).zip(new_replicas) {
-            let index = i32::try_from(index).unwrap_or(i32::MAX);
-            let partition = self.new_partition(replicas)?;
-            records.push(MetadataRecord::Partition(partition.to_record(topic.id, index)));
+        for topic in std::iter::once(topic).chain(self.image.views_of(&asked.name)) {
+            let current = topic.partitions.len();
+            let new_replicas = self.new_replicas(asked, topic, wanted.saturating_sub(current))?;
+            for (index, replicas) in (current..).zip(new_replicas) {
+                let index = i32::try_from(index).unwrap_or(i32::MAX);
+                let partition = self.new_partition(replicas)?;
+                records.push(MetadataRecord::Partition(partition.to_record(topic.id, index)));
+            }
         }
         Ok(records)
     }
@@ -86,7 +95,7 @@ impl Controller<'_> {
         additional: usize,
     ) -> Result<Vec<Vec<BrokerId>>, Refusal> {
         let factor = topic.partitions.values().next().map_or(1, |first| first.replication_factor());
-        let Some(assignments) = &asked.assignments else {
+        let Some(assignments) = asked.assignments.as_ref().filter(|_| topic.view.is_none()) else {
             return place(self.image, self.rng, additional, factor);
         };
         let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text));

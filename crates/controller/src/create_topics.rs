@@ -82,7 +82,16 @@ impl Controller<'_> {
         })?;
         self.check_name_is_free(&topic.name, planned)?;
         let settings = self.topic_settings(topic)?;
-        let replicas = if topic.assignments.is_empty() {
+        let replicas = if let Some(source) = self.source_of_new(topic, &settings)? {
+            // Its logs stay empty, so any brokers will do.
+            let factor = source.partitions.values().next().map_or(1, |it| it.replication_factor());
+            let shape = CreatableTopic {
+                num_partitions: i32::try_from(source.partitions.len()).unwrap_or(i32::MAX),
+                replication_factor: i16::try_from(factor).unwrap_or(1),
+                ..CreatableTopic::default()
+            };
+            self.automatic_replicas(&shape, partitions_left)?
+        } else if topic.assignments.is_empty() {
             self.automatic_replicas(topic, partitions_left)?
         } else {
             self.manual_replicas(topic)?
@@ -129,6 +138,7 @@ impl Controller<'_> {
             settings.insert(config.name.clone(), value.clone());
         }
         self.check_tiering(None, &settings)?;
+        self.check_diskless(&topic.name, None, &settings)?;
         Ok(settings)
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kalda_metadata::VIEW_SOURCE;
 use kalda_model::TopicId;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::delete_topics::{
@@ -24,8 +25,16 @@ impl Controller<'_> {
         let mut records = Vec::new();
         let mut responses = Vec::new();
         let mut removed = BTreeSet::new();
+        let all: BTreeSet<_> = wanted.iter().filter_map(|it| Some(self.find(it).ok()?.1)).collect();
+        let sources: BTreeSet<_> = self.image.topics_with(VIEW_SOURCE).map(|it| it.1).collect();
         for state in wanted {
-            let (error_code, error_message, name, topic_id) = match self.find(&state) {
+            let found = self.find(&state).and_then(|(name, id)| {
+                if sources.contains(name.as_str()) {
+                    self.check_has_no_views(&name, |view| all.contains(&view.id))?;
+                }
+                Ok((name, id))
+            });
+            let (error_code, error_message, name, topic_id) = match found {
                 Ok((name, topic_id)) if removed.insert(topic_id) => {
                     records.push(MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id }));
                     (ErrorCode::None, None, Some(name), topic_id)

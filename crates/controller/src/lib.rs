@@ -17,6 +17,7 @@ mod delegation_tokens;
 mod delete_topics;
 mod directories;
 mod disk_space;
+mod diskless_topics;
 mod elections;
 mod features;
 mod heartbeat;
@@ -31,6 +32,7 @@ mod sessions;
 mod settling;
 mod tiered_topics;
 mod update_features;
+mod views;
 
 use std::collections::BTreeMap;
 

@@ -170,6 +170,7 @@ impl Controller<'_> {
         let checks = [
             self.check_duplicate(request, sessions, now_ms),
             self.check_features(request),
+            self.check_knows_placeholders(request),
             self.check_log_dirs(request),
         ];
         checks.into_iter().find_map(Result::err)

@@ -92,10 +92,10 @@ fn check_order(names: &[&str; 3], [total, local, lag]: [i64; 3]) -> Result<(), R
     }
 }
 
-fn is_true(value: &str) -> bool {
+pub(crate) fn is_true(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("true")
 }
 
-fn refuse(text: impl Into<String>) -> Result<(), Refusal> {
+pub(crate) fn refuse(text: impl Into<String>) -> Result<(), Refusal> {
     Err(Refusal::new(ErrorCode::InvalidConfig, text.into()))
 }

@@ -39,6 +39,14 @@ pub trait Threads: Send + Sync + Debug {
     /// The system cannot start a thread. The job is dropped.
     fn run(&self, name: &str, job: Job) -> io::Result<Box<dyn Worker>>;
 
+    /// Like [`Threads::run`], for a job that must leave the cores to all other work.
+    ///
+    /// # Errors
+    /// The same.
+    fn run_humbly(&self, name: &str, job: Job) -> io::Result<Box<dyn Worker>> {
+        self.run(name, job)
+    }
+
     /// Runs a pass now, and further ones as each pass requests.
     ///
     /// # Errors
@@ -79,6 +87,18 @@ impl Threads for SystemThreads {
     fn run(&self, name: &str, job: Job) -> io::Result<Box<dyn Worker>> {
         let thread = thread::Builder::new().name(name.to_owned()).spawn(job)?;
         Ok(Box::new(SystemThread { thread, alarm: Arc::default() }))
+    }
+
+    /// Only on Linux does `nice` apply to one thread: <https://man7.org/linux/man-pages/man2/setpriority.2.html>.
+    #[cfg(target_os = "linux")]
+    fn run_humbly(&self, name: &str, job: Job) -> io::Result<Box<dyn Worker>> {
+        /// Such a thread gets a tenth of a core that another one wants too.
+        const NICE: i32 = 10;
+        let humble = move || {
+            let _unchanged = rustix::process::nice(NICE);
+            job();
+        };
+        self.run(name, Box::new(humble))
     }
 
     fn repeat(&self, name: &str, mut pass: Pass) -> io::Result<Box<dyn Worker>> {

@@ -11,6 +11,7 @@ use crate::configs::{ConfigResource, ResourceType};
 use crate::controllers::ControllerRegistration;
 use crate::image::Image;
 use crate::topics::{PartitionRegistration, TopicImage};
+use crate::views::{VIEW_FILTER, VIEW_SOURCE, View};
 
 /// A record that contradicts the image. The log or this code is wrong, so the process must stop.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -174,7 +175,9 @@ impl Delta {
         match record {
             R::Topic(record) => {
                 let name: Arc<str> = record.name.as_str().into();
-                let topic = TopicImage { name, id: record.topic_id, partitions: BTreeMap::new() };
+                let view = View::of(self.image.configs.of(&ConfigResource::topic(&name)));
+                let partitions = BTreeMap::new();
+                let topic = TopicImage { name, id: record.topic_id, partitions, view };
                 Arc::make_mut(&mut self.image.topics).insert(topic);
                 self.topics.insert(record.topic_id, TopicChange::Changed(BTreeSet::new()));
                 Ok(())
@@ -202,6 +205,13 @@ impl Delta {
         let kind = ResourceType::from_wire(record.resource_type).ok_or_else(unknown)?;
         let resource = ConfigResource { kind, name: record.resource_name.as_str().into() };
         Arc::make_mut(&mut self.image.configs).replay(&resource, record);
+        if kind == ResourceType::Topic
+            && [VIEW_SOURCE, VIEW_FILTER].contains(&record.name.as_str())
+            && let Some(id) = self.image.topics.by_name(&resource.name).map(|topic| topic.id)
+            && let Some(topic) = Arc::make_mut(&mut self.image.topics).by_id_mut(id)
+        {
+            topic.view = View::of(self.image.configs.of(&resource));
+        }
         self.configs.insert(resource);
         Ok(())
     }

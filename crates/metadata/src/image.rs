@@ -10,10 +10,10 @@ use kalda_protocol::stored::metadata::{
 };
 
 use crate::brokers::BrokerRegistration;
-use crate::configs::ConfigsImage;
+use crate::configs::{ConfigsImage, ResourceType};
 use crate::controllers::ControllerRegistration;
 use crate::opaque::{OpaqueRecords, acl_key, scram_key, token_key};
-use crate::topics::TopicsImage;
+use crate::topics::{TopicImage, TopicsImage};
 
 /// The metadata of a cluster as an immutable value. Clones share all data.
 #[derive(Clone, PartialEq, Debug)]
@@ -100,6 +100,18 @@ impl Image {
         }
         records.extend(self.opaque.iter().cloned());
         records
+    }
+
+    /// The topics that have this setting themselves, with its value.
+    pub fn topics_with<'a>(
+        &'a self,
+        setting: &'a str,
+    ) -> impl Iterator<Item = (&'a Arc<TopicImage>, &'a str)> {
+        let of_topics = self.configs.iter().filter(|it| it.0.kind == ResourceType::Topic);
+        of_topics.filter_map(move |(topic, settings)| {
+            let value = settings.get(setting)?;
+            Some((self.topics.by_name(&topic.name)?, value.as_str()))
+        })
     }
 
     /// The client quotas.

@@ -17,6 +17,7 @@ mod loader;
 mod opaque;
 mod releases;
 mod topics;
+mod views;
 
 pub use balance::BalanceNote;
 pub use brokers::{BrokerRegistration, Endpoint, SupportedFeature};
@@ -25,4 +26,6 @@ pub use controllers::ControllerRegistration;
 pub use delta::{Changes, Delta, ReplayError, TopicChange};
 pub use image::Image;
 pub use loader::MetadataLoader;
-pub use topics::{PartitionRegistration, TopicImage, TopicsImage};
+pub use releases::{KALDA_OBJECT_STORE, KALDA_VERSION};
+pub use topics::{DISKLESS_ENABLE, PartitionRegistration, TopicImage, TopicsImage};
+pub use views::{VIEW_FILTER, VIEW_SOURCE, View};

@@ -4,6 +4,12 @@
 
 use crate::{BrokerRegistration, Image};
 
+/// A feature in the registration of a broker that knows views and placeholders. Kalda's own features are
+/// never finalized, so Apache Kafka ignores them.
+pub const KALDA_VERSION: &str = "kalda.version";
+/// A feature in the registration of such a broker if it has an object store.
+pub const KALDA_OBJECT_STORE: &str = "kalda.object.store";
+
 /// The highest `metadata.version` of the first release of Kalda: that of Kafka 4.1.
 const FIRST_METADATA_VERSION: i16 = 27;
 
@@ -17,6 +23,18 @@ impl Image {
 }
 
 impl BrokerRegistration {
+    /// Whether it serves the source of a view.
+    #[must_use]
+    pub fn knows_views(&self) -> bool {
+        self.features.iter().any(|feature| feature.name == KALDA_VERSION)
+    }
+
+    /// Whether it can serve diskless topics.
+    #[must_use]
+    pub fn has_object_store(&self) -> bool {
+        self.features.iter().any(|feature| feature.name == KALDA_OBJECT_STORE)
+    }
+
     /// The first release supports the metadata version of Kafka 4.1, but not `share.version`, which
     /// Kafka 4.1 has.
     fn is_first_release(&self) -> bool {

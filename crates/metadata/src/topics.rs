@@ -7,6 +7,10 @@ use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, TopicId};
 use kalda_protocol::stored::metadata::{PartitionChangeRecord, PartitionRecord};
 
 use crate::chunks::ChunkedMap;
+use crate::views::View;
+
+/// The setting of a topic whose records are only in the object store.
+pub const DISKLESS_ENABLE: &str = "diskless.enable";
 
 /// In a change record: the leader stays the same.
 const LEADER_UNCHANGED: i32 = -2;
@@ -148,6 +152,8 @@ pub struct TopicImage {
     pub id: TopicId,
     /// The partitions, by index.
     pub partitions: BTreeMap<i32, Arc<PartitionRegistration>>,
+    /// Follows from its settings. It is here, so that a request finds it without a lookup.
+    pub view: Option<Arc<View>>,
 }
 
 /// All topics, by name and by id.

@@ -7,6 +7,7 @@
 mod append;
 mod condition;
 mod damage;
+mod diskless;
 mod fault;
 mod fetched;
 mod flush;
@@ -24,19 +25,20 @@ mod waits;
 mod watch;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 
 use kalda_metadata::PartitionRegistration;
 use kalda_model::{BrokerId, LeaderEpoch, MonotonicMs, Offset, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_replication::{Acks, Effects, Metadata, NewRole, Partition, Refused};
-use kalda_storage::Log;
+use kalda_storage::{Log, LogConfig};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
 pub use append::{AppendRefused, Appending};
 pub use condition::AppendCondition;
 pub use damage::RepairStep;
+pub use diskless::Gathered;
 pub use fetched::{FetchedRecords, Records};
 pub use follow::{Copied, FollowError, Followed, NextFetch, ToFetch};
 pub use import::Imported;
@@ -45,7 +47,7 @@ pub use observe::ObservedPartition;
 pub use read::{Isolation, ReadLimits, Reading, Wanted, Who};
 pub use traffic::{COUNTS, Count, ReplicaStatus, Traffic};
 pub use transactions::{MarkerToAppend, VerificationGuard};
-pub use waits::{ParkedFetch, PendingProduce, ProduceWaits};
+pub use waits::{Deferred, ParkedFetch, PendingProduce, ProduceWaits};
 pub use watch::{FetchSignals, TopicRef, Watch};
 
 use crate::damages::Damages;
@@ -78,6 +80,8 @@ pub struct HostedPartition {
     settings: RwLock<Arc<TopicSettings>>,
     /// Whether the partition is in the flusher's queue.
     is_queued: AtomicBool,
+    /// Whether the topic is diskless, and the number of batches on their way to the store.
+    gathering: AtomicU32,
     /// Notified when a flush has ended.
     flush_ended: Condvar,
     /// Held while segments are replaced, and by code that relies on their staying the same.
@@ -200,6 +204,7 @@ impl HostedPartition {
             files,
             settings: RwLock::new(settings),
             is_queued: AtomicBool::new(false),
+            gathering: AtomicU32::new(0),
             flush_ended: Condvar::new(),
             rewriting: Mutex::default(),
             isr_changes: hosting.isr_changes,
@@ -208,6 +213,7 @@ impl HostedPartition {
             state: Mutex::new(state),
         });
         hosted.files.set_holder(&hosted.me);
+        hosted.set_diskless(hosted.settings.read().is_diskless);
         hosted.on_metadata(registration, hosting.now_ms);
         hosted
     }
@@ -265,6 +271,7 @@ impl HostedPartition {
         state.with_log(|log, _| log.set_config(Arc::clone(&settings.log)));
         let effects = state.partition.on_settings(settings.replication);
         state.writer = settings.writer;
+        self.set_diskless(settings.is_diskless);
         *self.settings.write() = settings;
         self.perform(&mut state, effects);
         let is_dirty = state.log.flushed_offset() < state.log.log_end_offset();
@@ -298,6 +305,11 @@ impl HostedPartition {
     /// Like [`HostedPartition::rewrite`], but returns `None` if another thread holds the lock.
     pub fn try_rewrite(&self) -> Option<MutexGuard<'_, ()>> {
         self.rewriting.try_lock()
+    }
+
+    /// The settings of the log.
+    pub fn log_config(&self) -> Arc<LogConfig> {
+        Arc::clone(&self.settings.read().log)
     }
 
     /// `file.delete.delay.ms`.
@@ -342,6 +354,7 @@ impl HostedPartition {
         }
     }
 
+    #[inline(always)]
     fn serving(&self) -> Result<MutexGuard<'_, State>, ErrorCode> {
         let mut state = self.state.lock();
         if let Some(error) = state.gone {

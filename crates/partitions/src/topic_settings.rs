@@ -31,6 +31,8 @@ pub struct TopicSettings {
     pub throttled_followers: ThrottledReplicas,
     /// `remote.log.delete.on.disable` without `remote.storage.enable`.
     pub deletes_tier: bool,
+    /// `diskless.enable`.
+    pub is_diskless: bool,
     /// `mirror.state`.
     pub writer: Writer,
 }
@@ -122,6 +124,7 @@ impl TopicSettings {
             throttled_leaders: throttled("leader.replication.throttled.replicas"),
             throttled_followers: throttled("follower.replication.throttled.replicas"),
             deletes_tier: log.tiering.is_none() && view.flag("remote.log.delete.on.disable"),
+            is_diskless: view.flag("diskless.enable") && !NEVER_TIERED.contains(&topic),
             writer: match view.text("mirror.state").trim() {
                 "following" => Writer::Mirror,
                 "switching" => Writer::Neither,

@@ -62,7 +62,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads the length of a byte field or an array; `None` is null.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn length(&mut self, version: Version) -> Result<Option<usize>, DecodeError> {
         if version.flexible {
             return Ok((self.uvarint()? as usize).checked_sub(1));
@@ -70,6 +70,7 @@ impl<'a> Cursor<'a> {
         Ok(usize::try_from(i32::from_be_bytes(self.array()?)).ok())
     }
 
+    #[inline(always)]
     pub(crate) fn nullable_string(
         &mut self,
         version: Version,
@@ -86,7 +87,7 @@ impl<'a> Cursor<'a> {
         str::from_utf8(self.take(length)?).map(Some).map_err(|_| DecodeError::Utf8)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn skip_tags(&mut self, version: Version) -> Result<(), DecodeError> {
         if !version.flexible {
             return Ok(());

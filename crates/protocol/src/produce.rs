@@ -131,6 +131,7 @@ impl<'a> ProduceTopicView<'a> {
 }
 
 impl<'a> Items<'a> {
+    #[inline(always)]
     fn read(from: &mut Cursor<'a>, version: Version) -> Result<Self, DecodeError> {
         let count = from.length(version)?.ok_or(DecodeError::Null)?;
         // Every element takes at least one byte.
@@ -144,6 +145,7 @@ impl<'a> Items<'a> {
 
 impl<'a> Cursor<'a> {
     /// Reads a topic up to its first partition.
+    #[inline(always)]
     fn topic_head(&mut self, version: Version) -> Result<ProduceTopicView<'a>, DecodeError> {
         let (name, id) = if version.number >= TOPIC_IDS {
             ("", Uuid::from_bytes(self.array()?))
@@ -155,6 +157,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Skips the partitions of a topic and its end.
+    #[inline(always)]
     fn skip_partitions(&mut self, topic: &ProduceTopicView<'a>) -> Result<(), DecodeError> {
         let version = topic.partitions.version;
         for _ in 0..topic.partitions.count {
@@ -163,7 +166,7 @@ impl<'a> Cursor<'a> {
         self.skip_tags(version)
     }
 
-    #[inline]
+    #[inline(always)]
     fn partition(&mut self, version: Version) -> Result<ProducePartitionView<'a>, DecodeError> {
         let index = i32::from_be_bytes(self.array()?);
         let records = match self.length(version)? {
@@ -199,6 +202,21 @@ impl PartitionPosition {
         let at = self.0 + 4;
         encoded[at..at + 2].copy_from_slice(&error.code().to_be_bytes());
         encoded[at + 2..at + 10].copy_from_slice(&(-1_i64).to_be_bytes());
+    }
+
+    /// Sets the base offset, the append time and the log start offset, unless the partition has an error.
+    pub fn place(self, encoded: &mut [u8], version: i16, fields: [i64; 3]) {
+        let count = match version {
+            ..2 => 1,
+            2..5 => 2,
+            5.. => 3,
+        };
+        let (error, rest) = encoded[self.0 + 4..].split_at_mut(2);
+        for (bytes, field) in rest.chunks_exact_mut(8).zip(&fields[..count]) {
+            if error == [0, 0] {
+                bytes.copy_from_slice(&field.to_be_bytes());
+            }
+        }
     }
 
     /// The same partition in a buffer that starts `offset` bytes later.

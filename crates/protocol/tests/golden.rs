@@ -263,7 +263,7 @@ fn acls_v0_support_only_literal_patterns() {
 
 #[test]
 fn log_dirs_v0_are_as_v1() {
-    let describe = DescribeLogDirsRequest { topics: None };
+    let describe = DescribeLogDirsRequest { topics: None, ..Default::default() };
     assert_bytes(&describe, 0, &[&[255; 4]]);
     assert_bytes(&describe, 1, &[&[255; 4]]);
     let dir = AlterReplicaLogDir { path: "/d".to_owned(), topics: Vec::new() };

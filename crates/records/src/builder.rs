@@ -10,10 +10,10 @@ use kalda_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use crate::compression::{Compression, compress};
 use crate::crc32c;
 use crate::header::{
-    ATTRIBUTES_AT, BASE_SEQUENCE_AT, BASE_TIMESTAMP_AT, BATCH_OVERHEAD, CONTROL_BIT, COUNT_AT,
-    CRC_AT, DELETE_HORIZON_BIT, LAST_OFFSET_DELTA_AT, LENGTH_AT, LOG_APPEND_TIME_BIT, LOG_OVERHEAD,
-    MAGIC_AT, MAGIC_V2, MAX_TIMESTAMP_AT, NO_SEQUENCE, NO_TIMESTAMP, PRODUCER_EPOCH_AT,
-    PRODUCER_ID_AT, TRANSACTIONAL_BIT, stamp,
+    ATTRIBUTES_AT, BASE_SEQUENCE_AT, BASE_TIMESTAMP_AT, BATCH_OVERHEAD, BatchView, CONTROL_BIT,
+    COUNT_AT, CRC_AT, DELETE_HORIZON_BIT, LAST_OFFSET_DELTA_AT, LENGTH_AT, LOG_APPEND_TIME_BIT,
+    LOG_OVERHEAD, MAGIC_AT, MAGIC_V2, MAX_TIMESTAMP_AT, NO_SEQUENCE, NO_TIMESTAMP, PLACEHOLDER_BIT,
+    PRODUCER_EPOCH_AT, PRODUCER_ID_AT, TRANSACTIONAL_BIT, stamp,
 };
 use crate::record::RecordView;
 use crate::varint;
@@ -75,6 +75,28 @@ impl Default for BatchOptions {
     }
 }
 
+impl BatchOptions {
+    /// The options for a batch that takes the place of `batch`, with some of its records.
+    #[must_use]
+    pub fn like(batch: &BatchView<'_>) -> Self {
+        Self {
+            compression: batch.compression().unwrap_or_default(),
+            level: None,
+            producer: Producer {
+                id: batch.producer_id(),
+                epoch: batch.producer_epoch(),
+                base_sequence: batch.base_sequence(),
+            },
+            is_transactional: batch.is_transactional(),
+            is_control: batch.is_control(),
+            base_offset: batch.base_offset(),
+            leader_epoch: batch.leader_epoch(),
+            append_time: batch.header().append_time(),
+            delete_horizon_ms: batch.delete_horizon_ms(),
+        }
+    }
+}
+
 /// A header of a record to be written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NewHeader<'a> {
@@ -94,6 +116,7 @@ pub struct BatchBuilder {
     max_timestamp: i64,
     count: i32,
     last_offset_delta: i32,
+    is_placeholder: bool,
 }
 
 impl BatchBuilder {
@@ -107,6 +130,7 @@ impl BatchBuilder {
             max_timestamp: NO_TIMESTAMP,
             count: 0,
             last_offset_delta: -1,
+            is_placeholder: false,
         }
     }
 
@@ -194,6 +218,11 @@ impl BatchBuilder {
         self.options.producer = producer;
     }
 
+    /// Marks the batch as a [`crate::placeholder`].
+    pub fn set_placeholder(&mut self, is_placeholder: bool) {
+        self.is_placeholder = is_placeholder;
+    }
+
     /// Lets the batch end after its last record, or contain no record. Compaction keeps the
     /// original offsets and sequences.
     pub fn set_last_offset_delta(&mut self, delta: i32) {
@@ -247,6 +276,7 @@ impl BatchBuilder {
             (TRANSACTIONAL_BIT, options.is_transactional),
             (CONTROL_BIT, options.is_control),
             (DELETE_HORIZON_BIT, options.delete_horizon_ms.is_some()),
+            (PLACEHOLDER_BIT, self.is_placeholder),
         ] {
             attributes |= if is_set { bit } else { 0 };
         }

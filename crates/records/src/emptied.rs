@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::crc32c;
 use crate::header::{
     ATTRIBUTES_AT, BASE_TIMESTAMP_AT, BATCH_OVERHEAD, BatchView, COMPRESSION_MASK, COUNT_AT,
-    CRC_AT, DELETE_HORIZON_BIT, LENGTH_AT, LOG_OVERHEAD, NO_TIMESTAMP,
+    CRC_AT, DELETE_HORIZON_BIT, LENGTH_AT, LOG_OVERHEAD, NO_TIMESTAMP, PLACEHOLDER_BIT,
 };
 
 /// `batch` without its records. Keeps the offsets, the producer and the largest timestamp
@@ -14,7 +14,8 @@ use crate::header::{
 #[must_use]
 pub fn emptied(batch: &BatchView<'_>) -> Bytes {
     let mut bytes = batch.bytes()[..BATCH_OVERHEAD].to_vec();
-    let attributes = batch.attributes() & !(COMPRESSION_MASK | DELETE_HORIZON_BIT);
+    let attributes =
+        batch.attributes() & !(COMPRESSION_MASK | DELETE_HORIZON_BIT | PLACEHOLDER_BIT);
     let mut put = |at: usize, value: &[u8]| bytes[at..at + value.len()].copy_from_slice(value);
     put(LENGTH_AT, &((BATCH_OVERHEAD - LOG_OVERHEAD) as i32).to_be_bytes());
     put(ATTRIBUTES_AT, &attributes.to_be_bytes());

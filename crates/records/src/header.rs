@@ -40,6 +40,8 @@ pub(crate) const LOG_APPEND_TIME_BIT: i16 = 0x08;
 pub(crate) const TRANSACTIONAL_BIT: i16 = 0x10;
 pub(crate) const CONTROL_BIT: i16 = 0x20;
 pub(crate) const DELETE_HORIZON_BIT: i16 = 0x40;
+/// Kalda's own, far from those that Kafka will take next. Only replicas see it.
+pub(crate) const PLACEHOLDER_BIT: i16 = 0x4000;
 
 /// Who sets the timestamps of a batch (`message.timestamp.type`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -334,6 +336,15 @@ impl BatchHeader {
         Ok(Self::parse(bytes))
     }
 
+    /// Like [`BatchHeader::peek`] for a transactional batch. Any other costs only a look at its attributes.
+    #[inline(always)]
+    #[must_use]
+    pub fn peek_transactional(bytes: &[u8]) -> Option<Self> {
+        let is_it =
+            bytes.len() >= BATCH_OVERHEAD && i16_at(bytes, ATTRIBUTES_AT) & TRANSACTIONAL_BIT != 0;
+        is_it.then(|| Self::peek(bytes).ok())?
+    }
+
     fn parse(bytes: &[u8]) -> Self {
         Self {
             base_offset: Offset(i64_at(bytes, 0)),
@@ -366,6 +377,12 @@ impl BatchHeader {
     #[must_use]
     pub fn is_control(&self) -> bool {
         self.attributes & CONTROL_BIT != 0
+    }
+
+    /// Whether the batch stands for one in the object store ([`crate::placeholder`]).
+    #[must_use]
+    pub fn is_placeholder(&self) -> bool {
+        self.attributes & PLACEHOLDER_BIT != 0
     }
 
     /// The broker's append time, which applies to all records, if the topic uses `LogAppendTime`.

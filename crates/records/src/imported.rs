@@ -114,6 +114,9 @@ fn check_content(view: &BatchView<'_>, decompressed_bytes_max: usize) -> Result<
         });
     }
     let compression = view.compression().ok_or(BatchError::UnknownCompression)?;
+    if view.header().is_placeholder() {
+        return Err(BatchError::Placeholder);
+    }
     if view.count() < 0 {
         let (count, last_offset_delta) = (view.count(), view.last_offset_delta());
         return Err(BatchError::Count { count, last_offset_delta });

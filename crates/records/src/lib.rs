@@ -13,6 +13,7 @@ mod varint;
 pub mod builder;
 pub mod compression;
 pub mod control;
+pub mod placeholder;
 pub mod validate;
 
 pub use builder::{BatchBuilder, BatchOptions, NewHeader, Producer, with_producer};

@@ -12,8 +12,9 @@ use kalda_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
 
 use crate::compression::{Compression, CompressionError, CompressionType, compress, decompress};
 use crate::header::{
-    ATTRIBUTES_AT, BATCH_OVERHEAD, BatchView, COMPRESSION_MASK, CRC_AT, LENGTH_AT,
-    LOG_APPEND_TIME_BIT, LOG_OVERHEAD, MAX_TIMESTAMP_AT, MalformedBatch, TimestampType, stamp,
+    ATTRIBUTES_AT, BATCH_OVERHEAD, BatchView, COMPRESSION_MASK, CONTROL_BIT, CRC_AT, LENGTH_AT,
+    LOG_APPEND_TIME_BIT, LOG_OVERHEAD, MAX_TIMESTAMP_AT, MalformedBatch, PLACEHOLDER_BIT,
+    TimestampType, stamp,
 };
 
 mod error;
@@ -312,8 +313,12 @@ fn check_header(view: &BatchView<'_>, rules: &BatchRules) -> Result<Compression,
     if count <= 0 || delta < 0 || count - 1 != delta {
         return Err(BatchError::Count { count, last_offset_delta: delta });
     }
-    if view.is_control() {
-        return Err(BatchError::ControlBatch);
+    if view.attributes() & (CONTROL_BIT | PLACEHOLDER_BIT) != 0 {
+        return Err(if view.is_control() {
+            BatchError::ControlBatch
+        } else {
+            BatchError::Placeholder
+        });
     }
     let (producer, sequence) = (view.producer_id(), view.base_sequence());
     let is_idempotent = producer.0 >= 0;

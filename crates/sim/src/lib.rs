@@ -77,6 +77,8 @@ pub struct Outcome {
     pub digest: (u64, u64),
     /// The number of segments in the object store.
     pub tiered_segments: u64,
+    /// The objects of diskless topics in the store at the end.
+    pub diskless_objects: u64,
     /// The simulated time.
     pub elapsed: Duration,
 }
@@ -142,6 +144,7 @@ pub fn run(options: Options) -> Outcome {
         counts,
         digest: run.trace.digest(),
         tiered_segments: store.segments(),
+        diskless_objects: store.diskless_objects(),
         elapsed: run.sim.elapsed(),
     }
 }

@@ -12,7 +12,8 @@ use kalda_bucket::{Bucket, BucketError, Buckets, Location, MemoryBucket, Object,
 use crate::chance::Chance;
 
 /// The settings of the brokers. A segment is copied and leaves the disk within about a second.
-pub(crate) const BROKER_SETTINGS: [(&str, &str); 7] = [
+pub(crate) const BROKER_SETTINGS: [(&str, &str); 8] = [
+    ("diskless.append.commit.interval.ms", "20"),
     ("remote.log.storage.system.enable", "true"),
     ("rsm.config.storage.url", "file:///store"),
     ("rlmm.config.remote.log.metadata.topic.num.partitions", "2"),
@@ -22,13 +23,22 @@ pub(crate) const BROKER_SETTINGS: [(&str, &str); 7] = [
     ("log.initial.task.delay.ms", "0"),
 ];
 /// The settings of the topics.
-pub(crate) const TOPIC_SETTINGS: [(&str, &str); 5] = [
+const TOPIC_SETTINGS: [(&str, &str); 5] = [
     ("remote.storage.enable", "true"),
     ("segment.ms", "1500"),
     ("local.retention.bytes", "1"),
     ("retention.ms", "-1"),
     ("file.delete.delay.ms", "0"),
 ];
+
+/// The settings of a topic in a run with this seed. In every third run the topics are diskless, and those
+/// with a name of odd length are not tiered.
+pub(crate) fn topic_settings(seed: u64, topic: &str) -> Vec<(&'static str, &'static str)> {
+    let is_diskless = seed % 3 == 2;
+    let skipped = usize::from(is_diskless && topic.len() % 2 == 1);
+    let diskless = is_diskless.then_some(("diskless.enable", "true"));
+    TOPIC_SETTINGS.into_iter().skip(skipped).chain(diskless).collect()
+}
 
 /// One store for all machines. It outlives their processes.
 #[derive(Clone, Debug)]
@@ -57,6 +67,11 @@ impl SimStore {
     /// The number of segments whose records are in the store.
     pub(crate) fn segments(&self) -> u64 {
         self.objects.objects().keys().filter(|key| key.ends_with(".log")).count() as u64
+    }
+
+    /// The number of objects with batches of diskless topics.
+    pub(crate) fn diskless_objects(&self) -> u64 {
+        self.objects.objects().keys().filter(|key| key.ends_with(".batches")).count() as u64
     }
 
     /// A process that ends during the second wait has had its effect, and never learns it.

@@ -199,7 +199,8 @@ impl Workload {
 
     async fn create_topic(&self, topic: Topic) {
         let client = self.client("creator", 0);
-        let settings = crate::store::TOPIC_SETTINGS.iter().filter(|_| self.is_tiered);
+        let settings = crate::store::topic_settings(self.seed, topic.name);
+        let settings = settings.iter().filter(|_| self.is_tiered);
         let new = NewTopic {
             configs: settings.map(|(key, value)| ((*key).into(), (*value).into())).collect(),
             name: topic.name.to_owned(),

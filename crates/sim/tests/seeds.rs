@@ -2,7 +2,8 @@
 //!
 //! `KALDA_SIM_SEEDS` is the number of seeds, starting at `KALDA_SIM_FIRST_SEED`, with
 //! `KALDA_SIM_SECONDS` of faults each. `KALDA_SIM_SEED` runs one seed and prints its events.
-//! `KALDA_SIM_FLIPS=1` makes one disk flip bits. `KALDA_SIM_TIERED=1` tiers the topics.
+//! `KALDA_SIM_FLIPS=1` makes one disk flip bits. `KALDA_SIM_TIERED=1` tiers the topics, and
+//! makes them diskless in every third seed.
 //! `KALDA_SIM_LOG=debug` prints the logs of the nodes.
 
 use kalda_env::{Clock as _, SystemClock};
@@ -84,6 +85,15 @@ fn tiered_topics_lose_nothing() {
         let outcome = watched(options);
         assert!(outcome.tiered_segments > 10, "{outcome:?}");
     }
+}
+
+/// The brokers delete unused objects twice a second, while replicas move and crash.
+#[test]
+fn diskless_topics_lose_nothing() {
+    let options =
+        Options { seed: 11, seconds: 20, flips_bits: false, is_tiered: true, is_verbose: false };
+    let outcome = watched(options);
+    assert!(outcome.diskless_objects > 10 && outcome.tiered_segments > 5, "{outcome:?}");
 }
 
 #[test]

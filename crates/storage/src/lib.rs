@@ -6,6 +6,7 @@
 mod entry_file;
 mod hop;
 mod names;
+mod objects;
 mod segment;
 mod tail;
 mod walk;
@@ -36,5 +37,7 @@ pub use log::{
     Rewriting, Rewritten, Sealed, SegmentCopy, SegmentInfo, TornTail, Untiered, first_record_at,
     perform_all,
 };
+pub use log::{Replacement, Tally, TallyWork};
+pub use objects::{ObjectSet, Shelf};
 pub use producers::{CompletedTxn, ProducerEntry, Producers, RememberedBatch};
 pub use segment::Placed;

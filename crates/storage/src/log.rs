@@ -5,7 +5,8 @@
 //! removes the files. The log does not read a clock: the caller passes `now_ms`.
 //!
 //! Modules: `open`, `recovery` and `torn` (start), `append`, `read`, `lookup` (by time), `check`,
-//! `transactions`, `truncate`, `retention`, `compact`, `flush`, `indexes` (repair), `tier`.
+//! `transactions`, `truncate`, `retention`, `compact`, `flush`, `indexes` (repair), `tier`,
+//! `placeholders`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -29,6 +30,7 @@ mod flush;
 mod indexes;
 mod lookup;
 mod open;
+mod placeholders;
 mod read;
 mod recovery;
 mod retention;
@@ -38,11 +40,14 @@ mod transactions;
 mod truncate;
 
 pub use append::Appended;
+pub use compact::Replacement;
 pub use compact::{CompactError, Compaction, LogLife, Pace, Rewriting, Rewritten};
 pub(crate) use flush::BULK_LEN_MIN;
 pub use flush::{FlushWork, Flushed, perform_all};
 pub use lookup::{FoundTimestamp, first_record_at};
 pub use open::OpenOptions;
+pub(crate) use placeholders::Tallied;
+pub use placeholders::{Tally, TallyWork};
 pub use read::{LogSlice, ReadOptions};
 pub use recovery::{Quarantined, RecoveryReport, TornTail};
 pub use retention::{Retained, Sealed};
@@ -63,6 +68,8 @@ pub struct Log {
     log_start: i64,
     /// The offset below which all records are in the tier.
     tiered_end: Option<i64>,
+    /// Whether the directory has the mark of a log with placeholders.
+    has_placeholders: bool,
     /// The log end offset.
     log_end: i64,
     /// The offset below which the log is compacted.

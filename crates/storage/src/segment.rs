@@ -15,6 +15,7 @@ use crate::entry_file::EntryFile;
 use crate::error::StorageError;
 use crate::hop::Hops;
 use crate::index::{AbortedTxn, OffsetEntry, TimeEntry};
+use crate::log::Tallied;
 use crate::names::{Home, INDEX, LOG, TIME_INDEX, TXN_INDEX};
 use crate::walk::Step;
 
@@ -54,6 +55,8 @@ pub(crate) struct Segment {
     pub(crate) allocated: u64,
     /// When the segment was created or opened. It determines the age if no record has a timestamp.
     pub(crate) created_ms: WallMs,
+    /// What its placeholders refer to.
+    pub(crate) tallied: Tallied,
     file: OnceLock<Arc<dyn DiskFile>>,
     offsets: EntryFile<{ OffsetEntry::BYTES }>,
     times: EntryFile<{ TimeEntry::BYTES }>,
@@ -102,6 +105,7 @@ impl Segment {
             size,
             allocated: 0,
             created_ms: now_ms,
+            tallied: if is_empty { Tallied::Nothing } else { Tallied::Unknown },
             file: OnceLock::new(),
             offsets: if is_empty { EntryFile::empty() } else { EntryFile::default() },
             times: if is_empty { EntryFile::empty() } else { EntryFile::default() },

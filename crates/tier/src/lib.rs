@@ -18,6 +18,8 @@ mod block;
 mod cache;
 mod outline;
 
+pub mod diskless;
+
 #[cfg(test)]
 mod tests;
 

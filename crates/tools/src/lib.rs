@@ -19,6 +19,7 @@ pub mod consume;
 pub mod consumer_groups;
 pub mod delegation_tokens;
 pub mod delete_records;
+pub mod diskless;
 pub mod doctor;
 pub mod dump_log;
 pub mod failure;

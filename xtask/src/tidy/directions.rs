@@ -6,7 +6,14 @@ use crate::workspace::Package;
 const LAYERS: &[&[&str]] = &[
     &["kalda-model", "kalda-env", "kalda-metrics", "kalda-protocol-derive"],
     &["kalda-records", "kalda-protocol", "kalda-schemas"],
-    &["kalda-storage", "kalda-raft", "kalda-metadata", "kalda-security", "kalda-registry"],
+    &[
+        "kalda-storage",
+        "kalda-raft",
+        "kalda-metadata",
+        "kalda-security",
+        "kalda-registry",
+        "kalda-filter",
+    ],
     &["kalda-replication", "kalda-controller", "kalda-coordinator", "kalda-tier"],
     &["kalda-partitions"],
     &["kalda-server"],
@@ -57,6 +64,7 @@ const BESIDE: &[(&str, &[&str])] = &[
         &[
             "kalda-model",
             "kalda-env",
+            "kalda-filter",
             "kalda-net",
             "kalda-protocol",
             "kalda-records",

@@ -1,5 +1,6 @@
 //! Tiered storage, beside the same load without it and beside the store alone.
 
+pub(crate) mod diskless;
 pub(crate) mod start;
 
 use std::net::SocketAddr;

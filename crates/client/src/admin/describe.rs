@@ -139,7 +139,9 @@ impl Admin {
     pub(super) async fn log_dirs_of(&self, broker: BrokerId) -> Result<Vec<DescribeLogDirsResult>> {
         let dirs = self.with_retries("describeLogDirs", async || {
             let connection = self.cluster.node(broker).await?;
-            let response = connection.call(&DescribeLogDirsRequest { topics: None }).await?;
+            let response = connection
+                .call(&DescribeLogDirsRequest { topics: None, ..Default::default() })
+                .await?;
             Error::check(response.error_code, None)?;
             Ok(response.results)
         });

@@ -1,9 +1,7 @@
 //! Reads records for a page: searches and live tails. Both have limits on bytes, time and
 //! concurrency, so that they never slow down the producers of a node.
 
-mod decimal;
 mod filter;
-mod json_path;
 mod leader;
 mod query;
 mod scan;

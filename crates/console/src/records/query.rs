@@ -6,11 +6,10 @@
 use std::borrow::Cow;
 
 use kalda_client::ConsumedRecord;
+use kalda_filter::{JsonTerm, words};
 use regex::bytes::{Regex, RegexBuilder};
 use serde_json::Value;
 
-use super::decimal;
-use super::json_path::JsonPath;
 use crate::schemas::{Encoded, Schemas};
 
 /// The largest query, in bytes.
@@ -32,28 +31,8 @@ enum Test {
     Value(Regex),
     /// The exact name, and a text in the value.
     Header(String, Regex),
-    Json(JsonPath, Comparison, String),
+    Json(JsonTerm),
 }
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Comparison {
-    Exists,
-    Equals,
-    Differs,
-    Contains,
-    Less,
-    Greater,
-}
-
-/// Longer operators come first.
-const COMPARISONS: &[(&str, Comparison)] = &[
-    ("!=", Comparison::Differs),
-    ("==", Comparison::Equals),
-    ("=", Comparison::Equals),
-    ("~", Comparison::Contains),
-    ("<", Comparison::Less),
-    (">", Comparison::Greater),
-];
 
 impl Query {
     /// Parses a query.
@@ -121,24 +100,12 @@ impl Term {
             let (name, text) = header.split_once('=').unwrap_or((header, ""));
             Test::Header(name.to_owned(), containing(text)?)
         } else if let Some(path) = word.strip_prefix('$').filter(|it| it.starts_with(['.', '['])) {
-            json_test(path)?
+            Test::Json(JsonTerm::parse(path)?)
         } else {
             Test::Value(containing(word.strip_prefix("value:").unwrap_or(word))?)
         };
         Ok(Self { is_excluded, test })
     }
-}
-
-fn json_test(text: &str) -> Result<Test, String> {
-    let operator = text.find(['=', '!', '~', '<', '>']).unwrap_or(text.len());
-    let (path, rest) = text.split_at(operator);
-    let path = JsonPath::parse(path)?;
-    if rest.is_empty() {
-        return Ok(Test::Json(path, Comparison::Exists, String::new()));
-    }
-    let found = COMPARISONS.iter().find_map(|(sign, it)| Some((it, rest.strip_prefix(sign)?)));
-    let (comparison, value) = found.ok_or_else(|| format!("{rest} has no operator"))?;
-    Ok(Test::Json(path, *comparison, value.to_owned()))
 }
 
 fn containing(text: &str) -> Result<Regex, String> {
@@ -157,59 +124,13 @@ impl Test {
                     |(key, value): &(&[u8], &[u8])| *key == name.as_bytes() && text.is_match(value);
                 parts.headers.iter().any(is_found)
             }
-            Self::Json(path, comparison, wanted) => {
+            Self::Json(term) => {
                 let parse = || serde_json::from_slice(parts.value.as_ref()?).ok();
                 let json = searched.json.get_or_insert_with(parse).as_ref();
-                json.is_some_and(|json| path.any(json, &|found| comparison.applies(found, wanted)))
+                json.is_some_and(|json| term.matches(json))
             }
         }
     }
-}
-
-impl Comparison {
-    fn applies(self, found: &Value, wanted: &str) -> bool {
-        let text = match found {
-            Value::String(text) => text.clone(),
-            other => other.to_string(),
-        };
-        let order = decimal::compare(&text, wanted).unwrap_or_else(|| text.as_str().cmp(wanted));
-        match self {
-            Self::Exists => true,
-            Self::Equals => order.is_eq(),
-            Self::Differs => order.is_ne(),
-            Self::Contains => text.to_lowercase().contains(&wanted.to_lowercase()),
-            Self::Less => order.is_lt(),
-            Self::Greater => order.is_gt(),
-        }
-    }
-}
-
-/// Splits at spaces outside of quotation marks, and removes the marks.
-fn words(text: &str) -> Result<Vec<String>, String> {
-    let mut words = Vec::new();
-    let mut word = String::new();
-    let (mut is_quoted, mut has_word) = (false, false);
-    let mut chars = text.chars();
-    while let Some(char) = chars.next() {
-        match char {
-            '"' => (is_quoted, has_word) = (!is_quoted, true),
-            '\\' if is_quoted => word.extend(chars.next()),
-            _ if char.is_whitespace() && !is_quoted => {
-                if std::mem::take(&mut has_word) {
-                    words.push(std::mem::take(&mut word));
-                }
-            }
-            _ => {
-                word.push(char);
-                has_word = true;
-            }
-        }
-    }
-    if is_quoted {
-        return Err("a quotation mark is not closed".to_owned());
-    }
-    words.extend(has_word.then_some(word));
-    Ok(words)
 }
 
 #[cfg(test)]

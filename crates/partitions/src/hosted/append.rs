@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use kalda_model::{MonotonicMs, WallMs};
+use kalda_model::{LeaderEpoch, MonotonicMs, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchError, BatchRules, RecordError, ValidBatch};
 use kalda_replication::{Acks, Durability, Effects};
-use kalda_storage::{AppendError, Appended};
+use kalda_storage::{AppendError, Appended, Log};
 
 use super::condition::AppendCondition;
 use super::transactions::VerificationGuard;
@@ -54,34 +54,27 @@ impl HostedPartition {
         records: &[u8],
         append: &Appending<'_>,
     ) -> Result<Appended, AppendRefused> {
-        let appended = self.validate_and_append(records, append);
-        if appended.is_err() {
-            self.traffic.add(Count::Produces, 1);
-            self.traffic.add(Count::FailedProduces, 1);
-        }
-        appended
+        let appended = self.validate(records, append).and_then(|it| self.append_valid(it, append));
+        appended.inspect_err(|_| self.count_failure())
     }
 
-    fn validate_and_append(
-        self: &Arc<Self>,
-        records: &[u8],
+    #[inline(always)]
+    pub(super) fn validate<'a>(
+        &self,
+        records: &'a [u8],
         append: &Appending<'_>,
-    ) -> Result<Appended, AppendRefused> {
+    ) -> Result<ValidBatch<'a>, AppendRefused> {
         // Validation may decompress, so it runs without the lock, with the current settings.
         let rules = {
             let settings = self.settings.read();
             let is_zstd_allowed = append.is_zstd_allowed;
             BatchRules { is_zstd_allowed, ..settings.log.batch_rules(append.now_ms) }
         };
-        let batch = match ValidBatch::validate(records, &rules) {
-            Ok(batch) => batch,
-            Err(error) => {
-                // A client of the wrong broker must get that error first.
-                self.serving()?.partition.check_append(append.acks).map_err(refused)?;
-                return Err(invalid(error));
-            }
-        };
-        self.append_valid(batch, append)
+        ValidBatch::validate(records, &rules).or_else(|error| {
+            // A client of the wrong broker must get that error first.
+            self.serving()?.partition.check_append(append.acks).map_err(refused)?;
+            Err(invalid(error))
+        })
     }
 
     /// Appends a batch that was validated, or that this broker created itself.
@@ -100,19 +93,28 @@ impl HostedPartition {
         batch: ValidBatch<'_>,
         append: &Appending<'_>,
     ) -> Result<Appended, AppendRefused> {
+        let size = batch.size();
+        self.append_with(condition, (batch, size), append, |log, batch, epoch| {
+            log.append_as_leader(batch, epoch, append.now_ms)
+        })
+    }
+
+    /// Lets `write` append a batch, of which consumers get `size` bytes.
+    #[inline(always)]
+    pub(super) fn append_with<'a>(
+        self: &Arc<Self>,
+        condition: Option<AppendCondition>,
+        (batch, size): (ValidBatch<'a>, usize),
+        append: &Appending<'_>,
+        write: impl FnOnce(&mut Log, ValidBatch<'a>, LeaderEpoch) -> Result<Appended, AppendError>,
+    ) -> Result<Appended, AppendRefused> {
         let mut state = self.serving()?;
         state.check_condition(condition)?;
-        state.partition.check_append(append.acks).map_err(refused)?;
-        if state.writer != Writer::Clients {
-            return Err(read_only(state.writer));
-        }
+        state.check_writable(append.acks)?;
         state.check_verified(batch.facts(), append.guard)?;
-        let (size, count) = (batch.size(), batch.facts().count);
-        let producer_id = batch.facts().producer_id;
+        let (count, producer_id) = (batch.facts().count, batch.facts().producer_id);
         let epoch = state.partition.leader_epoch();
-        let appended = state
-            .log
-            .append_as_leader(batch, epoch, append.now_ms)
+        let appended = write(&mut state.log, batch, epoch)
             .map_err(|error| self.append_failed(&mut state, error))?;
         state.verifications.end(producer_id);
         self.traffic.add(Count::Produces, 1);
@@ -172,6 +174,16 @@ impl HostedPartition {
 }
 
 impl State {
+    /// Whether producers may append now.
+    #[inline(always)]
+    pub(super) fn check_writable(&self, acks: Acks) -> Result<(), AppendRefused> {
+        self.partition.check_append(acks).map_err(refused)?;
+        if self.writer != Writer::Clients {
+            return Err(read_only(self.writer));
+        }
+        Ok(())
+    }
+
     /// Records that the log grew by `size` bytes. Replicas can read them now, consumers later.
     pub(super) fn on_grown(&mut self, size: usize) -> Effects {
         let log_end = self.log.log_end_offset();
@@ -236,6 +248,7 @@ fn invalid(error: BatchError) -> AppendRefused {
         | BatchError::Count { .. }
         | BatchError::TrailingBytes
         | BatchError::ControlBatch
+        | BatchError::Placeholder
         | BatchError::Sequence { .. }
         | BatchError::TransactionalWithoutProducer
         | BatchError::InvalidRecord(_) => ErrorCode::InvalidRecord,

@@ -34,7 +34,8 @@ pub struct FetchedRecords {
     pub is_on_older_segment: bool,
     /// The follower is not in sync and the quota limits these records: there may be more (KIP-73).
     pub is_throttled: bool,
-    /// Set while the records are only in the tier: the number of its reads that have ended.
+    /// Set while the records are only in the tier, or are placeholders: the number of reads from the
+    /// store that have ended.
     pub(super) tier_reads: Option<u32>,
     records: Records,
 }
@@ -98,6 +99,18 @@ impl FetchedRecords {
         self.records = records;
         self.aborted_transactions = self.aborted_transactions.take().and(Some(aborted));
         (self.tier_reads, self.is_on_older_segment) = (None, true);
+    }
+
+    /// Takes the records, of which some may be placeholders. The reader waits for the store unless
+    /// [`FetchedRecords::set_restored`] follows.
+    pub fn take_placeholders(&mut self) -> Records {
+        self.is_on_older_segment = false;
+        std::mem::replace(&mut self.records, Records::Bytes(Bytes::new()))
+    }
+
+    /// Sets the batches that placeholders stand for.
+    pub fn set_restored(&mut self, batches: Bytes) {
+        (self.records, self.tier_reads) = (Records::Bytes(batches), None);
     }
 
     /// Replaces the records by a part of them. May read them from the disk.

@@ -170,6 +170,9 @@ impl HostedPartition {
             found.aborted_transactions =
                 Some(aborted.iter().map(|txn| (txn.producer_id, txn.first_offset)).collect());
         }
+        if state.log.has_placeholders() && matches!(reading.who, Who::Consumer { .. }) {
+            found.tier_reads = Some(state.tier_reads);
+        }
         let is_suspect = state.damage.is_suspect(from);
         drop(state);
         if is_suspect {

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use kalda_model::Offset;
 use kalda_protocol::ErrorCode;
 use kalda_replication::Acks;
+use kalda_storage::Appended;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -24,6 +25,11 @@ impl ProduceWaits {
         self.count.get()
     }
 
+    /// Lets the request wait for an append that happens later.
+    pub fn defer(&self, slot: usize) -> Deferred {
+        Deferred(Some(ProduceWait::new(Offset::ZERO, Acks::None, self, slot)))
+    }
+
     /// The pending request, if it has to wait for any partition.
     pub fn into_pending(self) -> Option<Arc<PendingProduce>> {
         let pending = self.pending.into_inner()?;
@@ -33,13 +39,37 @@ impl ProduceWaits {
     }
 }
 
+/// An append that a request waits for. If it is dropped, the producer must look for the leader.
+#[derive(Debug)]
+pub struct Deferred(Option<ProduceWait>);
+
+impl Deferred {
+    /// Runs the append with the waits and the slot of the request, which gets the result.
+    pub fn complete(
+        mut self,
+        append: impl FnOnce(&ProduceWaits, usize) -> Result<Appended, ErrorCode>,
+    ) {
+        let Some(wait) = self.0.take() else { return };
+        let waits = ProduceWaits { pending: Arc::clone(&wait.request).into(), count: Cell::new(0) };
+        let outcome = append(&waits, wait.slot);
+        wait.request.outcomes.lock().push((wait.slot, outcome));
+        wait.complete();
+    }
+}
+
+impl Drop for Deferred {
+    fn drop(&mut self) {
+        self.0.take().into_iter().for_each(|wait| wait.fail(ErrorCode::NotLeaderOrFollower));
+    }
+}
+
 /// A request that waits for some of its partitions.
 #[derive(Debug)]
 pub struct PendingProduce {
     /// The number of partitions that it still waits for, plus one until the handler has set it up.
     outstanding: AtomicUsize,
-    /// The partitions that failed after the append, by the handler's numbers.
-    failed: Mutex<Vec<(usize, ErrorCode)>>,
+    /// Deferred appends, and partitions that failed after the append, by the handler's numbers.
+    outcomes: Mutex<Vec<(usize, Result<Appended, ErrorCode>)>>,
     /// The request has timed out and no longer waits.
     is_cancelled: AtomicBool,
     done: Notify,
@@ -47,10 +77,9 @@ pub struct PendingProduce {
 
 impl PendingProduce {
     fn new() -> Arc<Self> {
-        let failed = Mutex::new(Vec::new());
         Arc::new(Self {
             outstanding: AtomicUsize::new(1),
-            failed,
+            outcomes: Mutex::default(),
             is_cancelled: AtomicBool::new(false),
             done: Notify::new(),
         })
@@ -70,7 +99,12 @@ impl PendingProduce {
 
     /// The errors after the append.
     pub fn failures(&self) -> Vec<(usize, ErrorCode)> {
-        self.failed.lock().clone()
+        self.outcomes().into_iter().filter_map(|(slot, it)| Some((slot, it.err()?))).collect()
+    }
+
+    /// These errors, and the offsets of deferred appends. A partition may have both, in any order.
+    pub fn outcomes(&self) -> Vec<(usize, Result<Appended, ErrorCode>)> {
+        self.outcomes.lock().clone()
     }
 
     fn complete_one(&self) {
@@ -107,7 +141,7 @@ impl ProduceWait {
     }
 
     pub(super) fn fail(self, error: ErrorCode) {
-        self.request.failed.lock().push((self.slot, error));
+        self.request.outcomes.lock().push((self.slot, Err(error)));
         self.request.complete_one();
     }
 }

@@ -17,6 +17,9 @@ use crate::Message;
 pub struct DescribeLogDirsRequest {
     #[default(empty)]
     pub topics: Option<Vec<DescribableLogDirTopic>>,
+    /// Set by the broker that deletes objects of diskless topics.
+    #[tag(10000)]
+    pub kalda_asks_references: bool,
 }
 
 /// One of [`DescribeLogDirsRequest::topics`].
@@ -35,6 +38,9 @@ pub struct DescribeLogDirsResponse {
     #[ignorable]
     pub error_code: i16,
     pub results: Vec<DescribeLogDirsResult>,
+    /// The objects that the broker's replicas refer to. Empty if it does not know all of them.
+    #[tag(10000)]
+    pub kalda_references: bytes::Bytes,
 }
 
 /// One of [`DescribeLogDirsResponse::results`].
@@ -80,4 +86,11 @@ pub struct DescribeLogDirsPartition {
     /// Why the last copy has failed.
     #[tag(10002)]
     pub kalda_copy_error: String,
+    /// The size of the batches that its placeholders stand for; -1 if it has none and gets none.
+    #[tag(10010)]
+    #[default(-1)]
+    pub kalda_diskless_size: i64,
+    /// Why the last upload or conversion has failed.
+    #[tag(10011)]
+    pub kalda_diskless_error: String,
 }

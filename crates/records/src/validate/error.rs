@@ -54,6 +54,8 @@ pub enum BatchError {
     TrailingBytes,
     /// `INVALID_RECORD`: clients do not write control records.
     ControlBatch,
+    /// `INVALID_RECORD`: only a leader writes placeholders.
+    Placeholder,
     /// `INVALID_RECORD`: a producer id without a sequence.
     Sequence {
         /// The producer id.
@@ -150,6 +152,7 @@ impl fmt::Display for BatchError {
             Self::TrailingBytes => {
                 f.write_str("Incorrect declared batch size, bytes remain after the last record.")
             }
+            Self::Placeholder => f.write_str("Bit 14 of the attributes of a batch must be 0."),
             Self::ControlBatch => f.write_str("Clients are not allowed to write control records."),
             Self::Sequence { producer, sequence } => write!(
                 f,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use kalda_controller::{LastShutdown, SUPPORTED_FEATURES};
 use kalda_env::{LogLimit, Rng};
 use kalda_metadata::Image;
+use kalda_metadata::{KALDA_OBJECT_STORE, KALDA_VERSION};
 use kalda_model::{BrokerEpoch, CLUSTER_METADATA_TOPIC, DirectoryId, Offset, Uuid};
 use kalda_partitions::Room;
 use kalda_protocol::ErrorCode;
@@ -427,11 +428,14 @@ fn registration(cluster: &Cluster, previous: Option<BrokerEpoch>) -> BrokerRegis
             security_protocol: bound.listener.protocol.code(),
         }
     });
-    let features = SUPPORTED_FEATURES.iter().map(|(name, min, max)| Feature {
-        name: (*name).to_owned(),
-        min_supported_version: *min,
-        max_supported_version: *max,
-    });
+    let store = cluster.node.config.settings.tier.as_ref().map(|_| &(KALDA_OBJECT_STORE, 0, 1));
+    let features = SUPPORTED_FEATURES.iter().chain([&(KALDA_VERSION, 0, 1)]).chain(store).map(
+        |(name, min, max)| Feature {
+            name: (*name).to_owned(),
+            min_supported_version: *min,
+            max_supported_version: *max,
+        },
+    );
     let directories = cluster.node.directories.iter();
     let opened = directories.filter(|directory| directory.id != DirectoryId::ZERO);
     // The first heartbeat reports that they are offline. Without them, the controller would take

@@ -93,6 +93,7 @@ impl Node {
     }
 
     /// The current committed metadata.
+    #[inline(always)]
     pub(crate) fn image(&self) -> Arc<Image> {
         Arc::clone(&self.image.read())
     }

@@ -27,6 +27,7 @@ use crate::requests::metrics::{ConnectionMetrics, RequestMetrics, Traces};
 use crate::requests::registry::SchemaRegistry;
 use crate::requests::reported::Reported;
 use crate::requests::schema_checks::SchemaChecks;
+use crate::requests::views::Views;
 
 /// The maximum number of fetches that search for consoles at the same time.
 const SEARCHES_MAX: usize = 2;
@@ -75,6 +76,7 @@ pub(crate) struct Clients {
     pub(crate) schema_checks: SchemaChecks,
     /// The places for searches of consoles.
     pub(crate) searches: Semaphore,
+    pub(crate) views: Views,
     pub(crate) metrics: Arc<RequestMetrics>,
     pub(crate) connections: ConnectionMetrics,
     /// The metrics of the clients themselves.
@@ -105,6 +107,7 @@ impl Broker {
             fetch_sessions: sessions,
             schema_checks: SchemaChecks::default(),
             searches: Semaphore::new(SEARCHES_MAX),
+            views: Views::new(&node),
             metrics: RequestMetrics::new(clock, traces, event_loops(config)),
             connections: ConnectionMetrics::default(),
             telemetry: ClientTelemetry::new(

@@ -19,3 +19,4 @@ mod peer_login;
 pub(crate) mod registry;
 pub(crate) mod reported;
 pub(crate) mod schema_checks;
+pub(crate) mod views;

@@ -192,6 +192,7 @@ fn apply_settings(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
     for topic in topics {
         let settings = settings(&broker.node, image, &topic.name);
         for partition in broker.replicas.partitions.of_topic(topic.id) {
+            broker.replicas.tier.iter().for_each(|it| it.on_topic_settings(&partition, &settings));
             partition.on_settings(Arc::clone(&settings));
         }
     }

@@ -419,6 +419,8 @@ fn serve_clients(broker: &Arc<Broker>, acceptors: Vec<impl Future<Output = ()> +
         );
         spawn_essential(broker, "the load reports", load_report::run(Arc::clone(&broker.replicas)));
         spawn_essential(broker, "the tiered storage", tier::run(Arc::clone(&broker.replicas)));
+        let diskless = tier::diskless::run(Arc::clone(&broker.replicas));
+        spawn_essential(broker, "the diskless topics", diskless);
         spawn_essential(broker, "the backups", crate::requests::backup::run(Arc::clone(broker)));
         let mirror = crate::requests::backup::mirror::run(Arc::clone(broker));
         spawn_essential(broker, "the mirror", mirror);

@@ -26,7 +26,7 @@ fn layout(client: &mut Client) -> Vec<(String, Vec<(String, i32)>)> {
 struct IsFuture(bool);
 
 fn listed(client: &mut Client, is_future: IsFuture) -> Vec<(String, Vec<(String, i32)>)> {
-    let response = client.call(4, &DescribeLogDirsRequest { topics: None });
+    let response = client.call(4, &DescribeLogDirsRequest { topics: None, ..Default::default() });
     let dirs = response.results.into_iter().map(|dir| {
         assert_eq!(dir.error_code, 0);
         assert!(dir.total_bytes > 0 && dir.usable_bytes > 0);
@@ -285,7 +285,8 @@ fn a_broker_starts_without_a_failed_directory_and_uses_it_again_when_it_is_back(
     let mut client = rig.client();
     assert_eq!(client.read_all("t", 1 - lost, 0).len(), 1);
     assert_ne!(client.fetch("t", lost, 0).error_code, 0);
-    let listed = client.call(4, &DescribeLogDirsRequest { topics: None }).results;
+    let listed =
+        client.call(4, &DescribeLogDirsRequest { topics: None, ..Default::default() }).results;
     let errors: Vec<_> = listed.iter().map(|dir| dir.error_code).collect();
     assert_eq!(errors, [0, ErrorCode::KafkaStorageError.code()]);
     drop(client);

@@ -479,7 +479,10 @@ fn descriptions(client: &mut Client, key: ApiKey, version: i16, on: &Subject) ->
             use api::alter_replica_log_dirs::{
                 AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
             };
-            let all = api::describe_log_dirs::DescribeLogDirsRequest { topics: None };
+            let all = api::describe_log_dirs::DescribeLogDirsRequest {
+                topics: None,
+                ..Default::default()
+            };
             let home = client.call(4, &all).results.remove(0).log_dir;
             let topic =
                 AlterReplicaLogDirTopic { name: on.topic.clone(), partitions: vec![on.partition] };
@@ -491,8 +494,10 @@ fn descriptions(client: &mut Client, key: ApiKey, version: i16, on: &Subject) ->
             use api::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
             let topic =
                 DescribableLogDirTopic { topic: on.topic.clone(), partitions: vec![on.partition] };
-            let response =
-                client.call(version, &DescribeLogDirsRequest { topics: Some(vec![topic]) });
+            let response = client.call(
+                version,
+                &DescribeLogDirsRequest { topics: Some(vec![topic]), ..Default::default() },
+            );
             assert_eq!(response.results[0].topics.len(), usize::from(is_known));
             Vec::new()
         }

@@ -19,6 +19,10 @@ pub(crate) const TIERED: [(&str, &str); 4] = [
     ("retention.ms", "-1"),
 ];
 
+/// A diskless topic whose segments stand for two records of [`value`].
+pub(crate) const DISKLESS: [(&str, &str); 3] =
+    [("diskless.enable", "true"), ("internal.segment.bytes", "1300"), ("retention.ms", "-1")];
+
 pub(crate) struct Store {
     home: TempDir,
     url: String,
@@ -39,6 +43,7 @@ impl Store {
             ("rlmm.config.remote.log.metadata.topic.num.partitions", "2"),
             ("remote.log.manager.task.interval.ms", "50"),
             ("remote.fetch.max.wait.ms", "30000"),
+            ("diskless.append.commit.interval.ms", "1"),
             ("log.retention.check.interval.ms", "50"),
             ("log.initial.task.delay.ms", "0"),
             // The timestamps of the tests are years old.

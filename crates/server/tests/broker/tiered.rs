@@ -34,7 +34,8 @@ fn tiered(store: &Store, more: &[(&str, &str)]) -> Rig {
 }
 
 fn described(client: &mut Client) -> DescribeLogDirsPartition {
-    let dirs = client.call(4, &DescribeLogDirsRequest { topics: None }).results;
+    let dirs =
+        client.call(4, &DescribeLogDirsRequest { topics: None, ..Default::default() }).results;
     let mut topics = dirs.into_iter().flat_map(|dir| dir.topics);
     topics.find(|topic| topic.name == "t").unwrap().partitions.remove(0)
 }
@@ -175,9 +176,10 @@ fn without_the_store_local_records_stay_and_are_served_19425_19530() {
     store.set_available(true);
     await_offset(&mut client, EARLIEST, 28);
     until("the deletions", || store.objects("").is_empty());
-    let written: usize =
-        (0..2).map(|at| client.read_all("__remote_log_metadata", at, 0).len()).sum();
-    assert_eq!(written, 14 * 4, "the outage has added no records");
+    let mut written =
+        || (0..2).map(|at| client.read_all("__remote_log_metadata", at, 0).len()).sum::<usize>();
+    until("the records of the deletions", || written() >= 14 * 4);
+    assert_eq!(written(), 14 * 4, "the outage has added no records");
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod balancing;
 #[path = "../broker/client.rs"]
 mod client;
 mod damage;
+mod diskless;
 mod elsewhere;
 mod lost_responses;
 mod near;

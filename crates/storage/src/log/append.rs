@@ -117,7 +117,7 @@ impl Log {
         now_ms: WallMs,
     ) -> Result<Offset, AppendError> {
         let mut expected = self.log_end;
-        let mut whole = 0;
+        let (mut whole, mut has_placeholders) = (0, false);
         for batch in BatchIter::new(bytes) {
             let view = match batch {
                 Ok(view) => view,
@@ -138,8 +138,21 @@ impl Log {
                 });
             }
             expected = view.next_offset().0;
+            has_placeholders |= view.header().is_placeholder();
         }
-        let bytes = &bytes[..whole];
+        match has_placeholders {
+            true => self.follow_placeholders(&bytes[..whole], now_ms)?,
+            false => self.write_checked(&bytes[..whole], now_ms)?,
+        }
+        Ok(Offset(self.log_end))
+    }
+
+    /// Writes intact batches that continue the log.
+    pub(super) fn write_checked(
+        &mut self,
+        bytes: &[u8],
+        now_ms: WallMs,
+    ) -> Result<(), AppendError> {
         let mut run = Run::default();
         for batch in BatchIter::new(bytes) {
             let view = batch.map_err(AppendError::Malformed)?;
@@ -151,8 +164,7 @@ impl Log {
             run.bytes += header.size;
             run.batches.push((header, marker_of(&view)));
         }
-        self.write_run(bytes, &mut run)?;
-        Ok(Offset(self.log_end))
+        Ok(self.write_run(bytes, &mut run)?)
     }
 
     /// Like [`Log::append_as_follower`], for records fetched from the leader of `epoch`. Batches of

@@ -23,6 +23,7 @@ use crate::error::StorageError;
 mod group;
 mod key_map;
 mod plan;
+mod replace;
 mod retain;
 mod rewrite;
 mod swap;
@@ -30,6 +31,7 @@ mod transactions;
 mod write;
 
 pub use plan::{Compaction, LogLife};
+pub use replace::Replacement;
 pub use rewrite::{Rewriting, Rewritten};
 pub(super) use swap::settle_swaps;
 

@@ -13,7 +13,7 @@ use crate::epochs::EpochCache;
 use crate::error::{Blame, StorageError};
 use crate::names::{
     CLEANED_SUFFIX, DELETED_SUFFIX, Home, INDEX, LEADER_EPOCH_CHECKPOINT, LOG, PARTITION_METADATA,
-    SNAPSHOT, TIME_INDEX, TMP_SUFFIX, TXN_INDEX, parse,
+    PLACEHOLDERS, SNAPSHOT, TIME_INDEX, TMP_SUFFIX, TXN_INDEX, parse,
 };
 use crate::producers::Producers;
 use crate::segment::Segment;
@@ -70,6 +70,7 @@ impl Log {
             segments,
             log_start: 0,
             tiered_end: None,
+            has_placeholders: false,
             log_end: 0,
             cleaned_upto: 0,
             epochs: EpochCache::default(),
@@ -138,6 +139,7 @@ impl Log {
             segments,
             log_start,
             tiered_end: None,
+            has_placeholders: listing.has_placeholders,
             log_end: local_start,
             cleaned_upto: 0,
             producers: Producers::default(),
@@ -343,6 +345,7 @@ struct Listing {
     snapshots: Vec<i64>,
     has_epochs: bool,
     has_metadata: bool,
+    has_placeholders: bool,
 }
 
 impl Listing {
@@ -365,6 +368,7 @@ impl Listing {
             }
             listing.has_epochs |= name == LEADER_EPOCH_CHECKPOINT;
             listing.has_metadata |= name == PARTITION_METADATA;
+            listing.has_placeholders |= name == PLACEHOLDERS;
         }
         listing.bases.sort_unstable();
         listing.snapshots.sort_unstable();

@@ -144,7 +144,8 @@ impl Log {
             return Ok(Some(Retained::LogStart));
         }
         let is_large = |max_bytes: i64| {
-            u64::try_from(max_bytes).is_ok_and(|kept| self.size_bytes() - oldest.size >= kept)
+            let rest = || self.segments[1..].iter().map(Segment::weight).sum::<u64>();
+            u64::try_from(max_bytes).is_ok_and(|kept| rest() >= kept)
         };
         let is_old = |max_ms: i64| -> Result<bool, StorageError> {
             Ok(max_ms >= 0 && now_ms - self.newest_ms(oldest)? > max_ms)

@@ -94,8 +94,8 @@ impl Log {
         let whole = self.segments.iter().filter(|it| self.tiered_end <= Some(it.base));
         Untiered {
             segments: sealed.len() as u64,
-            sealed_bytes: sealed.iter().map(|segment| segment.size).sum(),
-            bytes: whole.map(|segment| segment.size).sum(),
+            sealed_bytes: sealed.iter().map(Segment::weight).sum(),
+            bytes: whole.map(Segment::weight).sum(),
         }
     }
 
@@ -116,7 +116,7 @@ impl Log {
         if next.base > self.last_stable_offset(high_watermark).0 {
             return Ok(false);
         }
-        let after = next.size + later.iter().map(|segment| segment.size).sum::<u64>();
+        let after = next.weight() + later.iter().map(Segment::weight).sum::<u64>();
         let is_behind = u64::try_from(tiering.copy_lag_bytes).is_ok_and(|lag| after >= lag);
         // A record from the future must not keep its segment here.
         let is_old =

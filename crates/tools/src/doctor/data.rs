@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::Admin;
-use kalda_client::admin::{LogDir, TieredReplica};
+use kalda_client::admin::{DisklessReplica, LogDir, TieredReplica};
 use kalda_model::{BrokerId, TopicPartition};
 use serde_json::Value;
 
@@ -110,7 +110,40 @@ pub(super) async fn disks(admin: &Admin, state: &ClusterState, target: &Target) 
             }
         }
     }
+    let diskless = crate::diskless::replicas(admin, state).await.unwrap_or_default();
+    findings.extend(failing_uploads(&diskless, target));
     findings
+}
+
+/// The diskless topics. They are no fault, but an operator must know them before a move to Apache Kafka.
+pub(super) async fn diskless_note(
+    admin: &Admin,
+    state: &ClusterState,
+    target: &Target,
+) -> Option<String> {
+    let replicas = crate::diskless::replicas(admin, state).await.ok()?;
+    let mut topics: Vec<_> = replicas.iter().map(|it| it.partition.topic.to_string()).collect();
+    topics.sort_unstable();
+    topics.dedup();
+    let convert = target.command("diskless convert", "--all");
+    let names = topics.join(", ");
+    (!topics.is_empty()).then(|| {
+        format!("Apache Kafka cannot read these diskless topics: {names}. Before a move to it: {convert}")
+    })
+}
+
+fn failing_uploads(diskless: &[DisklessReplica], target: &Target) -> Option<Finding> {
+    let (first, error) = diskless.iter().find_map(|it| Some((it, it.error.as_deref()?)))?;
+    Some(Finding::new(
+        format!(
+            "Broker {} cannot use the object store for {}: {error}",
+            first.broker, first.partition
+        ),
+        format!(
+            "Check the object store and the settings rsm.config.storage.*. This shows each topic: {}",
+            target.command("diskless list", "")
+        ),
+    ))
 }
 
 /// One finding for all partitions, because they usually share the reason.

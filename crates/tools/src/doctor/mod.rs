@@ -93,13 +93,23 @@ pub fn run(call: &Call, read: ReadLogDirs) -> Outcome {
     let client = client(&parsed, properties, "doctor")?;
     // The findings contain what the client would log.
     let silence = tracing::subscriber::set_default(NoSubscriber::default());
-    let mut checked = block_on(async { Ok(examine(&client, &target).await) })?;
+    let mut notes = Vec::new();
+    let mut checked = block_on(async { Ok(examine(&client, &target, &mut notes).await) })?;
     drop(silence);
     let service = systemd::check(Path::new("/"), read);
     checked.extend(service.map(|findings| ("The service on this machine", findings)));
     match format {
-        Format::Text => print_line(&text(&checked))?,
-        Format::Data(encoding) => encoding.print(&to_json(&checked))?,
+        Format::Text => {
+            notes.iter().try_for_each(|note| print_line(&format!("Note: {note}\n")))?;
+            print_line(&text(&checked))?;
+        }
+        Format::Data(encoding) => {
+            let mut data = to_json(&checked);
+            if let (Some(fields), false) = (data.as_object_mut(), notes.is_empty()) {
+                fields.insert("notes".to_owned(), notes.into());
+            }
+            encoding.print(&data)?;
+        }
     }
     match checked.iter().any(|(_, findings)| !findings.is_empty()) {
         true => Err(Failure::Code(1)),
@@ -107,7 +117,8 @@ pub fn run(call: &Call, read: ReadLogDirs) -> Outcome {
     }
 }
 
-async fn examine(client: &Client, target: &Target) -> Vec<Checked> {
+/// `notes` gets what an operator should know, but need not fix.
+async fn examine(client: &Client, target: &Target, notes: &mut Vec<String>) -> Vec<Checked> {
     let admin = client.admin();
     let machine = ("This machine", machine::check());
     let now_ms = SystemClock::new().wall_ms().0;
@@ -129,6 +140,7 @@ async fn examine(client: &Client, target: &Target) -> Vec<Checked> {
             return vec![("Connection", findings), machine];
         }
     };
+    notes.extend(data::diskless_note(&admin, &state, target).await);
     let brokers = admin.api_versions().await;
     let clocks = nodes::clocks(&admin, &state).await;
     vec![

@@ -63,8 +63,12 @@ pub(super) static INTERNAL: &[ConfigKey] = &[
     topic("confluent.key.subject.name.strategy", String, Some(STRATEGIES[0]), OneOf(STRATEGIES), &[], "How the subject of a key is named."),
     topic("confluent.value.schema.validation", Boolean, Some("false"), Any, &[], "Whether the broker refuses a value without a schema id of its subject."),
     topic("confluent.value.subject.name.strategy", String, Some(STRATEGIES[0]), OneOf(STRATEGIES), &[], "How the subject of a value is named."),
+    topic("diskless.enable", Boolean, Some("false"), Any, &[], "Whether new records go to the object store, and the logs get only placeholders. A setting of Kalda."),
     topic("internal.segment.bytes", Int, None, Any, &[], ""),
     topic("mirror.origin", String, None, Any, &[], "The cluster and the topic that this one is copied from. kalda mirror sets it."),
     topic("mirror.state", String, None, OneOf(&["following", "switching", "switched"]), &[], "Whether the mirror or producers write to this topic. kalda mirror sets it."),
     topic("retention.min.ms", Long, Some("0"), AtLeast(0), &[("log.retention.min.ms", 1)], "Minimum age of a record for a deletion because of log.retention.total.bytes. A setting of Kalda."),
+    topic("view.filter", String, None, Any, &[], "Terms that select the records of a view. A setting of Kalda."),
+    topic("view.scan.max.bytes.per.second", Long, Some("104857600"), AtLeast(1_048_576), &[], "How much of the source each broker reads for the filter of a view. A setting of Kalda."),
+    topic("view.source", String, None, Any, &[], "The topic whose records this one shows. It is set when the view is created. A setting of Kalda."),
 ];

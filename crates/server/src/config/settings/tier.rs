@@ -60,7 +60,17 @@ pub(crate) struct TierSettings {
     /// `remote.log.manager.fetch.quota.window.…`.
     pub(crate) fetch_window: QuotaWindow,
     pub(crate) cache: CacheSettings,
+    pub(crate) diskless: DisklessSettings,
     pub(crate) topic: MetadataTopicSettings,
+}
+
+/// `diskless.append.…`.
+#[derive(Clone, Debug)]
+pub(crate) struct DisklessSettings {
+    /// `commit.interval.ms`.
+    pub(crate) interval_ms: i64,
+    /// `buffer.max.bytes`.
+    pub(crate) object_bytes: usize,
 }
 
 /// `fetch.chunk.cache.…`.
@@ -134,6 +144,10 @@ impl TierSettings {
                 "remote.log.manager.fetch.quota.window.num",
             )?,
             cache: store.cache()?,
+            diskless: DisklessSettings {
+                interval_ms: from.number("diskless.append.commit.interval.ms")?,
+                object_bytes: from.number("diskless.append.buffer.max.bytes")?,
+            },
             topic: Prefixed::new(from, METADATA_PREFIX).metadata_topic()?,
         }))
     }

@@ -28,7 +28,12 @@ impl SharePartitions {
     ) -> Result<Arc<LivePartition>, ErrorCode> {
         let image = coordinators.node.image();
         let topic = image.topics.by_id(key.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
-        let hosted = coordinators.replicas.partitions.find(key.topic_id, key.partition);
+        // A member would get the records without the filter.
+        if topic.filter().is_some() {
+            return Err(ErrorCode::InvalidTopicException);
+        }
+        let topic = image.source_of(topic);
+        let hosted = coordinators.replicas.partitions.find(topic.id, key.partition);
         let hosted =
             hosted.ok_or_else(|| coordinators.node.why_not_hosted(topic, key.partition))?;
         let epoch =
@@ -73,14 +78,20 @@ impl SharePartitions {
 
     /// Closes the share partitions that this broker no longer leads in the same epoch.
     pub(crate) fn on_metadata(&self, changes: &Changes) {
-        let is_over =
-            |key: &ShareKeyOf, partition: &LivePartition| match changes.topics.get(&key.topic_id) {
-                Some(TopicChange::Changed(indexes)) => {
-                    indexes.contains(&key.partition) && !partition.is_led()
-                }
-                Some(TopicChange::Removed(_)) => true,
-                None => false,
-            };
+        // An alias changes with its source.
+        let change_of = |key: &ShareKeyOf, partition: &LivePartition| {
+            let own = changes.topics.get(&key.topic_id);
+            let removed = own.filter(|change| matches!(change, TopicChange::Removed(_)));
+            removed.or(changes.topics.get(&partition.hosted().topic_id))
+        };
+        let is_over = |key: &ShareKeyOf, partition: &LivePartition| match change_of(key, partition)
+        {
+            Some(TopicChange::Changed(indexes)) => {
+                indexes.contains(&key.partition) && !partition.is_led()
+            }
+            Some(TopicChange::Removed(_)) => true,
+            None => false,
+        };
         let mut live = self.live.lock();
         let over: Vec<_> = live.extract_if(|key, partition| is_over(key, partition)).collect();
         drop(live);

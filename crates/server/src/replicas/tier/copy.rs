@@ -15,6 +15,7 @@ use kalda_storage::{SegmentCopy, StorageError};
 use kalda_tier::{Ending, Objects, Packer, Segment, State};
 
 use super::catalogs::Shelf;
+use super::loads::Reader;
 use super::work::Job;
 use super::{Tier, TierError, key_of, name_of, round};
 
@@ -37,10 +38,15 @@ pub(super) fn start(tier: &Arc<Tier>, shelf: &Arc<Shelf>, hosted: &Arc<HostedPar
             let next = hosted.try_leader_log(LeaderEpoch::UNKNOWN, |log, state| {
                 log.next_copy(state.high_watermark(), now_ms)
             });
-            let Some(local) = next? else { return Ok(()) };
+            let Some(mut local) = next? else { return Ok(()) };
             if copied_upto.replace(local.offsets.end) == Some(local.offsets.end) {
                 let why = "the copy does not match the leader epochs of the log";
                 return Err(TierError::Damaged(why.to_owned()));
+            }
+            if hosted.with_log(|log, _| log.has_placeholders())? {
+                // The tier gets the batches themselves, so that Apache Kafka can read it.
+                let reader = Reader { tier: Arc::clone(&tier), hosted: Arc::clone(&hosted) };
+                (local.file, local.size) = reader.restore_segment(local.file, local.size).await?;
             }
             let size = local.size;
             let result = copy(&tier, &shelf, &hosted, local).await;

@@ -5,13 +5,13 @@
 //! (KAFKA-15776).
 
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kalda_env::OpenMode;
+use kalda_env::{DiskFile, OpenMode};
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset, Uuid};
 use kalda_partitions::hosted::Records;
 use kalda_partitions::{HostedPartition, Room};
@@ -140,6 +140,15 @@ impl Loads {
     }
 }
 
+impl Tier {
+    /// Creates a file that is gone when it is closed.
+    pub(super) fn unnamed_file(&self, directory: &Path) -> std::io::Result<Arc<dyn DiskFile>> {
+        let (path, _alone) = (directory.join(FILE_NAME), self.loads.naming.lock());
+        let file = self.node.disk.open(&path, OpenMode::Create)?;
+        self.node.disk.remove_file(&path).map(|()| file)
+    }
+}
+
 /// The reads of one partition.
 #[derive(Clone)]
 pub(super) struct Reader {
@@ -176,10 +185,15 @@ impl Reader {
             let result = result.map_err(|error| this.on_failed(&error));
             let now_ms = this.tier.node.clock.monotonic_ms();
             cache(&this.tier.loads).lock().on_loaded(&key, result, now_ms);
-            this.tier.loads.ended.replace(());
-            this.hosted.on_tier_read();
+            this.on_load_ended();
         });
         Ok(None)
+    }
+
+    /// Wakes the readers that may wait for a load.
+    pub(super) fn on_load_ended(&self) {
+        self.tier.loads.ended.replace(());
+        self.hosted.on_tier_read();
     }
 
     /// Repeats `attempt` after each load, until it has a result.
@@ -347,12 +361,9 @@ impl Reader {
 
     /// Writes a block to a file without a name. Fetches send it with `sendfile`, like a segment.
     async fn keep(&self, directory: PathBuf, bytes: Bytes) -> Result<Records, TierError> {
-        let (tier, path) = (Arc::clone(&self.tier), directory.join(FILE_NAME));
+        let (tier, path) = (Arc::clone(&self.tier), directory.clone());
         let write = move || -> std::io::Result<Records> {
-            let naming = tier.loads.naming.lock();
-            let file = tier.node.disk.open(&path, OpenMode::Create)?;
-            tier.node.disk.remove_file(&path)?;
-            drop(naming);
+            let file = tier.unnamed_file(&path)?;
             file.write_all_at(&bytes, 0)?;
             Ok(Records::File { file, position: 0, len: bytes.len() })
         };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kalda_model::Offset;
 use kalda_partitions::HostedPartition;
-use kalda_partitions::hosted::Isolation;
+use kalda_partitions::hosted::{Isolation, Records};
 use kalda_protocol::ErrorCode;
 use kalda_records::BatchIter;
 use kalda_storage::{FoundTimestamp, Log, ReadError, ReadOptions, StorageError, first_record_at};
@@ -35,6 +35,8 @@ pub(crate) struct Search {
     sought: Sought,
     /// The first local offset, if there are earlier ones in the tier.
     local_start: Option<Offset>,
+    /// The log start offset, if `local` may be only the placeholder of the right batch.
+    placeholders_from: Option<Offset>,
     /// The result among the local records.
     pub(crate) local: Option<FoundTimestamp>,
 }
@@ -46,11 +48,12 @@ impl Search {
             Sought::Newest => log.max_timestamp()?,
         };
         let local_start = Some(log.local_start_offset()).filter(|it| *it > log.log_start_offset());
-        Ok(Self { sought, local_start, local })
+        let placeholders_from = log.has_placeholders().then(|| log.log_start_offset());
+        Ok(Self { sought, local_start, placeholders_from, local })
     }
 
     pub(crate) fn needs_tier(&self) -> bool {
-        self.local_start.is_some()
+        self.local_start.is_some() || self.placeholders_from.is_some() && self.local.is_some()
     }
 
     /// The result in the whole log. Without a `timeout`, `remote.list.offsets.request.timeout.ms` applies.
@@ -60,11 +63,28 @@ impl Search {
         hosted: Arc<HostedPartition>,
         timeout: Option<Duration>,
     ) -> Result<Option<FoundTimestamp>, ErrorCode> {
-        let Some(local_start) = self.local_start else { return Ok(self.local) };
+        if !self.needs_tier() {
+            return Ok(self.local);
+        }
         let reader = reader(&replicas, &hosted)?;
         let timeout = timeout.unwrap_or_else(|| reader.tier.lookup_timeout());
-        let found =
-            tokio::time::timeout(timeout, reader.find(self.sought, local_start, self.local));
+        let find = async {
+            let found = match self.local_start {
+                Some(local_start) => reader.find(self.sought, local_start, self.local).await?,
+                None => self.local,
+            };
+            match (found, self.placeholders_from) {
+                (Some(near), Some(from)) if found == self.local => {
+                    let batch = replicas.read_batch(&hosted, near.offset).await?;
+                    let at = if let Sought::At(at) = self.sought { at } else { near.timestamp };
+                    let exact =
+                        reader.tier.aside(move || first_record_at(&batch, at, from)).await?;
+                    Ok(exact.map_err(TierError::Damaged)?.or(found))
+                }
+                _ => Ok(found),
+            }
+        };
+        let found = tokio::time::timeout(timeout, find);
         found.await.map_err(|_| ErrorCode::RequestTimedOut)?.map_err(|error| match error {
             TierError::Replica(code) => code,
             error => reader.on_failed(&error),
@@ -91,7 +111,11 @@ impl Replicas {
             })?;
             match local {
                 Ok(Some(slice)) => {
-                    return slice.read_bytes().map_err(|_| ErrorCode::KafkaStorageError);
+                    let batch = slice.read_bytes().map_err(|_| ErrorCode::KafkaStorageError)?;
+                    if !hosted.with_log(|log, _| log.has_placeholders())? {
+                        return Ok(batch);
+                    }
+                    return reader(self, hosted)?.restored(batch).await;
                 }
                 Err(ReadError::OutOfRange { log_start: local_start, .. })
                     if (log_start..local_start).contains(&from) => {}
@@ -121,6 +145,17 @@ fn reader(replicas: &Replicas, hosted: &Arc<HostedPartition>) -> Result<Reader, 
 }
 
 impl Reader {
+    /// The batch that a local one stands for. Empty if it is damaged.
+    async fn restored(&self, local: Bytes) -> Result<Bytes, ErrorCode> {
+        let local = Records::Bytes(local);
+        let restored = self.until(|| self.restore(&local, (0, true)));
+        match tokio::time::timeout(self.tier.lookup_timeout(), restored).await {
+            Ok(Err(ErrorCode::CorruptMessage)) => Ok(Bytes::new()),
+            Ok(restored) => Ok(restored?.batches),
+            Err(_) => Err(ErrorCode::RequestTimedOut),
+        }
+    }
+
     async fn find(
         &self,
         sought: Sought,

@@ -1,8 +1,8 @@
 //! Tiered storage (KIP-405): leaders copy sealed segments to an object store, and any replica serves them
 //! from there.
 //!
-//! `kalda_tier` decides. This folder talks to the store and to `__remote_log_metadata`. Produce never
-//! waits for anything here. A task that needs both locks takes that of a catalog before that of a
+//! `kalda_tier` decides. This folder talks to the store and to `__remote_log_metadata`. Only producers
+//! of diskless topics wait for anything here. A task that needs both locks takes that of a catalog before that of a
 //! partition.
 
 mod catalogs;
@@ -19,6 +19,8 @@ mod loads;
 mod lookup;
 mod read;
 mod rescue;
+
+pub(crate) mod diskless;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,6 +44,7 @@ use crate::config::settings::TierSettings;
 use crate::node::Node;
 use crate::replicas::replication_quotas::SharedQuota;
 use catalogs::Catalogs;
+use diskless::Diskless;
 use loads::Loads;
 use store::Store;
 use work::Ledger;
@@ -63,6 +66,7 @@ pub(crate) struct Tier {
     catalogs: Catalogs,
     loads: Loads,
     pub(crate) ledger: Ledger,
+    pub(crate) diskless: Diskless,
     copies: Semaphore,
     removals: Semaphore,
     copy_quota: SharedQuota,
@@ -113,6 +117,7 @@ impl Tier {
             catalogs: Catalogs::default(),
             loads: Loads::new(node, &settings.cache),
             ledger: Ledger::default(),
+            diskless: Diskless::new(node, &settings),
             copies: Semaphore::new(COPIES),
             removals: Semaphore::new(REMOVALS),
             copy_quota: SharedQuota::new(settings.copy_window),

@@ -10,6 +10,7 @@ use kalda_protocol::ErrorCode;
 use kalda_storage::ReadOptions;
 use kalda_tier::{Cached, Lineage, Segment, Selected, Urgency};
 
+use super::diskless::Restored;
 use super::loads::{BlockKey, Loaded, Opened, Reader, Want};
 use super::{TierError, key_of};
 use crate::replicas::Replicas;
@@ -18,7 +19,7 @@ use crate::replicas::Replicas;
 const BLOCKS_AHEAD: usize = 3;
 
 impl Replicas {
-    /// Like [`HostedPartition::read`], also for records in the tier. The result has none while they are on
+    /// Like [`HostedPartition::read`], also for records in the object store. The result has none while they are on
     /// their way, and the partition wakes a fetch that waits for them.
     #[inline]
     pub(crate) fn read(
@@ -52,15 +53,15 @@ impl Replicas {
             min_one_batch: limits.at_least_one_batch,
         };
         let reader = Reader { tier, hosted: Arc::clone(hosted) };
+        if !found.is_empty() {
+            return reader.serve_placeholders(found, limits);
+        }
         match reader.serve(Offset(want.fetch_offset), options, reading.isolation)? {
             None | Some(Served::Nothing) => {}
             Some(Served::Batches { records, aborted }) => found.set_from_tier(records, aborted),
             Some(Served::Local(from)) => {
-                return hosted.read(
-                    &Wanted { fetch_offset: from.0, ..want.clone() },
-                    reading,
-                    limits,
-                );
+                let want = Wanted { fetch_offset: from.0, ..want.clone() };
+                return self.read(hosted, &want, reading, limits);
             }
         }
         Ok(found)
@@ -96,6 +97,22 @@ struct Request<'a> {
 }
 
 impl Reader {
+    fn serve_placeholders(
+        &self,
+        mut found: FetchedRecords,
+        limits: ReadLimits,
+    ) -> Result<FetchedRecords, ErrorCode> {
+        let (has_more, local) = (found.is_on_older_segment, found.take_placeholders());
+        let restored = self.restore(&local, (limits.max_bytes, limits.at_least_one_batch))?;
+        if let Some(Restored { batches, local_len }) = restored {
+            // The fetch must not wait for `min_bytes` while there is more.
+            found.is_on_older_segment =
+                !batches.is_empty() && (has_more || local_len < local.len());
+            found.set_restored(batches);
+        }
+        Ok(found)
+    }
+
     /// Reads from `from` on. `None` while a load is under way.
     pub(super) fn serve(
         &self,

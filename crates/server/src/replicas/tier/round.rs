@@ -14,7 +14,7 @@ use kalda_tier::{Lineage, Local, METADATA_TOPIC, PartitionTier, Retention};
 
 use super::catalogs::Shelf;
 use super::work::{Job, Usage};
-use super::{Tier, TierError, copy, key_of, removal};
+use super::{Tier, TierError, copy, diskless, key_of, removal};
 use crate::replicas::Replicas;
 
 /// The number of partitions to look at before other tasks get a turn.
@@ -38,6 +38,7 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
     probe(tier);
     loop {
         round(&replicas, tier);
+        diskless::start_care(&replicas, tier);
         tokio::select! {
             biased;
             () = tier.node.stopping() => return,

@@ -18,6 +18,10 @@ pub(super) enum Job {
     Copy(PartitionKey),
     Removal(PartitionKey),
     Follow(PartitionKey),
+    /// Counts placeholders.
+    Tally,
+    /// Replaces placeholders by their batches.
+    Convert,
 }
 
 /// The state of the work. Each lock is held alone.
@@ -109,7 +113,7 @@ impl Ledger {
         self.attempts.lock().retain(|key, _| tiered.contains(key));
         self.failed.lock().retain(|job, _| match job {
             Job::Copy(key) | Job::Follow(key) | Job::Removal(key) => tiered.contains(key),
-            Job::Probe | Job::Survey(_) => true,
+            Job::Probe | Job::Survey(_) | Job::Tally | Job::Convert => true,
         });
         let has = |topic| tiered.range((topic, 0)..=(topic, i32::MAX)).next().is_some();
         self.counts.lock().retain(|topic, _| has(*topic));

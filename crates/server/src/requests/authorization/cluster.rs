@@ -151,7 +151,6 @@ cluster! {
     FetchSnapshotRequest => FetchSnapshotResponse: ClusterAction,
     EnvelopeRequest => EnvelopeResponse: ClusterAction,
     DescribeAclsRequest => DescribeAclsResponse: Describe,
-    DescribeLogDirsRequest => DescribeLogDirsResponse: Describe,
     DescribeQuorumRequest => DescribeQuorumResponse: Describe,
     DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse: Describe,
     DescribeClientQuotasRequest => DescribeClientQuotasResponse: DescribeConfigs,
@@ -249,6 +248,17 @@ impl Authorize for WriteTxnMarkersRequest {
     }
 }
 
+impl Authorize for DescribeLogDirsRequest {
+    fn authorize(&mut self, access: &Access<'_>, _: &Image) -> Refused<DescribeLogDirsResponse> {
+        let is_of_broker = self.kalda_asks_references;
+        let operation = if is_of_broker { Operation::ClusterAction } else { Operation::Describe };
+        Refused::unless(access.cluster(operation), |error| DescribeLogDirsResponse {
+            error_code: error.code(),
+            ..DescribeLogDirsResponse::default()
+        })
+    }
+}
+
 /// Whether the client may read or change the settings of a resource.
 fn check_configs(
     access: &Access<'_>,
@@ -261,6 +271,23 @@ fn check_configs(
         Some(ResourceType::Group) => access.group(operation, name),
         // Of the broker, its loggers and client metrics. The handler refuses unknown kinds.
         _ => access.cluster(operation),
+    }
+}
+
+/// Whether the client may change these settings of a topic that may be a view.
+fn check_view<'a>(
+    access: &Access<'_>,
+    image: &Image,
+    topic: &str,
+    mut settings: impl Iterator<Item = &'a str>,
+) -> Result<(), ErrorCode> {
+    match image.topics.by_name(topic).map(|topic| &topic.view) {
+        Some(Some(view)) => super::topics::may_show(access, &view.source),
+        // The controller may know a view that this broker does not know yet.
+        None if access.is_limited() && settings.any(|name| name.starts_with("view.")) => {
+            Err(ErrorCode::UnknownTopicOrPartition)
+        }
+        _ => Ok(()),
     }
 }
 
@@ -287,10 +314,13 @@ impl Authorize for DescribeConfigsRequest {
 macro_rules! alter_configs {
     ($($request:ident)*) => {$(
         impl Authorize for $request {
-            fn authorize(&mut self, access: &Access<'_>, _: &Image) -> Refused<Self::Response> {
+            fn authorize(&mut self, access: &Access<'_>, image: &Image) -> Refused<Self::Response> {
                 let refused = take_refused(&mut self.resources, |resource| {
                     let (kind, name) = (resource.resource_type, &resource.resource_name);
                     check_configs(access, Operation::AlterConfigs, kind, name)?;
+                    if kind == ResourceType::Topic as i8 {
+                        check_view(access, image, name, resource.configs.iter().map(|it| it.name.as_str()))?;
+                    }
                     // With these settings, brokers send all records and the keys of users anywhere,
                     // or read a file and log in with it anywhere.
                     let is_guarded = |name: &str| name.starts_with("backup.") || name.starts_with("mirror.");

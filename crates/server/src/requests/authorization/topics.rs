@@ -1,6 +1,6 @@
 //! Requests about topics and their records.
 
-use kalda_metadata::Image;
+use kalda_metadata::{Image, VIEW_FILTER, VIEW_SOURCE};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopicResult,
@@ -53,6 +53,12 @@ pub(crate) fn cluster_or_topic(
         }
         false => access.topic(operation, topic),
     }
+}
+
+/// Whether the client may decide what a view shows of `source`. That passes its records on to others.
+pub(super) fn may_show(access: &Access<'_>, source: &str) -> Result<(), ErrorCode> {
+    access.topic(Operation::Read, source)?;
+    access.topic(Operation::Alter, source)
 }
 
 impl Authorize for MetadataRequest {
@@ -136,7 +142,14 @@ impl Authorize for DescribeTopicPartitionsRequest {
 impl Authorize for CreateTopicsRequest {
     fn authorize(&mut self, access: &Access<'_>, _: &Image) -> Refused<CreateTopicsResponse> {
         let refused = take_refused(&mut self.topics, |topic| {
-            cluster_or_topic(access, Operation::Create, &topic.name)
+            cluster_or_topic(access, Operation::Create, &topic.name)?;
+            // The controller takes the last value of a setting, so each one counts.
+            let sources = topic.configs.iter().filter(|it| it.name == VIEW_SOURCE);
+            let is_alias = !topic.configs.iter().any(|it| it.name == VIEW_FILTER);
+            sources.filter_map(|it| it.value.as_deref()).try_for_each(|source| {
+                may_show(access, source)?;
+                if is_alias { access.topic(Operation::Write, source) } else { Ok(()) }
+            })
         });
         Refused::part(refused, |response: &mut CreateTopicsResponse, refused| {
             response.topics.extend(refused.into_iter().map(|(topic, error)| {

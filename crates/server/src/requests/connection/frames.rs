@@ -150,6 +150,7 @@ impl Frames {
     }
 
     /// The size of the current frame, if it must be accounted for and is not yet.
+    #[inline(always)]
     fn unaccounted(&self) -> Result<Option<usize>, FrameError> {
         Ok(self.len_of_large(&self.carried)?.filter(|_| self.grant.is_none()))
     }

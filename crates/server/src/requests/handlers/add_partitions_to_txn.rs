@@ -61,21 +61,41 @@ impl Handle for AddPartitionsToTxnRequest {
     }
 }
 
-async fn one(add: AddPartitions, cx: &RequestContext) -> Vec<AddPartitionsToTxnTopicResult> {
+async fn one(mut add: AddPartitions, cx: &RequestContext) -> Vec<AddPartitionsToTxnTopicResult> {
     let partitions = add.partitions.clone();
-    // Only brokers may add the partitions with the offsets of groups.
-    let is_closed =
-        |topic: &str| cx.version < MANY_TRANSACTIONS && InternalTopic::named(topic).is_some();
-    let missing = missing(&cx.broker.node.image(), &partitions);
+    // Only brokers may add the partitions with the offsets of groups. No producer writes to a filtered view.
+    let image = cx.broker.node.image();
+    let is_closed = |topic: &str| {
+        cx.version < MANY_TRANSACTIONS && InternalTopic::named(topic).is_some()
+            || image.topics.by_name(topic).is_some_and(|view| view.filter().is_some())
+    };
+    let missing = missing(&image, &partitions);
     let outcome = if missing.is_empty() && !partitions.keys().any(|topic| is_closed(topic)) {
         let id = add.transactional_id.clone();
+        // The markers must go to the source of an alias.
+        let source = |name: &str| image.source_by_name(name).map(|it| it.name.to_string());
+        add.partitions = TopicPartitions::new();
+        for (name, indexes) in &partitions {
+            add.partitions.entry(source(name).unwrap_or_default()).or_default().extend(indexes);
+        }
         let added = cx
             .broker
             .coordinators
             .transactions
             .ask(&cx.broker.coordinators, &id, &caller(cx), add)
             .await;
-        added.unwrap_or_else(|error| with_error(&partitions, |_, _| error))
+        let added = added.map(|all| {
+            all.into_iter()
+                .map(|(name, index, error)| ((name, index), error))
+                .collect::<BTreeMap<_, _>>()
+        });
+        with_error(&partitions, |name, index| match &added {
+            Ok(errors) => {
+                let error = errors.get(&(source(name).unwrap_or_default(), index));
+                error.copied().unwrap_or(ErrorCode::OperationNotAttempted)
+            }
+            Err(error) => *error,
+        })
     } else {
         // All or nothing: only the invalid partitions get their own error.
         with_error(&partitions, |topic, index| {

@@ -104,6 +104,9 @@ fn delete(cx: &RequestContext, topic: &str, index: i32, offset: i64) -> Result<D
     if InternalTopic::named(&topic.name).is_some() {
         return Err(ErrorCode::InvalidTopicException);
     }
+    if topic.view.is_some() {
+        return Err(ErrorCode::PolicyViolation);
+    }
     let hosted = cx.broker.replicas.partitions.find(topic.id, index);
     let hosted = hosted.ok_or_else(|| cx.broker.node.why_not_hosted(topic, index))?;
     let now_ms = cx.broker.node.clock.wall_ms();

@@ -13,11 +13,16 @@ use kalda_protocol::messages::describe_log_dirs::{
 
 use crate::cluster::cordoned;
 use crate::replicas::directory_move::Move;
-use crate::replicas::tier::Tier;
+use crate::replicas::tier::{Tier, diskless};
 use crate::requests::dispatch::{Handle, RequestContext};
 
 impl Handle for DescribeLogDirsRequest {
     async fn handle(self, cx: &RequestContext) -> DescribeLogDirsResponse {
+        if self.kalda_asks_references {
+            let report = diskless::report(&cx.broker.replicas).await;
+            let kalda_references = report.map(|it| it.encode()).unwrap_or_default().into();
+            return DescribeLogDirsResponse { kalda_references, ..Default::default() };
+        }
         let directories = cx.broker.node.directories.iter();
         let moves = cx.broker.replicas.moves.under_way();
         let wanted = self.topics.as_deref();
@@ -57,8 +62,10 @@ fn describe(
         if !is_wanted(&partition.topic, partition.index) {
             continue;
         }
-        let Ok((size, lag)) = partition.with_log(|log, state| {
-            (log.size_bytes(), log.log_end_offset().0 - state.high_watermark().0)
+        let Ok((size, lag, stored)) = partition.with_log(|log, state| {
+            let stored =
+                (log.has_placeholders() || partition.is_gathering()).then(|| log.stored_bytes());
+            (log.size_bytes(), log.log_end_offset().0 - state.high_watermark().0, stored)
         }) else {
             continue;
         };
@@ -66,6 +73,10 @@ fn describe(
             partition_index: partition.index,
             partition_size: i64::try_from(size).unwrap_or(i64::MAX),
             offset_lag: lag.max(0),
+            kalda_diskless_size: stored.map_or(-1, u64::cast_signed),
+            kalda_diskless_error: stored
+                .and_then(|_| diskless_error(tier, &partition))
+                .unwrap_or_default(),
             ..tiered(tier, &partition).unwrap_or_default()
         });
     }
@@ -105,6 +116,13 @@ fn future(coming: &Move) -> DescribeLogDirsPartition {
         offset_lag: lag.ok().and_then(Result::ok).unwrap_or(0),
         is_future_key: true,
         ..DescribeLogDirsPartition::default()
+    }
+}
+
+fn diskless_error(tier: Option<&Tier>, partition: &HostedPartition) -> Option<String> {
+    match tier {
+        Some(tier) => tier.diskless.error_of(partition),
+        None => Some("the broker lacks remote.log.storage.system.enable".to_owned()),
     }
 }
 

@@ -14,7 +14,7 @@ impl Handle for DescribeProducersRequest {
     async fn handle(self, cx: &RequestContext) -> DescribeProducersResponse {
         let image = cx.broker.node.image();
         let topics = self.topics.into_iter().map(|topic| {
-            let known = image.topics.by_name(&topic.name);
+            let known = image.source_by_name(&topic.name);
             let describe = |index: i32| {
                 let known = known.ok_or(ErrorCode::UnknownTopicOrPartition)?;
                 let hosted = cx.broker.replicas.partitions.find(known.id, index);

@@ -39,7 +39,7 @@ impl Handle for DescribeTopicPartitionsRequest {
             let from = if name == first_topic { std::mem::take(&mut first_partition) } else { 0 };
             let topic = describe(&image, &name, from, &mut room);
             let next = topic.partitions.last().map_or(from, |last| last.partition_index + 1);
-            let known = image.topics.by_name(&name);
+            let known = image.source_by_name(&name);
             let is_whole =
                 known.is_none_or(|topic| topic.partitions.range(next..).next().is_none());
             response.topics.push(topic);
@@ -65,7 +65,7 @@ fn describe(
         ..DescribeTopicPartitionsResponseTopic::default()
     };
     let Some(topic) = image.topics.by_name(name) else { return described };
-    let shown = topic.partitions.range(from..).take(*room);
+    let shown = image.source_of(topic).partitions.range(from..).take(*room);
     described.partitions = shown.map(|(index, found)| partition(image, *index, found)).collect();
     *room -= described.partitions.len();
     described.error_code = ErrorCode::None.code();

@@ -57,8 +57,8 @@ fn append(
     let image = node.image();
     let topic = image.topics.by_id(wanted.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
     cx.access().topic(Operation::Write, &topic.name)?;
-    // A coordinator would not replay the records.
-    if InternalTopic::named(&topic.name).is_some() {
+    // A coordinator would not replay the records, and a view would not show them.
+    if InternalTopic::named(&topic.name).is_some() || topic.view.is_some() {
         return Err(ErrorCode::InvalidTopicException.into());
     }
     let hosted = cx.broker.replicas.partitions.find(topic.id, index);

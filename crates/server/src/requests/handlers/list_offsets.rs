@@ -83,7 +83,11 @@ impl Handle for ListOffsetsRequest {
             u64::try_from(self.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
         let (mut topics, mut searches) = (Vec::new(), Vec::new());
         for topic in self.topics {
-            let known = image.topics.by_name(&topic.name);
+            let known = match self.replica_id {
+                // The follower of a view copies its empty log.
+                0.. => image.topics.by_name(&topic.name),
+                _ => image.source_by_name(&topic.name),
+            };
             let mut partitions = Vec::new();
             for requested in &topic.partitions {
                 let hosted = match known {

@@ -2,6 +2,8 @@
 //! list in v0, and with null in later versions. v4 adds whether missing topics may be created,
 //! which earlier versions imply. v10 adds topic ids (KIP-516), v12 requests by id alone.
 
+use std::sync::Arc;
+
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{BrokerId, validate_topic_name};
 use kalda_protocol::ErrorCode;
@@ -149,10 +151,10 @@ fn one(image: &Image, wanted: &MetadataRequestTopic) -> MetadataResponseTopic {
     }
 }
 
-fn found(image: &Image, topic: &TopicImage) -> MetadataResponseTopic {
+fn found(image: &Image, topic: &Arc<TopicImage>) -> MetadataResponseTopic {
     let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
     let is_alive = |id: &BrokerId| image.brokers.get(id).is_some_and(|broker| !broker.fenced);
-    let partitions = topic.partitions.iter().map(|(index, partition)| {
+    let partitions = image.source_of(topic).partitions.iter().map(|(index, partition)| {
         let has_leader = is_alive(&partition.leader);
         let offline = partition.replicas.iter().filter(|id| !is_alive(id)).map(|id| id.0);
         let error = if has_leader { ErrorCode::None } else { ErrorCode::LeaderNotAvailable };

@@ -14,7 +14,11 @@ impl Handle for OffsetForLeaderEpochRequest {
     async fn handle(self, cx: &RequestContext) -> OffsetForLeaderEpochResponse {
         let image = cx.broker.node.image();
         let topics = self.topics.into_iter().map(|topic| {
-            let known = image.topics.by_name(&topic.topic);
+            let known = match self.replica_id {
+                // The follower of a view copies its empty log.
+                0.. => image.topics.by_name(&topic.topic),
+                _ => image.source_by_name(&topic.topic),
+            };
             let look_up = |requested: &OffsetForLeaderPartition| {
                 let known = known.ok_or(ErrorCode::UnknownTopicOrPartition)?;
                 let hosted = cx.broker.replicas.partitions.find(known.id, requested.partition);

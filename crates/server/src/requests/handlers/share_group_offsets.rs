@@ -150,7 +150,7 @@ async fn describe_partition(
 /// The end of the records that consumers can see, from the leader of the partition.
 async fn end_offset(broker: &Arc<Broker>, topic: &str, index: i32) -> Option<Offset> {
     let image = broker.node.image();
-    let known = image.topics.by_name(topic)?;
+    let known = image.source_by_name(topic)?;
     let leader = known.partitions.get(&index)?.leader;
     if leader == broker.node.id {
         let hosted = broker.replicas.partitions.find(known.id, index)?;

@@ -67,7 +67,7 @@ impl Groups {
             let from = self.positions.len();
             self.positions.extend(offsets.iter().map(|(index, offset)| Position {
                 labels: labels.with_number("partition", (*index).into()),
-                place: (topic.id, *index),
+                place: (image.source_of(topic).id, *index),
                 offset: *offset,
                 lag: None,
                 lag_ms: None,
@@ -87,7 +87,11 @@ impl Groups {
                 AssignedTopic::Name(name) => image.topics.by_name(name),
             };
             let Some(topic) = topic else { continue };
-            by_topic.entry(&topic.name).or_insert((topic.id, Vec::new())).1.push(*index);
+            by_topic
+                .entry(&topic.name)
+                .or_insert((image.source_of(topic).id, Vec::new()))
+                .1
+                .push(*index);
         }
         for (name, (id, partitions)) in by_topic {
             let labels = labels.with("topic", name);

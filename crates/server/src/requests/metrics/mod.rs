@@ -22,6 +22,7 @@ mod tier;
 pub(crate) mod topic_bytes;
 mod topics;
 mod traces;
+mod views;
 
 pub(crate) use endpoint::MetricsEndpoint;
 #[cfg(feature = "http")]

@@ -14,8 +14,8 @@ use super::families::{CLIENT_SERIES_REFUSED, SERIES_LEFT_OUT};
 use super::groups::Groups;
 use super::lag::Lags;
 use super::machine;
-use super::tier;
 use super::topics::Topics;
+use super::{tier, views};
 use crate::requests::broker::Broker;
 use crate::requests::console;
 
@@ -94,6 +94,7 @@ impl Pages {
         if let Some(tiered) = &broker.replicas.tier {
             tier::write(tiered, &image, settings.is_like_strimzi, &mut page);
         }
+        views::write(&broker.clients.views, &image, &mut page);
         let topics = Topics::collect(broker, &image, is_reporter);
         topics.write(broker, &mut page);
         if settings.is_like_strimzi {

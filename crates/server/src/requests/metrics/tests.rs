@@ -17,7 +17,7 @@ fn docs(path: &str) -> PathBuf {
 }
 
 fn own() -> Vec<Family> {
-    [families::ALL, tier::ALL].concat()
+    [families::ALL, tier::ALL, super::views::ALL].concat()
 }
 
 fn repeated() -> Vec<Family> {

@@ -1,6 +1,8 @@
 //! Tiered storage. Leaders report their partitions, so that sums over all brokers are right. A broker
 //! without tiered storage has none of these series.
 
+use std::sync::atomic::Ordering;
+
 use kalda_metadata::Image;
 use kalda_metrics::{Family, Labels, Page};
 
@@ -44,6 +46,18 @@ families! { ALL;
         "Attempts of a follower to start after the tiered records.";
     CONTINUATION_ERRORS: Counter "kalda_tier_follower_start_errors_total" ["topic"] "errors",
         "Those that have failed.";
+    UPLOADS: Counter "kalda_diskless_uploads_total" [] "objects",
+        "Objects with batches of diskless topics that this broker has written.";
+    UPLOAD_ERRORS: Counter "kalda_diskless_upload_errors_total" [] "errors",
+        "Uploads that have failed. Producers repeat their batches.";
+    UPLOADED: Counter "kalda_diskless_uploaded_bytes_total" [] "bytes",
+        "Size of the written objects.";
+    PIECES: Counter "kalda_diskless_fetches_total" [] "requests",
+        "Requests for parts of such objects.";
+    PIECE_BYTES: Counter "kalda_diskless_fetched_bytes_total" [] "bytes",
+        "Size of these parts.";
+    SWEPT: Counter "kalda_diskless_deletes_total" [] "objects",
+        "Objects without a reference that this broker has deleted.";
 }
 
 families! { COMPAT;
@@ -119,6 +133,17 @@ struct Topic {
 pub(super) fn write(tier: &Tier, image: &Image, is_like_strimzi: bool, page: &mut Page) {
     page.single(&UP, u64::from(tier.is_up()));
     page.single(&FAILING, tier.ledger.failed_copies());
+    let counts = &tier.diskless.counts;
+    for (family, count) in [
+        (&UPLOADS, &counts.uploads),
+        (&UPLOAD_ERRORS, &counts.upload_errors),
+        (&UPLOADED, &counts.uploaded_bytes),
+        (&PIECES, &counts.fetches),
+        (&PIECE_BYTES, &counts.fetched_bytes),
+        (&SWEPT, &counts.deletes),
+    ] {
+        page.single(family, count.load(Ordering::Relaxed));
+    }
     let usages: Vec<_> = tier.ledger.usages().into_iter().collect();
     let topics = usages.chunk_by(|(one, _), (next, _)| one.0 == next.0).filter_map(|partitions| {
         let topic = image.topics.by_id(partitions[0].0.0)?;

@@ -121,6 +121,11 @@ impl Log {
         self.compaction_of(start, after, now_ms).map(Some)
     }
 
+    /// The argument for [`Log::is_current`].
+    pub(in crate::log) fn life(&self) -> LogLife {
+        LogLife { is_gone: Arc::clone(&self.is_gone), generation: self.unsynced.generation() }
+    }
+
     /// Whether the log has not been truncated, deleted or opened again since the plan.
     #[must_use]
     pub fn is_current(&self, life: &LogLife) -> bool {
@@ -194,11 +199,13 @@ impl Log {
         });
         Ok(Compaction {
             home: self.home.clone(),
-            config: Arc::clone(&self.config),
-            life: LogLife {
-                is_gone: Arc::clone(&self.is_gone),
-                generation: self.unsynced.generation(),
+            config: match self.has_placeholders {
+                true => {
+                    Arc::new(LogConfig { segment_bytes: self.merged_bytes_max(), ..*self.config })
+                }
+                false => Arc::clone(&self.config),
             },
+            life: self.life(),
             start,
             end,
             sources,

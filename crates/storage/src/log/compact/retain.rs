@@ -64,6 +64,9 @@ impl Retention<'_> {
         if is_aborted || view.count() == 0 {
             return Ok(self.header_or_nothing(view));
         }
+        if kalda_records::placeholder::hides_keys(view) {
+            return Ok(Rest::Whole);
+        }
         let now_ms = self.compaction.now_ms;
         let horizon_ms = view.delete_horizon_ms();
         let keeps_tombstones = horizon_ms.is_none_or(|horizon_ms| now_ms.0 < horizon_ms);
@@ -138,6 +141,7 @@ impl Retention<'_> {
             append_time: view.header().append_time(),
             delete_horizon_ms,
         });
+        builder.set_placeholder(view.header().is_placeholder());
         each_record(view, &self.compaction.home, self.source, |record| {
             if dropped.binary_search(&record.offset.0).is_err() {
                 builder.append_record(record);

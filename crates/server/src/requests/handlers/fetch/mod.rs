@@ -3,11 +3,13 @@
 //! the replica state (KIP-903).
 //!
 //! Records are never decoded or copied into this process: the response has ranges of segment files.
+//! Only views with a filter and diskless topics need more.
 
 mod encode;
 mod plan;
 mod search;
 mod session;
+mod view;
 
 use std::sync::Arc;
 
@@ -113,9 +115,9 @@ pub(crate) async fn serve(
     let mut thread_us = 0;
     let begun_at = tokio::time::Instant::now();
     let mut deadline = begun_at + std::time::Duration::from_millis(wait_ms);
-    let fetched = loop {
+    let (mut fetched, views) = loop {
         let begun_us = cx.broker.node.clock.monotonic_us();
-        let Outcome { fetched, is_ready, missing_bytes, is_throttled, awaits_tier } =
+        let Outcome { fetched, is_ready, missing_bytes, is_throttled, awaits_tier, views } =
             read.once(&wanted);
         thread_us += cx.broker.node.clock.monotonic_us() - begun_us;
         // A session without changes waits for them. Without partitions there is nothing to wait
@@ -130,7 +132,7 @@ pub(crate) async fn serve(
             || tokio::time::Instant::now() >= deadline
             || cx.peer.is_closing()
         {
-            break fetched;
+            break (fetched, views);
         }
         if isolation == Isolation::LogEnd && session.has_changes(&fetched) {
             deadline = deadline.min(tokio::time::Instant::now() + HIGH_WATERMARK_DELAY);
@@ -153,9 +155,13 @@ pub(crate) async fn serve(
         drop(waiting);
         session.add_marked(&mut wanted);
         if cx.broker.node.is_stopping() {
-            break read.once(&wanted).fetched;
+            let last = read.once(&wanted);
+            break (last.fetched, last.views);
         }
     };
+    if !views.is_empty() {
+        thread_us += Box::pin(view::filter(&cx.broker, &mut fetched, views)).await;
+    }
     if is_replica {
         let bytes = Outcome::throttled_bytes(&fetched);
         cx.broker

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use kalda_metadata::Image;
+use kalda_metadata::{Image, TopicImage};
 use kalda_partitions::hosted::{
     FetchedRecords, HostedPartition, Isolation, ParkedFetch, ReadLimits, Reading, Who,
 };
 use kalda_protocol::ErrorCode;
 use kalda_security::Operation;
 
+use super::view::Filtered;
 use super::{Fetched, TopicRef, Wanted};
 use crate::cluster::security::Access;
 use crate::requests::broker::Broker;
@@ -38,6 +39,8 @@ pub(super) struct Outcome {
     pub(super) is_throttled: bool,
     /// Whether there are no records, and some are on their way from the tier.
     pub(super) awaits_tier: bool,
+    /// The results that must pass a filter before the client gets them.
+    pub(super) views: Filtered,
 }
 
 impl Outcome {
@@ -66,13 +69,15 @@ impl Read<'_> {
         let mut throttled_left = self.throttled_max_bytes();
         let mut is_throttled = false;
         let mut fetched = Vec::with_capacity(wanted.len());
+        let mut views = Filtered::new();
         for want in wanted {
             let limits = ReadLimits {
                 max_bytes: want.max_bytes.min(left),
                 at_least_one_batch: found_bytes == 0 && !self.is_paused,
                 throttled_max_bytes: throttled_left,
             };
-            let one = self.read_one(&reading, want, limits);
+            let on_filter = |view: &Arc<TopicImage>| views.push((fetched.len(), Arc::clone(view)));
+            let one = self.read_one(&reading, want, limits, on_filter);
             let len = one.records.len();
             found_bytes += len;
             left = left.saturating_sub(len);
@@ -89,7 +94,7 @@ impl Read<'_> {
         is_ready |= found_bytes >= self.min_bytes;
         let missing_bytes = self.min_bytes.saturating_sub(found_bytes);
         let awaits_tier = found_bytes == 0 && fetched.iter().any(|one| one.records.awaits_tier());
-        Outcome { fetched, is_ready, missing_bytes, is_throttled, awaits_tier }
+        Outcome { fetched, is_ready, missing_bytes, is_throttled, awaits_tier, views }
     }
 
     fn throttled_max_bytes(&self) -> Option<usize> {
@@ -102,9 +107,15 @@ impl Read<'_> {
         }
     }
 
-    fn read_one(&self, reading: &Reading<'_>, want: &Wanted, limits: ReadLimits) -> Fetched {
+    fn read_one(
+        &self,
+        reading: &Reading<'_>,
+        want: &Wanted,
+        limits: ReadLimits,
+        on_filter: impl FnOnce(&Arc<TopicImage>),
+    ) -> Fetched {
         let allowed = self.check(&want.topic, reading);
-        let find = |()| find(self.broker, reading.image, &want.topic, want.partition);
+        let find = |()| self.find(reading.image, want, on_filter);
         let mut hosted = None;
         let read = allowed.and_then(find).and_then(|partition| {
             // Before the read, so that no later change is missed.
@@ -145,7 +156,7 @@ impl Read<'_> {
     ) -> bool {
         let image = self.broker.node.image();
         for (want, seen) in wanted.iter().zip(seen) {
-            let Ok(partition) = find(self.broker, &image, &want.topic, want.partition) else {
+            let Ok(partition) = self.find(&image, want, |_| ()) else {
                 // The partition was deleted: the client must get the error now.
                 self.unpark(wanted, parked);
                 return false;
@@ -161,31 +172,34 @@ impl Read<'_> {
     pub(super) fn unpark(&self, wanted: &[Wanted], parked: &Arc<ParkedFetch>) {
         let image = self.broker.node.image();
         for want in wanted {
-            if let Ok(partition) = find(self.broker, &image, &want.topic, want.partition) {
+            if let Ok(partition) = self.find(&image, want, |_| ()) {
                 partition.unpark(parked);
             }
         }
     }
-}
 
-fn find(
-    broker: &Broker,
-    image: &Image,
-    topic: &TopicRef,
-    partition: i32,
-) -> Result<Arc<HostedPartition>, ErrorCode> {
-    let topic = match topic {
-        TopicRef::Name(name) => {
-            image.topics.by_name(name).ok_or(ErrorCode::UnknownTopicOrPartition)?
+    /// The replica to read. A consumer of a view reads its source, and a follower its empty log.
+    #[inline(always)]
+    fn find(
+        &self,
+        image: &Image,
+        want: &Wanted,
+        on_filter: impl FnOnce(&Arc<TopicImage>),
+    ) -> Result<Arc<HostedPartition>, ErrorCode> {
+        let mut topic = match &want.topic {
+            TopicRef::Name(name) => {
+                image.topics.by_name(name).ok_or(ErrorCode::UnknownTopicOrPartition)?
+            }
+            TopicRef::Id(id) => image.topics.by_id(*id).ok_or(ErrorCode::UnknownTopicId)?,
+        };
+        if topic.view.is_some() && matches!(self.who, Who::Consumer { .. }) {
+            if topic.filter().is_some() {
+                on_filter(topic);
+            }
+            topic = image.source_of(topic);
         }
-        TopicRef::Id(id) => image.topics.by_id(*id).ok_or(ErrorCode::UnknownTopicId)?,
-    };
-    if !topic.partitions.contains_key(&partition) {
-        return Err(ErrorCode::UnknownTopicOrPartition);
+        let hosted = self.broker.replicas.partitions.find(topic.id, want.partition);
+        let hosted = hosted.filter(|_| topic.partitions.contains_key(&want.partition));
+        hosted.ok_or_else(|| self.broker.node.why_not_hosted(topic, want.partition))
     }
-    broker
-        .replicas
-        .partitions
-        .find(topic.id, partition)
-        .ok_or_else(|| broker.node.why_not_hosted(topic, partition))
 }

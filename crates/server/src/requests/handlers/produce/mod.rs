@@ -52,6 +52,7 @@ const ADMIN_CLIENT: &str = "__admin_client";
 
 /// The message for a producer whose records would fill the disk.
 const NO_SPACE: &str = "The disk of the leader has too little free space.";
+const NO_STORE: &str = "The topic is diskless, and its leader has no object store.";
 
 /// Serves a request from a borrowed buffer. Writes the response to `out` if it is ready. It begins
 /// at `start`, with four bytes for the length and then the header. Returns `None` if the request
@@ -163,11 +164,19 @@ impl Wait {
                 }
             }
         }
-        for (slot, error) in self.pending.failures() {
-            let failed = self.positions.iter().filter(|(waiting, _)| *waiting == slot);
-            for (_, position) in failed {
-                admitted.on_error(error.code());
-                position.fail(&mut self.encoded, error);
+        for (slot, outcome) in self.pending.outcomes() {
+            let Ok(at) = self.positions.binary_search_by_key(&slot, |it| it.0) else { continue };
+            let position = self.positions[at].1;
+            match outcome {
+                Ok(it) => {
+                    let fields =
+                        [it.base_offset.0, it.log_append_time.unwrap_or(-1), it.log_start_offset.0];
+                    position.place(&mut self.encoded, admitted.version, fields);
+                }
+                Err(error) => {
+                    admitted.on_error(error.code());
+                    position.fail(&mut self.encoded, error);
+                }
             }
         }
         Ok(Some(EncodedResponse::from_encoded(self.encoded)))
@@ -285,7 +294,7 @@ impl Producing<'_> {
         partition: &ProducePartitionView<'_>,
         appending: &Appending<'_>,
     ) -> Result<PartitionProduceResponse, AppendRefused> {
-        let topic = known(self.admitted.version, image, topic)?;
+        let topic = written(image, known(self.admitted.version, image, topic)?)?;
         let is_internal = InternalTopic::named(&topic.name).is_some();
         if is_internal && self.admitted.caller.client_id.as_deref() != Some(ADMIN_CLIENT) {
             return Err(ErrorCode::InvalidTopicException.into());
@@ -304,6 +313,9 @@ impl Producing<'_> {
                 records: Vec::new(),
             });
         }
+        if hosted.is_gathering() {
+            return self.gather(&hosted, partition, appending);
+        }
         let appended = hosted.append(partition.records.unwrap_or_default(), appending)?;
         Ok(PartitionProduceResponse {
             index: partition.index,
@@ -313,6 +325,23 @@ impl Producing<'_> {
             log_start_offset: appended.log_start_offset.0,
             ..PartitionProduceResponse::default()
         })
+    }
+
+    /// Passes a batch on to the object store. The response gets its offsets later.
+    #[cold]
+    fn gather(
+        &self,
+        hosted: &Arc<HostedPartition>,
+        partition: &ProducePartitionView<'_>,
+        appending: &Appending<'_>,
+    ) -> Result<PartitionProduceResponse, AppendRefused> {
+        let Some(tier) = &self.broker.replicas.tier else {
+            let message = Some(NO_STORE.to_owned());
+            return Err(AppendRefused { message, ..ErrorCode::KafkaStorageError.into() });
+        };
+        let pause_ms = tier.gather(hosted, partition.records.unwrap_or_default(), appending)?;
+        self.peer.mute(pause_ms, self.broker.node.clock.monotonic_ms());
+        Ok(PartitionProduceResponse { index: partition.index, ..Default::default() })
     }
 
     fn refusal(
@@ -363,9 +392,24 @@ fn find(
     topic: &ProduceTopicView<'_>,
     index: i32,
 ) -> Result<Arc<HostedPartition>, ErrorCode> {
-    hosted(broker, known(version, image, topic)?, index)
+    let topic = written(image, known(version, image, topic)?).map_err(|refused| refused.error)?;
+    hosted(broker, topic, index)
 }
 
+/// The topic whose logs get the records for `topic`.
+#[inline(always)]
+fn written<'a>(
+    image: &'a Image,
+    topic: &'a Arc<TopicImage>,
+) -> Result<&'a Arc<TopicImage>, AppendRefused> {
+    let Some(view) = &topic.view else { return Ok(topic) };
+    image.topics.by_name(&view.source).filter(|_| view.filter.is_none()).ok_or_else(|| {
+        let message = Some(format!("The topic is a view that only shows {}.", view.source));
+        AppendRefused { message, ..ErrorCode::PolicyViolation.into() }
+    })
+}
+
+#[inline(always)]
 fn known<'a>(
     version: i16,
     image: &'a Image,
@@ -378,6 +422,7 @@ fn known<'a>(
     }
 }
 
+#[inline(always)]
 fn hosted(
     broker: &Broker,
     topic: &TopicImage,
@@ -389,7 +434,7 @@ fn hosted(
 
 fn leader(image: &Image, name: &str, id: Uuid, index: i32) -> LeaderIdAndEpoch {
     let topic = if id.is_zero() { image.topics.by_name(name) } else { image.topics.by_id(id) };
-    match topic.and_then(|topic| topic.partitions.get(&index)) {
+    match topic.and_then(|topic| image.source_of(topic).partitions.get(&index)) {
         Some(partition) => LeaderIdAndEpoch {
             leader_id: partition.leader.0,
             leader_epoch: partition.leader_epoch.0,

@@ -20,9 +20,8 @@ pub(super) fn are_checked(broker: &Broker, version: i16, request: &ProduceView<'
     let checks = &broker.clients.schema_checks;
     checks.has_topics() && {
         let image = broker.node.image();
-        request
-            .topics()
-            .any(|it| known(version, &image, &it).is_ok_and(|it| checks.of(&it.name).is_some()))
+        let is_checked = |topic| checks.of(&image.source_of(topic).name).is_some();
+        request.topics().any(|it| known(version, &image, &it).is_ok_and(is_checked))
     }
 }
 
@@ -33,11 +32,12 @@ pub(super) async fn refusals(cx: &RequestContext, request: &ProduceView<'_>) -> 
         for (data, slot) in topic.partitions().zip(&mut slots) {
             // What is unknown or forbidden now stays refused, or it could be appended without a check.
             let check = async {
-                let topic = known(cx.version, &image, &topic)?;
+                let named = known(cx.version, &image, &topic)?;
+                let topic = image.source_of(named);
                 let Some(checks) = cx.broker.clients.schema_checks.of(&topic.name) else {
                     return Ok(());
                 };
-                if !cx.access().shows(Operation::Write, ResourceKind::Topic, &topic.name) {
+                if !cx.access().shows(Operation::Write, ResourceKind::Topic, &named.name) {
                     return Err(kalda_protocol::ErrorCode::TopicAuthorizationFailed.into());
                 }
                 let partition = hosted(&cx.broker, topic, data.index)?;

@@ -134,9 +134,9 @@ pub(super) fn is_transactional(partition: &ProducePartitionView<'_>) -> bool {
 }
 
 /// The header of a transactional batch.
+#[inline(always)]
 fn transactional(partition: &ProducePartitionView<'_>) -> Option<BatchHeader> {
-    let header = BatchHeader::peek(partition.records?).ok()?;
-    header.is_transactional().then_some(header)
+    BatchHeader::peek_transactional(partition.records?)
 }
 
 fn client(version: i16) -> ClientTransactions {

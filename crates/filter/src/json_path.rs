@@ -4,7 +4,7 @@ use serde_json::Value;
 
 /// A parsed path.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct JsonPath(Vec<Step>);
+pub(crate) struct JsonPath(Vec<Step>);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Step {
@@ -18,7 +18,7 @@ impl JsonPath {
     ///
     /// # Errors
     /// A step is invalid.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let mut steps = Vec::new();
         let mut rest = text;
         while !rest.is_empty() {
@@ -46,7 +46,7 @@ impl JsonPath {
     }
 
     /// Whether a value at this path satisfies `test`.
-    pub(super) fn any(&self, value: &Value, test: &dyn Fn(&Value) -> bool) -> bool {
+    pub(crate) fn any(&self, value: &Value, test: &dyn Fn(&Value) -> bool) -> bool {
         any(&self.0, value, test)
     }
 }

@@ -12,7 +12,7 @@ struct Decimal {
 }
 
 /// Compares two texts if both are numbers, as JSON writes them.
-pub(super) fn compare(one: &str, other: &str) -> Option<Ordering> {
+pub(crate) fn compare(one: &str, other: &str) -> Option<Ordering> {
     let (one, other) = (Decimal::parse(one)?, Decimal::parse(other)?);
     Some(match (one.sign(), other.sign()) {
         (-1, -1) => other.size().cmp(&one.size()),

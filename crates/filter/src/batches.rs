@@ -1,0 +1,133 @@
+//! Applies a filter to the batches of a fetch. The result is what compaction could have left.
+
+use std::borrow::Cow;
+
+use kalda_records::compression::decompress;
+use kalda_records::{BatchBuilder, BatchOptions, BatchView, Compression, RecordIter, emptied};
+
+use crate::{Filter, Tombstones};
+
+/// After this many decompressed bytes, the rest is left for the next fetch.
+const PLAIN_BYTES_MAX: usize = 16 << 20;
+
+/// A batch is damaged, so its records can neither be shown nor skipped.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Undecodable;
+
+impl Filter {
+    /// The matching records and the markers of the first batches. If the last one has no match, its header
+    /// stays, and the consumer continues after it.
+    ///
+    /// # Errors
+    /// The first batch is damaged, or has more than `decompressed_max` bytes.
+    pub fn apply(
+        &self,
+        mut batches: &[u8],
+        tombstones: Tombstones,
+        decompressed_max: usize,
+    ) -> Result<Vec<u8>, Undecodable> {
+        let (mut shown, mut skipped, mut plain_bytes) = (Vec::new(), None, 0);
+        while !batches.is_empty() && plain_bytes < PLAIN_BYTES_MAX {
+            let before = shown.len();
+            let added = BatchView::new(batches).map_err(|_| Undecodable).and_then(|batch| {
+                Ok((batch, self.add(&batch, tombstones, decompressed_max, &mut shown)?))
+            });
+            let (batch, len) = match added {
+                Err(error) if before == 0 && skipped.is_none() => return Err(error),
+                Err(_) => break,
+                Ok(added) => added,
+            };
+            skipped = (shown.len() == before).then_some(batch);
+            plain_bytes += len;
+            batches = &batches[batch.size()..];
+        }
+        shown.extend(skipped.iter().flat_map(emptied));
+        Ok(shown)
+    }
+
+    /// Adds what is shown of a batch. Returns the size of its records.
+    fn add(
+        &self,
+        batch: &BatchView<'_>,
+        tombstones: Tombstones,
+        decompressed_max: usize,
+        shown: &mut Vec<u8>,
+    ) -> Result<usize, Undecodable> {
+        // A new checksum would hide the damage.
+        let codec = batch.compression().filter(|_| batch.is_intact()).ok_or(Undecodable)?;
+        if batch.is_control() {
+            shown.extend_from_slice(batch.bytes());
+            return Ok(0);
+        }
+        let payload: Cow<'_, [u8]> = match codec {
+            _ if batch.count() == 0 => return Ok(0),
+            Compression::None => batch.payload().into(),
+            _ => decompress(codec, batch.payload(), decompressed_max)
+                .map_err(|_| Undecodable)?
+                .into(),
+        };
+        let mut rest = BatchBuilder::new(BatchOptions::like(batch));
+        let mut next = batch.base_offset();
+        for record in RecordIter::new(&payload, &batch.header()) {
+            let record = record.ok().filter(|it| (next..batch.next_offset()).contains(&it.offset));
+            let record = record.ok_or(Undecodable)?;
+            next = record.offset.plus(1);
+            if self.matches(&record, tombstones) {
+                rest.append_record(&record);
+            }
+        }
+        if rest.count() == batch.count() {
+            shown.extend_from_slice(batch.bytes());
+        } else if rest.count() > 0 {
+            rest.set_last_offset_delta(batch.last_offset_delta());
+            shown.extend_from_slice(&rest.build().map_err(|_| Undecodable)?);
+        }
+        Ok(payload.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kalda_model::Offset;
+    use kalda_records::BatchIter;
+
+    use super::*;
+
+    fn batch(base: i64, compression: Compression, keys: &[&str]) -> Vec<u8> {
+        let options = BatchOptions { base_offset: Offset(base), compression, ..Default::default() };
+        let mut batch = BatchBuilder::new(options);
+        keys.iter().for_each(|key| batch.append(1, Some(key.as_bytes()), Some(b"v"), &[]));
+        batch.build().unwrap().to_vec()
+    }
+
+    fn apply(batches: &[Vec<u8>]) -> Result<Vec<(i64, i64, i32)>, Undecodable> {
+        let shown =
+            Filter::parse("key=a").unwrap().apply(&batches.concat(), Tombstones::Tested, 99)?;
+        let shown =
+            BatchIter::new(&shown).map(Result::unwrap).inspect(|it| assert!(it.is_intact()));
+        Ok(shown.map(|it| (it.base_offset().0, it.next_offset().0, it.count())).collect())
+    }
+
+    #[test]
+    fn batches_keep_their_offsets_and_the_last_one_its_header() {
+        let all = [
+            batch(0, Compression::None, &["b"]),
+            batch(1, Compression::Zstd, &["b", "a", "b"]),
+            batch(4, Compression::Gzip, &["a"]),
+            batch(5, Compression::None, &["b"]),
+            batch(6, Compression::Lz4, &["b", "b"]),
+        ];
+        assert_eq!(apply(&all), Ok(vec![(1, 4, 1), (4, 5, 1), (6, 8, 0)]));
+        assert_eq!(apply(&all[..3]), Ok(vec![(1, 4, 1), (4, 5, 1)]));
+    }
+
+    #[test]
+    fn what_cannot_be_tested_is_neither_shown_nor_skipped() {
+        let mut damaged = batch(1, Compression::None, &["a", "b"]);
+        *damaged.last_mut().unwrap() ^= 1;
+        for bad in [damaged, batch(1, Compression::Gzip, &["b"; 50])] {
+            assert_eq!(apply(std::slice::from_ref(&bad)), Err(Undecodable));
+            assert_eq!(apply(&[batch(0, Compression::None, &["b"]), bad]), Ok(vec![(0, 1, 0)]));
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Diskless topics: leaders upload batches of all their partitions as one object, and append placeholders.
+//!
+//! `kalda_tier::diskless` decides. The store is that of the tier.
+
+mod care;
+mod read;
+mod sweep;
+mod write;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use kalda_partitions::HostedPartition;
+use kalda_protocol::ErrorCode;
+use kalda_tier::diskless::{Keys, Pieces};
+use kalda_tier::{Layout, PartitionKey};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore};
+
+pub(super) use care::start as start_care;
+pub(super) use read::Restored;
+pub(crate) use sweep::report;
+
+use super::key_of;
+use crate::config::settings::TierSettings;
+use crate::node::Node;
+use crate::replicas::Replicas;
+
+/// The memory for pieces of objects.
+const CACHE_BYTES: u64 = 64 << 20;
+/// The number of pieces that are requested at a time. Most are small, so the store's latency decides.
+const READS: usize = 32;
+
+/// The state of the diskless topics on one broker. Each lock is held alone.
+#[derive(Debug)]
+pub(crate) struct Diskless {
+    keys: Keys,
+    queue: Mutex<write::Queue>,
+    /// Notified when the queue may be due earlier.
+    arrived: Notify,
+    pieces: Mutex<Pieces<ErrorCode>>,
+    reads: Semaphore,
+    /// Held by the task that counts placeholders.
+    counting: tokio::sync::Mutex<()>,
+    /// Why the last upload has failed.
+    upload_error: Mutex<Option<String>>,
+    /// Why the last conversion of a partition has failed.
+    conversion_errors: Mutex<BTreeMap<PartitionKey, String>>,
+    pub(crate) counts: Counts,
+}
+
+/// The requests since the start.
+#[derive(Debug, Default)]
+pub(crate) struct Counts {
+    pub(crate) uploads: AtomicU64,
+    pub(crate) upload_errors: AtomicU64,
+    pub(crate) uploaded_bytes: AtomicU64,
+    pub(crate) fetches: AtomicU64,
+    pub(crate) fetched_bytes: AtomicU64,
+    pub(crate) deletes: AtomicU64,
+}
+
+impl Diskless {
+    pub(super) fn new(node: &Node, settings: &TierSettings) -> Self {
+        let prefix = match &settings.layout {
+            Layout::Plugin(plugin) => &plugin.prefix[..],
+            Layout::Files => "",
+        };
+        Self {
+            keys: Keys::new(prefix, &node.cluster_id),
+            queue: Mutex::default(),
+            arrived: Notify::new(),
+            pieces: Mutex::new(Pieces::new(CACHE_BYTES)),
+            reads: Semaphore::new(READS),
+            counting: tokio::sync::Mutex::default(),
+            upload_error: Mutex::default(),
+            conversion_errors: Mutex::default(),
+            counts: Counts::default(),
+        }
+    }
+
+    /// Why the last upload or conversion for a partition has failed.
+    pub(crate) fn error_of(&self, hosted: &HostedPartition) -> Option<String> {
+        match hosted.is_diskless() {
+            true => self.upload_error.lock().clone(),
+            false => self.conversion_errors.lock().get(&key_of(hosted)).cloned(),
+        }
+    }
+}
+
+/// Uploads and deletes objects until the broker stops.
+pub(crate) async fn run(replicas: Arc<Replicas>) {
+    if let Some(tier) = &replicas.tier {
+        tokio::join!(biased; write::run(tier), sweep::run(&replicas, tier));
+    }
+}
