@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 import time
 
-from . import checks, compose, strimzi
+from . import checks, compose, cramped, strimzi
 from .broker import Broker
 from .cache import ROOM, Cache, Unprepared, contents, install
 from .check import Check, Failed, expect
@@ -52,6 +52,7 @@ def all_checks(scene):
     yield Check(f"testcontainers-rust {RUST}", "kafka::apache::Kafka", again(rust, scene, None))
     for name in compose.FILES:
         yield Check("compose file", name, compose.serves(scene.engine, scene.image, name))
+    yield from cramped.checks(scene.engine, scene.image)
     yield Check("strimzi 1.2", "a node with its Secrets, probes and agent", strimzi.serves(scene.engine, scene.image))
     yield Check("strimzi 1.2", "a controller", strimzi.controls(scene.engine, scene.image))
 
@@ -123,6 +124,7 @@ def arguments():
     parser = argparse.ArgumentParser(prog="conformance/images", description="Programs for Kafka's container images with those of Kalda.")
     parser.add_argument("--image", metavar="FILE", required=True, type=pathlib.Path, help="the archive of the image kalda-kafka, from `cargo xtask dist`")
     parser.add_argument("--only", metavar="REGEX", default="", help="run only checks whose line matches")
+    parser.add_argument("--figures", action="store_true", help="only measure the start and the idle memory")
     return parser.parse_args()
 
 
@@ -135,6 +137,8 @@ def main():
         try:
             engine = Engine(cache, directory)
             image = engine.load(options.image)
+            if options.figures:
+                return cramped.figures(engine, image)
             with engine.service() as variables:
                 selected = [check for check in all_checks(Scene(cache, engine, image, variables)) if re.search(options.only, check.line())]
                 report.run(selected, cache, Broker(None), directory, 2)

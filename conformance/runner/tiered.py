@@ -284,6 +284,7 @@ def arguments():
     parser.add_argument("--kalda", metavar="BINARY", required=True, help="the Kalda binary")
     parser.add_argument("--only", metavar="REGEX", default="", help="only clusters whose name matches")
     parser.add_argument("--megabytes", type=int, default=60, help="what three nodes write (default: 60)")
+    parser.add_argument("--outage-seconds", type=int, default=60, help="how long the store responds with 503 (default: 60)")
     parser.add_argument("--plugin", metavar="DIRECTORY", help="the jars of Aiven's plugin with its file system store, for two more clusters")
     parser.add_argument("--keep", action="store_true", help="keep the directories and print their paths")
     return parser.parse_args()
@@ -294,6 +295,11 @@ def clusters(options, cache, stack):
     kcat = cache.program("kcat")
     for name, server in object_stores.SERVERS.items():
         yield f"three nodes with {name}", lambda cluster, at: ThreeNodes(cluster, at, kcat, stack.enter_context(server(cache, at)), options.megabytes)
+
+    def outage(cluster, at):
+        from .outage import Outage
+        return Outage(cluster, at, kcat, stack.enter_context(object_stores.seaweedfs(cache, at)), stack, options.outage_seconds)
+    yield "an outage", outage
 
     def files(cluster, at):
         version = checks.KAFKA_TOOLS

@@ -118,6 +118,41 @@ fn aborted_transactions_are_listed_wherever_their_markers_are_17801() {
 }
 
 #[test]
+fn committed_records_need_no_later_segment_without_an_abort_16780() {
+    let store = Store::new();
+    let rig = Rig::start(&store.settings(&[]));
+    let mut client = rig.client();
+    client.create("t", 1, &TIERED);
+    let producer = Transactional::init(&mut client, "good", 60_000);
+    assert_eq!(producer.produce(&mut client, 12, "t", 0, "x").0, 0);
+    assert_eq!(producer.end(&mut client, 5, true).error_code, 0);
+    await_offset(&mut client, -1, 2);
+    fill(&mut client, 2..20);
+    until("the copies", || client.list_offset("t", 0, EARLIEST_LOCAL).offset > 15);
+    // A request for any object of a later segment would fail.
+    let is_first = |path: &std::path::Path| path.to_string_lossy().contains("/00000000000000000000-");
+    let later = store.objects("").into_iter().filter(|path| !is_first(path));
+    assert!(later.map(|path| std::fs::remove_file(path).unwrap()).count() > 15);
+    let mut request = fetch_request("t", 0, 0);
+    request.isolation_level = 1;
+    let fetched = only(client.call(12, &request));
+    assert_eq!(records(&fetched.records.unwrap())[0].value, b"x");
+}
+
+#[test]
+fn a_broker_stops_while_readers_wait_for_the_metadata_17766() {
+    let store = Store::new();
+    let mut rig = tiered(&store, &[]);
+    for _ in 0..10 {
+        rig = rig.restart();
+        let (mut fetcher, mut searcher) = (rig.client(), rig.client());
+        fetcher.send(12, &fetch_request("t", 0, 0)).unwrap();
+        searcher.send(9, &crate::client::list_offsets_request("t", 0, 1)).unwrap();
+    }
+    expect(&mut rig.client(), 0..20);
+}
+
+#[test]
 fn one_fetch_of_many_tiered_partitions_keeps_its_limit_19462_19763_19795() {
     let store = Store::new();
     let rig = Rig::start(&store.settings(&[]));
