@@ -13,6 +13,7 @@ mod varint;
 pub mod builder;
 pub mod compression;
 pub mod control;
+pub mod erase;
 pub mod placeholder;
 pub mod validate;
 

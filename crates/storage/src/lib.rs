@@ -37,6 +37,7 @@ pub use log::{
     Rewriting, Rewritten, Sealed, SegmentCopy, SegmentInfo, TornTail, Untiered, first_record_at,
     perform_all,
 };
+pub use log::{KeyAbsence, KeyIndexes, Keyless, SideFiles, Sweep};
 pub use log::{Replacement, Tally, TallyWork};
 pub use objects::{ObjectSet, Shelf};
 pub use producers::{CompletedTxn, ProducerEntry, Producers, RememberedBatch};

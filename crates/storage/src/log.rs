@@ -5,7 +5,7 @@
 //! removes the files. The log does not read a clock: the caller passes `now_ms`.
 //!
 //! Modules: `open`, `recovery` and `torn` (start), `append`, `read`, `lookup` (by time), `check`,
-//! `transactions`, `truncate`, `retention`, `compact`, `flush`, `indexes` (repair), `tier`,
+//! `transactions`, `truncate`, `retention`, `compact`, `flush`, `indexes` (repair), `keys`, `tier`,
 //! `placeholders`.
 
 use std::path::{Path, PathBuf};
@@ -28,6 +28,7 @@ mod check;
 mod compact;
 mod flush;
 mod indexes;
+mod keys;
 mod lookup;
 mod open;
 mod placeholders;
@@ -40,10 +41,11 @@ mod transactions;
 mod truncate;
 
 pub use append::Appended;
-pub use compact::Replacement;
 pub use compact::{CompactError, Compaction, LogLife, Pace, Rewriting, Rewritten};
+pub use compact::{Replacement, SideFiles, Sweep};
 pub(crate) use flush::BULK_LEN_MIN;
 pub use flush::{FlushWork, Flushed, perform_all};
+pub use keys::{KeyAbsence, KeyIndexes, Keyless};
 pub use lookup::{FoundTimestamp, first_record_at};
 pub use open::OpenOptions;
 pub(crate) use placeholders::Tallied;

@@ -20,6 +20,7 @@ use thiserror::Error;
 
 use crate::error::StorageError;
 
+mod erase;
 mod group;
 mod key_map;
 mod plan;
@@ -30,10 +31,13 @@ mod swap;
 mod transactions;
 mod write;
 
+pub use erase::{SideFiles, Sweep};
+pub(super) use key_map::{each_record, next_batch, open_scan};
+pub(super) use plan::Source;
 pub use plan::{Compaction, LogLife};
 pub use replace::Replacement;
 pub use rewrite::{Rewriting, Rewritten};
-pub(super) use swap::settle_swaps;
+pub(super) use swap::{remove as remove_file, settle_swaps};
 
 /// Called with the number of bytes that were read or written. It may block to limit the rate, or
 /// stop the compaction.
@@ -63,7 +67,7 @@ impl CompactError {
     }
 }
 
-fn keep_pace(pace: &mut Pace<'_>, bytes: usize) -> Result<(), CompactError> {
+pub(super) fn keep_pace(pace: &mut Pace<'_>, bytes: usize) -> Result<(), CompactError> {
     match pace(bytes as u64) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(()) => Err(CompactError::Stopped),

@@ -12,6 +12,7 @@ mod compact;
 mod compact_life;
 mod crash;
 mod flipped;
+mod keys;
 mod model;
 mod reading;
 mod retention;

@@ -113,14 +113,14 @@ fn map_segment(
 }
 
 /// Opens a segment to read all of it, without the lock.
-pub(super) fn open_scan<'a>(home: &'a Home, source: &Source) -> Result<Scan<'a>, StorageError> {
+pub(crate) fn open_scan<'a>(home: &'a Home, source: &Source) -> Result<Scan<'a>, StorageError> {
     let at = home.at(source.base, LOG);
     let file = home.disk.open(&at.path(), OpenMode::Read).map_err(|error| at.failed(error))?;
     Ok(Scan::new(home, source.base, file, 0, source.size))
 }
 
 /// The validated batch at the current position. `expected` is the offset after the last one.
-pub(super) fn next_batch<'s>(
+pub(crate) fn next_batch<'s>(
     scan: &'s mut Scan<'_>,
     home: &Home,
     source: &Source,
@@ -140,7 +140,7 @@ pub(super) fn next_batch<'s>(
 }
 
 /// Calls `show` for each record of a batch.
-pub(super) fn each_record(
+pub(crate) fn each_record(
     view: &BatchView<'_>,
     home: &Home,
     source: &Source,

@@ -16,11 +16,11 @@ use super::super::{Health, Log};
 
 /// The state of a segment when the plan was made.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Source {
-    pub(super) base: i64,
-    pub(super) size: u64,
-    /// The base offset of the next segment.
-    pub(super) end: i64,
+pub(crate) struct Source {
+    pub(crate) base: i64,
+    pub(crate) size: u64,
+    /// The base offset of the next segment, or the log end offset.
+    pub(crate) end: i64,
 }
 
 /// The last batches of a producer, which compaction must keep to preserve its state.
@@ -121,9 +121,15 @@ impl Log {
         self.compaction_of(start, after, now_ms).map(Some)
     }
 
-    /// The argument for [`Log::is_current`].
-    pub(in crate::log) fn life(&self) -> LogLife {
+    /// The present state of the log, for [`Log::is_current`].
+    #[must_use]
+    pub fn life(&self) -> LogLife {
         LogLife { is_gone: Arc::clone(&self.is_gone), generation: self.unsynced.generation() }
+    }
+
+    pub(crate) fn source(&self, index: usize) -> Source {
+        let end = self.segments.get(index + 1).map_or(self.log_end, |next| next.base);
+        Source { base: self.segments[index].base, size: self.segments[index].size, end }
     }
 
     /// Whether the log has not been truncated, deleted or opened again since the plan.
@@ -185,12 +191,7 @@ impl Log {
         after: usize,
         now_ms: WallMs,
     ) -> Result<Compaction, StorageError> {
-        let ends = self.segments[1..].iter().map(|next| next.base);
-        let sources: Vec<Source> = self.segments[..after]
-            .iter()
-            .zip(ends)
-            .map(|(segment, end)| Source { base: segment.base, size: segment.size, end })
-            .collect();
+        let sources = (0..after).map(|index| self.source(index)).collect();
         let end = self.segments[after].base;
         let first = self.segments[0].base;
         let producers = self.producers.iter().map(|(id, entry)| {

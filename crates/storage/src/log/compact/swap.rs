@@ -14,8 +14,8 @@ use kalda_model::WallMs;
 
 use crate::error::StorageError;
 use crate::names::{
-    CLEANED_SUFFIX, Home, INDEX, LOG, SNAPSHOT, SWAP_SUFFIX, TIME_INDEX, TXN_INDEX, file_name,
-    parse, with_suffix,
+    CLEANED_SUFFIX, Home, INDEX, KEYS, LOG, SNAPSHOT, SWAP_SUFFIX, TIME_INDEX, TXN_INDEX,
+    file_name, parse, with_suffix,
 };
 use crate::segment::Segment;
 use crate::walk::{Step, Walk};
@@ -83,6 +83,7 @@ impl Log {
         let after = first + rewritten.sources.len();
         for index in first..after {
             let old = self.segments[index].base;
+            self.delete_file(&home.path(old, KEYS), now_ms)?;
             for kind in KINDS {
                 self.delete_file(&home.path(old, kind), now_ms)?;
             }
@@ -137,6 +138,7 @@ fn complete(home: &Home, base: i64, names: &BTreeSet<String>) -> Result<(), Stor
     let last = last_offset(home, base)?.unwrap_or(base);
     let olds = names.iter().filter_map(|name| parse(name, LOG));
     for old in olds.filter(|old| (base..=last.max(base)).contains(old)) {
+        remove(home, &file_name(old, KEYS))?;
         for kind in KINDS {
             remove(home, &file_name(old, kind))?;
         }
@@ -164,7 +166,7 @@ fn last_offset(home: &Home, base: i64) -> Result<Option<i64>, StorageError> {
     Ok(last)
 }
 
-fn remove(home: &Home, name: &str) -> Result<(), StorageError> {
+pub(crate) fn remove(home: &Home, name: &str) -> Result<(), StorageError> {
     let path = home.dir.join(name);
     match home.disk.remove_file(&path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
