@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use kalda_metadata::client_metrics::read_patterns;
 use kalda_metadata::config::{
-    ConfigKey, ConfigType, MIN_INSYNC_REPLICAS, broker_key, check_group_bounds, client_metrics_key,
-    custom_key, group_key, is_store_key, listener_dynamic_key, topic_key,
+    ConfigKey, ConfigType, ERASE_ORDERS, MIN_INSYNC_REPLICAS, broker_key, check_group_bounds,
+    client_metrics_key, custom_key, group_key, is_store_key, listener_dynamic_key, topic_key,
 };
 use kalda_metadata::{ConfigResource, ResourceType, TopicImage};
 use kalda_model::BrokerId;
@@ -188,6 +188,7 @@ impl Controller<'_> {
                     return Err(Refusal::new(ErrorCode::InvalidRequest, text));
                 }
             };
+            let value = value.filter(|list| name != ERASE_ORDERS || !list.is_empty());
             self.validate(resource.kind, key, value.as_deref())?;
             if changes.insert(name.clone(), value).is_some() {
                 let text = "Error due to duplicate config keys".to_owned();
@@ -270,8 +271,8 @@ impl Controller<'_> {
         wanted: impl Iterator<Item = (&'a String, &'a Option<String>)>,
     ) -> Result<Changes, Refusal> {
         let now = self.image.configs.of(resource);
-        let mut changes: Changes =
-            now.into_iter().flat_map(|map| map.keys()).map(|name| (name.clone(), None)).collect();
+        let names = now.into_iter().flat_map(|map| map.keys()).filter(|it| *it != ERASE_ORDERS);
+        let mut changes: Changes = names.map(|name| (name.clone(), None)).collect();
         for (name, value) in wanted {
             let key = find_key(resource, name)?.ok_or_else(|| unknown(resource, name))?;
             let value = value.clone().ok_or_else(|| {
@@ -361,6 +362,11 @@ impl Controller<'_> {
         let Some(value) = value else { return Ok(()) };
         key.validate(value)
             .map_err(|invalid| Refusal::new(ErrorCode::InvalidConfig, invalid.to_string()))?;
+        // A metadata record has no room for more.
+        if key.name == ERASE_ORDERS && i16::try_from(value.len()).is_err() {
+            let text = "The topic has too many open erasures, or too many partitions for one.";
+            return Err(Refusal::new(ErrorCode::InvalidConfig, text));
+        }
         let mut entries = value.split(',').map(str::trim);
         if key.kind == ConfigType::List && !value.is_empty() && entries.any(str::is_empty) {
             let text = format!("Configuration '{}' values must not be empty.", key.name);

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_metadata::config::topic_key;
+use kalda_metadata::config::{ERASE_ORDERS, topic_key};
 use kalda_metadata::{ConfigResource, Image, PartitionRegistration, ResourceType, TopicImage};
 use kalda_model::{
     BrokerId, LeaderEpoch, PartitionEpoch, TopicId, topic_names_collide, validate_topic_name,
@@ -129,6 +129,10 @@ impl Controller<'_> {
                 let text = format!("Null value not supported for topic configs: {}", config.name);
                 return Err(Refusal::new(ErrorCode::InvalidConfig, text));
             };
+            // An erasure belongs to the topic for which it was ordered.
+            if config.name == ERASE_ORDERS {
+                continue;
+            }
             let key = topic_key(&config.name).ok_or_else(|| {
                 let text = format!("Unknown topic config name: {}", config.name);
                 Refusal::new(ErrorCode::InvalidConfig, text)

@@ -8,6 +8,7 @@ mod append;
 mod condition;
 mod damage;
 mod diskless;
+mod erase;
 mod fault;
 mod fetched;
 mod flush;
@@ -39,6 +40,7 @@ pub use append::{AppendRefused, Appending};
 pub use condition::AppendCondition;
 pub use damage::RepairStep;
 pub use diskless::Gathered;
+pub use erase::Erasure;
 pub use fetched::{FetchedRecords, Records};
 pub use follow::{Copied, FollowError, Followed, NextFetch, ToFetch};
 pub use import::Imported;
@@ -148,6 +150,7 @@ struct State {
     /// The number of reads from the tier that have ended.
     tier_reads: u32,
     damage: Damage,
+    erasures: Vec<Erasure>,
     /// Appends above the high watermark: end offset and size in bytes.
     unseen: VecDeque<(Offset, usize)>,
     /// When the oldest unflushed record was appended, in page-cache mode.
@@ -187,6 +190,7 @@ impl HostedPartition {
             verifications: Verifications::default(),
             tier_reads: 0,
             damage: Damage::default(),
+            erasures: Vec::new(),
             unseen: VecDeque::new(),
             unflushed_since_ms: None,
             is_flushing: false,

@@ -101,8 +101,9 @@ pub(crate) fn check(sources: &[Source]) -> Vec<String> {
         let quoted = format!("\"{name}\"");
         readers.iter().find(|source| product(&source.text).contains(&quoted))
     };
-    // DescribeConfigs lists this one only for topics that have it.
-    let unlisted = topic_key("retention.min.ms").copied();
+    // DescribeConfigs lists these only for topics that have them.
+    let unlisted =
+        ["key.index.enable", "retention.min.ms"].into_iter().filter_map(topic_key).copied();
     let own: Vec<ConfigKey> =
         topic_keys().iter().chain(group_keys()).copied().chain(unlisted).collect();
     for key in broker_keys().iter().chain(&own) {

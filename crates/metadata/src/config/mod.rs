@@ -27,6 +27,9 @@ pub fn topic_key(name: &str) -> Option<&'static ConfigKey> {
     find(topic_keys(), name).or_else(|| find(keys::internal_topic_keys(), name))
 }
 
+/// The topic setting with the erasures that are not complete. Only brokers change it.
+pub const ERASE_ORDERS: &str = "erase.orders";
+
 /// The broker setting `name`, including throttles and internal ones.
 #[must_use]
 pub fn broker_key(name: &str) -> Option<&'static ConfigKey> {

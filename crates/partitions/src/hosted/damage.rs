@@ -35,6 +35,10 @@ pub(super) struct Damage {
     oldest: usize,
     /// The damaged offsets, in ascending order.
     found: Vec<Range<Offset>>,
+    /// The offsets that wait for an erasure.
+    withheld: Vec<Range<Offset>>,
+    /// Both lists in one, by their first offsets. A fetch looks only at this one.
+    closed: Vec<Range<Offset>>,
     /// The log cannot be used: files are missing or not accessible, or a write could not be undone.
     is_unusable: bool,
     /// The log was truncated. Copying must wait until the recovery point on disk is lowered.
@@ -58,9 +62,26 @@ pub enum RepairStep {
 }
 
 impl Damage {
-    /// The first damaged offsets at or after `from`.
+    /// The first offsets at or after `from` that no reader may get.
     pub(super) fn at_or_after(&self, from: Offset) -> Option<&Range<Offset>> {
-        self.found.iter().find(|part| part.end > from)
+        self.closed.iter().find(|part| part.end > from)
+    }
+
+    /// Replaces the offsets that wait for an erasure.
+    pub(super) fn withhold(&mut self, offsets: Vec<Range<Offset>>) {
+        self.withheld = offsets;
+        self.close();
+    }
+
+    fn close(&mut self) {
+        self.closed = [&self.found[..], &self.withheld].concat();
+        self.closed.sort_unstable_by_key(|part| part.start);
+    }
+
+    /// Forgets all damage.
+    fn reset(&mut self) {
+        let withheld = std::mem::take(self).withheld;
+        self.withhold(withheld);
     }
 
     /// Adds damaged offsets. Returns whether they were unknown.
@@ -70,6 +91,7 @@ impl Damage {
         }
         self.found.push(part);
         self.found.sort_unstable_by_key(|part| part.start);
+        self.close();
         true
     }
 
@@ -77,6 +99,7 @@ impl Damage {
     /// leader's log. Returns the first damaged offset that is left.
     fn first_between(&mut self, log_start: Offset, log_end: Offset) -> Option<Offset> {
         self.found.retain(|part| part.end > log_start && part.start < log_end);
+        self.close();
         self.found.first().map(|part| part.start)
     }
 
@@ -122,7 +145,7 @@ impl HostedPartition {
     #[must_use]
     pub fn damage_at(&self, offset: Offset) -> Option<Range<Offset>> {
         let state = self.serving().ok()?;
-        state.damage.at_or_after(offset).filter(|part| part.start <= offset).cloned()
+        state.damage.found.iter().find(|part| part.contains(&offset)).cloned()
     }
 
     /// Notes that the records at `at` are damaged, and queues the repair.
@@ -187,7 +210,7 @@ impl HostedPartition {
         let (log_start, log_end) = (state.log.log_start_offset(), state.log.log_end_offset());
         let damaged = state.damage.first_between(log_start, log_end);
         if damaged.is_none() && !state.damage.is_unusable {
-            state.damage = Damage::default();
+            state.damage.reset();
             return RepairStep::Nothing;
         }
         if registration.directory_of(node) != DirectoryId::LOST_DIRECTORY {
@@ -230,9 +253,10 @@ impl HostedPartition {
 
 impl State {
     /// The error for a reader of damaged records. If there may be another leader, the client looks
-    /// for it.
+    /// for it. During an erasure it tries again, too.
     pub(super) fn damaged(&self) -> ErrorCode {
-        if self.has_others() { ErrorCode::KafkaStorageError } else { ErrorCode::CorruptMessage }
+        let may_pass = self.has_others() || !self.damage.withheld.is_empty();
+        if may_pass { ErrorCode::KafkaStorageError } else { ErrorCode::CorruptMessage }
     }
 
     fn has_others(&self) -> bool {
@@ -269,7 +293,8 @@ impl State {
     }
 
     fn on_cut(&mut self) {
-        self.damage = Damage { is_cut: true, ..Damage::default() };
+        self.damage.reset();
+        self.damage.is_cut = true;
         self.unseen.clear();
         self.on_change();
     }

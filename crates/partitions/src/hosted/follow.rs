@@ -134,7 +134,12 @@ impl HostedPartition {
         }
         let before = state.log.log_end_offset();
         let epoch = copied.asked.leader_epoch;
-        let appended = state.log.append_fetched(copied.records, epoch, copied.now_ms);
+        let appended = if state.erasures.is_empty() {
+            state.log.append_fetched(copied.records, epoch, copied.now_ms)
+        } else {
+            let records = state.without_erased(copied.records);
+            state.log.append_fetched(&records, epoch, copied.now_ms)
+        };
         // If the disk fills up between two segments, the log contains the first records.
         let end = state.log.log_end_offset();
         let has_grown = end > before;
