@@ -5,6 +5,7 @@
 //! reads a log directory. See `docs/decisions/0039-backups-are-clients.md`.
 
 mod cluster_state;
+pub mod erase;
 mod error;
 mod import;
 mod keep;

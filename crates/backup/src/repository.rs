@@ -1,7 +1,7 @@
 //! The objects of all backups of one cluster. `docs/backup.md` describes their layout.
 //!
 //! A backup exists when its manifest does. The manifest is written last, and only if its number is
-//! free. Packs are never changed.
+//! free. Only an erasure changes packs and manifests.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kalda_bucket::{Bucket, BucketError, Buckets, Location, Object};
 use kalda_client::Properties;
+use kalda_env::{OsRng, Rng as _};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +24,8 @@ use crate::{Error, Result, Summary};
 
 const FORMAT: u32 = 1;
 const DESCRIPTOR: &str = "kalda-backup.json";
+/// Its content changes during every erasure.
+const ERASURE: &str = "erasure";
 /// A manifest begins with its summary, padded to this size, so that a listing reads little.
 const HEAD_BYTES: usize = 512;
 
@@ -205,8 +208,7 @@ impl Repository {
 
     pub(crate) async fn save_progress(&self, manifest: &Manifest) -> Result<()> {
         let key = progress_key(manifest.summary.number);
-        let content = self.encode(&key, manifest)?;
-        self.patient().repeat(|| self.bucket.put(&key, content.clone())).await
+        self.put(&key, self.encode(&key, manifest)?).await
     }
 
     /// Makes a backup exist.
@@ -220,6 +222,32 @@ impl Repository {
             return refuse(format!("another process has written backup {number} in the meantime"));
         }
         Ok(())
+    }
+
+    pub(crate) async fn replace_manifest(&self, manifest: &Manifest) -> Result<()> {
+        let key = manifest_key(manifest.summary.number);
+        self.put(&key, self.encode(&key, manifest)?).await
+    }
+
+    /// Tells running backups that the pieces of earlier ones may move.
+    pub(crate) async fn note_erasure(&self) -> Result<()> {
+        self.put(ERASURE, OsRng.below(u64::MAX).to_string().into()).await
+    }
+
+    /// Something that differs after each step of an erasure.
+    pub(crate) async fn last_erasure(&self) -> Result<Bytes> {
+        match self.read(ERASURE).await {
+            Err(Error::Store(BucketError::Missing(_))) => Ok(Bytes::new()),
+            read => read,
+        }
+    }
+
+    pub(crate) async fn delete_progress(&self, number: u64) -> Result<()> {
+        self.delete(&progress_key(number)).await
+    }
+
+    pub(crate) async fn put(&self, key: &str, content: Bytes) -> Result<()> {
+        self.patient().repeat(|| self.bucket.put(key, content.clone())).await
     }
 
     /// Returns false if another object has this key.

@@ -214,7 +214,9 @@ impl Changes {
 /// Settings about the brokers and the stores of one cluster. The target has its own.
 fn is_of_cluster(name: &str) -> bool {
     name.ends_with(".throttled.replicas")
-        || ["mirror.", "remote.", "local.retention."].iter().any(|it| name.starts_with(it))
+        || ["erase.", "mirror.", "remote.", "local.retention."]
+            .iter()
+            .any(|it| name.starts_with(it))
 }
 
 /// The settings that the target must set, or remove.

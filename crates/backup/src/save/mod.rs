@@ -18,7 +18,7 @@ use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
 
 use crate::cluster_state::ClusterState;
-use crate::error::waiting_for;
+use crate::error::{refuse, waiting_for};
 use crate::leaders::{Leaders, Offsets};
 use crate::manifest::{Manifest, OFFSETS_TOPIC, Partition, Topic};
 use crate::patience::Patience;
@@ -60,6 +60,7 @@ pub async fn save(
 ) -> Result<Summary> {
     let cluster_id = admin.describe_cluster().await?.cluster_id.unwrap_or_default();
     repository.claim(&cluster_id).await?;
+    let last_erasure = repository.last_erasure().await?;
     let newest = repository.numbers().await?.pop();
     let number = newest.map_or(1, |newest| newest + 1);
     let base =
@@ -105,6 +106,10 @@ pub async fn save(
         new_bytes: new.map(|piece| piece.len).sum(),
         ..manifest.summary
     };
+    if repository.last_erasure().await? != last_erasure {
+        repository.delete_progress(number).await?;
+        return refuse("records were erased from these backups in the meantime; try again");
+    }
     repository.commit(&manifest).await?;
     Ok(manifest.summary)
 }

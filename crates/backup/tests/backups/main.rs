@@ -1,6 +1,7 @@
 //! Backups of a broker in this process, in a store in memory.
 #![allow(clippy::unwrap_used)]
 
+mod erasures;
 mod imports;
 mod interruptions;
 mod logs;

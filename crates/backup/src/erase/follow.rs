@@ -1,0 +1,259 @@
+//! The client of an erasure. It places the order, and asks every broker until no copy is left.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use kalda_client::{Admin, BrokerId, OffsetSpec, TopicPartition};
+use kalda_env::Rng;
+
+use super::{Bound, Kind, Order, Place, Query, Reply, SetAside, Target};
+use crate::error::{refuse, waiting_for};
+use crate::{Error, Result};
+
+/// The pause after a round in which a place was not done.
+const PAUSE: Duration = Duration::from_millis(200);
+/// Brokers are asked one after the other. The second round sees all that has happened before the end of
+/// the first, such as an upload of a deposed leader.
+const CLEAN_ROUNDS: u32 = 2;
+
+/// The records that a user wants to erase.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Wanted<'a> {
+    /// All with a key, in one partition or in all.
+    Key(&'a [u8], Option<i32>),
+    /// One record.
+    Record {
+        /// Its partition.
+        partition: i32,
+        /// Its offset.
+        offset: i64,
+    },
+}
+
+/// What the brokers have reported about an order.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// The topic.
+    pub topic: String,
+    /// The order.
+    pub order: Order,
+    /// The places of the last round, each with the broker that has reported it.
+    pub places: Vec<(i32, Place)>,
+    /// The most that a broker has reported as removed. It forgets some of it at a restart.
+    removed: BTreeMap<(Kind, Option<i32>, i32), Place>,
+    clean_rounds: u32,
+}
+
+/// The orders of a topic that are not closed. It fails unless every running broker can erase.
+///
+/// # Errors
+/// The topic does not exist, the client may not erase, or a broker cannot.
+pub async fn open_orders(admin: &Admin, topic: &str) -> Result<Vec<Order>> {
+    let mut texts = BTreeSet::new();
+    let mut outcome = Err(waiting_for("a broker"));
+    for broker in admin.nodes().await? {
+        match Query::List.ask(admin, broker.id, topic).await {
+            Ok(Reply::Orders(orders)) => {
+                texts.extend(orders);
+                outcome = Ok(());
+            }
+            Err(error) if !error.is_retriable() => return Err(error),
+            // It has just gone down. The erasure will wait for it.
+            _ => {}
+        }
+    }
+    outcome?;
+    let mut orders = Order::list(&Vec::from_iter(texts).join(","));
+    orders.sort_by_key(|order| order.time_ms);
+    Ok(orders)
+}
+
+/// An order for the records that are committed now. It changes nothing.
+///
+/// # Errors
+/// The partition or the offset does not exist, or a partition has no leader.
+pub async fn prepare(
+    admin: &Admin,
+    topic: &str,
+    wanted: Wanted<'_>,
+    rng: &dyn Rng,
+) -> Result<Order> {
+    let count = admin.partition_counts(&[topic.to_owned()]).await?.remove(topic);
+    let Some(count) = count else { return refuse(format!("there is no topic {topic}")) };
+    let only = match wanted {
+        Wanted::Key(_, partition) => partition,
+        Wanted::Record { partition, .. } => Some(partition),
+    };
+    if only.is_some_and(|only| !(0..count).contains(&only)) {
+        return refuse(format!("{topic} has the partitions 0 to {}", count - 1));
+    }
+    let partitions = only.map_or(0..count, |only| only..only + 1);
+    let latest = partitions.map(|index| (TopicPartition::new(topic, index), OffsetSpec::Latest));
+    let mut bounds = BTreeMap::new();
+    for (at, listed) in admin.list_offsets(&latest.collect()).await? {
+        let listed = listed.map_err(Error::about(&at))?;
+        let mut end = listed.offset.map_or(0, |offset| offset.0);
+        if let Wanted::Record { offset, .. } = wanted {
+            if !(0..end).contains(&offset) {
+                return refuse(format!("{at} has no offset {offset}: its next offset is {end}"));
+            }
+            end = offset + 1;
+        }
+        let epoch = Some(listed.leader_epoch.0).filter(|epoch| *epoch >= 0).unwrap_or(i32::MAX);
+        bounds.extend((end > 0).then_some((at.partition, Bound { end, epoch })));
+    }
+    let target = match wanted {
+        Wanted::Key(key, _) => Target::key(key, kalda_env::random_uuid_bytes(rng)),
+        Wanted::Record { .. } => Target::Offset,
+    };
+    let (id, by) = (rng.below(u64::MAX), String::new());
+    Ok(Order { id, time_ms: 0, by, target, bounds, set_aside: SetAside::Await })
+}
+
+/// Stores an order in the metadata, and returns it with its time and its author. A repetition changes
+/// nothing.
+///
+/// # Errors
+/// The cluster refuses, or does not respond. In the second case the order may be stored.
+pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
+    let Reply::Orders(texts) = ask_any(admin, topic, &Query::Place(order.to_string())).await?
+    else {
+        return refuse("the broker has not stored the order");
+    };
+    let stored = texts.iter().filter_map(|text| Order::parse(text)).find(|it| it.id == order.id);
+    stored.ok_or_else(|| waiting_for("the order in the metadata"))
+}
+
+/// Removes an order from the metadata. Copies that are not erased yet stay.
+///
+/// # Errors
+/// The cluster refuses, or does not respond.
+pub async fn close(admin: &Admin, topic: &str, id: u64) -> Result<()> {
+    ask_any(admin, topic, &Query::Close(id)).await.map(drop)
+}
+
+async fn ask_any(admin: &Admin, topic: &str, query: &Query) -> Result<Reply> {
+    let mut reply = Err(waiting_for("a broker"));
+    for broker in admin.nodes().await? {
+        reply = query.ask(admin, broker.id, topic).await;
+        if !reply.as_ref().is_err_and(Error::is_retriable) {
+            break;
+        }
+    }
+    reply
+}
+
+impl Report {
+    /// The report before the first round.
+    #[must_use]
+    pub fn new(topic: &str, order: Order) -> Self {
+        let (topic, removed) = (topic.to_owned(), BTreeMap::new());
+        Self { topic, order, places: Vec::new(), removed, clean_rounds: 0 }
+    }
+
+    /// Whether the last copy is gone.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        self.clean_rounds >= CLEAN_ROUNDS && self.open().next().is_none()
+    }
+
+    /// The places that are not done.
+    pub fn open(&self) -> impl Iterator<Item = &(i32, Place)> {
+        self.places.iter().filter(|(_, place)| place.done_ms.is_none())
+    }
+
+    /// Asks every registered broker once, also those without a replica.
+    ///
+    /// # Errors
+    /// A broker refuses. One that does not respond is a place that is not done.
+    pub async fn ask_all(&mut self, admin: &Admin) -> Result<()> {
+        let are_backups_due = self.clean_rounds >= CLEAN_ROUNDS;
+        if self.open().any(|(_, place)| place.kind != Kind::Backups) || are_backups_due {
+            tokio::time::sleep(PAUSE).await;
+        }
+        let query = Query::Status { id: self.order.id, are_backups_due };
+        let mut places = Vec::new();
+        // The first request gives the client the addresses of brokers that have returned.
+        let brokers = async { admin.nodes().await.and(admin.endpoints(true).await) };
+        match brokers.await.map_err(Error::from) {
+            Err(error) if !error.is_retriable() => return Err(error),
+            Err(error) => places.push((-1, Place::obstacle(error.to_string()))),
+            Ok(brokers) => {
+                for broker in brokers.nodes {
+                    let id = broker.node.id;
+                    let own = match broker.is_fenced {
+                        true => vec![Place::obstacle("it is down; start it, or unregister it")],
+                        false => self.ask(admin, id, &query).await?,
+                    };
+                    places.extend(own.into_iter().map(|place| (id.0, place)));
+                }
+            }
+        }
+        self.on_round(places);
+        Ok(())
+    }
+
+    async fn ask(&self, admin: &Admin, broker: BrokerId, query: &Query) -> Result<Vec<Place>> {
+        match query.ask(admin, broker, &self.topic).await {
+            Ok(Reply::Places(places)) => Ok(places),
+            Err(error) if !error.is_retriable() => Err(error),
+            _ => Ok(vec![Place::obstacle("it does not respond")]),
+        }
+    }
+
+    fn on_round(&mut self, mut places: Vec<(i32, Place)>) {
+        let of = |is: fn(&Place) -> bool| -> BTreeSet<i32> {
+            places.iter().filter(|(_, it)| is(it)).filter_map(|(_, it)| it.partition).collect()
+        };
+        let (tiered, led) = (of(|it| it.is_tiered), of(|it| it.kind == Kind::Tier));
+        let hosted = of(|it| it.kind == Kind::Replica);
+        let is_known = |partition: &&i32| {
+            hosted.contains(partition) && (led.contains(partition) || !tiered.contains(partition))
+        };
+        let unknown = self.order.bounds.keys().filter(|partition| !is_known(partition));
+        places.extend(
+            unknown.map(|it| (-1, Place::obstacle(format!("partition {it} has no leader")))),
+        );
+        for (broker, place) in &mut places {
+            let by = if place.kind == Kind::Replica { *broker } else { -1 };
+            let most = self.removed.entry((place.kind, place.partition, by)).or_default();
+            if place.count >= most.count {
+                most.clone_from(place);
+            }
+            (place.count, place.offsets) = (most.count, most.offsets.clone());
+        }
+        places.sort_by_key(|(broker, place)| (place.kind, place.partition, *broker));
+        self.places = places;
+        let is_clean = self.open().all(|(_, place)| place.kind == Kind::Backups);
+        self.clean_rounds = if is_clean { self.clean_rounds + 1 } else { 0 };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn done(kind: Kind, count: u64) -> (i32, Place) {
+        let (partition, is_tiered) = (Some(0), kind == Kind::Replica);
+        (1, Place { kind, partition, is_tiered, count, done_ms: Some(1), ..Place::default() })
+    }
+
+    #[test]
+    fn it_takes_two_clean_rounds_with_a_leader_of_the_tier() {
+        let mut report = Report::new("t", Order::parse("1:7:0::await:offset:0/1/0;").unwrap());
+        let (replica, tier) = (|| done(Kind::Replica, 1), |count| done(Kind::Tier, count));
+        let rounds = [
+            (vec![], false),
+            (vec![], false),
+            (vec![replica(), tier(1)], false),
+            (vec![replica()], false),
+            (vec![replica(), tier(0)], false),
+            (vec![replica(), tier(0)], true),
+        ];
+        for (number, (places, is_complete)) in rounds.into_iter().enumerate() {
+            report.on_round(places);
+            assert_eq!(report.is_complete(), is_complete, "round {number}");
+        }
+        assert_eq!(report.places, [replica(), tier(1)]);
+    }
+}

@@ -1,0 +1,231 @@
+//! An order to erase records. It is an item of the topic setting `erase.orders`, and never has the key.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use kalda_model::{LeaderEpoch, Offset};
+use kalda_records::RecordView;
+use kalda_records::erase::{Selection, key_hash};
+use ring::digest::{Context, SHA256};
+
+/// The first field of the text. A broker ignores an order of another version.
+const VERSION: &str = "1";
+
+/// An erasure in one topic.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Order {
+    /// A random number.
+    pub id: u64,
+    /// When a broker accepted it, in milliseconds since 1970.
+    pub time_ms: i64,
+    /// The principal of the client, as that broker knew it.
+    pub by: String,
+    /// The records.
+    pub target: Target,
+    /// The partitions, and where their logs ended.
+    pub bounds: BTreeMap<i32, Bound>,
+    /// What happens to files that a broker has set aside.
+    pub set_aside: SetAside,
+}
+
+/// The records to erase.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Target {
+    /// All with one key.
+    Key {
+        /// Its [`key_hash`], with which indexes rule out segments.
+        hash: u32,
+        /// Random bytes.
+        salt: [u8; 16],
+        /// The SHA-256 of the salt and the key.
+        digest: [u8; 32],
+    },
+    /// The last one below the bound.
+    Offset,
+}
+
+/// Later records are not part of an order.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Bound {
+    /// The offset after the last record.
+    pub end: i64,
+    /// The leader epoch. After an unclean election, later epochs use the same offsets for other records.
+    pub epoch: i32,
+}
+
+/// Damaged records and stray replicas cannot be rewritten.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SetAside {
+    /// The erasure waits until the operator has removed them.
+    Await,
+    /// The broker removes them, with all their records.
+    Remove,
+}
+
+#[derive(Debug)]
+struct Selected(Target, Bound);
+
+impl Target {
+    /// The records with `key`.
+    #[must_use]
+    pub fn key(key: &[u8], salt: [u8; 16]) -> Self {
+        Self::Key { hash: key_hash(key), salt, digest: digest_of(&salt, key) }
+    }
+}
+
+impl Order {
+    /// The orders in the value of the setting. Of those with one id, the first counts.
+    #[must_use]
+    pub fn list(setting: &str) -> Vec<Self> {
+        let mut orders: Vec<Self> = Vec::new();
+        for order in setting.split(',').filter_map(Self::parse) {
+            if orders.iter().all(|other| other.id != order.id) {
+                orders.push(order);
+            }
+        }
+        orders
+    }
+
+    /// Reads what [`fmt::Display`] has written.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let fields: Vec<&str> = text.trim().split(':').collect();
+        let [VERSION, id, time_ms, by, set_aside, target, bounds] = fields[..] else { return None };
+        let bound = |text: &str| {
+            let [partition, end, epoch] = text.split('/').collect::<Vec<_>>()[..] else {
+                return None;
+            };
+            let end = end.parse().ok().filter(|end| *end > 0)?;
+            Some((partition.parse().ok()?, Bound { end, epoch: epoch.parse().ok()? }))
+        };
+        Some(Self {
+            id: u64::from_str_radix(id, 16).ok()?,
+            time_ms: time_ms.parse().ok()?,
+            by: String::from_utf8(BASE64.decode(by).ok()?).ok()?,
+            set_aside: match set_aside {
+                "await" => SetAside::Await,
+                "remove" => SetAside::Remove,
+                _ => return None,
+            },
+            target: match target.split('.').collect::<Vec<_>>()[..] {
+                ["offset"] => Target::Offset,
+                ["key", hash, salt, digest] => Target::Key {
+                    hash: u32::from_str_radix(hash, 16).ok()?,
+                    salt: BASE64.decode(salt).ok()?.try_into().ok()?,
+                    digest: BASE64.decode(digest).ok()?.try_into().ok()?,
+                },
+                _ => return None,
+            },
+            bounds: bounds.split_terminator(';').map(bound).collect::<Option<_>>()?,
+        })
+    }
+
+    /// The records of one partition, unless the order has none there.
+    #[must_use]
+    pub fn selection(&self, partition: i32) -> Option<Arc<dyn Selection>> {
+        Some(Arc::new(Selected(self.target, *self.bounds.get(&partition)?)))
+    }
+}
+
+impl fmt::Display for Order {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let set_aside = if self.set_aside == SetAside::Remove { "remove" } else { "await" };
+        let by = BASE64.encode(&self.by);
+        write!(to, "{VERSION}:{:016x}:{}:{by}:{set_aside}:", self.id, self.time_ms)?;
+        match self.target {
+            Target::Offset => write!(to, "offset:")?,
+            Target::Key { hash, salt, digest } => {
+                write!(to, "key.{hash:08x}.{}.{}:", BASE64.encode(salt), BASE64.encode(digest))?;
+            }
+        }
+        let mut bounds = self.bounds.iter();
+        bounds.try_for_each(|(partition, it)| write!(to, "{partition}/{}/{};", it.end, it.epoch))
+    }
+}
+
+impl Selection for Selected {
+    fn offsets(&self) -> Range<Offset> {
+        let Self(target, Bound { end, .. }) = self;
+        Offset(if *target == Target::Offset { end - 1 } else { 0 })..Offset(*end)
+    }
+
+    fn key_hash(&self) -> Option<u32> {
+        match self.0 {
+            Target::Key { hash, .. } => Some(hash),
+            Target::Offset => None,
+        }
+    }
+
+    fn has(&self, epoch: LeaderEpoch, record: &RecordView<'_>) -> bool {
+        let is_meant = match &self.0 {
+            Target::Offset => true,
+            Target::Key { hash, salt, digest } => record
+                .key
+                .is_some_and(|key| key_hash(key) == *hash && digest_of(salt, key) == *digest),
+        };
+        is_meant && epoch.0 <= self.1.epoch
+    }
+}
+
+fn digest_of(salt: &[u8], key: &[u8]) -> [u8; 32] {
+    let mut context = Context::new(&SHA256);
+    context.update(salt);
+    context.update(key);
+    context.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")
+}
+
+#[cfg(test)]
+mod tests {
+    use kalda_records::erase::{Erased, from_batches};
+    use kalda_records::{BatchBuilder, BatchOptions};
+
+    use super::*;
+
+    fn order(target: Target) -> Order {
+        Order {
+            id: 7,
+            time_ms: 1_000,
+            by: "User:CN=anna,O=a:b".to_owned(),
+            target,
+            bounds: [(0, Bound { end: 3, epoch: 5 }), (9, Bound { end: 1, epoch: 0 })].into(),
+            set_aside: SetAside::Await,
+        }
+    }
+
+    /// The offsets that an order erases from a batch with the keys a, b, a, a.
+    fn erased(order: &Order, epoch: i32) -> Vec<i64> {
+        let leader_epoch = LeaderEpoch(epoch);
+        let mut batch = BatchBuilder::new(BatchOptions { leader_epoch, ..Default::default() });
+        [b"a", b"b", b"a", b"a"].iter().for_each(|key| batch.append(0, Some(*key), None, &[]));
+        let mut erased = Erased::default();
+        from_batches(&batch.build().unwrap(), &*order.selection(0).unwrap(), &mut erased).unwrap();
+        erased.offsets
+    }
+
+    #[test]
+    fn the_text_is_one_item_of_a_list_and_lacks_the_key() {
+        for order in [order(Target::Offset), order(Target::key(b"secret", [1; 16]))] {
+            let text = order.to_string();
+            assert!(!text.contains([',', ' ']) && !text.contains("secret"), "{text}");
+            assert_eq!(Order::list(&format!("2:later,{text},{text}")), [order]);
+            assert_eq!(Order::parse(&text.replace("0/3/5", "0/-3/5")), None);
+        }
+    }
+
+    #[test]
+    fn later_offsets_and_epochs_are_not_selected() {
+        let of_key = order(Target::key(b"a", [1; 16]));
+        assert_eq!((erased(&of_key, 5), erased(&of_key, 6)), (vec![0, 2], vec![]));
+        assert_eq!(erased(&order(Target::Offset), 4), [2]);
+    }
+
+    #[test]
+    fn a_key_with_the_same_short_hash_stays() {
+        let (salt, digest) = ([1; 16], digest_of(&[1; 16], b"other"));
+        assert_eq!(erased(&order(Target::Key { hash: key_hash(b"a"), salt, digest }), 0), [0; 0]);
+    }
+}

@@ -1,0 +1,118 @@
+//! The queries of an erasure, as JSON in the tagged fields of DescribeCluster. Apache Kafka and earlier
+//! releases return nothing.
+
+use std::time::Duration;
+
+use kalda_client::{Admin, BrokerId};
+use serde::{Deserialize, Serialize};
+
+use crate::error::{refuse, waiting_for};
+use crate::{Error, Result};
+
+/// All queries begin with this.
+pub const PREFIX: &str = "erase ";
+/// The longest wait for the response of one broker.
+const RESPONSE_MAX: Duration = Duration::from_secs(10);
+
+/// A query about one topic.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Query {
+    /// Returns [`Reply::Orders`].
+    List,
+    /// Stores the order with this text, with the time and the client's principal. Returns
+    /// [`Reply::Orders`].
+    Place(String),
+    /// Returns [`Reply::Places`].
+    Status {
+        /// The order.
+        id: u64,
+        /// Whether all copies but the backups are gone, so that no backup can get the records again.
+        are_backups_due: bool,
+    },
+    /// Removes the order with this id. Returns [`Reply::Orders`].
+    Close(u64),
+}
+
+/// The response of a broker.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Reply {
+    /// The texts of the open orders.
+    Orders(Vec<String>),
+    /// The places for which this broker is responsible.
+    Places(Vec<Place>),
+    /// Why the query cannot be done.
+    Refused(String),
+}
+
+/// A kind of place with copies of records.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+pub enum Kind {
+    /// The log of a partition on a broker.
+    Replica,
+    /// The objects of a tiered partition. Its leader reports them.
+    Tier,
+    /// The scheduled backups.
+    Backups,
+    /// Anything else on a broker. It is reported only while the erasure waits for it.
+    #[default]
+    Broker,
+}
+
+/// The state of an erasure in one place.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Place {
+    /// Its kind.
+    pub kind: Kind,
+    /// The partition of a replica or a tier.
+    pub partition: Option<i32>,
+    /// Whether a replica's partition may have objects in the tier.
+    pub is_tiered: bool,
+    /// The number of removed records.
+    pub count: u64,
+    /// The first of their offsets.
+    pub offsets: Vec<i64>,
+    /// When the last of them was gone, in milliseconds since 1970.
+    pub done_ms: Option<i64>,
+    /// What is left to do, until then.
+    pub waits_for: String,
+}
+
+impl Place {
+    /// Something on a broker that keeps the erasure from its end.
+    #[must_use]
+    pub fn obstacle(waits_for: impl Into<String>) -> Self {
+        Self { waits_for: waits_for.into(), ..Self::default() }
+    }
+}
+
+/// The name of the topic resource on which `Delete` allows an erasure in `topic`. No topic can have this
+/// name, and no prefix of a topic's name matches it.
+#[must_use]
+pub fn acl_resource(topic: &str) -> String {
+    format!("@erase:{topic}")
+}
+
+impl Query {
+    /// Reads what follows the [`PREFIX`]: the topic and the query.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<(String, Self)> {
+        serde_json::from_str(text).ok()
+    }
+
+    pub(super) async fn ask(&self, admin: &Admin, broker: BrokerId, topic: &str) -> Result<Reply> {
+        let json = serde_json::to_string(&(topic, self)).expect("it has no map");
+        let query = format!("{PREFIX}{json}");
+        let asked = tokio::time::timeout(RESPONSE_MAX, admin.query_kalda(broker, &query)).await;
+        let text = match asked.map_err(|_| waiting_for(format!("broker {broker}")))? {
+            Err(kalda_client::Error::UnsupportedApi { .. }) => String::new(),
+            text => text.map_err(Error::about(topic))?,
+        };
+        match serde_json::from_str(&text) {
+            Ok(Reply::Refused(why)) => refuse(why),
+            Ok(reply) => Ok(reply),
+            Err(_) => refuse(format!(
+                "broker {broker} cannot erase records: it runs Apache Kafka or an earlier release of Kalda"
+            )),
+        }
+    }
+}
