@@ -25,7 +25,7 @@ async function main() {
     page.on("pageerror", (error) => problems.push(String(error)));
     page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
     await firstPage(page);
-    for (const step of [topics, records, schemas, live, produce, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone]) {
+    for (const step of [topics, records, schemas, live, produce, resend, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone]) {
       try {
         await step(page);
       } catch (error) {
@@ -200,6 +200,24 @@ async function produce(page) {
   await text(page, "12.50");
 }
 
+async function resend(page) {
+  await open(page, "/topics/orders");
+  await page.getByLabel("Exact key").fill("customer-3");
+  await page.getByLabel("Exact key").press("Enter");
+  await page.getByText(/^11 records$/).waitFor();
+  await page.locator(".records li").first().getByRole("button").first().click();
+  await page.getByRole("button", { name: "Send again" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("To topic").fill("clicks.eu");
+  await dialog.getByLabel("Value").fill("<i>repaired</i>");
+  await dialog.getByRole("button", { name: "Send" }).click();
+  await dialog.getByText("Written to partition").waitFor();
+  await picture(page, "resend");
+  await open(page, "/topics/clicks.eu?key=customer-3&open=1");
+  await page.locator(".detail pre", { hasText: "<i>repaired</i>" }).waitFor();
+  await page.locator(".detail dd", { hasText: /^orders:\d+:\d+$/ }).waitFor();
+}
+
 async function partitions(page) {
   await open(page, "/topics/orders?tab=partitions");
   await text(page, "Next offset");
@@ -287,7 +305,7 @@ async function keyboard(page) {
 async function phone(page) {
   await page.setViewportSize({ width: 390, height: 800 });
   const places = ["/", "/topics", "/topics/orders?from=oldest", "/topics/orders?from=offset&at=7", "/topics/orders?from=time&at=1"];
-  places.push("/topics/orders?tab=partitions", "/topics/orders?tab=settings", "/groups", "/groups/billing", "/settings", "/transactions", "/moves", "/clients");
+  places.push("/topics/orders?key=customer-3", "/topics/orders?tab=partitions", "/topics/orders?tab=settings", "/groups", "/groups/billing", "/settings", "/transactions", "/moves", "/clients");
   for (const place of places) {
     await open(page, place);
     // The command is what it claims to be.

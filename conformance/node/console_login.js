@@ -24,6 +24,9 @@ async function main() {
     await page.getByText("first order").waitFor();
     // The console is read-only, unless the operator allows changes.
     assert.equal(await page.getByRole("button", { name: "Produce a record" }).count(), 0);
+    await page.locator(".records li").first().getByRole("button").first().click();
+    await page.locator(".detail").waitFor();
+    assert.equal(await page.getByRole("button", { name: /Send (all )?again/ }).count(), 0);
     const sent = await page.request.post(url + "/api/topics/orders.eu/records", { data: { value: "x" } });
     assert.equal(sent.status(), 403);
     await page.goto(url + "/topics/secret");

@@ -7,11 +7,13 @@
 mod api;
 mod assets;
 mod body;
+pub mod find;
 pub mod group_offsets;
 mod guard;
 mod history;
 mod records;
 mod remote;
+pub mod resend;
 pub mod schemas;
 mod sessions;
 pub mod users;

@@ -7,6 +7,7 @@ mod failure;
 mod groups;
 mod parameters;
 mod produce;
+mod resend;
 mod reset;
 mod schemas;
 mod session;
@@ -105,6 +106,7 @@ where
         (Method::GET, ["topics", topic]) => topics::describe(&call, topic).await,
         (Method::GET, ["topics", topic, "records"]) => return records::respond(&call, topic).await,
         (Method::POST, ["topics", topic, "records"]) => produce::send(&call, topic).await,
+        (Method::POST, ["topics", topic, "resend"]) => resend::send(&call, topic).await,
         (Method::POST, ["topics"]) => topic_changes::create(&call).await,
         (Method::POST, ["topics", topic, "settings"]) => topic_changes::set(&call, topic).await,
         (Method::POST, ["topics", topic, "partitions"]) => topic_changes::grow(&call, topic).await,

@@ -15,7 +15,7 @@ const CONSUMER: &[(&str, &str)] = &[
 ];
 
 /// Which records a user wants to see.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct RecordFilter {
     query: Query,
     /// The same as text, for the leaders.

@@ -48,6 +48,8 @@ struct Search {
     partition: Option<i32>,
     start: Start,
     query: RecordFilter,
+    /// The whole key, which the indexes of the leaders know.
+    key: Option<String>,
     /// The maximum number of records to show.
     limit: usize,
     part: Part,
@@ -57,11 +59,15 @@ struct Search {
 impl Search {
     /// A consumer that gets only batches in which a record may match.
     fn consumer(&self, account: &Account) -> Result<Consumer, Error> {
-        self.query.with_settings(|settings| account.consumer(settings))
+        let own = if self.key.is_some() { &crate::find::CONSUMER[..2] } else { &[] };
+        self.query.with_settings(|settings| account.consumer(&[settings, own].concat()))
     }
 
     /// Removes the records that do not match.
     async fn retain(&self, records: &mut Vec<ConsumedRecord>) {
+        if let Some(key) = &self.key {
+            records.retain(|record| record.key.as_deref() == Some(key.as_bytes()));
+        }
         self.query.retain(records, &self.schemas).await;
     }
 }
@@ -98,6 +104,7 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
         partition: parameters.parsed("partition")?,
         start,
         query: RecordFilter::parse(query).map_err(Failure::input)?,
+        key: parameters.text("key").map(str::to_owned),
         limit: if is_whole { 1 } else { limit },
         part: if is_whole { Part::Whole } else { Part::Beginning },
         schemas: call.console.schemas.or_of_cluster(&call.account.client),

@@ -11,6 +11,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{Lines, Search, Start, Stopped, view};
+use crate::find::Absence;
 use crate::sessions::Account;
 
 /// The maximum number of records that one search returns.
@@ -76,6 +77,8 @@ enum Step {
 
 struct Scan<'a> {
     consumer: Consumer,
+    /// The offsets without the key of the search.
+    absence: Absence,
     search: &'a Search,
     lines: &'a Lines,
     deadline: Instant,
@@ -88,8 +91,13 @@ struct Scan<'a> {
 /// Runs a search. Sends the records that match, and the reason why it ended.
 pub(super) async fn run(account: &Account, search: &Search, lines: &Lines) -> Result<(), Stopped> {
     let ranges = ranges(&account.client.admin(), search).await?;
+    let absence = match &search.key {
+        Some(key) => Absence::of(&account.client.admin(), &search.topic, key.as_bytes()).await?,
+        None => Absence::default(),
+    };
     let now = Instant::now();
     let mut scan = Scan {
+        absence,
         consumer: search.consumer(account)?,
         search,
         lines,
@@ -147,20 +155,22 @@ impl Scan<'_> {
     /// the records of all partitions are sorted by time.
     async fn run(&mut self, mut rest: Ranges) -> Result<End, Stopped> {
         let is_backward = self.search.start == Start::Newest;
-        let mut window = match self.search.query.is_empty() {
+        let mut window = match self.search.query.is_empty() && self.search.key.is_none() {
             true => self.search.limit as i64,
             false => WINDOW_FIRST,
         };
         while !rest.is_empty() {
             let mut current = Ranges::new();
             for (at, range) in &mut rest {
+                *range = self.absence.trim(at.partition, range);
                 let cut = match is_backward {
                     true => range.start.max(range.end - window),
                     false => range.end.min(range.start + window),
                 };
                 let (before, after) = (range.start..cut, cut..range.end);
                 let (now, later) = if is_backward { (after, before) } else { (before, after) };
-                current.insert(at.clone(), now);
+                let now = self.absence.trim(at.partition, &now);
+                current.extend((!now.is_empty()).then(|| (at.clone(), now)));
                 *range = later;
             }
             rest.retain(|_, range| !range.is_empty());
@@ -228,9 +238,12 @@ impl Scan<'_> {
             let position = self.consumer.position(at).map_or(range.start, |position| position.0);
             // With those that the leader has left out.
             self.records += position.min(range.end).saturating_sub(range.start).max(0) as usize;
-            range.start = position;
+            range.start = self.absence.next(at.partition, position);
             range.start < range.end
         });
+        for at in reading.left.keys() {
+            self.absence.skip(&mut self.consumer, at)?;
+        }
         self.report().await?;
         Ok(Step::Records(records))
     }

@@ -10,12 +10,13 @@ use std::time::Duration;
 
 use hyper::header::HeaderValue;
 use kalda_client::ConsumedRecord;
+use kalda_console::RecordFilter;
 use tokio::time::Instant;
 
 pub use position::Position;
 
 use crate::call::{self, Call, Reply, invalid};
-use crate::failure::Failure;
+use crate::failure::{Failure, code};
 use crate::formats::{Decoder, Format};
 use crate::{json, lines};
 use reader::{Reader, Start};
@@ -39,6 +40,7 @@ pub(crate) const PARAMETERS: &[&str] = &[
     "format",
     "q",
     "key",
+    "last",
     "isolation.level",
 ];
 
@@ -54,6 +56,10 @@ pub(crate) async fn respond(call: Call<'_>) -> Reply {
         Some(name) => Some(Format::named(name).ok_or_else(|| invalid("format", name))?),
         None => accepted,
     };
+    if let Some(count) = call.parsed::<NonZeroUsize>("last")? {
+        let kind = accepted.map_or(json::TYPE, Format::content_type);
+        return Ok(json::typed(kind, Box::pin(last(&call, count.get(), format)).await?.into()));
+    }
     let limit = call.parsed("limit")?.map(NonZeroUsize::get);
     let start =
         Start::of(&call)?.unwrap_or(if follows { Start::BeforeEnd(0) } else { Start::Offset(0) });
@@ -77,6 +83,27 @@ pub(crate) async fn respond(call: Call<'_>) -> Reply {
         .insert("kalda-position", position.expect("it has digits and punctuation"));
     response.headers_mut().insert("kalda-end", HeaderValue::from_static(end));
     Ok(response)
+}
+
+/// The newest records of a key as one array, the oldest first.
+async fn last(call: &Call<'_>, count: usize, format: Option<Format>) -> Result<Vec<u8>, Failure> {
+    let other = ["limit", "max_bytes", "timeout", "follow", "q"];
+    if call.text("key").is_none() || other.iter().any(|name| call.text(name).is_some()) {
+        let text = format!("last needs key, and takes none of {}.", other.join(", "));
+        return Err(Failure::new(code::MALFORMED, text));
+    }
+    let reader = Reader::open(call, Start::of(call)?.unwrap_or(Start::Offset(0)), format).await?;
+    let (mut records, schemas) = (reader.last(count).await?, &call.account.schemas);
+    if format.is_none() {
+        RecordFilter::default().retain(&mut records, schemas).await;
+    }
+    let mut text = vec![b'['];
+    for (index, record) in records.iter().enumerate() {
+        text.extend((index > 0).then_some(b','));
+        Decoder { format, schemas }.write(record, &mut text).await?;
+    }
+    text.push(b']');
+    Ok(text)
 }
 
 /// Reads to the end of the topic. Only if nothing is found, it waits for new records. Returns why it ended.

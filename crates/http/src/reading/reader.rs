@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kalda_client::{ConsumedRecord, Consumer, OffsetSpec, Seek, TopicPartition};
 use kalda_console::RecordFilter;
+use kalda_console::find::{self, Absence, KeyReader};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::Position;
@@ -65,6 +66,8 @@ pub(super) struct Reader {
     partition: Option<i32>,
     filter: RecordFilter,
     key: Option<String>,
+    /// The offsets without that key.
+    absence: Absence,
     format: Option<Format>,
     _place: OwnedSemaphorePermit,
 }
@@ -86,8 +89,14 @@ impl Reader {
             ("fetch.max.bytes", "1048576"),
             ("fetch.max.wait.ms", "500"),
         ];
-        let client =
-            filter.with_settings(|shared| call.account.another(&[shared, &own].concat()))?;
+        let of_key = match call.text("key") {
+            // A reader that follows waits for records.
+            Some(_) if call.text("last").is_none() => &find::CONSUMER[..1],
+            Some(_) => &find::CONSUMER[..],
+            None => &[],
+        };
+        let client = filter
+            .with_settings(|shared| call.account.another(&[shared, &own, of_key].concat()))?;
         let mut reader = Self {
             position: Position::default(),
             ends: None,
@@ -96,6 +105,7 @@ impl Reader {
             topic: call.name("topic").to_owned(),
             partition: call.number("partition")?.or(call.parsed("partition")?),
             key: call.text("key").map(str::to_owned),
+            absence: Absence::default(),
             filter,
             format,
             _place: place,
@@ -126,8 +136,26 @@ impl Reader {
             };
             self.position.0.insert(partition, wanted.max(first));
         }
+        if let Some(key) = &self.key {
+            self.absence =
+                Absence::of(&self.account.client.admin(), &self.topic, key.as_bytes()).await?;
+            for (partition, offset) in &mut self.position.0 {
+                *offset = self.absence.next(*partition, *offset).min(ends[partition]);
+            }
+        }
         self.ends = Some(ends);
         self.assign()
+    }
+
+    /// The last `count` records of the key.
+    pub(super) async fn last(self, count: usize) -> Result<Vec<ConsumedRecord>, Failure> {
+        let ranges =
+            self.position.0.iter().map(|(at, first)| (self.at(*at), *first..self.end(*at)));
+        let (ranges, key) = (ranges.collect(), self.key.unwrap_or_default());
+        let mut reader = KeyReader::knowing(self.absence, self.consumer, key.as_bytes());
+        let last = reader.last(ranges, count, super::PAGE_BYTES_MAX);
+        let late = |_| kalda_client::Error::Timeout("The search took too long.".to_owned());
+        Ok(tokio::time::timeout(super::PAGE_TIME_MAX, last).await.map_err(late)??)
     }
 
     async fn partitions(&self) -> Result<Vec<TopicPartition>, Failure> {
@@ -191,6 +219,11 @@ impl Reader {
             record.offset.0 < self.end(record.partition.partition)
                 && self.key.as_ref().is_none_or(|key| record.key.as_deref() == Some(key.as_bytes()))
         });
+        if self.key.is_some() {
+            for at in self.position.0.keys().map(|at| TopicPartition::new(&*self.topic, *at)) {
+                self.absence.skip(&mut self.consumer, &at)?;
+            }
+        }
         if self.format.is_none() || !self.filter.is_empty() {
             self.filter.retain(&mut records, &self.account.schemas).await;
         }

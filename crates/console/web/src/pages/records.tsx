@@ -8,6 +8,7 @@ import { Badge, Card, Command, Empty, Problem, quoted, useCommand } from "../ui"
 import { fromField, toField } from "../zone";
 import { DataView, preview } from "./data";
 import { type Record, isCut, loadWhole, rowsOf } from "./record";
+import { Resend } from "./resend";
 import type { Partition } from "./topic";
 
 interface Progress {
@@ -22,6 +23,7 @@ const HELP = "paid key:customer-17 header:trace=abc $.total>100";
 export function Records({ topic, partitions, query }: { topic: string; partitions: Partition[]; query: URLSearchParams }) {
   const search = {
     q: query.get("q") ?? "",
+    key: query.get("key") ?? "",
     from: query.get("from") ?? "newest",
     at: query.get("at") ?? "",
     partition: query.get("partition") ?? "",
@@ -31,9 +33,11 @@ export function Records({ topic, partitions, query }: { topic: string; partition
   const [text, setText] = useState(search.q);
   // Back and Forward change the search, too.
   useEffect(() => setText(search.q), [search.q]);
+  const [key, setKey] = useState(search.key);
+  useEffect(() => setKey(search.key), [search.key]);
   const [turn, setTurn] = useState(0);
   /** Every control starts a search, so none may forget the typed text. */
-  const change: typeof setQuery = (changes, how) => setQuery({ q: text, open: "", ...changes }, how);
+  const change: typeof setQuery = (changes, how) => setQuery({ q: text, key, open: "", ...changes }, how);
   const { records, progress, error, isBusy, stop } = useRecords(topic, search, turn);
   const submit = (event: Event) => {
     event.preventDefault();
@@ -51,6 +55,15 @@ export function Records({ topic, partitions, query }: { topic: string; partition
           placeholder={HELP}
           value={text}
           onInput={(event) => setText(event.currentTarget.value)}
+          spellcheck={false}
+        />
+        <input
+          type="search"
+          aria-label="Exact key"
+          placeholder="Exact key"
+          title="The whole key. An index finds it without reading the topic."
+          value={key}
+          onInput={(event) => setKey(event.currentTarget.value)}
           spellcheck={false}
         />
         <From search={search} change={change} />
@@ -71,17 +84,18 @@ export function Records({ topic, partitions, query }: { topic: string; partition
       <Card>
         <div class="found">
           <Status search={search} progress={progress} shown={records.length} isBusy={isBusy} onStop={stop} />
+          {records.length > 1 && !isBusy && <Resend topic={topic} records={records} label="Send all again" />}
           {records.length > 0 && <Download name={topic} rows={() => rowsOf(topic, records)} />}
         </div>
         {records.length > 0 && <List topic={topic} records={records} isLive={!!search.live} />}
-        {!records.length && !isBusy && !error && <Empty title={search.q ? "No record matches" : "There are no records here"}>{search.q && <Syntax />}</Empty>}
+        {!records.length && !isBusy && !error && <Empty title={search.q || search.key ? "No record matches" : "There are no records here"}>{search.q && <Syntax />}</Empty>}
       </Card>
       <CommandLine topic={topic} search={search} />
     </>
   );
 }
 
-type Search = { q: string; from: string; at: string; partition: string; limit: string; live: string };
+type Search = { q: string; key: string; from: string; at: string; partition: string; limit: string; live: string };
 
 /** Reads records while the page is open. Live records are drawn a few times a second. */
 function useRecords(topic: string, search: Search, turn: number) {
@@ -90,11 +104,11 @@ function useRecords(topic: string, search: Search, turn: number) {
   const [error, setError] = useState<string>();
   const [isBusy, setBusy] = useState(true);
   const abort = useRef<AbortController>(undefined);
-  const { q, from, at, partition, limit, live } = search;
+  const { q, key, from, at, partition, limit, live } = search;
   useEffect(() => {
     const own = new AbortController();
     abort.current = own;
-    const parameters = new URLSearchParams({ q, from, at, partition, limit, live });
+    const parameters = new URLSearchParams({ q, key, from, at, partition, limit, live });
     let found: Record[] = [];
     let latest: Progress = { records: 0, skipped: 0 };
     let frame = 0;
@@ -121,7 +135,7 @@ function useRecords(topic: string, search: Search, turn: number) {
       own.abort();
       cancelAnimationFrame(frame);
     };
-  }, [topic, q, from, at, partition, limit, live, turn]);
+  }, [topic, q, key, from, at, partition, limit, live, turn]);
   return { records, progress, error, isBusy, stop: () => abort.current?.abort() };
 }
 
@@ -167,7 +181,7 @@ function Status({ search, progress, shown, isBusy, onStop }: { search: Search; p
       ) : (
         <>
           <span>{many(shown, "record")}</span>
-          {search.q && <span class="dim">{read}</span>}
+          {(search.q || search.key) && <span class="dim">{read}</span>}
           {progress.end === "budget" && <Badge tone="warn">Stopped at the limit for one search. Start later, or pick a partition.</Badge>}
           {progress.end === "limit" && shown < 1000 && (
             <button type="button" class="plain" onClick={() => setQuery({ limit: String(Math.min(1000, Number(search.limit) * 4)) })}>
@@ -250,6 +264,9 @@ function Detail({ topic, record: listed }: { topic: string; record: Record }) {
           </dl>
         </div>
       )}
+      <p>
+        <Resend topic={topic} records={[record]} label="Send again" />
+      </p>
     </div>
   );
 }
@@ -278,6 +295,10 @@ function Syntax() {
 
 function CommandLine({ topic, search }: { topic: string; search: Search }) {
   const command = useCommand();
+  if (search.key && !search.live) {
+    const start = { newest: `--last ${search.limit}`, time: `-o s@${search.at || 0}`, offset: `-o ${search.at || 0}` }[search.from] ?? `-c ${search.limit}`;
+    return <Command of={command(`consume --topic ${quoted(topic)} --key ${quoted(search.key)}${search.partition && ` -p ${search.partition}`} ${start}`)} />;
+  }
   if (search.from === "time" && !search.live) {
     return <Command of={command(`get-offsets --topic ${quoted(topic)} --time ${search.at || 0}`)} />;
   }
