@@ -18,6 +18,9 @@ use parking_lot::{Condvar, Mutex};
 use crate::node::checkpoints;
 use crate::replicas::Replicas;
 
+/// How often a compaction looks for an erasure. It takes the partition's lock.
+const ASK_EVERY_BYTES: u64 = 1 << 20;
+
 /// The handle to stop the cleaner thread.
 #[derive(Debug, Default)]
 pub(crate) struct Cleaner {
@@ -171,7 +174,16 @@ impl Rounds {
         compaction: Compaction,
     ) -> Result<Compacted, CompactError> {
         let mut throttle = Throttle::new(self);
-        let mut pace = |bytes| throttle.on_bytes(bytes);
+        let mut unasked = 0;
+        let mut pace = |bytes| {
+            // An erasure needs the segments, and its records are not served until it has them.
+            unasked += bytes;
+            if unasked >= ASK_EVERY_BYTES && partition.awaits_sweep() {
+                return ControlFlow::Break(());
+            }
+            unasked %= ASK_EVERY_BYTES;
+            throttle.on_bytes(bytes)
+        };
         let mut done = Compacted { before: compaction.bytes(), ..Compacted::default() };
         done.after = done.before;
         let mut rewriting =

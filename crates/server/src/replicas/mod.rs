@@ -6,6 +6,7 @@ pub(crate) mod cleaner;
 pub(crate) mod damage;
 pub(crate) mod directory_move;
 pub(crate) mod housekeeping;
+pub(crate) mod keys;
 pub(crate) mod load_report;
 pub(crate) mod replica_fetcher;
 pub(crate) mod replication_quotas;
@@ -26,6 +27,7 @@ use assign_directories::DirectoryAssignments;
 use cleaner::Cleaner;
 use directory_move::Moves;
 use housekeeping::Housekeeper;
+use keys::Keys;
 use replica_fetcher::Fetchers;
 use replication_quotas::ReplicationQuotas;
 use space::Space;
@@ -50,6 +52,7 @@ pub(crate) struct Replicas {
     pub(crate) wished_directories: WishedDirectories,
     pub(crate) moves: Moves,
     pub(crate) cleaner: Cleaner,
+    pub(crate) keys: Keys,
     pub(crate) housekeeper: Housekeeper,
     pub(crate) space: Space,
     /// `None` without `remote.log.storage.system.enable`.
@@ -72,6 +75,7 @@ impl Replicas {
             wished_directories: WishedDirectories::default(),
             moves: Moves::default(),
             cleaner: Cleaner::default(),
+            keys: Keys::default(),
             housekeeper: Housekeeper::default(),
             space: Space::default(),
             tier: Tier::new(cluster),

@@ -1,6 +1,7 @@
 //! What a broker does for backups and mirrors: it responds to their queries, makes the scheduled
 //! backups, and runs its part of the mirror.
 
+mod erasures;
 pub(crate) mod mirror;
 mod schedule;
 
@@ -11,7 +12,7 @@ use kalda_security::Operation;
 use serde_json::json;
 
 use crate::requests::dispatch::RequestContext;
-pub(crate) use schedule::{Scheduled, run};
+pub(crate) use schedule::{Scheduled, erasure_status, run};
 
 /// The result of a query; empty for one of a later release.
 pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, ErrorCode> {

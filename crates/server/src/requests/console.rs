@@ -71,6 +71,12 @@ pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, E
     if let Some(query) = query.strip_prefix(kalda_backup::query::PREFIX) {
         return Box::pin(super::backup::select(cx, query)).await;
     }
+    if let Some(query) = query.strip_prefix(kalda_console::find::QUERY_PREFIX) {
+        return Box::pin(super::keys::find::select(cx, query)).await;
+    }
+    if let Some(query) = query.strip_prefix(kalda_backup::erase::PREFIX) {
+        return Box::pin(super::keys::erase::select(cx, query)).await;
+    }
     let Some(query) = NodeQuery::parse(query) else { return Ok(String::new()) };
     let access = cx.access();
     match &query {

@@ -12,6 +12,7 @@ pub(crate) mod gate;
 pub(crate) mod handlers;
 #[cfg(feature = "http")]
 pub(crate) mod http;
+mod keys;
 pub(crate) mod message_sets;
 pub(crate) mod metrics;
 mod peer_login;

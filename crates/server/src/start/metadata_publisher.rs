@@ -26,6 +26,7 @@ use crate::node::Node;
 use crate::node::checkpoints;
 use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::StartError;
+use crate::replicas::keys::orders_of;
 use crate::requests::broker::Broker;
 use crate::start;
 
@@ -191,9 +192,11 @@ fn apply_settings(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
     };
     for topic in topics {
         let settings = settings(&broker.node, image, &topic.name);
+        let orders = orders_of(image, &topic.name);
         for partition in broker.replicas.partitions.of_topic(topic.id) {
             broker.replicas.tier.iter().for_each(|it| it.on_topic_settings(&partition, &settings));
             partition.on_settings(Arc::clone(&settings));
+            broker.replicas.keys.on_orders(&partition, &orders);
         }
     }
 }
@@ -363,6 +366,7 @@ pub(crate) fn host(
         now_ms: broker.node.clock.monotonic_ms(),
     };
     let hosted = HostedPartition::new(hosting, &topic.partitions[&index]);
+    broker.replicas.keys.on_orders(&hosted, &orders_of(&broker.node.image(), &topic.name));
     directory.add(&hosted);
     broker.replicas.fetchers.on_partitions_changed(&[Arc::clone(&hosted)]);
     hosted

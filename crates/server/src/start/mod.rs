@@ -425,6 +425,7 @@ fn serve_clients(broker: &Arc<Broker>, acceptors: Vec<impl Future<Output = ()> +
         let mirror = crate::requests::backup::mirror::run(Arc::clone(broker));
         spawn_essential(broker, "the mirror", mirror);
         Cleaner::start(&broker.replicas);
+        crate::replicas::keys::Keys::start(&broker.replicas);
     }
     spawn_essential(broker, "the traces", metrics::send_traces(Arc::clone(broker)));
     spawn_essential(broker, "the housekeeping", housekeeping::run(Arc::clone(&broker.replicas)));

@@ -105,6 +105,7 @@ pub(super) fn close(
     let mut first_error = None;
     // The cleaner stops first, because a move may be waiting for it.
     broker.replicas.cleaner.finish();
+    broker.replicas.keys.finish();
     broker.replicas.housekeeper.finish();
     broker.replicas.moves.finish();
     // From here on, closing a log flushes it. The flusher must not do that at the same time.

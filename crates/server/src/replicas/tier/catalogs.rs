@@ -105,7 +105,7 @@ impl Tier {
         self.catch_up(shelf).await
     }
 
-    async fn try_current_shelf(&self, index: i32) -> Result<Arc<Shelf>, TierError> {
+    pub(super) async fn try_current_shelf(&self, index: i32) -> Result<Arc<Shelf>, TierError> {
         self.create_topic().await?;
         let shelf = self.shelf(index)?;
         self.catch_up(&shelf).await?;

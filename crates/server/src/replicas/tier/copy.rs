@@ -122,6 +122,18 @@ async fn begin(
     Ok(segment)
 }
 
+/// Uploads the objects of a segment, and writes no record about it. Returns their size.
+pub(super) async fn upload(
+    tier: &Tier,
+    hosted: &Arc<HostedPartition>,
+    local: &SegmentCopy,
+    segment: &Segment,
+) -> Result<u64, TierError> {
+    let name = name_of(hosted);
+    let objects = &tier.settings.layout.objects(&name, segment);
+    Transfer { tier, hosted, local, objects, upload: None }.run(&name, segment).await
+}
+
 /// The upload of the objects of one segment.
 struct Transfer<'a> {
     tier: &'a Tier,

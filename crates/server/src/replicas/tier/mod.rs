@@ -11,6 +11,7 @@ mod store;
 mod work;
 
 mod copy;
+mod erase;
 mod removal;
 mod round;
 
@@ -65,6 +66,7 @@ pub(crate) struct Tier {
     store: Store,
     catalogs: Catalogs,
     loads: Loads,
+    erasures: erase::Erasures,
     pub(crate) ledger: Ledger,
     pub(crate) diskless: Diskless,
     copies: Semaphore,
@@ -116,6 +118,7 @@ impl Tier {
             store: Store::new(node, &settings),
             catalogs: Catalogs::default(),
             loads: Loads::new(node, &settings.cache),
+            erasures: erase::Erasures::default(),
             ledger: Ledger::default(),
             diskless: Diskless::new(node, &settings),
             copies: Semaphore::new(COPIES),

@@ -123,6 +123,7 @@ fn start_due(
     if due.has_removals {
         removal::start(tier, shelf, hosted);
     }
+    tier.continue_erasures(shelf, hosted);
     Ok(())
 }
 

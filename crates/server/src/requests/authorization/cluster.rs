@@ -317,6 +317,14 @@ macro_rules! alter_configs {
             fn authorize(&mut self, access: &Access<'_>, image: &Image) -> Refused<Self::Response> {
                 let refused = take_refused(&mut self.resources, |resource| {
                     let (kind, name) = (resource.resource_type, &resource.resource_name);
+                    // A broker writes an order when it has checked the client's right to erase.
+                    let is_order = |name: &str| name.trim() == kalda_metadata::config::ERASE_ORDERS;
+                    if resource.configs.iter().any(|it| is_order(&it.name)) {
+                        access.cluster(Operation::ClusterAction)?;
+                        if resource.configs.len() == 1 && access.is_at_controllers {
+                            return Ok(());
+                        }
+                    }
                     check_configs(access, Operation::AlterConfigs, kind, name)?;
                     if kind == ResourceType::Topic as i8 {
                         check_view(access, image, name, resource.configs.iter().map(|it| it.name.as_str()))?;

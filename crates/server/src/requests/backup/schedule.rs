@@ -9,15 +9,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_backup::erase::Place;
 use kalda_backup::query::{Query, Schedule};
 use kalda_backup::{Error, Keep, Repository, SaveOptions, Summary};
+use kalda_bucket::Location;
 use kalda_client::{Client, Environment, HostPort};
 use kalda_metadata::config::broker_key;
 use kalda_net::{Listener, Net, Pending, Stream};
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
+use tokio::time::sleep;
 
+use super::erasures::Erasures;
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::requests::broker::Broker;
@@ -25,10 +29,15 @@ use crate::requests::peer_login;
 
 /// The longest time until a broker looks again whether the duty is its own, or repeats a failure.
 const CHECK_MS_MAX: i64 = 60_000;
+/// How long an erasure repeats a request to the store before it reports the error, and then pauses.
+const ERASE_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The state of the scheduled backups, for tools and metrics.
 #[derive(Debug, Default)]
-pub(crate) struct Scheduled(Mutex<Schedule>);
+pub(crate) struct Scheduled {
+    state: Mutex<Schedule>,
+    pub(crate) erasures: Erasures,
+}
 
 #[derive(Clone, PartialEq, Eq)]
 struct Plan {
@@ -49,7 +58,7 @@ struct BrokerNet {
 
 impl Scheduled {
     pub(crate) fn state(&self) -> Schedule {
-        self.0.lock().clone()
+        self.state.lock().clone()
     }
 }
 
@@ -58,7 +67,8 @@ pub(crate) async fn run(broker: Arc<Broker>) {
     let mut published = broker.node.subscribe();
     loop {
         let plan = Plan::of(&broker.node);
-        *broker.backups.0.lock() = Schedule::default();
+        *broker.backups.state.lock() = Schedule::default();
+        broker.backups.erasures.clear();
         tokio::select! {
             biased;
             () = broker.node.stopping() => return,
@@ -70,9 +80,10 @@ pub(crate) async fn run(broker: Arc<Broker>) {
 
 async fn follow(broker: &Arc<Broker>, plan: Option<&Plan>) {
     let Some(plan) = plan else { return std::future::pending().await };
-    let (clock, state) = (&broker.node.clock, &broker.backups.0);
+    let (clock, state) = (&broker.node.clock, &broker.backups.state);
     let check_ms = plan.interval_ms.min(CHECK_MS_MAX);
     loop {
+        erase(broker, plan).await;
         let until_due =
             |newest: &Summary| newest.time_ms.saturating_add(plan.interval_ms) - clock.wall_ms().0;
         let due_ms = state.lock().newest.as_ref().map_or(0, until_due);
@@ -94,7 +105,42 @@ async fn follow(broker: &Arc<Broker>, plan: Option<&Plan>) {
             *state.lock() = Schedule::default();
             check_ms
         };
-        tokio::time::sleep(Duration::from_millis(pause_ms.unsigned_abs())).await;
+        let mut pause = std::pin::pin!(sleep(Duration::from_millis(pause_ms.unsigned_abs())));
+        loop {
+            tokio::select! {
+                biased;
+                () = &mut pause => break,
+                () = broker.backups.erasures.requested.notified() => erase(broker, plan).await,
+            }
+        }
+    }
+}
+
+/// The state of an erasure in the backups, if this broker has a part in them.
+pub(crate) async fn erasure_status(broker: &Broker, topic: &str, id: u64) -> Option<Place> {
+    Plan::of(&broker.node)?;
+    if has_duty(broker).await {
+        return Some(broker.backups.erasures.status(topic, id));
+    }
+    broker.backups.state().is_running.then(|| Place::obstacle("it is making a backup"))
+}
+
+/// Does the erasures that clients wait for.
+async fn erase(broker: &Arc<Broker>, plan: &Plan) {
+    if !broker.backups.erasures.are_due(&broker.node) || !has_duty(broker).await {
+        return;
+    }
+    let (own, plan) = (Arc::clone(broker), plan.clone());
+    let work = async move || {
+        let repository = plan.open(&own.node).map(|(_, it)| it.with_patience(ERASE_PATIENCE));
+        own.backups.erasures.perform(&own.node, repository).await;
+        Ok(())
+    };
+    if let Err(error) = on_thread("kalda-backup", work).await {
+        tracing::error!("the erasure in the backups failed: {error}");
+    }
+    if broker.backups.erasures.are_due(&broker.node) {
+        sleep(ERASE_PATIENCE).await;
     }
 }
 
@@ -136,16 +182,15 @@ pub(super) async fn on_thread(
 
 async fn back_up(broker: &Broker, plan: &Plan) -> Result<(), Error> {
     let keep = plan.keep.as_deref().map(str::parse::<Keep>).transpose().map_err(Error::Refused)?;
-    let location = Repository::locate(&plan.url, plan.options_file.as_deref())?;
-    let repository = Repository::open(&*broker.node.buckets, &location, plan.key_file.as_deref())?;
+    let (location, repository) = plan.open(&broker.node)?;
     let now_ms = broker.node.clock.wall_ms().0;
     // A store that is not there is reported at once.
     match repository.clone().with_patience(Duration::ZERO).newest().await {
         Ok(Some(newest)) if now_ms - newest.time_ms < plan.interval_ms => {
-            broker.backups.0.lock().newest = Some(newest);
+            broker.backups.state.lock().newest = Some(newest);
             return Ok(());
         }
-        Ok(newest) => broker.backups.0.lock().newest = newest,
+        Ok(newest) => broker.backups.state.lock().newest = newest,
         // The next backup does without it.
         Err(Error::Damaged { .. }) => {}
         Err(error) => return Err(error),
@@ -154,7 +199,7 @@ async fn back_up(broker: &Broker, plan: &Plan) -> Result<(), Error> {
     let notes = |note| tracing::warn!("backup: {note}");
     let saved = kalda_backup::save(&admin, &repository, SaveOptions::default(), &notes).await?;
     tracing::info!("backup {} is at {location}, with {} new bytes", saved.number, saved.new_bytes);
-    broker.backups.0.lock().newest = Some(saved);
+    broker.backups.state.lock().newest = Some(saved);
     repository.prune(keep).await.map(drop)
 }
 
@@ -172,6 +217,12 @@ pub(super) fn client(broker: &Broker, id: &str) -> Result<Client, Error> {
 }
 
 impl Plan {
+    fn open(&self, node: &Node) -> Result<(Location, Repository), Error> {
+        let location = Repository::locate(&self.url, self.options_file.as_deref())?;
+        let repository = Repository::open(&*node.buckets, &location, self.key_file.as_deref())?;
+        Ok((location, repository))
+    }
+
     fn of(node: &Node) -> Option<Self> {
         let image = node.image();
         let setting = |name: &str| {

@@ -1,0 +1,141 @@
+//! Places and closes the orders of erasures. The broker checks the client's rights, adds its principal,
+//! and changes the topic's setting in its own name.
+
+use kalda_backup::erase::{Order, Query, Reply, acl_resource};
+use kalda_metadata::config::ERASE_ORDERS;
+use kalda_metadata::{ConfigResource, Image, ResourceType};
+use kalda_protocol::ErrorCode;
+use kalda_protocol::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use kalda_security::Operation;
+use serde_json::json;
+
+use crate::config::settings::InternalTopic;
+use crate::replicas::keys::orders_of;
+use crate::requests::broker::Broker;
+use crate::requests::dispatch::RequestContext;
+
+/// The operations of IncrementalAlterConfigs on a list.
+const APPEND: i8 = 2;
+const SUBTRACT: i8 = 3;
+
+/// The result of a query; empty for one of a later release.
+pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, ErrorCode> {
+    let Some((topic, query)) = Query::parse(query) else { return Ok(String::new()) };
+    let reply = match may_erase(cx, &topic, &query) {
+        true => respond(cx, &topic, query).await?,
+        false => Reply::Refused(format!(
+            "{} may not erase records of {topic}: it needs Delete on the topics {topic} and {}",
+            cx.caller.principal,
+            acl_resource(&topic)
+        )),
+    };
+    Ok(json!(reply).to_string())
+}
+
+/// With `allow.everyone.if.no.acl.found`, the right of its own alone would protect no topic.
+fn may_erase(cx: &RequestContext, topic: &str, query: &Query) -> bool {
+    let (access, kind) = (cx.access(), kalda_security::ResourceKind::Topic);
+    [topic, &acl_resource(topic)].into_iter().all(|name| {
+        // The audit log needs no line for each look at the progress.
+        let is_look = matches!(query, Query::Status { .. } | Query::List);
+        is_look && access.shows(Operation::Delete, kind, name)
+            || access.allows(Operation::Delete, kind, name)
+    })
+}
+
+async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply, ErrorCode> {
+    let (broker, image) = (&cx.broker, cx.broker.node.image());
+    let Some(known) = image.topics.by_name(topic) else {
+        return Ok(Reply::Refused(format!("there is no topic {topic}")));
+    };
+    // A coordinator would keep the state that it has built from the records.
+    if InternalTopic::named(topic).is_some() || topic == kalda_tier::METADATA_TOPIC {
+        return Ok(Reply::Refused(format!("{topic} is an internal topic")));
+    }
+    let has = |image: &Image, id| orders_of(image, topic).iter().any(|order| order.id == id);
+    let refusal = match query {
+        Query::List => None,
+        Query::Status { id, are_backups_due } => {
+            if are_backups_due && has(&image, id) {
+                broker.backups.erasures.request(topic, id);
+            }
+            return super::status::of(broker, &image, known, id).await.map(Reply::Places);
+        }
+        Query::Place(text) => {
+            let mut order = Order::parse(&text).ok_or(ErrorCode::InvalidRequest)?;
+            if order.bounds.keys().any(|index| !known.partitions.contains_key(index)) {
+                return Err(ErrorCode::UnknownTopicOrPartition);
+            }
+            order.by = cx.caller.principal.to_string();
+            order.time_ms = broker.node.clock.wall_ms().0;
+            let refusal = match has(&image, order.id) {
+                true => None,
+                false => alter(broker, topic, APPEND, order.to_string()).await?,
+            };
+            if refusal.is_none() {
+                tracing::info!("{} has ordered the erasure {:016x} in {topic}", order.by, order.id);
+                broker.node.until_seen(|image| has(image, order.id)).await;
+            }
+            refusal
+        }
+        Query::Close(id) => {
+            let setting = image.configs.value(&ConfigResource::topic(topic), ERASE_ORDERS);
+            let is_it = |text: &&str| Order::parse(text).is_some_and(|order| order.id == id);
+            let texts: Vec<&str> = setting.unwrap_or_default().split(',').filter(is_it).collect();
+            let refusal = match texts.is_empty() {
+                true => None,
+                false => alter(broker, topic, SUBTRACT, texts.join(",")).await?,
+            };
+            if refusal.is_none() {
+                tracing::info!(
+                    "{} has closed the erasure {id:016x} in {topic}",
+                    cx.caller.principal
+                );
+                broker.node.until_seen(|image| !has(image, id)).await;
+            }
+            refusal
+        }
+    };
+    let orders = orders_of(&broker.node.image(), topic);
+    Ok(refusal.map_or(Reply::Orders(orders.iter().map(Order::to_string).collect()), Reply::Refused))
+}
+
+/// Changes the list of orders. Returns why the controller refuses, if it does.
+async fn alter(
+    broker: &Broker,
+    topic: &str,
+    operation: i8,
+    items: String,
+) -> Result<Option<String>, ErrorCode> {
+    if i16::try_from(items.len()).is_err() {
+        return Ok(Some(format!("{topic} has too many partitions for one erasure; name one")));
+    }
+    let change = AlterableConfig {
+        name: ERASE_ORDERS.into(),
+        config_operation: operation,
+        value: Some(items),
+    };
+    let resource = AlterConfigsResource {
+        resource_type: ResourceType::Topic as i8,
+        resource_name: topic.to_owned(),
+        configs: vec![change],
+    };
+    let request =
+        IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+    let response = broker.cluster.controller_channel.call(&broker.cluster, &request).await;
+    let result = response.ok().and_then(|mut response| response.responses.pop());
+    let result = result.ok_or(ErrorCode::RequestTimedOut)?;
+    let why = result.error_message.unwrap_or_default();
+    match ErrorCode::from_code(result.error_code).unwrap_or(ErrorCode::UnknownServerError) {
+        ErrorCode::None => Ok(None),
+        ErrorCode::InvalidConfig if why.contains(ERASE_ORDERS) => Ok(Some(
+            "the controller cannot store an erasure: it runs Apache Kafka or an earlier release of Kalda"
+                .to_owned(),
+        )),
+        ErrorCode::InvalidConfig => Ok(Some(why)),
+        ErrorCode::NotController => Err(ErrorCode::RequestTimedOut),
+        error => Err(error),
+    }
+}

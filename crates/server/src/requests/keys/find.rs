@@ -1,0 +1,39 @@
+//! Tells a client at which offsets of a topic a key is not, for the partitions that this broker leads.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kalda_protocol::ErrorCode;
+use kalda_security::Operation;
+use serde_json::json;
+
+use crate::requests::dispatch::RequestContext;
+
+/// The most ranges in a response. The client reads what a longer list would have left out.
+const RANGES_MAX: usize = 100_000;
+
+/// `query` is the hash of the key and the topic. The result is empty if there is nothing to say.
+pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, ErrorCode> {
+    let parsed = query.split_once(' ').and_then(|(hash, it)| Some((hash.parse().ok()?, it)));
+    let Some((hash, topic)): Option<(u32, _)> = parsed else { return Ok(String::new()) };
+    cx.access().topic(Operation::Read, topic)?;
+    let replicas = Arc::clone(&cx.broker.replicas);
+    let Some(topic_id) = cx.broker.node.image().topics.by_name(topic).map(|it| it.id) else {
+        return Ok(String::new());
+    };
+    let look_up = move || {
+        let (hosted, mut all) = (replicas.partitions.of_topic(topic_id), BTreeMap::new());
+        for one in &hosted {
+            let indexes = one.with_state(|log, state| state.is_leader().then(|| log.key_indexes()));
+            let Some(absence) = indexes.flatten().map(|it| it.look_up(hash)) else { continue };
+            replicas.keys.on_searched(one);
+            if absence.found_damage {
+                replicas.keys.on_damaged(one);
+            }
+            let ranges = absence.offsets.iter().take(RANGES_MAX / hosted.len());
+            all.insert(one.index, ranges.map(|it| (it.start, it.end)).collect::<Vec<_>>());
+        }
+        json!(all).to_string()
+    };
+    super::aside(&cx.broker, look_up).await
+}

@@ -1,0 +1,177 @@
+//! The state of an erasure in all places of this broker that may have a copy of its records.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use kalda_backup::erase::{Kind, Order, Place, SetAside, Target};
+use kalda_metadata::{Image, TopicImage};
+use kalda_model::{LeaderEpoch, Offset, TopicId};
+use kalda_partitions::{DataDirectory, HostedPartition};
+use kalda_protocol::ErrorCode;
+use kalda_storage::{Log, StorageError};
+
+use crate::replicas::Replicas;
+use crate::replicas::keys::orders_of;
+use crate::requests::broker::Broker;
+
+/// The name of a marked directory is cut to this length.
+const NAME_BYTES_MAX: usize = 255;
+
+pub(super) async fn of(
+    broker: &Broker,
+    image: &Image,
+    topic: &TopicImage,
+    id: u64,
+) -> Result<Vec<Place>, ErrorCode> {
+    let Some(order) = orders_of(image, &topic.name).into_iter().find(|it| it.id == id) else {
+        return Ok(vec![Place::obstacle("its metadata lacks the order")]);
+    };
+    let mut places = Vec::new();
+    for index in order.bounds.keys() {
+        let known = topic.partitions.get(index);
+        match broker.replicas.partitions.find(topic.id, *index) {
+            Some(hosted) => {
+                let is_in_sync = known.is_some_and(|it| it.isr.contains(&broker.node.id));
+                if !is_in_sync && may_diverge(&hosted, &order) {
+                    places.push(Place::obstacle(format!("partition {index} is not in sync yet")));
+                }
+                places.extend(of_partition(&broker.replicas, &hosted, id).await);
+            }
+            None if known.is_some_and(|it| it.replicas.contains(&broker.node.id)) => {
+                places.push(Place::obstacle(format!("the log of partition {index} is not open")));
+            }
+            None => {}
+        }
+    }
+    let (replicas, name, topic_id) = (Arc::clone(&broker.replicas), topic.name.clone(), topic.id);
+    let look =
+        move || Files { replicas: &replicas, topic: &name, topic_id, order: &order }.obstacles();
+    places.extend(super::aside(broker, look).await?.into_iter().map(Place::obstacle));
+    places.extend(crate::requests::backup::erasure_status(broker, &topic.name, id).await);
+    Ok(places)
+}
+
+/// Whether a log has records of an earlier leader beyond the order's bound. A producer may have sent one of
+/// them again, to the next leader. The replica removes them when it compares its log.
+fn may_diverge(hosted: &HostedPartition, order: &Order) -> bool {
+    let bound = order.bounds[&hosted.index];
+    let has_more = |log: &Log| {
+        let is_earlier = |epoch: LeaderEpoch| epoch.0 < bound.epoch;
+        log.log_end_offset().0 > bound.end
+            && log.epochs().epoch_at(Offset(bound.end)).is_some_and(is_earlier)
+    };
+    order.target != Target::Offset && hosted.with_state(|log, _| has_more(log)) == Some(true)
+}
+
+async fn of_partition(replicas: &Replicas, hosted: &Arc<HostedPartition>, id: u64) -> Vec<Place> {
+    let Some(erasure) = hosted.erasures().into_iter().find(|it| it.id == id) else {
+        return vec![Place::obstacle(format!("partition {} lacks the order", hosted.index))];
+    };
+    let is_tiered = hosted.is_tiered() || hosted.deletes_tier() && replicas.tier.is_some();
+    let progress = format!("it is at offset {} of {}", erasure.left.start, erasure.left.end);
+    let mut places = vec![Place {
+        kind: Kind::Replica,
+        partition: Some(hosted.index),
+        is_tiered,
+        count: erasure.erased.count,
+        offsets: erasure.erased.offsets.clone(),
+        done_ms: erasure.done_ms.map(|ms| ms.0),
+        waits_for: erasure.problem.clone().unwrap_or(progress),
+    }];
+    match &replicas.tier {
+        _ if !is_tiered => {}
+        None => places.push(Place::obstacle("it lacks remote.log.storage.system.enable")),
+        Some(tier) if erasure.done_ms.is_some() => {
+            places.extend(tier.erasure_status(hosted, &erasure).await);
+        }
+        Some(_) if hosted.with_state(|_, state| state.is_leader()) == Some(true) => {
+            let (kind, partition) = (Kind::Tier, Some(hosted.index));
+            places.push(Place {
+                kind,
+                partition,
+                ..Place::obstacle("the leader's log comes first")
+            });
+        }
+        Some(_) => {}
+    }
+    places
+}
+
+/// The files of an order's partitions that are not part of a log.
+struct Files<'a> {
+    replicas: &'a Replicas,
+    topic: &'a str,
+    topic_id: TopicId,
+    order: &'a Order,
+}
+
+impl Files<'_> {
+    /// Removes what it may, and returns what is left.
+    fn obstacles(&self) -> Vec<String> {
+        let mut obstacles = Vec::new();
+        for directory in &self.replicas.node.directories {
+            if directory.storage.is_offline() {
+                obstacles.push(format!("the log directory {} is offline", directory.shown_path()));
+            } else if let Err(error) = self.look_at(directory, &mut obstacles) {
+                obstacles.push(error.to_string());
+            }
+        }
+        obstacles
+    }
+
+    fn look_at(
+        &self,
+        directory: &DataDirectory,
+        left: &mut Vec<String>,
+    ) -> Result<(), StorageError> {
+        let (found, disk) = (directory.storage.partitions()?, &self.replicas.node.disk);
+        let mut has_removed = false;
+        for path in found.deleted.iter().filter(|path| self.partition_of(path).is_some()) {
+            directory.storage.remove_deleted(path)?;
+            has_removed = true;
+        }
+        let mut set_aside: Vec<PathBuf> = found.set_aside;
+        let moves = self.replicas.moves.under_way();
+        let mut moves = moves.iter().filter(|it| it.partition.topic_id == self.topic_id);
+        // A move ends before its partition is swept, or it copies a log that is swept.
+        if moves.next().is_some() {
+            set_aside.retain(|path| !path.to_string_lossy().ends_with("-future"));
+        }
+        set_aside.retain(|path| self.partition_of(path).is_some());
+        for name in found.present.iter().filter(|name| *name.topic == *self.topic) {
+            let hosted = self.replicas.partitions.find(self.topic_id, name.partition);
+            match hosted.and_then(|hosted| hosted.with_state(|log, _| log.side_files())) {
+                _ if !self.order.bounds.contains_key(&name.partition) => {}
+                Some(files) => {
+                    files.remove_deleted()?;
+                    set_aside.extend(files.set_aside()?);
+                }
+                None => left.push(format!("{name} in {} is not open", directory.shown_path())),
+            }
+        }
+        for path in set_aside {
+            if self.order.set_aside == SetAside::Await {
+                let path = path.display();
+                left.push(format!("{path} was set aside and may have the records; remove it"));
+                continue;
+            }
+            let is_file = path.parent() != Some(directory.path());
+            let removed =
+                if is_file { disk.remove_file(&path) } else { disk.remove_dir_all(&path) };
+            let synced = removed.and_then(|()| disk.sync_dir(path.parent().unwrap_or(&path)));
+            synced.map_err(|source| StorageError::Disk { path: path.clone(), source })?;
+            tracing::warn!("the erasure {:016x} has removed {}", self.order.id, path.display());
+        }
+        let failed = |source| StorageError::Disk { path: directory.path().into(), source };
+        if has_removed { disk.sync_dir(directory.path()).map_err(failed) } else { Ok(()) }
+    }
+
+    /// The partition of a directory such as `t-0.<id>-delete`, if the order concerns it.
+    fn partition_of(&self, path: &Path) -> Option<i32> {
+        let name = path.file_name()?.to_str()?;
+        let (topic, index) = name.rsplit_once('.')?.0.rsplit_once('-')?;
+        let is_cut = name.len() >= NAME_BYTES_MAX && self.topic.starts_with(topic);
+        let is_meant = |index: &i32| self.order.bounds.contains_key(index);
+        index.parse().ok().filter(|index| (topic == self.topic || is_cut) && is_meant(index))
+    }
+}
