@@ -2,6 +2,7 @@
 //! record is read, so that records which arrive later do not keep the reader busy.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use kalda_client::{Client, ConsumedRecord, Consumer, Error, ErrorCode, OffsetSpec, Seek};
@@ -96,6 +97,21 @@ impl OffsetRange {
             total += u64::try_from(end - first).unwrap_or_default();
         }
         Ok(Self { consumer, partition_count, total, ends })
+    }
+
+    /// Reads no offset from `limit` on.
+    pub(crate) fn end_before(&mut self, limit: i64) {
+        self.ends.iter_mut().flat_map(BTreeMap::values_mut).for_each(|end| *end = limit.min(*end));
+    }
+
+    /// The consumer, and the offsets that are left if there are ends.
+    pub(crate) fn into_parts(self) -> (Consumer, BTreeMap<TopicPartition, Range<i64>>) {
+        let range = |(at, end)| {
+            let start = self.consumer.position(&at).map_or(0, |position| position.0);
+            (at, start..end)
+        };
+        let ranges = self.ends.into_iter().flatten().map(range).collect();
+        (self.consumer, ranges)
     }
 
     /// The next records; nothing if all ends are reached.

@@ -193,4 +193,5 @@ pub(super) fn is_temporary(key: &str) -> bool {
     matches!(throttle, Some("replication.throttled.rate" | "replication.throttled.replicas"))
         || others.contains(&key)
         || key.starts_with("mirror.")
+        || key == "erase.orders"
 }

@@ -1,5 +1,6 @@
 //! `consume`: prints records with kcat's options and format strings.
 
+mod key;
 mod template;
 
 use std::io::Write;
@@ -16,6 +17,7 @@ use crate::options::{Arg, BROKERS, Grammar, Parsed, SETTINGS, Shorts, Show};
 use crate::output::{Output, stdout};
 use crate::with_schema;
 
+pub(crate) use key::{KEY_HEX, key_of, last_of};
 use template::Template;
 pub(crate) use template::unescape;
 
@@ -30,9 +32,22 @@ const GRAMMAR: Grammar = Grammar {
         ("group", Arg::Text("group"), "-G: Read as a member of this group.", Show::Yes),
         ("json", Arg::None, "-J: Print each record as a JSON object.", Show::Yes),
         (
+            "key",
+            Arg::Text("key"),
+            "Only the records with this key that exist now. The brokers' indexes find them.",
+            Show::Yes,
+        ),
+        (
             "key-delimiter",
             Arg::Text("text"),
             "-K: Print keys too, with this text after each.",
+            Show::Yes,
+        ),
+        KEY_HEX,
+        (
+            "last",
+            Arg::Long("count"),
+            "Only the newest records of --key; 1 is its current value.",
             Show::Yes,
         ),
         ("null", Arg::None, "-Z: Print keys and values that are null or empty as NULL.", Show::Yes),
@@ -88,7 +103,8 @@ const SHORTS: Shorts = &[
 pub fn run(call: &Call) -> Outcome {
     let Some((parsed, words)) = GRAMMAR.parse_short(SHORTS, call)? else { return Ok(()) };
     GRAMMAR.require(&parsed, &["bootstrap-server"])?;
-    GRAMMAR.forbid(&parsed, "group", &["exit", "offset", "partition"])?;
+    GRAMMAR.forbid(&parsed, "group", &["exit", "offset", "partition", "key", "key-hex"])?;
+    let (key, last) = (key_of(&parsed)?, last_of(&parsed)?);
     let topics: Vec<String> = parsed.values("topic").map(str::to_owned).chain(words).collect();
     let [topic] = &topics[..] else {
         return Err(Failure::usage("consume reads one topic: name it with -t"));
@@ -98,6 +114,9 @@ pub fn run(call: &Call) -> Outcome {
     properties.set("auto.offset.reset", "earliest");
     // As in kcat.
     properties.set("isolation.level", "read_committed");
+    for (name, value) in kalda_console::find::CONSUMER.iter().filter(|_| key.is_some()) {
+        properties.set(*name, *value);
+    }
     properties.extend(gather(&parsed, &["command-config"], &["property"])?);
     if let Some(group) = parsed.value("group")? {
         properties.set("group.id", group);
@@ -106,11 +125,15 @@ pub fn run(call: &Call) -> Outcome {
         return block_on(read_in_group(&client, topic, &mut printer));
     }
     let (start, end) = range(&parsed)?;
+    let end = end.or(key.is_some().then_some(OffsetSpec::Latest));
     let partition = parsed.number("partition")?;
     let selection = Selection { topic: topic.clone(), partition, start, end };
     let client = client(&parsed, properties, "consume")?;
     printer.find_schemas(&parsed, &client)?;
-    block_on(read(&client, &selection, &mut printer))
+    match key {
+        Some(key) => block_on(key::read(&client, &selection, (&key, last), &mut printer)),
+        None => block_on(read(&client, &selection, &mut printer)),
+    }
 }
 
 /// Where to start and to end.

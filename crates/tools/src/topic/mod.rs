@@ -3,9 +3,11 @@
 //! Keys, headers and timestamps stay as they are, and so do nulls. A new topic gets the partitions and
 //! the configs of the source.
 
+mod erase;
 mod file;
 mod line;
 mod replica;
+mod resend;
 mod target;
 
 use std::fs::File;
@@ -33,7 +35,7 @@ use target::{Placement, Target};
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda topic {copy,export,import} --bootstrap-server HOST:PORT ...\n\n  copy    writes the records of --topic to --to-topic, or to the cluster of --to-server\n  export  writes the records of --topic to --file\n  import  writes the records of --file to the topic that the file names, or to --to-topic",
+        about: "usage: kalda topic {copy,export,import,erase,resend} --bootstrap-server HOST:PORT ...\n\n  copy    writes the records of --topic to --to-topic, or to the cluster of --to-server\n  export  writes the records of --topic to --file\n  import  writes the records of --file to the topic that the file names, or to --to-topic\n  erase   removes records everywhere; see kalda topic erase --help\n  resend  sends records again; see kalda topic resend --help",
         options: &[
             BOOTSTRAP_SERVER,
             (
@@ -92,6 +94,14 @@ const BATCH_BYTES: &str = "262144";
 
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
+    // These have options of their own. Their names can also be those of topics.
+    let has_other = call.args.iter().any(|arg| TOOL.names.contains(&arg.as_str()));
+    let words = &call.args[..if has_other { 1 } else { call.args.len() }];
+    match words.iter().map(String::as_str).find(|word| ["erase", "resend"].contains(word)) {
+        Some("erase") => return erase::run(call),
+        Some(_) => return resend::run(call),
+        None => {}
+    }
     let Some(chosen) = TOOL.parse(call)? else { return Ok(()) };
     refuse_unused(call, &chosen)?;
     let parsed = chosen.parsed;
@@ -267,8 +277,11 @@ async fn open(client: &Client, parsed: &Parsed) -> Outcome<(OffsetRange, Shape)>
     let mut overrides = client.admin().topic_overrides(std::slice::from_ref(&topic)).await?;
     let configs = overrides.remove(&topic).unwrap_or_default().into_iter();
     // These name replicas of the source, or make it read-only.
-    let is_of_cluster =
-        |name: &str| name.ends_with(".throttled.replicas") || name.starts_with("mirror.");
+    let is_of_cluster = |name: &str| {
+        name.ends_with(".throttled.replicas")
+            || name.starts_with("mirror.")
+            || name == "erase.orders"
+    };
     let configs = configs.filter(|(name, _)| !is_of_cluster(name)).collect();
     let shape = Shape { topic, partitions: range.partition_count, configs, is_counted: true };
     Ok((range, shape))

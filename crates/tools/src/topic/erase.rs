@@ -1,0 +1,232 @@
+//! `topic erase`: removes records from every replica, tiered object and scheduled backup, and reports it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kalda_backup::erase::{self, Kind, Order, Place, Report, SetAside, Target, Wanted};
+use kalda_client::Admin;
+use kalda_env::OsRng;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::backup::time;
+use crate::call::Call;
+use crate::connect::{admin_client, block_on};
+use crate::consume::{KEY_HEX, key_of};
+use crate::failure::{Failure, Outcome};
+use crate::options::{Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, Commands, Grammar, Parsed, Show};
+use crate::output::{complain, print_line};
+
+const TOOL: Commands = Commands {
+    grammar: Grammar {
+        about: "usage: kalda topic erase --bootstrap-server HOST:PORT --topic T {--key K | --partition P --offset O | --resume}\nRemoves records from every replica, tiered object and scheduled backup. All other records keep their offsets. It cannot be undone.",
+        options: &[
+            BOOTSTRAP_SERVER,
+            COMMAND_CONFIG,
+            ("json", Arg::None, "Print the report as JSON.", Show::Yes),
+            ("key", Arg::Text("key"), "Erase all records that have this key now.", Show::Yes),
+            KEY_HEX,
+            ("offset", Arg::Long("offset"), "Erase this record of --partition.", Show::Yes),
+            ("partition", Arg::Int("partition"), "Only this partition.", Show::Yes),
+            (
+                "remove-set-aside",
+                Arg::None,
+                "Brokers also remove the damaged records and stray replicas of these partitions that they have set aside.",
+                Show::Yes,
+            ),
+            ("resume", Arg::None, "Wait for the open erasures, and report them.", Show::Yes),
+            (
+                "timeout",
+                Arg::Int("seconds"),
+                "Fail after this time. The erasure stays open. (default: wait for ever)",
+                Show::Yes,
+            ),
+            ("topic", Arg::Text("topic"), "The topic.", Show::Yes),
+            (
+                "withdraw",
+                Arg::Text("id"),
+                "End an open erasure. Copies that are not erased yet stay.",
+                Show::Yes,
+            ),
+        ],
+    },
+    names: &["erase"],
+    shorts: &[("-b", "--bootstrap-server"), ("-t", "--topic")],
+};
+
+/// How often the tool says what it waits for.
+const NOTE_EVERY: Duration = Duration::from_secs(5);
+/// The most places in such a note.
+const NOTE_LINES: usize = 10;
+
+pub(super) fn run(call: &Call) -> Outcome {
+    let Some(chosen) = TOOL.parse(call)? else { return Ok(()) };
+    let parsed = chosen.parsed;
+    if let Some(word) = chosen.operand {
+        return Err(TOOL.refuse(&call.name, &format!("erase does not take {word}")));
+    }
+    TOOL.require(&call.name, &parsed, &["bootstrap-server", "topic"])?;
+    TOOL.grammar.require_one(&parsed, &["key", "key-hex", "offset", "resume", "withdraw"])?;
+    for option in ["resume", "withdraw"] {
+        TOOL.grammar.forbid(&parsed, option, &["partition", "remove-set-aside"])?;
+    }
+    if parsed.has("offset") {
+        TOOL.require(&call.name, &parsed, &["partition"])?;
+    }
+    let client = admin_client(&parsed, "topic")?;
+    block_on(erase(&client.admin(), &parsed))
+}
+
+async fn erase(admin: &Admin, parsed: &Parsed) -> Outcome {
+    let (topic, key) = (parsed.value("topic")?.unwrap_or_default(), key_of(parsed)?);
+    let limit = parsed.number("timeout")?.map(Duration::from_secs);
+    let mut orders = erase::open_orders(admin, topic).await?;
+    if let Some(id) = parsed.value("withdraw")? {
+        let order = orders.iter().find(|order| format!("{:016x}", order.id) == id);
+        let order =
+            order.ok_or_else(|| Failure::Message(format!("{id} is not an open erasure")))?;
+        erase::close(admin, topic, order.id).await?;
+        return Ok(print_line(&format!("The erasure {id} is withdrawn. Copies may remain."))?);
+    }
+    let wanted = match (&key, parsed.number("partition")?, parsed.number("offset")?) {
+        (Some(key), partition, _) => Some(Wanted::Key(key, partition)),
+        (_, Some(partition), Some(offset)) => Some(Wanted::Record { partition, offset }),
+        _ => None,
+    };
+    if let Some(wanted) = wanted {
+        let mut order = erase::prepare(admin, topic, wanted, &OsRng).await?;
+        if parsed.has("remove-set-aside") {
+            order.set_aside = SetAside::Remove;
+        }
+        orders = vec![erase::place(admin, topic, &order).await?];
+    } else if orders.is_empty() {
+        complain!("{topic} has no open erasure.");
+    }
+    let deadline = limit.map(|limit| Instant::now() + limit);
+    for order in orders {
+        let mut report = Report::new(topic, order);
+        follow(admin, &mut report, deadline).await?;
+        // The order goes last, so that an interruption loses no report.
+        print_line(&if parsed.has("json") { to_json(&report).to_string() } else { text(&report) })?;
+        erase::close(admin, topic, report.order.id).await?;
+    }
+    Ok(())
+}
+
+async fn follow(admin: &Admin, report: &mut Report, deadline: Option<Instant>) -> Outcome {
+    let (id, mut note_at) = (report.order.id, Instant::now() + NOTE_EVERY);
+    loop {
+        report.ask_all(admin).await?;
+        if report.is_complete() {
+            return Ok(());
+        }
+        let is_late = deadline.is_some_and(|deadline| Instant::now() >= deadline);
+        if is_late || Instant::now() >= note_at {
+            note_at = Instant::now() + NOTE_EVERY;
+            for (broker, place) in report.open().take(NOTE_LINES) {
+                complain!(
+                    "The erasure {id:016x} waits for {}: {}",
+                    name(*broker, place),
+                    place.waits_for
+                );
+            }
+        }
+        if is_late {
+            return Err(Failure::Message(format!(
+                "The erasure {id:016x} is not complete, and stays open. Finish it with: kalda topic erase --topic {} --resume",
+                report.topic
+            )));
+        }
+    }
+}
+
+fn name(broker: i32, place: &Place) -> String {
+    let partition = place.partition.unwrap_or_default();
+    match place.kind {
+        Kind::Replica => format!("partition {partition} on broker {broker}"),
+        Kind::Tier => format!("partition {partition} in the object store"),
+        Kind::Backups => "the scheduled backups".to_owned(),
+        Kind::Broker if broker < 0 => "the cluster".to_owned(),
+        Kind::Broker => format!("broker {broker}"),
+    }
+}
+
+/// The records, without the key: a report is kept for longer than the data may be.
+fn subject(order: &Order) -> String {
+    match (order.target, order.bounds.first_key_value()) {
+        (Target::Offset, Some((partition, bound))) => {
+            format!("offset {} of partition {partition}", bound.end - 1)
+        }
+        (Target::Key { salt, digest, .. }, _) => {
+            format!("one key; SHA-256 of the salt {} and the key: {}", hex(&salt), hex(&digest))
+        }
+        _ => "none".to_owned(),
+    }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn completed_ms(report: &Report) -> i64 {
+    report.places.iter().filter_map(|(_, place)| place.done_ms).fold(report.order.time_ms, i64::max)
+}
+
+fn text(report: &Report) -> String {
+    let order = &report.order;
+    let mut lines = vec![
+        format!("Erasure:    {:016x}", order.id),
+        format!("Topic:      {}", report.topic),
+        format!("Records:    {}", subject(order)),
+        format!("Ordered by: {}", order.by.escape_debug()),
+        format!("Ordered:    {}", time(order.time_ms)),
+        format!("Complete:   {}", time(completed_ms(report))),
+    ];
+    let mut unchanged: BTreeMap<Kind, usize> = BTreeMap::new();
+    for (broker, place) in &report.places {
+        if place.count == 0 {
+            *unchanged.entry(place.kind).or_default() += 1;
+            continue;
+        }
+        let offsets: Vec<String> = place.offsets.iter().map(i64::to_string).collect();
+        let more = if place.count > offsets.len() as u64 { ", …" } else { "" };
+        let offsets = match offsets.is_empty() {
+            true => String::new(),
+            false => format!(" (offsets {}{more})", offsets.join(", ")),
+        };
+        let (name, when) = (name(*broker, place), time(place.done_ms.unwrap_or_default()));
+        lines.push(format!("Removed:    {} from {name} at {when}{offsets}", place.count));
+    }
+    lines.extend(unchanged.into_iter().map(|(kind, count)| match kind {
+        Kind::Backups => "None found: in the scheduled backups".to_owned(),
+        Kind::Tier => format!("None found: in {count} of the partitions in the object store"),
+        Kind::Replica | Kind::Broker => format!("None found: in {count} of the replicas"),
+    }));
+    if report.places.iter().all(|(_, place)| place.kind != Kind::Backups) {
+        lines
+            .push("Backups:    none are scheduled; other backups and mirrors are unchanged".into());
+    }
+    lines.join("\n")
+}
+
+fn to_json(report: &Report) -> Value {
+    let place = |(broker, place): &(i32, Place)| {
+        json!({
+            "place": format!("{:?}", place.kind).to_lowercase(),
+            "broker": broker,
+            "partition": place.partition,
+            "removed": place.count,
+            "offsets": place.offsets,
+            "time": place.done_ms.map(time),
+        })
+    };
+    json!({
+        "erasure": format!("{:016x}", report.order.id),
+        "topic": report.topic,
+        "records": subject(&report.order),
+        "orderedBy": report.order.by,
+        "ordered": time(report.order.time_ms),
+        "complete": time(completed_ms(report)),
+        "places": report.places.iter().map(place).collect::<Vec<_>>(),
+    })
+}

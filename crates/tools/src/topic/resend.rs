@@ -1,0 +1,205 @@
+//! `topic resend`: copies selected records to the same or another topic, edited if wanted.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use kalda_client::{Client, ConsumedRecord, OffsetSpec, Properties, Record};
+use kalda_console::RecordFilter;
+use kalda_console::find::{CONSUMER, KeyReader};
+use kalda_console::resend::Edits;
+use kalda_console::schemas::Schemas;
+use serde_json::json;
+
+use crate::call::Call;
+use crate::connect::{block_on, client, gather};
+use crate::consume::{KEY_HEX, key_of, last_of};
+use crate::failure::{Failure, Outcome};
+use crate::offset_range::{OffsetRange, Selection, Start};
+use crate::options::{Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, Commands, Grammar, Parsed, Show};
+use crate::outbox::Outbox;
+use crate::output::{complain, print_line};
+
+const TOOL: Commands = Commands {
+    grammar: Grammar {
+        about: "usage: kalda topic resend --bootstrap-server HOST:PORT --topic T {--key K | --partition P --offset O | --match TERMS} [--to-topic T]\nSends records again, with their headers and a header kalda.origin.",
+        options: &[
+            BOOTSTRAP_SERVER,
+            COMMAND_CONFIG,
+            ("dry-run", Arg::None, "Print the copies as JSON, and send nothing.", Show::Yes),
+            ("key", Arg::Text("key"), "Select the records with this key.", Show::Yes),
+            KEY_HEX,
+            ("last", Arg::Long("count"), "Select only the newest records of the key.", Show::Yes),
+            (
+                "match",
+                Arg::Text("terms"),
+                "Select the records with these search terms of the console.",
+                Show::Yes,
+            ),
+            (
+                "offset",
+                Arg::Text("FIRST[-LAST]"),
+                "Select these offsets of --partition.",
+                Show::Yes,
+            ),
+            ("partition", Arg::Int("partition"), "Only this partition.", Show::Yes),
+            (
+                "set-header",
+                Arg::Text("name=value"),
+                "The copies have this header instead of those with its name.",
+                Show::Yes,
+            ),
+            ("set-key", Arg::Text("key"), "The copies have this key.", Show::Yes),
+            ("set-value", Arg::Text("value"), "The copies have this value.", Show::Yes),
+            (
+                "to-topic",
+                Arg::Text("topic"),
+                "The topic for the copies. It must exist. (default: the same topic)",
+                Show::Yes,
+            ),
+            ("tombstone", Arg::None, "The copies have no value.", Show::Yes),
+            ("topic", Arg::Text("topic"), "The topic to read.", Show::Yes),
+        ],
+    },
+    names: &["resend"],
+    shorts: &[("-b", "--bootstrap-server"), ("-t", "--topic")],
+};
+
+/// Filters, edits and sends records.
+struct Sender<'a> {
+    to: &'a str,
+    offsets: Range<i64>,
+    filter: RecordFilter,
+    schemas: std::sync::Arc<Schemas>,
+    edits: Edits,
+    /// `None` in a dry run.
+    outbox: Option<Outbox>,
+    count: u64,
+}
+
+pub(super) fn run(call: &Call) -> Outcome {
+    let Some(chosen) = TOOL.parse(call)? else { return Ok(()) };
+    let parsed = chosen.parsed;
+    if let Some(word) = chosen.operand {
+        return Err(TOOL.refuse(&call.name, &format!("resend does not take {word}")));
+    }
+    TOOL.require(&call.name, &parsed, &["bootstrap-server", "topic"])?;
+    let has_terms = parsed.value("match")?.is_some_and(|terms| !terms.trim().is_empty());
+    if !has_terms && !["key", "key-hex", "offset"].iter().any(|name| parsed.has(name)) {
+        return Err(TOOL.refuse(&call.name, "select records with --key, --offset or --match"));
+    }
+    if parsed.has("offset") {
+        TOOL.require(&call.name, &parsed, &["partition"])?;
+    }
+    TOOL.grammar.forbid(&parsed, "tombstone", &["set-value"])?;
+    TOOL.grammar.forbid(&parsed, "last", &["match"])?;
+    let mut properties = Properties::default();
+    properties.set("isolation.level", "read_committed");
+    properties.set("max.request.size", super::REQUEST_BYTES_MAX);
+    CONSUMER.iter().for_each(|(name, value)| properties.set(*name, *value));
+    properties.extend(gather(&parsed, &["command-config"], &[])?);
+    block_on(resend(&client(&parsed, properties, "topic")?, &parsed))
+}
+
+async fn resend(client: &Client, parsed: &Parsed) -> Outcome {
+    let topic = parsed.value("topic")?.unwrap_or_default();
+    let (key, last) = (key_of(parsed)?, last_of(parsed)?);
+    let mut sender = Sender::new(client, parsed, topic)?;
+    // The end is fixed first, so copies in the same topic are not read again.
+    let (start, end) = (Start::Offset(sender.offsets.start), Some(OffsetSpec::Latest));
+    let partition = parsed.number("partition")?;
+    let selection = Selection { topic: topic.to_owned(), partition, start, end };
+    let mut range = OffsetRange::open(client, &selection).await?;
+    range.end_before(sender.offsets.end);
+    if client.admin().partition_counts(&[sender.to.to_owned()]).await?.is_empty() {
+        return Err(Failure::Message(format!("There is no topic {}; create it first", sender.to)));
+    }
+    match key {
+        None => {
+            while let Some(records) = range.next().await? {
+                sender.send(records).await?;
+            }
+        }
+        Some(key) => {
+            let (consumer, ranges) = range.into_parts();
+            let mut reader = KeyReader::new(&client.admin(), consumer, topic, &key).await?;
+            match last {
+                Some(count) => sender.send(reader.last(ranges, count, usize::MAX).await?).await?,
+                None => reader.assign(ranges)?,
+            }
+            while let Some(records) = reader.next().await? {
+                sender.send(records).await?;
+            }
+        }
+    }
+    sender.finish().await
+}
+
+impl<'a> Sender<'a> {
+    fn new(client: &Client, parsed: &'a Parsed, topic: &'a str) -> Outcome<Self> {
+        let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
+        let header = |text: &str| {
+            let missing = || Failure::usage(format!("--set-header {text} is not name=value"));
+            let (name, value) = text.split_once('=').ok_or_else(missing)?;
+            Ok((name.to_owned(), Some(bytes(value))))
+        };
+        let value = parsed.value("set-value")?.map(bytes);
+        let terms = parsed.value("match")?.unwrap_or_default();
+        Ok(Self {
+            to: parsed.value("to-topic")?.unwrap_or(topic),
+            offsets: parsed.value("offset")?.map_or(Ok(0..i64::MAX), offsets)?,
+            filter: RecordFilter::parse(terms).map_err(Failure::usage)?,
+            schemas: std::sync::Arc::new(Schemas::default()).or_of_cluster(client),
+            edits: Edits {
+                key: parsed.value("set-key")?.map(bytes),
+                value: if parsed.has("tombstone") { Some(None) } else { value.map(Some) },
+                headers: parsed.values("set-header").map(header).collect::<Outcome<_>>()?,
+            },
+            outbox: if parsed.has("dry-run") { None } else { Some(Outbox::new(client)?) },
+            count: 0,
+        })
+    }
+
+    async fn send(&mut self, mut records: Vec<ConsumedRecord>) -> Outcome {
+        if !self.filter.is_empty() {
+            self.filter.retain(&mut records, &self.schemas).await;
+        }
+        for original in records {
+            let copy = self.edits.copy(original, self.to);
+            match &self.outbox {
+                Some(outbox) => outbox.send(copy, |_| Ok(())).await?,
+                None => print_line(&shown(&copy))?,
+            }
+            self.count += 1;
+        }
+        Ok(())
+    }
+
+    async fn finish(self) -> Outcome {
+        let Self { to, count, outbox, .. } = self;
+        if count == 0 {
+            return Err(Failure::Message("No committed record matches. Nothing was sent".into()));
+        }
+        let records = if count == 1 { "1 record".to_owned() } else { format!("{count} records") };
+        match outbox {
+            Some(outbox) => outbox.flush().await.map(|()| complain!("{records} sent to {to}"))?,
+            None => complain!("{records} would be sent to {to}"),
+        }
+        Ok(())
+    }
+}
+
+fn offsets(text: &str) -> Outcome<Range<i64>> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    match (first.parse::<i64>(), last.parse::<i64>()) {
+        (Ok(first), Ok(last)) if first <= last => Ok(first..last.saturating_add(1)),
+        _ => Err(Failure::usage(format!("--offset {text} is neither an offset nor FIRST-LAST"))),
+    }
+}
+
+fn shown(copy: &Record) -> String {
+    let text =
+        |data: &Option<Bytes>| data.as_ref().map(|it| String::from_utf8_lossy(it).into_owned());
+    let headers: Vec<_> = copy.headers.iter().map(|(name, it)| json!([name, text(it)])).collect();
+    json!({ "topic": copy.topic, "key": text(&copy.key), "value": text(&copy.value), "headers": headers })
+        .to_string()
+}
