@@ -22,6 +22,7 @@ mod network;
 mod operator;
 mod oracle;
 mod panics;
+mod secrets;
 mod shape;
 mod store;
 mod threads;
@@ -53,6 +54,9 @@ const END_MAX_MS: u64 = 120_000;
 /// After the clients have ended, the cluster is idle within this time.
 const IDLE_MAX_MS: u64 = 20_000;
 
+/// How often the disks are searched for erased records that have come back.
+const LOOK_FOR_ERASED_MS: u64 = 500;
+
 /// The options of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
@@ -64,6 +68,8 @@ pub struct Options {
     pub flips_bits: bool,
     /// Whether the topics are tiered, with a store that has faults of its own.
     pub is_tiered: bool,
+    /// Whether a client erases records of a further topic.
+    pub erases: bool,
     /// Whether to print the events.
     pub is_verbose: bool,
 }
@@ -79,6 +85,8 @@ pub struct Outcome {
     pub tiered_segments: u64,
     /// The objects of diskless topics in the store at the end.
     pub diskless_objects: u64,
+    /// The number of complete erasures.
+    pub erasures: usize,
     /// The simulated time.
     pub elapsed: Duration,
 }
@@ -103,7 +111,7 @@ pub fn run(options: Options) -> Outcome {
         .max_message_latency(Duration::from_millis(8))
         .tcp_capacity(65_536)
         .build();
-    let shape = Shape { is_tiered: options.is_tiered, ..Shape::of(seed) };
+    let shape = Shape { is_tiered: options.is_tiered, erases: options.erases, ..Shape::of(seed) };
     let store = SimStore::new(seed);
     trace.log(&shape.description());
     let machine = |place| Machine::new(&shape, place, seed, (&cuts, &store), &trace);
@@ -111,7 +119,9 @@ pub fn run(options: Options) -> Outcome {
     machines.iter().for_each(|machine| machine.join(&mut sim));
     let workload = Workload::new(seed, &shape, &cuts, &trace);
     sim.client(workload::HOST, Rc::clone(&workload).run());
-    let mut run = Run { sim, machines, trace, watch: Watch::new(!options.flips_bits) };
+    let watch = Watch::new(!options.flips_bits);
+    let mut run =
+        Run { sim, machines, trace, watch, workload: &workload, store: &store, erasures: 0 };
 
     while workload.phase.get() == Phase::Begin {
         assert!(run.now_ms() < BEGIN_MAX_MS, "the topics do not exist after {BEGIN_MAX_MS} ms");
@@ -145,6 +155,7 @@ pub fn run(options: Options) -> Outcome {
         digest: run.trace.digest(),
         tiered_segments: store.segments(),
         diskless_objects: store.diskless_objects(),
+        erasures: run.erasures,
         elapsed: run.sim.elapsed(),
     }
 }
@@ -155,6 +166,10 @@ struct Run<'a> {
     machines: Vec<Machine>,
     trace: trace::Trace,
     watch: Watch,
+    workload: &'a Workload,
+    store: &'a SimStore,
+    /// The number of erasures that were complete at the last check.
+    erasures: usize,
 }
 
 impl Run<'_> {
@@ -172,6 +187,11 @@ impl Run<'_> {
         self.machines.iter().for_each(|machine| machine.clean_up(&mut self.sim));
         let now_ms = self.now_ms();
         self.watch.check(&self.machines, now_ms);
+        let erased = &self.workload.secrets.borrow().erased;
+        let is_new = std::mem::replace(&mut self.erasures, erased.len()) < erased.len();
+        if is_new || !erased.is_empty() && now_ms.is_multiple_of(LOOK_FOR_ERASED_MS) {
+            secrets::check_gone(erased, &self.machines, self.store);
+        }
     }
 
     /// Waits until the cluster is idle after the clients have ended, then runs the final checks.

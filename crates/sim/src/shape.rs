@@ -69,6 +69,8 @@ pub(crate) struct Shape {
     pub(crate) sync_ms: u64,
     /// Whether the topics are tiered.
     pub(crate) is_tiered: bool,
+    /// Whether a client erases records.
+    pub(crate) erases: bool,
 }
 
 impl Shape {
@@ -86,7 +88,12 @@ impl Shape {
             3 => combined(5).collect(),
             _ => (1..=6).map(separate).collect(),
         };
-        Self { places, sync_ms: SYNC_MS[chance.index(SYNC_MS.len())], is_tiered: false }
+        Self {
+            places,
+            sync_ms: SYNC_MS[chance.index(SYNC_MS.len())],
+            is_tiered: false,
+            erases: false,
+        }
     }
 
     /// All hosts of the network; the last one runs the clients.

@@ -34,7 +34,8 @@ const TOPIC_SETTINGS: [(&str, &str); 5] = [
 /// The settings of a topic in a run with this seed. In every third run the topics are diskless, and those
 /// with a name of odd length are not tiered.
 pub(crate) fn topic_settings(seed: u64, topic: &str) -> Vec<(&'static str, &'static str)> {
-    let is_diskless = seed % 3 == 2;
+    // Records of a diskless topic cannot be erased.
+    let is_diskless = seed % 3 == 2 && topic != crate::secrets::SECRETS.name;
     let skipped = usize::from(is_diskless && topic.len() % 2 == 1);
     let diskless = is_diskless.then_some(("diskless.enable", "true"));
     TOPIC_SETTINGS.into_iter().skip(skipped).chain(diskless).collect()
@@ -62,6 +63,10 @@ impl SimStore {
 
     pub(crate) fn set_faults(&self, has_faults: bool) {
         self.has_faults.store(has_faults, Ordering::Relaxed);
+    }
+
+    pub(crate) fn objects(&self) -> std::collections::BTreeMap<String, Bytes> {
+        self.objects.objects()
     }
 
     /// The number of segments whose records are in the store.

@@ -21,6 +21,7 @@ use crate::machine;
 use crate::movers::{MOVERS, MOVES};
 use crate::network::{Cuts, SimNet};
 use crate::oracle::{Oracle, TransactionOutcome, Value};
+use crate::secrets::{SECRETS, Secrets};
 use crate::shape::Shape;
 use crate::trace::Trace;
 
@@ -72,12 +73,14 @@ pub(crate) enum Phase {
 pub(crate) struct Workload {
     pub(crate) phase: Cell<Phase>,
     pub(crate) oracle: RefCell<Oracle>,
+    pub(crate) secrets: RefCell<Secrets>,
     pub(crate) seed: u64,
     pub(crate) trace: Trace,
     /// The ids of the brokers.
     pub(crate) brokers: Vec<i32>,
     bootstrap: String,
     is_tiered: bool,
+    erases: bool,
     cuts: Cuts,
 }
 
@@ -86,10 +89,12 @@ impl Workload {
         Rc::new(Self {
             phase: Cell::new(Phase::Begin),
             oracle: RefCell::new(Oracle::new(trace.clone())),
+            secrets: RefCell::default(),
             seed,
             brokers: shape.brokers(),
             bootstrap: shape.bootstrap(),
             is_tiered: shape.is_tiered,
+            erases: shape.erases,
             cuts: Arc::clone(cuts),
             trace: trace.clone(),
         })
@@ -157,7 +162,7 @@ impl Workload {
 
     /// The whole workload, from the creation of the topics to the final checks.
     pub(crate) async fn run(self: Rc<Self>) -> turmoil::Result {
-        for topic in TOPICS.into_iter().chain([VISITS]) {
+        for topic in TOPICS.into_iter().chain([VISITS]).chain(self.erases.then_some(SECRETS)) {
             self.create_topic(topic).await;
         }
         // The guest finds the leaders, so that these must refuse its records.
@@ -171,6 +176,9 @@ impl Workload {
             tokio::task::spawn_local(Rc::clone(&self).move_values(0)),
             tokio::task::spawn_local(Rc::clone(&self).visit()),
         ];
+        if self.erases {
+            tasks.push(tokio::task::spawn_local(Rc::clone(&self).erase_secrets()));
+        }
         for member in 0..MEMBERS {
             tokio::task::spawn_local(Rc::clone(&self).read_as_member(member));
         }

@@ -3,7 +3,7 @@
 //! `KALDA_SIM_SEEDS` is the number of seeds, starting at `KALDA_SIM_FIRST_SEED`, with
 //! `KALDA_SIM_SECONDS` of faults each. `KALDA_SIM_SEED` runs one seed and prints its events.
 //! `KALDA_SIM_FLIPS=1` makes one disk flip bits. `KALDA_SIM_TIERED=1` tiers the topics, and
-//! makes them diskless in every third seed.
+//! makes them diskless in every third seed. `KALDA_SIM_ERASES=1` erases records.
 //! `KALDA_SIM_LOG=debug` prints the logs of the nodes.
 
 use kalda_env::{Clock as _, SystemClock};
@@ -19,10 +19,12 @@ struct Replay(Options);
 impl Drop for Replay {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let Options { seed, seconds, flips_bits, is_tiered, .. } = self.0;
+            let Options { seed, seconds, flips_bits, is_tiered, erases, .. } = self.0;
             let tiered = if is_tiered { " KALDA_SIM_TIERED=1" } else { "" };
             let flips = if flips_bits { " KALDA_SIM_FLIPS=1" } else { "" };
-            eprintln!("KALDA_SIM_SEED={seed} KALDA_SIM_SECONDS={seconds}{flips}{tiered} {REPLAY}");
+            let erases = if erases { " KALDA_SIM_ERASES=1" } else { "" };
+            let more = format!("{flips}{tiered}{erases}");
+            eprintln!("KALDA_SIM_SEED={seed} KALDA_SIM_SECONDS={seconds}{more} {REPLAY}");
         }
     }
 }
@@ -46,10 +48,11 @@ fn seeds() {
     let seconds = number("KALDA_SIM_SECONDS").unwrap_or(SECONDS);
     let flips_bits = number("KALDA_SIM_FLIPS").is_some_and(|flips| flips > 0);
     let is_tiered = number("KALDA_SIM_TIERED").is_some_and(|tiered| tiered > 0);
+    let erases = number("KALDA_SIM_ERASES").is_some_and(|erases| erases > 0);
     if let Some(seed) = number("KALDA_SIM_SEED") {
         println!(
             "{:?}",
-            watched(Options { seed, seconds, flips_bits, is_tiered, is_verbose: true })
+            watched(Options { seed, seconds, flips_bits, is_tiered, erases, is_verbose: true })
         );
         return;
     }
@@ -58,7 +61,8 @@ fn seeds() {
     let count = number("KALDA_SIM_SEEDS").unwrap_or(SEEDS);
     for seed in first..first + count {
         let begun = SystemClock::new();
-        let outcome = watched(Options { seed, seconds, flips_bits, is_tiered, is_verbose: false });
+        let outcome =
+            watched(Options { seed, seconds, flips_bits, is_tiered, erases, is_verbose: false });
         println!(
             "seed {seed}: {:016x} after {} events, {:.1} simulated s in {:.1} s",
             outcome.digest.0,
@@ -80,8 +84,14 @@ fn seeds() {
 #[test]
 fn tiered_topics_lose_nothing() {
     for seed in [1, 9] {
-        let options =
-            Options { seed, seconds: 20, flips_bits: false, is_tiered: true, is_verbose: false };
+        let options = Options {
+            seed,
+            seconds: 20,
+            flips_bits: false,
+            is_tiered: true,
+            erases: false,
+            is_verbose: false,
+        };
         let outcome = watched(options);
         assert!(outcome.tiered_segments > 10, "{outcome:?}");
     }
@@ -90,16 +100,45 @@ fn tiered_topics_lose_nothing() {
 /// The brokers delete unused objects twice a second, while replicas move and crash.
 #[test]
 fn diskless_topics_lose_nothing() {
-    let options =
-        Options { seed: 11, seconds: 20, flips_bits: false, is_tiered: true, is_verbose: false };
+    let options = Options {
+        seed: 11,
+        seconds: 20,
+        flips_bits: false,
+        is_tiered: true,
+        erases: false,
+        is_verbose: false,
+    };
     let outcome = watched(options);
     assert!(outcome.diskless_objects > 10 && outcome.tiered_segments > 5, "{outcome:?}");
 }
 
+/// No disk and no object has a record whose erasure was reported, and all other records stay.
+#[test]
+fn erased_records_are_gone_everywhere() {
+    for (seed, is_tiered) in [(2, false), (3, true)] {
+        let options = Options {
+            seed,
+            seconds: 20,
+            flips_bits: false,
+            is_tiered,
+            erases: true,
+            is_verbose: false,
+        };
+        let outcome = watched(options);
+        assert!(outcome.erasures >= 4 && outcome.counts.elections > 0, "{outcome:?}");
+    }
+}
+
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    let options =
-        Options { seed: 7, seconds: 10, flips_bits: false, is_tiered: false, is_verbose: false };
+    let options = Options {
+        seed: 7,
+        seconds: 10,
+        flips_bits: false,
+        is_tiered: false,
+        erases: false,
+        is_verbose: false,
+    };
     let (first, second) = (watched(options), watched(options));
     assert_eq!(first, second);
     assert!(first.digest.1 > 1000, "{first:?}");

@@ -10,6 +10,7 @@ use kalda_server::ObservedPartition;
 use super::committed::{Committed, Held};
 use crate::disk::View;
 use crate::machine::{DATA, Machine};
+use crate::secrets::SECRETS;
 
 /// A topic and a partition index.
 type At = (String, i32);
@@ -48,7 +49,9 @@ impl PartitionWatch {
                 if seen.is_leader {
                     self.on_leader(machine, &at, &seen);
                 }
-                self.on_high_watermark(machine, &at, seen.high_watermark.0);
+                if at.0 != SECRETS.name {
+                    self.on_high_watermark(machine, &at, seen.high_watermark.0);
+                }
             }
         }
     }
@@ -99,7 +102,7 @@ impl PartitionWatch {
     /// Checks that all replicas have exactly the committed records on disk.
     pub(crate) fn check_end(&mut self, machines: &[Machine], image: &Image) {
         self.compared.clear();
-        for topic in image.topics.iter() {
+        for topic in image.topics.iter().filter(|topic| *topic.name != *SECRETS.name) {
             for (index, partition) in &topic.partitions {
                 let at: At = (topic.name.to_string(), *index);
                 let end = self.logs.get(&at).map_or(0, Committed::end);
