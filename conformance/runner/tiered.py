@@ -247,6 +247,7 @@ class ThereAndBack:
     def checks(self):
         yield "Kafka tiers a topic", lambda: self.turn(self.kafka)
         yield "Kalda serves that tier, and adds to it", lambda: self.turn(self.kalda)
+        yield "Kalda erases a record from an object of Kafka", self.erase
         yield "Kafka serves both parts, and adds to them", lambda: self.turn(self.kafka)
         yield "both dump-log tools print the same metadata", self.dump
         yield "Kalda serves all of it, and deletes it with the topic", self.delete
@@ -262,6 +263,14 @@ class ThereAndBack:
         self.records.await_tiered([offset + 2000 for offset in before])
         self.records.read()
         self.records.find_times()
+
+    def erase(self):
+        """It is an aborted one, so that the next turns expect the same records."""
+        done = self.records.kalda("topic", "erase", "--topic", TOPIC, "--partition", 0, "--offset", 5, "--timeout", 60)
+        expect_contains(done.stdout + done.stderr, "1 from partition 0 in the object store")
+        fields = ["-C", "-p", 0, "-o", 4, "-c", 2, "-f", "%o ", "-X", "isolation.level=read_uncommitted"]
+        offsets = subprocess.run(self.records.command(*fields), capture_output=True, timeout=60).stdout.split()
+        expect(offsets == [b"4", b"6"], f"the offsets from 4 on are {offsets}")
 
     def dump(self):
         files = ",".join(str(it) for it in sorted(self.node.data.glob("__remote_log_metadata-*/*.log")))
