@@ -205,7 +205,8 @@ impl Report {
         let of = |is: fn(&Place) -> bool| -> BTreeSet<i32> {
             places.iter().filter(|(_, it)| is(it)).filter_map(|(_, it)| it.partition).collect()
         };
-        let (tiered, led) = (of(|it| it.is_tiered), of(|it| it.kind == Kind::Tier));
+        let (tiered, led) =
+            (of(|it| it.is_tiered), of(|it| it.kind == Kind::Tier && !it.is_earlier));
         let hosted = of(|it| it.kind == Kind::Replica);
         let is_known = |partition: &&i32| {
             hosted.contains(partition) && (led.contains(partition) || !tiered.contains(partition))
@@ -215,8 +216,7 @@ impl Report {
             unknown.map(|it| (-1, Place::obstacle(format!("partition {it} has no leader")))),
         );
         for (broker, place) in &mut places {
-            let by = if place.kind == Kind::Replica { *broker } else { -1 };
-            let most = self.removed.entry((place.kind, place.partition, by)).or_default();
+            let most = self.removed.entry((place.kind, place.partition, *broker)).or_default();
             if place.count >= most.count {
                 most.clone_from(place);
             }
@@ -246,7 +246,7 @@ mod tests {
             (vec![], false),
             (vec![], false),
             (vec![replica(), tier(1)], false),
-            (vec![replica()], false),
+            (vec![replica(), (1, Place { is_earlier: true, ..tier(1).1 })], false),
             (vec![replica(), tier(0)], false),
             (vec![replica(), tier(0)], true),
         ];

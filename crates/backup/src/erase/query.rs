@@ -67,6 +67,8 @@ pub struct Place {
     pub partition: Option<i32>,
     /// Whether a replica's partition may have objects in the tier.
     pub is_tiered: bool,
+    /// Whether an earlier leader reports a tier. It knows only what it has removed itself.
+    pub is_earlier: bool,
     /// The number of removed records.
     pub count: u64,
     /// The first of their offsets.

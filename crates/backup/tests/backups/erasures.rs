@@ -46,14 +46,17 @@ async fn every_backup_can_be_restored_after_each_step_of_an_erasure() {
             let verified = verify(&repository(&bucket), None).await.unwrap();
             let packs = bucket.objects().into_iter().filter(|(key, _)| key.starts_with("records/"));
             let filled = packs.flat_map(|(_, content)| content).filter(|byte| *byte != 0).count();
-            assert_eq!((verified.records, verified.problems.len()), (4, 0), "{fault:?} {step}");
+            assert_eq!(verified.problems, [""; 0], "{fault:?} {step}");
             assert!(filled as u64 <= verified.bytes, "{fault:?} {step}");
-            if let Ok(count) = outcome {
-                let name = format!("{fault:?}");
-                target.restore_as(&bucket, Point::Newest, &name).await.unwrap();
+            for (number, expected) in [(1, &[0, 2][..]), (2, &[0, 2, 4])] {
+                let name = format!("{fault:?}-{step}-{number}");
+                target.restore_as(&bucket, Point::Backup(number), &name).await.unwrap();
                 let offsets: Vec<i64> = target.read(&name).await.iter().map(|it| it.0).collect();
-                assert_eq!((count, offsets), (2, vec![0, 2, 4]));
-                assert!(step > 10, "{step}");
+                assert_eq!(offsets, expected, "{name}");
+            }
+            if let Ok(count) = outcome {
+                // The record of the other topic has the same key.
+                assert_eq!((count, verified.records, step > 10), (2, 4, true));
                 break;
             }
         }
@@ -67,7 +70,7 @@ async fn a_backup_that_runs_during_an_erasure_fails_and_the_next_one_is_intact()
     write(&source.producer(), "t", "a secret").await;
     source.save(&bucket).await.unwrap();
     let (order, (cluster, topic)) = (order(&source, "secret").await, ids(&source).await);
-    // The backup reads the last manifest, and then waits for the cluster for the second time.
+    // The backup has looked at the store, and waits for the cluster.
     let mut saving = Box::pin(source.save(&bucket));
     let requests = bucket.requests();
     std::future::poll_fn(|context| {
@@ -107,5 +110,5 @@ async fn no_fetch_after_the_order_returns_the_record_and_later_ones_stay() {
     );
     erase::close(admin, "t", report.order.id).await.unwrap();
     let settings = admin.topic_overrides(&["t".to_owned()]).await.unwrap();
-    assert!(settings.values().all(|own| own.is_empty()), "{settings:?}");
+    assert!(settings["t"].iter().all(|(name, _)| name != "erase.orders"), "{settings:?}");
 }

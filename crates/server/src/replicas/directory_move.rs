@@ -215,10 +215,10 @@ fn relocate(replicas: &Replicas, this: &Move) -> Result<bool, StorageError> {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Which {
-    /// Only segments, to their current end. They are synced, so that little is left to sync under
-    /// the lock.
+    /// Only segments, to their current end, and key indexes. They are synced, so that little is left
+    /// to sync under the lock.
     Logs,
-    /// All files, synced. Files that no longer exist in the log are removed from the copy.
+    /// All files but key indexes, synced. Files that no longer exist in the log are removed from the copy.
     All,
 }
 
@@ -256,7 +256,12 @@ fn copy_files(
         Ok(files.map(|entry| entry.name).collect())
     };
     let present = names(from)?;
-    for name in present.iter().filter(|name| which == Which::All || name.ends_with(".log")) {
+    // Key indexes are large, and do not change during a move.
+    let is_due = |name: &&String| match which {
+        Which::Logs => name.ends_with(".log") || name.ends_with(".keys"),
+        Which::All => !name.ends_with(".keys"),
+    };
+    for name in present.iter().filter(is_due) {
         copy_rest(disk, &from.join(name), &to.join(name), on_copied)?;
     }
     if which == Which::All {

@@ -185,7 +185,12 @@ fn text(report: &Report) -> String {
     let mut unchanged: BTreeMap<Kind, usize> = BTreeMap::new();
     for (broker, place) in &report.places {
         if place.count == 0 {
-            *unchanged.entry(place.kind).or_default() += 1;
+            // An earlier leader may have done all of a tier.
+            let is_same = |it: &Place| (it.kind, it.partition) == (Kind::Tier, place.partition);
+            let mut others = report.places.iter().filter(|(_, it)| it.count > 0 && is_same(it));
+            if place.kind != Kind::Tier || others.next().is_none() {
+                *unchanged.entry(place.kind).or_default() += 1;
+            }
             continue;
         }
         let offsets: Vec<String> = place.offsets.iter().map(i64::to_string).collect();

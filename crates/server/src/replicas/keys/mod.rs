@@ -22,10 +22,11 @@ use parking_lot::Mutex;
 
 use crate::replicas::Replicas;
 use index::Indexer;
+use sweep::Step;
 
-/// The time between two looks for segments without an index.
+/// The time between two looks for segments without an index, and the pause after a failed sweep.
 const INDEX_EVERY: Duration = Duration::from_secs(5);
-/// The pause after a sweep that made no progress.
+/// The pause after a sweep that was blocked.
 const SWEEP_AGAIN: Duration = Duration::from_millis(500);
 
 /// The handle of the thread. Each lock is held alone.
@@ -53,6 +54,11 @@ struct Rounds {
 pub(crate) fn orders_of(image: &Image, topic: &str) -> Vec<Order> {
     let setting = image.configs.value(&ConfigResource::topic(topic), ERASE_ORDERS);
     setting.map(Order::list).unwrap_or_default()
+}
+
+/// The id of the receipt for what an erasure has removed from the tier. It is in the leader's log directory.
+pub(crate) fn tier_receipt(id: u64) -> u64 {
+    !id
 }
 
 impl Keys {
@@ -123,12 +129,9 @@ impl Rounds {
             self.sweeping.push(hosted);
         }
         self.sweeping.sort_by_key(|hosted| (hosted.topic_id, hosted.index));
-        let mut has_progress = false;
-        for hosted in &self.sweeping {
-            has_progress |= sweep::step(replicas, hosted);
-        }
+        let best = self.sweeping.iter().map(|hosted| sweep::step(replicas, hosted)).max();
         self.sweeping.retain(|hosted| hosted.awaits_sweep());
-        if has_progress {
+        if best == Some(Step::Progress) {
             return Next::Now;
         }
         let clock = &replicas.node.clock;
@@ -139,6 +142,6 @@ impl Rounds {
             self.indexer.pass(replicas, &is_over);
             self.index_at_ms = clock.monotonic_ms() + INDEX_EVERY;
         }
-        Next::After(if self.sweeping.is_empty() { INDEX_EVERY } else { SWEEP_AGAIN })
+        Next::After(if best == Some(Step::Blocked) { SWEEP_AGAIN } else { INDEX_EVERY })
     }
 }

@@ -9,10 +9,22 @@ use kalda_storage::{Blame, CompactError, SideFiles, StorageError, Sweep};
 
 use crate::replicas::Replicas;
 
+/// The result of a step, the best one last.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Step {
+    /// There is nothing to do, or an attempt has failed that may have read a whole segment.
+    Rest,
+    /// The next attempt may succeed soon.
+    Blocked,
+    Progress,
+}
+
 /// Why a step has made no progress.
 enum Halt {
     /// The log has changed, or the broker stops.
     Passing,
+    /// Another thread works on the segments.
+    Busy,
     /// The operator should know this.
     Problem(String),
 }
@@ -23,28 +35,31 @@ impl From<ErrorCode> for Halt {
     }
 }
 
-/// Continues the first erasure that is not done. Returns whether it has made progress.
-pub(super) fn step(replicas: &Replicas, hosted: &HostedPartition) -> bool {
+/// Continues the first erasure that is not done.
+pub(super) fn step(replicas: &Replicas, hosted: &HostedPartition) -> Step {
     let mut open = hosted.erasures().into_iter();
-    let Some(mut erasure) = open.find(|it| it.done_ms.is_none()) else { return false };
+    let Some(mut erasure) = open.find(|it| it.done_ms.is_none()) else { return Step::Rest };
     // The cleaner gives way, but a move between log directories does not.
     let outcome = match hosted.try_rewrite() {
         Some(_one_at_a_time) => advance(replicas, hosted, &mut erasure),
-        None => Err(Halt::Problem("it is being compacted, or moved to another directory".into())),
+        None => Err(Halt::Busy),
     };
-    let has_progress = outcome.is_ok();
-    erasure.problem = match outcome {
-        Ok(()) | Err(Halt::Passing) => None,
-        Err(Halt::Problem(why)) => Some(why),
+    let (step, problem) = match outcome {
+        Ok(()) => (Step::Progress, None),
+        Err(Halt::Passing) => (Step::Blocked, None),
+        Err(Halt::Busy) => (Step::Blocked, Some("it is being compacted or moved".to_owned())),
+        Err(Halt::Problem(why)) => (Step::Rest, Some(why)),
     };
+    erasure.problem = problem;
     hosted.on_swept(erasure);
-    has_progress
+    step
 }
 
 /// Removes the receipts of closed erasures.
 pub(super) fn remove_receipts(hosted: &HostedPartition) {
     let Some(files) = hosted.with_state(|log, _| log.side_files()) else { return };
-    let open: Vec<u64> = hosted.erasures().iter().map(|it| it.id).collect();
+    let open: Vec<u64> =
+        hosted.erasures().iter().flat_map(|it| [it.id, super::tier_receipt(it.id)]).collect();
     if let Err(error) = files.remove_receipts(&open) {
         tracing::debug!("the receipt of an erasure stays: {error}");
     }

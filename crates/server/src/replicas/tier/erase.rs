@@ -25,6 +25,7 @@ use super::catalogs::Shelf;
 use super::store::{Described, unreadable};
 use super::work::Job;
 use super::{Tier, TierError, copy, key_of, name_of, removal};
+use crate::replicas::keys::tier_receipt;
 
 /// The progress of the open erasures, by partition and id. The lock is held alone.
 #[derive(Debug, Default)]
@@ -38,7 +39,8 @@ struct Progress {
     clean: BTreeSet<Uuid>,
     /// The segments in the catalog when the cache was last emptied.
     cached: Option<Vec<Uuid>>,
-    erased: Erased,
+    /// What this broker has removed as a leader, once its receipt is read.
+    erased: Option<Erased>,
     done_ms: Option<WallMs>,
 }
 
@@ -50,7 +52,7 @@ impl Erasures {
 
 impl Tier {
     /// The state of an erasure in the tier, after this broker has read the newest catalog. A follower
-    /// returns nothing when it is done.
+    /// that is done returns only what it has removed as a leader.
     pub(crate) async fn erasure_status(
         self: &Arc<Self>,
         hosted: &Arc<HostedPartition>,
@@ -61,8 +63,12 @@ impl Tier {
             Err(error) => return Some(Place::obstacle(error.to_string())),
         };
         let is_done = self.continue_erasure(&shelf, hosted, erasure);
-        if !leads(&shelf, hosted) {
-            return (!is_done).then(|| Place::obstacle("an upload to the object store is running"));
+        let is_leader = leads(&shelf, hosted);
+        let Erased { count, offsets, .. } = self.erased(hosted, erasure.id).await;
+        match (is_leader, is_done, count) {
+            (false, false, _) => return Some(Place::obstacle("an upload to the store is running")),
+            (false, true, 0) => return None,
+            _ => {}
         }
         let now_ms = self.node.clock.wall_ms();
         let progress = self.erasures.with(hosted, erasure.id, |progress| {
@@ -74,12 +80,23 @@ impl Tier {
         Some(Place {
             kind: Kind::Tier,
             partition: Some(hosted.index),
-            count: progress.erased.count,
-            offsets: progress.erased.offsets,
+            is_earlier: !is_leader,
+            count,
+            offsets,
             done_ms: progress.done_ms.map(|ms| ms.0),
             waits_for: problem.unwrap_or_else(|| format!("{left} segments are left")),
             ..Place::default()
         })
+    }
+
+    async fn erased(&self, hosted: &HostedPartition, id: u64) -> Erased {
+        if let Some(known) = self.erasures.with(hosted, id, |it| it.erased.clone()) {
+            return known;
+        }
+        let files = hosted.with_state(|log, _| log.side_files());
+        let read = self.aside(move || Some(files?.receipt(tier_receipt(id)))).await;
+        let Ok(Some(read)) = read else { return Erased::default() };
+        self.erasures.with(hosted, id, |it| it.erased.get_or_insert(read).clone())
     }
 
     /// Continues the erasures of a partition without a client's request.
@@ -168,15 +185,10 @@ impl Pass<'_> {
             }
             let objects = tier.settings.layout.objects(&name_of(hosted), &old);
             let described = Arc::new(tier.store.describe(objects, &old).await?);
-            let (_, found) = self.read(&old, &described, None).await?;
+            let (_, found) = self.read(&old, &described, None, Erased::default()).await?;
             if found.count == 0 {
                 tier.erasures.with(hosted, erasure.id, |it| it.clean.insert(old.id));
             } else if self.replace(&old, &described).await? {
-                tier.erasures.with(hosted, erasure.id, |it| {
-                    it.erased.count += found.count;
-                    it.erased.offsets.extend(found.offsets);
-                    it.erased.offsets.truncate(Erased::OFFSETS_MAX);
-                });
                 removal::start(tier, shelf, hosted);
             }
         }
@@ -194,9 +206,10 @@ impl Pass<'_> {
         segment: &Segment,
         of: &Arc<Described>,
         out: Option<&Arc<dyn DiskFile>>,
+        erased: Erased,
     ) -> Result<(u64, Erased), TierError> {
         let (tier, size) = (self.tier, u64::from(segment.size));
-        let mut state = (Vec::new(), 0, Erased::default());
+        let mut state = (Vec::new(), 0, erased);
         for position in (0..size).step_by(BLOCK_BYTES as usize) {
             let wanted = position..size.min(position + BLOCK_BYTES);
             let range = of.manifest.as_ref().map_or(wanted.clone(), |it| it.stored(&wanted));
@@ -269,7 +282,13 @@ impl Pass<'_> {
             disk.remove_file(&name).map(|()| file)
         };
         let file = tier.aside(create).await?.map_err(no_file)?;
-        let (size, _) = self.read(old, of, Some(&file)).await?;
+        let id = self.erasure.id;
+        let (size, erased) = self.read(old, of, Some(&file), tier.erased(hosted, id).await).await?;
+        let (files, receipt) = (hosted.with_log(|log, _| log.side_files())?, erased.clone());
+        tier.aside(move || files.write_receipt(tier_receipt(id), &receipt))
+            .await?
+            .map_err(no_file)?;
+        tier.erasures.with(hosted, id, |it| it.erased = Some(erased));
         let damaged = |why: Unreadable| unreadable(&of.objects, &why);
         let epochs = tier.store.index(of, IndexKind::LeaderEpoch).await?;
         let epochs = std::str::from_utf8(&epochs).ok().and_then(|text| read_epochs(text).ok());

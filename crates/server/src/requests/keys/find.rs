@@ -24,14 +24,19 @@ pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, E
     let look_up = move || {
         let (hosted, mut all) = (replicas.partitions.of_topic(topic_id), BTreeMap::new());
         for one in &hosted {
-            let indexes = one.with_state(|log, state| state.is_leader().then(|| log.key_indexes()));
-            let Some(absence) = indexes.flatten().map(|it| it.look_up(hash)) else { continue };
+            let indexes = one.with_state(|log, state| {
+                state.is_leader().then(|| (log.key_indexes(), state.high_watermark().0))
+            });
+            let Some((indexes, committed)) = indexes.flatten() else { continue };
+            let absence = indexes.look_up(hash);
             replicas.keys.on_searched(one);
             if absence.found_damage {
                 replicas.keys.on_damaged(one);
             }
-            let ranges = absence.offsets.iter().take(RANGES_MAX / hosted.len());
-            all.insert(one.index, ranges.map(|it| (it.start, it.end)).collect::<Vec<_>>());
+            // The next leader may have other records above the high watermark.
+            let ranges = absence.offsets.iter().map(|it| (it.start, it.end.min(committed)));
+            let ranges = ranges.filter(|(start, end)| start < end).take(RANGES_MAX / hosted.len());
+            all.insert(one.index, ranges.collect::<Vec<_>>());
         }
         json!(all).to_string()
     };

@@ -73,6 +73,7 @@ async fn of_partition(replicas: &Replicas, hosted: &Arc<HostedPartition>, id: u6
         kind: Kind::Replica,
         partition: Some(hosted.index),
         is_tiered,
+        is_earlier: false,
         count: erasure.erased.count,
         offsets: erasure.erased.offsets.clone(),
         done_ms: erasure.done_ms.map(|ms| ms.0),
