@@ -126,10 +126,8 @@ impl Files<'_> {
         left: &mut Vec<String>,
     ) -> Result<(), StorageError> {
         let (found, disk) = (directory.storage.partitions()?, &self.replicas.node.disk);
-        let mut has_removed = false;
         for path in found.deleted.iter().filter(|path| self.partition_of(path).is_some()) {
             directory.storage.remove_deleted(path)?;
-            has_removed = true;
         }
         let mut set_aside: Vec<PathBuf> = found.set_aside;
         let moves = self.replicas.moves.under_way();
@@ -164,7 +162,8 @@ impl Files<'_> {
             tracing::warn!("the erasure {:016x} has removed {}", self.order.id, path.display());
         }
         let failed = |source| StorageError::Disk { path: directory.path().into(), source };
-        if has_removed { disk.sync_dir(directory.path()).map_err(failed) } else { Ok(()) }
+        // A power failure would bring back a directory that the housekeeping has just removed.
+        disk.sync_dir(directory.path()).map_err(failed)
     }
 
     /// The partition of a directory such as `t-0.<id>-delete`, if the order concerns it.

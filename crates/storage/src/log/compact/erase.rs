@@ -219,13 +219,12 @@ impl SideFiles {
         self.remove(&self.named(&[DELETED_SUFFIX, CLEANED_SUFFIX])?)
     }
 
-    /// Removes the files of deleted segments without a delay. Readers keep them open.
+    /// Removes the files of deleted segments without a delay, and makes earlier removals durable.
     ///
     /// # Errors
     /// The disk failed.
     pub fn remove_deleted(&self) -> Result<(), StorageError> {
-        let names = self.named(&[DELETED_SUFFIX])?;
-        if names.is_empty() { Ok(()) } else { self.remove(&names) }
+        self.remove(&self.named(&[DELETED_SUFFIX])?)
     }
 
     /// The files in which recovery and repairs have kept records for the operator.
