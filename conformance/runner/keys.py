@@ -93,7 +93,7 @@ def reads_little(scene):
         ways = {
             "consume --key": (lambda: find(scene, nodes, "events", "wanted"), expected),
             "consume --key --last 3": (lambda: find(scene, nodes, "events", "wanted", "--last", 3), expected[-3:]),
-            "consume --key, absent": (lambda: find(scene, nodes, "events", "nobody"), []),
+            "consume --key, absent": (lambda: find(scene, nodes, "events", "absent"), []),
             "HTTP API": (lambda: [it["value"] for it in json.loads(request(f"{records}&limit=1000")[1])], expected),
             "HTTP API, last=1": (lambda: [it["value"] for it in json.loads(request(f"{records}&last=1")[1])], expected[-1:]),
             "console, oldest first": (lambda: shown(request(page + "oldest")[1]), expected),
@@ -275,7 +275,7 @@ def send_again(scene):
             resend("--match", "$.n>1", "--to-topic", "retry", "--set-header", "trace=t2")
             resend("--partition", 1, "--offset", 1, "--set-value", "fixed")
             resend("--key", "a", "--last", 1, "--tombstone")
-            for arguments in (["--key", "nobody"], ["--key", "a", "--to-topic", "missing"], ["--partition", 1, "--offset", 99], []):
+            for arguments in (["--key", "absent"], ["--key", "a", "--to-topic", "missing"], ["--partition", 1, "--offset", 99], []):
                 expect(resend(*arguments, check=False).returncode != 0, f"{arguments} is no error")
             expect(request(url, {"records": [[1, 0], [1, 99]]})[0] == 404, "the console sends a part")
             expect(request(url, {"records": [[1, 0], [1, 2]], "to": "retry", "key": "c"})[0] == 200, "the console does not send")

@@ -42,7 +42,7 @@ pub struct Erased {
     pub end: i64,
 }
 
-/// A batch is damaged, so nobody knows which records it has.
+/// A batch is damaged, so its records are unknown.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the batch cannot be read: {0}")]
 pub struct UnreadableBatch(String);

@@ -38,7 +38,7 @@ const TOOL: Commands = Commands {
             (
                 "timeout",
                 Arg::Int("seconds"),
-                "Fail after this time. The erasure stays open. (default: wait for ever)",
+                "Fail after this time. The erasure stays open. (default: wait forever)",
                 Show::Yes,
             ),
             ("topic", Arg::Text("topic"), "The topic.", Show::Yes),
