@@ -10,7 +10,6 @@ use kalda_env::{Disk, OpenMode};
 const FILE: &str = "kalda-reserve";
 /// Enough for the metadata log, the checkpoints and the deletion of topics.
 const BYTES: usize = 8 << 20;
-static CHUNK: [u8; 1 << 16] = [0xa5; 1 << 16];
 
 /// Removes the file if the disk has less free space than it keeps. Returns whether it did so.
 ///
@@ -35,8 +34,9 @@ pub fn keep(disk: &dyn Disk, dir: &Path, free_min: u64) -> io::Result<()> {
         return Ok(());
     }
     let written = disk.open(&file, OpenMode::Create)?;
-    let mut positions = (0..BYTES).step_by(CHUNK.len());
-    let outcome = positions.try_for_each(|position| written.write_all_at(&CHUNK, position as u64));
+    let chunk = vec![0xa5; 1 << 16];
+    let mut positions = (0..BYTES).step_by(chunk.len());
+    let outcome = positions.try_for_each(|position| written.write_all_at(&chunk, position as u64));
     if outcome.is_err() {
         // A part of it would look like the whole.
         disk.remove_file(&file)?;

@@ -329,7 +329,10 @@ fn run_shard(broker: Arc<Broker>, shard: Shard, first: Option<(First, Vec<ShardH
             tokio::task::spawn_local(stop::on_signal(Arc::clone(&broker)));
             tokio::task::spawn_local(run_first(Arc::clone(&broker), first, handles, ready));
         }
-        shard.run(broker).await;
+        // The runtime polls this future after every event, and a task only when it is woken.
+        if let Err(ended) = tokio::task::spawn_local(shard.run(broker)).await {
+            std::panic::resume_unwind(ended.into_panic());
+        }
     });
 }
 

@@ -130,7 +130,8 @@ fn committed_records_need_no_later_segment_without_an_abort_16780() {
     fill(&mut client, 2..20);
     until("the copies", || client.list_offset("t", 0, EARLIEST_LOCAL).offset > 15);
     // A request for any object of a later segment would fail.
-    let is_first = |path: &std::path::Path| path.to_string_lossy().contains("/00000000000000000000-");
+    let is_first =
+        |path: &std::path::Path| path.to_string_lossy().contains("/00000000000000000000-");
     let later = store.objects("").into_iter().filter(|path| !is_first(path));
     assert!(later.map(|path| std::fs::remove_file(path).unwrap()).count() > 15);
     let mut request = fetch_request("t", 0, 0);
