@@ -100,6 +100,8 @@ fn flags(kit: &Kit) -> Result<Vec<String>, String> {
         format!("--remap-path-prefix={}=.", kit.root.display()),
         // A static binary would otherwise read random numbers from `/dev`, which an empty directory lacks.
         "--cfg=getrandom_backend=\"linux_getrandom\"".to_owned(),
+        // Functions that can unwind keep their tables.
+        "-Cforce-unwind-tables=no".to_owned(),
     ];
     // Each registry has a folder, whose name depends on its address.
     for entry in fs::read_dir(&sources).map_err(|error| at(&sources, &error))? {
