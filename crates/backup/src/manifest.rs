@@ -8,6 +8,8 @@ use crate::cluster_state::ClusterState;
 
 /// Its records are the offsets of all groups.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The setting that makes a topic a view of another one.
+pub(crate) const VIEW_SOURCE: &str = "view.source";
 /// Producer ids are listed in blocks of this size.
 pub(crate) const PRODUCER_BLOCK: i64 = 1000;
 
@@ -97,6 +99,11 @@ impl Manifest {
 impl Topic {
     pub(crate) fn is_compacted(&self) -> bool {
         self.effective.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    }
+
+    /// The source, if this is a view. A backup has no records of a view.
+    pub(crate) fn source(&self) -> Option<&String> {
+        self.settings.get(VIEW_SOURCE)
     }
 
     pub(crate) fn number(&self, setting: &str) -> Option<i64> {

@@ -103,7 +103,8 @@ pub async fn restore(
 ) -> Result<Restored> {
     let source = repository.cluster_id().await?;
     let mut snapshot = point::snapshot(repository, options.point, notes).await?;
-    let names = names(&snapshot, options)?;
+    let mut names = names(&snapshot, options)?;
+    let views = views(&snapshot, &mut names, notes);
     let groups = match options.has(Part::Groups) {
         true => Groups::read(repository, &snapshot, &names).await?,
         false => Groups::default(),
@@ -111,7 +112,7 @@ pub async fn restore(
     let leaders = Arc::new(Leaders::new(admin));
     let marks =
         Marks::read(admin, &(source, &snapshot.numbers, snapshot.times.at_ms, &names)).await?;
-    let mut planned = plan(&snapshot, &names, options, admin.nodes().await?.len(), notes);
+    let mut planned = plan(&snapshot, &names, &views, options, admin.nodes().await?.len(), notes);
     topics::check(&leaders, &mut planned, &marks).await?;
     groups.check_unused(admin).await?;
     let has_acls = options.has(Part::Acls) && !snapshot.state.acls.is_empty();
@@ -131,7 +132,7 @@ pub async fn restore(
     }
 
     let mut partitions = BTreeMap::new();
-    for (saved, name) in &names {
+    for (saved, name) in names.iter().filter(|(_, name)| !views.contains_key(*name)) {
         let histories = snapshot.topics.remove(saved).map(|(_, it)| it).unwrap_or_default();
         partitions.extend(
             (0..).zip(histories).map(|(at, it)| (TopicPartition::new(name.as_str(), at), it)),
@@ -147,7 +148,13 @@ pub async fn restore(
     let (repository, times, is_resumed) =
         (repository.clone(), snapshot.times, marks.any().is_some());
     let filling = Arc::new(Filling { leaders, repository, times, producers, is_resumed });
-    let ends = fill_all(&filling, partitions, &ids, &marks).await?;
+    let mut ends = fill_all(&filling, partitions, &ids, &marks).await?;
+    for (view, source) in &views {
+        for index in 0.. {
+            let Some(&end) = ends.get(&TopicPartition::new(source.as_str(), index)) else { break };
+            ends.insert(TopicPartition::new(view.as_str(), index), end);
+        }
+    }
     groups.commit(admin, &ends).await?;
     restore_state(admin, &snapshot.state, options, &marks, notes).await?;
     Ok(restored)
@@ -178,19 +185,41 @@ fn names(snapshot: &Snapshot, options: &RestoreOptions<'_>) -> Result<BTreeMap<S
     }
 }
 
+/// The source of each view, with the names in the target. Takes views without a source from `names`.
+fn views(
+    snapshot: &Snapshot,
+    names: &mut BTreeMap<String, String>,
+    notes: Notes<'_>,
+) -> BTreeMap<String, String> {
+    let mut views = BTreeMap::new();
+    for (saved, (topic, _)) in &snapshot.topics {
+        let Some((source, name)) = topic.source().zip(names.get(saved)) else { continue };
+        if let Some(source) = names.get(source) {
+            views.insert(name.clone(), source.clone());
+        } else {
+            notes(format!("The view {saved} is left out, because its source {source} is."));
+            names.remove(saved);
+        }
+    }
+    views
+}
+
+/// Views come last, because they need their sources.
 fn plan(
     snapshot: &Snapshot,
     names: &BTreeMap<String, String>,
+    views: &BTreeMap<String, String>,
     options: &RestoreOptions<'_>,
     brokers: usize,
     notes: Notes<'_>,
 ) -> Vec<Planned> {
     let age_ms = SystemClock::new().wall_ms().0.saturating_sub(snapshot.times.decided_ms);
     let plan = |(saved, histories): &(Topic, Vec<History>), name: &String| {
-        let new = NewTopic {
-            configs: options.settings.clone(),
-            ..NewTopic::new(name, histories.len() as i32)
-        };
+        let new = NewTopic::new(name, histories.len() as i32);
+        if let Some(source) = views.get(name) {
+            return Planned::view(saved, new, source, brokers);
+        }
+        let new = NewTopic { configs: options.settings.clone(), ..new };
         let planned = Planned::new(saved, new, brokers, notes);
         if planned.retention_ms().is_some_and(|retention_ms| age_ms > retention_ms / 2) {
             notes(format!(
@@ -199,7 +228,12 @@ fn plan(
         }
         planned
     };
-    names.iter().map(|(saved, name)| plan(&snapshot.topics[saved], name)).collect()
+    let (views, topics): (Vec<_>, Vec<_>) = names.iter().partition(|it| views.contains_key(it.1));
+    topics
+        .into_iter()
+        .chain(views)
+        .map(|(saved, name)| plan(&snapshot.topics[saved], name))
+        .collect()
 }
 
 /// Returns the end offsets.

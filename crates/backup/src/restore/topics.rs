@@ -8,7 +8,7 @@ use kalda_client::{OffsetSpec, Uuid};
 use super::marks::Marks;
 use crate::error::{refuse, waiting_for};
 use crate::leaders::Leaders;
-use crate::manifest::{Settings, Topic};
+use crate::manifest::{Settings, Topic, VIEW_SOURCE};
 use crate::patience::Patience;
 use crate::{Error, Notes, Result, cluster_state, topic_settings};
 
@@ -41,6 +41,14 @@ impl Planned {
         Self { new, effective, exists: false }
     }
 
+    /// The defaults of the cluster mean nothing for a view, so it gets only its own settings.
+    pub(super) fn view(saved: &Topic, mut new: NewTopic, source: &str, brokers: usize) -> Self {
+        // Partitions can have been added between the two backups of a point in time.
+        new.partitions = None;
+        new.configs.insert(VIEW_SOURCE.to_owned(), source.to_owned());
+        Self { effective: Settings::new(), ..Self::new(saved, new, brokers, &drop) }
+    }
+
     pub(super) fn retention_ms(&self) -> Option<i64> {
         let value = |name| self.new.configs.get(name).or(self.effective.get(name));
         value("cleanup.policy").filter(|policy| policy.contains("delete"))?;
@@ -54,6 +62,14 @@ pub(super) async fn check(leaders: &Leaders, planned: &mut [Planned], marks: &Ma
     let by_name: BTreeMap<_, _> = existing.iter().map(|topic| (&topic.name, topic)).collect();
     let mut unmarked: Vec<&TopicDescription> = Vec::new();
     for Planned { new, exists, .. } in planned {
+        // The controller cannot check a view whose source is still missing.
+        if let Some(source) = new.configs.get(VIEW_SOURCE) {
+            *exists = by_name.contains_key(&new.name);
+            if *exists && source_of(leaders, &new.name).await?.as_ref() != Some(source) {
+                return taken(&new.name, &format!("and is no view of {source}"));
+            }
+            continue;
+        }
         let Some(found) = by_name.get(&new.name) else {
             leaders.admin.create_topic(new, true).await.map_err(Error::about(&new.name))?;
             continue;
@@ -106,6 +122,11 @@ pub(super) async fn create(
         cluster_state::set(admin, &ConfigResource::topic(&topic.new.name), &differing).await?;
     }
     Ok(ids)
+}
+
+async fn source_of(leaders: &Leaders, topic: &str) -> Result<Option<String>> {
+    let mut settings = topic_settings::read(&leaders.admin, &[topic.to_owned()]).await?;
+    Ok(settings.remove(topic).and_then(|mut it| it.own.remove(VIEW_SOURCE)))
 }
 
 fn taken<T>(topic: &str, how: &str) -> Result<T> {

@@ -101,6 +101,7 @@ impl Copier {
         self.packs.flush().await?;
         self.leaders.refresh().await?;
         let topics = self.manifest.topics.iter().zip(&self.complete);
+        let topics = topics.filter(|(topic, _)| topic.source().is_none());
         for (topic, _) in topics.filter(|(topic, complete)| **complete < topic.partitions.len()) {
             if topic.id.parse().is_ok_and(|id| self.leaders.exists(id)) {
                 return refuse(format!("the topic {} was not available; try again", topic.name));

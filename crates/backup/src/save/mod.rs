@@ -11,7 +11,7 @@ mod copy;
 mod moment;
 mod packs;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_client::admin::TopicDescription;
@@ -77,12 +77,15 @@ pub async fn save(
     }
     let mut described = leaders.refresh().await?;
     described.retain(|topic| !LEFT_OUT.contains(&topic.name.as_str()));
+    let mut topics = Patience::default().repeat(|| describe(&leaders, &described)).await?;
+    let views: BTreeSet<_> =
+        topics.iter().filter(|it| it.source().is_some()).map(|it| &it.name).collect();
+    described.retain(|topic| !views.contains(&topic.name));
     let starts =
         leaders.offsets(&described.iter().collect::<Vec<_>>(), OffsetSpec::Earliest).await?;
-    let mut topics = Patience::default().repeat(|| describe(&leaders, &described)).await?;
     let mut earlier: BTreeMap<_, _> =
         base.topics.into_iter().map(|it| (it.id, it.partitions)).collect();
-    for topic in &mut topics {
+    for topic in topics.iter_mut().filter(|it| it.source().is_none()) {
         let is_known =
             before.iter().any(|it| it.name == topic.name && it.id.to_string() == topic.id);
         let certain = if is_known { &certain } else { &Offsets::new() };

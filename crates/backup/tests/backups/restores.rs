@@ -35,6 +35,32 @@ fn acl(resource: ResourceKind, name: &str, operation: Operation, permission: Per
 }
 
 #[tokio::test]
+async fn a_view_comes_back_over_its_source_and_adds_no_records_to_the_backup() {
+    let (source, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    source.create("t", 2, &[]).await;
+    write(&source.producer(), "t", "a b c").await;
+    source.save(&bucket).await.unwrap();
+    source.create("alias", 2, &[("view.source", "t")]).await;
+    source.create("b", 2, &[("view.source", "t"), ("view.filter", "key=b")]).await;
+    source.commit("g", "alias", 2).await;
+    source.save(&bucket).await.unwrap();
+    let verified = kalda_backup::verify(&repository(&bucket), None).await.unwrap();
+    // The three records, and the commit.
+    assert_eq!((verified.records, verified.problems), (4, vec![]));
+
+    let target = Cluster::start(&[]).await;
+    let renames = [("t".to_owned(), "u".to_owned())].into();
+    target.restore(&bucket, &RestoreOptions { renames, ..Default::default() }).await.unwrap();
+    write(&target.producer(), "u", "d").await;
+    assert_eq!(target.values("alias").await, "a b c d");
+    assert_eq!(target.committed("g", "alias").await, Some(2));
+    let filter = target.admin.describe_configs(&ConfigResource::topic("b")).await.unwrap();
+    assert!(filter.iter().any(|it| it.value.as_deref() == Some("key=b")));
+    let again = target.restore(&bucket, &RestoreOptions::default()).await.unwrap_err();
+    assert!(again.to_string().contains("alias exists and is no view of t"), "{again}");
+}
+
+#[tokio::test]
 async fn an_empty_cluster_gets_the_same_records_producers_and_groups() {
     let (source, bucket) =
         (Cluster::start(&[("log.retention.ms", "-1")]).await, MemoryBucket::new());
