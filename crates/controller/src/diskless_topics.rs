@@ -1,6 +1,6 @@
 //! Checks that a topic may be diskless, and keeps away brokers that would serve its placeholders.
 
-use kalda_metadata::config::{ConfigSources, topic_key};
+use kalda_metadata::config::{ConfigSources, ERASE_ORDERS, topic_key};
 use kalda_metadata::{ConfigMap, DISKLESS_ENABLE, KALDA_VERSION};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::broker_registration::BrokerRegistrationRequest;
@@ -25,6 +25,15 @@ impl Controller<'_> {
                 topic_key("cleanup.policy").and_then(|key| sources.topic(key, settings).value);
             policy.is_some_and(|policy| policy.contains("compact"))
         };
+        // Objects have the batches of many topics, and nothing rewrites them.
+        if is_on(new) && new.contains_key(ERASE_ORDERS) {
+            return refuse(match old.is_some_and(is_on) {
+                true => format!(
+                    "Records cannot be erased from a diskless topic. Run `kalda diskless convert --topic {name}` first."
+                ),
+                false => "A topic cannot become diskless during an erasure.".to_owned(),
+            });
+        }
         if old.is_some_and(is_on) {
             if is_compacted(Some(new)) && !is_compacted(old) {
                 return refuse(format!(

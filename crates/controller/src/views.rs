@@ -1,6 +1,7 @@
 //! Views: topics that show another one. A view has as many partitions as its source, with empty logs.
 
 use kalda_filter::Filter;
+use kalda_metadata::config::ERASE_ORDERS;
 use kalda_metadata::{ConfigMap, TopicImage, VIEW_FILTER, VIEW_SOURCE};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::CreatableTopic;
@@ -72,6 +73,9 @@ pub(crate) fn check_change(old: Option<&ConfigMap>, new: &ConfigMap) -> Result<(
     }
     if old(VIEW_FILTER).is_some() != new.contains_key(VIEW_FILTER) {
         return refuse(format!("{VIEW_FILTER} cannot be added or removed. Create another view."));
+    }
+    if let Some(source) = new.get(VIEW_SOURCE).filter(|_| new.contains_key(ERASE_ORDERS)) {
+        return refuse(format!("A view has no records of its own. Erase them from '{source}'."));
     }
     check_filter(new)
 }

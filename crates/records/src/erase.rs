@@ -12,8 +12,8 @@ use kalda_model::{LeaderEpoch, Offset};
 
 use crate::compression::decompress;
 use crate::{
-    BatchBuilder, BatchIter, BatchOptions, BatchView, Compression, MalformedBatch, Producer,
-    RecordIter, RecordView, crc32c, emptied,
+    BatchBuilder, BatchIter, BatchOptions, BatchView, Compression, MalformedBatch, RecordIter,
+    RecordView, crc32c, emptied,
 };
 
 /// The largest size of a batch after decompression.
@@ -73,7 +73,7 @@ pub fn key_hash(key: &[u8]) -> u32 {
     hash ^ hash >> 16
 }
 
-/// The batch without the selected records; `None` if it has none of them.
+/// The batch without the selected records; `None` if it has none of them, or is a placeholder.
 ///
 /// # Errors
 /// The batch is damaged.
@@ -88,7 +88,7 @@ pub fn from_batch(
         return Err(unreadable("the checksum does not match"));
     }
     let overlaps = batch.base_offset() < offsets.end && batch.next_offset() > offsets.start;
-    if !overlaps || batch.is_control() || batch.count() == 0 {
+    if !overlaps || batch.is_control() || batch.count() == 0 || batch.header().is_placeholder() {
         return Ok(None);
     }
     let compression = batch.compression().ok_or_else(|| unreadable("its codec is unknown"))?;
@@ -106,7 +106,7 @@ pub fn from_batch(
     if !has_selected {
         return Ok(None);
     }
-    let mut rest = BatchBuilder::new(options_of(batch, compression));
+    let mut rest = BatchBuilder::new(BatchOptions::like(batch));
     for record in RecordIter::new(&plain, &batch.header()).flatten() {
         if is_selected(&record) { erased.add(record.offset) } else { rest.append_record(&record) }
     }
@@ -149,24 +149,6 @@ pub fn from_batches(
         rest.len += batch.size();
     }
     Ok(rest)
-}
-
-fn options_of(batch: &BatchView<'_>, compression: Compression) -> BatchOptions {
-    BatchOptions {
-        compression,
-        level: None,
-        producer: Producer {
-            id: batch.producer_id(),
-            epoch: batch.producer_epoch(),
-            base_sequence: batch.base_sequence(),
-        },
-        is_transactional: batch.is_transactional(),
-        is_control: false,
-        base_offset: batch.base_offset(),
-        leader_epoch: batch.leader_epoch(),
-        append_time: batch.header().append_time(),
-        delete_horizon_ms: batch.delete_horizon_ms(),
-    }
 }
 
 fn unreadable(why: impl ToString) -> UnreadableBatch {

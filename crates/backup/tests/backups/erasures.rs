@@ -112,3 +112,14 @@ async fn no_fetch_after_the_order_returns_the_record_and_later_ones_stay() {
     let settings = admin.topic_overrides(&["t".to_owned()]).await.unwrap();
     assert!(settings["t"].iter().all(|(name, _)| name != "erase.orders"), "{settings:?}");
 }
+
+#[tokio::test]
+async fn an_erasure_in_a_view_is_refused_with_the_name_of_the_source() {
+    let cluster = Cluster::start(&[]).await;
+    cluster.create("source", 1, &[]).await;
+    cluster.create("t", 1, &[("view.source", "source")]).await;
+    write(&cluster.producer(), "source", "secret").await;
+    let order = order(&cluster, "secret").await;
+    let refused = erase::place(&cluster.admin, "t", &order).await.unwrap_err();
+    assert!(refused.to_string().contains("Erase them from 'source'"), "{refused}");
+}

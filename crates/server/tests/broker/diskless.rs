@@ -201,6 +201,8 @@ fn a_topic_becomes_diskless_and_is_converted_while_it_is_used() {
     assert!(stored_size(&mut client) > 6 * 400);
     let (_, refusal) = client.alter_resource(TOPIC, "t", &[("cleanup.policy", "compact")]);
     assert!(refusal.unwrap().contains("kalda diskless convert"));
+    let (_, refusal) = client.alter_resource(TOPIC, "t", &[("erase.orders", "any")]);
+    assert!(refusal.unwrap().contains("cannot be erased from a diskless topic"));
     client.alter("t", &[("diskless.enable", "false")]);
     fill(&mut client, 9..12);
     let rig = rig.restart_killed();

@@ -118,6 +118,10 @@ impl KeyIndexes {
         loop {
             let position = scan.position;
             let Some(batch) = next_batch(&mut scan, home, source, next)? else { return Ok(()) };
+            // An index would rule out the keys that are in the object store.
+            if batch.header().is_placeholder() {
+                return Ok(());
+            }
             if !batch.is_control() {
                 each_record(&batch, home, source, |record| {
                     record.key.into_iter().for_each(|key| draft.add_key(key_hash(key)));

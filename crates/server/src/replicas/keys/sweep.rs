@@ -66,6 +66,9 @@ pub(super) fn remove_receipts(hosted: &HostedPartition) {
 }
 
 fn advance(replicas: &Replicas, hosted: &HostedPartition, it: &mut Erasure) -> Result<(), Halt> {
+    if hosted.with_log(|log, _| log.has_placeholders())? {
+        return Err(Halt::Problem("it waits for its conversion from a diskless topic".to_owned()));
+    }
     let (files, sweep) =
         hosted.try_log(|log, _| Ok((log.side_files(), log.plan_sweep(it.left.clone())?)))?;
     if it.erased.count == 0 {
