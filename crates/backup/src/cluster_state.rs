@@ -287,7 +287,7 @@ pub(crate) async fn settings_of_all(
     Ok(all)
 }
 
-async fn quotas(admin: &Admin) -> Result<BTreeMap<QuotaEntity, Quotas>> {
+pub(crate) async fn quotas(admin: &Admin) -> Result<BTreeMap<QuotaEntity, Quotas>> {
     use QuotaPart::{ClientId, Ip, User};
     let mut all = BTreeMap::new();
     for parts in [&[User][..], &[ClientId], &[User, ClientId], &[Ip]] {

@@ -93,7 +93,7 @@ impl Import {
     }
 
     /// Returns when the pending batches are committed, or are below the end of the log.
-    async fn flush(&mut self, log_start_offset: i64) -> Result<()> {
+    pub(crate) async fn flush(&mut self, log_start_offset: i64) -> Result<()> {
         let mut pending = std::mem::take(&mut self.pending);
         self.pending_bytes = 0;
         loop {

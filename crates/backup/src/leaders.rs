@@ -5,10 +5,8 @@ use std::sync::Arc;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, Connection, OffsetSpec, TopicPartition, Uuid};
-use kalda_env::{OsRng, Rng as _};
 use parking_lot::Mutex;
 
-use crate::error::waiting_for;
 use crate::patience::Patience;
 use crate::{Error, Result};
 
@@ -82,7 +80,5 @@ impl Leaders {
 
 /// A connection to a broker that runs. Each call may choose another one.
 pub(crate) async fn any_broker(admin: &Admin) -> Result<Arc<Connection>> {
-    let nodes = admin.nodes().await?;
-    let chosen = nodes.get(OsRng.below(nodes.len().max(1) as u64) as usize);
-    Ok(admin.connection(chosen.ok_or_else(|| waiting_for("a broker"))?.id).await?)
+    Ok(admin.random_connection().await?)
 }

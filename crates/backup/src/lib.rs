@@ -18,6 +18,7 @@ mod repository;
 mod restore;
 mod save;
 mod seal;
+pub mod shrink;
 mod topic_settings;
 mod verify;
 

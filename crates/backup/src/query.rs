@@ -20,6 +20,8 @@ pub enum Query {
     Credentials,
     /// Returns the [`Report`](crate::mirror::Report) of the mirror.
     Mirror,
+    /// Returns the staging topics of the shrinks whose pause the broker has seen.
+    Paused,
     /// Reserves producer ids for an import. Returns the first, or null if the wanted ones are in use.
     Reserve {
         /// The first id, or `None` for any.

@@ -104,7 +104,7 @@ type SharedLink = Arc<tokio::sync::Mutex<Link>>;
 #[derive(Debug)]
 pub(crate) struct Cluster {
     config: ClientConfig,
-    environment: Environment,
+    pub(crate) environment: Environment,
     /// For tasks and connections, which must not keep a dropped client alive.
     own: Weak<Self>,
     inquiry: silence::Inquiry,

@@ -23,6 +23,9 @@ impl Controller<'_> {
     /// there is no leader. A request without partitions means all partitions.
     #[must_use]
     pub fn elect_leaders(&self, request: &ElectLeadersRequest) -> Decision<ElectLeadersResponse> {
+        if !request.kalda_raised.is_empty() {
+            return self.raise_epochs(&request.kalda_raised);
+        }
         let mut records = Vec::new();
         let mut response = ElectLeadersResponse::default();
         let election = match request.election_type {

@@ -11,4 +11,5 @@ mod random_walk;
 mod reassignments;
 mod security;
 mod settling;
+mod shrink;
 mod topics;

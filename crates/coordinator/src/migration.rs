@@ -101,11 +101,21 @@ impl GroupShard {
                     "Cannot upgrade classic group {id} to consumer group because {reason}."
                 )),
             },
+            None if !joins && self.has_only_offsets(id) => {
+                Err((ErrorCode::UnknownMemberId, format!("Group {id} has no members.")))
+            }
             None if !joins && !self.consumers.contains_key(id) => {
                 missing(format!("Group {id} not found."))
             }
             None => Ok(None),
         }
+    }
+
+    /// Whether the group has never had a member here. A member that has moved from the source of a
+    /// mirror meets such a group. It joins again after UNKNOWN_MEMBER_ID, and GROUP_ID_NOT_FOUND would
+    /// end it.
+    pub(crate) fn has_only_offsets(&self, id: &str) -> bool {
+        self.groups.get(id).is_some_and(ClassicGroup::is_simple) && self.offsets.has_offsets(id)
     }
 
     fn upgraded(

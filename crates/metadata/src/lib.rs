@@ -16,6 +16,7 @@ mod image;
 mod loader;
 mod opaque;
 mod releases;
+pub mod shrink;
 mod topics;
 mod views;
 

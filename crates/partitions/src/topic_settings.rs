@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kalda_metadata::Image;
 use kalda_metadata::config::{ConfigKey, ConfigSources, MinInsyncReplicas, topic_key};
+use kalda_metadata::shrink::{self, Shrunk};
 use kalda_metadata::{ConfigResource, config::ConfigSource};
 use kalda_records::{BatchRules, Compression, CompressionType, TimestampType};
 use kalda_replication::{Durability, Settings, ThrottledReplicas};
@@ -33,8 +34,10 @@ pub struct TopicSettings {
     pub deletes_tier: bool,
     /// `diskless.enable`.
     pub is_diskless: bool,
-    /// `mirror.state`.
+    /// `mirror.state` and `shrink.paused`.
     pub writer: Writer,
+    /// `shrink.offsets`.
+    pub shrunk: Option<Arc<Shrunk>>,
 }
 
 /// Who may append to the partitions of a topic.
@@ -44,7 +47,7 @@ pub enum Writer {
     Clients,
     /// Only the mirror, because each offset belongs to a record of the source.
     Mirror,
-    /// Neither adds records while a switch checks the ends of the logs.
+    /// Neither adds records while a switch or a shrink checks the ends of the logs.
     Neither,
 }
 
@@ -125,11 +128,8 @@ impl TopicSettings {
             throttled_followers: throttled("follower.replication.throttled.replicas"),
             deletes_tier: log.tiering.is_none() && view.flag("remote.log.delete.on.disable"),
             is_diskless: view.flag("diskless.enable") && !NEVER_TIERED.contains(&topic),
-            writer: match view.text("mirror.state").trim() {
-                "following" => Writer::Mirror,
-                "switching" => Writer::Neither,
-                _ => Writer::Clients,
-            },
+            writer: view.writer(),
+            shrunk: image.topics.by_name(topic).and_then(|it| Shrunk::of(image, it)).map(Arc::new),
             log: Arc::new(log),
             replication: Settings {
                 durability,
@@ -159,6 +159,15 @@ impl View<'_> {
             Durability::PageCache
         } else {
             Durability::Fsync
+        }
+    }
+
+    fn writer(&self) -> Writer {
+        match self.text("mirror.state").trim() {
+            "following" => Writer::Mirror,
+            "switching" => Writer::Neither,
+            _ if !self.text(shrink::PAUSED).is_empty() => Writer::Neither,
+            _ => Writer::Clients,
         }
     }
 

@@ -42,6 +42,23 @@ impl ImportedBatches {
         after: Offset,
         decompressed_bytes_max: usize,
     ) -> Result<Self, InvalidImport> {
+        Self::check(bytes, after, Some(decompressed_bytes_max))
+    }
+
+    /// Like [`Self::validate`], for batches that a broker has fetched itself. As in a follower, their
+    /// checksum stands for the records, so nothing is decompressed.
+    ///
+    /// # Errors
+    /// The first batch that is damaged or out of order, or whose header is malformed.
+    pub fn validate_fetched(bytes: &[u8], after: Offset) -> Result<Self, InvalidImport> {
+        Self::check(bytes, after, None)
+    }
+
+    fn check(
+        bytes: &[u8],
+        after: Offset,
+        decompressed_bytes_max: Option<usize>,
+    ) -> Result<Self, InvalidImport> {
         let (mut end, mut count, mut producer_id_max) = (after, 0, ProducerId::NONE);
         for batch in BatchIter::new(bytes) {
             let invalid = |problem: String| InvalidImport { after: end.0, problem };
@@ -106,7 +123,11 @@ fn check_offsets(view: &BatchView<'_>, end: Offset) -> Result<(), &'static str> 
     Ok(())
 }
 
-fn check_content(view: &BatchView<'_>, decompressed_bytes_max: usize) -> Result<(), BatchError> {
+/// Reads the records only with a limit for their size.
+fn check_content(
+    view: &BatchView<'_>,
+    decompressed_bytes_max: Option<usize>,
+) -> Result<(), BatchError> {
     if !view.is_intact() {
         return Err(BatchError::CorruptMessage {
             stored: view.crc(),
@@ -128,7 +149,7 @@ fn check_content(view: &BatchView<'_>, decompressed_bytes_max: usize) -> Result<
     if producer.0 >= 0 && !view.is_control() && sequence < crate::NO_SEQUENCE {
         return Err(BatchError::Sequence { producer, sequence });
     }
-    walk_with_gaps(view, compression, decompressed_bytes_max)
+    decompressed_bytes_max.map_or(Ok(()), |max| walk_with_gaps(view, compression, max))
 }
 
 /// Whether a control batch is a marker, or the header that compaction has left of one.

@@ -316,6 +316,31 @@ impl LogDirectory {
         Ok(to)
     }
 
+    /// Gives a partition's directory the name of another one durably, unless it has that already. A
+    /// directory that is in the way is set aside like a stray one.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn rename_to_other_topic(
+        &self,
+        from: &TopicPartition,
+        to: &TopicPartition,
+        unique: Uuid,
+    ) -> Result<(), StorageError> {
+        let exists = |path: &Path| match self.disk.list(path) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
+            listed => listed.map(|_| true).map_err(StorageError::disk(path)),
+        };
+        let (old, new) = (self.partition_dir(from), self.partition_dir(to));
+        if exists(&old)? {
+            if exists(&new)? {
+                self.rename_stray(to, unique)?;
+            }
+            self.disk.rename(&old, &new).map_err(StorageError::disk(&old))?;
+        }
+        self.disk.sync_dir(&self.path).map_err(StorageError::disk(&self.path))
+    }
+
     /// The directory for the copy of a partition that is being moved here:
     /// `<topic>-<partition>.<unique>-future`.
     #[must_use]

@@ -49,6 +49,7 @@ pub mod secure;
 pub mod secure;
 pub mod set_aside;
 pub mod share_groups;
+mod shrink;
 pub mod stop;
 pub mod streams_groups;
 pub mod table;

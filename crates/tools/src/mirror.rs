@@ -47,9 +47,15 @@ const GRAMMAR: Grammar = Grammar {
         ("group", Arg::Text("group"), "switch: switch this group. Can be repeated.", Show::Yes),
         ("all", Arg::None, "switch: switch all topics and groups, and end the mirror.", Show::Yes),
         (
+            "fence",
+            Arg::None,
+            "switch: make the topics of the source refuse records, so that its clients need not be stopped.",
+            Show::Yes,
+        ),
+        (
             "quiet-time",
             Arg::Text("time"),
-            "switch: how long the source must have no new record or commit (default: 3s).",
+            "switch: how long the source must have no new record or commit (default: 3s, or 10s with --fence).",
             Show::Yes,
         ),
         (
@@ -75,7 +81,7 @@ const USES: &[(&[&str], &[&str])] = &[
     (&["source", "exclude", "skip", "dry-run"], &["start"]),
     (&["source-config"], &["start", "verify", "switch"]),
     (&["topic"], &["start", "switch"]),
-    (&["group", "all", "quiet-time", "timeout", "force"], &["switch"]),
+    (&["group", "all", "fence", "quiet-time", "timeout", "force"], &["switch"]),
 ];
 /// How long the tool waits for the brokers to reach the source.
 const START_WAIT: Duration = Duration::from_secs(30);
@@ -233,7 +239,15 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
         let invalid = || Failure::usage(format!("--{option} takes a time such as 10s or 5m."));
         ms.map(|ms| Duration::from_millis(ms.unsigned_abs())).ok_or_else(invalid)
     };
-    let (quiet, timeout) = (duration("quiet-time", "3s")?, duration("timeout", "5m")?);
+    let is_fenced = parsed.has("fence");
+    if is_fenced && (parsed.has("group") || parsed.has("force")) {
+        return Err(Failure::usage(
+            "--fence needs --topic or --all, and cannot be used with --force.",
+        ));
+    }
+    // Consumers that still run commit every five seconds by default.
+    let quiet = duration("quiet-time", if is_fenced { "10s" } else { "3s" })?;
+    let timeout = duration("timeout", "5m")?;
     let source = match parsed.has("force") {
         true => None,
         false => Some(source(parsed, &running(target).await?)?),
@@ -241,7 +255,7 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     if !matches!(scope, Scope::Groups(_)) {
         complain!("{WAY_BACK}");
     }
-    let options = SwitchOptions { scope, quiet, timeout };
+    let options = SwitchOptions { scope, quiet, timeout, is_fenced };
     let it = mirror::switch(target, source.as_ref(), &options, &note).await?;
     let topics = counted(it.topics.len() as u64, "topic");
     let (mut text, groups) = match options.scope {
@@ -254,6 +268,9 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     if it.aborted > 0 {
         text += &format!(" Aborted {}.", counted(it.aborted as u64, "open transaction"));
     }
-    text += " Start the clients with the address of this cluster.";
+    if is_fenced {
+        text += " The source goes on refusing their records.";
+    }
+    text += " Point the clients at this cluster.";
     print(format, &text, &json!({"topics": it.topics, "groups": groups, "aborted": it.aborted}))
 }

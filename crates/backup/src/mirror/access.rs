@@ -1,7 +1,7 @@
 //! The ACLs, quotas, users and settings of groups of the source.
 //!
-//! Only the tool copies them, with the rights of its user. If the brokers did, an operator of the
-//! source could grant rights in the target at any time.
+//! The tool copies all of them at the start and at a switch, with the rights of its user. In
+//! between, the brokers follow [a part](super::rights).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,6 +4,7 @@
 //! here. The steps for different leaders run at the same time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -47,7 +48,7 @@ struct Job {
 struct Link {
     source: Admin,
     target: Admin,
-    broker: BrokerId,
+    host: Arc<dyn Host>,
     ids: ProducerIds,
 }
 
@@ -67,9 +68,10 @@ struct Copier<'a> {
     step_count: u64,
 }
 
-pub(super) async fn run(host: &dyn Host, plan: &Plan, filter: &Filter) -> Result<()> {
-    let (source, target) = (plan.connect()?, host.client()?);
-    let link = Link { source, target, broker: host.id(), ids: plan.producer_ids };
+pub(super) async fn run(shared: &Arc<dyn Host>, plan: &Plan, filter: &Filter) -> Result<()> {
+    let host = &**shared;
+    let (source, target) = (plan.connect(host)?, host.client()?);
+    let link = Link { source, target, host: Arc::clone(shared), ids: plan.producer_ids };
     let mut copier = Copier {
         host,
         plan,
@@ -93,6 +95,7 @@ pub(super) async fn run(host: &dyn Host, plan: &Plan, filter: &Filter) -> Result
                 copier.begin_steps();
             }
             tokio::select! {
+                biased;
                 Some(ended) = copier.steps.join_next() => {
                     let (leader, jobs) = ended.expect("a step does not panic");
                     copier.on_step(leader, jobs);
@@ -102,7 +105,7 @@ pub(super) async fn run(host: &dyn Host, plan: &Plan, filter: &Filter) -> Result
         }
         if is_refused {
             // The operator may have corrected the file.
-            copier.link.source = plan.connect()?;
+            copier.link.source = plan.connect(host)?;
         }
     }
 }
@@ -258,7 +261,7 @@ impl Job {
 impl Link {
     async fn step(&self, leader: BrokerId, number: u64, jobs: &mut [Job]) -> Result<()> {
         let unknown = jobs.iter_mut().filter(|job| !job.knows_end);
-        self.import(unknown.map(|job| (job.look(), job)).collect()).await?;
+        self.import(unknown.map(|job| (job.look(), job)).collect()).await;
         let ready: Vec<_> = jobs.iter_mut().filter(|job| !job.is_paused).collect();
         let positions: Vec<_> = ready.iter().map(|job| job.position(job.source_id)).collect();
         if positions.is_empty() {
@@ -279,7 +282,7 @@ impl Link {
                 },
             }
         }
-        self.import(imports).await?;
+        self.import(imports).await;
         let names: Vec<_> = lost.iter().map(|job| job.led.name.clone()).collect();
         let starts = requests::offsets(&self.source, names, OffsetSpec::Earliest).await?;
         for job in lost {
@@ -326,7 +329,9 @@ impl Link {
 
     /// The last batch of the target, unless retention has removed it.
     async fn last_batch(&self, job: &Job) -> Result<Option<Bytes>> {
-        match requests::fetch_one(&self.target, self.broker, job.position(job.led.topic_id)).await {
+        match requests::fetch_one(&self.target, self.host.id(), job.position(job.led.topic_id))
+            .await
+        {
             Err(Error::Cluster(error)) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
                 Ok(None)
             }
@@ -337,9 +342,12 @@ impl Link {
         }
     }
 
-    async fn import(&self, imports: Vec<(ImportPartition, &mut Job)>) -> Result<()> {
+    async fn import(&self, imports: Vec<(ImportPartition, &mut Job)>) {
+        if imports.is_empty() {
+            return;
+        }
         let (imports, jobs): (Vec<_>, Vec<_>) = imports.into_iter().unzip();
-        let results = requests::import(&self.target, self.broker, imports).await?;
+        let results = self.host.import(imports).await;
         for (job, result) in jobs.into_iter().zip(results) {
             let checked = check(result.error_code, result.error_message);
             job.knows_end = checked.is_ok();
@@ -349,6 +357,5 @@ impl Link {
                 Ok(()) => job.cursor.on_end(result.log_end_offset),
             }
         }
-        Ok(())
     }
 }

@@ -113,7 +113,7 @@ impl Cursor {
         if new.is_empty() && self.end < self.start && self.start == fetched.high_watermark {
             new.push(empty_batch(self.start - 1));
         }
-        Ok(self.append(new))
+        Ok(self.append(new, &fetched.records))
     }
 
     /// Whether the next batch fails to prove that it follows the last one.
@@ -135,7 +135,7 @@ impl Cursor {
         Ok(())
     }
 
-    fn append(&mut self, batches: Vec<Bytes>) -> Option<Append> {
+    fn append(&mut self, batches: Vec<Bytes>, fetched: &Bytes) -> Option<Append> {
         let (after, mut all) = (self.end, Vec::new());
         for batch in batches {
             let offsets = view(&batch).base_offset().0..view(&batch).next_offset().0;
@@ -149,7 +149,11 @@ impl Cursor {
         let is_moved = self.start > self.start_given && self.start <= self.end;
         let start = if is_moved { self.start } else { 0 };
         self.start_given = self.start_given.max(start);
-        (is_moved || !all.is_empty()).then(|| Append { after, records: all.concat().into(), start })
+        (is_moved || !all.is_empty()).then(|| Append {
+            after,
+            records: joined(&all, fetched),
+            start,
+        })
     }
 
     fn truncated(&self) -> String {
@@ -158,6 +162,20 @@ impl Cursor {
 
     fn diverged(&self) -> String {
         format!("the source has other records before offset {} than it had; {ADVICE}", self.end)
+    }
+}
+
+/// Copies nothing if the batches are an unchanged part of the response, as they usually are.
+fn joined(batches: &[Bytes], fetched: &Bytes) -> Bytes {
+    let whole = fetched.as_ptr_range();
+    let is_part = batches.iter().all(|it| whole.contains(&it.as_ptr()))
+        && batches.windows(2).all(|pair| pair[0].as_ptr_range().end == pair[1].as_ptr());
+    match batches.first().filter(|_| is_part) {
+        Some(first) => {
+            let start = first.as_ptr().addr() - whole.start.addr();
+            fetched.slice(start..start + batches.iter().map(Bytes::len).sum::<usize>())
+        }
+        None => batches.concat().into(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The work of the broker with the lowest id: topics, the offsets of groups, and the lags.
+//! The work of the broker with the lowest id: topics, the offsets of groups, rights, and the lags.
 //!
 //! Each round compares both clusters and remembers nothing that matters. So another broker can take
 //! over at any time.
@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use kalda_client::OffsetSpec::{Earliest, Latest};
 use kalda_client::TopicPartition;
-use kalda_env::{Clock as _, SystemClock};
 use tokio::time::{Instant, sleep};
 
+use super::epochs::{self, Above};
 use super::plan::{Filter, STATE, switched_groups};
 use super::requests::{self, Topics, partitions};
+use super::rights::Rights;
 use super::topics::{self, Planner, Target};
 use super::{Clusters, Host, Plan, Problem, Survey, TopicStatus, groups};
 use crate::Result;
@@ -20,22 +21,36 @@ use crate::leaders::Offsets;
 /// The pause between two rounds. In a large cluster it is twice as long as the round.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// How often ACLs, quotas and leader epochs are compared.
+const RARELY: Duration = Duration::from_secs(10);
+
+/// What saves work in the next round, or shows what the source has removed.
+#[derive(Default)]
+struct Memory {
+    planner: Planner,
+    rights: Rights,
+    /// The time of the last rare comparison, and its problems.
+    rare: Option<(Instant, Vec<Problem>)>,
+}
 
 pub(super) async fn run(host: &dyn Host, plan: &Plan, filter: &Filter) -> Result<()> {
-    let (mut source, target, mut planner) = (plan.connect()?, host.client()?, Planner::default());
+    let (mut source, target, mut memory) = (plan.connect(host)?, host.client()?, Memory::default());
     loop {
         let (began, mut is_refused) = (Instant::now(), false);
         let before = host.report().lock().survey.clone().unwrap_or_default();
         let clusters = Clusters { source: &source, target: &target };
         let survey = match host.has_duty() {
-            false => None,
-            true => {
-                Some(round(clusters, plan, filter, &mut planner).await.unwrap_or_else(|error| {
+            false => {
+                memory = Memory::default();
+                None
+            }
+            true => Some(round(host, clusters, (plan, filter), &mut memory).await.unwrap_or_else(
+                |error| {
                     is_refused = !error.is_retriable();
                     let text = format!("topics and groups are not compared: {error}");
                     Survey { problems: vec![Problem::general(text)], ..before.clone() }
-                }))
-            }
+                },
+            )),
         };
         let problems = survey.iter().flat_map(|it| &it.problems);
         problems.filter(|it| !before.problems.contains(it)).for_each(|it| host.warn(&it.text));
@@ -43,7 +58,7 @@ pub(super) async fn run(host: &dyn Host, plan: &Plan, filter: &Filter) -> Result
         if is_refused {
             sleep(PAUSE_MAX).await;
             // The operator may have corrected the file.
-            source = plan.connect()?;
+            source = plan.connect(host)?;
         } else {
             sleep((2 * began.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         }
@@ -51,19 +66,39 @@ pub(super) async fn run(host: &dyn Host, plan: &Plan, filter: &Filter) -> Result
 }
 
 async fn round(
+    host: &dyn Host,
     clusters: Clusters<'_>,
-    plan: &Plan,
-    filter: &Filter,
-    planner: &mut Planner,
+    (plan, filter): (&Plan, &Filter),
+    memory: &mut Memory,
 ) -> Result<Survey> {
     let source = topics::selected(clusters.source, plan, filter).await?;
     let mut target = Target::read(clusters.target).await?;
-    let mut changes = planner.changes(clusters, plan, &source, &target).await?;
+    let mut changes = memory.planner.changes(clusters, plan, &source, &target).await?;
     if !changes.pending().is_empty() {
         changes.apply(clusters.target).await;
         target = Target::read(clusters.target).await?;
     }
-    let time_ms = SystemClock::new().wall_ms().0;
+    let has_new = !(changes.new.is_empty() && changes.partitions.is_empty());
+    if has_new || memory.rare.as_ref().is_none_or(|(at, _)| at.elapsed() >= RARELY) {
+        let following =
+            target.topics.keys().map(String::as_str).filter(|it| target.is_following(it));
+        let following = Vec::from_iter(following);
+        let raised =
+            epochs::raise(Some(clusters.source), clusters.target, &following, Above::Source);
+        let failures = [
+            raised.await.err().map(|error| format!("leader epochs are not raised: {error}")),
+            memory
+                .rights
+                .follow(clusters, plan)
+                .await
+                .err()
+                .map(|error| format!("ACLs and quotas are not copied: {error}")),
+        ];
+        memory.rare =
+            Some((Instant::now(), failures.into_iter().flatten().map(Problem::general).collect()));
+    }
+    changes.problems.extend(memory.rare.iter().flat_map(|(_, problems)| problems.clone()));
+    let time_ms = host.environment().clock.wall_ms().0;
     let mut survey =
         Survey { time_ms, problems: changes.problems, notes: changes.notes, ..Survey::default() };
     let ends = measure(clusters, plan, &source, &target, &mut survey).await?;

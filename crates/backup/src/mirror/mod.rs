@@ -9,16 +9,23 @@ mod compare;
 mod copier;
 mod cursor;
 mod duty;
+mod epochs;
+mod fence;
 mod groups;
 mod plan;
 mod report;
 mod requests;
+mod rights;
 mod start;
 mod switch;
 mod topics;
 mod verify;
 
-use kalda_client::{Admin, BrokerId, TopicPartition, Uuid};
+use std::pin::Pin;
+use std::sync::Arc;
+
+use kalda_client::{Admin, BrokerId, Environment, TopicPartition, Uuid};
+use kalda_protocol::messages::write_txn_markers::{ImportPartition, ImportResult};
 use parking_lot::Mutex;
 
 use crate::Result;
@@ -29,7 +36,7 @@ pub use switch::{Scope, SwitchOptions, Switched, switch};
 pub use verify::{Compared, verify};
 
 /// The broker in which a mirror runs.
-pub trait Host: Sync {
+pub trait Host: Send + Sync {
     /// Its id.
     fn id(&self) -> BrokerId;
     /// A new client of its cluster.
@@ -37,6 +44,10 @@ pub trait Host: Sync {
     /// # Errors
     /// The broker has no listener for it.
     fn client(&self) -> Result<Admin>;
+    /// Its clock, randomness and network, for the clients of the source.
+    fn environment(&self) -> Environment;
+    /// Appends to partitions that it leads, without a request. Returns a result for each import.
+    fn import(&self, imports: Vec<ImportPartition>) -> Importing;
     /// Whether it is the running broker with the lowest id.
     fn has_duty(&self) -> bool;
     /// The partitions of following topics that it leads.
@@ -46,6 +57,9 @@ pub trait Host: Sync {
     /// Logs a warning.
     fn warn(&self, text: &str);
 }
+
+/// Ends when the imports are committed.
+pub type Importing = Pin<Box<dyn Future<Output = Vec<ImportResult>> + Send>>;
 
 /// A partition that a broker must copy.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -71,10 +85,10 @@ pub struct Clusters<'a> {
 ///
 /// # Errors
 /// The plan or the file with the login cannot be used.
-pub async fn run(host: &dyn Host, plan: &Plan) -> Result<()> {
+pub async fn run(host: &Arc<dyn Host>, plan: &Plan) -> Result<()> {
     let filter = plan.filter()?;
     *host.report().lock() = Report { plan: Some(plan.clone()), ..Report::default() };
     // A fetch that waits holds up its connection, so each part has its own clients.
     let copying = copier::run(host, plan, &filter);
-    tokio::try_join!(copying, duty::run(host, plan, &filter)).map(drop)
+    tokio::try_join!(copying, duty::run(&**host, plan, &filter)).map(drop)
 }

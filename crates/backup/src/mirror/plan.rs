@@ -8,6 +8,7 @@ use kalda_client::{Admin, Client, Properties, Uuid};
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 
+use super::Host;
 use crate::cluster_state::{defaults, own_settings};
 use crate::error::refuse;
 use crate::manifest::{OFFSETS_TOPIC, Settings};
@@ -138,7 +139,7 @@ impl Plan {
     }
 
     /// A broker's client of the source. No error quotes the file, because it has secrets.
-    pub(super) fn connect(&self) -> Result<Admin> {
+    pub(super) fn connect(&self, host: &dyn Host) -> Result<Admin> {
         let path = self.config_file.as_deref();
         let read = |path| {
             kalda_bucket::read_small_file(path)
@@ -147,6 +148,7 @@ impl Plan {
         let file = path.map(read).transpose()?.unwrap_or_default();
         let builder = Client::builder(&self.servers)
             .client_id("kalda-mirror")
+            .environment(host.environment())
             .set("default.api.timeout.ms", &SOURCE_TIMEOUT.as_millis().to_string())
             .set("request.timeout.ms", &SOURCE_TIMEOUT.as_millis().to_string())
             .properties(Properties::from_bytes(&file))

@@ -1,8 +1,9 @@
 //! Ends the mirror for groups, for topics, or for all.
 //!
-//! A client cannot stop the producers of the source. So a switch waits until the source has been
-//! still for a while and the target has all of it. Then the leaders refuse the mirror, the ends are
-//! compared once more, and the leaders accept producers. The same call continues after a failure.
+//! A switch waits until the source has been still for a while and the target has all of it. A
+//! [fence](super::fence) brings that about while the clients of the source run. Then the leaders refuse
+//! the mirror, the ends are compared once more, and the leaders accept producers. The same call
+//! continues after a failure.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,6 +13,8 @@ use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec::Lat
 use tokio::time::{Instant, sleep};
 
 use super::access::Access;
+use super::epochs::{self, Above};
+use super::fence::Fence;
 use super::plan::{self, FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING, alter};
 use super::requests::{self, partitions};
 use super::topics::{self, Planner, Target};
@@ -45,6 +48,8 @@ pub struct SwitchOptions {
     pub quiet: Duration,
     /// How long it waits for that.
     pub timeout: Duration,
+    /// Whether the topics of the source are made to refuse records. Groups may then have members.
+    pub is_fenced: bool,
 }
 
 /// What a switch has done.
@@ -83,7 +88,7 @@ pub async fn switch(
     if plan.is_none() && (*scope != Scope::All || source.is_some()) {
         return refuse("this cluster has no mirror");
     }
-    let mut awaited = None;
+    let mut closed = None;
     if let Some((source, plan)) = source.zip(plan.as_ref()) {
         let clusters = Clusters { source, target };
         // An interrupted switch has left them closed, and the source may have gone on.
@@ -91,33 +96,108 @@ pub async fn switch(
         left.retain(|it| !here.is_following(&it.name));
         set_state(target, &left, FOLLOWING).await?;
         Access::read(clusters, plan, notes).await?.copy(clusters, notes).await?;
-        awaited = Some((source, await_still(clusters, plan, options, notes).await?));
+        closed = close_checked(clusters, plan, options, notes).await?;
     }
     if let Scope::Groups(groups) = scope {
         return plan::add_switched_groups(target, groups).await.map(|()| Switched::default());
     }
-    let here = Target::read(target).await?;
-    let topics = chosen(&here, scope);
-    set_state(target, &topics, SWITCHING).await?;
-    let ends = Patience::default().repeat(|| final_ends(target, &topics)).await?;
+    let (topics, ends) = match closed {
+        Some(closed) => closed,
+        None => close(target, scope).await?,
+    };
     let mut aborted = 0;
-    if let Some((source, still)) = awaited {
-        let now = requests::offsets(source, ends.keys().cloned(), Latest).await;
-        if ends != still.ends || now.ok().as_ref() != Some(&ends) {
-            set_state(target, &topics, FOLLOWING).await?;
-            return refuse("the source has changed during the switch, so nothing was switched");
-        }
-    } else {
+    if source.is_none() {
         for open in open_transactions(target, &ends).await? {
             target.abort_transaction(&open).await.map_err(Error::about(&open.partition))?;
             aborted += 1;
         }
     }
-    set_state(target, &topics, SWITCHED).await?;
+    let names = Vec::from_iter(topics.iter().map(|it| it.name.as_str()));
+    match Patience::default().repeat(|| epochs::raise(source, target, &names, Above::Both)).await {
+        Err(Error::Refused(why)) => notes(format!("Clients must start again, because {why}.")),
+        raised => raised?,
+    }
+    set_state(target, &Vec::from_iter(&topics), SWITCHED).await?;
     if *scope == Scope::All {
         end(target, notes).await?;
     }
-    Ok(Switched { topics: topics.iter().map(|it| it.name.clone()).collect(), aborted })
+    Ok(Switched { topics: topics.into_iter().map(|it| it.name).collect(), aborted })
+}
+
+/// Topics that refuse the mirror, and the ends of their logs.
+type Closed = (Vec<TopicDescription>, Offsets);
+
+async fn close(target: &Admin, scope: &Scope) -> Result<Closed> {
+    let here = Target::read(target).await?;
+    let topics = chosen(&here, scope);
+    set_state(target, &topics, SWITCHING).await?;
+    let ends = Patience::default().repeat(|| final_ends(target, &topics)).await?;
+    Ok((topics.into_iter().cloned().collect(), ends))
+}
+
+/// Closes the topics when they have all of the source. Otherwise the source accepts records again.
+async fn close_checked(
+    clusters: Clusters<'_>,
+    plan: &Plan,
+    options: &SwitchOptions,
+    notes: Notes<'_>,
+) -> Result<Option<Closed>> {
+    let (Clusters { source, target }, scope) = (clusters, &options.scope);
+    let fence = match options.is_fenced {
+        true => Some(prepare_fence(clusters, plan, options).await?),
+        false => None,
+    };
+    let closing = async {
+        if let Some(fence) = &fence {
+            fence.close().await?;
+        }
+        let still = await_still(clusters, plan, options, notes).await?;
+        if matches!(scope, Scope::Groups(_)) {
+            return Ok(None);
+        }
+        if let Some(fence) = &fence {
+            fence.seal().await?;
+        }
+        let (topics, ends) = close(target, scope).await?;
+        let now = requests::offsets(source, ends.keys().cloned(), Latest).await;
+        if ends != still.ends || now.ok().as_ref() != Some(&ends) {
+            set_state(target, &Vec::from_iter(&topics), FOLLOWING).await?;
+            return refuse("the source has changed during the switch, so nothing was switched");
+        }
+        Ok(Some((topics, ends)))
+    };
+    let closed = closing.await;
+    if let (Some(fence), Err(_)) = (&fence, &closed) {
+        fence.open(notes).await;
+    }
+    closed
+}
+
+/// Waits until the target has the topics and what the source had, so that the fence is short.
+async fn prepare_fence<'a>(
+    clusters: Clusters<'a>,
+    plan: &Plan,
+    options: &SwitchOptions,
+) -> Result<Fence<'a>> {
+    let source = topics::selected(clusters.source, plan, &plan.filter()?).await?;
+    let (began, here) = (Instant::now(), Target::read(clusters.target).await?);
+    let is_open = |name: &String| here.own(name, STATE) != Some(SWITCHED);
+    let wanted =
+        source.values().filter(|it| options.scope.has_topic(&it.name) && is_open(&it.name));
+    let names = Vec::from_iter(wanted.clone().map(|it| it.name.clone()));
+    let all = Vec::from_iter(wanted.flat_map(partitions));
+    let there = requests::offsets(clusters.source, all.clone(), Latest).await?;
+    loop {
+        let ends = requests::offsets(clusters.target, all.clone(), Latest).await?;
+        let Some((name, _)) = there.iter().find(|(name, end)| ends.get(name) < Some(end)) else {
+            return Fence::prepare(clusters.source, &Target::read(clusters.target).await?, &names)
+                .await;
+        };
+        if began.elapsed() >= options.timeout {
+            return refuse(format!("nothing was switched, because {name} is behind the source"));
+        }
+        sleep(LOOK_PAUSE).await;
+    }
 }
 
 fn chosen<'a>(here: &'a Target, scope: &Scope) -> Vec<&'a TopicDescription> {
@@ -144,8 +224,7 @@ async fn await_still(
     let (mut last, mut since, mut noted) = (Still::default(), began, began);
     loop {
         let asked = Instant::now();
-        let (still, mut obstacles) = match look(clusters, plan, &options.scope, &mut planner).await
-        {
+        let (still, mut obstacles) = match look(clusters, plan, options, &mut planner).await {
             Err(error) if error.is_retriable() => (Still::default(), vec![Problem::general(error)]),
             looked => looked?,
         };
@@ -175,9 +254,10 @@ async fn await_still(
 async fn look(
     clusters: Clusters<'_>,
     plan: &Plan,
-    scope: &Scope,
+    options: &SwitchOptions,
     planner: &mut Planner,
 ) -> Result<(Still, Vec<Problem>)> {
+    let scope = &options.scope;
     let source = topics::selected(clusters.source, plan, &plan.filter()?).await?;
     let here = Target::read(clusters.target).await?;
     let changes = planner.changes(clusters, plan, &source, &here).await?;
@@ -202,7 +282,7 @@ async fn look(
         return Err(waiting_for(format!("the end of {name} in the source")));
     }
     if plan.has("groups") {
-        look_at_groups(clusters, scope, &mut still, &mut obstacles).await?;
+        look_at_groups(clusters, options, &mut still, &mut obstacles).await?;
     }
     if is_of_groups {
         still.ends.clear();
@@ -225,10 +305,11 @@ async fn look(
 
 async fn look_at_groups(
     clusters: Clusters<'_>,
-    scope: &Scope,
+    options: &SwitchOptions,
     still: &mut Still,
     obstacles: &mut Vec<Problem>,
 ) -> Result<()> {
+    let scope = &options.scope;
     let switched = plan::switched_groups(clusters.target).await?;
     let mut listed = groups::list(clusters.source, &switched).await?;
     let mut concerned = Vec::new();
@@ -250,7 +331,8 @@ async fn look_at_groups(
         still.offsets.push(group.offsets);
         concerned.extend((!matches!(scope, Scope::Groups(_))).then_some(group.listing));
     }
-    for listing in concerned {
+    // Behind a fence, members get no new records, and so their commits come to an end.
+    for listing in concerned.into_iter().filter(|_| !options.is_fenced) {
         if groups::has_members(clusters.source, &listing).await? {
             obstacles.push(groups::problem(&listing.group_id, "it has members in the source"));
         }

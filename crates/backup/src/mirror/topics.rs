@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
 use kalda_client::{Admin, ErrorCode};
 
+use super::fence::is_fence;
 use super::plan::{FOLLOWING, Filter, ORIGIN, STATE, SWITCHED, alter, followed_origin};
 use super::requests::{self, Topics};
 use super::{Clusters, Plan, Problem};
@@ -16,6 +17,7 @@ use crate::{Error, Result};
 /// The name for requests that only validate a setting.
 const PROBE: &str = "kalda-mirror-probe";
 const TAKEN: &str = "this cluster has such a topic of its own; delete it, or use --exclude";
+const VIEW: &str = "it is a view; use --exclude, and create it in this cluster";
 
 /// The topics of the target with their settings.
 pub(super) struct Target {
@@ -95,6 +97,10 @@ impl Planner {
                 }
             }
             let mut settings = match settings {
+                Ok(settings) if settings.own.contains_key("view.source") => {
+                    changes.problems.push(Problem::of(&name, VIEW));
+                    continue;
+                }
                 Ok(settings) => settings,
                 Err(error) => {
                     changes.problems.push(Problem::of(&name, error));
@@ -122,12 +128,13 @@ impl Planner {
         settings: &mut TopicSettings,
         notes: &mut Vec<String>,
     ) -> Result<()> {
-        if settings.own.get("remote.storage.enable").is_some_and(|it| it == "true") {
-            notes.push(format!(
-                "{topic}: remote.storage.enable is not copied; set it here if needed"
-            ));
+        for name in ["remote.storage.enable", "diskless.enable"] {
+            if settings.own.get(name).is_some_and(|it| it == "true") {
+                notes.push(format!("{topic}: {name} is not copied; set it here if needed"));
+            }
         }
-        settings.own.retain(|name, _| !is_of_cluster(name));
+        settings.own.retain(|name, value| !is_of_cluster(name) && !is_fence(name, value));
+        settings.effective.retain(|name, value| !is_fence(name, value));
         let mut all = settings.effective.clone();
         all.extend(settings.own.clone());
         for setting in all {
@@ -214,7 +221,7 @@ impl Changes {
 /// Settings about the brokers and the stores of one cluster. The target has its own.
 fn is_of_cluster(name: &str) -> bool {
     name.ends_with(".throttled.replicas")
-        || ["erase.", "mirror.", "remote.", "local.retention."]
+        || ["erase.", "mirror.", "shrink.", "diskless.", "remote.", "local.retention."]
             .iter()
             .any(|it| name.starts_with(it))
 }

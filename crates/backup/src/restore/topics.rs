@@ -31,8 +31,9 @@ impl Planned {
         new.replication_factor = i16::try_from(saved.replication_factor.min(brokers)).ok();
         let mut effective = saved.effective.clone();
         for (name, value) in &saved.settings {
-            // Throttles name the brokers of the source. Its mirror and its erasures are not restored.
-            let is_of_source = ["mirror.", "erase."].iter().any(|prefix| name.starts_with(prefix));
+            // Throttles name the brokers of the source. Its mirror, erasures and shrinks are not restored.
+            let is_of_source =
+                ["mirror.", "erase.", "shrink."].iter().any(|prefix| name.starts_with(prefix));
             if !name.ends_with(".throttled.replicas") && !is_of_source {
                 new.configs.entry(name.clone()).or_insert_with(|| value.clone());
             }

@@ -77,6 +77,7 @@ pub async fn save(
     }
     let mut described = leaders.refresh().await?;
     described.retain(|topic| !LEFT_OUT.contains(&topic.name.as_str()));
+    described.retain(|topic| !topic.name.starts_with(crate::shrink::STAGING_PREFIX));
     let mut topics = Patience::default().repeat(|| describe(&leaders, &described)).await?;
     let views: BTreeSet<_> =
         topics.iter().filter(|it| it.source().is_some()).map(|it| &it.name).collect();

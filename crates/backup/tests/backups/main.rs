@@ -7,6 +7,7 @@ mod interruptions;
 mod logs;
 mod mirrors;
 mod restores;
+mod shrinks;
 mod stores;
 
 use std::collections::BTreeMap;

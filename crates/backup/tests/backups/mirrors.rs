@@ -47,7 +47,7 @@ impl Pair {
 
     async fn switch(&self, scope: Scope, timeout_s: u64) -> Result<Switched, Error> {
         let timeout = Duration::from_secs(timeout_s);
-        let options = SwitchOptions { scope, quiet: Duration::ZERO, timeout };
+        let options = SwitchOptions { scope, quiet: Duration::ZERO, timeout, is_fenced: false };
         mirror::switch(&self.target.admin, Some(&self.source.admin), &options, &drop).await
     }
 
@@ -169,8 +169,12 @@ async fn a_forced_switch_aborts_open_transactions_and_a_mirror_leads_back() {
     pair.start().await.unwrap();
     pair.reaches("t", 2).await;
     pair.source.broker.stop().await;
-    let options =
-        SwitchOptions { scope: Scope::All, quiet: Duration::ZERO, timeout: Duration::ZERO };
+    let options = SwitchOptions {
+        scope: Scope::All,
+        quiet: Duration::ZERO,
+        timeout: Duration::ZERO,
+        is_fenced: false,
+    };
     let switched = mirror::switch(&pair.target.admin, None, &options, &drop).await.unwrap();
     assert_eq!(switched, Switched { topics: vec!["t".into()], aborted: 1 });
     write(&pair.target.producer(), "t", "b").await;
@@ -198,4 +202,117 @@ async fn a_second_source_is_refused_and_a_backup_restores_no_mirror() {
     second.source.restore(&bucket, &RestoreOptions::default()).await.unwrap();
     assert_eq!(Plan::read(&second.source.admin).await.unwrap(), None);
     write(&second.source.producer(), "t", "b").await;
+}
+
+#[tokio::test]
+async fn a_fence_holds_a_running_producer_and_is_removed_if_the_switch_fails() {
+    let pair = Pair::new("a").await;
+    pair.start().await.unwrap();
+    let fenced = async |timeout| {
+        let options =
+            SwitchOptions { scope: Scope::All, quiet: Duration::ZERO, timeout, is_fenced: true };
+        mirror::switch(&pair.target.admin, Some(&pair.source.admin), &options, &drop).await
+    };
+    let producer = pair.source.transaction("open").await;
+    write(&producer, "t", "b").await;
+    pair.reaches("t", 2).await;
+    assert!(fenced(Duration::ZERO).await.unwrap_err().to_string().contains("open transaction"));
+    write(&producer, "t", "c").await;
+    producer.commit_transaction().await.unwrap();
+
+    let (producer, written) = (pair.source.producer(), std::cell::Cell::new(0));
+    let writing = async {
+        loop {
+            write(&producer, "t", "more").await;
+            written.set(written.get() + 1);
+        }
+    };
+    tokio::select! {
+        () = writing => {}
+        switched = fenced(Duration::from_secs(60)) => drop(switched.unwrap()),
+    }
+    assert!(written.get() > 0);
+    assert_eq!(pair.target.read("t").await.len(), 3 + written.get());
+    assert_eq!(pair.source.read("t").await.len(), 3 + written.get());
+}
+
+#[tokio::test]
+async fn a_consumer_of_the_source_learns_where_the_copied_records_end() {
+    use kalda_protocol::messages::offset_for_leader_epoch::*;
+
+    let mut pair = Pair::new("a").await;
+    pair.start().await.unwrap();
+    pair.reaches("t", 1).await;
+    pair.target.broker.restart().await;
+    write(&pair.source.producer(), "t", "b c").await;
+    pair.reaches("t", 3).await;
+    let end_of = async |leader_epoch, current_leader_epoch| {
+        let partitions =
+            vec![OffsetForLeaderPartition { partition: 0, current_leader_epoch, leader_epoch }];
+        let topics = vec![OffsetForLeaderTopic { topic: "t".into(), partitions }];
+        let request = OffsetForLeaderEpochRequest { replica_id: -1, topics };
+        let connection = pair.target.admin.random_connection().await.unwrap();
+        let found = connection.call(&request).await.unwrap().topics.remove(0).partitions.remove(0);
+        (found.error_code, found.end_offset)
+    };
+    let fenced = (ErrorCode::FencedLeaderEpoch.code(), -1);
+    until(async || end_of(0, 999_999).await == fenced).await;
+    assert_eq!([end_of(0, -1).await, end_of(7, -1).await], [(0, 3); 2]);
+    pair.switch(Scope::All, 60).await.unwrap();
+    write(&pair.target.producer(), "t", "d").await;
+    assert_eq!(
+        [end_of(0, -1).await, end_of(7, -1).await, end_of(1_000_000, -1).await],
+        [(0, 3); 3]
+    );
+    assert_eq!(end_of(2_000_000, 2_000_000).await, (0, 4));
+}
+
+#[tokio::test]
+async fn the_brokers_follow_acls_and_quotas_but_grant_no_right_on_the_cluster() {
+    use kalda_client::admin::{Acl, AclFilter, Operation, Permission, QuotaPart, ResourceKind};
+
+    let secured = super::restores::AUTHORIZER;
+    let pair =
+        Pair { source: Cluster::start(secured).await, target: Cluster::start(secured).await };
+    let (source, target) = (&pair.source.admin, &pair.target.admin);
+    let all = |kind, name| super::restores::acl(kind, name, Operation::All, Permission::Allow);
+    let acls = async || target.describe_acls(&AclFilter::ANY).await.unwrap();
+    let has = async |wanted: &[Acl]| {
+        let found = acls().await;
+        found.len() == wanted.len() && wanted.iter().all(|it| found.contains(it))
+    };
+    let entity = [(QuotaPart::ClientId, Some("app".to_owned()))].into();
+    let set_rate = async |rate| {
+        source.alter_client_quotas(&entity, &[("producer_byte_rate".into(), rate)]).await.unwrap()
+    };
+    let rate = async || {
+        let parts = [(QuotaPart::ClientId, kalda_client::admin::QuotaMatch::Any)];
+        target
+            .describe_client_quotas(&parts)
+            .await
+            .unwrap()
+            .into_iter()
+            .flat_map(|it| it.1.into_values())
+            .next()
+    };
+    target.create_acls(&[all(ResourceKind::Topic, "own")]).await.unwrap();
+    pair.start().await.unwrap();
+
+    source
+        .create_acls(&[all(ResourceKind::Topic, "x"), all(ResourceKind::Cluster, "kafka-cluster")])
+        .await
+        .unwrap();
+    set_rate(Some(5e6)).await;
+    // A new topic lets the broker compare at once.
+    pair.source.create("first", 1, &[]).await;
+    until(async || {
+        rate().await == Some(5e6)
+            && has(&[all(ResourceKind::Topic, "own"), all(ResourceKind::Topic, "x")]).await
+    })
+    .await;
+
+    source.delete_acls(&[AclFilter { name: Some("x".into()), ..AclFilter::ANY }]).await.unwrap();
+    set_rate(None).await;
+    pair.source.create("second", 1, &[]).await;
+    until(async || rate().await.is_none() && has(&[all(ResourceKind::Topic, "own")]).await).await;
 }

@@ -11,7 +11,7 @@ use kalda_client::{BrokerId, ConsumerGroupMetadata, ErrorCode};
 
 use super::*;
 
-const AUTHORIZER: &[(&str, &str)] = &[
+pub(crate) const AUTHORIZER: &[(&str, &str)] = &[
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
     ("allow.everyone.if.no.acl.found", "true"),
 ];
@@ -21,7 +21,12 @@ async fn producers(cluster: &Cluster, topic: &str) -> Vec<(i64, i32, i32)> {
     states.into_iter().map(|it| (it.producer_id, it.producer_epoch, it.last_sequence)).collect()
 }
 
-fn acl(resource: ResourceKind, name: &str, operation: Operation, permission: Permission) -> Acl {
+pub(crate) fn acl(
+    resource: ResourceKind,
+    name: &str,
+    operation: Operation,
+    permission: Permission,
+) -> Acl {
     let (principal, host) = ("User:ANONYMOUS".parse().unwrap(), Host::new("*"));
     Acl {
         resource,

@@ -50,6 +50,7 @@ impl Admin {
             election_type: election.wire(),
             topic_partitions: partitions.map(by_topic),
             timeout_ms: self.server_timeout_ms(),
+            ..ElectLeadersRequest::default()
         };
         self.with_retries("electLeaders", async || {
             let response = self.cluster.controller().await?.call(&request).await?;

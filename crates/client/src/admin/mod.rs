@@ -138,6 +138,17 @@ impl Admin {
         self.cluster.node(broker).await
     }
 
+    /// Like [`Admin::connection`], to a broker that is chosen at random.
+    ///
+    /// # Errors
+    /// No broker responds in time, or the chosen one cannot be reached.
+    pub async fn random_connection(&self) -> Result<Arc<Connection>> {
+        let nodes = self.nodes().await?;
+        let at = self.cluster.environment.rng.below(nodes.len().max(1) as u64) as usize;
+        let none = || Error::Timeout("Timed out waiting for a broker".to_owned());
+        self.connection(nodes.get(at).ok_or_else(none)?.id).await
+    }
+
     /// A connection to `node`, or else to any broker or the active controller.
     async fn this_or_any_node(&self, node: Option<BrokerId>) -> Result<Arc<Connection>> {
         let Some(node) = node else { return self.cluster.any_broker_or_active_controller().await };

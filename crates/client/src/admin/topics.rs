@@ -218,6 +218,7 @@ impl Admin {
             }],
             timeout_ms: self.server_timeout_ms(),
             validate_only,
+            ..CreatePartitionsRequest::default()
         };
         self.with_retries("createPartitions", async || {
             let response = self.cluster.controller().await?.call(&request).await?;

@@ -1,6 +1,7 @@
 //! The position of an assigned partition. Owned by the consumer.
 
 use kalda_model::{BrokerId, LeaderEpoch, Uuid};
+use kalda_protocol::messages::elect_leaders::RaisedEpoch;
 use tokio::time::Instant;
 
 use crate::offsets::OffsetSpec;
@@ -73,8 +74,11 @@ impl Assigned {
 
     /// Whether the position is valid in this epoch of the leader.
     pub(super) fn standing(&self, topic: Uuid, leader: LeaderEpoch) -> Standing {
+        // A shrink or a mirror raises the epochs of a topic that continues another one. Those of a
+        // topic that is created again begin at 0.
+        let is_raised = |old: LeaderEpoch| leader.0 / RaisedEpoch::STEP > old.0 / RaisedEpoch::STEP;
         match (self.valid_in, self.epoch) {
-            (Some((known, _)), _) if known != topic => Standing::Replaced,
+            (Some((known, old)), _) if known != topic && !is_raised(old) => Standing::Replaced,
             (Some((_, checked)), _) if checked >= leader => Standing::Valid,
             (_, Some(epoch)) if epoch < leader => Standing::Unchecked(epoch),
             _ => Standing::Valid,
@@ -124,5 +128,8 @@ mod tests {
         assert_eq!(assigned.standing(topic, LeaderEpoch(4)), Standing::Valid);
         assert_eq!(assigned.standing(topic, LeaderEpoch(6)), Standing::Unchecked(LeaderEpoch(3)));
         assert_eq!(assigned.standing(other, LeaderEpoch(0)), Standing::Replaced);
+        assert_eq!(assigned.standing(other, LeaderEpoch(5)), Standing::Replaced);
+        let raised = LeaderEpoch(RaisedEpoch::STEP);
+        assert_eq!(assigned.standing(other, raised), Standing::Unchecked(LeaderEpoch(3)));
     }
 }

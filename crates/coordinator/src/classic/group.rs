@@ -199,6 +199,11 @@ impl ClassicGroup {
         self.protocol_type.as_deref() == Some(CONSUMER)
     }
 
+    /// Whether only commits have created the group.
+    pub(crate) fn is_simple(&self) -> bool {
+        self.protocol_type.is_none()
+    }
+
     /// The longest rebalance timeout of the members.
     pub(super) fn rebalance_timeout_ms(&self) -> i32 {
         self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or(0).max(0)

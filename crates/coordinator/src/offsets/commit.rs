@@ -2,6 +2,7 @@
 //! shard has already checked the membership of the sender.
 
 use kalda_metadata::Image;
+use kalda_metadata::shrink::Shrunk;
 use kalda_model::Uuid;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::offset_commit::{
@@ -32,6 +33,7 @@ struct Commit<'a> {
 }
 
 /// One partition of an OffsetCommit or TxnOffsetCommit request.
+#[derive(Clone, Copy)]
 struct PartitionCommit<'a> {
     /// Empty if the client sent the id of an unknown topic.
     topic: &'a str,
@@ -133,7 +135,19 @@ impl Commit<'_> {
         if commit.topic.is_empty() && commit.topic_id != Uuid::ZERO {
             return ErrorCode::UnknownTopicId;
         }
-        if !exists(turn.cx.image, commit.topic, commit.partition) {
+        let (image, mut commit) = (turn.cx.image, *commit);
+        // A running consumer commits its old positions until it has read the new topic.
+        let shrunk = image.topics.by_name(commit.topic).and_then(|it| Shrunk::of(image, it));
+        let is_known = exists(image, commit.topic, commit.partition);
+        if let Some(shrunk) = shrunk {
+            if !is_known && shrunk.is_removed(commit.partition, commit.offset) {
+                return ErrorCode::None;
+            }
+            if let Some(offset) = shrunk.continuation(commit.partition, commit.offset) {
+                (commit.offset, commit.leader_epoch) = (offset, -1);
+            }
+        }
+        if !is_known {
             return ErrorCode::UnknownTopicOrPartition;
         }
         let expiring_too_long =
@@ -142,7 +156,7 @@ impl Commit<'_> {
         if length > turn.settings.offset_metadata_max_bytes || expiring_too_long {
             return ErrorCode::OffsetMetadataTooLarge;
         }
-        turn.out.records.push(self.record(commit));
+        turn.out.records.push(self.record(&commit));
         ErrorCode::None
     }
 

@@ -8,6 +8,7 @@ mod delete;
 mod expiry;
 mod fetch;
 mod requests;
+mod shrunk;
 
 use std::collections::BTreeMap;
 

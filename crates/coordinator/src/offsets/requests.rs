@@ -142,6 +142,10 @@ impl ShardRequest<GroupShard> for FetchOffsets {
                 None => Ok(()),
             },
         };
+        let moved = shard.moved_offsets(&group.group_id, asked.cx.image);
+        // Every client repeats the request after this error.
+        let must_wait = !moved.is_empty() || super::shrunk::must_wait(&group, asked.cx.image);
+        let checked = if must_wait { Err(ErrorCode::CoordinatorLoadInProgress) } else { checked };
         let response = match checked {
             Ok(()) => super::fetch(&shard.offsets, &group, require_stable),
             Err(error) => OffsetFetchResponseGroup {
@@ -150,7 +154,7 @@ impl ShardRequest<GroupShard> for FetchOffsets {
                 ..OffsetFetchResponseGroup::default()
             },
         };
-        shard.reply(asked.to, response, asked.cx)
+        Decision { records: moved, ..shard.reply(asked.to, response, asked.cx) }
     }
 }
 

@@ -102,6 +102,9 @@ impl GroupShard {
         }
         let missing = |text: &str| Err((ErrorCode::GroupIdNotFound, format!("Group {id} {text}.")));
         match self.groups.get(id) {
+            _ if request.member_epoch != JOIN && self.has_only_offsets(id) => {
+                Err((ErrorCode::UnknownMemberId, format!("Group {id} has no members.")))
+            }
             _ if request.member_epoch != JOIN => missing("not found"),
             Some(classic) if classic.state() == GroupState::Empty => Ok(()),
             None if !self.is_known(id) => Ok(()),

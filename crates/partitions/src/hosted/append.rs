@@ -230,7 +230,10 @@ fn read_only(writer: Writer) -> AppendRefused {
     // Producers repeat a batch after NOT_ENOUGH_REPLICAS, and so wait for the end of a switch.
     let is_brief = writer == Writer::Neither;
     let error = if is_brief { ErrorCode::NotEnoughReplicas } else { ErrorCode::PolicyViolation };
-    let text = "The topic is a mirror, and is read-only until `kalda mirror switch` has ended.";
+    let text = match is_brief {
+        true => "The topic is read-only for `kalda mirror switch` or `kalda topic shrink`.",
+        false => "The topic is a mirror, and is read-only until `kalda mirror switch` has ended.",
+    };
     AppendRefused { error, message: Some(text.to_owned()), records: Vec::new() }
 }
 

@@ -160,7 +160,10 @@ impl HostedPartition {
                 found.tier_reads = Some(state.tier_reads);
                 return Ok(found);
             }
-            Err(ReadError::OutOfRange { .. }) => return Err(ErrorCode::OffsetOutOfRange),
+            Err(ReadError::OutOfRange { .. }) => {
+                drop(state);
+                return self.read_out_of_range(want, reading, limits);
+            }
             Err(ReadError::Storage(error)) => return Err(self.on_error(&mut state, &error)),
         };
         found.is_on_older_segment = state.log.is_on_older_segment(&slice);

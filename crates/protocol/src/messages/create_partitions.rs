@@ -3,6 +3,10 @@
 //! - v1: same layout; the broker responds before it throttles (KIP-219).
 //! - v2: flexible.
 //! - v3: same layout; may return THROTTLING_QUOTA_EXCEEDED (KIP-599).
+//!
+//! Kalda adds a tagged field for the steps of a shrink. Apache Kafka skips it.
+
+use kalda_model::Uuid;
 
 use crate::Message;
 
@@ -13,6 +17,42 @@ pub struct CreatePartitionsRequest {
     pub topics: Vec<CreatePartitionsTopic>,
     pub timeout_ms: i32,
     pub validate_only: bool,
+    /// At most one. The request then has no `topics`, and the response has one result.
+    #[tag(10000)]
+    pub kalda_shrinks: Vec<ShrinkStep>,
+}
+
+/// A step towards fewer partitions. Each fails with DUPLICATE_RESOURCE once the topic is replaced.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct ShrinkStep {
+    /// One of the constants of this type.
+    pub action: i8,
+    pub name: String,
+    pub topic_id: Uuid,
+    pub count: i32,
+    /// The topic that gets the records, and at last the name.
+    pub staging: String,
+    pub staging_id: Uuid,
+    /// It only grows. Producers wait while it is odd.
+    pub phase: i32,
+    /// This and the following fields become the setting `shrink.offsets`.
+    pub first_offset: i64,
+    pub read_ends: Vec<i64>,
+    pub old_ends: Vec<i64>,
+    pub new_ends: Vec<i64>,
+}
+
+impl ShrinkStep {
+    /// Changes nothing.
+    pub const CHECK: i8 = 0;
+    /// Creates the staging topic.
+    pub const BEGIN: i8 = 1;
+    /// Renews the lease, and sets the phase.
+    pub const HOLD: i8 = 2;
+    /// Deletes the topic, and gives its name to the staging topic.
+    pub const REPLACE: i8 = 3;
+    /// Deletes the staging topic, and ends a pause.
+    pub const CANCEL: i8 = 4;
 }
 
 /// One of [`CreatePartitionsRequest::topics`].

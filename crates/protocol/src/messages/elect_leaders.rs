@@ -3,6 +3,10 @@
 //!
 //! - v1: request adds `election_type`; response adds `error_code` (KIP-460).
 //! - v2: flexible.
+//!
+//! Kalda adds a tagged field for the leader epochs of mirrored topics. Apache Kafka skips it.
+
+use kalda_model::Uuid;
 
 use crate::Message;
 
@@ -16,6 +20,30 @@ pub struct ElectLeadersRequest {
     pub topic_partitions: Option<Vec<TopicPartitions>>,
     #[default(60000)]
     pub timeout_ms: i32,
+    /// With these, the request elects no leader.
+    #[tag(10000)]
+    pub kalda_raised: Vec<RaisedEpoch>,
+}
+
+/// The lowest leader epoch for the partitions of a mirrored topic.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct RaisedEpoch {
+    pub topic_id: Uuid,
+    pub leader_epoch: i32,
+}
+
+impl RaisedEpoch {
+    /// A mirror and a shrink raise epochs to a multiple of this. Lower ones may be those of the topic
+    /// that was copied.
+    pub const STEP: i32 = 1_000_000;
+    /// Leaves room for the elections that follow.
+    pub const MAX: i32 = 2_000_000_000;
+
+    /// The next multiple of [`Self::STEP`].
+    #[must_use]
+    pub fn above(epoch: i32) -> i32 {
+        (epoch.max(0) / Self::STEP + 1).saturating_mul(Self::STEP)
+    }
 }
 
 /// One of [`ElectLeadersRequest::topic_partitions`].

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_coordinator::{GroupShard, TransactionEnding};
+use kalda_metadata::shrink::Shrunk;
 use kalda_model::LeaderEpoch;
 
 use crate::config::settings::{InternalTopic, Settings};
@@ -52,9 +53,18 @@ pub(crate) fn serves_streams_groups(node: &Node) -> bool {
 }
 
 impl GroupCoordinator {
-    /// Removes the committed offsets of deleted topics.
+    /// Removes the committed offsets of deleted topics, or moves them if a shrink has replaced the
+    /// topic.
     pub(crate) fn on_topics_deleted(&self, coordinators: &Arc<Coordinators>, names: &[Arc<str>]) {
-        let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+        let image = coordinators.node.image();
+        let is_shrunk = |name: &String| {
+            image.topics.by_name(name).is_some_and(|topic| Shrunk::of(&image, topic).is_some())
+        };
+        let (shrunk, names): (Vec<_>, Vec<_>) =
+            names.iter().map(ToString::to_string).partition(is_shrunk);
+        if !shrunk.is_empty() {
+            self.decide_all(coordinators, GroupShard::on_topics_shrunk);
+        }
         self.decide_all(coordinators, move |shard, _| shard.on_topic_deleted(&names));
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod mirror;
 mod schedule;
 
 use kalda_backup::query::{Credential, Facts, Query};
+use kalda_metadata::shrink;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use kalda_security::Operation;
@@ -32,6 +33,10 @@ pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, E
             })
         }
         Query::Mirror => json!(*broker.mirror.lock()),
+        Query::Paused => {
+            let paused = image.topics.iter().filter_map(|it| shrink::paused_for(&image, it));
+            json!(paused.collect::<Vec<_>>())
+        }
         Query::Credentials => {
             let credentials = image.scram_credentials().map(|it| Credential {
                 name: it.name.clone(),

@@ -56,6 +56,8 @@ pub(crate) struct Broker {
     pub(crate) watch: Arc<Watch>,
     pub(crate) backups: Scheduled,
     pub(crate) mirror: parking_lot::Mutex<kalda_backup::mirror::Report>,
+    /// Whether the node must start no thread, because it runs in a simulation.
+    pub(crate) has_one_thread: AtomicBool,
     #[cfg(feature = "http")]
     pub(crate) registry: SchemaRegistry,
     warned_of_localhost: AtomicBool,
@@ -121,6 +123,7 @@ impl Broker {
             watch: console::watch(&node),
             backups: Scheduled::default(),
             mirror: parking_lot::Mutex::default(),
+            has_one_thread: AtomicBool::new(false),
             coordinators: Coordinators::new(&replicas),
             replicas,
             cluster,

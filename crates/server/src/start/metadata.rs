@@ -194,6 +194,7 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     let broker = &hosting.broker;
     let one = &hosting.opened.all[index];
     let storage = &one.directory.storage;
+    super::shrunk::rename_found(&*broker.node.rng, &hosting.image, &one.directory)?;
     let found = storage.partitions()?;
     if let Some(first) = found.set_aside.first() {
         tracing::warn!(
@@ -306,8 +307,7 @@ fn host_one(
     settings: &Arc<TopicSettings>,
 ) -> Result<Option<LastShutdown>, StorageError> {
     let files = broker.replicas.open_files.of_partition();
-    let config = Arc::clone(&settings.log);
-    let (mut log, report) = match open_log(&broker.node, one, is_synced, name, (&files, config)) {
+    let (mut log, report) = match open_log(&broker.node, one, is_synced, name, (&files, settings)) {
         Ok(opened) => opened,
         Err(error) if error.blame() == Blame::Files => {
             leave_closed(broker, topic, name, &error);
@@ -376,21 +376,23 @@ fn open_log(
     one: &OpenedDirectory,
     is_synced: bool,
     name: &TopicPartition,
-    (files, config): (&Arc<PartitionFiles>, Arc<kalda_storage::LogConfig>),
+    (files, settings): (&Arc<PartitionFiles>, &TopicSettings),
 ) -> Result<(Log, RecoveryReport), StorageError> {
     let known = |offsets: &std::collections::BTreeMap<TopicPartition, Offset>| {
         offsets.get(name).copied().unwrap_or(Offset::ZERO)
     };
+    // The checkpoint may still be that of the topic before a shrink.
+    let first = Offset(settings.shrunk.as_ref().map_or(0, |it| it.start_of(name.partition)));
     let options = OpenOptions {
         clean_shutdown: one.clean_epoch.is_some(),
         recovery_point: known(&one.recovery_points),
-        log_start: known(&one.log_starts),
+        log_start: known(&one.log_starts).max(first),
         now_ms: node.clock.wall_ms(),
         is_synced,
     };
     let path = one.directory.storage.partition_dir(name);
     let disk = Arc::clone(files) as Arc<dyn Disk>;
-    let (mut log, report) = Log::open(&disk, &path, config, options)?;
+    let (mut log, report) = Log::open(&disk, &path, Arc::clone(&settings.log), options)?;
     log.set_cleaner_offset(known(&one.cleaner_offsets));
     Ok((log, report))
 }

@@ -216,6 +216,9 @@ pub(crate) fn apply_partition(
     let registration = &topic.partitions[&index];
     let is_replica = registration.replicas.contains(&broker.node.id);
     match broker.replicas.partitions.find(topic.id, index) {
+        Some(hosted) if is_replica && hosted.topic != topic.name => {
+            return start::shrunk::rename_hosted(broker, &hosted, topic, settings);
+        }
         Some(hosted) if is_replica => {
             if registration.leader == broker.node.id {
                 broker.replicas.tier.iter().for_each(|tier| tier.on_led(&hosted));

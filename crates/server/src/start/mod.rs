@@ -10,6 +10,7 @@ mod observed;
 mod owner;
 mod service_manager;
 pub(crate) mod shard;
+mod shrunk;
 mod stop;
 
 pub use local::LocalServer;

@@ -109,6 +109,7 @@ fn elect(client: &mut Client, version: i16, on: &Groups<'_>) -> Vec<i16> {
         // For all partitions, the response contains only those with a new leader.
         topic_partitions: (!on.is_known).then(|| vec![named]),
         timeout_ms: 10_000,
+        ..ElectLeadersRequest::default()
     };
     let response = client.call(version, &request);
     let results = response.replica_election_results.iter();

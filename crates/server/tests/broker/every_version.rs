@@ -350,7 +350,7 @@ fn changes(client: &mut Client, key: ApiKey, version: i16, on: &Subject) -> Vec<
             let request = CreatePartitionsRequest {
                 topics: vec![topic],
                 timeout_ms: 1000,
-                validate_only: false,
+                ..CreatePartitionsRequest::default()
             };
             client.call(version, &request).results.iter().map(|one| one.error_code).collect()
         }

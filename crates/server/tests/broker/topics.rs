@@ -213,8 +213,12 @@ fn partitions_can_be_added_but_not_removed() {
             brokers.iter().map(one).collect()
         });
         let topic = CreatePartitionsTopic { name: name.into(), count, assignments };
-        let request =
-            CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1000, validate_only };
+        let request = CreatePartitionsRequest {
+            topics: vec![topic],
+            timeout_ms: 1000,
+            validate_only,
+            ..Default::default()
+        };
         rig.client().call(3, &request).results.remove(0).error_code
     };
     assert_eq!(add("t", 3, None, true), 0);

@@ -122,7 +122,7 @@ fn a_repeated_request_returns_the_result_of_the_first_one() {
     proxy.lose_one();
     let topic = CreatePartitionsTopic { name: "lost".into(), count: 5, assignments: None };
     let more =
-        CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1000, validate_only: false };
+        CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
     let grown = client.call(3, &more).results.remove(0);
     assert!(proxy.has_lost());
     assert_eq!(grown.error_code, 0, "{:?}", grown.error_message);

@@ -35,7 +35,7 @@ use target::{Placement, Target};
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda topic {copy,export,import,erase,resend} --bootstrap-server HOST:PORT ...\n\n  copy    writes the records of --topic to --to-topic, or to the cluster of --to-server\n  export  writes the records of --topic to --file\n  import  writes the records of --file to the topic that the file names, or to --to-topic\n  erase   removes records everywhere; see kalda topic erase --help\n  resend  sends records again; see kalda topic resend --help",
+        about: "usage: kalda topic {copy,export,import,erase,resend,shrink} --bootstrap-server HOST:PORT ...\n\n  copy    writes the records of --topic to --to-topic, or to the cluster of --to-server\n  export  writes the records of --topic to --file\n  import  writes the records of --file to the topic that the file names, or to --to-topic\n  erase   removes records everywhere; see kalda topic erase --help\n  resend  sends records again; see kalda topic resend --help\n  shrink  gives --topic fewer partitions; see kalda topic shrink --help",
         options: &[
             BOOTSTRAP_SERVER,
             (
@@ -97,8 +97,10 @@ pub fn run(call: &Call) -> Outcome {
     // These have options of their own. Their names can also be those of topics.
     let has_other = call.args.iter().any(|arg| TOOL.names.contains(&arg.as_str()));
     let words = &call.args[..if has_other { 1 } else { call.args.len() }];
-    match words.iter().map(String::as_str).find(|word| ["erase", "resend"].contains(word)) {
+    match words.iter().map(String::as_str).find(|word| ["erase", "resend", "shrink"].contains(word))
+    {
         Some("erase") => return erase::run(call),
+        Some("shrink") => return crate::shrink::run(call),
         Some(_) => return resend::run(call),
         None => {}
     }

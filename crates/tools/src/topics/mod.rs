@@ -19,7 +19,7 @@ use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{CommandLine, Format, Parsed};
-use crate::output::{print_line, stdout};
+use crate::output::{complain, print_line, stdout};
 use crate::topic_filter::TopicFilter;
 
 use assignment::parse_assignment;
@@ -36,6 +36,11 @@ pub fn run(call: &Call) -> Outcome {
         Err(Failure::Client(error)) => {
             print_line(&format!("Error while executing topic command : {error}"))?;
             tracing::error!("{}: {error}", error.exception_name());
+            if error.to_string().ends_with("would not be an increase.") {
+                complain!(
+                    "For fewer partitions, use `kalda topic shrink --topic T --partitions N`."
+                );
+            }
             Err(Failure::Reported(Blame::of(&error)))
         }
         outcome => outcome,

@@ -125,6 +125,7 @@ async fn calls_of_an_admin() {
             abort_transaction(&abort()),
             fence_producers(&["x".to_owned()]),
             connection(node),
+            random_connection(),
         );
         calls.join_all().await
     };

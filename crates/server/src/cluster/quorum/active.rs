@@ -41,6 +41,8 @@ pub(super) struct Active {
     pub(super) noop_at: MonotonicMs,
     /// When to remove expired delegation tokens next.
     pub(super) tokens_at: MonotonicMs,
+    /// When to look for shrinks whose lease has lapsed.
+    pub(super) shrinks_at: MonotonicMs,
 }
 
 /// A decision that is not committed yet.
@@ -81,6 +83,7 @@ impl Active {
             unclean_at: unset,
             noop_at: unset,
             tokens_at: unset,
+            shrinks_at: unset,
         }
     }
 

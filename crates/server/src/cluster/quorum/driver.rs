@@ -174,6 +174,7 @@ impl QuorumLoop {
                 .min(active.unclean_at)
                 .min(active.noop_at)
                 .min(active.tokens_at)
+                .min(active.shrinks_at)
         });
         let retry_at = self.retry_at.unwrap_or(MonotonicMs::NEVER);
         self.quorum.wake_at().min(active).min(retry_at).min(self.now_ms() + 3_600_000)

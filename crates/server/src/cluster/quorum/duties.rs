@@ -28,6 +28,8 @@ const RECOVERING: i8 = 1;
 const DEAD_MS_MAX: i64 = 3_000;
 /// The part of `broker.session.timeout.ms` for which a broker must be unreachable.
 const UNREACHABLE: u32 = 6;
+/// The pause between two looks at the leases of shrinks.
+const SHRINKS_INTERVAL_MS: i64 = 1_000;
 /// The pause between attempts to reach a broker.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
@@ -43,6 +45,7 @@ impl QuorumLoop {
         active.unclean_at = self.next_unclean();
         active.noop_at = self.next_noop(&active);
         active.tokens_at = self.next_tokens();
+        active.shrinks_at = self.now_ms() + SHRINKS_INTERVAL_MS;
         let is_in_transaction = active.loader.is_in_transaction();
         self.active = Some(active);
         tracing::info!("this node is the active controller (epoch {epoch})");
@@ -102,10 +105,13 @@ impl QuorumLoop {
         let rises_to = deciding.kraft_version_rises_to;
         let Some((records, completion)) = decided else { return };
         if !records.is_empty() {
+            let has_settings = records.iter().any(is_setting);
+            if has_settings {
+                active.shrinks_at = active.shrinks_at.min(now_ms + SHRINKS_INTERVAL_MS);
+            }
             if let Some(version) = rises_to {
                 self.raise_kraft_version(version);
             }
-            let has_settings = records.iter().any(is_setting);
             self.append(records, Some(completion));
             if has_settings {
                 self.elect_unclean_next();
@@ -242,8 +248,23 @@ impl QuorumLoop {
                 active.tokens_at = next;
             }
         }
+        if due(self.active.as_ref().map(|active| active.shrinks_at)) {
+            self.end_lapsed_shrinks();
+        }
         if due(noop) {
             self.append(vec![MetadataRecord::NoOp(NoOpRecord::default())], None);
+        }
+    }
+
+    fn end_lapsed_shrinks(&mut self) {
+        let (now_ms, wall_ms) = (self.now_ms(), self.cluster.node.clock.wall_ms());
+        if self.decide_alone(|controller, _, _| controller.end_lapsed_shrinks(wall_ms)) > 0 {
+            tracing::warn!("a shrink is cancelled, because its tool has fallen silent");
+        }
+        if let Some(active) = &mut self.active {
+            let goes_on = self.cluster.node.controller_on(active.image()).has_shrinks();
+            active.shrinks_at =
+                if goes_on { now_ms + SHRINKS_INTERVAL_MS } else { MonotonicMs::NEVER };
         }
     }
 

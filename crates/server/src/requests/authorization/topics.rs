@@ -206,6 +206,14 @@ impl Authorize for DeleteTopicsRequest {
 
 impl Authorize for CreatePartitionsRequest {
     fn authorize(&mut self, access: &Access<'_>, _: &Image) -> Refused<CreatePartitionsResponse> {
+        if let Some(step) = self.kalda_shrinks.first() {
+            let allowed = access.cluster(Operation::Alter);
+            let allowed = allowed.and_then(|()| access.topic(Operation::Alter, &step.name));
+            let allowed = allowed.and_then(|()| access.topic(Operation::Delete, &step.name));
+            return Refused::unless(allowed, |error| {
+                crate::cluster::quorum::ControllerRequest::refused(self, error, error.message())
+            });
+        }
         let refused =
             take_refused(&mut self.topics, |topic| access.topic(Operation::Alter, &topic.name));
         Refused::part(refused, |response: &mut CreatePartitionsResponse, refused| {

@@ -3,20 +3,26 @@
 //! It runs on a thread of its own, as a client with the login of the brokers.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kalda_backup::Error;
-use kalda_backup::mirror::{self, Host, Led, Plan, Report};
-use kalda_client::{Admin, BrokerId, TopicPartition};
+use kalda_backup::mirror::{self, Host, Importing, Led, Plan, Report};
+use kalda_client::{Admin, BrokerId, Environment, TopicPartition};
 use kalda_metadata::ConfigResource;
+use kalda_protocol::messages::write_txn_markers::ImportPartition;
 use parking_lot::Mutex;
 
-use super::schedule::{client, on_thread};
+use super::schedule::{client, environment, on_thread};
 use crate::node::Node;
 use crate::requests::broker::Broker;
+use crate::requests::handlers::import::{OwnMirror, import};
 
 /// How long a broker waits after it could not begin, for example without the file of the login.
 const PAUSE: Duration = Duration::from_secs(2);
+
+/// A broker as its mirror sees it.
+struct MirrorHost(Arc<Broker>);
 
 /// Follows the settings until the node stops.
 pub(crate) async fn run(broker: Arc<Broker>) {
@@ -36,12 +42,16 @@ pub(crate) async fn run(broker: Arc<Broker>) {
 async fn follow(broker: &Arc<Broker>, plan: Option<&Plan>) {
     let Some(plan) = plan else { return std::future::pending().await };
     loop {
-        let (host, own) = (Arc::clone(broker), plan.clone());
-        let ended = on_thread("kalda-mirror", async move || mirror::run(&*host, &own).await).await;
+        let (host, own) = (Arc::new(MirrorHost(Arc::clone(broker))) as Arc<dyn Host>, plan.clone());
+        let work = async move || mirror::run(&host, &own).await;
+        let ended = match broker.has_one_thread.load(Ordering::Relaxed) {
+            true => work().await.map_err(|error| error.to_string()),
+            false => on_thread("kalda-mirror", work).await,
+        };
         if let Err(error) = ended {
             let report = Report::failed(plan, &error);
             if std::mem::replace(&mut *broker.mirror.lock(), report.clone()) != report {
-                broker.warn(&error);
+                tracing::warn!("mirror: {error}");
             }
         }
         tokio::time::sleep(PAUSE).await;
@@ -52,27 +62,36 @@ fn plan(node: &Node) -> Option<Plan> {
     Plan::of(node.image().configs.of(&ConfigResource::broker_default())?)
 }
 
-impl Host for Broker {
+impl Host for MirrorHost {
     fn id(&self) -> BrokerId {
-        self.node.id
+        self.0.node.id
     }
 
     fn client(&self) -> Result<Admin, Error> {
-        Ok(client(self, "kalda-mirror")?.admin())
+        Ok(client(&self.0, "kalda-mirror")?.admin())
+    }
+
+    fn environment(&self) -> Environment {
+        environment(&self.0.node)
+    }
+
+    fn import(&self, imports: Vec<ImportPartition>) -> Importing {
+        let broker = Arc::clone(&self.0);
+        Box::pin(async move { import(&broker, &OwnMirror, &imports).await })
     }
 
     fn has_duty(&self) -> bool {
-        !self.node.image().brokers.values().any(|it| it.id < self.node.id && !it.fenced)
+        !self.0.node.image().brokers.values().any(|it| it.id < self.0.node.id && !it.fenced)
     }
 
     fn led(&self) -> Vec<Led> {
-        let (image, mut led) = (self.node.image(), Vec::new());
+        let (image, mut led) = (self.0.node.image(), Vec::new());
         for topic in image.topics.iter() {
             let settings = image.configs.of(&ConfigResource::topic(&topic.name));
             let Some(origin) = settings.and_then(|it| mirror::followed_origin(it)) else {
                 continue;
             };
-            let own = topic.partitions.iter().filter(|(_, it)| it.leader == self.node.id);
+            let own = topic.partitions.iter().filter(|(_, it)| it.leader == self.0.node.id);
             led.extend(own.map(|(index, _)| Led {
                 name: TopicPartition::new(&*topic.name, *index),
                 topic_id: topic.id,
@@ -83,7 +102,7 @@ impl Host for Broker {
     }
 
     fn report(&self) -> &Mutex<Report> {
-        &self.mirror
+        &self.0.mirror
     }
 
     fn warn(&self, text: &str) {

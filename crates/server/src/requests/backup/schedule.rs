@@ -213,7 +213,12 @@ pub(super) fn client(broker: &Broker, id: &str) -> Result<Client, Error> {
     let own = (cluster.advertised(bound), HostPort { host, port: bound.address.port() });
     let builder = Client::builder(&own.0.to_string()).client_id(id);
     let net = Arc::new(BrokerNet { cluster, own });
-    Ok(builder.environment(Environment { net, ..Environment::default() }).build()?)
+    Ok(builder.environment(Environment { net, ..environment(&broker.node) }).build()?)
+}
+
+pub(super) fn environment(node: &Node) -> Environment {
+    let (clock, rng, net) = (Arc::clone(&node.clock), Arc::clone(&node.rng), Arc::clone(&node.net));
+    Environment { clock, rng, net }
 }
 
 impl Plan {

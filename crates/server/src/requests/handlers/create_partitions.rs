@@ -17,6 +17,9 @@ const STRICT_QUOTA: i16 = 3;
 
 impl ControllerRequest for CreatePartitionsRequest {
     fn decide(&self, with: &mut Deciding<'_>, version: i16) -> Decision<CreatePartitionsResponse> {
+        if let Some(step) = self.kalda_shrinks.first() {
+            return with.controller.shrink(step, with.wall_ms);
+        }
         let mut asked = self.clone();
         let mut mutations = with.mutations(version, STRICT_QUOTA);
         let refused = take_refused(&mut asked.topics, |topic| {
@@ -37,8 +40,9 @@ impl ControllerRequest for CreatePartitionsRequest {
     }
 
     fn refused(&self, error: ErrorCode, message: &str) -> CreatePartitionsResponse {
-        let results = self.topics.iter().map(|topic| refusal(&topic.name, error, message));
-        let results = results.collect();
+        let shrunk = self.kalda_shrinks.iter().map(|step| &step.name);
+        let names = self.topics.iter().map(|topic| &topic.name).chain(shrunk);
+        let results = names.map(|name| refusal(name, error, message)).collect();
         CreatePartitionsResponse { results, ..CreatePartitionsResponse::default() }
     }
 

@@ -70,7 +70,8 @@ fn describe(
     *room -= described.partitions.len();
     described.error_code = ErrorCode::None.code();
     described.topic_id = topic.id;
-    described.is_internal = InternalTopic::named(name).is_some();
+    described.is_internal = InternalTopic::named(name).is_some()
+        || name.starts_with(kalda_metadata::shrink::STAGING_PREFIX);
     described
 }
 

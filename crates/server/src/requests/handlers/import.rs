@@ -4,14 +4,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_metadata::shrink::STAGING_PREFIX;
 use kalda_model::Offset;
 use kalda_partitions::hosted::{HostedPartition, Imported, ProduceWaits, Registered};
 use kalda_partitions::topic_settings::Writer;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::write_txn_markers::{ImportPartition, ImportResult};
+use kalda_records::ImportedBatches;
 use kalda_security::Operation;
 
 use crate::config::settings::InternalTopic;
+use crate::requests::broker::Broker;
 use crate::requests::dispatch::RequestContext;
 
 /// How long an import waits for the replicas: less than a client's `request.timeout.ms`.
@@ -27,14 +30,46 @@ impl From<ErrorCode> for Refusal {
     }
 }
 
+/// Who imports.
+pub(crate) trait Sender {
+    /// Whether this broker has fetched the batches from a leader, which has validated their records.
+    const HAS_FETCHED: bool;
+
+    fn may(&self, operation: Operation, topic: &str) -> Result<(), ErrorCode>;
+}
+
+/// The mirror of this broker. A leader accepts its imports only in topics that follow the source.
+pub(crate) struct OwnMirror;
+
+impl Sender for OwnMirror {
+    const HAS_FETCHED: bool = true;
+
+    fn may(&self, _: Operation, _: &str) -> Result<(), ErrorCode> {
+        Ok(())
+    }
+}
+
+impl Sender for RequestContext {
+    const HAS_FETCHED: bool = false;
+
+    fn may(&self, operation: Operation, topic: &str) -> Result<(), ErrorCode> {
+        self.access().topic(operation, topic)
+    }
+}
+
 /// Returns a result for each partition, in their order, when its end offset is committed.
-pub(super) async fn import(cx: &RequestContext, wanted: &[ImportPartition]) -> Vec<ImportResult> {
+pub(crate) async fn import(
+    broker: &Broker,
+    sender: &impl Sender,
+    wanted: &[ImportPartition],
+) -> Vec<ImportResult> {
     let waits = ProduceWaits::default();
-    let appended = wanted.iter().enumerate().map(|(slot, it)| append(cx, it, &waits, slot));
+    let appended =
+        wanted.iter().enumerate().map(|(slot, it)| append(broker, sender, it, &waits, slot));
     let mut outcomes: Vec<Outcome> = appended.collect();
     await_replicas(waits, &mut outcomes).await;
     if wanted.iter().any(|it| it.log_start_offset > 0) {
-        move_log_starts(cx, wanted, &mut outcomes).await;
+        move_log_starts(broker, sender, wanted, &mut outcomes).await;
     }
     let results = outcomes.into_iter().map(|outcome| match outcome {
         Ok((_, Imported { is_appended, end })) => {
@@ -47,32 +82,38 @@ pub(super) async fn import(cx: &RequestContext, wanted: &[ImportPartition]) -> V
     results.collect()
 }
 
-fn append(
-    cx: &RequestContext,
+fn append<S: Sender>(
+    broker: &Broker,
+    sender: &S,
     wanted: &ImportPartition,
     waits: &ProduceWaits,
     slot: usize,
 ) -> Outcome {
-    let (node, index) = (&cx.broker.node, wanted.partition_index);
+    let (node, index) = (&broker.node, wanted.partition_index);
     let image = node.image();
     let topic = image.topics.by_id(wanted.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
-    cx.access().topic(Operation::Write, &topic.name)?;
+    sender.may(Operation::Write, &topic.name)?;
     // A coordinator would not replay the records, and a view would not show them.
     if InternalTopic::named(&topic.name).is_some() || topic.view.is_some() {
         return Err(ErrorCode::InvalidTopicException.into());
     }
-    let hosted = cx.broker.replicas.partitions.find(topic.id, index);
+    let hosted = broker.replicas.partitions.find(topic.id, index);
     let hosted = hosted.ok_or_else(|| node.why_not_hosted(topic, index))?;
-    let batches = hosted
-        .validate_import(&wanted.records, Offset(wanted.log_end_offset))
-        .map_err(|error| Refusal(ErrorCode::InvalidRecord, Some(error.to_string())))?;
+    let (records, after) = (&wanted.records, Offset(wanted.log_end_offset));
+    let batches = match S::HAS_FETCHED {
+        true => ImportedBatches::validate_fetched(records, after),
+        false => hosted.validate_import(records, after),
+    };
+    let batches =
+        batches.map_err(|error| Refusal(ErrorCode::InvalidRecord, Some(error.to_string())))?;
     // A later producer with this id could have its records dropped as duplicates.
     let producer_id = batches.producer_id_max();
     if producer_id.0 >= image.next_producer_id {
         let text = format!("the producer id {producer_id} is not reserved in this cluster");
         return Err(Refusal(ErrorCode::UnknownProducerId, Some(text)));
     }
-    if wanted.is_mirrored && cx.broker.replicas.space.refuses_producers(&hosted) {
+    let may_wait = wanted.is_mirrored || topic.name.starts_with(STAGING_PREFIX);
+    if may_wait && broker.replicas.space.refuses_producers(&hosted) {
         let text = "the disk is nearly full".to_owned();
         return Err(Refusal(ErrorCode::KafkaStorageError, Some(text)));
     }
@@ -82,16 +123,17 @@ fn append(
 }
 
 async fn move_log_starts(
-    cx: &RequestContext,
+    broker: &Broker,
+    sender: &impl Sender,
     wanted: &[ImportPartition],
     outcomes: &mut [Outcome],
 ) {
-    let (node, waits) = (&cx.broker.node, ProduceWaits::default());
+    let (node, waits) = (&broker.node, ProduceWaits::default());
     let image = node.image();
     for (slot, (wanted, outcome)) in wanted.iter().zip(outcomes.iter_mut()).enumerate() {
         let start = Offset(wanted.log_start_offset);
         let Ok((hosted, Imported { is_appended: true, .. })) = outcome else { continue };
-        let moved = cx.access().topic(Operation::Delete, &hosted.topic);
+        let moved = sender.may(Operation::Delete, &hosted.topic);
         let moved = moved
             .and_then(|()| hosted.import_log_start(start, node.clock.wall_ms()))
             .and_then(|()| hosted.await_log_start(start, &Registered(&image), &waits, slot));
@@ -99,7 +141,7 @@ async fn move_log_starts(
             *outcome = Err(error.into());
         }
     }
-    cx.broker.replicas.housekeeper.write_log_starts(node).await;
+    broker.replicas.housekeeper.write_log_starts(node).await;
     await_replicas(waits, outcomes).await;
 }
 

@@ -172,7 +172,8 @@ fn found(image: &Image, topic: &Arc<TopicImage>) -> MetadataResponseTopic {
         error_code: ErrorCode::None.code(),
         name: Some(topic.name.to_string()),
         topic_id: topic.id,
-        is_internal: InternalTopic::named(&topic.name).is_some(),
+        is_internal: InternalTopic::named(&topic.name).is_some()
+            || topic.name.starts_with(kalda_metadata::shrink::STAGING_PREFIX),
         partitions: partitions.collect(),
         ..MetadataResponseTopic::default()
     }

@@ -45,7 +45,7 @@ pub(crate) mod get_telemetry_subscriptions;
 pub(crate) mod group_caller;
 mod group_describe;
 pub(crate) mod heartbeat;
-mod import;
+pub(crate) mod import;
 pub(crate) mod incremental_alter_configs;
 pub(crate) mod init_producer_id;
 pub(crate) mod join_group;

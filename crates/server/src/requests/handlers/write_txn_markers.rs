@@ -25,7 +25,7 @@ impl Handle for WriteTxnMarkersRequest {
             .iter()
             .zip(written)
             .map(|(to_write, written)| result(to_write.marker.producer_id, written));
-        let kalda_imports = super::import::import(cx, &self.kalda_imports).await;
+        let kalda_imports = super::import::import(&cx.broker, cx, &self.kalda_imports).await;
         WriteTxnMarkersResponse { markers: results.collect(), kalda_imports }
     }
 }

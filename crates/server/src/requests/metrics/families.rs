@@ -190,6 +190,12 @@ families! { ALL;
         "Time of the newest scheduled backup, in seconds since 1970. The broker that makes them reports it.";
     BACKUP_FAILED: Gauge "kalda_backup_failed" [] "boolean",
         "1 if the last scheduled backup of this broker has failed.";
+    MIRROR_LAG: Gauge "kalda_mirror_lag" ["topic"] "offsets",
+        "Offsets that the source of the mirror has and this cluster lacks. The broker with the lowest id reports it.";
+    MIRROR_TIME: Gauge "kalda_mirror_time_seconds" [] "seconds",
+        "Time at which the lag of the mirror was measured, in seconds since 1970.";
+    MIRROR_PROBLEMS: Gauge "kalda_mirror_problems" [] "problems",
+        "Problems of this broker that kalda mirror status shows.";
 
     CLIENT_SERIES_REFUSED: Counter "kalda_refused_client_values_total" [] "values",
         "Values from clients that were dropped, because their metrics have more than a fifth of metrics.series.max series, or 2000 for one client.";

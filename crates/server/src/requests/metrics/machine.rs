@@ -10,8 +10,8 @@ use rustix::process::{Resource, getrlimit};
 
 use super::families::{
     BACKUP_FAILED, BACKUP_TIME, CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE, DISK_OFFLINE,
-    DISK_SHORT, DISK_TOTAL, EARLY_DELETED, FLUSH_SECONDS, MEMORY, OPEN_FILES, OPEN_FILES_MAX,
-    START_TIME, THREAD_SECONDS,
+    DISK_SHORT, DISK_TOTAL, EARLY_DELETED, FLUSH_SECONDS, MEMORY, MIRROR_LAG, MIRROR_PROBLEMS,
+    MIRROR_TIME, OPEN_FILES, OPEN_FILES_MAX, START_TIME, THREAD_SECONDS,
 };
 use crate::node::Node;
 use crate::requests::broker::Broker;
@@ -41,6 +41,7 @@ pub(super) fn write(broker: &Broker, page: &mut Page) {
     if let Some(newest) = backups.newest {
         page.value(&Labels::default(), newest.time_ms / 1000);
     }
+    write_mirror(broker, page);
     page.family(&CERTIFICATE_EXPIRY);
     for bound in &broker.cluster.listeners {
         let expires_s = bound.security.certificate_expires_s.load(Relaxed);
@@ -49,6 +50,20 @@ pub(super) fn write(broker: &Broker, page: &mut Page) {
         }
     }
     write_disks(&broker.node, page);
+}
+
+fn write_mirror(broker: &Broker, page: &mut Page) {
+    let report = broker.mirror.lock().clone();
+    let survey = report.survey.unwrap_or_default();
+    page.single(&MIRROR_PROBLEMS, report.problems.len() + survey.problems.len());
+    page.family(&MIRROR_TIME);
+    if survey.time_ms > 0 {
+        page.value(&Labels::default(), survey.time_ms / 1000);
+    }
+    page.family(&MIRROR_LAG);
+    for (topic, lag) in survey.topics.iter().filter_map(|it| Some((&*it.name, it.lag?))) {
+        page.value(&Labels::new([("topic", topic)]), lag);
+    }
 }
 
 fn write_disks(node: &Node, page: &mut Page) {

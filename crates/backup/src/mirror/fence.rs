@@ -1,0 +1,173 @@
+//! Makes topics of the source refuse records, so that a switch can take place while clients run.
+//!
+//! A client can do that only with a setting of the topic. Kalda has one that lets producers wait.
+//! Any other source gets a limit for batches that no record fits into.
+
+use kalda_client::Admin;
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
+use kalda_protocol::messages::alter_configs::{
+    AlterConfigsRequest, AlterConfigsResource, AlterableConfig,
+};
+use kalda_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+
+use super::plan::{STATE, SWITCHING};
+use super::topics::Target;
+use crate::error::{check, waiting_for};
+use crate::leaders::any_broker;
+use crate::manifest::Settings;
+use crate::patience::Patience;
+use crate::query::{Facts, Query};
+use crate::{Error, Notes, Result, topic_settings};
+
+const BATCH_BYTES: &str = "max.message.bytes";
+/// The size of a transaction marker. Apache Kafka applies the limit to markers too, and the open
+/// transactions must end. Records of up to ten bytes still fit.
+const MARKER_BYTES: i64 = 78;
+const TOPIC: i8 = 2;
+
+pub(super) struct Fence<'a> {
+    source: &'a Admin,
+    setting: &'static str,
+    /// Each topic with the settings that it had.
+    topics: Vec<(String, Settings)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Check,
+    Change,
+}
+
+/// Whether a setting of the source is a fence, which the target must not copy.
+pub(super) fn is_fence(name: &str, value: &str) -> bool {
+    name == BATCH_BYTES && value.trim().parse().is_ok_and(|bytes: i64| bytes <= MARKER_BYTES)
+}
+
+impl<'a> Fence<'a> {
+    /// Changes nothing, and fails if the user may not fence one of the topics.
+    pub(super) async fn prepare(
+        source: &'a Admin,
+        here: &Target,
+        names: &[String],
+    ) -> Result<Self> {
+        let is_kalda = Query::Facts.ask_any::<Facts>(source).await.is_ok_and(|it| it.is_some());
+        let all = topic_settings::read(source, names).await?;
+        let topics = all.into_iter().map(|(name, settings)| (name, settings.own)).collect();
+        let mut fence = Self { source, setting: STATE, topics };
+        // An earlier release of Kalda does not know the setting.
+        if !is_kalda || fence.check().await.is_err() {
+            fence.setting = BATCH_BYTES;
+            fence.check().await?;
+        }
+        for (name, own) in &mut fence.topics {
+            // An interrupted switch has left its fence. The target has the limit from before.
+            own.retain(|setting, value| setting != STATE || value != SWITCHING);
+            let limit = here.settings.get(name).and_then(|it| it.effective.get(BATCH_BYTES));
+            if let Some((value, limit)) = own.get_mut(BATCH_BYTES).zip(limit)
+                && is_fence(BATCH_BYTES, value)
+            {
+                value.clone_from(limit);
+            }
+        }
+        Ok(fence)
+    }
+
+    /// Refuses records. Open transactions can still end.
+    pub(super) async fn close(&self) -> Result<()> {
+        self.set(&self.value()).await
+    }
+
+    /// Refuses the smallest records too, once no transaction is open.
+    pub(super) async fn seal(&self) -> Result<()> {
+        if self.setting == BATCH_BYTES { self.set("0").await } else { Ok(()) }
+    }
+
+    /// After a switch that has failed.
+    pub(super) async fn open(&self, notes: Notes<'_>) {
+        for (name, own) in &self.topics {
+            let had = own.get(self.setting).map(String::as_str);
+            if let Err(error) = self.write((name, own), had, Mode::Change).await {
+                let setting = self.setting;
+                notes(format!(
+                    "{name} still refuses records in the source, because of {setting}: {error}"
+                ));
+            }
+        }
+    }
+
+    fn value(&self) -> String {
+        if self.setting == STATE { SWITCHING.to_owned() } else { MARKER_BYTES.to_string() }
+    }
+
+    async fn set(&self, value: &str) -> Result<()> {
+        for (name, own) in &self.topics {
+            self.write((name, own), Some(value), Mode::Change).await?;
+        }
+        Patience::default().repeat(|| self.is_applied(value)).await
+    }
+
+    async fn check(&self) -> Result<()> {
+        for (name, own) in &self.topics {
+            self.write((name, own), Some(&self.value()), Mode::Check).await?;
+        }
+        Ok(())
+    }
+
+    async fn write(
+        &self,
+        (topic, own): (&str, &Settings),
+        value: Option<&str>,
+        mode: Mode,
+    ) -> Result<()> {
+        let op = if value.is_some() { AlterOp::Set } else { AlterOp::Delete };
+        let change =
+            [ConfigChange { name: self.setting.to_owned(), value: value.map(Into::into), op }];
+        let resource = ConfigResource::topic(topic);
+        let written = match mode {
+            Mode::Check => self.source.check_configs(&resource, &change).await,
+            Mode::Change => self.source.alter_configs(&resource, &change).await,
+        };
+        let about = Error::about(format!("{} of {topic} in the source", self.setting));
+        if !matches!(written, Err(kalda_client::Error::UnsupportedApi { .. })) {
+            return written.map_err(about);
+        }
+        // Before Kafka 2.3, a request replaces all settings of a topic.
+        let others = own.iter().filter(|(name, _)| *name != self.setting);
+        let all = others
+            .map(|(name, it)| (name.as_str(), it.as_str()))
+            .chain(value.map(|it| (self.setting, it)));
+        let configs =
+            all.map(|(name, it)| AlterableConfig { name: name.into(), value: Some(it.into()) });
+        let resources = vec![AlterConfigsResource {
+            resource_type: TOPIC,
+            resource_name: topic.to_owned(),
+            configs: configs.collect(),
+        }];
+        let request = AlterConfigsRequest { resources, validate_only: mode == Mode::Check };
+        let result = any_broker(self.source).await?.call(&request).await?.responses.pop();
+        let result = result.ok_or_else(|| waiting_for("the source"))?;
+        check(result.error_code, result.error_message).map_err(about)
+    }
+
+    async fn is_applied(&self, value: &str) -> Result<()> {
+        let resources = self.topics.iter().map(|(name, _)| DescribeConfigsResource {
+            resource_type: TOPIC,
+            resource_name: name.clone(),
+            configuration_keys: Some(vec![self.setting.to_owned()]),
+        });
+        let request =
+            DescribeConfigsRequest { resources: resources.collect(), ..Default::default() };
+        for node in self.source.nodes().await? {
+            let results = self.source.connection(node.id).await?.call(&request).await?.results;
+            let values =
+                results.iter().flat_map(|it| &it.configs).filter(|it| it.name == self.setting);
+            if values.filter(|it| it.value.as_deref() == Some(value)).count() < self.topics.len() {
+                return Err(waiting_for(format!(
+                    "broker {} of the source to refuse records",
+                    node.id
+                )));
+            }
+        }
+        Ok(())
+    }
+}

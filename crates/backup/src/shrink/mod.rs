@@ -1,0 +1,339 @@
+//! Gives a topic fewer partitions.
+//!
+//! The tool copies the records into a staging topic while clients run. Then the producers wait, the
+//! groups read to the end, and the controller gives the staging topic the name of the original. Until
+//! that decision, any failure leaves the original. See `docs/decisions/0045-a-shrink-renames-a-copy.md`.
+
+mod copy;
+mod lease;
+mod plan;
+mod route;
+mod source;
+mod topic;
+
+use std::time::Duration;
+
+use kalda_client::{Admin, CommittedOffset, OffsetSpec::Latest, TopicPartition, Uuid};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::error::{refuse, waiting_for};
+use crate::import::Import;
+use crate::patience::Patience;
+use crate::{Error, Notes, Result};
+use copy::Merge;
+use lease::{Lease, State};
+use plan::Prepared;
+use route::{Positions, Route};
+use topic::{Group, Topic};
+
+pub use plan::{GroupPlan, ShrinkPlan};
+pub use route::Partitioner;
+
+/// The name of every staging topic begins with this.
+pub(crate) const STAGING_PREFIX: &str = "__shrink-";
+/// How long the logs and the groups must stand still. Consumers without a group reach the end meanwhile.
+const QUIET: Duration = Duration::from_secs(1);
+const LOOK_PAUSE: Duration = Duration::from_millis(200);
+/// How often a shrink says what it waits for.
+const NOTE_PAUSE: Duration = Duration::from_secs(5);
+/// How often the producers wait before a shrink gives up.
+const PAUSES_MAX: usize = 3;
+/// The most time that requests may add to a pause.
+const PAUSE_OVERRUN: Duration = Duration::from_secs(20);
+
+/// What a shrink does.
+#[derive(Clone, Debug)]
+pub struct ShrinkOptions {
+    /// The name of the topic.
+    pub topic: String,
+    /// The new number of partitions.
+    pub partitions: i32,
+    /// `None` to find it out.
+    pub partitioner: Option<Partitioner>,
+    /// Whether groups without members may get records again.
+    pub allows_repeats: bool,
+    /// How long groups may take to catch up while the producers write.
+    pub timeout: Duration,
+    /// How long producers wait for groups and transactions.
+    pub pause: Duration,
+    /// Differs from that of every earlier shrink of this topic.
+    pub attempt: i64,
+}
+
+/// What a shrink has done.
+#[derive(Clone, Debug, Default)]
+pub struct Shrunk {
+    /// The number of copied records.
+    pub records: u64,
+    /// How long the producers waited.
+    pub paused: Duration,
+    /// The groups whose offsets were moved.
+    pub groups: Vec<GroupPlan>,
+}
+
+/// A shrink that is planned, and has changed nothing yet.
+pub struct Shrink {
+    options: ShrinkOptions,
+    topic: Topic,
+    lease: Lease,
+    prepared: Prepared,
+}
+
+/// A shrink with a staging topic.
+struct Work<'a> {
+    options: &'a ShrinkOptions,
+    topic: &'a Topic,
+    lease: &'a Lease,
+    route: Route,
+    first_offset: i64,
+    notes: Notes<'a>,
+}
+
+/// The clients of the topic at one time.
+#[derive(PartialEq)]
+struct Look {
+    groups: Vec<Group>,
+    obstacles: Vec<String>,
+}
+
+impl Shrink {
+    /// Makes the plan.
+    ///
+    /// # Errors
+    /// The topic cannot be shrunk at all, or the cluster fails.
+    pub async fn prepare(admin: &Admin, options: ShrinkOptions) -> Result<Self> {
+        let topic = Topic::find(admin, &options.topic).await?;
+        let lease = Lease::new(&topic, &options);
+        let prepared =
+            plan::prepare(&topic, &lease, &options).await.map_err(|error| match error {
+                Error::Refused(text) => {
+                    Error::Refused(format!("{} cannot be shrunk: {text}", options.topic))
+                }
+                other => other,
+            })?;
+        Ok(Self { options, topic, lease, prepared })
+    }
+
+    /// What [`Shrink::run`] will do.
+    #[must_use]
+    pub fn plan(&self) -> &ShrinkPlan {
+        &self.prepared.plan
+    }
+
+    /// Shrinks the topic.
+    ///
+    /// # Errors
+    /// The plan has obstacles, one comes up, or the cluster fails. The text says in which state the
+    /// topic is.
+    pub async fn run(self, notes: Notes<'_>) -> Result<Shrunk> {
+        let Self { options, topic, mut lease, prepared } = self;
+        let name = &options.topic;
+        if !prepared.plan.obstacles.is_empty() {
+            return refuse(format!("{name} was not shrunk, {}", because(&prepared.plan.obstacles)));
+        }
+        let (route, first_offset) = (prepared.route, prepared.plan.first_offset);
+        let mut shrunk = Shrunk::default();
+        let outcome = async {
+            let staging_id = lease.begin(&topic).await?;
+            let work = Work {
+                options: &options,
+                topic: &topic,
+                lease: &lease,
+                route,
+                first_offset,
+                notes,
+            };
+            tokio::select! {
+                biased;
+                done = work.run(prepared, staging_id, &mut shrunk) => done,
+                lost = lease.keep() => Err(lost),
+            }
+        };
+        if let Err(error) = outcome.await {
+            match lease.cancel().await {
+                Ok(State::Replaced) => {}
+                Ok(State::Original) => return refuse(format!("{name} was not shrunk: {error}")),
+                Err(_) => {
+                    return refuse(format!(
+                        "the controller does not tell whether {name} was shrunk; it has either its old or its new partitions: {error}"
+                    ));
+                }
+            }
+        }
+        if let Err(error) = await_served(&topic, &shrunk).await {
+            notes(format!("{name} is shrunk, but not all of it is served yet: {error}"));
+        }
+        Ok(shrunk)
+    }
+}
+
+impl Work<'_> {
+    async fn run(&self, prepared: Prepared, staging_id: Uuid, shrunk: &mut Shrunk) -> Result<()> {
+        self.topic.leave_offset_zero(&self.topic.offsets(Latest).await?).await?;
+        let import = |index| Import::new(&self.topic.leaders, self.staged(index), staging_id);
+        let imports = (0..self.route.new_count).map(import).collect();
+        let mut merge =
+            Merge::begin(self.route, prepared.sources, imports, self.first_offset).await?;
+        for cut in &prepared.cuts {
+            merge.advance(cut).await?;
+        }
+        let (hashed, mut obstacles) = (merge.hashed, Vec::new());
+        for _ in 0..PAUSES_MAX {
+            self.catch_up(&mut merge).await?;
+            let began = Instant::now();
+            let pausing = self.pause(&mut merge, hashed, shrunk);
+            let paused = timeout(self.options.pause + PAUSE_OVERRUN, pausing).await;
+            shrunk.paused += began.elapsed();
+            obstacles =
+                paused.map_err(|_| waiting_for("the cluster while the producers waited"))??;
+            if obstacles.is_empty() {
+                return Ok(());
+            }
+            self.lease.next_phase().await?;
+            (self.notes)(format!("The producers continue for now, {}", because(&obstacles)));
+        }
+        refuse(format!("the producers have waited {PAUSES_MAX} times, {}", because(&obstacles)))
+    }
+
+    /// Waits until the running groups have read what is copied, and the copy is close to the end.
+    async fn catch_up(&self, merge: &mut Merge) -> Result<()> {
+        let (began, read_ends) = (Instant::now(), merge.last().read_ends.clone());
+        let mut noted = began;
+        loop {
+            let (round, ends) = (Instant::now(), self.topic.offsets(Latest).await?);
+            merge.advance(&ends).await?;
+            let slow = (round.elapsed() > self.options.pause / 4)
+                .then_some("the copy is behind the producers");
+            let mut obstacles = Vec::from_iter(slow.map(str::to_owned));
+            let (groups, _) = self.topic.groups(&ends).await?;
+            obstacles.extend(groups.iter().filter_map(|it| self.lag_of(it, &read_ends)));
+            if obstacles.is_empty() {
+                return Ok(());
+            }
+            if began.elapsed() >= self.options.timeout {
+                return refuse(format!("the time is over, {}", because(&obstacles)));
+            }
+            if noted.elapsed() >= NOTE_PAUSE {
+                (self.notes)(format!("Waiting, {}", because(&obstacles)));
+                noted = Instant::now();
+            }
+            sleep(LOOK_PAUSE).await;
+        }
+    }
+
+    /// Lets the producers wait, and replaces the topic. Returns what has prevented that.
+    async fn pause(
+        &self,
+        merge: &mut Merge,
+        hashed: u64,
+        shrunk: &mut Shrunk,
+    ) -> Result<Vec<String>> {
+        let began = Instant::now();
+        self.lease.next_phase().await?;
+        self.topic.final_ends(self.lease.staging()).await?;
+        let (mut last, mut since) = (None, Instant::now());
+        loop {
+            let (asked, producers) = (Instant::now(), self.topic.producers().await?);
+            // Only markers can still be appended, and none once all transactions have ended.
+            let ends = self.topic.final_ends(self.lease.staging()).await?;
+            merge.advance(&ends).await?;
+            if merge.hashed > hashed {
+                return refuse(plan::misplaced_keys(&self.route));
+            }
+            let mut look = self.look(merge, &ends).await?;
+            look.obstacles.extend(producers.open);
+            let stopped = Vec::from_iter(look.groups.iter().filter(|it| !it.has_members));
+            let state = Some((ends, format!("{stopped:?}")));
+            if state != last {
+                (last, since) = (state, asked);
+            } else if look.obstacles.is_empty() && asked >= since + QUIET {
+                merge.finish(&producers.by_partition).await?;
+                shrunk.records = merge.records;
+                shrunk.groups = self.stage_offsets(merge, look.groups).await?;
+                return self
+                    .lease
+                    .replace(self.first_offset, merge.last())
+                    .await
+                    .map(|()| Vec::new());
+            }
+            if began.elapsed() >= self.options.pause.max(2 * QUIET) {
+                if look.obstacles.is_empty() {
+                    look.obstacles.push("a group without members still commits offsets".to_owned());
+                }
+                return Ok(look.obstacles);
+            }
+            sleep(LOOK_PAUSE).await;
+        }
+    }
+
+    async fn look(&self, merge: &Merge, ends: &Positions) -> Result<Look> {
+        let (groups, mut obstacles) = self.topic.groups(ends).await?;
+        if merge.last().copied != *ends {
+            obstacles.push("the last records are not copied".to_owned());
+        }
+        for group in &groups {
+            obstacles.extend(match group.has_members {
+                true => self.lag_of(group, &merge.last().read_ends),
+                false => self.outcome(merge, group).0.obstacle(self.options),
+            });
+        }
+        Ok(Look { groups, obstacles })
+    }
+
+    /// The members of a group have their positions in memory. Only the end can be translated there.
+    fn lag_of(&self, group: &Group, read_ends: &Positions) -> Option<String> {
+        let behind = group.positions.iter().zip(read_ends).position(|(it, end)| it < end)?;
+        group.has_members.then(|| {
+            let (id, name) = (&group.id, self.topic.partition(behind));
+            format!("group {id} has members, and has not committed the end of {name}; let it catch up, or stop it")
+        })
+    }
+
+    fn outcome(&self, merge: &Merge, group: &Group) -> (GroupPlan, Positions) {
+        let it = self.route.continuation(&merge.checkpoints, &group.positions);
+        let (id, has_members) = (group.id.clone(), group.has_members);
+        (GroupPlan { id, has_members, repeats: it.repeats }, it.offsets)
+    }
+
+    /// Commits the new offsets under the name of the staging topic. The coordinators move them after
+    /// the replacement. They need none for a group that has read all records.
+    async fn stage_offsets(&self, merge: &Merge, groups: Vec<Group>) -> Result<Vec<GroupPlan>> {
+        let mut planned = Vec::new();
+        for group in groups {
+            let (plan, offsets) = self.outcome(merge, &group);
+            if offsets != merge.last().new_ends {
+                let staged = |(index, offset)| (self.staged(index), CommittedOffset::at(offset));
+                let offsets = offsets.into_iter().enumerate().map(staged).collect();
+                let committed = self.topic.admin().alter_group_offsets(&group.id, &offsets).await;
+                committed.map_err(Error::about(format!("group {}", group.id)))?;
+            }
+            planned.push(plan);
+        }
+        Ok(planned)
+    }
+
+    fn staged(&self, index: usize) -> TopicPartition {
+        TopicPartition::new(self.lease.staging(), index as i32)
+    }
+}
+
+/// Waits until all leaders serve the new topic, and all coordinators have moved the offsets.
+async fn await_served(old: &Topic, shrunk: &Shrunk) -> Result<()> {
+    let find = || async {
+        let new = Topic::find(old.admin(), &old.described.name).await?;
+        if new.described.id == old.described.id {
+            Err(waiting_for("the metadata"))
+        } else {
+            Ok(new)
+        }
+    };
+    Patience::default().repeat(find).await?.offsets(Latest).await?;
+    for group in &shrunk.groups {
+        old.admin().list_group_offsets(&group.id).await?;
+    }
+    Ok(())
+}
+
+fn because(obstacles: &[String]) -> String {
+    format!("because of this:\n  {}", obstacles.join("\n  "))
+}

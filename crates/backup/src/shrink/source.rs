@@ -1,0 +1,168 @@
+//! Reads the committed records of one old partition.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kalda_client::{ErrorCode, OffsetSpec, TopicPartition, Uuid};
+use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use kalda_records::{BatchIter, BatchView, MalformedBatch, emptied};
+
+use crate::error::{check, refuse, waiting_for};
+use crate::import::view;
+use crate::leaders::Leaders;
+use crate::patience::Patience;
+use crate::{Error, Result};
+
+/// How many batches of a producer a leader remembers to find duplicates.
+const REMEMBERED: usize = 5;
+const READ_COMMITTED: i8 = 1;
+
+pub(super) struct Source {
+    leaders: Arc<Leaders>,
+    pub(super) name: TopicPartition,
+    topic_id: Uuid,
+    fetch_bytes: i32,
+    /// Where the next fetch begins.
+    fetched: i64,
+    /// The fetched batches of committed records that are not wholly copied.
+    pub(super) batches: VecDeque<Bytes>,
+    /// All records below it are copied.
+    pub(super) copied: i64,
+    /// The offset after the last copied record, or 0.
+    pub(super) read_end: i64,
+    /// The last batches of each idempotent producer, without their records.
+    pub(super) producers: BTreeMap<i64, VecDeque<Bytes>>,
+}
+
+impl Source {
+    pub(super) fn new(
+        leaders: &Arc<Leaders>,
+        (name, topic_id): (TopicPartition, Uuid),
+        start: i64,
+        fetch_bytes: i32,
+    ) -> Self {
+        let (batches, producers) = Default::default();
+        let leaders = Arc::clone(leaders);
+        Self {
+            leaders,
+            name,
+            topic_id,
+            fetch_bytes,
+            fetched: start,
+            batches,
+            copied: start,
+            read_end: 0,
+            producers,
+        }
+    }
+
+    /// The time of the next batch below `cut`. `None` at the cut, or at an open transaction.
+    pub(super) async fn peek(&mut self, cut: i64) -> Result<Option<i64>> {
+        loop {
+            let next = self.batches.front().map_or(self.fetched, |it| view(it).base_offset().0);
+            self.copied = self.copied.max(next.min(cut));
+            if self.copied >= cut {
+                return Ok(None);
+            }
+            if let Some(batch) = self.batches.front() {
+                return Ok(Some(view(batch).max_timestamp()));
+            }
+            let mut patience = Patience::default();
+            loop {
+                match self.fetch().await {
+                    Ok(true) => break,
+                    Ok(false) => return Ok(None),
+                    Err(error) => patience.after(error).await?,
+                }
+                self.leaders.refresh().await?;
+            }
+        }
+    }
+
+    /// Returns whether it got further.
+    async fn fetch(&mut self) -> Result<bool> {
+        let data = self.request().await?;
+        if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+            let wanted = [(self.name.clone(), OffsetSpec::Earliest)].into();
+            let start = self.leaders.list(wanted).await?.into_values().next().unwrap_or(0);
+            if start <= self.fetched {
+                return refuse(format!("{} has lost records during the copy", self.name));
+            }
+            self.fetched = start;
+            return Ok(true);
+        }
+        check(data.error_code, None).map_err(Error::about(&self.name))?;
+        let before = self.fetched;
+        self.on_fetched(&data)?;
+        let is_held_up = (data.last_stable_offset..data.high_watermark).contains(&before);
+        if self.fetched == before && !is_held_up {
+            return Err(waiting_for(format!("the records of {}", self.name)));
+        }
+        Ok(self.fetched > before)
+    }
+
+    async fn request(&self) -> Result<PartitionData> {
+        let partition = FetchPartition {
+            partition: self.name.partition,
+            fetch_offset: self.fetched,
+            partition_max_bytes: self.fetch_bytes,
+            ..FetchPartition::default()
+        };
+        let (topic, topic_id) = (self.name.topic.to_string(), self.topic_id);
+        if !self.leaders.exists(topic_id) {
+            return refuse("the topic was deleted or replaced meanwhile");
+        }
+        let topics = vec![FetchTopic { topic, topic_id, partitions: vec![partition] }];
+        let request =
+            FetchRequest { topics, isolation_level: READ_COMMITTED, ..Default::default() };
+        let leader = self.leaders.of(topic_id, self.name.partition);
+        let leader = leader.ok_or_else(|| waiting_for(format!("a leader of {}", self.name)))?;
+        let response = self.leaders.admin.connection(leader).await?.call(&request).await?;
+        let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+        data.ok_or_else(|| waiting_for(&self.name))
+    }
+
+    fn on_fetched(&mut self, data: &PartitionData) -> Result<()> {
+        let records = data.records.clone().unwrap_or_default();
+        let aborted = data.aborted_transactions.iter().flatten();
+        let mut aborted: BTreeSet<_> =
+            aborted.map(|it| (it.first_offset, it.producer_id)).collect();
+        let mut aborting = BTreeSet::new();
+        for batch in BatchIter::new(&records) {
+            let batch = match batch {
+                Ok(batch) if batch.is_intact() => batch,
+                Err(MalformedBatch::Incomplete { .. }) => break,
+                _ => {
+                    return refuse(format!(
+                        "the batch at offset {} of {} is damaged, or has a format from before Kafka 0.11",
+                        self.fetched, self.name
+                    ));
+                }
+            };
+            while aborted.first().is_some_and(|(first, _)| *first < batch.next_offset().0) {
+                aborting.extend(aborted.pop_first().map(|(_, producer)| producer));
+            }
+            let producer = batch.producer_id().0;
+            if batch.is_control() {
+                // A producer's next marker after the first record of an aborted transaction ends it.
+                aborting.remove(&producer);
+            } else if !(batch.is_transactional() && aborting.contains(&producer)) {
+                self.remember(&batch);
+                self.batches.push_back(records.slice_ref(batch.bytes()));
+            }
+            self.fetched = self.fetched.max(batch.next_offset().0);
+        }
+        Ok(())
+    }
+
+    fn remember(&mut self, batch: &BatchView<'_>) {
+        if batch.producer_id().0 >= 0 && !batch.is_transactional() {
+            let last = self.producers.entry(batch.producer_id().0).or_default();
+            if last.len() == REMEMBERED {
+                last.pop_front();
+            }
+            last.push_back(emptied(batch));
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! What a shrink asks the cluster about the old topic and its clients.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kalda_client::admin::TopicDescription;
+use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec, TopicPartition};
+use kalda_protocol::messages::write_txn_markers::{
+    ImportPartition, ImportResult, WriteTxnMarkersRequest,
+};
+
+use super::route::Positions;
+use crate::error::{check, refuse, waiting_for};
+use crate::import::empty_batch;
+use crate::leaders::Leaders;
+use crate::patience::Patience;
+use crate::query::Query;
+use crate::{Error, Result};
+
+pub(super) struct Topic {
+    pub(super) leaders: Arc<Leaders>,
+    pub(super) described: TopicDescription,
+}
+
+/// A group with offsets in the topic.
+#[derive(PartialEq, Eq, Debug)]
+pub(super) struct Group {
+    pub(super) id: String,
+    pub(super) has_members: bool,
+    /// 0 in a partition without a commit.
+    pub(super) positions: Positions,
+}
+
+/// The producers that the leaders know.
+pub(super) struct Producers {
+    pub(super) by_partition: Vec<BTreeSet<i64>>,
+    /// A sentence for each partition with an open transaction.
+    pub(super) open: Vec<String>,
+}
+
+impl Topic {
+    pub(super) async fn find(admin: &Admin, name: &str) -> Result<Self> {
+        let leaders = Arc::new(Leaders::new(admin));
+        let Some(mut described) = leaders.refresh().await?.into_iter().find(|it| it.name == name)
+        else {
+            return refuse(format!("there is no topic {name}, or this user may not describe it"));
+        };
+        described.partitions.sort_by_key(|it| it.index);
+        Ok(Self { leaders, described })
+    }
+
+    pub(super) fn admin(&self) -> &Admin {
+        &self.leaders.admin
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.described.partitions.len()
+    }
+
+    pub(super) fn partition(&self, index: usize) -> TopicPartition {
+        TopicPartition::new(self.described.name.as_str(), index as i32)
+    }
+
+    pub(super) async fn offsets(&self, spec: OffsetSpec) -> Result<Positions> {
+        let offsets = self.leaders.offsets(&[&self.described], spec).await?;
+        if offsets.len() != self.count() {
+            return refuse("the topic was deleted or replaced meanwhile");
+        }
+        Ok(offsets.into_values().collect())
+    }
+
+    /// Returns also a sentence for each group that cannot follow a shrink. No position is above `ends`.
+    pub(super) async fn groups(&self, ends: &Positions) -> Result<(Vec<Group>, Vec<String>)> {
+        let (admin, name) = (self.admin(), self.described.name.as_str());
+        let (mut groups, mut obstacles) = (Vec::new(), Vec::new());
+        let mut listed = admin.list_groups().await.map_err(Error::about("groups"))?;
+        listed.sort();
+        for listing in listed {
+            let id = listing.group_id;
+            if listing.group_type == "share" {
+                let offsets = unless_gone(admin.list_share_group_offsets(&id).await, &id)?;
+                if offsets.iter().any(|it| *it.partition.topic == *name) {
+                    obstacles.push(format!(
+                        "share group {id} reads it, and its acknowledgements cannot be moved; let it finish, and delete its offsets"
+                    ));
+                }
+                continue;
+            }
+            let mut offsets = unless_gone(admin.list_group_offsets(&id).await, &id)?;
+            offsets.retain(|it, _| *it.topic == *name);
+            if offsets.is_empty() {
+                continue;
+            }
+            if listing.group_type == "streams" {
+                obstacles.push(format!(
+                    "streams group {id} reads it, and has state for each partition; reset the application first"
+                ));
+            }
+            let position = |(at, end): (usize, &i64)| {
+                offsets.get(&self.partition(at)).map_or(0, |it| it.offset.clamp(0, *end))
+            };
+            let has_members = !["Empty", "Dead"].contains(&listing.state.as_str());
+            let positions = ends.iter().enumerate().map(position).collect();
+            groups.push(Group { id, has_members, positions });
+        }
+        Ok((groups, obstacles))
+    }
+
+    pub(super) async fn producers(&self) -> Result<Producers> {
+        let mut all = Producers { by_partition: Vec::new(), open: Vec::new() };
+        for name in (0..self.count()).map(|at| self.partition(at)) {
+            let known = self.admin().describe_producers(&name, None).await;
+            let known = known.map_err(Error::about(&name))?;
+            let open = known.iter().find(|it| it.current_txn_start_offset >= 0);
+            all.open.extend(open.map(|it| {
+                format!("{name} has a transaction in progress, of producer {}", it.producer_id)
+            }));
+            all.by_partition.push(known.iter().map(|it| it.producer_id).collect());
+        }
+        Ok(all)
+    }
+
+    /// Ends each log that is empty after offset 0. Its consumers then have a position that differs
+    /// from a request for the beginning.
+    pub(super) async fn leave_offset_zero(&self, ends: &Positions) -> Result<()> {
+        for (at, _) in ends.iter().enumerate().filter(|(_, end)| **end == 0) {
+            let import = ImportPartition { records: empty_batch(0), ..self.import_of(at) };
+            Patience::default().repeat(|| self.import(&import)).await?;
+        }
+        Ok(())
+    }
+
+    /// The committed ends of the logs, once all brokers have seen the pause.
+    pub(super) async fn final_ends(&self, staging: &str) -> Result<Positions> {
+        Patience::default().repeat(|| self.is_paused_everywhere(staging)).await?;
+        let mut ends = Positions::new();
+        for at in 0..self.count() {
+            // A leader refuses this while producers may write.
+            let look =
+                ImportPartition { log_end_offset: -1, is_mirrored: true, ..self.import_of(at) };
+            ends.push(Patience::default().repeat(|| self.import(&look)).await?.log_end_offset);
+        }
+        Ok(ends)
+    }
+
+    /// The staging topics of the pauses that a broker has seen.
+    pub(super) async fn pauses_at(&self, broker: BrokerId) -> Result<Vec<String>> {
+        let pauses = Query::Paused.ask(self.admin(), broker).await?;
+        pauses.map_or_else(
+            || refuse(format!("broker {broker} runs Apache Kafka or an earlier release")),
+            Ok,
+        )
+    }
+
+    /// A coordinator that has not seen the pause would let consumers start at old offsets.
+    async fn is_paused_everywhere(&self, staging: &str) -> Result<()> {
+        for node in self.admin().nodes().await? {
+            if !self.pauses_at(node.id).await?.iter().any(|it| it == staging) {
+                return Err(waiting_for(format!("broker {} to see the pause", node.id)));
+            }
+        }
+        Ok(())
+    }
+
+    fn import_of(&self, at: usize) -> ImportPartition {
+        let (topic_id, partition_index) = (self.described.id, at as i32);
+        ImportPartition { topic_id, partition_index, ..ImportPartition::default() }
+    }
+
+    async fn import(&self, import: &ImportPartition) -> Result<ImportResult> {
+        let name = self.partition(import.partition_index as usize);
+        let attempt = async {
+            let leader = self.leaders.of(import.topic_id, import.partition_index);
+            let leader = leader.ok_or_else(|| waiting_for(format!("a leader of {name}")))?;
+            let request = WriteTxnMarkersRequest {
+                kalda_imports: vec![import.clone()],
+                ..Default::default()
+            };
+            let mut response = self.admin().connection(leader).await?.call(&request).await?;
+            let result = response.kalda_imports.pop();
+            let result = result.filter(|it| it.error_code != ErrorCode::PolicyViolation.code());
+            let result = result.ok_or_else(|| waiting_for(format!("the leader of {name}")))?;
+            check(result.error_code, result.error_message.clone()).map_err(Error::about(&name))?;
+            Ok(result)
+        };
+        let outcome = attempt.await;
+        if outcome.as_ref().is_err_and(Error::is_retriable) {
+            self.leaders.refresh().await?;
+        }
+        outcome
+    }
+}
+
+fn unless_gone<T: Default>(read: kalda_client::Result<T>, group: &str) -> Result<T> {
+    match read {
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(T::default()),
+        read => read.map_err(Error::about(format!("group {group}"))),
+    }
+}

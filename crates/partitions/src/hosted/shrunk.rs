@@ -1,0 +1,57 @@
+//! A partition at the end of a shrink: it changes its name, and serves consumers that still have an
+//! old position. See `docs/decisions/0045-a-shrink-renames-a-copy.md`.
+
+use kalda_model::Offset;
+use kalda_protocol::ErrorCode;
+use kalda_storage::StorageError;
+
+use super::{FetchedRecords, HostedPartition, ReadLimits, Reading, Wanted, Who};
+
+/// The offsets of a log that is closed, and all of whose records are on disk.
+#[derive(Clone, Copy, Debug)]
+pub struct Closed {
+    /// The log start offset.
+    pub start: Offset,
+    /// The high watermark.
+    pub high_watermark: Offset,
+    /// The log end offset.
+    pub end: Offset,
+}
+
+impl HostedPartition {
+    /// Serves nothing from now on, and closes the log so that its directory can be renamed. Returns
+    /// `None` while a flush runs. No further one begins.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn close_for_rename(&self) -> Result<Option<Closed>, StorageError> {
+        self.retire(ErrorCode::NotLeaderOrFollower);
+        let mut state = self.state.lock();
+        if state.is_flushing {
+            return Ok(None);
+        }
+        state.log.close_clean()?;
+        state.log.on_deleted();
+        let (start, end) = (state.log.log_start_offset(), state.log.log_end_offset());
+        Ok(Some(Closed { start, high_watermark: state.partition.high_watermark(), end }))
+    }
+
+    /// Serves a fetch outside of the log. A consumer at the end of the old partition gets the empty
+    /// batch that ends the copied records, and so continues behind them.
+    #[cold]
+    pub(super) fn read_out_of_range(
+        &self,
+        want: &Wanted,
+        reading: &Reading<'_>,
+        limits: ReadLimits,
+    ) -> Result<FetchedRecords, ErrorCode> {
+        // A consumer that requests offset 0 wants the beginning.
+        let may_be_old = matches!(reading.who, Who::Consumer { .. }) && want.fetch_offset > 0;
+        let shrunk = self.settings.read().shrunk.clone().filter(|_| may_be_old);
+        let end = shrunk.and_then(|it| it.continuation(self.index, want.fetch_offset));
+        let end = end.ok_or(ErrorCode::OffsetOutOfRange)?;
+        let start = self.serving()?.log.log_start_offset().0;
+        let fetch_offset = if start == end { end } else { end - 1 };
+        self.read(&Wanted { fetch_offset, last_fetched_epoch: -1, ..want.clone() }, reading, limits)
+    }
+}
