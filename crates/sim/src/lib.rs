@@ -18,6 +18,7 @@ mod guest;
 mod lines;
 mod machine;
 mod movers;
+mod moves;
 mod network;
 mod operator;
 mod oracle;
@@ -43,6 +44,7 @@ use store::SimStore;
 use watch::Watch;
 use workload::{Phase, Workload};
 
+pub use moves::{Moves, run_mirror, run_shrinks};
 pub use oracle::{Counts, SEEDS_FOR_ALL, SEEDS_FOR_MOST};
 
 /// Events on different nodes within one tick count as simultaneous.
@@ -58,7 +60,7 @@ const IDLE_MAX_MS: u64 = 20_000;
 const LOOK_FOR_ERASED_MS: u64 = 500;
 
 /// The options of a run.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
     /// The seed, which determines everything.
     pub seed: u64,
@@ -103,14 +105,7 @@ pub fn run(options: Options) -> Outcome {
     align_task_ids();
     let trace = trace::Trace::new(is_verbose);
     let cuts = Cuts::default();
-    let mut sim = turmoil::Builder::new()
-        .rng_seed(seed)
-        .tick_duration(TICK)
-        .simulation_duration(Duration::from_secs(1_000_000))
-        .min_message_latency(Duration::from_millis(1))
-        .max_message_latency(Duration::from_millis(8))
-        .tcp_capacity(65_536)
-        .build();
+    let mut sim = network_of(seed);
     let shape = Shape { is_tiered: options.is_tiered, erases: options.erases, ..Shape::of(seed) };
     let store = SimStore::new(seed);
     trace.log(&shape.description());
@@ -158,6 +153,17 @@ pub fn run(options: Options) -> Outcome {
         erasures: run.erasures,
         elapsed: run.sim.elapsed(),
     }
+}
+
+fn network_of<'a>(seed: u64) -> Sim<'a> {
+    turmoil::Builder::new()
+        .rng_seed(seed)
+        .tick_duration(TICK)
+        .simulation_duration(Duration::from_secs(1_000_000))
+        .min_message_latency(Duration::from_millis(1))
+        .max_message_latency(Duration::from_millis(8))
+        .tcp_capacity(65_536)
+        .build()
 }
 
 /// The state of a run.

@@ -26,6 +26,7 @@ use crate::trace::Trace;
 /// The data directory on every machine.
 pub(crate) const DATA: &str = "/data";
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
+const SOURCE_CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
 /// The settings of every node. The timeouts are short because turmoil does not retransmit lost
 /// packets.
@@ -33,7 +34,10 @@ const SETTINGS: [(&str, &str); 24] = [
     ("balance.interval.ms", "3000"),
     ("controller.listener.names", "CONTROLLER"),
     ("security.inter.broker.protocol", "SASL_PLAINTEXT"),
-    ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT"),
+    (
+        "listener.security.protocol.map",
+        "CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT",
+    ),
     ("sasl.enabled.mechanisms", "PLAIN"),
     ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
@@ -332,7 +336,8 @@ impl Shared {
         let of_tier = store::BROKER_SETTINGS.iter().filter(|_| self.is_tiered);
         settings.extend(of_tier.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
         settings.extend(own.map(|(key, value)| (key.to_owned(), value)));
-        let environment = [("CLUSTER_ID".to_owned(), CLUSTER_ID.to_owned())];
+        let id = if self.place.is_of_source() { SOURCE_CLUSTER_ID } else { CLUSTER_ID };
+        let environment = [("CLUSTER_ID".to_owned(), id.to_owned())];
         let (config, _) =
             BrokerConfig::load(None, environment, &settings).expect("the settings hold");
         config

@@ -41,6 +41,7 @@ impl SimNet {
 impl Net for SimNet {
     fn connect<'a>(&'a self, host: &'a str, port: u16) -> Pending<'a, Stream> {
         Box::pin(async move {
+            let host = if host == "localhost" { &self.here } else { host };
             loop {
                 crate::panics::on_call();
                 let was_cut = self.is_cut(host);

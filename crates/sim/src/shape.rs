@@ -3,6 +3,9 @@
 use crate::chance::Chance;
 use crate::workload;
 
+/// The machines of the source of a mirror have this number and higher ones.
+const SOURCE_NUMBERS: i32 = 11;
+
 /// The roles of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Roles {
@@ -33,10 +36,22 @@ impl Place {
         self.roles != Roles::Controller
     }
 
+    /// Whether it belongs to the source of a mirror, which also has a listener without a login.
+    pub(crate) fn is_of_source(&self) -> bool {
+        self.number >= SOURCE_NUMBERS
+    }
+
     /// The settings for its roles and listeners.
     pub(crate) fn settings(&self) -> [(&'static str, String); 3] {
         let host = self.host();
         let (roles, listeners, advertised) = match self.roles {
+            Roles::Both if self.is_of_source() => (
+                "broker,controller",
+                "SASL_PLAINTEXT://:9092,CONTROLLER://:9093,PLAINTEXT://:9094",
+                format!(
+                    "SASL_PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093,PLAINTEXT://{host}:9094"
+                ),
+            ),
             Roles::Both => (
                 "broker,controller",
                 "SASL_PLAINTEXT://:9092,CONTROLLER://:9093",
@@ -94,6 +109,17 @@ impl Shape {
             is_tiered: false,
             erases: false,
         }
+    }
+
+    /// The source of a mirror.
+    pub(crate) fn of_source() -> Self {
+        let places = (SOURCE_NUMBERS..).take(3).map(|number| Place { number, roles: Roles::Both });
+        Self { places: places.collect(), sync_ms: SYNC_MS[1], ..Self::of(0) }
+    }
+
+    /// `bootstrap.servers` of the brokers that mirror this cluster.
+    pub(crate) fn open_bootstrap(&self) -> String {
+        self.bootstrap().replace(":9092", ":9094")
     }
 
     /// All hosts of the network; the last one runs the clients.
