@@ -3,11 +3,17 @@ import contextlib
 import functools
 import json
 import os
+import socket
+import subprocess
+import threading
 import types
+import urllib.request
 
 from . import backups, cluster
+from .applications import Application
 from .backups import COPIERS, background, call, expect_whole_transactions, servers, sizes, until
 from .broker import apache_broker, free_ports, started
+from .cache import ROOM
 from .check import expect, expect_contains
 from .checks import KAFKA_TOOLS
 from .mixed import Node
@@ -228,8 +234,123 @@ def with_logins(scene):
     expect(secret not in described + target[0].output().read_text(), "the password is shown")
 
 
+def move_running(scene, source, target, types, switch):
+    """Ten groups of each type and a producer run during the switch, and then start at the target."""
+    application = Application(scene, "Java", "busy", [f"{type}-{n}" for type in types for n in range(GROUPS)])
+    scene.kalda("topics", source, "--create", "--topic", "busy", "--partitions", 3, "--replication-factor", len(source))
+    for group in (it for it in application.groups if it.startswith("share")):
+        scene.kalda("configs", source, "--alter", "--group", group, "--add-config", "share.auto.offset.reset=earliest")
+    with application.running(servers(source)):
+        application.await_progress()
+        scene.kalda("mirror", target, "start", "--source", servers(source))
+        application.await_progress()
+        switch()
+    refused = len(application.numbers["failed"])
+    expect(refused > 0, "the producer has not met the fence")
+    with application.running(servers(target)):
+        application.await_progress()
+    application.expect_stored(servers(target))
+    application.expect_read_once()
+    expect(len(application.numbers["failed"]) == refused, "the target has refused records")
+
+
+def fenced(scene, target):
+    return [scene.binary, "mirror", "--bootstrap-server", servers(target), "switch", "--all", "--fence", "--quiet-time", "3s", "--timeout", "1m"]
+
+
+def running_from_apache(version, scene):
+    types = ["classic", "consumer", "share", "streams"] if version == KAFKA_TOOLS else ["classic"]
+    with apache(scene, version) as source, scene.nodes("target", 1) as target:
+        move_running(scene, source, target, types, lambda: call(fenced(scene, target)))
+
+
+def running_with_kills(scene):
+    with scene.nodes("source", 3) as source, scene.nodes("target", 3) as target:
+        state = lambda nodes: scene.kalda("topics", nodes, "--describe", "--topic", "busy", check=False).stdout
+
+        def switch():
+            with background(fenced(scene, target)):
+                until("fence", lambda: "mirror.state=switching" in state(source))
+            with background(fenced(scene, target)) as tool:
+                for node in (source[0], target[0]):
+                    kill(node)
+                tool.communicate(timeout=120)
+            for node in (source[0], target[0]):
+                node.start()
+                node.await_ready()
+            # The same command continues, unless it has succeeded.
+            until("switch", lambda: "mirror.state" not in state(target) or call(fenced(scene, target), check=False).returncode == 0)
+
+        move_running(scene, source, target, ["classic"], switch)
+
+
+@contextlib.contextmanager
+def forwarding(leads_to):
+    """An address for the first connection of clients, like a name in the DNS."""
+    def copy(one, other):
+        with contextlib.suppress(OSError):
+            while data := one.recv(65536):
+                other.sendall(data)
+        with contextlib.suppress(OSError):
+            other.shutdown(socket.SHUT_RDWR)
+
+    def accept(listener):
+        with contextlib.suppress(OSError):
+            while client := listener.accept()[0]:
+                host, port = leads_to().split(":")
+                broker = socket.create_connection((host, int(port)))
+                for pair in ((client, broker), (broker, client)):
+                    threading.Thread(target=copy, args=pair, daemon=True).start()
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=accept, args=[listener], daemon=True).start()
+        yield f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+def without_restart(scene):
+    application = Application(scene, "Java", "busy", ["classic", "consumer", "streams"])
+    with scene.nodes("source", 1) as source, scene.nodes("target", 1) as target:
+        current = source
+        scene.kalda("topics", source, "--create", "--topic", "busy", "--partitions", 3)
+        # The leader epochs of the source are above 0.
+        kill(source[0])
+        source[0].start()
+        source[0].await_ready()
+        with forwarding(lambda: servers(current)) as address, application.running(address):
+            scene.kalda("mirror", target, "start", "--source", servers(source))
+            application.await_progress()
+            call(fenced(scene, target))
+            current, copied = target, max(application.numbers["ok"])
+            kill(source[0])
+            application.await_progress(400)
+        source[0].start()
+        application.expect_stored(servers(target))
+    # A member can read in the target before it has joined there, and then goes back to its commit.
+    application.expect_read_once(up_to=copied)
+    expect(not application.numbers["failed"], "records have failed")
+
+
+def over_tls(scene):
+    home, (secure, metrics) = scene.folder("certificates"), free_ports(2)
+    subprocess.run(["sh", "-e", ROOM / "certificates/pem.sh"], cwd=home, check=True, capture_output=True)
+    settings = [f"listeners=PLAINTEXT://127.0.0.1:{{port}},CONTROLLER://127.0.0.1:{{controller}},SSL://127.0.0.1:{secure}", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL", "ssl.client.auth=required"]
+    (home / "login").write_text("security.protocol=SSL\n" + (home / "client.properties").read_text())
+    with scene.nodes("source", 1, settings + (home / "server.properties").read_text().split()) as source, scene.nodes("target", 1, [f"metrics.listener=127.0.0.1:{metrics}"]) as target:
+        scene.kalda("topics", source, "--create", "--topic", "t")
+        scene.kcat(servers(source), "-P", "-t", "t", stdin="a\nb\n")
+        scene.kalda("mirror", target, "start", "--source", f"127.0.0.1:{secure}", "--source-config", home / "login")
+        page = lambda: urllib.request.urlopen(f"http://127.0.0.1:{metrics}/metrics").read().decode()
+        until("metrics", lambda: 'kalda_mirror_lag{topic="t"} 0' in page() and "kalda_mirror_problems 0" in page())
+        scene.kalda("mirror", target, "switch", "--all", "--fence", "--source-config", home / "login", "--quiet-time", "1s", "--timeout", "1m")
+        expect(scene.read(servers(target), "t") == scene.read(servers(source), "t"), "the records differ")
+
+
 CHECKS = {
     **{f"Apache Kafka {it}: applications move with their transactions and offsets": functools.partial(from_apache, it) for it in (KAFKA_TOOLS, "3.9.2", *UNDER_ZOOKEEPER)},
+    **{f"Apache Kafka {it}: a fenced switch while a producer and ten groups of each type run": functools.partial(running_from_apache, it) for it in (KAFKA_TOOLS, "3.9.2", *UNDER_ZOOKEEPER)},
+    "fence with kills: the tool and a node of each cluster are killed during the switch": running_with_kills,
+    "no restart: a Java producer and consumers follow their bootstrap address to the target": without_restart,
+    "TLS: a source that needs a certificate; the lag is a metric": over_tls,
     "kills: the same between two Kalda clusters, while a node of each is killed": with_kills,
     "groups: share, classic and consumer groups move first; Apache Kafka starts on the directory of a running mirror": groups_and_back,
     "logins: a wrong password and missing rights are named; ACLs move; no password is shown": with_logins,
