@@ -214,6 +214,9 @@ impl Controller<'_> {
                 None => new.remove(name),
             };
         }
+        if changes.contains_key(ERASE_ORDERS) && new.contains_key(ERASE_ORDERS) {
+            self.check_is_not_copied(&resource.name)?;
+        }
         crate::views::check_change(old, &new)?;
         self.check_diskless(&resource.name, old, &new)?;
         self.check_tiering(old, &new)

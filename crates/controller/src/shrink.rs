@@ -84,6 +84,15 @@ impl Controller<'_> {
         Decision { records, response: () }
     }
 
+    /// The copy of a shrink would keep the records of an erasure.
+    pub(crate) fn check_is_not_copied(&self, name: &str) -> Result<(), Refusal> {
+        let id = self.image.topics.by_name(name).map(|topic| topic.id);
+        if self.leases().all(|(_, lease)| Some(lease.original) != id) {
+            return Ok(());
+        }
+        crate::tiered_topics::refuse(format!("{name} is being shrunk. Erase when that has ended."))
+    }
+
     fn shrink_step(&self, step: &ShrinkStep, now_ms: WallMs) -> Records {
         let topic = self.image.topics.by_name(&step.name);
         if topic

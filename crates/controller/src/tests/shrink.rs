@@ -3,6 +3,9 @@
 use kalda_metadata::shrink::{Shrunk, paused_for};
 use kalda_model::WallMs;
 use kalda_protocol::messages::create_partitions::ShrinkStep;
+use kalda_protocol::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
 
 use super::cluster::{Cluster, topic};
 
@@ -103,6 +106,25 @@ fn without_its_tool_a_shrink_leaves_nothing() {
         assert_eq!(it.state(), (4, false, false));
         assert!(it.send(ShrinkStep::REPLACE, 1).starts_with("the copy is gone"));
     }
+}
+
+#[test]
+fn an_erasure_is_refused_while_there_is_a_copy() {
+    let mut it = Shrinking::paused();
+    let refused = |it: &mut Shrinking| {
+        let value = Some("order".to_owned());
+        let configs =
+            vec![AlterableConfig { name: "erase.orders".into(), config_operation: 0, value }];
+        let resources =
+            vec![AlterConfigsResource { resource_type: 2, resource_name: "t".into(), configs }];
+        let request = IncrementalAlterConfigsRequest { resources, validate_only: true };
+        let response =
+            it.cluster.decide(|controller, _, _| controller.incremental_alter_configs(&request));
+        response.responses[0].error_message.as_ref().is_some_and(|text| text.contains("shrunk"))
+    };
+    assert!(refused(&mut it));
+    assert_eq!(it.send(ShrinkStep::CANCEL, 1), "");
+    assert!(!refused(&mut it));
 }
 
 #[test]
