@@ -403,6 +403,18 @@ fn inter_broker_listener(
     let for_clients: Vec<_> =
         listeners.iter().filter(|listener| !listener.is_controllers).collect();
     let is_there = |name: &str| for_clients.iter().any(|listener| listener.name == name);
+    let protected = protocol.map(str::trim).filter(|it| !it.eq_ignore_ascii_case("PLAINTEXT"));
+    if let Some(protocol) = protected.filter(|_| roles.broker) {
+        let with_it =
+            for_clients.iter().filter(|it| it.protocol.name().eq_ignore_ascii_case(protocol));
+        // Kafka takes only the listener that has the name of the protocol.
+        let chosen = with_it.min_by_key(|it| it.name != it.protocol.name());
+        return chosen.map(|it| it.name.clone()).ok_or_else(|| {
+            format!(
+                "security.inter.broker.protocol is {protocol}, but no listener has this protocol"
+            )
+        });
+    }
     match (named, &for_clients[..]) {
         (Some(name), _) if roles.broker && !is_there(&name) => Err(format!(
             "inter.broker.listener.name must be a listener name defined in listeners: {name} is missing there"

@@ -31,6 +31,21 @@ fn a_node_with_bootstrap_addresses_of_other_nodes_is_not_alone() {
 }
 
 #[test]
+fn brokers_use_the_listener_with_the_protocol_that_is_set_for_them() {
+    let chosen = |listeners: &str| {
+        let file = format!(
+            "security.inter.broker.protocol=SASL_PLAINTEXT\nlisteners={listeners}\n\
+             sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n\
+             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,A:SASL_PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT\n"
+        );
+        load(&file).map(|(config, _)| config.inter_broker_listener).map_err(|error| error.0)
+    };
+    assert_eq!(chosen("PLAINTEXT://:1,A://:2,SASL_PLAINTEXT://:3").unwrap(), "SASL_PLAINTEXT");
+    assert_eq!(chosen("PLAINTEXT://:1,A://:2").unwrap(), "A");
+    assert!(chosen("PLAINTEXT://:1").unwrap_err().contains("no listener has this protocol"));
+}
+
+#[test]
 fn an_unknown_replica_selector_is_rejected() {
     let of = |class: &str| load(&format!("replica.selector.class={class}\n")).map(|_| ());
     assert_eq!(of(""), Ok(()));
