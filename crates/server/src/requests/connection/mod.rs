@@ -10,6 +10,7 @@ mod response;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::ErrorKind;
+use std::mem::MaybeUninit;
 use std::net::{Shutdown, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
@@ -479,7 +480,11 @@ impl Connection {
     async fn close(&mut self) -> Result<(), Ended> {
         self.drain().await?;
         let mut unread = vec![0; UNREAD_LEN];
-        if !self.stream.try_read(&mut unread).is_ok_and(|read| read > 0) {
+        // `try_read` asks the kernel only after the event loop has seen the data.
+        let peek = |socket| SockRef::from(socket).peek(&mut [MaybeUninit::uninit()]);
+        let has_unread = self.stream.tcp().is_some_and(|it| peek(it).is_ok_and(|read| read > 0))
+            || self.stream.try_read(&mut unread).is_ok_and(|read| read > 0);
+        if !has_unread {
             return Ok(());
         }
         if let Some(socket) = self.stream.tcp() {
