@@ -79,6 +79,7 @@ async fn calls_of_an_admin() {
             api_versions(),
             describe_log_dirs(&[node]),
             describe_tiered_replicas(&[node]),
+            describe_diskless_replicas(&[node]),
             describe_replica_log_dirs(node, &[partition()]),
             elect_leaders(ElectionType::Preferred, Some(&[partition()])),
             describe_features(None),
