@@ -1,8 +1,8 @@
 //! Key indexes: for each segment, which of its parts have a key. Apache Kafka ignores the files.
 //!
 //! [`Log::key_indexes`] copies the list of segments under the partition's lock. Everything else runs
-//! without the lock. An index only says where a key is not. It counts only while the log has the batch
-//! with which it ends, so a lookup never depends on who has changed a segment.
+//! without the lock. An index only says where a key is not. A lookup ignores an index whose last
+//! batch is not in the log. So code that changes a segment need not update the index.
 
 mod zone;
 
