@@ -328,6 +328,7 @@ impl BatchHeader {
     /// # Errors
     /// There are fewer than [`BATCH_OVERHEAD`] bytes, the format is not v2, or the length is
     /// invalid.
+    #[inline(always)]
     pub fn peek(bytes: &[u8]) -> Result<Self, MalformedBatch> {
         claimed_size(bytes)?;
         if bytes.len() < BATCH_OVERHEAD {
@@ -345,6 +346,7 @@ impl BatchHeader {
         is_it.then(|| Self::peek(bytes).ok())?
     }
 
+    #[inline(always)]
     fn parse(bytes: &[u8]) -> Self {
         Self {
             base_offset: Offset(i64_at(bytes, 0)),

@@ -30,6 +30,12 @@ pub use message_set::{InvalidMessageSet, MessageFormat, from_message_set, to_mes
 pub use record::{HeaderIter, MalformedRecord, RecordHeader, RecordIter, RecordView};
 pub use validate::{BatchError, BatchFacts, BatchRules, RecordError, RecordFault, ValidBatch};
 
+/// The CRC-32 of zlib, which message sets and librdkafka's partitioner use.
+#[must_use]
+pub fn crc32(bytes: &[u8]) -> u32 {
+    crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32IsoHdlc, bytes) as u32
+}
+
 /// The CRC32C (Castagnoli) of batches and producer snapshots.
 #[must_use]
 pub fn crc32c(bytes: &[u8]) -> u32 {

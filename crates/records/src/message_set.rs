@@ -11,6 +11,7 @@ use crate::builder::{BatchBuilder, BatchOptions};
 #[cfg(feature = "lz4")]
 use crate::compression::lz4;
 use crate::compression::{Compression, CompressionError, decompress};
+use crate::crc32;
 use crate::header::{BatchIter, NO_TIMESTAMP};
 use crate::record::RecordIter;
 
@@ -199,12 +200,6 @@ fn put_message(set: &mut Vec<u8>, record: &crate::RecordView<'_>, format: Messag
     set[start + 8..start + PREFIX_LEN].copy_from_slice(&size.to_be_bytes());
     let checksum = crc32(&set[start + PREFIX_LEN + 4..]);
     set[start + PREFIX_LEN..start + PREFIX_LEN + 4].copy_from_slice(&checksum.to_be_bytes());
-}
-
-/// The CRC32 of messages. Batches have another one.
-fn crc32(bytes: &[u8]) -> u32 {
-    // The crate returns the 32 bits in a `u64`.
-    crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32IsoHdlc, bytes) as u32
 }
 
 fn take<'a>(rest: &mut &'a [u8], len: usize) -> Result<&'a [u8], InvalidMessageSet> {

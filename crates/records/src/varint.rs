@@ -32,6 +32,7 @@ pub(crate) fn len_i32(value: i32) -> usize {
 }
 
 /// Reads a 32-bit integer with bytes from `next`. `Ok(None)` if it does not fit.
+#[inline(always)]
 pub(crate) fn read_i32<E>(next: impl FnMut() -> Result<u8, E>) -> Result<Option<i32>, E> {
     let Some(raw) = read_raw(next, 5)? else { return Ok(None) };
     let Ok(raw) = u32::try_from(raw) else { return Ok(None) };
@@ -39,14 +40,21 @@ pub(crate) fn read_i32<E>(next: impl FnMut() -> Result<u8, E>) -> Result<Option<
 }
 
 /// Reads a 64-bit integer with bytes from `next`. `Ok(None)` if it does not fit.
+#[inline(always)]
 pub(crate) fn read_i64<E>(next: impl FnMut() -> Result<u8, E>) -> Result<Option<i64>, E> {
     let Some(raw) = read_raw(next, 10)? else { return Ok(None) };
     Ok(Some((raw >> 1) as i64 ^ -((raw & 1) as i64)))
 }
 
+#[inline(always)]
 fn read_raw<E>(mut next: impl FnMut() -> Result<u8, E>, len_max: usize) -> Result<Option<u64>, E> {
-    let mut value = 0u64;
-    for index in 0..len_max {
+    let first = next()?;
+    // Most numbers in a record have one byte.
+    if first < 0x80 {
+        return Ok(Some(first.into()));
+    }
+    let mut value = u64::from(first & 0x7f);
+    for index in 1..len_max {
         let byte = next()?;
         let bits = u64::from(byte & 0x7f);
         let shift = 7 * index;
