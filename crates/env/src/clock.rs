@@ -37,6 +37,7 @@ impl SystemClock {
 }
 
 #[expect(clippy::disallowed_methods, reason = "this is the one place that reads the clock")]
+#[inline(always)]
 fn read(clock: ClockId) -> TimeSpec {
     clock_gettime(clock).expect("every system has this clock")
 }

@@ -10,8 +10,8 @@ use kalda_model::TopicId;
 
 use crate::{ConfigResource, Image, ResourceType, TopicImage};
 
-/// The name of every staging topic begins with this.
-pub const STAGING_PREFIX: &str = "__shrink-";
+pub use kalda_protocol::messages::create_partitions::STAGING_PREFIX;
+
 /// On a staging topic: its [`Lease`].
 pub const LEASE: &str = "shrink.lease";
 /// On a topic whose producers wait: the name of the staging topic.

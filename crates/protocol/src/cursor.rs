@@ -13,7 +13,7 @@ pub(crate) struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn take(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {
         let truncated = DecodeError::Truncated { needed: length, remaining: self.bytes.len() };
         let (taken, rest) = self.bytes.split_at_checked(length).ok_or(truncated)?;
@@ -21,7 +21,7 @@ impl<'a> Cursor<'a> {
         Ok(taken)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let truncated = DecodeError::Truncated { needed: N, remaining: self.bytes.len() };
         let (taken, rest) = self.bytes.split_first_chunk::<N>().ok_or(truncated)?;

@@ -27,6 +27,7 @@ impl RequestPrefix {
     const SIZE: usize = 8;
 
     /// Reads the prefix without consuming it.
+    #[inline(always)]
     pub fn peek(frame: &[u8]) -> Result<Self, DecodeError> {
         let Some(&[k0, k1, v0, v1, c0, c1, c2, c3]) = frame.first_chunk::<8>() else {
             return Err(DecodeError::Truncated { needed: 8, remaining: frame.len() });
@@ -74,6 +75,7 @@ impl<'a> RequestHeader<'a> {
     ///
     /// # Errors
     /// The API key is unknown, or the header is malformed.
+    #[inline(always)]
     pub fn decode(frame: &'a [u8]) -> Result<(Self, &'a [u8]), DecodeError> {
         let RequestPrefix { api_key, api_version, correlation_id } = RequestPrefix::peek(frame)?;
         let api_key = ApiKey::from_i16(api_key).ok_or(DecodeError::UnknownApiKey(api_key))?;
@@ -107,9 +109,10 @@ pub struct ResponseHeader {
 impl ResponseHeader {
     /// Appends the header of the response to a request of this API and version.
     pub fn encode(self, out: &mut BytesMut, key: ApiKey, version: i16) {
-        out.put_i32(self.correlation_id);
+        out.extend_from_slice(&self.correlation_id.to_be_bytes());
         if response_header_version(key, version) >= 1 {
-            wire::write_uvarint(0, out);
+            // No tagged fields.
+            out.extend_from_slice(&[0]);
         }
     }
 

@@ -97,19 +97,30 @@ impl<'a> ProduceView<'a> {
     }
 
     /// The topics, in the order of the request.
+    #[inline(always)]
     pub fn topics(&self) -> impl Iterator<Item = ProduceTopicView<'a>> + use<'a> {
-        let (mut left, mut next) = (self.topic_count, self.first_topic);
-        std::iter::from_fn(move || {
-            let topic = next.take()?;
-            left -= 1;
-            // The bytes after the last topic are not needed.
-            if left > 0 {
-                let Items { mut rest, version, .. } = topic.partitions;
-                rest.skip_partitions(&topic).ok()?;
-                next = rest.topic_head(version).ok();
-            }
-            Some(topic)
-        })
+        Topics { left: self.topic_count, next: self.first_topic }
+    }
+}
+
+/// The topics that are left of a request.
+struct Topics<'a> {
+    left: usize,
+    next: Option<ProduceTopicView<'a>>,
+}
+
+impl<'a> Iterator for Topics<'a> {
+    type Item = ProduceTopicView<'a>;
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Self::Item> {
+        self.left = self.left.checked_sub(1)?;
+        let topic = self.next?;
+        // The bytes after the last topic are not needed.
+        if self.left > 0 {
+            self.next = topic.following();
+        }
+        Some(topic)
     }
 }
 
@@ -121,12 +132,29 @@ impl<'a> ProduceTopicView<'a> {
     }
 
     /// The partitions, in the order of the request.
+    #[inline(always)]
     pub fn partitions(&self) -> impl Iterator<Item = ProducePartitionView<'a>> + use<'a> {
-        let Items { mut count, mut rest, version } = self.partitions;
-        std::iter::from_fn(move || {
-            count = count.checked_sub(1)?;
-            rest.partition(version).ok()
-        })
+        Partitions(self.partitions)
+    }
+
+    fn following(self) -> Option<Self> {
+        let Items { mut rest, version, .. } = self.partitions;
+        rest.skip_partitions(&self).ok()?;
+        rest.topic_head(version).ok()
+    }
+}
+
+/// The partitions that are left of a topic.
+struct Partitions<'a>(Items<'a>);
+
+impl<'a> Iterator for Partitions<'a> {
+    type Item = ProducePartitionView<'a>;
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Self::Item> {
+        let Items { count, rest, version } = &mut self.0;
+        *count = count.checked_sub(1)?;
+        rest.partition(*version).ok()
     }
 }
 
@@ -237,6 +265,7 @@ impl ProduceWriter {
     ///
     /// # Errors
     /// The version does not exist, or there are too many topics.
+    #[inline(always)]
     pub fn begin(
         out: &mut BytesMut,
         version: i16,
@@ -256,6 +285,7 @@ impl ProduceWriter {
     ///
     /// # Errors
     /// The name is too long, or there are too many partitions.
+    #[inline(always)]
     pub fn topic(
         &mut self,
         out: &mut BytesMut,
@@ -274,7 +304,7 @@ impl ProduceWriter {
     }
 
     /// Nearly all lengths need one byte.
-    #[inline]
+    #[inline(always)]
     fn length(&self, out: &mut BytesMut, length: usize) -> Result<(), EncodeError> {
         match u8::try_from(length + 1) {
             Ok(byte @ ..0x80) if self.version.flexible => out.put(&[byte]),
@@ -305,6 +335,7 @@ impl ProduceWriter {
     ///
     /// # Errors
     /// None at present.
+    #[inline(always)]
     pub fn end_topic(&mut self, out: &mut BytesMut) -> Result<(), EncodeError> {
         wire::write_no_tags(out, self.version)
     }
@@ -328,6 +359,7 @@ impl ProduceWriter {
     }
 }
 
+#[inline(always)]
 fn has_no_error(response: &PartitionProduceResponse) -> bool {
     response.error_code == 0
         && response.record_errors.is_empty()
@@ -337,6 +369,7 @@ fn has_no_error(response: &PartitionProduceResponse) -> bool {
 
 /// The partition in the flexible versions, without an error. Nearly all partitions are like this, so
 /// they are not written field by field.
+#[inline(always)]
 fn without_error(response: &PartitionProduceResponse) -> [u8; 33] {
     // The last three bytes stand for no record errors, no message and no tags.
     let mut bytes = [0; 33];

@@ -197,12 +197,14 @@ impl<const N: usize> EntryFile<N> {
         Ok(self.stored(at)?.entries as usize)
     }
 
+    fn stored(&self, at: At<'_>) -> Result<Stored, StorageError> {
+        self.stored.get().map_or_else(|| self.read_stored(at), |stored| Ok(*stored))
+    }
+
     /// Reads the state of the file. A crash may have left an incomplete entry at its end, which is
     /// ignored.
-    fn stored(&self, at: At<'_>) -> Result<Stored, StorageError> {
-        if let Some(stored) = self.stored.get() {
-            return Ok(*stored);
-        }
+    #[cold]
+    fn read_stored(&self, at: At<'_>) -> Result<Stored, StorageError> {
         let stored = match at.home.disk.open(&at.path(), OpenMode::ReadWrite) {
             Ok(file) => {
                 let len = file.len().map_err(|error| at.failed(error))?;

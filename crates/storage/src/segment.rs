@@ -134,9 +134,11 @@ impl Segment {
 
     /// The log file.
     pub(crate) fn file(&self, home: &Home) -> Result<&Arc<dyn DiskFile>, StorageError> {
-        if let Some(file) = self.file.get() {
-            return Ok(file);
-        }
+        self.file.get().map_or_else(|| self.open_file(home), Ok)
+    }
+
+    #[cold]
+    fn open_file(&self, home: &Home) -> Result<&Arc<dyn DiskFile>, StorageError> {
         let at = home.at(self.base, LOG);
         let file =
             home.disk.open(&at.path(), OpenMode::ReadWrite).map_err(|error| at.failed(error))?;
@@ -158,6 +160,7 @@ impl Segment {
     }
 
     /// Performs everything for [`Segment::on_appended`] that can fail.
+    #[inline(always)]
     pub(crate) fn prepare(&mut self, home: &Home) -> Result<(), StorageError> {
         self.newest(home)?;
         self.offsets.make_room(home.at(self.base, INDEX))?;
@@ -166,6 +169,7 @@ impl Segment {
 
     /// Whether another entry could take an index beyond `bytes_max`. The time index gets one more when
     /// the segment is sealed (Kafka's `TimeIndex.isFull`).
+    #[inline(always)]
     pub(crate) fn has_full_index(&self, home: &Home, bytes_max: u64) -> Result<bool, StorageError> {
         let exceeds = |entries: usize, len: usize| (entries * len) as u64 > bytes_max;
         let offsets = self.offsets.len(home.at(self.base, INDEX))?;

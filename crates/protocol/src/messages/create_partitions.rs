@@ -22,6 +22,9 @@ pub struct CreatePartitionsRequest {
     pub kalda_shrinks: Vec<ShrinkStep>,
 }
 
+/// The name of every [`ShrinkStep::staging`] topic begins with this.
+pub const STAGING_PREFIX: &str = "__shrink-";
+
 /// A step towards fewer partitions. Each fails with DUPLICATE_RESOURCE once the topic is replaced.
 #[derive(Clone, Debug, PartialEq, Message)]
 pub struct ShrinkStep {

@@ -343,6 +343,7 @@ impl Log {
     }
 
     /// Updates the state of the producers for a batch in the log.
+    #[inline(always)]
     pub(super) fn note_producer(
         &mut self,
         header: &BatchHeader,
@@ -360,6 +361,7 @@ impl Log {
         self.segments[index].on_aborted(&self.home, aborted)
     }
 
+    #[inline(always)]
     fn must_roll(
         &self,
         header: &BatchHeader,
@@ -394,6 +396,7 @@ impl Log {
 
     /// The age of the active segment: the difference between `newest` and the first timestamp, or
     /// the time since its creation if the first batch has no timestamp.
+    #[inline(always)]
     fn age(&self, newest: WallMs, now_ms: WallMs) -> Result<i64, StorageError> {
         Ok(match self.active().first_timestamp(&self.home)? {
             first if first >= 0 => newest - WallMs(first),

@@ -234,9 +234,11 @@ impl Segment {
 
     /// The record with the largest timestamp, read from the time index at the first call.
     pub(crate) fn newest(&self, home: &Home) -> Result<Newest, StorageError> {
-        if let Some(newest) = self.newest.get() {
-            return Ok(*newest);
-        }
+        self.newest.get().map_or_else(|| self.read_newest(home), |newest| Ok(*newest))
+    }
+
+    #[cold]
+    fn read_newest(&self, home: &Home) -> Result<Newest, StorageError> {
         let newest = match self.confirmed_newest(home)? {
             Some((newest, _)) => newest,
             None => self.newest_from(home, Newest::NONE, 0)?,
@@ -332,9 +334,11 @@ impl Segment {
 
     /// The timestamp for the segment's age: the largest one in the first batch.
     pub(crate) fn first_timestamp(&self, home: &Home) -> Result<i64, StorageError> {
-        if let Some(timestamp) = self.first_timestamp.get() {
-            return Ok(*timestamp);
-        }
+        self.first_timestamp.get().map_or_else(|| self.read_first_timestamp(home), |it| Ok(*it))
+    }
+
+    #[cold]
+    fn read_first_timestamp(&self, home: &Home) -> Result<i64, StorageError> {
         let first = match self.walk(home, 0)?.next()? {
             Some(Step::Batch(first)) => first.header.max_timestamp,
             Some(Step::Hole(_)) => NO_TIMESTAMP,

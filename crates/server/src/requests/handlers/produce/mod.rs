@@ -255,7 +255,9 @@ impl Producing<'_> {
                     }
                     Err(refused) => self.refusal(&image, &topic, partition.index, refused),
                 };
-                leaders.extend(Some(response.current_leader.leader_id).filter(|id| *id >= 0));
+                if response.current_leader.leader_id >= 0 {
+                    leaders.push(response.current_leader.leader_id);
+                }
                 let at = writer.partition(out, &response)?;
                 if waits.count() > waiting_before {
                     positions.push((slot, at.moved_up(start)));
@@ -271,7 +273,10 @@ impl Producing<'_> {
         };
         let throttle_time_ms = gate::charge(self.broker, self.peer, caller, usage);
         self.admitted.set_spent(Spent { thread_us, throttle_ms: throttle_time_ms });
-        writer.finish(out, &self.endpoints(&image, leaders), throttle_time_ms)?;
+        match leaders.is_empty() {
+            true => writer.finish(out, const { &Vec::new() }, throttle_time_ms)?,
+            false => writer.finish(out, &self.endpoints(&image, leaders), throttle_time_ms)?,
+        }
         let Some(pending) = waits.into_pending() else {
             self.admitted.on_complete();
             return Ok(if acks == Some(Acks::None) {
@@ -344,6 +349,7 @@ impl Producing<'_> {
         Ok(PartitionProduceResponse { index: partition.index, ..Default::default() })
     }
 
+    #[cold]
     fn refusal(
         &self,
         image: &Image,
@@ -372,6 +378,7 @@ impl Producing<'_> {
     }
 
     /// The addresses of the given leaders.
+    #[cold]
     fn endpoints(&self, image: &Image, mut leaders: Vec<i32>) -> Vec<NodeEndpoint> {
         leaders.sort_unstable();
         leaders.dedup();
