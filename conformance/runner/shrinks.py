@@ -37,7 +37,8 @@ def while_running(client, scene):
             application.await_progress()
             partitions = dict(line.split() for line in scene.read(servers(nodes), "t", "%k %p\n"))
             expect_contains(shrink(scene, nodes, "t", 5, check=False).stderr, "choose a divisor of 12")
-            paused_ms = json.loads(shrink(scene, nodes, "t", 6, "--json").stdout)["pausedMs"]
+            expect_contains(shrink(scene, nodes, "t", 6, check=False).stderr, "use --allow-producers")
+            paused_ms = json.loads(shrink(scene, nodes, "t", 6, "--allow-producers", "--json").stdout)["pausedMs"]
             application.await_progress(200)
         application.expect_stored(servers(nodes))
         application.expect_read_once()

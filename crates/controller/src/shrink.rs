@@ -6,7 +6,7 @@
 
 use kalda_metadata::config::ERASE_ORDERS;
 use kalda_metadata::shrink::{self, LEASE, Lease, OFFSETS, PAUSED, STAGING_PREFIX, Shrunk};
-use kalda_metadata::{ConfigMap, ConfigResource, ResourceType, TopicImage};
+use kalda_metadata::{ConfigMap, ConfigResource, DISKLESS_ENABLE, ResourceType, TopicImage};
 use kalda_model::{TopicId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_partitions::{
@@ -119,12 +119,6 @@ impl Controller<'_> {
     fn check_shrink(&self, topic: &TopicImage, step: &ShrinkStep) -> Result<(), Refusal> {
         let (own, count) = (self.settings_of(&topic.name), topic.partitions.len());
         let is_on = |name| own.get(name).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"));
-        let is_view_of_it =
-            |(resource, settings): &(&ConfigResource, &std::sync::Arc<ConfigMap>)| {
-                let source = settings.get("view.source");
-                resource.kind == ResourceType::Topic
-                    && source.is_some_and(|it| it.trim() == &*topic.name)
-            };
         let problem = if !usize::try_from(step.count).is_ok_and(|it| (1..count).contains(&it)) {
             format!("it has {count} partition(s), so {} would not be a decrease", step.count)
         } else if topic.name.starts_with("__") {
@@ -133,11 +127,11 @@ impl Controller<'_> {
             format!("it has more than {PARTITIONS_MAX} partitions")
         } else if is_on("remote.storage.enable") {
             "it is tiered (remote.storage.enable)".to_owned()
-        } else if is_on("diskless.enable") {
+        } else if is_on(DISKLESS_ENABLE) {
             "its records are in an object store (diskless.enable)".to_owned()
-        } else if own.keys().any(|name| name.starts_with("view.")) {
+        } else if topic.view.is_some() {
             "it is a view, which has the partitions of its source".to_owned()
-        } else if let Some((view, _)) = self.image.configs.iter().find(is_view_of_it) {
+        } else if let Some(view) = self.image.views_of(&topic.name).next() {
             format!("the view {} shows it; delete the view first", view.name)
         } else if own.get(ERASE_ORDERS).is_some_and(|orders| !orders.trim().is_empty()) {
             "records are being erased in it; wait until that has ended".to_owned()

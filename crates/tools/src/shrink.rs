@@ -38,6 +38,12 @@ const TOOL: Commands = Commands {
                 Show::Yes,
             ),
             (
+                "allow-producers",
+                Arg::None,
+                "Go on while producers write. They must send records for removed partitions again.",
+                Show::Yes,
+            ),
+            (
                 "pause",
                 Arg::Text("time"),
                 "How long producers wait for groups and transactions to finish. (default: 20s)",
@@ -111,6 +117,7 @@ fn options(parsed: &Parsed) -> Outcome<ShrinkOptions> {
         partitions: partitions.ok_or_else(|| Failure::usage("--partitions must be at least 1."))?,
         partitioner: partitioner.transpose()?,
         allows_repeats: parsed.has("allow-repeats"),
+        allows_producers: parsed.has("allow-producers"),
         timeout: duration("timeout", "5m")?,
         pause: duration("pause", "20s")?,
         attempt: SystemClock::new().wall_ms().0,

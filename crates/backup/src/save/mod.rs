@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
+use kalda_protocol::messages::create_partitions::STAGING_PREFIX;
 
 use crate::cluster_state::ClusterState;
 use crate::error::{refuse, waiting_for};
@@ -77,7 +78,7 @@ pub async fn save(
     }
     let mut described = leaders.refresh().await?;
     described.retain(|topic| !LEFT_OUT.contains(&topic.name.as_str()));
-    described.retain(|topic| !topic.name.starts_with(crate::shrink::STAGING_PREFIX));
+    described.retain(|topic| !topic.name.starts_with(STAGING_PREFIX));
     let mut topics = Patience::default().repeat(|| describe(&leaders, &described)).await?;
     let views: BTreeSet<_> =
         topics.iter().filter(|it| it.source().is_some()).map(|it| &it.name).collect();

@@ -20,8 +20,14 @@ pub(super) struct Merge {
     targets: Vec<Target>,
     /// One after each cut, and first one without records.
     pub(super) checkpoints: Vec<Checkpoint>,
+    pub(super) counts: Counts,
+}
+
+/// The records that are copied.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Counts {
     pub(super) records: u64,
-    /// The number of records whose key has decided their partition.
+    /// Those whose key has decided their partition.
     pub(super) hashed: u64,
 }
 
@@ -47,7 +53,7 @@ impl Merge {
             targets.push(Target { import, end: first_offset, flushed: first_offset });
         }
         let mut merge =
-            Self { route, sources, targets, checkpoints: Vec::new(), records: 0, hashed: 0 };
+            Self { route, sources, targets, checkpoints: Vec::new(), counts: Counts::default() };
         merge.add_checkpoint();
         Ok(merge)
     }
@@ -122,8 +128,9 @@ impl Merge {
                 }
             };
             source.read_end = record.offset.0 + 1;
-            self.records += 1;
-            self.hashed += u64::from(route.families() < route.new_count && record.key.is_some());
+            self.counts.records += 1;
+            self.counts.hashed +=
+                u64::from(route.families() < route.new_count && record.key.is_some());
             (record.offset, *next) = (Offset(*next), *next + 1);
             builder.append_record(&record);
             Ok(true)

@@ -4,11 +4,13 @@ use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
 use std::time::Duration;
 
 use kalda_client::{Admin, ErrorCode, Uuid};
-use kalda_protocol::messages::create_partitions::{CreatePartitionsRequest, ShrinkStep};
+use kalda_protocol::messages::create_partitions::{
+    CreatePartitionsRequest, STAGING_PREFIX, ShrinkStep,
+};
 
+use super::ShrinkOptions;
 use super::route::{Checkpoint, Positions};
 use super::topic::Topic;
-use super::{STAGING_PREFIX, ShrinkOptions};
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::any_broker;
 use crate::patience::Patience;

@@ -20,7 +20,7 @@ use crate::error::{refuse, waiting_for};
 use crate::import::Import;
 use crate::patience::Patience;
 use crate::{Error, Notes, Result};
-use copy::Merge;
+use copy::{Counts, Merge};
 use lease::{Lease, State};
 use plan::Prepared;
 use route::{Positions, Route};
@@ -29,8 +29,6 @@ use topic::{Group, Topic};
 pub use plan::{GroupPlan, ShrinkPlan};
 pub use route::Partitioner;
 
-/// The name of every staging topic begins with this.
-pub(crate) const STAGING_PREFIX: &str = "__shrink-";
 /// How long the logs and the groups must stand still. Consumers without a group reach the end meanwhile.
 const QUIET: Duration = Duration::from_secs(1);
 const LOOK_PAUSE: Duration = Duration::from_millis(200);
@@ -52,6 +50,8 @@ pub struct ShrinkOptions {
     pub partitioner: Option<Partitioner>,
     /// Whether groups without members may get records again.
     pub allows_repeats: bool,
+    /// Whether producers may run. Records that they have assigned to a removed partition then fail.
+    pub allows_producers: bool,
     /// How long groups may take to catch up while the producers write.
     pub timeout: Duration,
     /// How long producers wait for groups and transactions.
@@ -177,11 +177,11 @@ impl Work<'_> {
         for cut in &prepared.cuts {
             merge.advance(cut).await?;
         }
-        let (hashed, mut obstacles) = (merge.hashed, Vec::new());
+        let (planned, mut obstacles) = (merge.counts, Vec::new());
         for _ in 0..PAUSES_MAX {
             self.catch_up(&mut merge).await?;
             let began = Instant::now();
-            let pausing = self.pause(&mut merge, hashed, shrunk);
+            let pausing = self.pause(&mut merge, planned, shrunk);
             let paused = timeout(self.options.pause + PAUSE_OVERRUN, pausing).await;
             shrunk.paused += began.elapsed();
             obstacles =
@@ -225,7 +225,7 @@ impl Work<'_> {
     async fn pause(
         &self,
         merge: &mut Merge,
-        hashed: u64,
+        planned: Counts,
         shrunk: &mut Shrunk,
     ) -> Result<Vec<String>> {
         let began = Instant::now();
@@ -237,8 +237,11 @@ impl Work<'_> {
             // Only markers can still be appended, and none once all transactions have ended.
             let ends = self.topic.final_ends(self.lease.staging()).await?;
             merge.advance(&ends).await?;
-            if merge.hashed > hashed {
+            if merge.counts.hashed > planned.hashed {
                 return refuse(plan::misplaced_keys(&self.route));
+            }
+            if merge.counts.records > planned.records && !self.options.allows_producers {
+                return refuse(plan::PRODUCERS_RUN);
             }
             let mut look = self.look(merge, &ends).await?;
             look.obstacles.extend(producers.open);
@@ -248,7 +251,7 @@ impl Work<'_> {
                 (last, since) = (state, asked);
             } else if look.obstacles.is_empty() && asked >= since + QUIET {
                 merge.finish(&producers.by_partition).await?;
-                shrunk.records = merge.records;
+                shrunk.records = merge.counts.records;
                 shrunk.groups = self.stage_offsets(merge, look.groups).await?;
                 return self
                     .lease

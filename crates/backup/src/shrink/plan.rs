@@ -15,6 +15,8 @@ use crate::{Error, Result};
 const OFFSET_STEP: i64 = 1_000_000_000;
 /// The records that are fetched and not copied yet, of all partitions together.
 const BUFFER_BYTES: usize = 64 * 1024 * 1024;
+/// Clients never move a record that they have queued to another partition.
+pub(super) const PRODUCERS_RUN: &str = "producers are writing, and their records for removed partitions would fail; stop them, or use --allow-producers if they send failed records again";
 
 /// What a shrink will do.
 #[derive(Clone, Debug)]
@@ -80,7 +82,11 @@ pub(super) async fn prepare(
     watched.await;
     let ends = topic.offsets(Latest).await?;
     let has_producers = ends != earlier_ends;
-    obstacles.extend((has_producers && has_keys).then(|| misplaced_keys(&route)));
+    if has_producers && has_keys {
+        obstacles.push(misplaced_keys(&route));
+    } else if has_producers && !options.allows_producers {
+        obstacles.push(PRODUCERS_RUN.to_owned());
+    }
     obstacles.extend(topic.producers().await?.open);
     let (groups, of_groups) = topic.groups(&ends).await?;
     obstacles.extend(of_groups);

@@ -5,6 +5,7 @@
 //! takes all records that the slowest group has read, then those of the next group, and so on.
 
 use kalda_client::producer::partition_of_key;
+use kalda_records::crc32;
 
 /// How producers choose the partition of a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -139,12 +140,6 @@ impl Route {
         }
         continuation
     }
-}
-
-/// The CRC-32 of zlib. Keys are short, so it needs no table.
-fn crc32(bytes: &[u8]) -> u32 {
-    let bit = |crc: u32, _| (crc >> 1) ^ (0xEDB8_8320 & (crc & 1).wrapping_neg());
-    !bytes.iter().fold(u32::MAX, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), bit))
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ fn options(partitions: i32) -> ShrinkOptions {
         partitions,
         partitioner: None,
         allows_repeats: false,
+        allows_producers: true,
         timeout: Duration::ZERO,
         pause: Duration::from_secs(20),
         attempt: 1,
@@ -108,6 +109,20 @@ async fn committed_records_are_merged_by_time_and_groups_continue_after_a_crash(
     assert_eq!((record.1, record.4), (i64::from(b'b'), vec![(Bytes::from("h"), None)]));
     let topics = cluster.admin.list_topics().await.unwrap();
     assert!(!topics.iter().any(|it| it.name.starts_with("__shrink")));
+}
+
+#[tokio::test]
+async fn a_producer_that_begins_during_the_copy_prevents_the_shrink() {
+    let cluster = Cluster::with_topic(2).await;
+    let producer = cluster.producer();
+    write_letters(&producer, 1, "a").await;
+    let careful = ShrinkOptions { allows_producers: false, ..options(1) };
+    let shrink = Shrink::prepare(&cluster.admin, careful.clone()).await.unwrap();
+    write_letters(&producer, 1, "b").await;
+    let refused = shrink.run(&drop).await.unwrap_err().to_string();
+    assert!(refused.contains("t was not shrunk: producers are writing"), "{refused}");
+    write_letters(&producer, 1, "c").await;
+    assert_eq!(cluster.shrink(ShrinkOptions { attempt: 2, ..careful }).await.unwrap().records, 3);
 }
 
 #[tokio::test]

@@ -210,6 +210,7 @@ async fn halve(admin: &Admin, attempt: u64, fewest: i32) -> Result<bool, kalda_b
         partitioner: None,
         // A fault can take the members out of the running group.
         allows_repeats: true,
+        allows_producers: true,
         timeout: Duration::from_secs(10),
         pause: Duration::from_secs(4),
         attempt: attempt as i64,
