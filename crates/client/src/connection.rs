@@ -13,6 +13,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kalda_net::task::spawn;
 use kalda_net::{Net, ReadHalf, Stream, WriteHalf};
 use kalda_protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use kalda_protocol::messages::produce::{ProduceRequest, ProduceResponse};
@@ -192,8 +193,8 @@ impl Connection {
             closed: None,
         };
         let shared = Arc::new(Shared { state: Mutex::new(state), counters: OnceLock::new() });
-        let reading = tokio::spawn(read_responses(reader, Arc::clone(&shared)));
-        let writing = tokio::spawn(write_requests(writer, queue, Arc::clone(&shared)));
+        let reading = spawn(read_responses(reader, Arc::clone(&shared)));
+        let writing = spawn(write_requests(writer, queue, Arc::clone(&shared)));
         Self {
             peer: peer.clone(),
             client_id: config.client_id.clone(),

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use kalda_metrics::{Series, encode_sums};
 use kalda_model::Uuid;
+use kalda_net::task::spawn;
 use kalda_protocol::messages::get_telemetry_subscriptions::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
 };
@@ -260,7 +261,7 @@ fn now_ns(cluster: &Cluster) -> u64 {
 /// connected already.
 pub(crate) fn start(cluster: &Arc<Cluster>) {
     if cluster.config().pushes_metrics {
-        cluster.pushing.get_or_init(|| tokio::spawn(push(Arc::downgrade(cluster))).abort_handle());
+        cluster.pushing.get_or_init(|| spawn(push(Arc::downgrade(cluster))).abort_handle());
     }
 }
 

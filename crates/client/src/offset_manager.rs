@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_model::TopicPartition;
+use kalda_net::task::spawn;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -67,7 +68,7 @@ impl OffsetManager {
         let marks = Arc::new(Marks { group: group.group_id, cluster, pending, committing });
         let task = group.auto_commit_interval_ms.map(|interval_ms| {
             let marks = Arc::clone(&marks);
-            tokio::spawn(async move {
+            spawn(async move {
                 loop {
                     sleep(Duration::from_millis(interval_ms.max(1))).await;
                     if let Err(error) = marks.commit().await {

@@ -7,6 +7,7 @@
 mod carrier;
 mod stream;
 mod system;
+pub mod task;
 #[cfg(feature = "tls")]
 mod tls;
 

@@ -6,6 +6,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use kalda_net::task::spawn;
 use tokio::time::{sleep, timeout};
 
 use super::{AutoCreate, Cluster, PATIENCE};
@@ -34,7 +35,7 @@ impl Cluster {
         }
         let turn = self.inquiry.turn.fetch_add(1, Ordering::Relaxed);
         let other = others.swap_remove(turn % others.len());
-        tokio::spawn(async move {
+        spawn(async move {
             let ask = async {
                 let connection = cluster.connect(&other, "a known node").await?;
                 cluster.refresh_at(connection, Some(Vec::new()), AutoCreate::Forbidden).await

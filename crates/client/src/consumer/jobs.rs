@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_model::{BrokerId, TopicPartition};
+use kalda_net::task::boxed;
 use kalda_protocol::ErrorCode;
 use tokio::time::Instant;
 
@@ -52,9 +53,9 @@ impl Consumer {
         let topics = Some(topics.into_iter().collect());
         let (cluster, auto_create) = (Arc::clone(&self.cluster), self.auto_create());
         (self.needs_refresh, self.is_refreshing) = (false, true);
-        self.jobs.spawn(async move {
+        self.jobs.spawn(boxed(async move {
             Event::Refreshed(cluster.refresh(topics, auto_create).await.map(drop))
-        });
+        }));
     }
 
     fn start_listing(&mut self) {
@@ -74,8 +75,9 @@ impl Consumer {
         }
         self.is_listing = true;
         let (cluster, isolation) = (Arc::clone(&self.cluster), self.config.isolation_level);
-        self.jobs
-            .spawn(async move { Event::Listed(offsets::list(&cluster, &specs, isolation).await) });
+        self.jobs.spawn(boxed(async move {
+            Event::Listed(offsets::list(&cluster, &specs, isolation).await)
+        }));
     }
 
     /// The nodes whose last response is not read completely. A fetch of their other partitions could
@@ -136,10 +138,10 @@ impl Consumer {
             self.fetching.insert(node);
             let (cluster, config) = (Arc::clone(&self.cluster), self.config.clone());
             let mut session = self.sessions.remove(&node).unwrap_or_default();
-            self.jobs.spawn(async move {
+            self.jobs.spawn(boxed(async move {
                 let outcome = fetch.send(&cluster, &config, node, &mut session).await;
                 Event::Fetched { node, fetch, session, outcome }
-            });
+            }));
         }
         // A partition has no known leader: refresh after a backoff.
         if self.needs_refresh {
@@ -155,10 +157,10 @@ impl Consumer {
         self.failures += 1;
         self.is_backing_off = true;
         let wait = self.cluster.retry_wait(self.failures);
-        self.jobs.spawn(async move {
+        self.jobs.spawn(boxed(async move {
             tokio::time::sleep(wait).await;
             Event::BackoffOver
-        });
+        }));
     }
 
     pub(super) fn on_event(&mut self, event: Event) {

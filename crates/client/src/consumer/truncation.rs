@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kalda_model::{BrokerId, LeaderEpoch, Offset, TopicPartition, Uuid};
+use kalda_net::task::boxed;
 use kalda_protocol::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
@@ -45,7 +46,7 @@ impl Consumer {
         }
         self.is_checking = true;
         let cluster = Arc::clone(&self.cluster);
-        self.jobs.spawn(async move { Event::Checked(ask(&cluster, checks).await) });
+        self.jobs.spawn(boxed(async move { Event::Checked(ask(&cluster, checks).await) }));
     }
 
     pub(super) fn on_checked(

@@ -23,6 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kalda_env::Clock;
 use kalda_model::{BrokerId, TopicPartition, Uuid};
+use kalda_net::task::spawn;
 use kalda_records::{BATCH_OVERHEAD, BatchBuilder};
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, Notify, oneshot};
@@ -303,7 +304,7 @@ impl Producer {
             PartitionerKind::Default | PartitionerKind::IgnoringKeys => None,
         });
         let default_partitioner = DefaultPartitioner::new(&config, rng);
-        let sender = AsyncMutex::new(Some(tokio::spawn(sender.run())));
+        let sender = AsyncMutex::new(Some(spawn(sender.run())));
         Self {
             config,
             cluster,

@@ -12,6 +12,7 @@ use kalda_env::Clock;
 use kalda_model::{
     BrokerId, LeaderEpoch, MonotonicMs, ProducerEpoch, ProducerId, TopicPartition, Uuid,
 };
+use kalda_net::task::boxed;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::init_producer_id::InitProducerIdRequest;
 use kalda_protocol::messages::produce::{
@@ -140,7 +141,7 @@ impl Sender {
         if !self.is_identifying && self.in_flight.is_empty() {
             self.is_identifying = true;
             let cluster = Arc::clone(&self.cluster);
-            self.jobs.spawn(async move { Event::Identified(identify(&cluster).await) });
+            self.jobs.spawn(boxed(async move { Event::Identified(identify(&cluster).await) }));
         }
         false
     }
@@ -163,10 +164,10 @@ impl Sender {
             && !to_add.is_empty()
             && let Some(identity) = transaction.begin_adding()
         {
-            self.jobs.spawn(async move {
+            self.jobs.spawn(boxed(async move {
                 let outcome = coordinator.add_partitions(identity, &to_add).await;
                 Event::Added { partitions: to_add, outcome }
-            });
+            }));
         }
         ready
     }
@@ -202,10 +203,10 @@ impl Sender {
                 Some(connection) => self.send_to(node, &connection, &partitions, now_ms),
                 None if self.connecting.insert(node) => {
                     let cluster = Arc::clone(&self.cluster);
-                    self.jobs.spawn(async move {
+                    self.jobs.spawn(boxed(async move {
                         let outcome = cluster.node(node).await.map(drop);
                         Event::Connected { node, outcome }
-                    });
+                    }));
                 }
                 None => {}
             }
@@ -263,10 +264,10 @@ impl Sender {
             Ok(pending) => {
                 *self.in_flight.entry(node).or_default() += 1;
                 let connection = Arc::clone(connection);
-                self.jobs.spawn(async move {
+                self.jobs.spawn(boxed(async move {
                     let outcome = pending.response(&connection).await;
                     Event::Responded { node, batches, outcome }
-                });
+                }));
             }
             Err(error) => self.on_request_failed(batches, &error),
         }
@@ -312,10 +313,10 @@ impl Sender {
         self.refresh.due_ms = None;
         let topics = self.shared.accumulator.lock().topics().into_iter().collect();
         let cluster = Arc::clone(&self.cluster);
-        self.jobs.spawn(async move {
+        self.jobs.spawn(boxed(async move {
             let refreshed = cluster.refresh(Some(topics), AutoCreate::Allowed).await;
             Event::Refreshed(refreshed.map(drop))
-        });
+        }));
     }
 
     /// Schedules a refresh because the metadata is stale, after the retry backoff.

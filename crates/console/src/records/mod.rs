@@ -14,6 +14,7 @@ use bytes::Bytes;
 use hyper::Response;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use kalda_client::{ConsumedRecord, Consumer, Error};
+use kalda_net::task::spawn_local;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
@@ -114,7 +115,7 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
     let place = call.console.scans.clone().try_acquire_owned().map_err(|_| Failure::busy(busy))?;
     let (lines, parts) = mpsc::channel(LINES_MAX);
     let (lines, account) = (Lines(lines), call.account.clone());
-    tokio::task::spawn_local(async move {
+    spawn_local(async move {
         let outcome = match is_tail {
             true => tail::run(&account, &search, &lines).await,
             false => scan::run(&account, &search, &lines).await,

@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use kalda_env::random_uuid_bytes;
 use kalda_model::{TopicPartition, Uuid};
+use kalda_net::task;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -393,13 +394,13 @@ fn spawn(
     Ok(match group.protocol {
         GroupProtocol::Classic => {
             let membership = classic::Membership::new(group, topics, rack, max_age_ms);
-            tokio::spawn(classic::Task { link, membership }.run(closed))
+            task::spawn(classic::Task { link, membership }.run(closed))
         }
         GroupProtocol::Consumer => {
             let id = Uuid::from_bytes(random_uuid_bytes(&*link.cluster.environment().rng));
             let of = subscription.clone();
             let membership = consumer::Membership::new(group, of, rack, id.to_string());
-            tokio::spawn(consumer::Task { link, membership, subscription }.run(closed))
+            task::spawn(consumer::Task { link, membership, subscription }.run(closed))
         }
     })
 }

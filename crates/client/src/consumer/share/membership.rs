@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kalda_env::random_uuid_bytes;
 use kalda_model::Uuid;
+use kalda_net::task::spawn;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
@@ -59,7 +60,7 @@ impl Membership {
             topics: topics.clone(),
             state: sender,
         };
-        let task = tokio::spawn(task.run(closing));
+        let task = spawn(task.run(closing));
         Self { cluster, topics, member_id, state, leaving: Some(leaving), task }
     }
 
