@@ -112,6 +112,7 @@ class OneNode:
         yield "the groups continue after a kill", self.go_on
         yield "a group has its own lag on a view", self.lag
         yield "a share group reads the alias", lambda: self.clients.share("new", self.clients.everything("orders"))
+        yield "a share group reads the filtered view", lambda: self.clients.share("eu", self.of_eu(30))
         yield "Kafka Streams reads a view as a table", self.table
         yield "doctor lists the diskless topic, and a command converts it", self.convert
         yield "Apache Kafka starts on the directory, and serves the sources", self.hand_over

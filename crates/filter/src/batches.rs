@@ -2,8 +2,11 @@
 
 use std::borrow::Cow;
 
+use kalda_model::Offset;
 use kalda_records::compression::decompress;
-use kalda_records::{BatchBuilder, BatchOptions, BatchView, Compression, RecordIter, emptied};
+use kalda_records::{
+    BatchBuilder, BatchIter, BatchOptions, BatchView, Compression, RecordIter, emptied,
+};
 
 use crate::{Filter, Tombstones};
 
@@ -13,6 +16,15 @@ const PLAIN_BYTES_MAX: usize = 16 << 20;
 /// A batch is damaged, so its records can neither be shown nor skipped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Undecodable;
+
+/// What a filter has passed.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Shown {
+    /// Whole batches.
+    pub batches: Vec<u8>,
+    /// The offsets of their records, without those of markers.
+    pub offsets: Vec<Offset>,
+}
 
 impl Filter {
     /// The matching records and the markers of the first batches. If the last one has no match, its header
@@ -25,10 +37,10 @@ impl Filter {
         mut batches: &[u8],
         tombstones: Tombstones,
         decompressed_max: usize,
-    ) -> Result<Vec<u8>, Undecodable> {
-        let (mut shown, mut skipped, mut plain_bytes) = (Vec::new(), None, 0);
+    ) -> Result<Shown, Undecodable> {
+        let (mut shown, mut skipped, mut plain_bytes) = (Shown::default(), None, 0);
         while !batches.is_empty() && plain_bytes < PLAIN_BYTES_MAX {
-            let before = shown.len();
+            let before = shown.batches.len();
             let added = BatchView::new(batches).map_err(|_| Undecodable).and_then(|batch| {
                 Ok((batch, self.add(&batch, tombstones, decompressed_max, &mut shown)?))
             });
@@ -37,12 +49,33 @@ impl Filter {
                 Err(_) => break,
                 Ok(added) => added,
             };
-            skipped = (shown.len() == before).then_some(batch);
+            skipped = (shown.batches.len() == before).then_some(batch);
             plain_bytes += len;
             batches = &batches[batch.size()..];
         }
-        shown.extend(skipped.iter().flat_map(emptied));
+        shown.batches.extend(skipped.iter().flat_map(emptied));
         Ok(shown)
+    }
+
+    /// Adds the matching records of all batches to `shown`. For share groups, which cannot leave a rest
+    /// for the next fetch.
+    ///
+    /// # Errors
+    /// A batch is damaged. The records of the others are added.
+    pub fn apply_to_all(
+        &self,
+        batches: &[u8],
+        tombstones: Tombstones,
+        decompressed_max: usize,
+        shown: &mut Shown,
+    ) -> Result<(), Undecodable> {
+        let mut result = Ok(());
+        for batch in BatchIter::new(batches) {
+            let added =
+                self.add(&batch.map_err(|_| Undecodable)?, tombstones, decompressed_max, shown);
+            result = result.and(added.map(drop));
+        }
+        result
     }
 
     /// Adds what is shown of a batch. Returns the size of its records.
@@ -51,12 +84,12 @@ impl Filter {
         batch: &BatchView<'_>,
         tombstones: Tombstones,
         decompressed_max: usize,
-        shown: &mut Vec<u8>,
+        shown: &mut Shown,
     ) -> Result<usize, Undecodable> {
         // A new checksum would hide the damage.
         let codec = batch.compression().filter(|_| batch.is_intact()).ok_or(Undecodable)?;
         if batch.is_control() {
-            shown.extend_from_slice(batch.bytes());
+            shown.batches.extend_from_slice(batch.bytes());
             return Ok(0);
         }
         let payload: Cow<'_, [u8]> = match codec {
@@ -67,30 +100,29 @@ impl Filter {
                 .into(),
         };
         let mut rest = BatchBuilder::new(BatchOptions::like(batch));
-        let mut next = batch.base_offset();
+        let (mut next, mut offsets) = (batch.base_offset(), Vec::new());
         for record in RecordIter::new(&payload, &batch.header()) {
             let record = record.ok().filter(|it| (next..batch.next_offset()).contains(&it.offset));
             let record = record.ok_or(Undecodable)?;
             next = record.offset.plus(1);
             if self.matches(&record, tombstones) {
                 rest.append_record(&record);
+                offsets.push(record.offset);
             }
         }
         if rest.count() == batch.count() {
-            shown.extend_from_slice(batch.bytes());
+            shown.batches.extend_from_slice(batch.bytes());
         } else if rest.count() > 0 {
             rest.set_last_offset_delta(batch.last_offset_delta());
-            shown.extend_from_slice(&rest.build().map_err(|_| Undecodable)?);
+            shown.batches.extend_from_slice(&rest.build().map_err(|_| Undecodable)?);
         }
+        shown.offsets.append(&mut offsets);
         Ok(payload.len())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use kalda_model::Offset;
-    use kalda_records::BatchIter;
-
     use super::*;
 
     fn batch(base: i64, compression: Compression, keys: &[&str]) -> Vec<u8> {
@@ -103,8 +135,9 @@ mod tests {
     fn apply(batches: &[Vec<u8>]) -> Result<Vec<(i64, i64, i32)>, Undecodable> {
         let shown =
             Filter::parse("key=a").unwrap().apply(&batches.concat(), Tombstones::Tested, 99)?;
-        let shown =
-            BatchIter::new(&shown).map(Result::unwrap).inspect(|it| assert!(it.is_intact()));
+        let shown = BatchIter::new(&shown.batches)
+            .map(Result::unwrap)
+            .inspect(|it| assert!(it.is_intact()));
         Ok(shown.map(|it| (it.base_offset().0, it.next_offset().0, it.count())).collect())
     }
 
@@ -119,6 +152,17 @@ mod tests {
         ];
         assert_eq!(apply(&all), Ok(vec![(1, 4, 1), (4, 5, 1), (6, 8, 0)]));
         assert_eq!(apply(&all[..3]), Ok(vec![(1, 4, 1), (4, 5, 1)]));
+    }
+
+    #[test]
+    fn a_share_group_gets_the_records_around_a_damaged_batch() {
+        let mut damaged = batch(2, Compression::None, &["a"]);
+        *damaged.last_mut().unwrap() ^= 1;
+        let all =
+            [batch(0, Compression::Lz4, &["b", "a"]), damaged, batch(3, Compression::None, &["a"])];
+        let (filter, mut shown) = (Filter::parse("key=a").unwrap(), Shown::default());
+        let result = filter.apply_to_all(&all.concat(), Tombstones::Tested, 99, &mut shown);
+        assert_eq!((result, shown.offsets), (Err(Undecodable), vec![Offset(1), Offset(3)]));
     }
 
     #[test]

@@ -24,7 +24,7 @@ pub mod diskless;
 mod tests;
 
 pub use block::{Block, Selected};
-pub use cache::{Cache, Cached, Urgency};
+pub use cache::{Cache, Cached, Urgency, Weight};
 pub use catalog::{Catalog, METADATA_TOPIC, PartitionKey, PartitionTier, partition_hash};
 pub use expiry::{Local, Retention};
 pub use layout::{CustomField, IndexKind, Layout, Objects, PluginLayout};

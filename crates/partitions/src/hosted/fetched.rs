@@ -118,8 +118,13 @@ impl FetchedRecords {
     /// # Errors
     /// They cannot be read.
     pub fn reduce(&mut self, reduce: impl FnOnce(&[u8]) -> Vec<u8>) -> io::Result<()> {
-        self.records = Records::Bytes(reduce(&self.records.read()?).into());
+        self.set_part(reduce(&self.records.read()?));
         Ok(())
+    }
+
+    /// Replaces the records by batches with a part of them.
+    pub fn set_part(&mut self, batches: Vec<u8>) {
+        self.records = Records::Bytes(batches.into());
     }
 
     /// The size of the records in bytes.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_model::ProducerId;
+use kalda_net::task::spawn_local;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use parking_lot::Mutex;
@@ -81,9 +82,7 @@ impl ProducerIds {
             };
             if is_due {
                 let coordinators = Arc::clone(coordinators);
-                tokio::task::spawn_local(async move {
-                    coordinators.producer_ids.fill(&coordinators).await
-                });
+                spawn_local(async move { coordinators.producer_ids.fill(&coordinators).await });
             }
             match taken {
                 Some(id) => return id,

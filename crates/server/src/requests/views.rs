@@ -1,14 +1,19 @@
-//! The limits and the numbers of views with a filter.
+//! Runs the filters of views, within their limits, and counts their work.
 //!
 //! Filters run on few threads with a low priority, never on an event loop. So their consumers wait for each
 //! other, and producers wait for none of them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_filter::{Filter, Shown, Tombstones};
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, Image, TopicImage};
 use kalda_model::TopicId;
+use kalda_partitions::hosted::Records;
+use kalda_protocol::ErrorCode;
+use kalda_storage::LogConfig;
 use parking_lot::Mutex;
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit, oneshot};
 
@@ -41,14 +46,96 @@ pub(crate) struct Served {
     paid_us: Option<i64>,
 }
 
+/// Records of one partition that a view must filter.
+pub(crate) struct Job {
+    pub(crate) view: Arc<TopicImage>,
+    /// The settings of the view's source.
+    pub(crate) source: Arc<LogConfig>,
+    pub(crate) records: Vec<Records>,
+    pub(crate) reader: Reader,
+}
+
+/// Who gets the records.
+#[derive(Clone, Copy)]
+pub(crate) enum Reader {
+    /// It stops at a damaged batch.
+    Consumer,
+    /// It skips a damaged batch, as it does in any topic.
+    ShareGroup,
+}
+
+impl Job {
+    fn len(&self) -> usize {
+        self.records.iter().map(Records::len).sum()
+    }
+
+    /// Also returns whether a damaged batch was skipped.
+    fn run(&self) -> Result<(Shown, bool), ErrorCode> {
+        let filter = filter_of(&self.view)?;
+        let is_table = self.source.cleanup_policy.compact;
+        let tombstones = if is_table { Tombstones::Passed } else { Tombstones::Tested };
+        let bytes_max = self.source.max_decompressed_bytes;
+        let (mut shown, mut has_skipped) = (Shown::default(), false);
+        for records in &self.records {
+            let batches = records.read().map_err(|_| ErrorCode::KafkaStorageError)?;
+            match self.reader {
+                Reader::Consumer => {
+                    let applied = filter.apply(&batches, tombstones, bytes_max);
+                    shown = applied.map_err(|_| ErrorCode::CorruptMessage)?;
+                }
+                Reader::ShareGroup => {
+                    let applied = filter.apply_to_all(&batches, tombstones, bytes_max, &mut shown);
+                    has_skipped |= applied.is_err();
+                }
+            }
+        }
+        Ok((shown, has_skipped))
+    }
+}
+
+/// The filter of a view. It is an error if a later release has stored a term that this one lacks.
+pub(crate) fn filter_of(view: &TopicImage) -> Result<Filter, ErrorCode> {
+    Filter::parse(view.filter().unwrap_or_default()).map_err(|_| ErrorCode::InvalidConfig)
+}
+
 impl Views {
     pub(crate) fn new(node: &Node) -> Self {
         let turns = Semaphore::new(node.threads.parallelism().div_ceil(CORES_PART));
         Self { turns, served: Mutex::default() }
     }
 
+    /// Runs the jobs on a thread that yields to all others. Returns their results, or none if the thread
+    /// has failed, and the microseconds that they took.
+    pub(crate) async fn filter(
+        &self,
+        node: &Node,
+        jobs: Vec<Job>,
+    ) -> (Vec<Result<Shown, ErrorCode>>, i64) {
+        let scanned = jobs.iter().map(|job| (&*job.view, job.len()));
+        let _turn = self.turn(node, &node.image(), scanned).await;
+        let (clock, (sender, done)) = (Arc::clone(&node.clock), oneshot::channel());
+        let run = move |job: Job| {
+            let begun_us = clock.monotonic_us();
+            (job.run(), job, clock.monotonic_us() - begun_us)
+        };
+        let work = move || drop(sender.send(jobs.into_iter().map(run).collect::<Vec<_>>()));
+        let _failed = node.threads.run_humbly("kalda-view", Box::new(work));
+        let (mut results, mut thread_us) = (Vec::new(), 0);
+        for (result, job, spent_us) in done.await.unwrap_or_default() {
+            if let Some(served) = self.served.lock().get_mut(&job.view.id) {
+                served.scanned_bytes += job.len() as u64;
+                served.shown_bytes += result.as_ref().map_or(0, |it| it.0.batches.len() as u64);
+                served.errors += u64::from(!matches!(result, Ok((_, false))));
+                served.thread_us += spent_us.unsigned_abs();
+            }
+            thread_us += spent_us;
+            results.push(result.map(|(shown, _)| shown));
+        }
+        (results, thread_us)
+    }
+
     /// Waits until the rates of the views allow these bytes, and a thread is free.
-    pub(crate) async fn turn<'a>(
+    async fn turn<'a>(
         &self,
         node: &Node,
         image: &Image,
@@ -78,34 +165,6 @@ impl Views {
             }
         }
         self.turns.acquire().await
-    }
-
-    /// Runs `work` on a thread that yields to all others. Returns nothing if that fails.
-    pub(crate) async fn aside<T: Send + 'static>(
-        &self,
-        node: &Node,
-        work: impl FnOnce() -> Vec<T> + Send + 'static,
-    ) -> Vec<T> {
-        let (sender, result) = oneshot::channel();
-        let job = Box::new(move || drop(sender.send(work())));
-        let _failed = node.threads.run_humbly("kalda-view", job);
-        result.await.unwrap_or_default()
-    }
-
-    /// Counts the filtering of one partition. `shown` is `None` after an error.
-    pub(crate) fn count(
-        &self,
-        view: &TopicImage,
-        scanned: usize,
-        shown: Option<usize>,
-        spent_us: i64,
-    ) {
-        if let Some(served) = self.served.lock().get_mut(&view.id) {
-            served.scanned_bytes += scanned as u64;
-            served.shown_bytes += shown.unwrap_or(0) as u64;
-            served.errors += u64::from(shown.is_none());
-            served.thread_us += spent_us.unsigned_abs();
-        }
     }
 
     pub(crate) fn all(&self) -> BTreeMap<TopicId, Served> {

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use kalda_net::task::spawn_local;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -38,8 +39,8 @@ impl LocalServer {
         let (handle, shard) = Shard::new();
         let (sender, outcome) = oneshot::channel();
         let ready = Box::new(move |begun| drop(sender.send(begun)));
-        tokio::task::spawn_local(run_first(Arc::clone(&broker), first, vec![handle], ready));
-        let mut shard = tokio::task::spawn_local(shard.run(Arc::clone(&broker)));
+        spawn_local(run_first(Arc::clone(&broker), first, vec![handle], ready));
+        let mut shard = spawn_local(shard.run(Arc::clone(&broker)));
         let begun = tokio::select! {
             biased;
             begun = outcome => begun,

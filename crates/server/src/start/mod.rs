@@ -26,6 +26,7 @@ use std::thread::JoinHandle;
 use kalda_coordinator::GroupShard;
 use kalda_coordinator::share::ShareStateShard;
 use kalda_net::Listener;
+use kalda_net::task::spawn_local;
 use kalda_partitions::open_files::Shares;
 use tokio::sync::mpsc;
 use tokio::task::LocalSet;
@@ -327,11 +328,11 @@ fn run_shard(broker: Arc<Broker>, shard: Shard, first: Option<(First, Vec<ShardH
     };
     LocalSet::new().block_on(&runtime, async move {
         if let Some((first, handles, ready)) = first {
-            tokio::task::spawn_local(stop::on_signal(Arc::clone(&broker)));
-            tokio::task::spawn_local(run_first(Arc::clone(&broker), first, handles, ready));
+            spawn_local(stop::on_signal(Arc::clone(&broker)));
+            spawn_local(run_first(Arc::clone(&broker), first, handles, ready));
         }
         // The runtime polls this future after every event, and a task only when it is woken.
-        if let Err(ended) = tokio::task::spawn_local(shard.run(broker)).await {
+        if let Err(ended) = spawn_local(shard.run(broker)).await {
             std::panic::resume_unwind(ended.into_panic());
         }
     });
@@ -446,8 +447,8 @@ fn spawn_essential(
     task: impl Future<Output = ()> + 'static,
 ) {
     let broker = Arc::clone(broker);
-    let running = tokio::task::spawn_local(task);
-    tokio::task::spawn_local(async move {
+    let running = spawn_local(task);
+    spawn_local(async move {
         if running.await.is_err() {
             broker.node.stop.ask(Some(format!("{name} failed; see the log lines above")));
         }

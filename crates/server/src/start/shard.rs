@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kalda_env::LogLimit;
+use kalda_net::task::spawn_local;
 use kalda_net::{Idle, Listener, Stream};
 use tokio::sync::{Notify, mpsc};
 
@@ -108,7 +109,7 @@ impl Shard {
     /// Serves its connections until the broker stops and the last responses are sent.
     pub(crate) async fn run(mut self, broker: Arc<Broker>) {
         let open = Rc::new(OpenConnections::new(Arc::clone(&self.connections)));
-        let sweep = tokio::task::spawn_local(sweep(Arc::clone(&broker), Rc::clone(&open)));
+        let sweep = spawn_local(sweep(Arc::clone(&broker), Rc::clone(&open)));
         let mut removed = broker.clients.removed_passwords.subscribe();
         let mut number = 0_u64;
         loop {
@@ -133,7 +134,7 @@ impl Shard {
                     self.spawn_inner(&broker, &open, number, connection);
                 }
                 Some(Assigned::ReplicaFetcher(fetcher)) => {
-                    tokio::task::spawn_local(fetcher.run(Arc::clone(&broker.replicas)));
+                    spawn_local(fetcher.run(Arc::clone(&broker.replicas)));
                 }
             }
         }
@@ -357,7 +358,7 @@ pub(crate) async fn accept(
             // served (KIP-612). It counts against all limits.
             tracing::debug!(%remote, delay_ms, "connection_creation_rate is reached");
             let delay = Duration::from_millis(u64::try_from(delay_ms).unwrap_or(0));
-            tokio::task::spawn_local(async move {
+            spawn_local(async move {
                 tokio::time::sleep(delay).await;
                 drop((stream, place));
             });

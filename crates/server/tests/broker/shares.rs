@@ -20,6 +20,7 @@ use kalda_protocol::messages::update_features::{FeatureUpdateKey, UpdateFeatures
 use crate::client::{Client, batch, fetch_request, only, records};
 use crate::quotas::{OF_TEST, SHORT_WINDOW, set_quota};
 use crate::rig::Rig;
+use crate::views::{EU, keyed};
 
 const GROUP: &str = "g";
 /// The type of a group in IncrementalAlterConfigs.
@@ -163,6 +164,26 @@ fn acknowledgements_survive_a_crash() {
 }
 
 /// Without another replica, a group cannot wait for a repair.
+#[test]
+fn a_group_gets_only_the_matching_records_of_a_view() {
+    let (rig, _) = start();
+    let mut client = rig.client();
+    let view = client.create("eu", -1, &EU);
+    client.produce_ok("t", 0, keyed(&["us", "eu-1", "us", "us", "eu-2", "eu-3", "us"]));
+    let mut anna = Member::join(&rig, "anna", view);
+    let request = ShareFetchRequest { share_acquire_mode: 1, ..anna.request(&[], 5_000) };
+    let response = anna.client.call(2, &request);
+    assert_eq!(words(&response), "7-7*1");
+    let sent = records(&response.responses[0].partitions[0].records);
+    assert!(sent.iter().all(|record| record.value.starts_with(b"eu")));
+    assert_eq!(anna.acknowledge(1, (7, 7, ACCEPT)), ErrorCode::None);
+    anna.epoch += 1;
+    assert_eq!(anna.fetch(&[]), "10-11*1");
+    assert_eq!(anna.acknowledge(3, (10, 10, ACCEPT)), ErrorCode::None);
+    let rig = rig.restart_killed();
+    assert_eq!(Member::join(&rig, "bert", view).fetch(&[]), "11-11*1");
+}
+
 #[test]
 fn a_group_continues_after_a_batch_with_a_damaged_header() {
     let (rig, topic_id) = start();

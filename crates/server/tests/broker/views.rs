@@ -14,10 +14,10 @@ use crate::security::{allow_on, bob, secured};
 
 const TOPIC: i8 = 2;
 const ALIAS: [(&str, &str); 1] = [("view.source", "t")];
-const EU: [(&str, &str); 2] = [("view.source", "t"), ("view.filter", "key^=eu")];
+pub(crate) const EU: [(&str, &str); 2] = [("view.source", "t"), ("view.filter", "key^=eu")];
 
 /// Each record has its key as its value.
-fn keyed(keys: &[&str]) -> Bytes {
+pub(crate) fn keyed(keys: &[&str]) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     keys.iter()
         .for_each(|key| builder.append(NOON, Some(key.as_bytes()), Some(key.as_bytes()), &[]));

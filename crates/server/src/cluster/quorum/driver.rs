@@ -12,6 +12,7 @@ use std::sync::Arc;
 use kalda_client::HostPort;
 use kalda_metadata::{Changes, MetadataLoader};
 use kalda_model::{BrokerId, LeaderEpoch, MonotonicMs, Offset};
+use kalda_net::task::spawn_local;
 use kalda_partitions::DataDirectory;
 use kalda_protocol::ErrorCode;
 use kalda_raft::quorum::{
@@ -441,7 +442,7 @@ impl QuorumLoop {
         };
         let (cluster, links) = (Arc::clone(&self.cluster), Rc::clone(&self.links));
         let is_fetch = matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_));
-        tokio::task::spawn_local(async move {
+        spawn_local(async move {
             let known = links.borrow().get(&to).cloned();
             let usable =
                 known.filter(|link| link.is_open() && link.leads_to(&address.host, address.port));

@@ -7,6 +7,7 @@ use kalda_client::HostPort;
 use kalda_controller::{BrokerSessions, Controller, Decision};
 use kalda_metadata::{BalanceNote, Image};
 use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs};
+use kalda_net::task::spawn_local;
 use kalda_protocol::stored::metadata::{AbortTransactionRecord, MetadataRecord, NoOpRecord};
 use kalda_raft::decision_batches;
 use kalda_raft::quorum::Decision as QuorumDecision;
@@ -354,7 +355,7 @@ pub(super) fn probe(cluster: &Arc<Cluster>, image: &Image, id: BrokerId) {
     let address = HostPort { host: endpoint.host.clone(), port: endpoint.port };
     let (handle, epoch) = (cluster.quorum.clone(), known.epoch);
     let cluster = Arc::clone(cluster);
-    tokio::task::spawn_local(async move {
+    spawn_local(async move {
         if let Some(why) = look_until_certain(&cluster, &address).await {
             handle.broker_lost(id, epoch, why);
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use kalda_client::http;
 use kalda_net::Net;
+use kalda_net::task::spawn;
 use kalda_security::file_url;
 use kalda_security::jaas::JaasConfig;
 use kalda_security::sasl::jwt::{Bearer, InvalidToken, KeySet, Rules};
@@ -156,7 +157,7 @@ pub(crate) fn keep_fresh(cluster: &Arc<Cluster>) -> Result<Option<JoinHandle<()>
             for keys in all {
                 let first = keys.read_again(&*cluster.node.net).await;
                 let net = Arc::clone(&cluster.node.net);
-                tokio::spawn(async move { keys.keep_fresh(&*net, first).await });
+                spawn(async move { keys.keep_fresh(&*net, first).await });
             }
             drop(sender);
             cluster.node.stopping().await;

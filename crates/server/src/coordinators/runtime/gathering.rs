@@ -6,6 +6,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use kalda_model::BrokerId;
+use kalda_net::task::spawn_local;
 use kalda_protocol::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -79,9 +80,7 @@ impl<G: Gathered> Gathering<G> {
         drop(queues);
         if !is_sending {
             let coordinators = Arc::clone(coordinators);
-            tokio::task::spawn_local(async move {
-                G::gathering(&coordinators).run(&coordinators, to).await
-            });
+            spawn_local(async move { G::gathering(&coordinators).run(&coordinators, to).await });
         }
         PendingResponse(response)
     }

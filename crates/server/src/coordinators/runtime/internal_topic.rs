@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_metadata::{ResourceType, TopicImage};
+use kalda_net::task::spawn_local;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::CreateTopicsRequest;
 use kalda_protocol::messages::incremental_alter_configs::{
@@ -46,7 +47,7 @@ pub(super) fn inspect(
         "{name} was created with the settings of an ordinary topic, and would lose its records. The broker sets {text}"
     );
     let coordinators = Arc::clone(coordinators);
-    tokio::task::spawn_local(async move {
+    spawn_local(async move {
         if let Err(error) = alter(&coordinators.cluster, name, repairs).await {
             tracing::error!("the settings of {name} cannot be changed: {error}. Set {text}");
         }

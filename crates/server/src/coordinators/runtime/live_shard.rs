@@ -15,6 +15,7 @@ use kalda_coordinator::{
 };
 use kalda_env::Rng;
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset, ProducerEpoch, ProducerId, Uuid, WallMs};
+use kalda_net::task::spawn_local;
 use kalda_partitions::hosted::{
     AppendCondition, Appending, HostedPartition, MarkerToAppend, PendingProduce, ProduceWaits,
     VerificationGuard,
@@ -131,7 +132,7 @@ impl<C: Hosted> LiveShard<C> {
             let _gone = done.send(loaded);
         });
         let (loading, coordinators) = (Arc::clone(&shard), Arc::clone(coordinators));
-        tokio::task::spawn_local(async move {
+        spawn_local(async move {
             let loaded = tokio::select! {
                 biased;
                 () = loading.closed() => return,
@@ -398,9 +399,7 @@ impl<C: Hosted> LiveShard<C> {
     ) {
         if let Some(committing) = committing {
             let (shard, coordinators) = (Arc::clone(self), Arc::clone(coordinators));
-            tokio::task::spawn_local(
-                async move { shard.on_committed(&coordinators, committing).await },
-            );
+            spawn_local(async move { shard.on_committed(&coordinators, committing).await });
         }
     }
 
@@ -537,7 +536,7 @@ impl<C: Hosted> LiveShard<C> {
     fn on_other_writer(self: &Arc<Self>, coordinators: &Arc<Coordinators>) {
         let (shard, coordinators) = (Arc::clone(self), Arc::clone(coordinators));
         // In a task, because the caller holds the lock of the coordinator.
-        tokio::task::spawn_local(async move {
+        spawn_local(async move {
             let (topic, index) = (&shard.partition.topic, shard.partition.index);
             tracing::warn!(
                 "another writer appended to {topic}-{index}; its coordinator is loaded again"

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kalda_coordinator::share::partition::DeadLetters;
+use kalda_filter::{Filter, Tombstones};
 use kalda_metadata::config::broker_key;
 use kalda_metadata::{ConfigResource, Image, TopicImage};
 use kalda_model::{BrokerId, Offset};
-use kalda_partitions::hosted::HostedPartition;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
@@ -187,7 +187,7 @@ async fn batch(
     let mut batch = BatchBuilder::new(BatchOptions::default());
     for letters in letters {
         let mut originals = match rules.copies_dead_letters && refused.is_none() {
-            true => originals(replicas, partition.hosted(), letters.first, letters.last).await?,
+            true => originals(replicas, partition, letters.first, letters.last).await?,
             false => BTreeMap::new(),
         };
         // The state does not say why a record is dead.
@@ -224,17 +224,21 @@ async fn batch(
     batch.build().map_err(|error| error.to_string())
 }
 
-/// Reads records of the log.
+/// Reads the records of the log that the group may see.
 async fn originals(
     replicas: &Replicas,
-    partition: &Arc<HostedPartition>,
+    partition: &LivePartition,
     first: Offset,
     last: Offset,
 ) -> Result<BTreeMap<i64, Original>, String> {
     let mut found = BTreeMap::new();
+    // A member that leaves during a fetch from a view also releases the records that do not match.
+    let image = replicas.node.image();
+    let Some(topic) = image.topics.by_id(partition.key().topic_id) else { return Ok(found) };
+    let Ok(filter) = topic.filter().map(Filter::parse).transpose() else { return Ok(found) };
     let mut from = first;
     while from <= last {
-        let bytes = replicas.read_batch(partition, from).await;
+        let bytes = replicas.read_batch(partition.hosted(), from).await;
         let bytes = bytes.map_err(|error| error.message().to_owned())?;
         // The records may be deleted by now.
         let Some(Ok(batch)) = BatchIter::new(&bytes).next() else { break };
@@ -249,7 +253,8 @@ async fn originals(
         // Letters without a copy are better than none.
         let Some(payload) = payload else { continue };
         for record in RecordIter::new(&payload, &batch.header()).map_while(Result::ok) {
-            if !(first..=last).contains(&record.offset) {
+            let is_shown = filter.as_ref().is_none_or(|it| it.matches(&record, Tombstones::Tested));
+            if !is_shown || !(first..=last).contains(&record.offset) {
                 continue;
             }
             let copy = Bytes::copy_from_slice;

@@ -16,6 +16,7 @@ use kalda_coordinator::share::{ReadShareState, ShareKeyOf, WriteShareState};
 use kalda_metadata::Image;
 use kalda_metadata::config::ShareStart;
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset};
+use kalda_net::task::spawn_local;
 use kalda_partitions::hosted::{
     Count, FetchedRecords, HostedPartition, ParkedFetch, ReadLimits, Reading, Records, TopicRef,
     Wanted, Who,
@@ -417,7 +418,7 @@ impl LivePartition {
         &self.key
     }
 
-    pub(super) fn hosted(&self) -> &Arc<HostedPartition> {
+    pub(crate) fn hosted(&self) -> &Arc<HostedPartition> {
         &self.hosted
     }
 
@@ -436,7 +437,7 @@ impl LivePartition {
         if !state.writes_dead_letters && state.partition.has_archiving() {
             state.writes_dead_letters = true;
             let (partition, coordinators) = (Arc::clone(self), Arc::clone(coordinators));
-            tokio::task::spawn_local(async move {
+            spawn_local(async move {
                 dead_letters::write_dead_letters(&coordinators, &partition).await
             });
         }
@@ -446,9 +447,7 @@ impl LivePartition {
         if let Some(write) = state.partition.take_write() {
             state.is_writing = true;
             let (partition, coordinators) = (Arc::clone(self), Arc::clone(coordinators));
-            tokio::task::spawn_local(
-                async move { partition.write_all(&coordinators, write).await },
-            );
+            spawn_local(async move { partition.write_all(&coordinators, write).await });
         }
     }
 

@@ -28,10 +28,6 @@ impl SharePartitions {
     ) -> Result<Arc<LivePartition>, ErrorCode> {
         let image = coordinators.node.image();
         let topic = image.topics.by_id(key.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
-        // A member would get the records without the filter.
-        if topic.filter().is_some() {
-            return Err(ErrorCode::InvalidTopicException);
-        }
         let topic = image.source_of(topic);
         let hosted = coordinators.replicas.partitions.find(topic.id, key.partition);
         let hosted =

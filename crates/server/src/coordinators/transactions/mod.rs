@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use kalda_coordinator::{TransactionEnding, TransactionShard};
 use kalda_model::LeaderEpoch;
+use kalda_net::task::spawn_local;
 
 pub(crate) use markers::{Marker, MarkersToWrite, Written, write_markers};
 pub(crate) use verification::add_partitions;
@@ -52,9 +53,7 @@ impl Hosted for TransactionShard {
     ) {
         for ending in endings {
             let (coordinators, owner) = (Arc::clone(coordinators), Arc::clone(owner));
-            tokio::task::spawn_local(async move {
-                ending::deliver(&coordinators, &owner, ending).await
-            });
+            spawn_local(async move { ending::deliver(&coordinators, &owner, ending).await });
         }
     }
 }

@@ -13,13 +13,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use kalda_env::{DiskFile, OpenMode};
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset, Uuid};
+use kalda_net::task::spawn_local;
 use kalda_partitions::hosted::Records;
 use kalda_partitions::{HostedPartition, Room};
 use kalda_protocol::ErrorCode;
 use kalda_storage::AbortedTxn;
 use kalda_tier::{
     BLOCK_BYTES, Block, Cache, Cached, IndexKind, Lineage, Outline, PartitionKey, Place, Segment,
-    Urgency, aborted_entries,
+    Urgency, Weight, aborted_entries,
 };
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -37,6 +38,9 @@ const CACHE_BYTES: u64 = 1 << 30;
 const CACHE_PART: u64 = 20;
 /// Smaller blocks stay in memory.
 const IN_MEMORY_BYTES_MAX: u64 = 256 << 10;
+/// Blocks pass through the memory only while fewer large ones are there. Responses that slow clients have
+/// not received hold their blocks, also after the cache has dropped them.
+const LARGE_IN_MEMORY_MAX: usize = 8;
 /// A byte in memory counts as this many on the disk.
 const MEMORY_WEIGHT: u64 = 32;
 /// Each block on the disk is an open file: at most this many, and this part of the process's limit.
@@ -63,6 +67,8 @@ pub(super) struct Loads {
     ended: Watched<()>,
     pub(super) reads: Semaphore,
     weight_min: u64,
+    /// Each [`Large`] block has a clone.
+    large_in_memory: Arc<()>,
     /// Held while a file has [`FILE_NAME`].
     naming: Mutex<()>,
 }
@@ -95,6 +101,18 @@ pub(super) struct Loaded {
     pub(super) decided: Option<Arc<Decided>>,
 }
 
+/// The bytes of a block in memory that would otherwise be in a file.
+struct Large {
+    bytes: Bytes,
+    _counted: Arc<()>,
+}
+
+impl AsRef<[u8]> for Large {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
 /// The aborted transactions with records in a block.
 #[derive(Debug)]
 pub(super) struct Decided {
@@ -109,7 +127,7 @@ pub(super) struct Decided {
 pub(super) struct Want<K, V> {
     pub(super) cache: fn(&Loads) -> &Shared<K, V>,
     pub(super) key: K,
-    pub(super) weight: u64,
+    pub(super) weight: Weight,
     pub(super) urgency: Urgency,
 }
 
@@ -127,8 +145,16 @@ impl Loads {
             ended: Watched::default(),
             reads: Semaphore::new(READS),
             weight_min: capacity / blocks as u64,
+            large_in_memory: Arc::default(),
             naming: Mutex::default(),
         }
+    }
+
+    /// Whether a block may stay in memory until it is read. Writing it to a file costs as much CPU time as
+    /// receiving it.
+    fn can_pass(&self, key: &BlockKey, now_ms: MonotonicMs) -> bool {
+        Arc::strong_count(&self.large_in_memory) <= LARGE_IN_MEMORY_MAX
+            && self.blocks.lock().can_pass(key, now_ms)
     }
 
     /// Removes what was last used before `since_ms`.
@@ -179,8 +205,8 @@ impl Reader {
             _ if !entries.admit(key, weight, urgency, now_ms) => return Ok(None),
             _ => drop(entries),
         }
-        let (this, loading) = (self.clone(), tokio::task::spawn_local(load(self.clone())));
-        tokio::task::spawn_local(async move {
+        let (this, loading) = (self.clone(), spawn_local(load(self.clone())));
+        spawn_local(async move {
             let result = loading.await.unwrap_or(Err(ErrorCode::UnknownServerError.into()));
             let result = result.map_err(|error| this.on_failed(&error));
             let now_ms = this.tier.node.clock.monotonic_ms();
@@ -221,8 +247,12 @@ impl Reader {
 
     /// The manifest and the indexes of a segment.
     pub(super) fn opened(&self, segment: &Segment) -> Result<Option<Arc<Opened>>, ErrorCode> {
-        let want =
-            Want { cache: |it| &it.outlines, key: segment.id, weight: 1, urgency: Urgency::Now };
+        let want = Want {
+            cache: |it| &it.outlines,
+            key: segment.id,
+            weight: Weight::Kept(1),
+            urgency: Urgency::Now,
+        };
         let opened = self.get(want, |_| true, |this| this.open(segment.clone()))?;
         if opened.is_some() {
             self.tier
@@ -242,8 +272,8 @@ impl Reader {
         urgency: Urgency,
     ) -> Result<Option<Arc<Loaded>>, ErrorCode> {
         let len = place.bytes.end - place.bytes.start;
-        let (directory, weight) = self.home_of(len);
         let key = BlockKey::Stored(segment.id, place.bytes.start);
+        let (directory, weight) = self.home_of(key, len);
         let offsets = segment.start..segment.end;
         self.get(
             Want { cache: |it| &it.blocks, key, weight, urgency },
@@ -260,31 +290,40 @@ impl Reader {
         (from, leader_epoch): (Offset, LeaderEpoch),
     ) -> Result<Option<Arc<Decided>>, ErrorCode> {
         let offsets = block.start().unwrap_or(from)..block.end().unwrap_or(from);
-        let want = Want { cache: |it| &it.transactions, key, weight: 1, urgency: Urgency::Now };
+        let want = Want {
+            cache: |it| &it.transactions,
+            key,
+            weight: Weight::Kept(1),
+            urgency: Urgency::Now,
+        };
         let is_current = |it: &Arc<Decided>| it.below > from && it.leader_epoch == leader_epoch;
         self.get(want, is_current, |this| this.decide(offsets))
     }
 
     /// The directory for a block, or `None` for the memory, and its weight there.
-    fn home_of(&self, len: u64) -> (Option<PathBuf>, u64) {
+    fn home_of(&self, key: BlockKey, len: u64) -> (Option<PathBuf>, Weight) {
         let (settings, own) = (&self.tier.settings.cache, self.hosted.directory());
         let directory = match &settings.directory {
             _ if settings.is_in_memory || len <= IN_MEMORY_BYTES_MAX => None,
             Some(directory) => Some(directory.clone()),
             None => (own.room() == Room::Enough).then(|| own.path().to_owned()),
         };
+        let now_ms = self.tier.node.clock.monotonic_ms();
         match directory {
-            Some(_) => (directory, len.max(self.tier.loads.weight_min)),
+            Some(_) if len <= 2 * BLOCK_BYTES && self.tier.loads.can_pass(&key, now_ms) => {
+                (None, Weight::Passing)
+            }
+            Some(_) => (directory, Weight::Kept(len.max(self.tier.loads.weight_min))),
             None => (None, self.weight_in_memory(len)),
         }
     }
 
-    pub(super) fn weight_in_memory(&self, len: u64) -> u64 {
+    pub(super) fn weight_in_memory(&self, len: u64) -> Weight {
         // The size of such a cache is that of its memory.
         let settings = &self.tier.settings.cache;
         let factor =
             if settings.is_in_memory && settings.bytes.is_some() { 1 } else { MEMORY_WEIGHT };
-        self.tier.loads.weight_min.max(len * factor)
+        Weight::Kept(self.tier.loads.weight_min.max(len * factor))
     }
 
     async fn open(self, segment: Segment) -> Result<Arc<Opened>, TierError> {
@@ -341,7 +380,11 @@ impl Reader {
             opened.outline.lock().learn(end, next);
         }
         let records = match directory {
-            None => Records::Bytes(bytes),
+            None if bytes.len() as u64 <= IN_MEMORY_BYTES_MAX => Records::Bytes(bytes),
+            None => {
+                let _counted = Arc::clone(&tier.loads.large_in_memory);
+                Records::Bytes(Bytes::from_owner(Large { bytes, _counted }))
+            }
             Some(directory) => self.keep(directory, bytes).await?,
         };
         Ok(Arc::new(Loaded { block, records, reads: AtomicU32::new(0), decided: None }))

@@ -8,7 +8,7 @@ use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::{FetchedRecords, Isolation, ReadLimits, Reading, Records, Wanted};
 use kalda_protocol::ErrorCode;
 use kalda_storage::ReadOptions;
-use kalda_tier::{Cached, Lineage, Segment, Selected, Urgency};
+use kalda_tier::{Cached, Lineage, Segment, Selected, Urgency, Weight};
 
 use super::diskless::Restored;
 use super::loads::{BlockKey, Loaded, Opened, Reader, Want};
@@ -156,7 +156,8 @@ impl Reader {
     /// Reads the newest metadata. Consumers wait for that, and get no error (KAFKA-19599).
     fn on_miss(&self, from: Offset) -> Result<(), ErrorCode> {
         let key = key_of(&self.hosted);
-        let want = Want { cache: |it| &it.misses, key, weight: 0, urgency: Urgency::Now };
+        let want =
+            Want { cache: |it| &it.misses, key, weight: Weight::Kept(0), urgency: Urgency::Now };
         let load = async move |this: Self| {
             let shelf = this.tier.current_shelf(this.tier.shelf_index(key)).await;
             // A leader that has restarted may have an old log start offset.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_model::TopicId;
+use kalda_net::task::spawn_local;
 use kalda_tier::{PartitionKey, Segment};
 use parking_lot::Mutex;
 
@@ -133,8 +134,8 @@ impl Tier {
             return;
         }
         let (tier, what) = (Arc::clone(self), what());
-        let running = tokio::task::spawn_local(work(Arc::clone(self)));
-        tokio::task::spawn_local(async move {
+        let running = spawn_local(work(Arc::clone(self)));
+        spawn_local(async move {
             match running.await {
                 Ok(Ok(()) | Err(TierError::Replica(_))) => tier.ledger.forget_error(job),
                 Ok(Err(error)) => {

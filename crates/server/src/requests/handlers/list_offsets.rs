@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_model::{LeaderEpoch, Offset};
+use kalda_net::task::spawn_local;
 use kalda_partitions::hosted::Isolation;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::list_offsets::{
@@ -120,7 +121,7 @@ impl Handle for ListOffsetsRequest {
                             let found =
                                 search.complete(Arc::clone(&cx.broker.replicas), hosted, timeout);
                             let place = (topics.len(), partitions.len());
-                            searches.push((place, visible, tokio::task::spawn_local(found)));
+                            searches.push((place, visible, spawn_local(found)));
                             Ok(Found::NOTHING)
                         }
                         Looked::Search(search, visible) => visible.result(search.local),

@@ -12,6 +12,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use kalda_http::Bound;
+use kalda_net::task::spawn_local;
 use kalda_net::{Listener, Net as _, Stream, SystemNet};
 use kalda_security::{Principal, SecurityProtocol};
 use tokio::io::AsyncWriteExt as _;
@@ -199,7 +200,7 @@ async fn accept(gate: Rc<Gate>, port: Port, mut socket: Box<dyn Listener>, conne
             gate.report(address, &format!("there are {connections_max} connections; see http.max.connections and `ulimit -n`"));
             continue;
         };
-        tokio::task::spawn_local(async move {
+        spawn_local(async move {
             serve_connection(&gate, port, stream, address).await;
             drop(place);
         });

@@ -16,6 +16,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use kalda_console::Body;
 use kalda_metrics::Format;
 use kalda_net::address_to_bind;
+use kalda_net::task::spawn_local;
 use tokio::task::LocalSet;
 
 use super::connections::{Connection, Connections};
@@ -111,7 +112,7 @@ async fn accept(pages: &Arc<Pages>, socket: tokio::net::TcpListener) {
                 // A browser on this machine may use any of its addresses.
                 let is_here = stream.local_addr().is_ok_and(|own| own.ip() == peer.ip());
                 let from = if is_here { Ipv6Addr::LOCALHOST.into() } else { peer.ip() };
-                tokio::task::spawn_local(async move {
+                spawn_local(async move {
                     tokio::select! {
                         () = serve_connection(&pages, stream, from, &connections, &connection) => {}
                         () = connection.ended() => {}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_model::{Offset, Uuid};
+use kalda_net::task::spawn_local;
 use kalda_registry::{Error, Registry, Update};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -101,7 +102,7 @@ pub(super) async fn current(broker: &Arc<Broker>) -> Result<Snapshot, Error> {
 pub(super) async fn update(broker: &Arc<Broker>) -> Result<Snapshot, Error> {
     let (called_at, own) = (Instant::now(), Arc::clone(broker));
     // A task goes on when its request ends, so that impatient clients cannot prevent a long load.
-    let task = tokio::task::spawn_local(async move {
+    let task = spawn_local(async move {
         let mut last = own.registry.copy.last.lock().await;
         match &*last {
             Some((begun_at, result)) if *begun_at > called_at => result.clone(),

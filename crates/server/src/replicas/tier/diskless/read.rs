@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use kalda_env::DiskFile;
+use kalda_net::task::spawn_local;
 use kalda_partitions::Room;
 use kalda_partitions::hosted::Records;
 use kalda_protocol::ErrorCode;
@@ -153,7 +154,7 @@ impl Reader {
             if !self.tier.diskless.pieces.lock().admit(&piece, now_ms) {
                 break;
             }
-            tokio::task::spawn_local(self.clone().load(piece));
+            spawn_local(self.clone().load(piece));
         }
     }
 

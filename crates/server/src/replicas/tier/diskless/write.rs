@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kalda_model::MonotonicMs;
+use kalda_net::task::spawn_local;
 use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::{AppendRefused, Appending, Deferred, Gathered, VerificationGuard};
 use kalda_protocol::ErrorCode;
@@ -181,7 +182,7 @@ fn take_off(tier: &Arc<Tier>) -> Flight {
         }
     }
     let (tier, objects) = (Arc::clone(tier), contents.iter().map(|it| it.0).collect());
-    let upload = tokio::task::spawn_local(async move {
+    let upload = spawn_local(async move {
         let late = TierError::Unavailable("the object store does not respond in time".to_owned());
         tokio::time::timeout(UPLOAD_TIME_MAX, upload(&tier, contents)).await.unwrap_or(Err(late))
     });

@@ -14,6 +14,8 @@ use crate::requests::connection::{EncodedResponse, Piece};
 
 /// From this version on, messages have tagged fields and compact lengths.
 const FLEXIBLE: i16 = 12;
+/// More records than this are sent from where they are in memory.
+const COPIED_BYTES_MAX: usize = 64 << 10;
 /// From this version on, topics have ids instead of names.
 const TOPIC_IDS: i16 = 13;
 /// The tag of a partition's `diverging_epoch`.
@@ -123,7 +125,11 @@ impl Writer {
             self.out.put_i32(i32::try_from(len).unwrap_or(i32::MAX));
         }
         match fetched.records.records() {
-            Records::Bytes(bytes) => self.out.put_slice(bytes),
+            Records::Bytes(bytes) if bytes.len() <= COPIED_BYTES_MAX => self.out.put_slice(bytes),
+            Records::Bytes(bytes) => {
+                let head = self.out.split().freeze();
+                self.pieces.extend([Piece::Bytes(head), Piece::Bytes(bytes.clone())]);
+            }
             Records::File { file, position, len } => {
                 let head = self.out.split().freeze();
                 self.pieces.extend([Piece::Bytes(head), Piece::file(file, *position, *len)]);

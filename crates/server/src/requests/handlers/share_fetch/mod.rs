@@ -4,14 +4,16 @@
 //! The request waits for records unless it has acknowledgements, to which it responds at once.
 
 mod encode;
+mod view;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use kalda_coordinator::share::partition::{Acquisition, Member, Wanted};
-use kalda_metadata::Image;
+use kalda_metadata::{Image, TopicImage};
 use kalda_model::TopicId;
 use kalda_partitions::hosted::{FetchedRecords, ParkedFetch, Records};
 use kalda_protocol::messages::share_fetch::{
@@ -30,6 +32,7 @@ use crate::coordinators::shares::{GroupRules, serves_share_groups};
 use crate::requests::connection::EncodedResponse;
 use crate::requests::dispatch::{Refusal, RequestContext};
 use crate::requests::gate::{self, Admitted};
+use crate::requests::views::filter_of;
 
 /// `share.acquire.mode=record_limit`.
 const RECORD_LIMIT: i8 = 1;
@@ -46,8 +49,10 @@ pub(crate) async fn serve(
 ) -> Result<EncodedResponse, Refusal> {
     let request = ShareFetchRequest::decode(&mut body, cx.version)?;
     let quota = ConsumerQuota::of(&cx, false);
-    let responding = gate::measured(&*cx.broker.node.clock, respond(request, &cx, &quota));
-    let (responded, thread_us) = responding.await;
+    let filter_us = Cell::new(0);
+    let responding = respond(request, &cx, &quota, &filter_us);
+    let (responded, thread_us) = gate::measured(&*cx.broker.node.clock, responding).await;
+    let thread_us = thread_us + filter_us.get();
     let (response, records) = responded.unwrap_or_else(|error| {
         let response = ShareFetchResponse {
             error_code: error.code(),
@@ -65,6 +70,7 @@ async fn respond(
     request: ShareFetchRequest,
     cx: &RequestContext,
     quota: &ConsumerQuota,
+    filter_us: &Cell<i64>,
 ) -> Result<WithRecords, ErrorCode> {
     if !serves_share_groups(&cx.broker.coordinators.node) {
         return Err(ErrorCode::UnsupportedVersion);
@@ -110,7 +116,7 @@ async fn respond(
         let max_bytes = max_bytes.min(cx.broker.clients.limits.fetch_max_bytes);
         let max_bytes = max_bytes.min(quota.bytes_max);
         let number = opened.number;
-        let fetch = Fetch { cx, member: &member, number, request: &request, max_bytes };
+        let fetch = Fetch { cx, member: &member, number, request: &request, max_bytes, filter_us };
         loop {
             let found = fetch.once(&opened.partitions, &rules, &image, deadline).await;
             let is_ready = found.has_results
@@ -130,7 +136,9 @@ async fn respond(
                 }
                 break;
             }
-            fetch.wait(&found.waits, &rules, deadline).await;
+            if !found.has_more {
+                fetch.wait(&found.waits, &rules, deadline).await;
+            }
         }
     }
     for (partition, error) in share_acknowledge::finish(begun).await {
@@ -203,6 +211,8 @@ struct Fetch<'a> {
     request: &'a ShareFetchRequest,
     /// The maximum for the response.
     max_bytes: usize,
+    /// The time that filters took on other threads, for the quota of the client.
+    filter_us: &'a Cell<i64>,
 }
 
 /// The result of a look at all partitions.
@@ -210,6 +220,8 @@ struct Fetch<'a> {
 struct Found {
     results: Vec<(Partition, Result<Fetched, ErrorCode>)>,
     has_results: bool,
+    /// Whether a filter has passed none of the records that were read. The next ones may match.
+    has_more: bool,
     /// The partitions without records.
     empty: Vec<Partition>,
     /// The same partitions, with what was there to read.
@@ -239,9 +251,10 @@ impl Fetch<'_> {
                 range_len: i64::from(self.request.batch_size).max(1),
             });
             let key = sessions::key(self.member, *partition);
-            let opened = match self.check(image, partition.0) {
+            let view = self.check(image, partition.0);
+            let opened = match view {
                 // A coordinator that moves must not delay the other partitions forever.
-                Ok(()) => {
+                Ok(_) => {
                     let opening = broker
                         .coordinators
                         .share_groups
@@ -259,6 +272,14 @@ impl Fetch<'_> {
                     live.fetch(&broker.coordinators, image, rules, &mut acquisition, left_bytes)?;
                 Ok((live, fetched))
             });
+            let fetched = match (fetched, view) {
+                (Ok((live, all)), Ok(Some(view))) if !all.acquired.is_empty() => {
+                    found.has_more = true;
+                    let shown = Box::pin(self.filter(view, &live, rules, all)).await;
+                    shown.map(|shown| (live, shown))
+                }
+                (fetched, _) => fetched,
+            };
             let result = match fetched {
                 Ok((live, fetched)) if fetched.acquired.is_empty() => {
                     found.empty.push(*partition);
@@ -281,9 +302,15 @@ impl Fetch<'_> {
         found
     }
 
-    fn check(&self, image: &Image, topic: TopicId) -> Result<(), ErrorCode> {
+    /// Checks that the member can read the topic. Returns it if it is a view with a filter.
+    fn check<'i>(
+        &self,
+        image: &'i Image,
+        topic: TopicId,
+    ) -> Result<Option<&'i Arc<TopicImage>>, ErrorCode> {
         let topic = image.topics.by_id(topic).ok_or(ErrorCode::UnknownTopicId)?;
-        self.cx.access().topic(Operation::Read, &topic.name)
+        self.cx.access().topic(Operation::Read, &topic.name)?;
+        topic.filter().map(|_| filter_of(topic).map(|_| topic)).transpose()
     }
 
     /// Waits for new or released records, or until a lock ends.

@@ -1,0 +1,84 @@
+//! Share fetches from views with a filter. The member has locked all records of the source. The broker
+//! acknowledges those that do not match in its name, as gaps, and sends the others.
+
+use std::sync::Arc;
+
+use kalda_coordinator::share::partition::{Acknowledgement, Acquired};
+use kalda_metadata::TopicImage;
+use kalda_model::Offset;
+use kalda_partitions::hosted::Records;
+use kalda_protocol::ErrorCode;
+
+use super::Fetch;
+use crate::coordinators::shares::GroupRules;
+use crate::coordinators::shares::partition::{Fetched, LivePartition};
+use crate::requests::views::{Job, Reader};
+
+/// The type of acknowledgement for offsets without a record.
+const GAP: [i8; 1] = [0];
+
+impl Fetch<'_> {
+    /// Returns what the member gets of `fetched`, which may be nothing.
+    pub(super) async fn filter(
+        &self,
+        view: &Arc<TopicImage>,
+        live: &Arc<LivePartition>,
+        rules: &GroupRules,
+        fetched: Fetched,
+    ) -> Result<Fetched, ErrorCode> {
+        let broker = &self.cx.broker;
+        let (view, source) = (Arc::clone(view), live.hosted().log_config());
+        let job = Job { view, source, records: fetched.records, reader: Reader::ShareGroup };
+        let (mut results, thread_us) = broker.clients.views.filter(&broker.node, vec![job]).await;
+        self.filter_us.set(self.filter_us.get() + thread_us);
+        let shown = results.pop().unwrap_or(Err(ErrorCode::UnknownServerError))?;
+        let (acquired, gaps) = split(&fetched.acquired, &shown.offsets);
+        // If the gaps are not stored, the next leader filters their records again.
+        let _stored = live.acknowledge(&broker.coordinators, rules, self.number, &gaps)?;
+        Ok(Fetched { records: vec![Records::Bytes(shown.batches.into())], acquired, seen: None })
+    }
+}
+
+/// Divides ranges into those of the offsets in `shown`, which ascend, and the gaps between them.
+fn split(ranges: &[Acquired], shown: &[Offset]) -> (Vec<Acquired>, Vec<Acknowledgement<'static>>) {
+    let (mut kept, mut gaps) = (Vec::new(), Vec::new());
+    let mut add_gap = |first: Offset, end: Offset| {
+        gaps.extend((first < end).then(|| Acknowledgement {
+            first,
+            last: end.plus(-1),
+            types: &GAP,
+        }));
+    };
+    for range in ranges {
+        let start = shown.partition_point(|offset| *offset < range.first);
+        let end = shown.partition_point(|offset| *offset <= range.last);
+        let mut next = range.first;
+        for run in shown[start..end].chunk_by(|one, other| one.plus(1) == *other) {
+            let (first, last) = (run[0], run[run.len() - 1]);
+            add_gap(next, first);
+            kept.push(Acquired { first, last, ..*range });
+            next = last.plus(1);
+        }
+        add_gap(next, range.last.plus(1));
+    }
+    (kept, gaps)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_locked_offset_is_either_sent_or_a_gap() {
+        let range = |first, last, deliveries| Acquired {
+            first: Offset(first),
+            last: Offset(last),
+            deliveries,
+        };
+        let shown = [0, 2, 3, 5, 6, 8].map(Offset);
+        let (kept, gaps) = split(&[range(1, 5, 2), range(6, 7, 1), range(9, 10, 1)], &shown);
+        assert_eq!(kept, [range(2, 3, 2), range(5, 5, 2), range(6, 6, 1)]);
+        let gaps: Vec<_> = gaps.iter().map(|gap| (gap.first.0, gap.last.0)).collect();
+        assert_eq!(gaps, [(1, 1), (4, 4), (7, 7), (9, 10)]);
+    }
+}
