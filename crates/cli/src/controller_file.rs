@@ -2,14 +2,12 @@
 
 use std::path::Path;
 
-use kalda_client::admin::VoterEndpoint;
 use kalda_model::Uuid;
-use kalda_server::{AdvertisedHost, BrokerConfig};
 use kalda_storage::MetaProperties;
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::metadata_quorum::Controller;
 
-use crate::node_file;
+use crate::node_file::{self, controller_endpoints};
 
 /// Reads the configuration file and `meta.properties` in its metadata directory. The controller
 /// is running and has locked the directory, so this only reads.
@@ -45,24 +43,6 @@ fn directory_id(dir: &Path) -> Outcome<Uuid> {
     let meta = MetaProperties::parse(&text).map_err(|error| failed(error.to_string()))?;
     meta.directory_id
         .ok_or_else(|| Failure::Message(format!("No directory id found in {}", dir.display())))
-}
-
-/// The advertised endpoints of a controller, in the order of `controller.listener.names`.
-pub(crate) fn controller_endpoints(config: &BrokerConfig) -> Vec<VoterEndpoint> {
-    let names = config.quorum.listener_names.iter();
-    let found = names.filter_map(|name| {
-        let listener = config.listeners.iter().find(|listener| listener.name == *name)?;
-        let (host, port) = match &listener.advertised {
-            AdvertisedHost::Fixed { host, port: 0 } => (host.clone(), listener.port),
-            AdvertisedHost::Fixed { host, port } => (host.clone(), *port),
-            AdvertisedHost::AsDialled { port: 0 } => (listener.host.clone(), listener.port),
-            AdvertisedHost::AsDialled { port } => (listener.host.clone(), *port),
-        };
-        let is_any = host.is_empty() || host == "0.0.0.0" || host == "::";
-        let host = if is_any { "localhost".to_owned() } else { host };
-        Some(VoterEndpoint { listener: name.clone(), host, port })
-    });
-    found.collect()
 }
 
 #[cfg(test)]

@@ -1,10 +1,9 @@
 //! Reads the `server.properties` of a node, for tools. Tools take no settings from the environment, but
 //! `${env:…}` in the file refers to it.
 
-use std::path::PathBuf;
-
 use kalda_client::Properties;
-use kalda_server::BrokerConfig;
+use kalda_client::admin::VoterEndpoint;
+use kalda_server::{AdvertisedHost, BrokerConfig};
 
 /// The settings in a file.
 pub(crate) fn read(file: &str) -> Result<BrokerConfig, String> {
@@ -13,7 +12,8 @@ pub(crate) fn read(file: &str) -> Result<BrokerConfig, String> {
 }
 
 /// The log directories in the text of a file.
-pub(crate) fn log_dirs(text: &[u8]) -> Result<Vec<PathBuf>, String> {
+#[cfg(feature = "tools")]
+pub(crate) fn log_dirs(text: &[u8]) -> Result<Vec<std::path::PathBuf>, String> {
     parse(text).map(|config| config.log_dirs)
 }
 
@@ -25,6 +25,24 @@ pub(crate) fn parse(text: &[u8]) -> Result<BrokerConfig, String> {
         properties.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     let loaded = BrokerConfig::load(None, [], &values);
     loaded.map(|(config, _)| config).map_err(|error| error.to_string())
+}
+
+/// The advertised endpoints of a controller, in the order of `controller.listener.names`.
+pub(crate) fn controller_endpoints(config: &BrokerConfig) -> Vec<VoterEndpoint> {
+    let names = config.quorum.listener_names.iter();
+    let found = names.filter_map(|name| {
+        let listener = config.listeners.iter().find(|listener| listener.name == *name)?;
+        let (host, port) = match &listener.advertised {
+            AdvertisedHost::Fixed { host, port: 0 } => (host.clone(), listener.port),
+            AdvertisedHost::Fixed { host, port } => (host.clone(), *port),
+            AdvertisedHost::AsDialled { port: 0 } => (listener.host.clone(), listener.port),
+            AdvertisedHost::AsDialled { port } => (listener.host.clone(), *port),
+        };
+        let is_any = host.is_empty() || host == "0.0.0.0" || host == "::";
+        let host = if is_any { "localhost".to_owned() } else { host };
+        Some(VoterEndpoint { listener: name.clone(), host, port })
+    });
+    found.collect()
 }
 
 #[cfg(test)]

@@ -7,8 +7,7 @@ use kalda_tools::call::Call;
 use kalda_tools::connect::block_on;
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::options::name_of;
-use kalda_tools::output::print_line;
-use kalda_tools::top::CLEAR;
+use kalda_tools::output::{CLEAR, print_line};
 
 use crate::tool::Tool;
 

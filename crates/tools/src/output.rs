@@ -2,6 +2,9 @@
 
 use std::io::{self, BufWriter, StdoutLock, Write};
 
+/// Moves the cursor to the top left corner and clears what follows.
+pub const CLEAR: &str = "\x1b[H\x1b[J";
+
 /// The size of the output buffer.
 const BUFFER_BYTES: usize = 64 * 1024;
 

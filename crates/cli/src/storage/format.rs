@@ -20,7 +20,7 @@ use kalda_tools::output::print_line;
 use kalda_tools::random_id::random_uuid;
 
 use super::voters::{parse_voters, voter};
-use crate::controller_file::controller_endpoints;
+use crate::node_file::controller_endpoints;
 
 const KRAFT_VERSION: &str = "kraft.version";
 /// The first level of `metadata.version` with SCRAM users: 3.5-IV2.

@@ -22,6 +22,7 @@ use crate::failure::{Failure, Outcome};
 use crate::options::{
     Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Encoding, Format, Grammar, Parsed, Show,
 };
+use crate::output::CLEAR;
 use crate::output::stdout;
 use sample::{GROUPS_OVER, Reader, by_group, sample, tables};
 use terminal::Keys;
@@ -63,8 +64,6 @@ const ROWS_DEFAULT: usize = 10;
 const TABLES: usize = 4;
 /// The lines around their rows: headers, blank lines, and the keys.
 const LINES_BETWEEN: usize = 2 * TABLES + 1;
-/// Moves the cursor to the top left corner and clears what follows.
-pub const CLEAR: &str = "\x1b[H\x1b[J";
 
 /// The latest tables, and how they are shown.
 struct Screen {
