@@ -173,16 +173,25 @@ def rpm(packages):
     return work
 
 
-def arm(archive):
-    """A binary for ARM, under emulation: it starts, keeps records during a restart, and runs the tools."""
+def emulator(cache):
+    cache.program("aarch64-linux-gnu-gcc", "gcc-aarch64-linux-gnu")
+    return f"{cache.program('qemu-aarch64', 'qemu-user')} -L /usr/aarch64-linux-gnu"
+
+
+def old_loader(cache):
+    """The loader and the libraries of RHEL 8."""
+    libraries = cache.conda("sysroot_linux-64", "2.28") / "x86_64-conda-linux-gnu/sysroot/lib64"
+    return f"{libraries}/ld-linux-x86-64.so.2 --inhibit-cache --library-path {libraries}"
+
+
+def launched(archive, launcher):
+    """A binary as another system runs it: it starts, keeps records during a restart, and runs the tools."""
 
     def work(rig):
-        emulator = rig.cache.program("qemu-aarch64", "qemu-user")
-        rig.cache.program("aarch64-linux-gnu-gcc", "gcc-aarch64-linux-gnu")
         place = rig.directory / archive.name.removesuffix(".tar.gz")
         shutil.unpack_archive(archive, place)
         program = place / "kalda"
-        program.write_text(f'#!/bin/sh\nexec {emulator} -L /usr/aarch64-linux-gnu {next(place.glob("*/kalda"))} "$@"\n')
+        program.write_text(f'#!/bin/sh\nexec {launcher(rig.cache)} {next(place.glob("*/kalda"))} "$@"\n')
         program.chmod(0o755)
         records = "".join(f"{number}\n" for number in range(1000))
         for is_new in (True, False):
@@ -219,7 +228,9 @@ def checks(packages):
     yield Check("Debian", "lintian", lint(packages))
     yield Check("RPM", "install and start under systemd", rpm(packages), alone=True)
     for archive in sorted(packages.folder.glob("kalda-*-linux-aarch64*.tar.gz")):
-        yield Check("ARM", archive.name, arm(archive))
+        yield Check("ARM", archive.name, launched(archive, emulator))
+    for archive in packages.folder.glob("kalda-*-linux-x86_64.tar.gz"):
+        yield Check("glibc 2.28", archive.name, launched(archive, old_loader))
     yield Check("Helm", "values, schemas, and three clusters from the rendered manifests", chart(packages), alone=True)
 
 
