@@ -224,6 +224,24 @@ def while_killed(scene):
         expect(report["places"][0]["removed"] == 120 and not files_with(SECRET, data), f"{report}")
 
 
+def diskless(scene):
+    store = scene.folder("store")
+    with scene.nodes("node", 1, [*TIER, f"rsm.config.storage.url=file://{store}"]) as nodes:
+        create(scene, nodes, "people", 1, "diskless.enable=true", "cleanup.policy=compact", "min.compaction.lag.ms=3600000")
+        write(scene, nodes, "people", people(1500, "plain"))
+        # The first search asks for an index. One of the placeholders would hide the records from the second.
+        for _ in range(2):
+            expect(len(find(scene, nodes, "people", SECRET)) == 3, "a search misses records")
+        kept = [line for line in scene.read(servers(nodes), "people") if SECRET not in line]
+        early = erase(scene, nodes, "people", "--key", SECRET, "--timeout", 2, check=False)
+        expect(early.returncode != 0, "the erasure ends while the store has the records")
+        expect_contains(early.stderr, "diskless")
+        scene.kalda("diskless", nodes, "convert", "--topic", "people")
+        erase(scene, nodes, "people", "--key", SECRET)
+        expect(scene.read(servers(nodes), "people") == kept, "other records have changed")
+        expect(not files_with(SECRET, nodes[0].directory), "a copy remains on the disk")
+
+
 def rights(scene):
     (port,) = free_ports(1)
     module = "org.apache.kafka.common.security.plain.PlainLoginModule required"
@@ -338,6 +356,7 @@ CHECKS = {
     "find: a compacted topic has the current value of a key": current_value,
     "erase: from three replicas, the tier and the backups, with a node that is down and one that is killed": everywhere,
     "erase: a node that is killed again and again serves no erased record, and loses no other": while_killed,
+    "erase: a diskless topic is searched, and erased after its conversion": diskless,
     "erase: needs an ACL of its own, and refuses bad input": rights,
     "resend: the tool and the console send copies, and a read-only console does not": send_again,
     "Apache Kafka: starts after erasures, is searched, refuses to erase, and leaves no wrong index": with_apache_kafka,
