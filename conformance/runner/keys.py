@@ -229,7 +229,7 @@ def diskless(scene):
     with scene.nodes("node", 1, [*TIER, f"rsm.config.storage.url=file://{store}"]) as nodes:
         create(scene, nodes, "people", 1, "diskless.enable=true", "cleanup.policy=compact", "min.compaction.lag.ms=3600000")
         write(scene, nodes, "people", people(1500, "plain"))
-        # The first search asks for an index. One of the placeholders would hide the records from the second.
+        # The first search requests an index. One of the placeholders would hide the records from the second.
         for _ in range(2):
             expect(len(find(scene, nodes, "people", SECRET)) == 3, "a search misses records")
         kept = [line for line in scene.read(servers(nodes), "people") if SECRET not in line]

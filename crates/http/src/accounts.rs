@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use kalda_client::{Client, ClientBuilder, Error};
 use kalda_console::schemas::Schemas;
-use kalda_net::task::spawn_local;
 use tokio::time::{Instant, sleep_until};
 
 use crate::writing::Producers;
@@ -64,7 +63,7 @@ impl Accounts {
             builder,
         });
         if all.is_empty() {
-            spawn_local(drop_idle(Rc::downgrade(&self.0)));
+            tokio::task::spawn_local(drop_idle(Rc::downgrade(&self.0)));
         } else if all.len() >= ACCOUNTS_MAX {
             let oldest = all.values().map(|account| account.used.get()).min();
             all.retain(|_, account| Some(account.used.get()) != oldest);

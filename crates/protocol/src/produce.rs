@@ -12,7 +12,7 @@ use crate::cursor::Cursor;
 use crate::messages::produce::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceRequest,
 };
-use crate::wire::{self, Field as _, Sink as _, Version, Versioned as _};
+use crate::wire::{self, Field as _, Version, Versioned as _};
 use crate::{DecodeError, EncodeError, ErrorCode, Pieces};
 
 /// The first version with record batches. Requests before it contain message sets.
@@ -265,7 +265,6 @@ impl ProduceWriter {
     ///
     /// # Errors
     /// The version does not exist, or there are too many topics.
-    #[inline(always)]
     pub fn begin(
         out: &mut BytesMut,
         version: i16,
@@ -285,20 +284,19 @@ impl ProduceWriter {
     ///
     /// # Errors
     /// The name is too long, or there are too many partitions.
-    #[inline(always)]
     pub fn topic(
         &mut self,
         out: &mut BytesMut,
         topic: &ProduceTopicView<'_>,
     ) -> Result<(), EncodeError> {
         if self.version.number >= TOPIC_IDS {
-            out.put(&topic.id.to_bytes());
+            out.extend_from_slice(&topic.id.to_bytes());
         } else if self.version.flexible {
             self.length(out, topic.name.len())?;
-            out.put(topic.name.as_bytes());
+            out.extend_from_slice(topic.name.as_bytes());
         } else {
-            out.put(&(topic.name.len() as u16).to_be_bytes());
-            out.put(topic.name.as_bytes());
+            out.extend_from_slice(&(topic.name.len() as u16).to_be_bytes());
+            out.extend_from_slice(topic.name.as_bytes());
         }
         self.length(out, topic.partition_count())
     }
@@ -307,7 +305,7 @@ impl ProduceWriter {
     #[inline(always)]
     fn length(&self, out: &mut BytesMut, length: usize) -> Result<(), EncodeError> {
         match u8::try_from(length + 1) {
-            Ok(byte @ ..0x80) if self.version.flexible => out.put(&[byte]),
+            Ok(byte @ ..0x80) if self.version.flexible => out.extend_from_slice(&[byte]),
             _ => wire::write_length(Some(length), out, self.version)?,
         }
         Ok(())
@@ -324,7 +322,7 @@ impl ProduceWriter {
     ) -> Result<PartitionPosition, EncodeError> {
         let at = PartitionPosition(out.len());
         if self.version.flexible && has_no_error(response) {
-            out.put(&without_error(response));
+            out.extend_from_slice(&without_error(response));
         } else {
             response.write(out, self.version)?;
         }
@@ -335,9 +333,15 @@ impl ProduceWriter {
     ///
     /// # Errors
     /// None at present.
-    #[inline(always)]
     pub fn end_topic(&mut self, out: &mut BytesMut) -> Result<(), EncodeError> {
-        wire::write_no_tags(out, self.version)
+        self.no_tags(out);
+        Ok(())
+    }
+
+    fn no_tags(&self, out: &mut BytesMut) {
+        if self.version.flexible {
+            out.extend_from_slice(&[0]);
+        }
     }
 
     /// Ends the response, with the endpoints of other leaders and the delay of the client.
@@ -350,9 +354,10 @@ impl ProduceWriter {
         endpoints: &Vec<NodeEndpoint>,
         throttle_time_ms: i32,
     ) -> Result<(), EncodeError> {
-        out.put(&throttle_time_ms.to_be_bytes());
+        out.extend_from_slice(&throttle_time_ms.to_be_bytes());
         if endpoints.is_empty() || self.version.number < ENDPOINTS {
-            return wire::write_no_tags(out, self.version);
+            self.no_tags(out);
+            return Ok(());
         }
         wire::write_tag_count(&[true], out);
         wire::write_tag(0, endpoints, out, self.version)

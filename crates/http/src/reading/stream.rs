@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use kalda_client::ConsumedRecord;
 use kalda_console::Body;
-use kalda_net::task::spawn_local;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -46,7 +45,7 @@ impl Stream {
             Framing::Lines => ("application/x-ndjson", "", "\n"),
             Framing::Events => ("text/event-stream", "event: failure\ndata: ", "\n\n"),
         };
-        spawn_local(async move {
+        tokio::task::spawn_local(async move {
             let mut out = Vec::new();
             tokio::select! {
                 () = parts.closed() => {}

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_client::admin::Principal;
-use kalda_net::task::spawn_local;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
@@ -43,7 +42,7 @@ impl Sessions {
         let session = Arc::new(Mutex::new(session));
         let expire =
             self.clone().expire(key.clone(), Arc::clone(&session), settings.session_idle_max);
-        all.insert(key, Entry { session, expiry: spawn_local(expire).abort_handle() });
+        all.insert(key, Entry { session, expiry: tokio::task::spawn_local(expire).abort_handle() });
         Ok(())
     }
 

@@ -8,7 +8,6 @@ use hyper::StatusCode;
 use kalda_client::Record;
 use kalda_console::Body;
 use kalda_console::schemas::{Wanted, record_name};
-use kalda_net::task::spawn_local;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -104,7 +103,7 @@ pub(crate) async fn stream(mut call: Call<'_>) -> Reply {
     let first = call.upload.piece(&mut splitter).await?.ok_or_else(json::no_body)?;
     let (writing, upload) = (Writing::open(&call).await?, call.upload);
     let (parts, body) = mpsc::channel(PARTS_MAX);
-    spawn_local(async move {
+    tokio::task::spawn_local(async move {
         let (queue, waiting) = mpsc::channel(SENT_MAX);
         tokio::join!(
             writing.send_all(first, upload, splitter, queue),

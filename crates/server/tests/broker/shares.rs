@@ -47,6 +47,15 @@ impl Member {
     }
 
     fn join_group(rig: &Rig, group: &'static str, id: &'static str, topic_id: Uuid) -> Self {
+        Self::subscribe(rig, group, id, ("t", topic_id))
+    }
+
+    fn subscribe(
+        rig: &Rig,
+        group: &'static str,
+        id: &'static str,
+        (topic, topic_id): (&str, Uuid),
+    ) -> Self {
         let mut client = rig.client();
         // The first request creates the topic with the groups.
         let keys = vec![group.to_owned()];
@@ -57,7 +66,7 @@ impl Member {
             member_id: id.to_owned(),
             member_epoch: 0,
             rack_id: None,
-            subscribed_topic_names: Some(vec!["t".to_owned()]),
+            subscribed_topic_names: Some(vec![topic.to_owned()]),
         };
         assert_eq!(client.call(1, &request).error_code, 0);
         Self { client, group, id, epoch: 0, topic_id }
@@ -170,7 +179,7 @@ fn a_group_gets_only_the_matching_records_of_a_view() {
     let mut client = rig.client();
     let view = client.create("eu", -1, &EU);
     client.produce_ok("t", 0, keyed(&["us", "eu-1", "us", "us", "eu-2", "eu-3", "us"]));
-    let mut anna = Member::join(&rig, "anna", view);
+    let mut anna = Member::subscribe(&rig, GROUP, "anna", ("eu", view));
     let request = ShareFetchRequest { share_acquire_mode: 1, ..anna.request(&[], 5_000) };
     let response = anna.client.call(2, &request);
     assert_eq!(words(&response), "7-7*1");
@@ -181,7 +190,7 @@ fn a_group_gets_only_the_matching_records_of_a_view() {
     assert_eq!(anna.fetch(&[]), "10-11*1");
     assert_eq!(anna.acknowledge(3, (10, 10, ACCEPT)), ErrorCode::None);
     let rig = rig.restart_killed();
-    assert_eq!(Member::join(&rig, "bert", view).fetch(&[]), "11-11*1");
+    assert_eq!(Member::subscribe(&rig, GROUP, "bert", ("eu", view)).fetch(&[]), "11-11*1");
 }
 
 #[test]

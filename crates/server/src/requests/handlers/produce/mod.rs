@@ -223,10 +223,13 @@ impl Producing<'_> {
         let mut leaders = Vec::new();
         let mut slot = 0;
         let mut writer = ProduceWriter::begin(out, self.admitted.version, request.topic_count())?;
-        for (topic_at, topic) in request.topics().enumerate() {
+        let mut topic_at = 0;
+        #[expect(clippy::explicit_counter_loop, reason = "a build for size would call `enumerate`")]
+        for topic in request.topics() {
             writer.topic(out, &topic)?;
-            for (partition_at, partition) in topic.partitions().enumerate() {
-                let guard = self.verified.guard(topic_at, partition_at);
+            let first_slot = slot;
+            for partition in topic.partitions() {
+                let guard = self.verified.guard(topic_at, slot - first_slot);
                 let waiting_before = waits.count();
                 let guard = may_write(&topic, &partition).and(guard);
                 let appended = match (acks, guard) {
@@ -265,6 +268,7 @@ impl Producing<'_> {
                 slot += 1;
             }
             writer.end_topic(out)?;
+            topic_at += 1;
         }
         let thread_us = self.admitted.elapsed_us();
         let usage = Usage {
