@@ -77,9 +77,14 @@ impl<'a> Fence<'a> {
         self.set(&self.value()).await
     }
 
+    /// Whether the smallest records pass until [`Fence::seal`].
+    pub(super) fn has_gap(&self) -> bool {
+        self.setting == BATCH_BYTES
+    }
+
     /// Refuses the smallest records too, once no transaction is open.
     pub(super) async fn seal(&self) -> Result<()> {
-        if self.setting == BATCH_BYTES { self.set("0").await } else { Ok(()) }
+        if self.has_gap() { self.set("0").await } else { Ok(()) }
     }
 
     /// After a switch that has failed.

@@ -19,6 +19,7 @@ mod rights;
 mod start;
 mod switch;
 mod topics;
+mod transactions;
 mod verify;
 
 use std::pin::Pin;

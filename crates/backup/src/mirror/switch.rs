@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kalda_client::admin::{AbortTransaction, ConfigResource, TopicDescription};
+use kalda_client::admin::{ConfigResource, TopicDescription};
 use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec::Latest};
 use tokio::time::{Instant, sleep};
 
@@ -18,6 +18,7 @@ use super::fence::Fence;
 use super::plan::{self, FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING, alter};
 use super::requests::{self, partitions};
 use super::topics::{self, Planner, Target};
+use super::transactions::{Transactions, open_transactions};
 use super::{Clusters, Plan, Problem, groups, status};
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::Offsets;
@@ -151,7 +152,7 @@ async fn close_checked(
         if let Some(fence) = &fence {
             fence.close().await?;
         }
-        let still = await_still(clusters, plan, options, notes).await?;
+        let still = await_still(clusters, plan, options, fence.as_ref(), notes).await?;
         if matches!(scope, Scope::Groups(_)) {
             return Ok(None);
         }
@@ -218,8 +219,10 @@ async fn await_still(
     clusters: Clusters<'_>,
     plan: &Plan,
     options: &SwitchOptions,
+    fence: Option<&Fence<'_>>,
     notes: Notes<'_>,
 ) -> Result<Still> {
+    let (mut leaky, mut transactions) = (fence.filter(|it| it.has_gap()), Transactions::default());
     let (began, mut planner) = (Instant::now(), Planner::default());
     let (mut last, mut since, mut noted) = (Still::default(), began, began);
     loop {
@@ -228,6 +231,13 @@ async fn await_still(
             Err(error) if error.is_retriable() => (Still::default(), vec![Problem::general(error)]),
             looked => looked?,
         };
+        // Records of a few bytes would keep the source from standing still.
+        if let Some(fence) = leaky.filter(|_| still.ends != last.ends && !still.ends.is_empty())
+            && transactions.are_over(clusters.target, &still.ends, options.quiet).await
+        {
+            fence.seal().await?;
+            leaky = None;
+        }
         let is_same = still == last;
         if !is_same {
             (last, since) = (still, Instant::now());
@@ -372,22 +382,6 @@ async fn final_ends(target: &Admin, topics: &[&TopicDescription]) -> Result<Offs
         }
     }
     Ok(ends)
-}
-
-async fn open_transactions(target: &Admin, partitions: &Offsets) -> Result<Vec<AbortTransaction>> {
-    let mut open = Vec::new();
-    for (partition, _) in partitions.iter().filter(|(_, end)| **end > 0) {
-        let producers = target.describe_producers(partition, None).await?.into_iter();
-        open.extend(producers.filter(|it| it.current_txn_start_offset >= 0).map(|it| {
-            AbortTransaction {
-                partition: partition.clone(),
-                producer_id: it.producer_id,
-                producer_epoch: it.producer_epoch as i16,
-                coordinator_epoch: it.coordinator_epoch.max(0),
-            }
-        }));
-    }
-    Ok(open)
 }
 
 /// Leaves no setting that Apache Kafka does not know.

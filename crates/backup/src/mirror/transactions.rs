@@ -1,0 +1,65 @@
+//! The transactions of the source, as their copies in the target show them. Kafka before 2.8 cannot
+//! describe its producers.
+
+use std::time::Duration;
+
+use kalda_client::Admin;
+use kalda_client::admin::AbortTransaction;
+use tokio::time::Instant;
+
+use crate::Result;
+use crate::leaders::Offsets;
+
+/// Watches the transactional producers of some partitions.
+#[derive(Default)]
+pub(super) struct Transactions {
+    /// The id, the epoch and the last sequence number of each, and since when they are the same.
+    seen: Option<(Vec<(i64, i32, i32)>, Instant)>,
+}
+
+impl Transactions {
+    /// Whether none has been open or has written for `quiet`. Then the source needs no room for markers.
+    pub(super) async fn are_over(
+        &mut self,
+        target: &Admin,
+        partitions: &Offsets,
+        quiet: Duration,
+    ) -> bool {
+        let mut states = Vec::new();
+        for partition in partitions.keys() {
+            let described = target.describe_producers(partition, None).await.ok();
+            let idle = described.filter(|all| all.iter().all(|it| it.current_txn_start_offset < 0));
+            let Some(producers) = idle else {
+                self.seen = None;
+                return false;
+            };
+            // Only a marker gives a producer the epoch of a coordinator.
+            let transactional = producers.iter().filter(|it| it.coordinator_epoch >= 0);
+            states.extend(
+                transactional.map(|it| (it.producer_id, it.producer_epoch, it.last_sequence)),
+            );
+        }
+        states.sort_unstable();
+        self.seen.take_if(|(seen, _)| *seen != states);
+        self.seen.get_or_insert_with(|| (states, Instant::now())).1.elapsed() >= quiet
+    }
+}
+
+pub(super) async fn open_transactions(
+    target: &Admin,
+    partitions: &Offsets,
+) -> Result<Vec<AbortTransaction>> {
+    let mut open = Vec::new();
+    for (partition, _) in partitions.iter().filter(|(_, end)| **end > 0) {
+        let producers = target.describe_producers(partition, None).await?.into_iter();
+        open.extend(producers.filter(|it| it.current_txn_start_offset >= 0).map(|it| {
+            AbortTransaction {
+                partition: partition.clone(),
+                producer_id: it.producer_id,
+                producer_epoch: it.producer_epoch as i16,
+                coordinator_epoch: it.coordinator_epoch.max(0),
+            }
+        }));
+    }
+    Ok(open)
+}
