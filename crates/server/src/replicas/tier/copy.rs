@@ -211,8 +211,11 @@ impl Transfer<'_> {
     async fn pack(&self, mut packer: Packer, position: u64) -> Result<(Packer, Bytes), TierError> {
         let SegmentCopy { file, path, size, offsets, .. } = self.local;
         let (file, path, size, end) = (Arc::clone(file), path.clone(), *size, offsets.end);
+        // glibc keeps freed memory for the thread that allocated it, and each part has another thread.
+        let len = PART_BYTES.min((size - position) as usize);
+        let mut bytes = BytesMut::with_capacity(len);
         let work = move || {
-            let mut bytes = BytesMut::zeroed(PART_BYTES.min((size - position) as usize));
+            bytes.resize(len, 0);
             let read = file.read_exact_at(&mut bytes, position);
             read.map_err(|source| StorageError::Disk { path: path.clone(), source })?;
             let packed = packer.add(bytes.freeze()).map_err(|damaged| StorageError::Records {
