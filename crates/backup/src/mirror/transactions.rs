@@ -10,11 +10,14 @@ use tokio::time::Instant;
 use crate::Result;
 use crate::leaders::Offsets;
 
+/// The id, the epoch and the last sequence number of a producer.
+type Producer = (i64, i32, i32);
+
 /// Watches the transactional producers of some partitions.
 #[derive(Default)]
 pub(super) struct Transactions {
-    /// The id, the epoch and the last sequence number of each, and since when they are the same.
-    seen: Option<(Vec<(i64, i32, i32)>, Instant)>,
+    /// The producers, and since when they are the same.
+    seen: Option<(Vec<Producer>, Instant)>,
 }
 
 impl Transactions {
