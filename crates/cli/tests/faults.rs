@@ -132,7 +132,9 @@ fn mount(options: &[&str], at: &Path) {
 fn a_full_disk_rejects_writes_until_there_is_space_and_loses_nothing_acknowledged() {
     let home = Home::new();
     let disk = SmallDisk::mount(home.path("a"), "8m");
-    let broker = home.start(&["a"]);
+    // Without a minimum of free space, so that a write fails.
+    let unguarded = [("log.dir.free.bytes.min", "0")];
+    let broker = Broker::start(&home.dirs(&["a"]), &home.path("output"), &unguarded);
     let mut client = broker.client();
     client.create("t", 2, &[("segment.bytes", "1048576")]);
     let mut acknowledged = [0_i64; 2];
@@ -175,6 +177,26 @@ fn a_full_disk_rejects_writes_until_there_is_space_and_loses_nothing_acknowledge
     check(&mut broker.client());
     assert!(broker.stop().status.success());
     assert!(check_logs(&home.path("a")) > 50);
+}
+
+/// The producer is faster than the regular looks at the free space. Two directories share the disk.
+#[test]
+#[ignore = "needs root, to mount a small disk"]
+fn a_fast_producer_leaves_the_minimum_of_free_space() {
+    let home = Home::new();
+    let _disk = SmallDisk::mount(home.path("disk"), "8m");
+    let guarded = [("log.dir.free.bytes.min", "1048576")];
+    let broker = Broker::start(&home.dirs(&["disk/a", "disk/b"]), &home.path("output"), &guarded);
+    let mut client = broker.client();
+    client.create("t", 2, &[]);
+    let errors = (0..).map(|n| client.produce("t", n % 2, batch([vec![b'x'; 100_000]])).error_code);
+    let accepted = errors.take_while(|error| *error == 0).count();
+    assert!((60..=74).contains(&accepted), "{accepted} records fill 7 MiB");
+    client.create("new", 1, &[]);
+    drop(client);
+    let ended = broker.stop();
+    assert!(ended.status.success(), "{ended:?}");
+    assert!(!ended.output.contains("No space left on device"), "{ended:?}");
 }
 
 #[test]

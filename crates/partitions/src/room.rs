@@ -28,6 +28,17 @@ impl Room {
             _ => Self::Short,
         }
     }
+
+    /// How many bytes can be written before the room shrinks. `None` if only a failed write can shrink it,
+    /// or nothing.
+    pub fn leeway(self, usable: u64, min: u64) -> Option<u64> {
+        match self {
+            _ if min == 0 => None,
+            Self::Enough => Some(usable.saturating_sub(min)),
+            Self::Short => Some(usable.saturating_sub(min / 2)),
+            Self::Full => None,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -53,5 +64,15 @@ mod tests {
         }
         assert_eq!(Enough.after(0, 0, false), Enough, "the setting is off");
         assert_eq!(Enough.after(1 << 30, 100, true), Full);
+    }
+
+    #[test]
+    fn the_room_shrinks_with_the_first_byte_beyond_its_leeway() {
+        for (room, usable) in [(Enough, 300), (Enough, 100), (Short, 99), (Short, 50)] {
+            let left = usable - room.leeway(usable, 100).unwrap();
+            assert_eq!(room.after(left, 100, false), room);
+            assert!(room.after(left - 1, 100, false) > room);
+        }
+        assert_eq!((Full.leeway(10, 100), Enough.leeway(10, 0)), (None, None));
     }
 }

@@ -8,13 +8,14 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use kalda_metadata::config::{Capacity, broker_key};
 use kalda_model::WallMs;
 use kalda_partitions::hosted::HostedPartition;
 use kalda_partitions::{DataDirectory, Room};
 use kalda_storage::reserve;
+use parking_lot::Mutex;
 
 use crate::node::Node;
 use crate::replicas::Replicas;
@@ -24,12 +25,19 @@ const TOTAL_MAX: &str = "log.retention.total.bytes";
 /// The default of [`FREE_MIN`], and the part of a small file system that replaces it.
 const FREE_DEFAULT: u64 = 64 << 20;
 const FREE_DEFAULT_PART: u64 = 20;
+/// Nobody writes this much between two regular looks. With more space, the event loops share no counter.
+const FAR_BYTES: i64 = 32 << 30;
 
 /// Whether a log directory of this broker is short of space. Read for every Produce request.
 #[derive(Debug, Default)]
 pub(crate) struct Space {
     is_any_short: AtomicBool,
     is_any_full: AtomicBool,
+    /// How many bytes of records may arrive before the next look. One number for all directories,
+    /// because several can be on one file system.
+    until_look: AtomicI64,
+    /// Held during a look, so that an older result does not replace a newer one.
+    looking: Mutex<()>,
 }
 
 impl Space {
@@ -63,21 +71,49 @@ fn online(node: &Node) -> impl Iterator<Item = &Arc<DataDirectory>> {
     node.directories.iter().filter(|directory| !directory.storage.is_offline())
 }
 
-/// Compares the free space of each directory with its minimum. The controller learns changes at once.
+/// Counts records that a leader or a follower is about to append. A fast producer would otherwise fill
+/// the disk between two regular looks.
+#[inline]
+pub(crate) fn announce(replicas: &Replicas, bytes: usize) {
+    let until_look = &replicas.space.until_look;
+    let bytes = i64::try_from(bytes).unwrap_or(FAR_BYTES);
+    if until_look.load(Ordering::Relaxed) < FAR_BYTES
+        && until_look.fetch_sub(bytes, Ordering::Relaxed) < bytes
+    {
+        look(replicas, bytes);
+    }
+}
+
+/// The regular look at the free space.
 pub(super) fn watch(replicas: &Replicas) {
+    let is_full = |directory: &&Arc<DataDirectory>| directory.last_room() == Room::Full;
+    let were_full: Vec<_> = online(&replicas.node).filter(is_full).collect();
+    look(replicas, 0);
+    // Not at the first look, or the program that fills the disk would take the reserve, too.
+    for directory in were_full.into_iter().filter(is_full) {
+        release_reserve(&replicas.node, directory);
+    }
+}
+
+/// Compares the free space of each directory with its minimum. The controller learns changes at once.
+/// `coming` bytes are announced and not yet written.
+#[cold]
+fn look(replicas: &Replicas, coming: i64) {
     let wanted = setting(&replicas.node, FREE_MIN);
-    let (mut tightest, mut has_changed) = (Room::Enough, false);
+    let _alone = replicas.space.looking.lock();
+    let (mut tightest, mut has_changed, mut leeway) = (Room::Enough, false, u64::MAX);
     for directory in online(&replicas.node) {
         let Ok(space) = directory.storage.space() else { continue };
-        let (before, now) = directory.look_at_room(space.usable, free_min(wanted, space.total));
+        let min = free_min(wanted, space.total);
+        let (before, now) = directory.look_at_room(space.usable, min);
         tightest = tightest.max(now);
         has_changed |= before != now;
+        leeway = leeway.min(now.leeway(space.usable, min).unwrap_or(u64::MAX));
         log_change(directory, space.usable, (before, now));
-        // Not at the first look, or the program that fills the disk would take the reserve, too.
-        if (before, now) == (Room::Full, Room::Full) {
-            release_reserve(&replicas.node, directory);
-        }
     }
+    // Half, because records also need indexes, and other event loops write during this look.
+    let until_look = i64::try_from(leeway / 2).unwrap_or(i64::MAX);
+    replicas.space.until_look.store(until_look - coming, Ordering::Relaxed);
     replicas.space.is_any_short.store(tightest != Room::Enough, Ordering::Relaxed);
     replicas.space.is_any_full.store(tightest == Room::Full, Ordering::Relaxed);
     if has_changed {

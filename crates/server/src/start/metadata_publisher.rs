@@ -302,12 +302,13 @@ pub(crate) fn report_directory(
     }
 }
 
-/// The directory with the fewest partitions, as in Kafka. A cordoned or full directory is used only if
-/// there is no other.
+/// The directory with the fewest partitions, as in Kafka. A directory that is cordoned or short of space
+/// is used only if there is no other.
 fn emptiest(directories: &[Arc<DataDirectory>]) -> Option<&Arc<DataDirectory>> {
     let online = directories.iter().filter(|directory| !directory.storage.is_offline());
     online.min_by_key(|directory| {
-        (directory.is_cordoned(), directory.is_full(), directory.partition_count())
+        let room = (directory.is_full(), directory.last_room());
+        (directory.is_cordoned(), room, directory.partition_count())
     })
 }
 

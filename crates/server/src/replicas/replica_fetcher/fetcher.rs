@@ -25,7 +25,7 @@ use super::session::Session;
 use super::{Key, Slot, error_of, leader_offsets};
 use crate::cluster::peer::{Link, PeerError, PeerListener};
 use crate::node::checkpoints;
-use crate::replicas::{Replicas, tier};
+use crate::replicas::{Replicas, space, tier};
 
 /// How often partitions on a full disk look for space, and for records that the leader has deleted.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
@@ -458,6 +458,7 @@ impl Fetcher {
             LeaderEpoch(data.diverging_epoch.epoch),
             Offset(data.diverging_epoch.end_offset),
         ));
+        space::announce(&self.replicas, data.records.as_deref().map_or(0, <[u8]>::len));
         let has_room = self.has_room(&partition.hosted);
         if !has_room {
             self.full.insert(key);

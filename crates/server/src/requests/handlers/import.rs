@@ -14,6 +14,7 @@ use kalda_records::ImportedBatches;
 use kalda_security::Operation;
 
 use crate::config::settings::InternalTopic;
+use crate::replicas::space;
 use crate::requests::broker::Broker;
 use crate::requests::dispatch::RequestContext;
 
@@ -113,6 +114,7 @@ fn append<S: Sender>(
         return Err(Refusal(ErrorCode::UnknownProducerId, Some(text)));
     }
     let may_wait = wanted.is_mirrored || topic.name.starts_with(STAGING_PREFIX);
+    space::announce(&broker.replicas, records.len());
     if may_wait && broker.replicas.space.refuses_producers(&hosted) {
         let text = "the disk is nearly full".to_owned();
         return Err(Refusal(ErrorCode::KafkaStorageError, Some(text)));

@@ -33,6 +33,7 @@ use kalda_security::Operation;
 use kalda_security::quota::QuotaKind;
 
 use crate::config::settings::InternalTopic;
+use crate::replicas::space;
 use crate::requests::broker::Broker;
 use crate::requests::connection::{EncodedResponse, Frame, Peer};
 use crate::requests::dispatch::{InPlace, LaterResponse, Refusal, RequestContext, Served};
@@ -315,6 +316,7 @@ impl Producing<'_> {
         if let Some(refused) = self.refusals.and_then(|all| all.get(&appending.slot)) {
             return Err(refused.clone());
         }
+        space::announce(&self.broker.replicas, partition.records.map_or(0, <[u8]>::len));
         if self.broker.replicas.space.refuses_producers(&hosted) {
             return Err(AppendRefused {
                 error: ErrorCode::KafkaStorageError,
