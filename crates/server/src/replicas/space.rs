@@ -25,7 +25,7 @@ const TOTAL_MAX: &str = "log.retention.total.bytes";
 /// The default of [`FREE_MIN`], and the part of a small file system that replaces it.
 const FREE_DEFAULT: u64 = 64 << 20;
 const FREE_DEFAULT_PART: u64 = 20;
-/// Nobody writes this much between two regular looks. With more space, the event loops share no counter.
+/// More than a broker writes between two regular looks. With more space, the event loops share no counter.
 const FAR_BYTES: i64 = 32 << 30;
 
 /// Whether a log directory of this broker is short of space. Read for every Produce request.
