@@ -71,7 +71,8 @@ fn loads(
     records: usize,
 ) -> Outcome<()> {
     let subjects: Vec<&Program> = programs.iter().collect();
-    let samples = bench.scale.rounds.run(part, &subjects, |program, round| {
+    let rounds = bench.scale.rounds.writing((records * size) as u64);
+    let samples = rounds.run(part, &subjects, |program, round| {
         let topic = format!("{}-{size}-{round}", program.name.replace([' ', '\''], ""));
         broker.create_topic(&topic, 1, Durability::PageCache)?;
         let produce = work(Role::Produce, broker, &topic, records, size);

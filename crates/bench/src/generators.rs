@@ -89,7 +89,7 @@ fn run(
     message_len: u64,
     bytes: u64,
 ) -> Outcome<()> {
-    let samples = bench.scale.rounds.run(part, subjects, |subject, round| {
+    let samples = bench.scale.rounds.writing(bytes).run(part, subjects, |subject, round| {
         let topic = format!("{}-{message_len}-{round}", generator.name());
         subject.create_topic(&topic, 1, Durability::PageCache)?;
         let messages = bytes / message_len;

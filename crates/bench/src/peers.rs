@@ -154,7 +154,7 @@ fn rounds(
     loop {
         let by_turns: Vec<&dyn Peer> = peers.iter().map(|peer| &**peer).collect();
         let mut failed = KALDA;
-        let outcome = bench.scale.rounds.run(part, &by_turns, |peer, round| {
+        let outcome = bench.scale.rounds.writing(bytes).run(part, &by_turns, |peer, round| {
             // A failed attempt may have left its stream.
             let stream = format!("stream-{}-{round}", by_turns.len());
             turn(peer, &stream, bytes).inspect_err(|_| failed = peer.name())

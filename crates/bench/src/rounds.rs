@@ -27,6 +27,11 @@ pub(crate) struct Rounds {
 }
 
 impl Rounds {
+    /// The same rounds for a load that leaves this many bytes in the page cache.
+    pub(crate) fn writing(self, bytes: u64) -> Self {
+        Self { touched_bytes: self.touched_bytes.max(bytes), ..self }
+    }
+
     /// Runs the rounds in alternating order (A B C, then C B A), so that drift affects all systems.
     /// Returns the samples of each figure for each system. Rounds with a drifting control are
     /// excluded and mentioned in a note.

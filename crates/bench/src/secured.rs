@@ -61,7 +61,8 @@ fn records(bench: &Bench, part: &mut Part, systems: &[Protected], at: &Path) -> 
          cache. Kalda's client produces and consumes them."
     ));
     let all: Vec<&Protected> = systems.iter().collect();
-    let samples = bench.scale.rounds.run(part, &all, |system, round| {
+    let rounds = bench.scale.rounds.writing(records * RECORD_LEN as u64);
+    let samples = rounds.run(part, &all, |system, round| {
         let topic = format!("encrypted-{round}");
         let broker = &system.subject.broker;
         system.subject.create_topic(&topic, 1, Durability::PageCache)?;
@@ -116,7 +117,8 @@ async fn consume(client: &Client, topic: &str, records: u64) -> Outcome<()> {
     Ok(())
 }
 
-/// Full and resumed handshakes, and logins.
+/// Full handshakes, and logins. `openssl s_time -reuse` cannot measure resumed ones: it closes the
+/// connection before the session ticket of TLS 1.3 arrives.
 fn handshakes(bench: &Bench, part: &mut Part, systems: &[Protected]) -> Outcome<()> {
     part.note(format!(
         "Handshakes use a P-256 key. A login is a new connection with SCRAM-SHA-512 and 4,096 \
@@ -125,14 +127,13 @@ fn handshakes(bench: &Bench, part: &mut Part, systems: &[Protected]) -> Outcome<
     let all: Vec<&Protected> = systems.iter().collect();
     let samples = bench.scale.rounds.run(part, &all, |system, _| {
         let broker = &system.subject.broker;
-        let new = per_cpu_second(broker, || connect(system.encrypted, "-new"))?;
-        let resumed = per_cpu_second(broker, || connect(system.encrypted, "-reuse"))?;
+        let new = per_cpu_second(broker, || connect(system.encrypted))?;
         let own = own_cpu_seconds();
         let logins = per_cpu_second(broker, || log_in(system.with_logins))?;
-        Ok(Measured { figures: vec![new, resumed, logins], control: own_cpu_seconds() - own })
+        Ok(Measured { figures: vec![new, logins], control: own_cpu_seconds() - own })
     })?;
     let subjects: Vec<&Subject> = systems.iter().map(|system| &system.subject).collect();
-    let names = ["full TLS handshakes", "resumed TLS handshakes", "SCRAM logins"];
+    let names = ["full TLS handshakes", "SCRAM logins"];
     for (figure, name) in names.into_iter().enumerate() {
         let name = format!("{name} per second of broker CPU");
         part.row(Row::rate(name, of_figure(&subjects, &samples, figure)).goal(KAFKA, 2.0));
@@ -148,9 +149,9 @@ fn per_cpu_second(broker: &Broker, operations: impl FnOnce() -> Outcome<f64>) ->
 }
 
 /// Connects again and again. Returns how often.
-fn connect(address: SocketAddr, kind: &str) -> Outcome<f64> {
+fn connect(address: SocketAddr) -> Outcome<f64> {
     let mut command = Command::new("openssl");
-    command.args(["s_time", "-connect", &address.to_string(), kind, "-time", HANDSHAKE_SECONDS]);
+    command.args(["s_time", "-connect", &address.to_string(), "-new", "-time", HANDSHAKE_SECONDS]);
     let printed = succeed(&mut command)?;
     // "1234 connections in 1.23s; 1003.25 connections/user sec, bytes read 0"
     let line = printed.lines().find(|line| line.contains(" connections in ") && line.contains(';'));

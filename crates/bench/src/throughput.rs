@@ -2,7 +2,7 @@
 
 use crate::load::{Run, large, tiny};
 use crate::report::{Part, Row};
-use crate::rounds::{Measured, Rounds, of_figure};
+use crate::rounds::{Measured, of_figure};
 use crate::subjects::{CEILING, Durability, KAFKA, Subject, System};
 use crate::{Bench, Outcome};
 
@@ -35,8 +35,7 @@ pub(crate) fn large(bench: &Bench, part: &mut Part) -> Outcome<()> {
     ));
     let subjects = start_all(bench, &[])?;
     let subjects: Vec<&Subject> = subjects.iter().collect();
-    let rounds = Rounds { touched_bytes: bytes, ..bench.scale.rounds };
-    let samples = rounds.run(part, &subjects, |subject, round| {
+    let samples = bench.scale.rounds.writing(bytes).run(part, &subjects, |subject, round| {
         let topic = format!("large-{round}");
         subject.create_topic(&topic, 1, Durability::PageCache)?;
         let before = subject.broker.cpu_seconds()?;
