@@ -292,16 +292,16 @@ fn measured(
     let one = loads::topics_of_each(cluster, &format!("{prefix}-small"), &NODES[..1], durability)?;
     let pace_on =
         loads::topics_of_each(cluster, &format!("{prefix}-paced"), &NODES[..1], durability)?;
-    cluster.settle()?;
+    let _touched = cluster.settle()?;
     let before = cluster.cpu_seconds()?;
     let large = loads::produce(&topics, amount.bytes)?;
     let large_cpu = cluster.cpu_seconds()? - before;
-    cluster.settle()?;
+    let _touched = cluster.settle()?;
     let before = cluster.cpu_seconds()?;
     let (name, address) = &one[0];
     let small = tiny::produce(*address, std::slice::from_ref(name), CONNECTIONS, amount.requests)?;
     let small_cpu = cluster.cpu_seconds()? - before;
-    cluster.settle()?;
+    let _touched = cluster.settle()?;
     let paced = paced::run(pace_on[0].1, &pace_on[0].0, amount.pace)?;
     for (name, _) in topics.iter().chain(&one).chain(&pace_on) {
         delete_topic(&mut cluster.dial(NODES[0])?, name)?;

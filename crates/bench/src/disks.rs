@@ -61,7 +61,7 @@ pub(crate) fn spread(bench: &Bench, part: &mut Part) -> Outcome<()> {
         part.row(Row::rate(format!("{connections} partitions, requests/s"), of(0)));
         let one = format!("1 partition, {connections} requests in flight, requests/s");
         part.row(Row::rate(one, of(1)));
-        part.row(Row::rate(format!("{connections} partitions / 1 partition"), of(2)));
+        part.row(Row::rate(format!("{connections} partitions / 1 partition"), of(2)).at_least(0.8));
     }
     Ok(())
 }
@@ -93,7 +93,8 @@ pub(crate) fn slow(bench: &Bench, part: &mut Part) -> Outcome<()> {
             means.push(run.latencies_ms.iter().sum::<f64>() / run.latencies_ms.len() as f64);
         }
         let row = format!("{partitions} partitions, ms until the response");
-        part.row(Row::cost(row, vec![(KALDA, means)]));
+        let row = Row::cost(row, vec![(KALDA, means)]);
+        part.row(if partitions == 50 { row.at_most(40.0) } else { row });
     }
     broker.stop()?;
     Ok(())
@@ -103,7 +104,7 @@ pub(crate) fn slow(bench: &Bench, part: &mut Part) -> Outcome<()> {
 pub(crate) fn busy(bench: &Bench, part: &mut Part) -> Outcome<()> {
     part.note(
         "As in the part `latency`, while the load generator writes pieces of 1 MiB to other files \
-         of the same disk and syncs each.",
+         of the same disk and syncs each. A run also counts if the host took processors.",
     );
     let subjects: Vec<Subject> = idle::brokers(bench)
         .into_iter()
@@ -114,20 +115,18 @@ pub(crate) fn busy(bench: &Bench, part: &mut Part) -> Outcome<()> {
         for rate in RATES {
             let pace = paced::Pace { rate, ..bench.scale.pace };
             let samples = bench.scale.paced_rounds.run(part, &subjects, |subject, round| {
-                let (run, _) = paced::undisturbed(|attempt| {
-                    let topic = format!("busy-{durability:?}-{rate}-{round}-{attempt}");
-                    subject.create_topic(&topic, 1, durability)?;
-                    let run = beside_writer(subject, &topic, pace)?;
-                    subject.delete_topic(&topic)?;
-                    Ok(run)
-                })?;
-                let figures = [0.5, 0.99].map(|part| run.percentile_ms(part)).to_vec();
+                let topic = format!("busy-{durability:?}-{rate}-{round}");
+                subject.create_topic(&topic, 1, durability)?;
+                let (run, stolen) = paced::with_stolen(|| beside_writer(subject, &topic, pace))?;
+                subject.delete_topic(&topic)?;
+                let figures = vec![run.percentile_ms(0.5), run.percentile_ms(0.99), stolen * 100.0];
                 Ok(Measured { figures, control: 1.0 })
             })?;
             let of = |figure| of_figure(&subjects, &samples, figure);
             let case = format!("{}, {rate}/s", durability.name());
             part.row(Row::cost(format!("{case}: p50 ms"), of(0)));
             part.row(Row::cost(format!("{case}: p99 ms"), of(1)));
+            part.row(Row::cost(format!("{case}: taken by the host, %"), of(2)));
         }
     }
     Ok(())

@@ -5,7 +5,6 @@ use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Instant;
 
@@ -17,37 +16,8 @@ use crate::load::own_cpu_seconds;
 use crate::report::{Part, Row};
 use crate::{Bench, Outcome};
 
-const MIB: usize = 1 << 20;
 const CHUNK: usize = 64 << 10;
 const ROUNDS: usize = 5;
-
-/// How often memory is touched at most before a measurement.
-const TOUCHES_MAX: usize = 3;
-/// The smallest CPU time so far for a GiB of touched memory, in ms.
-static TOUCHED_MS: AtomicU64 = AtomicU64::new(u64::MAX);
-
-/// Writes and deletes a large file. A virtual machine returns freed memory to its host, also after
-/// seconds without use, and the next use is slow. That must not affect a measurement. So this
-/// repeats it until it costs no more than usual. It also waits until the data of earlier loads is on
-/// the disk.
-pub(crate) fn touch_memory(bytes: u64) -> Outcome<()> {
-    let block = vec![0x5a; MIB];
-    rustix::fs::syncfs(tempfile::tempfile()?)?;
-    for _ in 0..TOUCHES_MAX {
-        let before = own_cpu_seconds();
-        let mut file = tempfile::tempfile()?;
-        for _ in 0..bytes >> 20 {
-            file.write_all(&block)?;
-        }
-        let gib = (bytes >> 20).max(1) as f64 / 1024.0;
-        let spent = ((own_cpu_seconds() - before) * 1e3 / gib) as u64;
-        let usual = TOUCHED_MS.fetch_min(spent, Ordering::Relaxed);
-        if spent <= usual.saturating_add(usual / 2) && usual != u64::MAX {
-            break;
-        }
-    }
-    Ok(())
-}
 
 /// Raises the limit of open files of this process and its children to the maximum.
 pub(crate) fn allow_files() -> Outcome<()> {

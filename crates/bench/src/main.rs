@@ -22,6 +22,7 @@ mod idle;
 mod latency;
 mod load;
 mod machine;
+mod memory;
 mod options;
 mod peers;
 mod placement;
@@ -154,7 +155,7 @@ fn measure(options: &options::Options) -> Outcome<()> {
         }
         println!("{title} (after {} s)", started.elapsed().as_secs());
         let mut part = Part::new(name, title);
-        machine::touch_memory(options.scale.touched_bytes)?;
+        let _touched = memory::touch(options.scale.touched_bytes)?;
         if let Err(error) = measure(&bench, &mut part) {
             println!("  FAILED: {error}");
             part.note(format!("This part failed: {error}"));

@@ -14,6 +14,15 @@ pub(crate) enum Better {
     More,
 }
 
+impl Better {
+    fn reaches(self, figure: f64, goal: f64) -> bool {
+        match self {
+            Self::Less => figure <= goal,
+            Self::More => figure >= goal,
+        }
+    }
+}
+
 /// A goal: the ratio of Kalda's figure to that of `against`, as a maximum or minimum.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Goal {
@@ -28,20 +37,14 @@ pub(crate) struct Row {
     pub(crate) better: Better,
     pub(crate) values: Vec<(&'static str, Samples)>,
     pub(crate) goals: Vec<Goal>,
-    /// An absolute maximum for Kalda's figure.
-    pub(crate) at_most: Option<f64>,
+    /// An absolute goal for Kalda's figure: the maximum of a cost, or the minimum of a rate.
+    pub(crate) bound: Option<f64>,
 }
 
 impl Row {
     /// A cost without a goal.
     pub(crate) fn cost(figure: impl Into<String>, values: Vec<(&'static str, Samples)>) -> Self {
-        Self {
-            figure: figure.into(),
-            better: Better::Less,
-            values,
-            goals: Vec::new(),
-            at_most: None,
-        }
+        Self { figure: figure.into(), better: Better::Less, values, goals: Vec::new(), bound: None }
     }
 
     /// A rate without a goal.
@@ -56,20 +59,24 @@ impl Row {
     }
 
     /// Adds an absolute maximum.
-    pub(crate) fn at_most(mut self, bound: f64) -> Self {
-        self.at_most = Some(bound);
-        self
+    pub(crate) fn at_most(self, bound: f64) -> Self {
+        Self { better: Better::Less, bound: Some(bound), ..self }
     }
 
-    /// Whether Kalda's figure is within its maximum; `None` without a maximum or a measurement.
+    /// Adds an absolute minimum.
+    pub(crate) fn at_least(self, bound: f64) -> Self {
+        Self { better: Better::More, bound: Some(bound), ..self }
+    }
+
+    /// Whether Kalda's figure is within its bound; `None` without a bound or a measurement.
     fn is_within(&self) -> Option<bool> {
         let (_, kalda) = self.values.first()?;
-        Some(kalda.median()? <= self.at_most?)
+        Some(self.better.reaches(kalda.median()?, self.bound?))
     }
 
-    /// Whether there is a goal or a maximum.
+    /// Whether there is a goal or a bound.
     fn has_goal(&self) -> bool {
-        !self.goals.is_empty() || self.at_most.is_some()
+        !self.goals.is_empty() || self.bound.is_some()
     }
 
     /// The ratio of Kalda's figure to each other system's, by round.
@@ -87,11 +94,7 @@ impl Row {
         let ratios = self.ratios();
         let reached = |goal: &Goal| {
             let (_, ratio) = ratios.iter().find(|(name, _)| *name == goal.against)?;
-            let ratio = ratio.median()?;
-            Some(match self.better {
-                Better::Less => ratio <= goal.ratio,
-                Better::More => ratio >= goal.ratio,
-            })
+            Some(self.better.reaches(ratio.median()?, goal.ratio))
         };
         self.goals.iter().map(|goal| (*goal, reached(goal))).collect()
     }
@@ -101,7 +104,8 @@ impl Row {
         let goals = self.reached().into_iter().map(|(goal, reached)| {
             format!("{sign} {} × {}: {}", shown(goal.ratio), goal.against, verdict(reached))
         });
-        let bound = self.at_most.map(|bound| format!("≤ {bound}: {}", verdict(self.is_within())));
+        let bound =
+            self.bound.map(|bound| format!("{sign} {bound}: {}", verdict(self.is_within())));
         bound.into_iter().chain(goals).collect::<Vec<_>>().join("; ")
     }
 }
@@ -238,10 +242,12 @@ mod tests {
     }
 
     #[test]
-    fn a_maximum_applies_only_to_kalda() {
+    fn a_bound_applies_only_to_kalda() {
         let values = vec![("Kalda", samples(&[1.0, 2.0, 9.0])), ("Other", samples(&[0.5]))];
         let row = Row::cost("cost", values).at_most(1.5);
         assert!(row.to_string().ends_with("goal ≤ 1.5: **missed**"));
+        assert!(row.clone().at_least(2.5).to_string().ends_with("goal ≥ 2.5: **missed**"));
+        assert!(row.clone().at_least(2.0).to_string().ends_with("goal ≥ 2: reached"));
         assert!(row.at_most(2.0).to_string().ends_with("goal ≤ 2: reached"));
     }
 }

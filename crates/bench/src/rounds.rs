@@ -3,7 +3,7 @@
 use crate::figures::Samples;
 use crate::report::Part;
 use crate::subjects::Subject;
-use crate::{Outcome, machine};
+use crate::{Outcome, memory};
 
 /// How far the generator's own cost may deviate from its median before a round counts as disturbed.
 const DRIFT_MAX: f64 = 0.15;
@@ -14,6 +14,13 @@ pub(crate) struct Measured {
     pub(crate) figures: Vec<f64>,
     /// The generator's CPU time for this work, which should be the same each time.
     pub(crate) control: f64,
+}
+
+/// The results of all systems in one round.
+struct Round {
+    measured: Vec<Measured>,
+    /// Whether every system had only [touched memory](memory).
+    is_touched: bool,
 }
 
 /// The number of rounds: some warm-up rounds, then this many undisturbed ones, or at most twice as
@@ -33,39 +40,45 @@ impl Rounds {
     }
 
     /// Runs the rounds in alternating order (A B C, then C B A), so that drift affects all systems.
-    /// Returns the samples of each figure for each system. Rounds with a drifting control are
-    /// excluded and mentioned in a note.
+    /// Returns the samples of each figure for each system. Rounds with a drifting control or with
+    /// untouched memory are excluded and mentioned in a note.
     pub(crate) fn run<S: ?Sized>(
         self,
         part: &mut Part,
         subjects: &[&S],
         mut work: impl FnMut(&S, usize) -> Outcome<Measured>,
     ) -> Outcome<Vec<Vec<Samples>>> {
-        let mut kept: Vec<Vec<Measured>> = Vec::new();
+        let mut kept: Vec<Round> = Vec::new();
         for round in 0..self.warm_up + 2 * self.counted {
             let mut found: Vec<Option<Measured>> = vec![None; subjects.len()];
+            let mut is_touched = true;
             for turn in 0..subjects.len() {
                 let at = if round % 2 == 0 { turn } else { subjects.len() - 1 - turn };
-                machine::touch_memory(self.touched_bytes)?;
+                let touched = memory::touch(self.touched_bytes)?;
                 found[at] = Some(work(subjects[at], round)?);
+                is_touched &= touched.has_lasted()?;
             }
             if round >= self.warm_up {
-                kept.push(found.into_iter().flatten().collect());
+                kept.push(Round { measured: found.into_iter().flatten().collect(), is_touched });
             }
             if kept.len() >= self.counted && undisturbed(&kept).len() >= self.counted {
                 break;
             }
         }
         let mut rounds = undisturbed(&kept);
-        if rounds.len() < kept.len() {
-            let (bad, all) = (kept.len() - rounds.len(), kept.len());
-            part.note(format!(
-                "{bad} of {all} rounds were excluded: the generator's own CPU was off its median by more than 15 %"
-            ));
+        let (all, untouched) = (kept.len(), kept.iter().filter(|round| !round.is_touched).count());
+        let drifted = all - untouched - rounds.len();
+        for (bad, reason) in [
+            (untouched, "a system got untouched memory"),
+            (drifted, "the generator's own CPU was off its median by more than 15 %"),
+        ] {
+            if bad > 0 {
+                part.note(format!("{bad} of {all} rounds were excluded: {reason}"));
+            }
         }
         if rounds.is_empty() {
             part.note("All rounds were disturbed and are shown anyway. The machine was too busy for this part.");
-            rounds = kept.iter().collect();
+            rounds = kept.iter().map(|round| &round.measured).collect();
         }
         let figures = rounds[0][0].figures.len();
         let samples = |subject: usize, figure: usize| {
@@ -77,10 +90,11 @@ impl Rounds {
     }
 }
 
-/// The rounds in which the control of every system was near its median.
-fn undisturbed(rounds: &[Vec<Measured>]) -> Vec<&Vec<Measured>> {
-    let subjects = rounds.first().map_or(0, Vec::len);
-    let control = |subject: usize| rounds.iter().map(move |round| round[subject].control);
+/// The rounds with touched memory in which the control of every system was near its median.
+fn undisturbed(rounds: &[Round]) -> Vec<&Vec<Measured>> {
+    let touched = || rounds.iter().filter(|round| round.is_touched).map(|round| &round.measured);
+    let subjects = touched().next().map_or(0, Vec::len);
+    let control = |subject: usize| touched().map(move |round| round[subject].control);
     let medians: Vec<f64> = (0..subjects)
         .filter_map(|subject| control(subject).collect::<Samples>().median())
         .collect();
@@ -90,7 +104,7 @@ fn undisturbed(rounds: &[Vec<Measured>]) -> Vec<&Vec<Measured>> {
             .zip(&medians)
             .all(|(measured, median)| (measured.control - median).abs() <= DRIFT_MAX * median)
     };
-    rounds.iter().filter(is_fair).collect()
+    touched().filter(is_fair).collect()
 }
 
 /// The samples of one figure for all systems, with their names.
@@ -110,12 +124,25 @@ pub(crate) fn of_figure(
 mod tests {
     use super::*;
 
+    fn counted(rounds: &[(f64, bool)]) -> Vec<f64> {
+        let round = |&(control, is_touched): &(f64, bool)| Round {
+            measured: vec![Measured { figures: vec![1.0], control }],
+            is_touched,
+        };
+        let rounds: Vec<Round> = rounds.iter().map(round).collect();
+        undisturbed(&rounds).iter().map(|round| round[0].control).collect()
+    }
+
     #[test]
     fn a_round_with_a_drifting_control_is_excluded() {
-        let round = |control| vec![Measured { figures: vec![1.0], control }];
-        let rounds = [round(1.0), round(1.1), round(2.0), round(0.9)];
-        let controls: Vec<f64> =
-            undisturbed(&rounds).iter().map(|round| round[0].control).collect();
-        assert_eq!(controls, [1.0, 1.1, 0.9]);
+        assert_eq!(counted(&[(1.0, true), (1.1, true), (2.0, true), (0.9, true)]), [1.0, 1.1, 0.9]);
+    }
+
+    #[test]
+    fn a_round_with_untouched_memory_is_excluded_and_does_not_move_the_median() {
+        assert_eq!(
+            counted(&[(1.0, true), (1.0, false), (2.0, false), (2.0, false), (2.0, false)]),
+            [1.0]
+        );
     }
 }

@@ -30,7 +30,7 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
             let name = format!("copied-{number}");
             topics.extend(loads::topics_of_each(&cluster, &name, &NODES[..2], Durability::Fsync)?);
         }
-        cluster.settle()?;
+        let _touched = cluster.settle()?;
         let follower = cluster.broker(NODES[2])?;
         let before = follower.cpu_ns_by_thread()?;
         let run = loads::produce(&topics, bytes)?;

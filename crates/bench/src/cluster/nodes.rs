@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use crate::broker::Broker;
 use crate::subjects::System;
 use crate::wire::Connection;
-use crate::{Bench, Outcome, apache, machine};
+use crate::{Bench, Outcome, apache, memory};
 
 /// The node ids.
 pub(super) const NODES: [i32; 3] = [1, 2, 3];
@@ -159,7 +159,7 @@ impl Cluster {
 
     /// Waits until deleted topics are gone from the disk, and syncs the page cache, so that the
     /// next load pays for neither. It also uses as much memory as a load.
-    pub(super) fn settle(&self) -> Outcome<()> {
+    pub(super) fn settle(&self) -> Outcome<memory::Touched> {
         let deadline = Instant::now() + DELETION_MAX;
         for node in &self.nodes {
             while self.is_deleting(node.id)? {
@@ -169,8 +169,7 @@ impl Cluster {
                 thread::sleep(Duration::from_millis(50));
             }
         }
-        rustix::fs::syncfs(fs::File::open(self.directory.path())?)?;
-        machine::touch_memory(self.touched_bytes)
+        memory::touch(self.touched_bytes)
     }
 
     /// Kills all nodes and keeps the directory for an investigation.

@@ -106,9 +106,7 @@ const STOLEN_MAX: f64 = 0.005;
 pub(crate) fn undisturbed(mut run: impl FnMut(usize) -> Outcome<Run>) -> Outcome<(Run, f64)> {
     let mut best: Option<(Run, f64)> = None;
     for attempt in 0..=REPEATS_MAX {
-        let before = stolen_seconds()?;
-        let found = run(attempt)?;
-        let stolen = (stolen_seconds()? - before) / found.seconds;
+        let (found, stolen) = with_stolen(|| run(attempt))?;
         if best.as_ref().is_none_or(|(_, least)| stolen < *least) {
             best = Some((found, stolen));
         }
@@ -117,6 +115,14 @@ pub(crate) fn undisturbed(mut run: impl FnMut(usize) -> Outcome<Run>) -> Outcome
         }
     }
     best.ok_or("there was no run".into())
+}
+
+/// Runs a load once. Also returns the part of its time that the host took.
+pub(crate) fn with_stolen(run: impl FnOnce() -> Outcome<Run>) -> Outcome<(Run, f64)> {
+    let before = stolen_seconds()?;
+    let found = run()?;
+    let stolen = (stolen_seconds()? - before) / found.seconds;
+    Ok((found, stolen))
 }
 
 /// Records are produced in the order in which they are due, so an offset determines the due time.
