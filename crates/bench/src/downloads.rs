@@ -68,12 +68,15 @@ pub(crate) fn succeed(command: &mut Command) -> Outcome<String> {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
     // Some programs, such as Maven, print errors to standard output.
-    let printed = [output.stdout, output.stderr].concat();
-    let printed = String::from_utf8_lossy(&printed);
-    let lines: Vec<&str> = printed.lines().filter(|line| !line.trim().is_empty()).collect();
-    let last = &lines[lines.len().saturating_sub(ERROR_LINES)..];
+    let last = [last_lines(&output.stdout), last_lines(&output.stderr)].concat();
     Err(format!("{program} ended with {}: {}", output.status, last.join(" | ")).into())
 }
 
-/// The number of output lines in the error of a failed command.
+fn last_lines(printed: &[u8]) -> Vec<String> {
+    let printed = String::from_utf8_lossy(printed);
+    let lines: Vec<&str> = printed.lines().filter(|line| !line.trim().is_empty()).collect();
+    lines[lines.len().saturating_sub(ERROR_LINES)..].iter().map(ToString::to_string).collect()
+}
+
+/// The number of lines of each output in the error of a failed command.
 const ERROR_LINES: usize = 4;

@@ -14,6 +14,7 @@ const LOOPS: usize = 16;
 const CONNECTIONS: usize = 64;
 /// Enough requests that their event loop stands out among threads with other work.
 const REQUESTS: usize = 50;
+const TURNS_MAX: usize = 10;
 /// A fair share is four connections.
 const MOST: f64 = 5.0;
 
@@ -45,17 +46,29 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
     Ok(())
 }
 
-fn count_fullest(broker: &Broker, connections: Vec<Connection>) -> Outcome<f64> {
+fn count_fullest(broker: &Broker, mut connections: Vec<Connection>) -> Outcome<f64> {
     let mut counts = std::collections::BTreeMap::<u32, usize>::new();
-    for mut connection in connections {
+    // The connections stay open, so that no event loop works on the end of another one.
+    for connection in &mut connections {
+        *counts.entry(event_loop(broker, connection)?).or_default() += 1;
+    }
+    Ok(counts.values().max().copied().unwrap_or_default() as f64)
+}
+
+/// The thread that is the busiest twice in a row. A single time, it can be one with periodic work.
+fn event_loop(broker: &Broker, connection: &mut Connection) -> Outcome<u32> {
+    let mut last = None;
+    for _ in 0..TURNS_MAX {
         let before = broker.cpu_ns_by_thread()?;
         for _ in 0..REQUESTS {
             connection.call(&ApiVersionsRequest::default(), 0)?;
         }
         let after = broker.cpu_ns_by_thread()?;
         let spent = |(thread, ns): (&u32, &u64)| (ns - before.get(thread).unwrap_or(ns), *thread);
-        let busiest = after.iter().map(spent).max().ok_or("the broker has no threads")?;
-        *counts.entry(busiest.1).or_default() += 1;
+        let (_, busiest) = after.iter().map(spent).max().ok_or("the broker has no threads")?;
+        if last.replace(busiest) == Some(busiest) {
+            return Ok(busiest);
+        }
     }
-    Ok(counts.values().max().copied().unwrap_or_default() as f64)
+    Err("no thread stands out".into())
 }

@@ -25,11 +25,13 @@ pub(crate) fn after_kill(bench: &Bench, part: &mut Part) -> Outcome<()> {
     part.note(format!(
         "{} MiB in {TOPICS} partitions, written through the page cache, then `kill -9` and a \
          start on the same directory: until it is ready, and until each partition has \
-         acknowledged a record. {} kills.",
+         acknowledged a record. {} kills. Only the first follows the load; the others find \
+         almost nothing after the recovery point.",
         bytes >> 20,
         bench.scale.kills
     ));
-    let (mut ready, mut produced) = (Vec::new(), Vec::new());
+    let kills = ["first kill", "later kills"];
+    let mut figures = kills.map(|_| (Vec::new(), Vec::new()));
     for system in idle::brokers(bench) {
         let mut subject = Subject::start(bench, system, &[])?;
         let names: Vec<String> = (0..TOPICS).map(|topic| format!("recovered-{topic}")).collect();
@@ -37,26 +39,41 @@ pub(crate) fn after_kill(bench: &Bench, part: &mut Part) -> Outcome<()> {
             subject.create_topic(name, 1, Durability::PageCache)?;
             large::produce(subject.broker.address, name, bytes / TOPICS as u64)?;
         }
-        let (mut to_ready, mut to_produced) = (Samples::default(), Samples::default());
-        for _ in 0..bench.scale.kills {
-            subject.broker.kill()?;
-            let started = Instant::now();
-            subject.respawn(bench, &[])?;
-            to_ready.push_ms(
-                subject.broker.await_ready(|_, metadata| Ok(!metadata.brokers.is_empty()))?,
-            );
-            for name in &names {
-                await_acknowledged(&subject, name)?;
-            }
-            to_produced.push_ms(started.elapsed());
+        for (count, (ready, produced)) in [1, bench.scale.kills - 1].into_iter().zip(&mut figures) {
+            let (to_ready, to_produced) = kill(bench, &mut subject, &names, count)?;
+            ready.push((system.name(), to_ready));
+            produced.push((system.name(), to_produced));
         }
         subject.stop()?;
-        ready.push((system.name(), to_ready));
-        produced.push((system.name(), to_produced));
     }
-    part.row(Row::cost("kill to ready, ms", ready));
-    part.row(Row::cost("kill to a record in every partition, ms", produced).goal(KAFKA, 0.05));
+    for (which, (ready, produced)) in kills.into_iter().zip(figures).take(bench.scale.kills) {
+        part.row(Row::cost(format!("{which}: to ready, ms"), ready));
+        let figure = format!("{which}: to a record in every partition, ms");
+        part.row(Row::cost(figure, produced).goal(KAFKA, 0.05));
+    }
     Ok(())
+}
+
+/// Kills and starts a broker several times. Returns the times until it is ready, and until each topic
+/// has acknowledged a record.
+fn kill(
+    bench: &Bench,
+    subject: &mut Subject,
+    topics: &[String],
+    count: usize,
+) -> Outcome<(Samples, Samples)> {
+    let (mut to_ready, mut to_produced) = (Samples::default(), Samples::default());
+    for _ in 0..count {
+        subject.broker.kill()?;
+        let started = Instant::now();
+        subject.respawn(bench, &[])?;
+        to_ready.push_ms(subject.await_ready()?);
+        for topic in topics {
+            await_acknowledged(subject, topic)?;
+        }
+        to_produced.push_ms(started.elapsed());
+    }
+    Ok((to_ready, to_produced))
 }
 
 /// Repeats a produce until it is acknowledged.

@@ -80,6 +80,9 @@ impl Generator for Librdkafka {
     fn produce(&self, load: &Load) -> Outcome<Finished> {
         let mut command = self.command("-P", load);
         command.args(["-s", &load.message_len.to_string(), "-a", "-1", "-X", "linger.ms=5"]);
+        // No statistics during the run. At its end, the program counts a waiting event of this kind as
+        // a message that was not delivered (`rd_kafka_outq_len`), and fails.
+        command.args(["-i", "600000"]);
         finish(&command, produced)
     }
 
