@@ -13,7 +13,7 @@ use std::process::Command;
 
 use crate::downloads::succeed;
 use crate::report::{Part, Row};
-use crate::rounds::{Measured, of_figure};
+use crate::rounds::{Measured, Rounds, of_figure};
 use crate::subjects::{Durability, Subject, System};
 use crate::{Bench, Outcome};
 
@@ -28,6 +28,8 @@ const SETTINGS: &[&str] = &["group.initial.rebalance.delay.ms=0"];
 trait Generator {
     /// Its name in the report.
     fn name(&self) -> &'static str;
+    /// The default size of its batches.
+    fn batch_bytes(&self) -> u64;
     /// The figures of [`Self::produce`], in their order.
     fn produce_rows(&self) -> Vec<Row>;
     /// The figures of [`Self::consume`], in their order.
@@ -89,7 +91,9 @@ fn run(
     message_len: u64,
     bytes: u64,
 ) -> Outcome<()> {
-    let samples = bench.scale.rounds.writing(bytes).run(part, subjects, |subject, round| {
+    let rounds =
+        Rounds { write_bytes: generator.batch_bytes(), ..bench.scale.rounds.writing(bytes) };
+    let samples = rounds.run(part, subjects, |subject, round| {
         let topic = format!("{}-{message_len}-{round}", generator.name());
         subject.create_topic(&topic, 1, Durability::PageCache)?;
         let messages = bytes / message_len;

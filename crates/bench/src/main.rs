@@ -155,7 +155,7 @@ fn measure(options: &options::Options) -> Outcome<()> {
         }
         println!("{title} (after {} s)", started.elapsed().as_secs());
         let mut part = Part::new(name, title);
-        let _touched = memory::touch(options.scale.touched_bytes)?;
+        let _touched = memory::touch(options.scale.touched_bytes, memory::WRITE_BYTES)?;
         if let Err(error) = measure(&bench, &mut part) {
             println!("  FAILED: {error}");
             part.note(format!("This part failed: {error}"));

@@ -103,7 +103,7 @@ pub(crate) struct Scale {
 }
 
 const FULL: Scale = Scale {
-    rounds: Rounds { warm_up: 2, counted: 5, touched_bytes: 256 << 20 },
+    rounds: Rounds::new(2, 5, 256 << 20),
     touched_bytes: 2 << 30,
     load_bytes: 1 << 30,
     requests: 400_000,
@@ -115,7 +115,7 @@ const FULL: Scale = Scale {
     partitions: 10_000,
     connections: 10_000,
     pace: Pace { rate: 0, time: Duration::from_secs(6), warm_up: Duration::from_secs(2) },
-    paced_rounds: Rounds { warm_up: 0, counted: 3, touched_bytes: 64 << 20 },
+    paced_rounds: Rounds::new(0, 3, 64 << 20),
     rates: &[100, 1_000, 10_000],
     recovered_bytes: 10 << 30,
     kills: 3,
@@ -139,7 +139,7 @@ const FULL: Scale = Scale {
 };
 
 const QUICK: Scale = Scale {
-    rounds: Rounds { warm_up: 1, counted: 2, touched_bytes: 64 << 20 },
+    rounds: Rounds::new(1, 2, 64 << 20),
     touched_bytes: 256 << 20,
     load_bytes: 256 << 20,
     requests: 50_000,
@@ -151,7 +151,7 @@ const QUICK: Scale = Scale {
     partitions: 1_000,
     connections: 1_000,
     pace: Pace { rate: 0, time: Duration::from_secs(2), warm_up: Duration::from_millis(500) },
-    paced_rounds: Rounds { warm_up: 0, counted: 1, touched_bytes: 64 << 20 },
+    paced_rounds: Rounds::new(0, 1, 64 << 20),
     rates: &[10_000],
     recovered_bytes: 512 << 20,
     kills: 1,

@@ -31,9 +31,16 @@ pub(crate) struct Rounds {
     pub(crate) counted: usize,
     /// The memory that is used before each measurement, about as much as its data needs.
     pub(crate) touched_bytes: u64,
+    /// How much a broker writes at a time under this load.
+    pub(crate) write_bytes: u64,
 }
 
 impl Rounds {
+    /// Rounds of a load with writes of the usual size.
+    pub(crate) const fn new(warm_up: usize, counted: usize, touched_bytes: u64) -> Self {
+        Self { warm_up, counted, touched_bytes, write_bytes: memory::WRITE_BYTES }
+    }
+
     /// The same rounds for a load that leaves this many bytes in the page cache.
     pub(crate) fn writing(self, bytes: u64) -> Self {
         Self { touched_bytes: self.touched_bytes.max(bytes), ..self }
@@ -54,7 +61,7 @@ impl Rounds {
             let mut is_touched = true;
             for turn in 0..subjects.len() {
                 let at = if round % 2 == 0 { turn } else { subjects.len() - 1 - turn };
-                let touched = memory::touch(self.touched_bytes)?;
+                let touched = memory::touch(self.touched_bytes, self.write_bytes)?;
                 found[at] = Some(work(subjects[at], round)?);
                 is_touched &= touched.has_lasted()?;
             }

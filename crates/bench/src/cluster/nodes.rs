@@ -169,7 +169,7 @@ impl Cluster {
                 thread::sleep(Duration::from_millis(50));
             }
         }
-        memory::touch(self.touched_bytes)
+        memory::touch(self.touched_bytes, memory::WRITE_BYTES)
     }
 
     /// Kills all nodes and keeps the directory for an investigation.

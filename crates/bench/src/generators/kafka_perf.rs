@@ -47,6 +47,10 @@ impl Generator for KafkaPerf {
         "kafka-perf-test"
     }
 
+    fn batch_bytes(&self) -> u64 {
+        16_384
+    }
+
     fn produce_rows(&self) -> Vec<Row> {
         vec![
             Row::rate("records/s", Vec::new()),

@@ -69,6 +69,10 @@ impl Generator for Librdkafka {
         "librdkafka"
     }
 
+    fn batch_bytes(&self) -> u64 {
+        1_000_000
+    }
+
     fn produce_rows(&self) -> Vec<Row> {
         vec![Row::rate("messages/s", Vec::new()), Row::rate("MB/s", Vec::new())]
     }
