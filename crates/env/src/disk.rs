@@ -198,10 +198,13 @@ impl Disk for FsDisk {
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
-        let mut options = OpenOptions::new();
-        options.read(true).write(mode != OpenMode::Read);
-        options.create(mode == OpenMode::Create).create_new(mode == OpenMode::CreateNew);
-        Ok(Arc::new(FsFile(options.open(path)?)))
+        let flags = match mode {
+            OpenMode::Read => OFlags::RDONLY,
+            OpenMode::ReadWrite => OFlags::RDWR,
+            OpenMode::Create => OFlags::RDWR | OFlags::CREATE,
+            OpenMode::CreateNew => OFlags::RDWR | OFlags::CREATE | OFlags::EXCL,
+        };
+        Ok(Arc::new(FsFile::new(open_quietly(path, flags)?.into())))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -268,13 +271,13 @@ impl Disk for FsDisk {
         let locked = locked_above(path).ok_or_else(|| {
             io::Error::other(format!("{} is not in a locked directory", path.display()))
         })?;
-        ended(rustix::fs::syncfs(&locked.0).map_err(io::Error::from))
+        locked.sync(|file| Ok(rustix::fs::syncfs(file)?))
     }
 
     fn can_sync_filesystem(&self, path: &Path) -> bool {
         static REPORTS: OnceLock<bool> = OnceLock::new();
         let reports = || has_syncfs_errors(&rustix::system::uname().release().to_string_lossy());
-        let kind = || Some(rustix::fs::fstatfs(&locked_above(path)?.0).ok()?.f_type as u32);
+        let kind = || Some(rustix::fs::fstatfs(&locked_above(path)?.file).ok()?.f_type as u32);
         *REPORTS.get_or_init(reports) && kind().is_some_and(|it| WITH_SAFE_SYNCFS.contains(&it))
     }
 
@@ -288,7 +291,7 @@ impl Disk for FsDisk {
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {
-                let file = Arc::new(FsFile(file));
+                let file = Arc::new(FsFile::new(file));
                 let mut locked = LOCKED.lock().unwrap_or_else(PoisonError::into_inner);
                 locked.retain(|(_, file)| file.strong_count() > 0);
                 let dir = path.parent().unwrap_or(Path::new("")).to_owned();
@@ -311,14 +314,14 @@ fn ended(synced: io::Result<()>) -> io::Result<()> {
 const LIST_BYTES: usize = 8 << 10;
 const PAGE_BYTES: usize = 4 << 10;
 
-/// Opens a path for reading. If possible, this does not change its access time, which would cause a
-/// write for each file.
+/// Opens a path. If possible, reads do not change its access time: after each append, that would change the
+/// inode again.
 fn open_quietly(path: &Path, flags: OFlags) -> io::Result<OwnedFd> {
     /// Only the owner of a file may do that.
     static IS_REFUSED: AtomicBool = AtomicBool::new(false);
     let open = |flags| {
-        let flags = flags | OFlags::RDONLY | OFlags::CLOEXEC;
-        retry_on_intr(|| rustix::fs::open(path, flags, Mode::empty()))
+        let mode = Mode::from_raw_mode(0o666);
+        retry_on_intr(|| rustix::fs::open(path, flags | OFlags::CLOEXEC, mode))
     };
     if !IS_REFUSED.load(Ordering::Relaxed) {
         match open(flags | OFlags::NOATIME) {
@@ -359,7 +362,30 @@ fn has_syncfs_errors(release: &str) -> bool {
 }
 
 #[derive(Debug)]
-struct FsFile(File);
+struct FsFile {
+    file: File,
+    /// Whether a sync has failed. Locked during a sync.
+    has_failed: Mutex<bool>,
+}
+
+impl FsFile {
+    fn new(file: File) -> Self {
+        Self { file, has_failed: Mutex::new(false) }
+    }
+
+    /// Linux reports a failed write to only one sync of a descriptor. Another thread that syncs the same one
+    /// must not get success. <https://docs.kernel.org/core-api/errseq.html>
+    fn sync(&self, sync: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
+        let mut has_failed = self.has_failed.lock().unwrap_or_else(PoisonError::into_inner);
+        if *has_failed {
+            return Err(io::Error::other("an earlier sync has failed"));
+        }
+        let synced = sync(&self.file);
+        *has_failed = synced.is_err();
+        drop(has_failed);
+        ended(synced)
+    }
+}
 
 /// The most parts in one system call. A batch has two.
 const PARTS_PER_CALL: usize = 4;
@@ -371,7 +397,7 @@ const ADVISED_LEN: usize = 128 * 1024;
 impl DiskFile for FsFile {
     fn read_at(&self, bytes: &mut [u8], position: u64) -> io::Result<usize> {
         loop {
-            match self.0.read_at(bytes, position) {
+            match self.file.read_at(bytes, position) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 other => return other,
             }
@@ -379,7 +405,7 @@ impl DiskFile for FsFile {
     }
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        self.0.write_all_at(bytes, position)
+        self.file.write_all_at(bytes, position)
     }
 
     fn write_all_parts_at(&self, parts: &[&[u8]], mut position: u64) -> io::Result<()> {
@@ -391,7 +417,7 @@ impl DiskFile for FsFile {
             let mut rest = &mut slices[..parts.len()];
             IoSlice::advance_slices(&mut rest, 0);
             while !rest.is_empty() {
-                match rustix::io::pwritev(&self.0, rest, position) {
+                match rustix::io::pwritev(&self.file, rest, position) {
                     Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                     Ok(written) => {
                         IoSlice::advance_slices(&mut rest, written);
@@ -406,21 +432,21 @@ impl DiskFile for FsFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        ended(self.0.sync_data())
+        self.sync(File::sync_data)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+        self.file.set_len(len)
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn is_cached(&self, position: u64) -> bool {
         let mut byte = [0];
         let read = rustix::io::preadv2(
-            &self.0,
+            &self.file,
             &mut [IoSliceMut::new(&mut byte)],
             position,
             ReadWriteFlags::NOWAIT,
@@ -433,7 +459,7 @@ impl DiskFile for FsFile {
         let end = position + len;
         for start in (position..end).step_by(ADVISED_LEN) {
             let len = NonZeroU64::new((end - start).min(ADVISED_LEN as u64));
-            fadvise(&self.0, start, len, Advice::WillNeed)?;
+            fadvise(&self.file, start, len, Advice::WillNeed)?;
         }
         if len == 0 {
             return Ok(());
@@ -446,12 +472,12 @@ impl DiskFile for FsFile {
     fn forget(&self, position: u64, len: u64) {
         if let Some(len) = NonZeroU64::new(len) {
             // This is only a hint: failures do not matter.
-            let _ = fadvise(&self.0, position, Some(len), Advice::DontNeed);
+            let _ = fadvise(&self.file, position, Some(len), Advice::DontNeed);
         }
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {
-        Some(self.0.as_fd())
+        Some(self.file.as_fd())
     }
 }
 

@@ -80,16 +80,12 @@ fn each_directory_is_synced_as_its_file_system_allows() {
 fn every_locked_directory_learns_of_a_failed_write() {
     let home = tempfile::tempdir().unwrap();
     let run = |line: &str| {
-        let done = std::process::Command::new("sh")
-            .current_dir(home.path())
-            .args(["-ec", line])
-            .status();
+        let done =
+            std::process::Command::new("sh").current_dir(home.path()).args(["-ec", line]).status();
         assert!(done.unwrap().success(), "{line}");
     };
     // The file behind the disk cannot grow as large as the disk.
-    run(
-        "mkdir small disk; mount -t tmpfs -o size=12m tmpfs small; truncate -s 64m small/image",
-    );
+    run("mkdir small disk; mount -t tmpfs -o size=12m tmpfs small; truncate -s 64m small/image");
     run("mkfs.ext4 -q -F small/image; mount -o loop small/image disk; mkdir disk/a disk/b");
     let paths = ["a", "b"].map(|name| home.path().join("disk").join(name));
     let locks = paths.clone().map(|path| FsDisk.lock(&path.join(".lock")).unwrap().unwrap());
@@ -105,6 +101,14 @@ fn every_locked_directory_learns_of_a_failed_write() {
     drop(locks);
     run("umount -l disk; umount -l small");
     assert_eq!(found, [true, true]);
+}
+
+#[test]
+fn no_sync_of_a_file_succeeds_after_one_has_failed() {
+    let file = FsFile::new(tempfile::tempfile().unwrap());
+    file.sync_data().unwrap();
+    file.sync(|_| Err(Errno::IO.into())).unwrap_err();
+    assert!(file.sync_data().is_err());
 }
 
 #[test]
