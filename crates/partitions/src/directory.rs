@@ -12,7 +12,7 @@ use kalda_model::{
     BrokerEpoch, CLUSTER_METADATA_TOPIC, DirectoryId, MonotonicMs, Offset, TopicPartition,
 };
 use kalda_protocol::ErrorCode;
-use kalda_storage::{Blame, Checkpoint, Flusher, LogDirectory, StorageError};
+use kalda_storage::{Blame, Checkpoint, Flusher, Journal, LogDirectory, StorageError};
 use parking_lot::Mutex;
 
 use crate::hosted::HostedPartition;
@@ -26,6 +26,8 @@ pub struct DataDirectory {
     pub id: DirectoryId,
     /// Syncs the logs in this directory.
     pub flusher: Flusher,
+    /// Makes their small appends durable together.
+    pub journal: Arc<Journal>,
     /// Locked while the offsets of the partitions are collected and written to a checkpoint.
     /// Contains the high watermarks of the last checkpoint.
     pub checkpoints: Mutex<BTreeMap<TopicPartition, Offset>>,
@@ -79,6 +81,8 @@ pub struct DirectoryParts {
     pub clock: Arc<dyn Clock>,
     /// The open and locked directory.
     pub storage: LogDirectory,
+    /// Its journal.
+    pub journal: Arc<Journal>,
     /// The id in its `meta.properties`.
     pub id: DirectoryId,
     /// The broker epoch of the previous run, if it closed the directory cleanly.
@@ -123,6 +127,7 @@ impl DataDirectory {
                 directory.fail(error);
             }
         })?;
+        flusher.start_journal(Arc::clone(&parts.journal), Arc::clone(&parts.clock))?;
         let shown_path = std::path::absolute(storage.path()).map_or_else(
             |_| storage.path().display().to_string(),
             |path| path.display().to_string(),
@@ -131,6 +136,7 @@ impl DataDirectory {
             storage,
             id: parts.id,
             flusher,
+            journal: parts.journal,
             checkpoints: Mutex::default(),
             shown_path,
             on_offline: parts.on_offline,
@@ -169,6 +175,7 @@ impl DataDirectory {
     /// All partitions in the directory are open or were quarantined.
     pub fn set_loaded(&self) {
         self.is_loaded.store(true, Ordering::Release);
+        self.journal.on_loaded();
     }
 
     /// The number of partitions of the previous run that are not open yet.
@@ -191,12 +198,14 @@ impl DataDirectory {
     }
 
     /// Marks the shutdown as clean. If this run never opened all partitions, the directory keeps
-    /// the state of the previous run.
+    /// the state of the previous run. A journal that could not be removed must be replayed, so it
+    /// prevents the mark.
     pub fn mark_clean_shutdown(&self, epoch: BrokerEpoch) -> Result<(), StorageError> {
         let epoch = match self.is_loaded.load(Ordering::Acquire) {
             true => Some(epoch),
             false => self.clean_epoch,
         };
+        let epoch = epoch.filter(|_| self.journal.is_removed());
         epoch.map_or(Ok(()), |epoch| self.storage.mark_clean_shutdown(epoch))
     }
 
@@ -230,6 +239,7 @@ impl DataDirectory {
 
     /// Looks at the free space, of which `min` bytes should be left. Returns the room before and now.
     pub fn look_at_room(&self, usable: u64, min: u64) -> (Room, Room) {
+        self.journal.on_space(usable, min);
         let mut room = self.room.lock();
         let before = *room;
         *room = before.after(usable, min, self.is_full());

@@ -35,7 +35,7 @@ use kalda_metadata::PartitionRegistration;
 use kalda_model::{BrokerId, LeaderEpoch, MonotonicMs, Offset, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_replication::{Acks, Effects, Metadata, NewRole, Partition, Refused};
-use kalda_storage::{Log, LogConfig};
+use kalda_storage::{Log, LogConfig, Route};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
 pub use append::{AppendRefused, Appending};
@@ -165,7 +165,7 @@ struct State {
     is_flushing: bool,
     /// When it began, on the monotonic clock in microseconds.
     flush_begun_us: i64,
-    /// Another flusher came in the meantime.
+    /// Another flusher came in the meantime, or more records.
     flush_again: bool,
     /// Set after the partition was deleted or its directory failed: the error for all requests.
     gone: Option<ErrorCode>,
@@ -224,6 +224,7 @@ impl HostedPartition {
             state: Mutex::new(state),
         });
         hosted.files.set_holder(&hosted.me);
+        hosted.attach(&mut hosted.state.lock().log, &hosted.directory());
         hosted.set_diskless(hosted.settings.read().is_diskless);
         hosted.on_metadata(registration, hosting.now_ms);
         hosted
@@ -356,9 +357,19 @@ impl HostedPartition {
 
     /// Puts the partition into the flusher's queue, unless it is there already.
     pub fn queue_flush(self: &Arc<Self>) {
+        self.queue_on(Route::Direct);
+    }
+
+    fn queue_on(self: &Arc<Self>, route: Route) {
         if !self.is_queued.swap(true, Ordering::AcqRel) {
-            self.directory.read().flusher.mark_dirty(Arc::clone(self) as _);
+            self.directory.read().flusher.mark(Arc::clone(self) as _, route);
         }
+    }
+
+    /// Lets the partition's log use the journal of `directory`.
+    fn attach(&self, log: &mut Log, directory: &DataDirectory) {
+        let owner = Weak::clone(&self.me);
+        log.attach(Arc::clone(&directory.journal), (self.topic_id, self.index), owner);
     }
 
     /// Performs the effects of a replication event, under the lock.

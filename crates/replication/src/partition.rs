@@ -200,6 +200,12 @@ impl Partition {
         self.advance()
     }
 
+    /// The log end offset, as the last event has reported it.
+    #[must_use]
+    pub fn log_end(&self) -> Offset {
+        self.log_end
+    }
+
     /// Whether this replica serves a client that knows the leader epoch `known`.
     ///
     /// # Errors

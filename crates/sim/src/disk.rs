@@ -33,6 +33,8 @@ pub(crate) struct Faults {
     pub(crate) is_broken: bool,
     /// The longest sync of records in milliseconds, if above the usual time.
     pub(crate) sync_ms_max: u64,
+    /// The number of writes and syncs after which the power fails. From 0 on, nothing reaches the disk.
+    pub(crate) power_for: Option<u64>,
 }
 
 /// Which contents of a disk to read.
@@ -200,6 +202,19 @@ impl MachineDisk {
         files
     }
 
+    /// The durable contents of the files in a directory for whose names `is_meant` returns true.
+    pub(crate) fn durable_files(&self, dir: &str, is_meant: impl Fn(&str) -> bool) -> Vec<Vec<u8>> {
+        let root = Arc::clone(&self.shared.root.lock());
+        let Some(Node::Dir(dir)) = find_below(root, dir.as_ref(), View::Durable) else {
+            return Vec::new();
+        };
+        let content = |(name, node): (&String, &Node)| match node {
+            Node::File(content) if is_meant(name) => Some(content.lock().durable.clone()),
+            Node::File(_) | Node::Dir(_) => None,
+        };
+        dir.0.lock().durable.iter().filter_map(content).collect()
+    }
+
     /// Flips one bit in a random file for which `is_meant` returns true. Returns a description of
     /// the place, or `None` if there is no such file.
     pub(crate) fn flip_a_bit(
@@ -340,9 +355,11 @@ impl SimDisk {
 
     fn check_write(&self) -> io::Result<()> {
         self.check()?;
-        if self.machine_disk.faults().is_broken {
+        let mut faults = self.machine_disk.shared.faults.lock();
+        if faults.is_broken || faults.power_for == Some(0) {
             return Err(io::Error::other("the disk is broken"));
         }
+        faults.power_for = faults.power_for.map(|left| left - 1);
         Ok(())
     }
 

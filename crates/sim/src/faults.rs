@@ -8,6 +8,7 @@ use turmoil::Sim;
 use crate::Options;
 use crate::chance::Chance;
 use crate::disk::Faults;
+use crate::journal::Journaled;
 use crate::machine::Machine;
 use crate::network::Cuts;
 use crate::oracle::Counts;
@@ -97,6 +98,8 @@ pub(crate) struct FaultInjector {
     /// When to start which machine again.
     starts: Vec<(u64, usize)>,
     next_ms: u64,
+    /// Until then a replaced disk catches up.
+    calm_until_ms: u64,
     /// Since when all nodes have served and all links have worked.
     healthy_since_ms: u64,
     /// When to stop all other faults in order to replace a disk. That requires a healthy cluster,
@@ -130,6 +133,7 @@ impl FaultInjector {
             held: BTreeSet::new(),
             starts: Vec::new(),
             next_ms: now_ms + 1000,
+            calm_until_ms: 0,
             healthy_since_ms: now_ms,
             flips_bits: options.flips_bits,
             flipped: None,
@@ -139,10 +143,18 @@ impl FaultInjector {
 
     /// Injects the faults that are due.
     pub(crate) fn step(&mut self, sim: &mut Sim<'_>, machines: &[Machine], now_ms: u64) {
+        for machine in machines.iter().filter(|it| it.machine_disk.faults().power_for == Some(0)) {
+            self.counts.power_cuts_in_steps += 1;
+            self.cut_power(sim, machine);
+        }
         let due: Vec<_> = self.starts.extract_if(.., |(at, _)| *at <= now_ms).collect();
         for (_, index) in due {
             if !machines[index].is_up() {
                 self.start(sim, machines, index);
+                // Sometimes the power fails again, during the replay of the journal.
+                if now_ms >= self.calm_until_ms && self.chance.percent(15) {
+                    self.cut_power_soon(&machines[index]);
+                }
             }
         }
         for (index, machine) in machines.iter().enumerate() {
@@ -173,6 +185,9 @@ impl FaultInjector {
                 self.trace.log(&format!("kill {}", machine.name));
                 self.counts.kills += 1;
                 machine.kill(sim);
+            }
+            Fault::PowerCut if machine.is_up() && self.chance.percent(50) => {
+                self.cut_power_soon(machine);
             }
             Fault::PowerCut if machine.is_up() => self.cut_power(sim, machine),
             Fault::Blackout => {
@@ -216,14 +231,15 @@ impl FaultInjector {
         self.counts.full_disks += u64::from(is_full);
         self.counts.broken_disks += u64::from(!is_full);
         self.trace.log(&format!("{}: its disk is {what}", machine.name));
-        let sync_ms_max = machine.machine_disk.faults().sync_ms_max;
-        machine.machine_disk.set_faults(Faults { is_full, is_broken: !is_full, sync_ms_max });
+        let faults = machine.machine_disk.faults();
+        machine.machine_disk.set_faults(Faults { is_full, is_broken: !is_full, ..faults });
     }
 
     /// Whether all nodes serve and all links work.
     fn is_healthy(&self, machines: &[Machine]) -> bool {
         let is_connected = self.cuts.lock().is_empty() && self.held.is_empty();
-        machines.iter().all(Machine::is_serving) && is_connected
+        let has_power = |it: &Machine| it.machine_disk.faults().power_for.is_none();
+        machines.iter().all(|it| it.is_serving() && has_power(it)) && is_connected
     }
 
     /// Replaces the disk of a machine with an empty one while the other replicas are in sync, and
@@ -239,6 +255,7 @@ impl FaultInjector {
         machine.machine_disk.wipe();
         self.cut_power(sim, machine);
         self.next_ms = now_ms + CAUGHT_UP_MS;
+        self.calm_until_ms = self.next_ms;
     }
 
     /// Ends all network and disk faults. Stopped machines are restarted later.
@@ -251,7 +268,18 @@ impl FaultInjector {
         }
     }
 
+    /// Lets the power fail between two steps of a flush, a checkpoint, a truncation or a recovery.
+    fn cut_power_soon(&self, machine: &Machine) {
+        let steps = self.chance.between(1, 150);
+        self.trace.log(&format!("{} has power for {steps} writes and syncs", machine.name));
+        let faults = machine.machine_disk.faults();
+        machine.machine_disk.set_faults(Faults { power_for: Some(steps), ..faults });
+    }
+
     fn cut_power(&mut self, sim: &mut Sim<'_>, machine: &Machine) {
+        let machine_disk = &machine.machine_disk;
+        machine_disk.set_faults(Faults { power_for: None, ..machine_disk.faults() });
+        self.counts.power_cuts_with_journal += u64::from(!Journaled::of(machine_disk).is_empty());
         self.trace.log(&format!("cut the power of {}", machine.name));
         self.counts.power_cuts += 1;
         machine.cut_power(sim, &self.chance);

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kalda_client::{ConsumedRecord, GroupConsumer};
+use kalda_model::{Offset, TopicPartition};
 use tokio::time::{sleep, timeout};
 
 use crate::chance::Chance;
@@ -114,7 +115,11 @@ impl Workload {
 
     async fn commit_group(&self, consumer: &mut GroupConsumer, assignment: &Assignment) {
         let group = consumer.group_metadata().group_id;
-        let next = assignment.next.clone();
+        let mut next = assignment.next.clone();
+        // A member that has lost a partition can get it back in the same generation, at the committed offset.
+        next.retain(|index, next| {
+            consumer.position(&TopicPartition::new(LINES.name, *index)) >= Some(Offset(*next))
+        });
         let committed = consumer.commit().await;
         let mut oracle = self.oracle.borrow_mut();
         match committed {

@@ -15,6 +15,7 @@ mod faults;
 mod group;
 mod groups;
 mod guest;
+mod journal;
 mod lines;
 mod machine;
 mod movers;

@@ -96,6 +96,7 @@ struct Shared {
     cuts: Cuts,
     store: SimStore,
     is_tiered: bool,
+    journal_bytes: u64,
     trace: Trace,
     skew_ms: Arc<AtomicI64>,
     desired: Cell<Process>,
@@ -132,6 +133,9 @@ impl Machine {
             cuts: Arc::clone(cuts),
             store: store.clone(),
             is_tiered: shape.is_tiered,
+            // The smallest journal changes its file after one or two groups, and has frequent checkpoints. It
+            // would overwrite a record before its erasure.
+            journal_bytes: if shape.erases { 4 << 20 } else { 128 << 10 },
             trace: trace.clone(),
             skew_ms: Arc::default(),
             desired: Cell::new(Process::Up),
@@ -327,6 +331,7 @@ impl Shared {
         );
         let own = [
             ("listener.name.sasl_plaintext.plain.sasl.jaas.config", users),
+            ("log.journal.bytes", self.journal_bytes.to_string()),
             ("node.id", self.place.number.to_string()),
             ("controller.quorum.voters", self.voters.clone()),
             ("allowed.locations", crate::shape::Shape::of_source().open_bootstrap()),

@@ -58,7 +58,7 @@ counts!(
     always: acknowledged, committed, aborted, read, rereads, kills, power_cuts, partitions, holds, elections,
         reassignments, assignments, members_gone, commits, copied, copies_aborted, refused;
     often: in_doubt, undecided, blackouts, terminations, one_way, slow_disks, broken_disks, full_disks,
-        empty_disks, clock_jumps, copies_in_doubt, visits;
+        empty_disks, clock_jumps, copies_in_doubt, visits, power_cuts_in_steps, power_cuts_with_journal;
     flips: flipped_bits;
 );
 

@@ -40,16 +40,21 @@ pub(crate) struct Secrets {
 /// One has.
 pub(crate) fn check_gone(erased: &[String], machines: &[Machine], store: &SimStore) {
     const MARK: &[u8] = b"<secret ";
+    const PIECE: usize = 256;
     let check = |place: &str, content: &[u8]| {
-        let marks = content.iter().enumerate().filter(|(_, byte)| **byte == MARK[0]);
-        for rest in marks.map(|(at, _)| &content[at..]).filter(|rest| rest.starts_with(MARK)) {
+        // Most of a journal is padding, which `contains` skips quickly.
+        let pieces = content.chunks(PIECE).enumerate().filter(|(_, it)| it.contains(&MARK[0]));
+        let places = pieces.flat_map(|(index, it)| index * PIECE..index * PIECE + it.len());
+        let marks = places.filter(|at| content[*at] == MARK[0]);
+        for rest in marks.map(|at| &content[at..]).filter(|rest| rest.starts_with(MARK)) {
             let found = erased.iter().find(|value| rest.starts_with(value.as_bytes()));
             assert_eq!(found, None, "{place} has an erased record");
         }
     };
     for machine in machines {
         let files = machine.machine_disk.files_below(DATA);
-        for (name, content) in files.iter().filter(|(name, _)| name.contains(SECRETS.name)) {
+        let may_have = |name: &str| name.contains(SECRETS.name) || name.contains("journal");
+        for (name, content) in files.iter().filter(|(name, _)| may_have(name)) {
             check(&format!("{name} of {}", machine.name), content);
         }
     }

@@ -36,6 +36,13 @@ struct Stored {
     is_missing: bool,
 }
 
+/// Recognises the first entries of a file: their number, and the checksum of the last one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Fingerprint {
+    pub(crate) len: u32,
+    pub(crate) crc: u32,
+}
+
 impl Stored {
     const NOTHING: Self = Self { entries: 0, is_there: false, is_missing: false };
 }
@@ -126,6 +133,24 @@ impl<const N: usize> EntryFile<N> {
             self.pending = pending;
         }
         written
+    }
+
+    /// Writes the entries in memory, if there are any, and describes all entries.
+    pub(crate) fn store(&mut self, at: At<'_>) -> Result<Fingerprint, StorageError> {
+        if self.is_pending() {
+            self.write_out(at)?;
+        }
+        self.fingerprint(at, self.stored(at)?.entries)
+    }
+
+    /// Whether the file has the entries that [`EntryFile::store`] has described.
+    pub(crate) fn begins_with(&self, at: At<'_>, known: Fingerprint) -> Result<bool, StorageError> {
+        Ok(known.len <= self.stored(at)?.entries && self.fingerprint(at, known.len)? == known)
+    }
+
+    fn fingerprint(&self, at: At<'_>, len: u32) -> Result<Fingerprint, StorageError> {
+        let last = len.checked_sub(1).map(|last| self.entry(at, last as usize)).transpose()?;
+        Ok(Fingerprint { len, crc: last.map_or(0, |entry| kalda_records::crc32c(&entry)) })
     }
 
     fn write(&mut self, at: At<'_>, bytes: &[u8]) -> Result<(), StorageError> {

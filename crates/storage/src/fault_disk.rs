@@ -59,6 +59,16 @@ struct State {
     reads: u64,
     /// As on Linux before 5.8: a sync of the file system reports no failed writes.
     is_silent: bool,
+    observer: Option<Observer>,
+}
+
+#[derive(Clone)]
+struct Observer(Arc<dyn Fn(&FaultDisk) + Send + Sync>);
+
+impl std::fmt::Debug for Observer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Observer")
+    }
 }
 
 /// The disk. Clones share their content.
@@ -88,6 +98,16 @@ impl FaultDisk {
     /// Makes syncs of the whole file system useless.
     pub fn set_silent(&self) {
         self.lock().is_silent = true;
+    }
+
+    /// Calls `observer` before each write, sync, truncation, rename and removal.
+    pub fn before_each_change(&self, observer: impl Fn(&Self) + Send + Sync + 'static) {
+        self.lock().observer = Some(Observer(Arc::new(observer)));
+    }
+
+    fn observe(&self) {
+        let observer = self.lock().observer.clone();
+        observer.inspect(|Observer(observer)| observer(self));
     }
 
     /// The number of reads so far.
@@ -122,6 +142,7 @@ impl FaultDisk {
     }
 
     fn count_down(&self, pick: impl Fn(&mut Faults) -> &mut Option<u32>) -> io::Result<()> {
+        self.observe();
         let mut state = self.lock();
         Self::count(&mut state.faults.any)?;
         Self::count(pick(&mut state.faults))
@@ -233,6 +254,7 @@ impl Disk for FaultDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.observe();
         self.count_short()?;
         let mut state = self.lock();
         Self::count(&mut state.faults.any)?;
@@ -250,6 +272,7 @@ impl Disk for FaultDisk {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.observe();
         self.count_short()?;
         let mut state = self.lock();
         Self::count(&mut state.faults.any)?;

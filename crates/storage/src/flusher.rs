@@ -1,7 +1,8 @@
 //! Group commit: the threads of a log directory that sync appended records.
 //!
-//! There is no artificial delay: while a log is synced, its next group forms. Each thread takes one
-//! log at a time, or many together if many are waiting. Threads are started when logs have to wait,
+//! There is no artificial delay: while a log is synced, its next group forms. Small appends go through the
+//! journal (`journaling`, `keeper`). Other logs are synced directly (`queue`, `syncer`): each thread takes one
+//! log at a time, or many together if many are waiting. These threads are started when logs have to wait,
 //! and end when there is no work for them; the first one remains.
 //!
 //! If a resource such as descriptors or space runs out, the sync is retried. If files of a log are
@@ -13,16 +14,32 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Waker;
 use std::{fmt, io};
 
-use kalda_env::{Disk, Ended, Next, Threads};
+use kalda_env::{Clock, Disk, Ended, Next, Threads, Worker};
 
-use crate::error::StorageError;
-use crate::log::{FlushWork, Flushed};
+use crate::error::{Blame, StorageError};
+use crate::journal::Journal;
+use crate::log::{BackgroundSync, FlushWork, Flushed, Reach, Taken};
 
+mod journaling;
+mod keeper;
 mod queue;
 mod syncer;
 
+pub use journaling::Together;
+
+use journaling::{Journaling, Waiting};
+use keeper::{Inbox, Keeper};
 use queue::Queue;
 use syncer::Syncer;
+
+/// How the records of a log become durable.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Route {
+    /// Through the journal, if it takes them.
+    Journal,
+    /// With a sync of the log's own files.
+    Direct,
+}
 
 /// A log behind its owner's lock. The flusher holds no lock when it calls these methods.
 pub trait Flushable: Send + Sync {
@@ -39,6 +56,27 @@ pub trait Flushable: Send + Sync {
     /// The sync failed for good: call [`crate::Log::on_flush_error`], then notify waiting requests.
     /// [`StorageError::blame`] tells whether the disk failed or only files of this log.
     fn on_flush_error(&self, error: &StorageError);
+
+    /// [`crate::Log::take_for_journal`] under the lock. The methods above report the result.
+    fn take_for_journal(&self, _journal: &Journal) -> Taken {
+        Taken::Refused
+    }
+
+    /// [`crate::Log::begin_background`] under the lock, unless the log has moved out of the directory of
+    /// `journal`: syncs there do not cover it any more. A log that uses a journal must have this method.
+    ///
+    /// # Errors
+    /// A file could not be opened.
+    fn begin_background(
+        &self,
+        _journal: &Journal,
+        _reach: Reach,
+    ) -> Result<Option<BackgroundSync>, StorageError> {
+        Ok(None)
+    }
+
+    /// Call [`crate::Log::end_background`] under the lock, then notify waiting requests.
+    fn end_background(&self, _work: BackgroundSync) {}
 }
 
 /// A marked log.
@@ -59,8 +97,21 @@ struct Shared {
     threads: Arc<dyn Threads>,
     on_error: OnError,
     queue: Mutex<Queue>,
+    waiting: Mutex<Waiting>,
+    inbox: Mutex<Inbox>,
+    journaled: OnceLock<Journaled>,
     /// The first error of the disk. No sync that ends later counts.
     failed: OnceLock<StorageError>,
+}
+
+/// The journal and its two threads.
+struct Journaled {
+    journal: Arc<Journal>,
+    clock: Arc<dyn Clock>,
+    writer: Waker,
+    keeper: Waker,
+    /// The same threads, until they have ended.
+    workers: Mutex<Option<[Box<dyn Worker>; 2]>>,
 }
 
 impl Flusher {
@@ -81,16 +132,59 @@ impl Flusher {
             threads,
             on_error: Box::new(on_error),
             queue: Mutex::default(),
+            waiting: Mutex::default(),
+            inbox: Mutex::default(),
+            journaled: OnceLock::new(),
             failed: OnceLock::new(),
         });
         shared.start_thread(&mut shared.lock(), 0)?;
         Ok(Self { shared })
     }
 
-    /// Marks `log` for the next sync. Cheap if it is marked already.
+    /// Starts the threads that write the directory's journal and sync logs in the background.
+    ///
+    /// # Errors
+    /// The system could not create a thread.
+    pub fn start_journal(&self, journal: Arc<Journal>, clock: Arc<dyn Clock>) -> io::Result<()> {
+        let shared = &self.shared;
+        let mut journaling = Journaling::new(Arc::clone(shared), Arc::clone(&journal));
+        let mut keeping = Keeper::new(Arc::clone(shared), Arc::clone(&journal), Arc::clone(&clock));
+        let writing =
+            shared.threads.repeat("kalda-journal", Box::new(move || journaling.pass()))?;
+        let keeping =
+            shared.threads.repeat("kalda-checkpoint", Box::new(move || keeping.pass()))?;
+        let (writer, keeper) = (writing.waker(), keeping.waker());
+        journal.set_keeper(keeper.clone());
+        let workers = Mutex::new(Some([writing, keeping]));
+        let _set_once = shared.journaled.set(Journaled { journal, clock, writer, keeper, workers });
+        Ok(())
+    }
+
+    /// Marks `log` for the next sync of its own files. Cheap if it is marked already.
     pub fn mark_dirty(&self, log: Arc<dyn Flushable>) {
-        let called = self.shared.lock().mark(&log);
-        called.inspect(Waker::wake_by_ref);
+        self.shared.mark_direct(&log);
+    }
+
+    /// Marks `log` for the next sync on this route.
+    pub fn mark(&self, log: Arc<dyn Flushable>, route: Route) {
+        let shared = &self.shared;
+        match shared.journaled.get().filter(|_| route == Route::Journal) {
+            Some(it) if it.journal.is_open() => {
+                let mut waiting = shared.waiting();
+                if !waiting.is_stopping {
+                    waiting.logs.push(log);
+                    let is_first = waiting.logs.len() == 1;
+                    drop(waiting);
+                    if is_first {
+                        journaling::wake(&it.writer);
+                    }
+                    return;
+                }
+            }
+            Some(it) => it.journal.on_missed(it.clock.monotonic_ms()),
+            None => {}
+        }
+        shared.mark_direct(&log);
     }
 
     /// The log directory `dir` has gone offline. From here on, no sync counts.
@@ -99,16 +193,34 @@ impl Flusher {
         let _known = self.shared.failed.set(StorageError::Disk { path: dir.to_owned(), source });
     }
 
-    /// Syncs the marked logs and ends the threads. Call it before closing the logs, which syncs them
-    /// on the caller's thread. Logs that are marked later are ignored.
+    /// Syncs the marked logs, removes the journal, and ends the threads. Call it before closing the logs,
+    /// which syncs them on the caller's thread. Logs that are marked later are ignored.
     pub fn finish(&self) {
-        let workers = self.shared.lock().stop();
-        for worker in workers {
-            if worker.join() == Ended::Panicked {
-                tracing::error!("a flusher thread panicked");
-            }
+        let shared = &self.shared;
+        let journaled = shared.journaled.get();
+        let taken = journaled.and_then(|it| Some((it, lock(&it.workers).take()?)));
+        if let Some((journaled, [writer, keeper])) = taken {
+            shared.waiting().is_stopping = true;
+            end(writer);
+            journaled.journal.close();
+            shared.inbox().is_stopping = true;
+            end(keeper);
         }
+        let workers = shared.lock().stop();
+        workers.into_iter().for_each(end);
     }
+}
+
+/// Waits for a thread that must stop.
+fn end(worker: Box<dyn Worker>) {
+    worker.waker().wake();
+    if worker.join() == Ended::Panicked {
+        tracing::error!("a flusher thread panicked");
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Drop for Flusher {
@@ -125,7 +237,39 @@ impl fmt::Debug for Flusher {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.queue)
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+        lock(&self.waiting)
+    }
+
+    fn inbox(&self) -> MutexGuard<'_, Inbox> {
+        lock(&self.inbox)
+    }
+
+    fn mark_direct(&self, log: &Log) {
+        let called = self.lock().mark(log);
+        called.inspect(Waker::wake_by_ref);
+    }
+
+    /// Notifies a log. If it has grown much, the keeper will move its resume point.
+    fn on_flushed(&self, log: &Log, done: Flushed) {
+        log.on_flushed(done);
+        if Inbox::takes(done.unchecked_bytes)
+            && let Some(journaled) = self.journaled.get()
+            && self.inbox().on_grown(log, done.unchecked_bytes)
+        {
+            journaled.keeper.wake_by_ref();
+        }
+    }
+
+    /// Handles an error that belongs to no single log.
+    fn report(&self, error: StorageError) {
+        match error.blame() {
+            Blame::Disk => self.fail(error),
+            Blame::Shortage(_) | Blame::Files => (self.on_error)(&error),
+        }
     }
 
     /// Starts the thread at `place`. It waits for the lock that the caller holds.
@@ -155,4 +299,4 @@ impl Shared {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -20,6 +20,7 @@ pub mod error;
 pub mod fault_disk;
 pub mod flusher;
 pub mod index;
+pub mod journal;
 pub mod log;
 pub mod producers;
 pub mod reserve;
@@ -28,15 +29,17 @@ pub use config::{CleanupPolicy, LogConfig, Tiering};
 pub use directory::{Checkpoint, Inspection, LogDirectory, MetaProperties, inspect};
 pub use epochs::EpochCache;
 pub use error::{AppendError, Blame, ReadError, StorageError};
-pub use flusher::{Flushable, Flusher};
+pub use flusher::{Flushable, Flusher, Route, Together};
 pub use hop::Headers;
 pub use index::{AbortedTxn, OffsetEntry, TimeEntry};
+pub use journal::{Journal, JournalParts};
 pub use log::{
     Appended, CompactError, Compaction, Continuation, FlushWork, Flushed, FoundTimestamp, Log,
     LogLife, LogSlice, OpenOptions, Pace, Quarantined, ReadOptions, RecoveryReport, Retained,
     Rewriting, Rewritten, Sealed, SegmentCopy, SegmentInfo, TornTail, Untiered, first_record_at,
     perform_all,
 };
+pub use log::{BackgroundSync, Reach, Replay, Taken};
 pub use log::{KeyAbsence, KeyIndexes, Keyless, SideFiles, Sweep};
 pub use log::{Replacement, Tally, TallyWork};
 pub use objects::{ObjectSet, Shelf};

@@ -5,8 +5,8 @@
 //! removes the files. The log does not read a clock: the caller passes `now_ms`.
 //!
 //! Modules: `open`, `recovery` and `torn` (start), `append`, `read`, `lookup` (by time), `check`,
-//! `transactions`, `truncate`, `retention`, `compact`, `flush`, `indexes` (repair), `keys`, `tier`,
-//! `placeholders`.
+//! `transactions`, `truncate`, `retention`, `compact`, `indexes` (repair), `keys`, `tier`,
+//! `placeholders`, and for durability `unsynced`, `flush`, `journaled`, `background` and `resume`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,39 +24,48 @@ use crate::segment::Segment;
 use crate::tail::Tail;
 
 mod append;
+mod background;
 mod check;
 mod compact;
 mod flush;
 mod indexes;
+mod journaled;
 mod keys;
 mod lookup;
 mod open;
 mod placeholders;
 mod read;
 mod recovery;
+mod resume;
 mod retention;
 mod tier;
 mod torn;
 mod transactions;
 mod truncate;
+mod unsynced;
 
 pub use append::Appended;
+pub use background::{BackgroundSync, Reach};
 pub use compact::{CompactError, Compaction, LogLife, Pace, Rewriting, Rewritten};
 pub use compact::{Replacement, SideFiles, Sweep};
 pub(crate) use flush::BULK_LEN_MIN;
-pub use flush::{FlushWork, Flushed, perform_all};
+pub use flush::{FlushWork, perform_all};
+pub use journaled::Taken;
 pub use keys::{KeyAbsence, KeyIndexes, Keyless};
 pub use lookup::{FoundTimestamp, first_record_at};
-pub use open::OpenOptions;
+pub use open::{OpenOptions, Replay};
 pub(crate) use placeholders::Tallied;
 pub use placeholders::{Tally, TallyWork};
 pub use read::{LogSlice, ReadOptions};
 pub use recovery::{Quarantined, RecoveryReport, TornTail};
+pub(crate) use resume::RESUME_BYTES_MIN;
 pub use retention::{Retained, Sealed};
 pub use tier::{Continuation, SegmentCopy, Untiered};
+pub use unsynced::Flushed;
 
-use flush::Unsynced;
+use journaled::Attachment;
 use retention::DeletedFile;
+use unsynced::Unsynced;
 
 /// The log of a partition.
 #[derive(Debug)]
@@ -80,6 +89,10 @@ pub struct Log {
     producers: Producers,
     tail: Tail,
     unsynced: Unsynced,
+    attachment: Option<Attachment>,
+    /// If the log has a resume point: the number of bytes that were appended before it since the log was
+    /// opened.
+    resumes_at: Option<u64>,
     /// Renamed files that are removed after `file.delete.delay.ms`.
     deleted_files: Vec<DeletedFile>,
     health: Health,
@@ -230,6 +243,7 @@ impl Log {
     /// concurrent flush then does not report the missing directory as a disk error.
     pub fn on_deleted(&mut self) {
         self.is_gone.store(true, Ordering::Release);
+        self.attachment.iter().for_each(|it| it.journal.on_departed(it.key));
     }
 
     fn active(&self) -> &Segment {
@@ -317,4 +331,4 @@ impl Log {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -20,6 +20,9 @@ use crate::names::{Home, INDEX, LOG, TIME_INDEX, TXN_INDEX};
 use crate::walk::Step;
 
 mod lookup;
+mod prefix;
+
+pub(crate) use prefix::Prefix;
 
 /// The record of a segment with the largest timestamp.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -337,8 +340,15 @@ impl Segment {
         self.is_rebuilt = true;
         self.is_flawed = AtomicBool::new(false);
         let (size, appended) = (self.size, self.appended);
+        // No lookup would notice that this index lacks entries after a crash, so it is replaced at once.
+        let txns = home.at(self.base, TXN_INDEX);
+        if !aborted.is_empty() || home.disk.exists(&txns.path()) {
+            let entries: Vec<u8> = aborted.iter().flat_map(|txn| txn.encode()).collect();
+            home.disk.replace(&txns.path(), &entries).map_err(|error| txns.failed(error))?;
+            self.txns = EntryFile::default();
+        }
         let mut walk = self.walk(home, 0)?;
-        self.clear_indexes(home)?;
+        self.clear_lookups(home)?;
         let rebuilt = (|| {
             while let Some(step) = walk.next()? {
                 if let Step::Batch(placed) = step {
@@ -351,15 +361,23 @@ impl Segment {
         self.size = size;
         self.appended = self.appended.max(appended);
         rebuilt?;
-        aborted.iter().for_each(|txn| self.txns.push(txn.encode()));
-        self.write_indexes(home)
+        self.write_indexes(home)?;
+        let [offsets, times] = [INDEX, TIME_INDEX].map(|kind| home.at(self.base, kind));
+        let mut files =
+            [self.offsets.file(offsets)?, self.times.file(times)?].into_iter().flatten();
+        files.try_for_each(|file| file.sync_data()).map_err(|error| offsets.failed(error))
     }
 
     /// Empties the indexes before a scan rebuilds them.
     pub(crate) fn clear_indexes(&mut self, home: &Home) -> Result<(), StorageError> {
+        self.txns.clear(home.at(self.base, TXN_INDEX))?;
+        self.clear_lookups(home)
+    }
+
+    /// Empties the offset index and the time index.
+    fn clear_lookups(&mut self, home: &Home) -> Result<(), StorageError> {
         self.offsets.clear(home.at(self.base, INDEX))?;
         self.times.clear(home.at(self.base, TIME_INDEX))?;
-        self.txns.clear(home.at(self.base, TXN_INDEX))?;
         self.newest = OnceLock::from(Newest::NONE);
         self.first_timestamp = OnceLock::new();
         self.unindexed = 0;

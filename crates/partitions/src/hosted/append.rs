@@ -6,13 +6,17 @@ use kalda_model::{LeaderEpoch, MonotonicMs, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchError, BatchRules, RecordError, ValidBatch};
 use kalda_replication::{Acks, Durability, Effects};
-use kalda_storage::{AppendError, Appended, Log};
+use kalda_storage::{AppendError, Appended, Log, Route};
 
 use super::condition::AppendCondition;
 use super::transactions::VerificationGuard;
 use super::waits::{ProduceWait, ProduceWaits};
 use super::{Count, HostedPartition, State, refused, watch};
 use crate::topic_settings::Writer;
+
+/// In page-cache mode, a log is synced in the background after this number of bytes. A start after a crash
+/// reads and syncs all that is not.
+const RELAXED_BYTES_MAX: u64 = 64 << 20;
 
 /// One append of a Produce request.
 pub struct Appending<'a> {
@@ -150,7 +154,7 @@ impl HostedPartition {
     pub(super) fn start_flush(self: &Arc<Self>, time: FlushTime) {
         match time {
             FlushTime::None => {}
-            FlushTime::Now => self.queue_flush(),
+            FlushTime::Now(route) => self.queue_on(route),
             FlushTime::Later => self.directory().add_relaxed(self),
         }
     }
@@ -202,9 +206,12 @@ impl State {
         let unflushed = self.log.log_end_offset().0 - self.log.flushed_offset().0;
         match self.partition.durability() {
             _ if unflushed == 0 => FlushTime::None,
-            Durability::Fsync => FlushTime::Now,
-            Durability::PageCache if unflushed >= self.log.config().flush_messages => {
-                FlushTime::Now
+            Durability::Fsync => self.flush_soon(),
+            Durability::PageCache
+                if unflushed >= self.log.config().flush_messages
+                    || self.log.unflushed_bytes() >= RELAXED_BYTES_MAX =>
+            {
+                self.flush_soon()
             }
             Durability::PageCache if self.unflushed_since_ms.is_none() => {
                 self.unflushed_since_ms = Some(now_ms());
@@ -213,6 +220,12 @@ impl State {
             Durability::PageCache => FlushTime::None,
         }
     }
+
+    /// Plans a flush: now, or at the end of the running one, when it is known how much has gathered.
+    pub(super) fn flush_soon(&mut self) -> FlushTime {
+        self.flush_again |= self.is_flushing;
+        if self.is_flushing { FlushTime::None } else { FlushTime::Now(self.log.route()) }
+    }
 }
 
 /// When to flush after an append.
@@ -220,7 +233,7 @@ pub(super) enum FlushTime {
     /// Nothing to flush, or a flush is already planned.
     None,
     /// At once: the acknowledgement depends on it.
-    Now,
+    Now(Route),
     /// After `flush.ms`.
     Later,
 }

@@ -5,9 +5,11 @@ use std::sync::atomic::Ordering;
 
 use kalda_model::MonotonicMs;
 use kalda_protocol::ErrorCode;
-use kalda_storage::{Blame, FlushWork, Flushable, Flushed, StorageError};
+use kalda_storage::{
+    BackgroundSync, Blame, FlushWork, Flushable, Flushed, Journal, Reach, StorageError, Taken,
+};
 
-use super::HostedPartition;
+use super::{HostedPartition, State};
 
 impl Flushable for HostedPartition {
     fn take_dirty(&self) -> Result<Option<FlushWork>, StorageError> {
@@ -27,10 +29,35 @@ impl Flushable for HostedPartition {
             self.try_resume(&mut state)?;
         }
         state.unflushed_since_ms = None;
-        let work = state.log.take_dirty()?;
-        state.is_flushing = work.is_some();
-        state.flush_begun_us = self.directory().clock.monotonic_us();
+        // Records in the journal wait for its checkpoint.
+        let work = if state.log.is_flushed() { None } else { state.log.take_dirty()? };
+        match work {
+            Some(_) => self.on_flush_begun(&mut state),
+            // The log may have synced itself, to close its files or to repair them.
+            None => self.on_durable(&mut state),
+        }
         Ok(work)
+    }
+
+    fn take_for_journal(&self, journal: &Journal) -> Taken {
+        let mut state = self.state.lock();
+        if state.gone.is_some() || state.log.is_interrupted() {
+            return Taken::Refused;
+        }
+        let taken = match state.is_flushing {
+            true => Taken::Nothing,
+            false => state.log.take_for_journal(journal),
+        };
+        match taken {
+            // The partition stays marked, and goes to the other queue.
+            Taken::Refused => return taken,
+            Taken::Copied(_) => self.on_flush_begun(&mut state),
+            Taken::Nothing if state.is_flushing => state.flush_again = true,
+            Taken::Nothing => self.on_durable(&mut state),
+        }
+        // Under the lock, so that later appends queue another pass.
+        self.is_queued.store(false, Ordering::Release);
+        taken
     }
 
     fn on_flushed(&self, done: Flushed) {
@@ -40,15 +67,34 @@ impl Flushable for HostedPartition {
         directory.flushes.record_us(u64::try_from(flushed_us).unwrap_or(0));
         state.is_flushing = false;
         self.flush_ended.notify_all();
+        state.log.on_flushed(done);
         if std::mem::take(&mut state.flush_again)
             && let Some(me) = self.me.upgrade()
         {
-            me.queue_flush();
+            me.queue_on(state.log.route());
         }
-        let flushed = state.log.on_flushed(done);
-        let effects = state.partition.on_flushed(flushed);
-        self.perform(&mut state, effects);
-        state.notify_fetcher(self);
+        self.on_durable(&mut state);
+    }
+
+    fn begin_background(
+        &self,
+        journal: &Journal,
+        reach: Reach,
+    ) -> Result<Option<BackgroundSync>, StorageError> {
+        // Also for a partition that serves nothing: it may be waiting for its rename.
+        let mut state = self.state.lock();
+        match std::ptr::eq(&*self.directory().journal, journal) {
+            true => state.log.begin_background(reach),
+            false => Ok(None),
+        }
+    }
+
+    fn end_background(&self, work: BackgroundSync) {
+        let mut state = self.state.lock();
+        state.log.end_background(work);
+        if state.gone.is_none() && !state.log.is_interrupted() {
+            self.on_durable(&mut state);
+        }
     }
 
     fn on_put_off(&self) {
@@ -64,6 +110,7 @@ impl Flushable for HostedPartition {
         if error.blame() == Blame::Files && state.gone.is_none() {
             let code = self.on_error(&mut state, error);
             state.produce_waits.drain(..).for_each(|wait| wait.fail(code));
+            state.notify_fetcher(self);
             return;
         }
         drop(state);
@@ -72,6 +119,20 @@ impl Flushable for HostedPartition {
 }
 
 impl HostedPartition {
+    fn on_flush_begun(&self, state: &mut State) {
+        state.is_flushing = true;
+        state.flush_begun_us = self.directory().clock.monotonic_us();
+    }
+
+    /// Notifies producers, consumers and the fetcher of the records that are durable.
+    fn on_durable(&self, state: &mut State) {
+        // After an interrupted append, the log may be longer than replication knows.
+        let flushed = state.log.flushed_offset().min(state.partition.log_end());
+        let effects = state.partition.on_flushed(flushed);
+        self.perform(state, effects);
+        state.notify_fetcher(self);
+    }
+
     /// In page-cache mode: queues a flush if the oldest unflushed record is older than `flush.ms`.
     /// Otherwise returns the time of the next check.
     pub fn flush_if_due(self: &Arc<Self>, now_ms: MonotonicMs) -> Option<MonotonicMs> {

@@ -106,7 +106,7 @@ impl HostedPartition {
 
     /// The next fetch.
     pub fn next_fetch(self: &Arc<Self>) -> NextFetch {
-        let Ok(state) = self.serving() else { return NextFetch::Nothing };
+        let Ok(mut state) = self.serving() else { return NextFetch::Nothing };
         let is_settled =
             state.partition.durability() == Durability::PageCache || state.log.is_flushed();
         match state.partition.fetch_position(state.log.latest_epoch()) {
@@ -117,8 +117,10 @@ impl HostedPartition {
             }
             None if is_settled || !state.partition.is_following() => NextFetch::Nothing,
             _ => {
+                // The end of a running flush brings the fetcher here again.
+                let next = if state.is_flushing { FlushTime::None } else { state.flush_soon() };
                 drop(state);
-                self.queue_flush();
+                self.start_flush(next);
                 NextFetch::Flushing
             }
         }

@@ -30,6 +30,7 @@ impl HostedPartition {
             return Ok(false);
         }
         state.log.close_clean()?;
+        target.journal.forget((self.topic_id, self.index))?;
         copy()?;
         let name = TopicPartition::new(Arc::clone(&self.topic), self.index);
         let path = target.storage.partition_dir(&name);
@@ -53,14 +54,17 @@ impl HostedPartition {
         };
         assert_eq!(log.log_end_offset(), state.log.log_end_offset(), "the copy is complete");
         log.set_cleaner_offset(state.log.cleaner_offset());
+        self.attach(&mut log, target);
         state.log.on_deleted();
         state.log = log;
-        *self.directory.write() = Arc::clone(target);
+        let source = std::mem::replace(&mut *self.directory.write(), Arc::clone(target));
         // All records were synced while they were copied.
         let end = state.log.log_end_offset();
         let effects = state.partition.on_flushed(end);
         self.perform(&mut state, effects);
         retire()?;
+        // A start must not take the records there for those of a lost replica.
+        source.journal.forget((self.topic_id, self.index))?;
         Ok(true)
     }
 }

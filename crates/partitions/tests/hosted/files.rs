@@ -86,3 +86,14 @@ fn a_flush_of_a_removed_directory_fails_only_its_own_partition() {
     assert_eq!(one.consume(0).err(), Some(ErrorCode::KafkaStorageError));
     assert_eq!(one.offline.lock().unwrap().len(), 1, "now the log directory itself is gone");
 }
+
+/// The partition may have moved since that directory's journal took its records.
+#[test]
+fn the_checkpoint_of_another_directory_makes_nothing_durable() {
+    use kalda_storage::{Flushable as _, Reach};
+    let [one, other] = [(); 2].map(|()| Replica::new(ONE, &led_by(ONE, 1, &[ONE])));
+    one.produce(b"a", Acks::All).unwrap();
+    let begin =
+        |of: &Replica| one.hosted.begin_background(&of.directory.journal, Reach::FileSystem);
+    assert!(begin(&other).unwrap().is_none() && begin(&one).unwrap().is_some());
+}

@@ -132,6 +132,13 @@ impl Replica {
             threads: Arc::clone(&threads) as _,
             clock: Arc::clone(&clock) as _,
             storage: LogDirectory::open(Arc::clone(&shared), Path::new("/data")).unwrap(),
+            journal: kalda_storage::Journal::without_files(kalda_storage::JournalParts {
+                disk: Arc::clone(&shared),
+                rng: Arc::new(kalda_env::SeededRng::new(0)),
+                dir: "/data".into(),
+                bytes_max: 1 << 20,
+                clean_shutdown: false,
+            }),
             id: DirectoryId::ONE,
             clean_epoch: None,
             on_offline: Arc::new(move |_, line| reasons.lock().unwrap().push(line)),

@@ -202,6 +202,8 @@ pub(crate) struct HousekeepingSettings {
     pub(crate) producers_interval_ms: i64,
     /// `num.recovery.threads.per.data.dir`, or [`OPENING_THREADS`].
     pub(crate) opening_threads: usize,
+    /// `log.journal.bytes`, or 0 without `log.journal.enable`.
+    pub(crate) journal_bytes_max: u64,
 }
 
 /// The number of threads that open the logs of one directory. They mostly wait for the disk, so it
@@ -403,6 +405,10 @@ impl HousekeepingSettings {
         let threads = from.number_if_given(THREADS)?;
         Ok(Self {
             opening_threads: threads.unwrap_or(OPENING_THREADS),
+            journal_bytes_max: match from.flag("log.journal.enable") {
+                true => from.number("log.journal.bytes")?,
+                false => 0,
+            },
             first_delay_ms: from.number("log.initial.task.delay.ms")?,
             retention_interval_ms: from.number("log.retention.check.interval.ms")?,
             checkpoint_interval_ms: from.number("log.flush.offset.checkpoint.interval.ms")?,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kalda_model::{BrokerEpoch, ClusterId, Offset, TopicPartition};
 use kalda_partitions::directory::DataDirectory;
+use kalda_storage::journal;
 
 /// All log directories of a broker.
 pub(crate) struct OpenedDirectories {
@@ -20,6 +21,8 @@ pub(crate) struct OpenedDirectory {
     pub(crate) log_starts: BTreeMap<TopicPartition, Offset>,
     pub(crate) high_watermarks: BTreeMap<TopicPartition, Offset>,
     pub(crate) cleaner_offsets: BTreeMap<TopicPartition, Offset>,
+    /// The records in the journal of the previous run.
+    pub(crate) journaled: journal::Found,
     /// Whether it is in `log.dirs`, and not only `metadata.log.dir`.
     pub(crate) is_for_partitions: bool,
 }

@@ -8,6 +8,7 @@ use kalda_env::{Shortage, random_uuid_bytes};
 use kalda_model::{BrokerEpoch, ClusterId, Offset, TopicPartition, Uuid};
 use kalda_partitions::directory::{DataDirectory, DirectoryParts, OnOffline};
 use kalda_storage::{Checkpoint, Inspection, LogDirectory, MetaProperties, StorageError, reserve};
+use kalda_storage::{Journal, JournalParts, journal};
 
 use super::owner;
 use crate::cluster::broker_lifecycle::Lifecycle;
@@ -61,12 +62,14 @@ pub(super) fn open(
             false => identify(config, environment, &storage, meta, &cluster_id)
                 .map_err(|error| unusable(&path, &error))?,
         };
+        let (journal, journaled) = open_journal(config, environment, &storage, &previous)?;
         let on_offline = on_offline(config, stop, lifecycle, &live, &path);
         let directory = DataDirectory::start(DirectoryParts {
             disk: Arc::clone(&environment.disk),
             threads: Arc::clone(&environment.threads),
             clock: Arc::clone(&environment.clock),
             storage,
+            journal,
             id,
             clean_epoch: previous.clean_epoch,
             on_offline,
@@ -83,9 +86,42 @@ pub(super) fn open(
             log_starts: previous.log_starts,
             high_watermarks: previous.high_watermarks,
             cleaner_offsets: previous.cleaner_offsets,
+            journaled,
         });
     }
     Ok(OpenedDirectories { cluster_id, all })
+}
+
+/// Reads the journal that the previous run has left.
+fn open_journal(
+    config: &BrokerConfig,
+    environment: &Environment,
+    storage: &LogDirectory,
+    previous: &PreviousRun,
+) -> Result<(Arc<Journal>, journal::Found), StartError> {
+    let parts = JournalParts {
+        disk: Arc::clone(&environment.disk),
+        rng: Arc::clone(&environment.rng),
+        dir: storage.path().to_owned(),
+        bytes_max: config.settings.housekeeping.journal_bytes_max,
+        clean_shutdown: previous.clean_epoch.is_some(),
+    };
+    if storage.is_offline() {
+        return Ok((Journal::without_files(parts), journal::Found::default()));
+    }
+    let (journal, found) = Journal::open(parts).map_err(|error| match error {
+        StorageError::Corrupt { path, reason } => {
+            StartError(format!("{} cannot be replayed: {reason}", path.display()))
+        }
+        error => unusable(storage.path(), &error),
+    })?;
+    if let Some(why) = found.damage() {
+        tracing::error!(
+            "the journal in {} is damaged: {why}. After a power failure, the newest records of any partition may be missing",
+            storage.path().display()
+        );
+    }
+    Ok((journal, found))
 }
 
 /// A locked directory, or one that has failed.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kalda_controller::LastShutdown;
-use kalda_env::{Disk, Ended, Rng};
+use kalda_env::{Disk, Ended, Rng, Shortage};
 use kalda_metadata::{Image, MetadataLoader, TopicImage};
 use kalda_model::{DirectoryId, Offset, TopicId, TopicPartition, Uuid};
 use kalda_partitions::hosted::Succession;
@@ -15,7 +15,7 @@ use kalda_partitions::{DataDirectory, TopicSettings};
 use kalda_raft::quorum::{ReplicaKey, Restored, Voter, VoterSet};
 use kalda_raft::{MetadataLog, OpenError, Opening, QuorumStateError};
 use kalda_replication::Durability;
-use kalda_storage::{AppendError, Blame, Log, OpenOptions, RecoveryReport, StorageError};
+use kalda_storage::{AppendError, Blame, Log, OpenOptions, RecoveryReport, Replay, StorageError};
 use parking_lot::Mutex;
 
 use super::directories::unusable;
@@ -143,6 +143,7 @@ pub(crate) fn host_partitions(
             continue_without(&broker.node, &one.directory, &error)?;
         }
     }
+    // The journal of a directory that has failed stays as it is: its flusher does nothing more.
     hosting.opened.all.iter().for_each(|one| one.directory.set_loaded());
     let hosted = std::mem::take(&mut *hosting.hosted.lock());
     create_missing(broker, &hosted.partitions);
@@ -157,7 +158,8 @@ pub(crate) fn host_partitions(
             }
         }
     }
-    let has_lost = hosted.has_lost || has_crashed && hosted.has_relaxed;
+    let is_damaged = hosting.opened.all.iter().any(|one| one.journaled.damage().is_some());
+    let has_lost = hosted.has_lost || is_damaged || has_crashed && hosted.has_relaxed;
     Ok(if has_lost { LastShutdown::Unclean } else { LastShutdown::Clean })
 }
 
@@ -209,6 +211,7 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
             first.display()
         );
     }
+    hosting.hosted.lock().has_lost |= lacks_logs(hosting, one, &found.present);
     let is_synced = one.clean_epoch.is_none() && storage.sync_after_crash(found.present.len())?;
     let threads = broker.node.config.settings.housekeeping.opening_threads;
     let threads = threads.min(found.present.len() / TOGETHER);
@@ -238,6 +241,23 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
         Some(error) => Err(error),
         None => Ok(()),
     }
+}
+
+/// Whether the journal has records of a replica of this broker whose directory is gone. `present` is sorted.
+fn lacks_logs(hosting: &Hosting, one: &OpenedDirectory, present: &[TopicPartition]) -> bool {
+    let name_if_ours = |(id, index)| {
+        let topic = hosting.image.topics.by_id(id)?;
+        let is_ours = topic.partitions.get(&index)?.replicas.contains(&hosting.broker.node.id);
+        is_ours.then(|| TopicPartition::new(Arc::clone(&topic.name), index))
+    };
+    let mut lacking: Vec<_> = one.journaled.logs().filter_map(name_if_ours).collect();
+    lacking.retain(|name| present.binary_search(name).is_err());
+    for name in &lacking {
+        let path = one.directory.shown_path();
+        tracing::error!("{name} is not in {path}, whose journal has its newest records");
+        one.directory.journal.keep_old_files();
+    }
+    !lacking.is_empty()
 }
 
 /// The number of logs that a thread takes at a time. Their files are often close together on the
@@ -283,6 +303,7 @@ impl Share {
             partition.is_some_and(|partition| partition.replicas.contains(&broker.node.id))
         };
         let Some(topic) = topic.filter(is_ours) else {
+            complete_stray(&broker.node, one, name)?;
             let reason = "belongs to no topic in the metadata";
             return set_aside(&*broker.node.rng, &one.directory, name, reason);
         };
@@ -313,13 +334,19 @@ fn host_one(
     settings: &Arc<TopicSettings>,
 ) -> Result<Option<LastShutdown>, StorageError> {
     let files = broker.replicas.open_files.of_partition();
-    let (mut log, report) = match open_log(&broker.node, one, is_synced, name, (&files, settings)) {
+    let opened = open_log(&broker.node, one, is_synced, (topic.id, name), (&files, settings));
+    let (mut log, report) = match opened {
         Ok(opened) => opened,
-        Err(error) if error.blame() == Blame::Files => {
+        Err(error) => {
+            let is_in_journal = one.directory.journal.on_unopened((topic.id, name.partition));
+            // Without space for its replay, the other partitions are still served.
+            let lacks_space = is_in_journal && error.shortage() == Some(Shortage::Space);
+            if error.blame() != Blame::Files && !lacks_space {
+                return Err(error);
+            }
             leave_closed(broker, topic, name, &error);
             return Ok(Some(LastShutdown::Clean));
         }
-        Err(error) => return Err(error),
     };
     if !log.belongs_to(topic.id) {
         set_aside(&*broker.node.rng, &one.directory, name, "belongs to no topic in the metadata")?;
@@ -329,6 +356,9 @@ fn host_one(
         log.set_topic_id(topic.id)?;
     }
     report_recovery(name, &report);
+    if report.missing.is_some() {
+        one.directory.journal.keep_old_files();
+    }
     log.close_idle_files();
     // A crash in the last step of a move leaves the partition in both directories.
     if let Some(twin) = broker.replicas.partitions.find(topic.id, name.partition) {
@@ -387,7 +417,7 @@ fn open_log(
     node: &Node,
     one: &OpenedDirectory,
     is_synced: bool,
-    name: &TopicPartition,
+    (topic_id, name): (TopicId, &TopicPartition),
     (files, settings): (&Arc<PartitionFiles>, &TopicSettings),
 ) -> Result<(Log, RecoveryReport), StorageError> {
     let known = |offsets: &std::collections::BTreeMap<TopicPartition, Offset>| {
@@ -404,9 +434,37 @@ fn open_log(
     };
     let path = one.directory.storage.partition_dir(name);
     let disk = Arc::clone(files) as Arc<dyn Disk>;
-    let (mut log, report) = Log::open(&disk, &path, Arc::clone(&settings.log), options)?;
+    let replay =
+        Replay { found: &one.journaled, topic_id: Some(topic_id), partition: name.partition };
+    let config = Arc::clone(&settings.log);
+    let (mut log, report) = Log::open_and_replay(&disk, &path, config, options, replay)?;
     log.set_cleaner_offset(known(&one.cleaner_offsets));
     Ok((log, report))
+}
+
+/// Gives a log its records from the journal before it is set aside: the operator may want it back.
+fn complete_stray(
+    node: &Node,
+    one: &OpenedDirectory,
+    name: &TopicPartition,
+) -> Result<(), StorageError> {
+    if one.journaled.is_empty() {
+        return Ok(());
+    }
+    let options = OpenOptions {
+        clean_shutdown: false,
+        recovery_point: one.recovery_points.get(name).copied().unwrap_or(Offset::ZERO),
+        log_start: Offset::ZERO,
+        now_ms: node.clock.wall_ms(),
+        is_synced: false,
+    };
+    let replay = Replay { found: &one.journaled, topic_id: None, partition: name.partition };
+    let path = one.directory.storage.partition_dir(name);
+    match Log::open_and_replay(&node.disk, &path, Arc::default(), options, replay) {
+        Err(error) if error.blame() == Blame::Files => one.directory.journal.keep_old_files(),
+        opened => drop(opened?),
+    }
+    Ok(())
 }
 
 /// Renames a directory that must not be used. It is never deleted.
@@ -448,6 +506,10 @@ fn report_recovery(name: &TopicPartition, report: &RecoveryReport) {
             damaged.reason,
             damaged.moved_to.display()
         );
+    }
+    if let Some(restored) = &report.restored {
+        let (from, to) = (restored.start, restored.end.plus(-1));
+        tracing::info!("{name}: restored offsets {from} to {to} from the journal");
     }
     if let Some((from, to)) = report.missing {
         tracing::error!("{name}: offsets {from} to {to} were on disk and are missing now");

@@ -141,6 +141,11 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
             }
         }
     }
+    let is_replica = |(id, index)| {
+        let partition = image.topics.by_id(id).and_then(|topic| topic.partitions.get(&index));
+        partition.is_some_and(|it| it.replicas.contains(&broker.node.id))
+    };
+    broker.node.directories.iter().for_each(|it| it.journal.retain_unopened(is_replica));
     apply_settings(broker, image, changes);
     broker.publish(image.clone(), end);
     if changes.brokers_changed {
@@ -343,6 +348,7 @@ fn make(
         tracing::warn!("{partition} is copied again. The old log is kept in {}", kept.display());
     }
     checkpoints::forget_deleted(directory)?;
+    directory.journal.forget((topic.id, index))?;
     let now_ms = broker.node.clock.wall_ms();
     let files = broker.replicas.open_files.of_partition();
     let disk = Arc::clone(&files) as Arc<dyn Disk>;

@@ -222,7 +222,7 @@ fn key_of(number: u64) -> String {
     format!("key-{}", number % KEYS)
 }
 
-/// Every replica has the same records on its disk, under the name of the topic.
+/// Every replica has the same records in its log, under the name of the topic.
 fn compare_replicas(machines: &[Machine]) {
     let image = machines.iter().find_map(Machine::image).expect("the nodes run");
     let topic = image.topics.by_name(TOPIC).expect("it exists");
@@ -238,7 +238,7 @@ fn compare_replicas(machines: &[Machine]) {
             .filter(|it| partition.replicas.iter().any(|id| id.0 == it.place.number));
         let dir = format!("{DATA}/{TOPIC}-{index}");
         let logs = BTreeSet::from_iter(
-            replicas.map(|it| it.machine_disk.with_log(&dir, View::Durable, from_first)),
+            replicas.map(|it| it.machine_disk.with_log(&dir, View::Now, from_first)),
         );
         assert!(logs.len() == 1 && !logs.contains(&None), "the replicas of {dir} differ");
     }

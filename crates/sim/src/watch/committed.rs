@@ -101,6 +101,16 @@ impl Committed {
         })
     }
 
+    /// The end of the batches that a log has, as an offset and a position. It is compared from `from` on.
+    pub(crate) fn shared_end(&self, held: Held<'_>, from: usize) -> (i64, usize) {
+        let start = self.start(held).unwrap_or(usize::MAX);
+        let from = from.max(start).min(start.saturating_add(held.bytes.len()));
+        let (own, its) = (self.bytes.get(from..).unwrap_or_default(), &held.bytes[from - start..]);
+        let same = from + own.iter().zip(its).take_while(|(own, its)| own == its).count();
+        let end = self.ends.iter().rfind(|(_, end)| **end <= same);
+        end.map_or((0, 0), |(offset, position)| (*offset, *position))
+    }
+
     /// The position where a log begins.
     fn start(&self, held: Held<'_>) -> Option<usize> {
         self.ends.get(&held.base).copied()

@@ -4,11 +4,13 @@
 use std::collections::BTreeMap;
 
 use kalda_metadata::Image;
-use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
+use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId};
+use kalda_records::BatchIter;
 use kalda_server::ObservedPartition;
 
 use super::committed::{Committed, Held};
 use crate::disk::View;
+use crate::journal::Journaled;
 use crate::machine::{DATA, Machine};
 use crate::secrets::SECRETS;
 
@@ -27,6 +29,9 @@ pub(crate) struct PartitionWatch {
     /// also join another ISR.
     wipes: BTreeMap<String, u64>,
     exempt: BTreeMap<(At, BrokerId), Option<BrokerEpoch>>,
+    /// The journals that the current check has read, by machine, and the ids by which they know the topics.
+    journals: BTreeMap<String, Journaled>,
+    topic_ids: BTreeMap<String, TopicId>,
     pub(crate) checks: u64,
 }
 
@@ -59,6 +64,7 @@ impl PartitionWatch {
     /// Checks that all members of ISR and ELR have all committed records on disk.
     pub(crate) fn check_trusted(&mut self, machines: &[Machine], image: &Image) {
         self.exempt_wiped(machines, image);
+        self.begin_check(image);
         for topic in image.topics.iter() {
             for (index, partition) in &topic.partitions {
                 let at: At = (topic.name.to_string(), *index);
@@ -73,9 +79,26 @@ impl PartitionWatch {
                     if let Some(machine) = machine.filter(|_| !is_exempt) {
                         let end = self.logs.get(&at).map_or(0, Committed::end);
                         self.compare(machine, &at, View::Durable, end);
+                        self.check_journal(machine, &at);
                     }
                 }
             }
+        }
+    }
+
+    /// Checks that the journal of a trusted replica has no batch that it had to truncate.
+    fn check_journal(&mut self, machine: &Machine, at: &At) {
+        let Some(log) = self.logs.get(at) else { return };
+        let journal = self.journals.entry(machine.name.clone());
+        let journal = journal.or_insert_with(|| Journaled::of(&machine.machine_disk));
+        for batch in BatchIter::new(&journal.batches((self.topic_ids[&at.0], at.1), 0)).flatten() {
+            let (base, name) = (batch.base_offset().0, &machine.name);
+            let is_right =
+                base >= log.end() || log.from(log.position(base)).starts_with(batch.bytes());
+            assert!(
+                is_right,
+                "{at:?}: the journal of {name} would replay a truncated batch at {base}"
+            );
         }
     }
 
@@ -102,6 +125,7 @@ impl PartitionWatch {
     /// Checks that all replicas have exactly the committed records on disk.
     pub(crate) fn check_end(&mut self, machines: &[Machine], image: &Image) {
         self.compared.clear();
+        self.begin_check(image);
         for topic in image.topics.iter().filter(|topic| *topic.name != *SECRETS.name) {
             for (index, partition) in &topic.partitions {
                 let at: At = (topic.name.to_string(), *index);
@@ -123,6 +147,11 @@ impl PartitionWatch {
             }
         }
         assert!(self.checks > 1000, "there were only {} checks of partitions", self.checks);
+    }
+
+    fn begin_check(&mut self, image: &Image) {
+        self.journals.clear();
+        self.topic_ids = image.topics.iter().map(|it| (it.name.to_string(), it.id)).collect();
     }
 
     /// Exempts the partitions of a replaced disk from [`Self::check_trusted`] until the controller
@@ -180,7 +209,20 @@ impl PartitionWatch {
         // Compared bytes can disappear again, so always check the last one.
         let from = if to <= from { to - 1 } else { from };
         let compared = machine.machine_disk.with_log(&directory(at), view, |base, bytes| {
-            log.check(Held { base, bytes }, from, to)
+            let held = Held { base, bytes };
+            if view == View::Now {
+                return log.check(held, from, to);
+            }
+            // What the segments lack must be in the journal.
+            let (offset, position) = log.shared_end(held, from);
+            log.check(held, from, position.min(to))?;
+            if position >= to {
+                return Ok(());
+            }
+            let journal = self.journals.entry(machine.name.clone());
+            let journal = journal.or_insert_with(|| Journaled::of(&machine.machine_disk));
+            let bytes = journal.batches((self.topic_ids[&at.0], at.1), offset);
+            log.check(Held { base: offset, bytes: &bytes }, position, to)
         });
         if let Err(why) = compared.unwrap_or_else(|| Err("there is no log".to_owned())) {
             let name = &machine.name;

@@ -52,7 +52,7 @@ enum Again {
 }
 
 /// The identity of a log.
-fn address(log: &Log) -> usize {
+pub(super) fn address(log: &Log) -> usize {
     Arc::as_ptr(log).cast::<()>() as usize
 }
 

@@ -162,7 +162,7 @@ impl Syncer {
 
 impl Shared {
     /// Notes an error of the disk. From here on, no sync counts.
-    fn fail(&self, error: StorageError) {
+    pub(super) fn fail(&self, error: StorageError) {
         let mut is_first = false;
         let first = self.failed.get_or_init(|| {
             is_first = true;
@@ -186,7 +186,7 @@ impl Shared {
         match (result, self.failed.get()) {
             // The error may be the reason why this sync had nothing left to write.
             (Ok(_) | Err(_), Some(error)) => log.on_flush_error(error),
-            (Ok(done), None) => log.on_flushed(done),
+            (Ok(done), None) => self.on_flushed(log, done),
             (Err(error), None) if error.shortage().is_some() => {
                 (self.on_error)(&error);
                 log.on_put_off();

@@ -14,7 +14,7 @@ use kalda_records::{BatchBuilder, BatchOptions, ValidBatch};
 use super::*;
 use crate::fault_disk::{Cut, FaultDisk, Faults};
 use crate::{LogConfig, OpenOptions};
-use steps::Steps;
+pub(crate) use steps::Steps;
 
 /// A partition with its log under a lock, and a channel for its notifications.
 struct Partition {

@@ -329,6 +329,7 @@ impl Log {
         let interval = self.config.index_interval_bytes;
         self.active_mut().on_appended(header, position, interval);
         self.log_end = header.last_offset().0 + 1;
+        self.unsynced.bytes += header.size as u64;
         self.tail.push(TailBatch {
             base: header.base_offset.0,
             last: header.last_offset().0,
@@ -416,7 +417,7 @@ impl Log {
             let is_cut = self.active().is_preallocated();
             let files = self.active_mut().seal(&home)?;
             self.sync_before_roll(&files, is_cut)?;
-            self.unsynced.on_files(files, self.log_end);
+            self.unsynced.on_files(files);
             self.take_snapshot()?;
         }
         let segment = Segment::create(&home, base, now_ms)?;
@@ -432,21 +433,24 @@ impl Log {
 
     /// Recovery takes a segment's existence as proof that all earlier ones are complete, and a file
     /// system may make its name durable at any time. So the old segment is synced before the next
-    /// is created. There is rarely more than one group of writes to sync, so this takes as long as
-    /// a flush. Topics with page-cache durability do not need it, because their replicas catch up
-    /// after a crash anyway. `is_cut` says that preallocated space was removed, which must also be
-    /// durable.
+    /// is created: at most a few mebibytes, which were only in the journal. Its indexes are synced too,
+    /// because the recovery point may be at its end already.
+    ///
+    /// Unsynced records in page-cache mode need neither: recovery reads their segment, and the replica
+    /// catches up after a crash anyway. `is_cut` says that preallocated space was removed, which must
+    /// also be durable.
     fn sync_before_roll(
         &mut self,
         files: &[Arc<dyn DiskFile>],
         is_cut: bool,
     ) -> Result<(), StorageError> {
-        let is_flushed = self.unsynced.is_flushed_to(self.log_end);
-        if !is_cut && (self.config.is_relaxed || is_flushed) {
+        let (synced, journaled) = (self.unsynced.synced.offset, self.unsynced.journaled_end);
+        // The topic may have been relaxed since the journal took its records.
+        if !is_cut && self.config.is_relaxed && (journaled..self.log_end).contains(&synced) {
             return Ok(());
         }
-        let Some(log) = files.first() else { return Ok(()) };
-        let synced = log.sync_data().map_err(StorageError::disk(&self.home.dir));
+        let synced = files.iter().try_for_each(|file| file.sync_data());
+        let synced = synced.map_err(StorageError::disk(&self.home.dir));
         synced.inspect_err(|error| self.note_failure(error))
     }
 
@@ -464,7 +468,7 @@ impl Log {
         let content = snapshot::encode(&self.producers);
         file.set_len(content.len() as u64).map_err(disk)?;
         file.write_all_at(&content, 0).map_err(disk)?;
-        self.unsynced.on_small_file(path, self.log_end);
+        self.unsynced.on_small_file(path);
         Ok(())
     }
 }

@@ -23,7 +23,7 @@ impl Log {
             if !self.segments[index].is_flawed() {
                 continue;
             }
-            let aborted = self.aborted_in(index);
+            let aborted = self.drop_resume_point().and_then(|()| self.aborted_in(index));
             let rebuilt = aborted.and_then(|aborted| {
                 self.segments[index].rebuild_indexes(&home, interval, &aborted)
             });

@@ -11,17 +11,18 @@ use crate::checkpoint::{read_epochs, read_partition_metadata, write_partition_me
 use crate::config::LogConfig;
 use crate::epochs::EpochCache;
 use crate::error::{Blame, StorageError};
+use crate::journal::Found;
 use crate::names::{
     CLEANED_SUFFIX, DELETED_SUFFIX, Home, INDEX, LEADER_EPOCH_CHECKPOINT, LOG, PARTITION_METADATA,
-    PLACEHOLDERS, SNAPSHOT, TIME_INDEX, TMP_SUFFIX, TXN_INDEX, parse,
+    PLACEHOLDERS, RESUME_POINT, SNAPSHOT, TIME_INDEX, TMP_SUFFIX, TXN_INDEX, parse,
 };
 use crate::producers::Producers;
 use crate::segment::Segment;
 use crate::tail::Tail;
 
 use super::compact::settle_swaps;
-use super::flush::Unsynced;
 use super::recovery::RecoveryReport;
+use super::unsynced::Unsynced;
 use super::{Health, Log};
 
 /// What the caller knows about the partition.
@@ -40,6 +41,17 @@ pub struct OpenOptions {
     pub is_synced: bool,
 }
 
+/// Where a log finds the acknowledged records that a power failure has taken from its files.
+#[derive(Clone, Copy, Debug)]
+pub struct Replay<'a> {
+    /// The journal of the previous run.
+    pub found: &'a Found,
+    /// The topic with the name of the directory, if there is one.
+    pub topic_id: Option<TopicId>,
+    /// The partition in that name.
+    pub partition: i32,
+}
+
 impl Log {
     /// Creates the log of a new partition. Its directory is durable after the first flush.
     ///
@@ -54,14 +66,14 @@ impl Log {
     ) -> Result<Self, StorageError> {
         disk.create_dir_all(dir).map_err(StorageError::disk(dir))?;
         let home = Self::home(disk, dir);
-        let mut unsynced = Unsynced::of_new_directory(0);
+        let mut unsynced = Unsynced::of_new_directory();
         if let Some(id) = topic_id {
-            unsynced.on_small_file(write_topic_id(&home, id)?, 0);
+            unsynced.on_small_file(write_topic_id(&home, id)?);
         }
         let mut first = Segment::create(&home, 0, now_ms)?;
         // Many partitions may be created at once, so the empty file is not kept open.
         first.close();
-        unsynced.on_small_file(home.path(0, LOG), 0);
+        unsynced.on_small_file(home.path(0, LOG));
         let segments = vec![first];
         Ok(Self {
             home,
@@ -77,6 +89,8 @@ impl Log {
             producers: Producers::default(),
             tail: Tail::default(),
             unsynced,
+            attachment: None,
+            resumes_at: None,
             deleted_files: Vec::new(),
             health: Health::Whole,
             closed_at: None,
@@ -92,7 +106,7 @@ impl Log {
     /// The disk failed.
     pub fn set_topic_id(&mut self, id: TopicId) -> Result<(), StorageError> {
         let path = write_topic_id(&self.home, id)?;
-        self.unsynced.on_small_file(path, self.log_end);
+        self.unsynced.on_small_file(path);
         self.closed_at = None;
         self.topic_id = Some(id);
         Ok(())
@@ -109,7 +123,21 @@ impl Log {
         config: Arc<LogConfig>,
         options: OpenOptions,
     ) -> Result<(Self, RecoveryReport), StorageError> {
-        Self::open_in(Self::home(disk, dir), config, options, Opening::First)
+        Self::open_in(Self::home(disk, dir), config, options, Opening::First, None)
+    }
+
+    /// Like [`Log::open`], for a log that may have used a journal.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn open_and_replay(
+        disk: &Arc<dyn Disk>,
+        dir: &Path,
+        config: Arc<LogConfig>,
+        options: OpenOptions,
+        replay: Replay<'_>,
+    ) -> Result<(Self, RecoveryReport), StorageError> {
+        Self::open_in(Self::home(disk, dir), config, options, Opening::First, Some(replay))
     }
 
     fn open_in(
@@ -117,6 +145,7 @@ impl Log {
         config: Arc<LogConfig>,
         mut options: OpenOptions,
         opening: Opening,
+        replay: Option<Replay<'_>>,
     ) -> Result<(Self, RecoveryReport), StorageError> {
         let listing = Listing::read(&home, opening)?;
         let mut segments = Vec::with_capacity(listing.bases.len().max(1));
@@ -146,6 +175,8 @@ impl Log {
             producers: Producers::default(),
             tail: Tail::default(),
             unsynced: Unsynced::default(),
+            attachment: None,
+            resumes_at: listing.has_resume_point.then_some(0),
             deleted_files: Vec::new(),
             health: Health::Whole,
             closed_at: None,
@@ -171,7 +202,13 @@ impl Log {
                 }
                 RecoveryReport::default()
             }
-            None => log.recover(options, !listing.snapshots.is_empty())?,
+            None => {
+                let saved = replay.and_then(|replay| {
+                    let id = replay.topic_id.filter(|id| log.belongs_to(*id)).or(log.topic_id)?;
+                    replay.found.saved(id, replay.partition)
+                });
+                log.recover(options, !listing.snapshots.is_empty(), saved)?
+            }
         };
         log.log_start = log.log_start.min(log.log_end);
         let starts_over = log.log_end < options.log_start.0 && clean_end.is_none();
@@ -185,6 +222,7 @@ impl Log {
             log.unsynced.on_names_changed();
         }
         log.settle_epochs(&epochs_on_disk);
+        log.resume_behind(&report)?;
         Ok((log, report))
     }
 
@@ -211,17 +249,21 @@ impl Log {
     pub(super) fn reopen(&mut self) -> Result<(), StorageError> {
         let options = OpenOptions {
             clean_shutdown: false,
-            recovery_point: Offset(self.unsynced.flushed()),
+            recovery_point: Offset(self.unsynced.synced.offset),
             log_start: Offset(self.log_start),
             now_ms: self.active().created_ms,
             is_synced: false,
         };
         let config = Arc::clone(&self.config);
-        let (mut log, report) = Self::open_in(self.home.clone(), config, options, Opening::Again)?;
+        let (mut log, report) =
+            Self::open_in(self.home.clone(), config, options, Opening::Again, None)?;
         if let Some(damaged) = report.quarantined.first() {
             self.health = Health::Poisoned;
             return Err(StorageError::corrupt(&damaged.path, damaged.reason.clone()));
         }
+        self.cut_journal(log.log_end);
+        self.settle_journal()?;
+        log.attachment = self.attachment.take();
         // The epoch of a leader that has not appended yet may be in memory only.
         log.epochs = std::mem::take(&mut self.epochs);
         if log.log_end < self.log_end {
@@ -348,6 +390,7 @@ struct Listing {
     has_epochs: bool,
     has_metadata: bool,
     has_placeholders: bool,
+    has_resume_point: bool,
 }
 
 impl Listing {
@@ -371,6 +414,7 @@ impl Listing {
             listing.has_epochs |= name == LEADER_EPOCH_CHECKPOINT;
             listing.has_metadata |= name == PARTITION_METADATA;
             listing.has_placeholders |= name == PLACEHOLDERS;
+            listing.has_resume_point |= name == RESUME_POINT;
         }
         listing.bases.sort_unstable();
         listing.snapshots.sort_unstable();

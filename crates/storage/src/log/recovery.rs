@@ -3,7 +3,7 @@
 //! A torn tail is removed. If intact batches follow the torn one, the removed bytes are kept in
 //! `.cut` files. All other damage, and any damage below the recovery point, is moved to
 //! `.quarantine` files and reported. The module `torn` tells the two cases apart. Indexes and
-//! producers are rebuilt.
+//! producers are rebuilt. Then the log takes from the journal what it lacks.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -15,6 +15,7 @@ use kalda_model::Offset;
 use crate::config::PREALLOCATED_BYTES;
 use crate::error::StorageError;
 use crate::hop::{Damage, Scan};
+use crate::journal::Saved;
 use crate::names::{CUT_SUFFIX, INDEX, LOG, QUARANTINE_SUFFIX, TIME_INDEX, TXN_INDEX, with_suffix};
 use crate::segment::Segment;
 use crate::walk::next_intact;
@@ -31,7 +32,10 @@ pub struct RecoveryReport {
     pub torn: Option<TornTail>,
     /// The damaged parts that were moved to other files.
     pub quarantined: Vec<Quarantined>,
-    /// Offsets that were durable and are missing: from the log end offset to the recovery point.
+    /// The offsets that the log has taken from the journal.
+    pub restored: Option<Range<Offset>>,
+    /// Offsets that were durable and are missing: from the log end offset to the recovery point, or
+    /// to the end in the journal.
     pub missing: Option<(Offset, Offset)>,
 }
 
@@ -72,56 +76,77 @@ impl Log {
         &mut self,
         options: OpenOptions,
         has_snapshots: bool,
+        saved: Option<Saved<'_>>,
     ) -> Result<RecoveryReport, StorageError> {
         let mut report = RecoveryReport::default();
         let recovery_point = options.recovery_point.0;
-        let first = self.segment_index(recovery_point);
-        self.log_end = self.segments[first].base;
-        if has_snapshots {
-            self.drop_snapshots_after(self.log_end)?;
-        }
-        if has_snapshots || self.log_end > self.log_start {
-            self.producers = self.producers_at(self.log_end)?;
-        }
-        let mut index = first;
-        while index < self.segments.len() {
-            let damage = self.scan_segment(index, &mut report)?;
+        saved.map(|saved| self.distrust_cache(saved)).transpose()?;
+        let (first, mut start) = self.begin_recovery(recovery_point, has_snapshots)?;
+        for index in first..self.segments.len() {
+            let damage = self.scan_segment(index, std::mem::take(&mut start), &mut report)?;
             if let Some((position, damage)) = damage {
-                if self.cut_preallocated(index, position, recovery_point)? {
-                    break;
+                if !self.cut_preallocated(index, position, recovery_point)? {
+                    let good_at = self.batch_after(index, position, self.log_end)?;
+                    let place = Place { index, position, damage, good_at };
+                    self.set_aside(place, recovery_point, saved, &mut report)?;
                 }
-                self.set_aside(index, position, damage, recovery_point, &mut report)?;
                 break;
             }
-            index += 1;
         }
-        if self.log_end < recovery_point {
-            let missing = (Offset(self.log_end), options.recovery_point);
-            report.missing = Some(missing);
-        }
-        let is_as_read = report.torn.is_none() && report.quarantined.is_empty();
-        self.sync_scanned(first, options.is_synced && is_as_read)?;
+        let own_end = self.log_end;
+        let saved_end = saved.map(|saved| self.replay(saved, options.now_ms)).transpose()?;
+        report.restored = (self.log_end > own_end).then_some(Offset(own_end)..Offset(self.log_end));
+        let durable = recovery_point.max(saved_end.unwrap_or(0));
+        report.missing =
+            (self.log_end < durable).then_some((Offset(self.log_end), Offset(durable)));
+        let is_as_read =
+            report.torn.is_none() && report.quarantined.is_empty() && report.restored.is_none();
+        self.sync_scanned(first.min(self.segments.len() - 1), options.is_synced && is_as_read)?;
         Ok(report)
     }
 
-    /// Reads a whole segment and rebuilds its indexes and the producers. Returns the position and
-    /// the kind of damage if it had to stop.
+    /// Sets the end and the producers to the place from which the log is read. Returns the index of its
+    /// segment, and the position in it.
+    fn begin_recovery(
+        &mut self,
+        recovery_point: i64,
+        has_snapshots: bool,
+    ) -> Result<(usize, u64), StorageError> {
+        let first = self.segment_index(recovery_point);
+        let resumed = self.go_to_resume_point(first)?;
+        if resumed.is_none() {
+            self.log_end = self.segments[first].base;
+        }
+        if has_snapshots {
+            self.drop_snapshots_after(self.log_end)?;
+        }
+        if resumed.is_none() && (has_snapshots || self.log_end > self.log_start) {
+            self.producers = self.producers_at(self.log_end)?;
+        }
+        Ok(resumed.unwrap_or((first, 0)))
+    }
+
+    /// Reads a segment from the position `start` on, and rebuilds its indexes and the producers. Returns
+    /// the position and the kind of damage if it had to stop.
     fn scan_segment(
         &mut self,
         index: usize,
+        start: u64,
         report: &mut RecoveryReport,
     ) -> Result<Option<(u64, Damage)>, StorageError> {
         let home = self.home.clone();
         let interval = self.config.index_interval_bytes;
         let segment = &mut self.segments[index];
-        segment.clear_indexes(&home)?;
-        let end = std::mem::take(&mut segment.size);
+        if start == 0 {
+            segment.clear_indexes(&home)?;
+        }
+        let end = std::mem::replace(&mut segment.size, start);
         if end == 0 {
             self.log_end = self.log_end.max(segment.base);
             return Ok(None);
         }
         let file = Arc::clone(segment.file(&home)?);
-        let mut scan = Scan::new(&home, segment.base, file, 0, end);
+        let mut scan = Scan::new(&home, segment.base, file, start, end);
         let mut expected = self.log_end.max(segment.base);
         let stopped = loop {
             let position = scan.position;
@@ -140,7 +165,7 @@ impl Log {
             expected = self.log_end;
             self.note_producer(&header, marker)?;
         };
-        report.scanned_bytes += scan.position;
+        report.scanned_bytes += scan.position - start;
         // The bytes after the damage are still in the file.
         if stopped.is_some() {
             self.segments[index].size = end;
@@ -181,21 +206,24 @@ impl Log {
 
     fn set_aside(
         &mut self,
-        index: usize,
-        position: u64,
-        damage: Damage,
+        place: Place,
         recovery_point: i64,
+        saved: Option<Saved<'_>>,
         report: &mut RecoveryReport,
     ) -> Result<(), StorageError> {
+        let Place { index, position, damage, good_at } = place;
         let from_offset = Offset(self.log_end);
         let path = self.home.path(self.segments[index].base, LOG);
         let bytes = self.segments[index].size - position;
         let later = self.segments.split_off(index + 1);
-        let good_at = self.batch_after(index, position, from_offset.0)?;
         let rest = position..self.segments[index].size;
-        let place = Place { index, position, damage, good_at };
         if from_offset.0 >= recovery_point && self.is_torn(place)? {
-            let has_good_behind = later.iter().any(|segment| segment.size > 0) || good_at.is_some();
+            // Batches that the journal restores need no copy.
+            let unsaved_at = match saved.filter(|_| good_at.is_some()) {
+                Some(saved) => self.batch_after(index, position, saved.reach(from_offset.0))?,
+                None => good_at,
+            };
+            let has_good_behind = later.iter().any(|it| it.size > 0) || unsaved_at.is_some();
             let kept = match has_good_behind {
                 true => Some(self.copy_aside(index, rest, self.log_end, CUT_SUFFIX)?),
                 false => None,

@@ -15,6 +15,7 @@ mod flipped;
 mod keys;
 mod model;
 mod reading;
+mod resume;
 mod retention;
 mod tier;
 mod transactions;
@@ -81,7 +82,7 @@ fn as_disk(disk: &FaultDisk) -> Arc<dyn Disk> {
     Arc::new(disk.clone())
 }
 
-fn after_crash(recovery_point: i64) -> OpenOptions {
+pub(crate) fn after_crash(recovery_point: i64) -> OpenOptions {
     OpenOptions {
         clean_shutdown: false,
         recovery_point: Offset(recovery_point),
@@ -96,7 +97,7 @@ fn small_segments() -> LogConfig {
 }
 
 /// A batch of `count` records of `len` bytes.
-fn batch(count: usize, len: usize, timestamp: i64) -> Bytes {
+pub(crate) fn batch(count: usize, len: usize, timestamp: i64) -> Bytes {
     batch_of(BatchOptions::default(), count, len, timestamp)
 }
 

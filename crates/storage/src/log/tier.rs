@@ -12,7 +12,7 @@ use kalda_env::DiskFile;
 use kalda_model::{LeaderEpoch, Offset, WallMs};
 
 use super::Log;
-use super::flush::Unsynced;
+use super::unsynced::Unsynced;
 use crate::checkpoint::write_epochs;
 use crate::config::Tiering;
 use crate::epochs::EpochCache;

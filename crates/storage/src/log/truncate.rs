@@ -14,13 +14,18 @@ use crate::segment::{Placed, Segment};
 use crate::walk::Step;
 
 use super::Log;
-use super::flush::Unsynced;
 
 impl Log {
     /// The offset for the checkpoint: a recovery reports records as lost if the log ends below it.
     #[must_use]
     pub fn recovery_point(&self) -> Offset {
-        self.announced_end.map_or(self.flushed_offset(), |end| end.min(self.flushed_offset()))
+        let synced = self.unsynced.synced.offset;
+        // A flush may have ended after a roll, and left the indexes of the sealed segment to the next one.
+        let index = self.segment_index(synced);
+        let is_early =
+            self.unsynced.has_changes() && index > 0 && self.segments[index].base == synced;
+        let synced = Offset(synced - i64::from(is_early && self.config.is_relaxed));
+        self.announced_end.map_or(synced, |end| end.min(synced))
     }
 
     /// Lowers the recovery point for a truncation to `target`. Returns whether it has changed. The caller
@@ -75,6 +80,13 @@ impl Log {
 
     fn truncate(&mut self, target: i64, now_ms: WallMs) -> Result<(), StorageError> {
         self.closed_at = None;
+        self.drop_resume_point()?;
+        self.cut_journal(target);
+        // A crash before the cut is durable undoes the truncation. But if the journal lacks some of the removed
+        // batches, the later ones would count as lost.
+        if target < self.unsynced.synced.offset {
+            self.settle_journal()?;
+        }
         let keep = self.segment_index(target);
         for segment in self.segments.split_off(keep + 1) {
             self.delete_segment(&segment, now_ms)?;
@@ -102,6 +114,8 @@ impl Log {
         if log_end < self.log_start {
             return self.empty(self.log_start, now_ms);
         }
+        // Damage can take batches before the target with it.
+        self.cut_journal(log_end);
         (self.log_end, self.announced_end) = (log_end, None);
         self.set_tiered_end(self.tiered_end());
         self.cleaned_upto = self.cleaned_upto.min(log_end);
@@ -157,6 +171,10 @@ impl Log {
 
     fn empty(&mut self, start: i64, now_ms: WallMs) -> Result<(), StorageError> {
         self.closed_at = None;
+        self.drop_resume_point()?;
+        // Durable at once: the old batches would not continue the new log, and would count as lost.
+        self.cut_journal(i64::MIN);
+        self.settle_journal()?;
         let old = std::mem::take(&mut self.segments);
         let removed = old.iter().try_for_each(|segment| self.delete_segment(segment, now_ms));
         let removed = removed.and_then(|()| self.drop_snapshots_after(-1));
@@ -175,10 +193,8 @@ impl Log {
         self.tail.clear();
         self.epochs.clear();
         self.producers = Producers::default();
-        let mut unsynced = std::mem::replace(&mut self.unsynced, Unsynced::flushed_up_to(0));
-        unsynced.on_truncated(start);
-        unsynced.on_started_over(start);
-        self.unsynced = unsynced;
+        self.unsynced.on_truncated(start);
+        self.unsynced.on_started_over(start);
         self.check();
         Ok(())
     }

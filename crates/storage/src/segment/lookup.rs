@@ -240,8 +240,9 @@ impl Segment {
     #[cold]
     fn read_newest(&self, home: &Home) -> Result<Newest, StorageError> {
         let newest = match self.confirmed_newest(home)? {
-            Some((newest, _)) => newest,
-            None => self.newest_from(home, Newest::NONE, 0)?,
+            Some((newest, _)) if newest != Newest::NONE => newest,
+            // A crash may have left an empty index.
+            Some(_) | None => self.newest_from(home, Newest::NONE, 0)?,
         };
         Ok(*self.newest.get_or_init(|| newest))
     }

@@ -188,6 +188,8 @@ pub(super) static KEYS: &[ConfigKey] = &[
     broker("log.flush.start.offset.checkpoint.interval.ms", Int, Some("60000"), AtLeast(0), ReadOnly, "Interval at which the log start offsets are written to their checkpoint."),
     broker("log.index.interval.bytes", Int, Some("4096"), AtLeast(0), ClusterWide, "Number of log bytes between two entries of the offset index."),
     broker("log.index.size.max.bytes", Int, Some("10485760"), AtLeast(4), ClusterWide, "Maximum size of an offset index. A full index rolls the segment."),
+    broker("log.journal.bytes", Long, Some("268435456"), AtLeast(131_072), ReadOnly, "Largest size of the journal of a log directory. A larger one syncs the segments less often under a high load. A setting of Kalda."),
+    broker("log.journal.enable", Boolean, Some("true"), Any, ReadOnly, "Whether small appends to all partitions of a log directory become durable together, in a journal. Without it, each partition is synced alone, and Apache Kafka can start on the directory even after a power failure. A setting of Kalda."),
     broker("log.key.index.enable", Boolean, Some("true"), Any, ClusterWide, "Whether segments get an index of their keys, for a search by key. A topic can have its own value, key.index.enable. A setting of Kalda."),
     broker("log.local.retention.bytes", Long, Some("-2"), AtLeast(-2), ClusterWide, "Maximum number of local bytes per partition with tiered storage; -2 means log.retention.bytes."),
     broker("log.local.retention.ms", Long, Some("-2"), AtLeast(-2), ClusterWide, "Maximum age of local segments with tiered storage; -2 means log.retention.ms."),

@@ -51,17 +51,7 @@ pub(crate) async fn write_markers(
     markers: &[MarkersToWrite],
 ) -> Vec<Written> {
     let waits = ProduceWaits::default();
-    let mut written: Vec<Written> = Vec::with_capacity(markers.len());
-    let mut slots = Vec::new();
-    for MarkersToWrite { marker, partitions } in markers {
-        let mut of_marker = Written::new();
-        for (topic, index, _) in all(partitions, ErrorCode::None) {
-            let outcome = write_marker(coordinators, marker, &topic, index, &waits, slots.len());
-            slots.push((written.len(), of_marker.len()));
-            of_marker.push((topic, index, outcome.err().unwrap_or(ErrorCode::None)));
-        }
-        written.push(of_marker);
-    }
+    let (mut written, slots) = append_markers(coordinators, markers, &waits);
     let Some(pending) = waits.into_pending() else { return written };
     let done = tokio::time::timeout(WAIT, pending.done()).await;
     if done.is_err() {
@@ -75,6 +65,27 @@ pub(crate) async fn write_markers(
         written[marker][partition].2 = error;
     }
     written
+}
+
+/// Returns the results, and for each slot in `waits` its place in them.
+fn append_markers(
+    coordinators: &Arc<Coordinators>,
+    markers: &[MarkersToWrite],
+    waits: &ProduceWaits,
+) -> (Vec<Written>, Vec<(usize, usize)>) {
+    let _together = kalda_storage::Together::begin();
+    let mut written: Vec<Written> = Vec::with_capacity(markers.len());
+    let mut slots = Vec::new();
+    for MarkersToWrite { marker, partitions } in markers {
+        let mut of_marker = Written::new();
+        for (topic, index, _) in all(partitions, ErrorCode::None) {
+            let outcome = write_marker(coordinators, marker, &topic, index, waits, slots.len());
+            slots.push((written.len(), of_marker.len()));
+            of_marker.push((topic, index, outcome.err().unwrap_or(ErrorCode::None)));
+        }
+        written.push(of_marker);
+    }
+    (written, slots)
 }
 
 fn write_marker(

@@ -408,12 +408,7 @@ impl Fetcher {
             tracing::info!("copying from broker {} continues", self.slot.0);
         }
         let mut round = Round::default();
-        for topic in &response.responses {
-            let Some(id) = self.topic_id(topic.topic_id, &topic.topic, version) else { continue };
-            for data in &topic.partitions {
-                self.on_partition((id, data.partition_index), data, &mut round);
-            }
-        }
+        self.on_partitions(&response, version, &mut round);
         if !round.out_of_range.is_empty() {
             self.on_out_of_range(&mut round).await;
         }
@@ -432,6 +427,16 @@ impl Fetcher {
         self.session.on_response(response.session_id);
         if self.session.is_new() {
             self.changed.extend(self.partitions.keys());
+        }
+    }
+
+    fn on_partitions(&mut self, response: &FetchResponse, version: i16, round: &mut Round) {
+        let _together = kalda_storage::Together::begin();
+        for topic in &response.responses {
+            let Some(id) = self.topic_id(topic.topic_id, &topic.topic, version) else { continue };
+            for data in &topic.partitions {
+                self.on_partition((id, data.partition_index), data, round);
+            }
         }
     }
 

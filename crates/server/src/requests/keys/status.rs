@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kalda_backup::erase::{Kind, Order, Place, SetAside, Target};
+use kalda_backup::erase::{Bound, Kind, Order, Place, SetAside, Target};
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{LeaderEpoch, Offset, TopicId};
 use kalda_partitions::{DataDirectory, HostedPartition};
@@ -148,22 +148,39 @@ impl Files<'_> {
                 None => left.push(format!("{name} in {} is not open", directory.shown_path())),
             }
         }
-        for path in set_aside {
+        let is_in_journal = |(index, bound): (&i32, &Bound)| {
+            directory.journal.purge((self.topic_id, *index), Offset(bound.end))
+        };
+        if self.order.bounds.iter().any(is_in_journal) {
+            left.push(self.why_journal_stays(directory));
+        }
+        let journals = directory.journal.set_aside(self.topic_id)?;
+        for path in set_aside.iter().chain(&journals) {
             if self.order.set_aside == SetAside::Await {
                 let path = path.display();
                 left.push(format!("{path} was set aside and may have the records; remove it"));
                 continue;
             }
-            let is_file = path.parent() != Some(directory.path());
-            let removed =
-                if is_file { disk.remove_file(&path) } else { disk.remove_dir_all(&path) };
-            let synced = removed.and_then(|()| disk.sync_dir(path.parent().unwrap_or(&path)));
+            let is_file = path.parent() != Some(directory.path()) || journals.contains(path);
+            let removed = if is_file { disk.remove_file(path) } else { disk.remove_dir_all(path) };
+            let synced = removed.and_then(|()| disk.sync_dir(path.parent().unwrap_or(path)));
             synced.map_err(|source| StorageError::Disk { path: path.clone(), source })?;
             tracing::warn!("the erasure {:016x} has removed {}", self.order.id, path.display());
         }
         let failed = |source| StorageError::Disk { path: directory.path().into(), source };
         // A power failure would bring back a directory that the housekeeping has just removed.
         disk.sync_dir(directory.path()).map_err(failed)
+    }
+
+    fn why_journal_stays(&self, directory: &DataDirectory) -> String {
+        let (path, image) = (directory.shown_path(), self.replicas.node.image());
+        let name = |(id, index)| Some(format!("{}-{index}", image.topics.by_id(id)?.name));
+        match directory.journal.unopened().and_then(name) {
+            Some(name) => format!(
+                "the journal in {path} stays for {name}, which could not be opened; repair it and restart the broker, or remove that replica"
+            ),
+            None => format!("the journal in {path} is not removed yet"),
+        }
     }
 
     /// The partition of a directory such as `t-0.<id>-delete`, if the order concerns it.

@@ -169,6 +169,9 @@ families! { ALL;
     EARLY_DELETED: Counter "kalda_log_dir_early_deleted_bytes_total" ["path"] "bytes",
         "Size of segments that were deleted before their retention because of log.retention.total.bytes.";
 
+    JOURNAL_BYTES: Gauge "kalda_log_dir_journal_bytes" ["path"] "bytes",
+        "Size of the files of the journal. 0 while the log directory needs none.";
+
     FLUSH_SECONDS: Histogram "kalda_log_flush_duration_seconds" ["path"] "seconds",
         "Time to write the records of a partition from the page cache to the disk.";
 

@@ -10,8 +10,8 @@ use rustix::process::{Resource, getrlimit};
 
 use super::families::{
     BACKUP_FAILED, BACKUP_TIME, CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE, DISK_OFFLINE,
-    DISK_SHORT, DISK_TOTAL, EARLY_DELETED, FLUSH_SECONDS, MEMORY, MIRROR_LAG, MIRROR_PROBLEMS,
-    MIRROR_TIME, OPEN_FILES, OPEN_FILES_MAX, START_TIME, THREAD_SECONDS,
+    DISK_SHORT, DISK_TOTAL, EARLY_DELETED, FLUSH_SECONDS, JOURNAL_BYTES, MEMORY, MIRROR_LAG,
+    MIRROR_PROBLEMS, MIRROR_TIME, OPEN_FILES, OPEN_FILES_MAX, START_TIME, THREAD_SECONDS,
 };
 use crate::node::Node;
 use crate::requests::broker::Broker;
@@ -90,6 +90,10 @@ fn write_disks(node: &Node, page: &mut Page) {
     page.family(&EARLY_DELETED);
     for (labels, it, _) in &seen {
         page.value(labels, it.early_deleted.get());
+    }
+    page.family(&JOURNAL_BYTES);
+    for (labels, it, _) in &seen {
+        page.value(labels, it.journal.size_bytes());
     }
     page.family(&FLUSH_SECONDS);
     for (labels, it, _) in &seen {

@@ -12,7 +12,7 @@ use super::*;
 
 /// Threads that run only when the test says so. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Steps(Arc<Mutex<Vec<Arc<Step>>>>);
+pub(crate) struct Steps(Arc<Mutex<Vec<Arc<Step>>>>);
 
 /// One thread.
 struct Step {
@@ -33,6 +33,25 @@ impl Steps {
     fn ready(&self) -> Vec<Arc<Step>> {
         let all = self.0.lock().unwrap();
         all.iter().filter(|step| step.is_ready()).map(Arc::clone).collect()
+    }
+
+    /// Lets one thread continue, if one can.
+    pub(crate) fn run_one(&self, rng: &SeededRng) {
+        let ready = self.ready();
+        ready.get(rng.index(ready.len().max(1))).map(|step| step.run());
+    }
+
+    /// Runs the threads until all wait. Each timer ends once.
+    pub(crate) fn run_all(&self) {
+        let mut ready = self.ready();
+        while !ready.is_empty() {
+            for step in &ready {
+                step.run();
+            }
+            ready = self.ready();
+            let is_due = |step: &Arc<Step>| *step.next.lock().unwrap() == Next::Now;
+            ready.retain(|step| is_due(step) || step.is_woken.load(Ordering::Relaxed));
+        }
     }
 
     /// The number of threads that have begun a sync.

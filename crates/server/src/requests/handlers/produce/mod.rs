@@ -229,6 +229,7 @@ impl Producing<'_> {
         let mut leaders = Vec::new();
         let mut slot = 0;
         let mut writer = ProduceWriter::begin(out, self.admitted.version, request.topic_count())?;
+        let together = kalda_storage::Together::begin();
         let mut topic_at = 0;
         #[expect(clippy::explicit_counter_loop, reason = "a build for size would call `enumerate`")]
         for topic in request.topics() {
@@ -276,6 +277,7 @@ impl Producing<'_> {
             writer.end_topic(out)?;
             topic_at += 1;
         }
+        drop(together);
         let thread_us = self.admitted.elapsed_us();
         let usage = Usage {
             thread_us: if acks == Some(Acks::None) { 0 } else { thread_us },

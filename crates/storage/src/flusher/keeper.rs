@@ -1,0 +1,185 @@
+//! The thread for syncs that no request waits for. It prepares the files of the journal, frees them with
+//! checkpoints, and moves the resume points of logs that have grown.
+//!
+//! Each pass does one step, so that a long checkpoint does not keep the journal from its next file.
+
+use std::sync::{Arc, Weak};
+
+use indexmap::IndexMap;
+use kalda_env::{Clock, Next};
+use kalda_model::MonotonicMs;
+
+use super::{Flushable, Log, Shared};
+use crate::error::StorageError;
+use crate::journal::{Chore, Journal};
+use crate::log::{BULK_LEN_MIN, RESUME_BYTES_MIN, Reach};
+
+/// A log with this number of bytes behind its resume point is worth syncs of its own.
+const GROWN_BYTES: u64 = 4 * RESUME_BYTES_MIN;
+/// Such logs get new resume points when they have this number of bytes together, or after this time.
+const GROWN_TOTAL_BYTES: u64 = 256 << 20;
+const GROWN_MS: i64 = 10_000;
+/// The pauses after a resource ran out, and after another error.
+const SHORTAGE_MS: i64 = 1_000;
+const ERROR_MS: i64 = 30_000;
+
+/// What other threads leave for the keeper.
+#[derive(Default)]
+pub(super) struct Inbox {
+    /// Logs that need a new resume point, by address, with the bytes behind the old one.
+    grown: IndexMap<usize, (Weak<dyn Flushable>, u64)>,
+    grown_bytes: u64,
+    pub(super) is_stopping: bool,
+}
+
+impl Inbox {
+    /// Whether a log with this number of bytes behind its resume point belongs here.
+    pub(super) fn takes(unchecked_bytes: u64) -> bool {
+        unchecked_bytes >= GROWN_BYTES
+    }
+
+    /// Returns whether the keeper must be woken.
+    pub(super) fn on_grown(&mut self, log: &Log, bytes: u64) -> bool {
+        let is_first = self.grown.is_empty();
+        let known = self.grown.insert(super::queue::address(log), (Arc::downgrade(log), bytes));
+        self.grown_bytes = self.grown_bytes - known.map_or(0, |(_, bytes)| bytes) + bytes;
+        is_first || self.grown_bytes >= GROWN_TOTAL_BYTES
+    }
+}
+
+/// Logs to sync, and what follows.
+struct Round {
+    logs: Vec<Weak<dyn Flushable>>,
+    then: Then,
+}
+
+#[derive(Clone, Copy)]
+enum Then {
+    /// This number of the journal's files is free.
+    Free(usize),
+    Remove,
+}
+
+/// The state of the thread.
+pub(super) struct Keeper {
+    shared: Arc<Shared>,
+    journal: Arc<Journal>,
+    clock: Arc<dyn Clock>,
+    round: Option<Round>,
+    /// When the grown logs are due.
+    grown_ms: MonotonicMs,
+    /// The end of the pause after an error.
+    again_ms: MonotonicMs,
+}
+
+impl Keeper {
+    pub(super) fn new(shared: Arc<Shared>, journal: Arc<Journal>, clock: Arc<dyn Clock>) -> Self {
+        let (grown_ms, again_ms) = (MonotonicMs::NEVER, clock.monotonic_ms());
+        Self { shared, journal, clock, round: None, grown_ms, again_ms }
+    }
+
+    pub(super) fn pass(&mut self) -> Next {
+        let (now_ms, is_stopping) = (self.clock.monotonic_ms(), self.shared.inbox().is_stopping);
+        let next_ms = if self.shared.failed.get().is_some() {
+            // The journal may have the only copy of records now.
+            MonotonicMs::NEVER
+        } else if now_ms < self.again_ms && !is_stopping {
+            self.again_ms
+        } else {
+            match self.step(now_ms) {
+                Ok(None) => return Next::Now,
+                Ok(Some(next_ms)) => next_ms,
+                Err(error) => {
+                    self.again_ms =
+                        now_ms + if error.is_passing() { SHORTAGE_MS } else { ERROR_MS };
+                    self.shared.report(error);
+                    self.again_ms
+                }
+            }
+        };
+        match next_ms {
+            _ if is_stopping => Next::Never,
+            MonotonicMs::NEVER => Next::WhenWoken,
+            _ => Next::After(next_ms.after(now_ms)),
+        }
+    }
+
+    /// Does one step. If there is none, returns the time of the next.
+    fn step(&mut self, now_ms: MonotonicMs) -> Result<Option<MonotonicMs>, StorageError> {
+        let journal = &self.journal;
+        match (journal.next_chore(now_ms), self.round.take()) {
+            (Chore::Create(len), round) => {
+                self.round = round;
+                journal.create_file(len).inspect_err(|_| journal.close())?;
+            }
+            (_, Some(round)) => self.continue_round(round)?,
+            (Chore::Checkpoint, None) => {
+                let (logs, files) = journal.begin_checkpoint(now_ms)?;
+                self.round = Some(Round { logs, then: Then::Free(files) });
+            }
+            (Chore::Remove, None) => {
+                self.round = Some(Round { logs: journal.begin_removal(), then: Then::Remove });
+            }
+            (Chore::Rest(until_ms), None) => {
+                let Some(logs) = self.take_grown(now_ms) else {
+                    return Ok(Some(until_ms.min(self.grown_ms)));
+                };
+                self.round = Some(Round { logs, then: Then::Free(0) });
+            }
+        }
+        Ok(None)
+    }
+
+    fn take_grown(&mut self, now_ms: MonotonicMs) -> Option<Vec<Weak<dyn Flushable>>> {
+        let mut inbox = self.shared.inbox();
+        if inbox.grown.is_empty() || inbox.is_stopping {
+            return None;
+        }
+        self.grown_ms = self.grown_ms.min(now_ms + GROWN_MS);
+        if now_ms < self.grown_ms && inbox.grown_bytes < GROWN_TOTAL_BYTES {
+            return None;
+        }
+        (self.grown_ms, inbox.grown_bytes) = (MonotonicMs::NEVER, 0);
+        Some(inbox.grown.drain(..).map(|(_, (log, _))| log).collect())
+    }
+
+    fn continue_round(&mut self, mut round: Round) -> Result<(), StorageError> {
+        if !round.logs.is_empty() {
+            let synced = self.sync_some(&mut round.logs);
+            self.round = Some(round);
+            return synced;
+        }
+        match round.then {
+            Then::Free(0) => Ok(()),
+            Then::Free(files) => {
+                self.journal.free_file().inspect_err(|_| self.journal.close())?;
+                self.round = Some(Round { then: Then::Free(files - 1), ..round });
+                Ok(())
+            }
+            Then::Remove => self.journal.remove_files(),
+        }
+    }
+
+    /// Syncs many logs together, or else the last one. Those that are done leave the list.
+    fn sync_some(&self, logs: &mut Vec<Weak<dyn Flushable>>) -> Result<(), StorageError> {
+        let (disk, dir) = (&*self.shared.disk, self.journal.dir());
+        let is_bulk = self.shared.can_bulk && logs.len() >= BULK_LEN_MIN;
+        let (reach, rest) =
+            if is_bulk { (Reach::FileSystem, 0) } else { (Reach::Log, logs.len() - 1) };
+        let mut works = Vec::new();
+        // A log without an owner was deleted.
+        for log in logs[rest..].iter().filter_map(Weak::upgrade) {
+            works.extend(log.begin_background(&self.journal, reach)?.map(|work| (log, work)));
+        }
+        match &works[..] {
+            [] => {}
+            [(_, work)] => work.perform(disk)?,
+            _ => disk.sync_filesystem(dir).map_err(StorageError::disk(dir))?,
+        }
+        if self.shared.failed.get().is_none() {
+            works.into_iter().for_each(|(log, work)| log.end_background(work));
+        }
+        logs.truncate(rest);
+        Ok(())
+    }
+}

@@ -1,0 +1,229 @@
+//! Creates, frees and removes the files of a journal. Only the keeper calls this, one step at a time.
+//!
+//! Files lose their groups in the order in which they were written, and each does so durably. So a replay
+//! finds no gap, and no records without the cut that has voided them.
+
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Weak;
+
+use kalda_env::{DiskFile, OpenMode};
+use kalda_model::{MonotonicMs, TopicId};
+
+use super::Journal;
+use super::format::{self, BLOCK};
+use super::state::Slot;
+use crate::error::{Blame, StorageError};
+use crate::flusher::Flushable;
+use crate::names::{QUARANTINE_SUFFIX, with_suffix};
+
+/// Kafka ignores unknown files in a log directory, but refuses unknown directories (`LogManager.loadLogs`).
+const PREFIX: &str = "kalda-journal-";
+/// Has the number and the size of each file, so that a start notices if one was removed or cut short. Its name
+/// is hidden, because an operator who removes the files would otherwise remove it too.
+const LIST: &str = ".kalda_journal";
+/// Zeros are synced in pieces of this size, so that a group does not wait for a whole file.
+const ZEROS_BYTES: u64 = 1 << 20;
+
+impl Journal {
+    /// The files of earlier journals that were renamed for the operator, if one has an entry of this topic.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn set_aside(&self, topic: TopicId) -> Result<Vec<PathBuf>, StorageError> {
+        let entries = self.disk.list(&self.dir).map_err(|error| self.failed(error))?;
+        let names = entries.into_iter().map(|entry| entry.name);
+        let aside = names.filter(|it| it.starts_with(PREFIX) && it.ends_with(QUARANTINE_SUFFIX));
+        let (paths, id): (Vec<_>, _) =
+            (aside.map(|it| self.dir.join(it)).collect(), topic.to_bytes());
+        for path in &paths {
+            let bytes = self.disk.read(path).map_err(StorageError::disk(path))?;
+            // Damage may hide entries from a reader, so all bytes are searched.
+            if bytes.windows(id.len()).any(|it| it == id) {
+                return Ok(paths);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    pub(super) fn path(&self, number: u32) -> PathBuf {
+        self.dir.join(format!("{PREFIX}{number}"))
+    }
+
+    pub(super) fn list_files(&self) -> Result<Vec<u32>, StorageError> {
+        let entries = self.disk.list(&self.dir).map_err(|error| self.failed(error))?;
+        let number = |name: &str| {
+            let number: u32 = name.strip_prefix(PREFIX)?.parse().ok()?;
+            (name == format!("{PREFIX}{number}")).then_some(number)
+        };
+        Ok(entries.iter().filter(|it| !it.is_dir).filter_map(|it| number(&it.name)).collect())
+    }
+
+    /// Creates a spare file. It is filled with zeros: a sync over written blocks stores nothing about the
+    /// file, and so takes one write of the disk. Blocks from `fallocate` do not count as written.
+    pub(crate) fn create_file(&self, len: u64) -> Result<(), StorageError> {
+        let number = self.state().files().map(|slot| slot.number + 1).max().unwrap_or(0);
+        let (path, salt) = (self.path(number), self.rng.below(u64::MAX));
+        let create = || {
+            let file = self.disk.open(&path, OpenMode::Create)?;
+            write_zeros(&*file, 0..len)?;
+            file.write_all_at(&format::header(salt), 0)?;
+            file.sync_data()?;
+            self.disk.sync_dir(&self.dir)
+        };
+        if let Err(source) = create() {
+            // A file that stays has no group, and the next attempt overwrites it.
+            let _stays = self.disk.remove_file(&path);
+            return Err(StorageError::Disk { path, source });
+        }
+        let slot = Slot::new(number, salt, len);
+        let line = |it: &Slot| format!("{} {}\n", it.number, it.len);
+        let list: String = self.state().files().chain([&slot]).map(line).collect();
+        let listed = self.disk.replace(&self.dir.join(LIST), list.as_bytes());
+        // After an error too, so that the file is removed with the others.
+        self.change(|state| {
+            state.spare.push_back(slot);
+            state.is_closing |= listed.is_err();
+        });
+        listed.map_err(StorageError::disk(self.dir.join(LIST)))
+    }
+
+    /// The numbers and the sizes of the files that the previous run had; `None` if it had none.
+    pub(super) fn read_list(&self) -> Result<Option<Vec<(u32, u64)>>, StorageError> {
+        let path = self.dir.join(LIST);
+        let text = match self.disk.read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            read => read.map_err(StorageError::disk(path))?,
+        };
+        let file = |line: &str| {
+            let (number, len) = line.split_once(' ')?;
+            Some((number.parse().ok()?, len.parse().ok()?))
+        };
+        Ok(Some(String::from_utf8_lossy(&text).lines().filter_map(file).collect()))
+    }
+
+    /// Begins a checkpoint. Returns the logs to sync, and the number of files that are free after that.
+    pub(crate) fn begin_checkpoint(
+        &self,
+        now_ms: MonotonicMs,
+    ) -> Result<(Vec<Weak<dyn Flushable>>, usize), StorageError> {
+        let mut writer = self.writer();
+        self.switch(&mut writer).inspect_err(|_| self.close())?;
+        let mut state = self.state();
+        state.on_checkpoint(now_ms);
+        Ok((state.take_owners(), state.full.len()))
+    }
+
+    /// The logs to sync before a journal that takes no records removes its files.
+    pub(crate) fn begin_removal(&self) -> Vec<Weak<dyn Flushable>> {
+        self.state().take_owners()
+    }
+
+    /// Makes the oldest full file a spare one. The logs must have all its records in synced files.
+    pub(crate) fn free_file(&self) -> Result<(), StorageError> {
+        let Some(slot) = self.state().full.front().copied() else { return Ok(()) };
+        let salt = self.rng.below(u64::MAX);
+        let path = self.path(slot.number);
+        let free = || {
+            let file = self.disk.open(&path, OpenMode::ReadWrite)?;
+            file.write_all_at(&format::header(salt), 0)?;
+            file.sync_data()?;
+            // Deleted records must not stay in the part that a light load never reaches again.
+            write_zeros(&*file, slot.written..slot.written_before)
+        };
+        free().map_err(StorageError::disk(&path))?;
+        self.change(|state| {
+            state.full.pop_front();
+            let new = Slot::new(slot.number, salt, slot.len);
+            state.spare.push_back(Slot { written_before: slot.written, ..new });
+        });
+        Ok(())
+    }
+
+    /// Removes all files of a journal that takes no records. The logs must have all their records in synced
+    /// files.
+    pub(crate) fn remove_files(&self) -> Result<(), StorageError> {
+        // A cut that comes meanwhile waits, and then finds nothing to void.
+        let mut writer = self.writer();
+        let (files, are_kept): (Vec<Slot>, _) = {
+            let state = self.state();
+            (state.files().copied().collect(), state.keeps_files)
+        };
+        let list = self.dir.join(LIST);
+        if !files.is_empty() || self.disk.exists(&list) {
+            unless_gone(self.disk.remove_file(&list)).map_err(StorageError::disk(list))?;
+            self.sync_dir()?;
+        }
+        for slot in &files {
+            let path = self.path(slot.number);
+            if slot.is_used && are_kept {
+                self.rename_aside(*slot)?;
+                continue;
+            }
+            if slot.is_used {
+                self.void_file(*slot)?;
+            }
+            unless_gone(self.disk.remove_file(&path)).map_err(StorageError::disk(&path))?;
+        }
+        if !files.is_empty() {
+            self.sync_dir()?;
+        }
+        writer.on_removed();
+        self.change(|state| state.on_removed());
+        Ok(())
+    }
+
+    /// Makes a file invisible to a replay. That needs no free space, even where a write does.
+    fn void_file(&self, slot: Slot) -> Result<(), StorageError> {
+        let path = self.path(slot.number);
+        let open = self.disk.open(&path, OpenMode::ReadWrite);
+        let voided = open.and_then(|file| write_zeros(&*file, 0..BLOCK as u64));
+        match voided.map_err(StorageError::disk(&path)) {
+            // Also if the file is gone: an earlier attempt may have failed to sync the directory.
+            Err(error) if error.blame() != Blame::Disk => {
+                unless_gone(self.disk.remove_file(&path)).map_err(StorageError::disk(&path))?;
+                self.sync_dir()
+            }
+            voided => voided,
+        }
+    }
+
+    fn rename_aside(&self, slot: Slot) -> Result<(), StorageError> {
+        let path = self.path(slot.number);
+        let unique = self.rng.below(u64::MAX);
+        let aside = with_suffix(&path, &format!(".{unique:016x}{QUARANTINE_SUFFIX}"));
+        if unless_gone(self.disk.rename(&path, &aside)).map_err(StorageError::disk(&path))? {
+            tracing::warn!(
+                "{} is not replayed again, and may have records that the logs lack. It was renamed to {}",
+                path.display(),
+                aside.display()
+            );
+        }
+        self.sync_dir()
+    }
+
+    fn sync_dir(&self) -> Result<(), StorageError> {
+        self.disk.sync_dir(&self.dir).map_err(|error| self.failed(error))
+    }
+}
+
+fn write_zeros(file: &dyn DiskFile, range: Range<u64>) -> io::Result<()> {
+    let len = range.end.saturating_sub(range.start);
+    let zeros = vec![0; ZEROS_BYTES.min(len) as usize];
+    for at in range.clone().step_by(ZEROS_BYTES as usize) {
+        file.write_all_at(&zeros[..ZEROS_BYTES.min(range.end - at) as usize], at)?;
+        file.sync_data()?;
+    }
+    // The kernel may keep large writes in large pages, which a small group would write again.
+    file.forget(range.start, len);
+    Ok(())
+}
+
+/// Whether the file was there.
+fn unless_gone(result: io::Result<()>) -> io::Result<bool> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+        result => result.map(|()| true),
+    }
+}
