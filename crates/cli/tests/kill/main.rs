@@ -1,5 +1,5 @@
-//! Repeated `kill -9` under load, on one growing directory. No acknowledged record is lost,
-//! duplicated or incomplete.
+//! Repeated `kill -9` under load, on one growing directory, with and without a power cut. No acknowledged
+//! record is lost, duplicated or incomplete.
 //!
 //! `KALDA_KILL_ROUNDS` (default 50) sets the number of kills, `KALDA_KILL_SEED` (default: the
 //! clock) the seed. A failure prints both.
@@ -7,8 +7,10 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "a test may look at the real clock")]
 
-#[path = "../../server/tests/broker/client.rs"]
+#[path = "../../../server/tests/broker/client.rs"]
 mod client;
+mod power;
+#[path = "../process/mod.rs"]
 mod process;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -20,7 +22,8 @@ use kalda_env::{Rng, SeededRng};
 use kalda_protocol::messages::produce::ProduceRequest;
 
 use client::{Batch, Client, batch, produce_request};
-use process::{Broker, check_logs, pause};
+use power::PowerDisk;
+use process::{Broker, Ended, check_logs, pause};
 
 /// The largest number of requests in flight, as in the Java client.
 const IN_FLIGHT_MAX: usize = 5;
@@ -28,6 +31,8 @@ const IN_FLIGHT_MAX: usize = 5;
 const TIME_MAX: Duration = Duration::from_secs(60);
 /// Small segments, so that logs roll during the test.
 const SETTINGS: [(&str, &str); 1] = [("segment.bytes", "1048576")];
+/// A small journal, so that it needs checkpoints.
+const BROKER_SETTINGS: [(&str, &str); 1] = [("log.journal.bytes", "2097152")];
 
 /// The load on one partition, through all rounds.
 struct Load {
@@ -158,6 +163,10 @@ fn make_topics(broker: std::net::SocketAddr, round: u64, made: &mut Vec<String>)
 }
 
 struct Test {
+    /// If set, it has the data, and loses its power after each kill.
+    disk: Option<PowerDisk>,
+    /// How often a log has taken records from a journal.
+    replays: usize,
     home: tempfile::TempDir,
     seed: u64,
     numbers: SeededRng,
@@ -175,9 +184,13 @@ impl Drop for Test {
 }
 
 impl Test {
+    fn root(&self) -> PathBuf {
+        self.disk.as_ref().map_or_else(|| self.home.path().to_owned(), PowerDisk::path)
+    }
+
     fn data(&self) -> String {
         // Two directories, so that there are two flushers.
-        let dir = |name: &str| self.home.path().join(name).display().to_string();
+        let dir = |name: &str| self.root().join(name).display().to_string();
         format!("{},{}", dir("a"), dir("b"))
     }
 
@@ -186,7 +199,7 @@ impl Test {
     }
 
     fn start(&self) -> Broker {
-        Broker::start(&self.data(), &self.output(), &[])
+        Broker::start(&self.data(), &self.output(), &BROKER_SETTINGS)
     }
 
     fn set_up(&mut self) {
@@ -215,8 +228,13 @@ impl Test {
     }
 
     fn kill(&mut self, broker: Broker) {
-        let ended = broker.kill();
+        self.on_killed(&broker.kill());
+    }
+
+    fn on_killed(&mut self, ended: &Ended) {
         self.kills += 1;
+        self.replays += ended.output.matches("from the journal").count();
+        self.disk.iter().for_each(PowerDisk::cut_power);
         assert_eq!(ended.errors(), Vec::<&str>::new());
         assert!(!ended.output.contains("panicked"), "{}", ended.output);
     }
@@ -224,7 +242,7 @@ impl Test {
     fn round(&mut self, round: u64) {
         if self.numbers.below(5) == 0 {
             // Also kill the broker while it starts.
-            let broker = Broker::spawn(&self.data(), &self.output(), &[]);
+            let broker = Broker::spawn(&self.data(), &self.output(), &BROKER_SETTINGS);
             pause(Duration::from_millis(self.numbers.below(150)));
             self.kill(broker);
         }
@@ -251,9 +269,7 @@ impl Test {
             pause(time);
             broker.kill()
         });
-        self.kills += 1;
-        assert_eq!(killed.errors(), Vec::<&str>::new());
-        assert!(!killed.output.contains("panicked"), "{}", killed.output);
+        self.on_killed(&killed);
     }
 
     /// Starts once more, stops cleanly, and checks all log files.
@@ -268,7 +284,7 @@ impl Test {
         let ended = broker.stop();
         assert!(ended.status.success(), "{ended:?}");
         assert_eq!(ended.errors(), Vec::<&str>::new());
-        check_logs(self.home.path())
+        check_logs(&self.root())
     }
 }
 
@@ -289,15 +305,28 @@ fn has_quarantine(dir: &Path) -> bool {
 
 #[test]
 fn fifty_kills_lose_nothing_that_was_acknowledged() {
+    let replays = run(50, |_| None);
+    assert_eq!(replays, 0, "the page cache has all records, so Kafka could start on the directory");
+}
+
+#[test]
+#[ignore = "needs root, to mount a disk that can lose its power"]
+fn power_cuts_lose_nothing_that_was_acknowledged() {
+    assert!(run(15, |home| Some(PowerDisk::mount(home))) > 0, "no record was only in a journal");
+}
+
+/// Returns how often a log has taken records from a journal.
+fn run(usual_rounds: u64, disk: fn(&Path) -> Option<PowerDisk>) -> usize {
     let start = Instant::now();
     let clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
     let seed = from_environment("KALDA_KILL_SEED").unwrap_or(clock.as_nanos() as u64);
     let rounds = from_environment("KALDA_KILL_ROUNDS");
     let home = tempfile::tempdir().unwrap();
     let (loads, made) = (Vec::new(), Vec::new());
-    let mut test = Test { home, seed, numbers: SeededRng::new(seed), loads, made, kills: 0 };
+    let (disk, numbers) = (disk(home.path()), SeededRng::new(seed));
+    let mut test = Test { disk, replays: 0, home, seed, numbers, loads, made, kills: 0 };
     test.set_up();
-    for round in 0..rounds.unwrap_or(50) {
+    for round in 0..rounds.unwrap_or(usual_rounds) {
         test.round(round);
         // With `KALDA_KILL_ROUNDS` there is no time limit.
         if rounds.is_none() && start.elapsed() > TIME_MAX {
@@ -307,11 +336,12 @@ fn fifty_kills_lose_nothing_that_was_acknowledged() {
     let batches = test.finish();
     let acknowledged: usize = test.loads.iter().map(|load| load.acknowledged.len()).sum();
     assert!(batches > acknowledged);
-    assert!(!has_quarantine(test.home.path()), "a kill causes no damage");
+    assert!(!has_quarantine(&test.root()), "a kill causes no damage");
     println!(
         "seed {seed}: {} kills, {acknowledged} batches acknowledged, {} topics made, {batches} batches on disk, {:?}",
         test.kills,
         test.made.len(),
         start.elapsed()
     );
+    test.replays
 }
