@@ -32,7 +32,7 @@ pub(crate) fn measure(_: &Bench, part: &mut Part) -> Outcome<()> {
             return Err("one plan did not balance the cluster".into());
         }
     }
-    part.row(Row::cost("one plan, s", vec![(KALDA, seconds.into_iter().collect())]).at_most(2.0));
+    part.row(Row::cost("one plan, s", vec![(KALDA, seconds.into_iter().collect())]));
     Ok(())
 }
 

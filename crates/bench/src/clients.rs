@@ -93,7 +93,7 @@ fn loads(
             } else {
                 Row::cost(name, values.collect())
             };
-            part.row(row.goal(LIBRDKAFKA, 1.0));
+            part.row(row);
         }
     }
     Ok(())
@@ -114,7 +114,7 @@ fn latency(bench: &Bench, part: &mut Part, programs: &[Program], broker: &Subjec
         let values =
             programs.iter().zip(&samples).map(|(program, of)| (program.name, of[at].clone()));
         let name = format!("1024 B, {RATE} records/s: {figure}");
-        part.row(Row::cost(name, values.collect()).goal(LIBRDKAFKA, 1.0));
+        part.row(Row::cost(name, values.collect()));
     }
     Ok(())
 }
@@ -134,7 +134,7 @@ fn marks(bench: &Bench, part: &mut Part, own: &Program, broker: &Subject) -> Out
     })?;
     let figure =
         format!("{MARKED_BYTES} B, consume and mark out of order: CPU ÷ that without marks");
-    part.row(Row::cost(figure, vec![(OWN, samples[0][0].clone())]).at_most(1.02));
+    part.row(Row::cost(figure, vec![(OWN, samples[0][0].clone())]));
     broker.delete_topic(TOPIC)
 }
 

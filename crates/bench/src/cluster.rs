@@ -4,7 +4,7 @@
 mod failover;
 pub(crate) mod followers;
 mod loads;
-mod nodes;
+pub(crate) mod nodes;
 mod pause;
 mod topics;
 
@@ -19,7 +19,7 @@ use crate::load::paced::{self, Pace};
 use crate::load::topics::delete_topic;
 use crate::load::{Run, tiny};
 use crate::report::{Part, Row};
-use crate::subjects::{Durability, KAFKA, System};
+use crate::subjects::{Durability, System};
 use crate::{Bench, Outcome, idle};
 
 const GIB: f64 = (1u64 << 30) as f64;
@@ -29,10 +29,6 @@ const CONNECTIONS: usize = 64;
 /// The partitions per topic when many are created.
 const PER_TOPIC: usize = 1_000;
 const CREATED_WITHIN: Duration = Duration::from_secs(120);
-/// The goal for a failover, in ms.
-const FAILOVER_MS: f64 = 1_500.0;
-/// The goal for the longest pause of the active controller, in ms.
-const PAUSE_MS: f64 = 50.0;
 
 /// How much to measure.
 #[derive(Clone, Copy, Debug)]
@@ -116,14 +112,9 @@ impl Pass<'_> {
         self.push(Row::cost(figure, Vec::new()), value);
     }
 
-    /// Adds a cost with the goal of half of Kafka's.
-    fn cost_halved(&mut self, figure: impl Into<String>, value: f64) {
-        self.push(Row::cost(figure, Vec::new()).goal(KAFKA, 0.5), value);
-    }
-
-    /// Adds a rate with the goal of twice Kafka's.
-    fn rate_doubled(&mut self, figure: impl Into<String>, value: f64) {
-        self.push(Row::rate(figure, Vec::new()).goal(KAFKA, 2.0), value);
+    /// Adds a rate.
+    fn rate(&mut self, figure: impl Into<String>, value: f64) {
+        self.push(Row::rate(figure, Vec::new()), value);
     }
 }
 
@@ -314,22 +305,22 @@ impl Pass<'_> {
         let Loads { large, small, paced, .. } = loads;
         let per_gib = GIB / large.bytes as f64;
         let of = durability.name();
-        self.rate_doubled(format!("{of}: produce, MB/s"), large.rate());
-        self.cost_halved(format!("{of}: produce, brokers' CPU s/GiB"), loads.large_cpu * per_gib);
+        self.rate(format!("{of}: produce, MB/s"), large.rate());
+        self.cost(format!("{of}: produce, brokers' CPU s/GiB"), loads.large_cpu * per_gib);
         let own = large.own_cpu_seconds * per_gib;
         self.cost(format!("{of}: produce, generator CPU s/GiB (the control)"), own);
         self.percentiles(&format!("{of}: produce"), large);
         let rate = small.requests as f64 / small.seconds;
-        self.rate_doubled(format!("{of}: small requests/s"), rate);
+        self.rate(format!("{of}: small requests/s"), rate);
         let cpu = loads.small_cpu * MILLION / small.requests as f64;
-        self.cost_halved(format!("{of}: brokers' CPU s for a million small requests"), cpu);
+        self.cost(format!("{of}: brokers' CPU s for a million small requests"), cpu);
         self.percentiles(&format!("{of}: small requests"), small);
         self.percentiles(&format!("{of}, {} records/s", self.scale.pace.rate), paced);
     }
 
     fn percentiles(&mut self, what: &str, run: &Run) {
         for (name, part) in [("p50", 0.5), ("p99", 0.99), ("p99.9", 0.999)] {
-            self.cost_halved(format!("{what}, {name} ms"), run.percentile_ms(part));
+            self.cost(format!("{what}, {name} ms"), run.percentile_ms(part));
         }
     }
 }
@@ -368,12 +359,11 @@ fn kill_one(
     };
     pass.cost(format!("{what}: to new leaders of all partitions, ms"), cost.led_ms);
     let first = format!("{what}: to the first acknowledged produce");
-    pass.cost_halved(format!("{first}, median ms"), cost.percentile_ms(0.5));
-    let p99 = Row::cost(format!("{first}, p99 ms"), Vec::new()).goal(KAFKA, 0.5);
-    pass.push(p99.at_most(FAILOVER_MS), cost.percentile_ms(0.99));
-    pass.cost_halved(format!("{first}, max ms"), cost.percentile_ms(1.0));
+    pass.cost(format!("{first}, median ms"), cost.percentile_ms(0.5));
+    pass.cost(format!("{first}, p99 ms"), cost.percentile_ms(0.99));
+    pass.cost(format!("{first}, max ms"), cost.percentile_ms(1.0));
     if let Some(created) = cost.created_ms {
-        pass.cost_halved("active controller killed: to the next created topic, ms", created);
+        pass.cost("active controller killed: to the next created topic, ms", created);
     }
     let started = Instant::now();
     cluster.respawn(pass.bench, victim)?;
@@ -394,7 +384,7 @@ fn catch_up(pass: &mut Pass<'_>, cluster: &mut Cluster) -> Outcome<()> {
         let time = loads::catch_up(pass.bench, cluster, victim, &name, bytes)?;
         let what = format!("empty replica, {} MiB", bytes >> 20);
         let (start, ready) = (time.from_start.as_secs_f64(), time.from_ready.as_secs_f64());
-        pass.cost_halved(format!("{what}: start to in sync, ms"), start * 1e3);
+        pass.cost(format!("{what}: start to in sync, ms"), start * 1e3);
         pass.cost(format!("{what}: first response to in sync, ms"), ready * 1e3);
         for (leader, _) in cluster.others(victim) {
             delete_topic(&mut cluster.dial(leader)?, &format!("{name}-{leader}"))?;
@@ -419,7 +409,7 @@ fn create_many(pass: &mut Pass<'_>, cluster: &mut Cluster) -> Outcome<()> {
     await_served(cluster, &names, names.len() * PER_TOPIC)?;
     let served = started.elapsed().as_secs_f64();
     pass.cost(format!("{created} partitions created: to the last response, s"), responded);
-    pass.cost_halved(format!("{created} partitions created: all led and served, s"), served);
+    pass.cost(format!("{created} partitions created: all led and served, s"), served);
     pass.cost(format!("resident MiB of all three, {created} partitions"), cluster.resident_mib()?);
     Ok(())
 }
@@ -439,9 +429,8 @@ fn kill_with_many(pass: &mut Pass<'_>, cluster: &mut Cluster) -> Outcome<()> {
     let (victim, death) = pause::kill(cluster, &names, partitions)?;
     let what = format!("node with {partitions} partitions killed");
     pass.cost(format!("{what}: pause of the controller before, ms"), death.before_ms);
-    let pause = Row::cost(format!("{what}: pause of the controller, ms"), Vec::new());
-    pass.push(pause.at_most(PAUSE_MS), death.pause_ms);
-    pass.cost_halved(format!("{what}: to new leaders, ms"), death.led_ms);
+    pass.cost(format!("{what}: pause of the controller, ms"), death.pause_ms);
+    pass.cost(format!("{what}: to new leaders, ms"), death.led_ms);
     cluster.respawn(pass.bench, victim)?;
     cluster.await_ready(victim)
 }

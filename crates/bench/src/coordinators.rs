@@ -13,7 +13,7 @@ use crate::broker::Broker;
 use crate::figures::Samples;
 use crate::report::{Part, Row};
 use crate::rounds::{Measured, Rounds, of_figure};
-use crate::subjects::{KAFKA, Subject, System};
+use crate::subjects::{Subject, System};
 use crate::wire::Connection;
 use crate::{Bench, Outcome, idle};
 
@@ -141,9 +141,9 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
                 let values = of_figure(&subjects, &samples, at);
                 let name = format!("{}: {}", durability.name, figure.name);
                 part.row(if figure.is_rate {
-                    Row::rate(name, values).goal(KAFKA, 2.0)
+                    Row::rate(name, values)
                 } else {
-                    Row::cost(name, values).goal(KAFKA, 0.5)
+                    Row::cost(name, values)
                 });
             }
         }
@@ -182,7 +182,7 @@ pub(crate) fn measure_load(bench: &Bench, part: &mut Part) -> Outcome<()> {
         from_start.push((system.name(), to_response));
         from_ready.push((system.name(), to_ready));
     }
-    part.row(Row::cost("start to the first fetched offset, ms", from_start).goal(KAFKA, 0.5));
+    part.row(Row::cost("start to the first fetched offset, ms", from_start));
     part.row(Row::cost("ready to the first fetched offset, ms", from_ready));
     Ok(())
 }

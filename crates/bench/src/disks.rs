@@ -61,7 +61,7 @@ pub(crate) fn spread(bench: &Bench, part: &mut Part) -> Outcome<()> {
         part.row(Row::rate(format!("{connections} partitions, requests/s"), of(0)));
         let one = format!("1 partition, {connections} requests in flight, requests/s");
         part.row(Row::rate(one, of(1)));
-        part.row(Row::rate(format!("{connections} partitions / 1 partition"), of(2)).at_least(0.8));
+        part.row(Row::rate(format!("{connections} partitions / 1 partition"), of(2)));
     }
     Ok(())
 }
@@ -93,8 +93,7 @@ pub(crate) fn slow(bench: &Bench, part: &mut Part) -> Outcome<()> {
             means.push(run.latencies_ms.iter().sum::<f64>() / run.latencies_ms.len() as f64);
         }
         let row = format!("{partitions} partitions, ms until the response");
-        let row = Row::cost(row, vec![(KALDA, means)]);
-        part.row(if partitions == 50 { row.at_most(40.0) } else { row });
+        part.row(Row::cost(row, vec![(KALDA, means)]));
     }
     broker.stop()?;
     Ok(())

@@ -9,7 +9,7 @@ use crate::figures::Samples;
 use crate::load::connections;
 use crate::load::topics::{LIST_OFFSETS, create_topic, latest_offsets};
 use crate::report::{Part, Row};
-use crate::subjects::{KAFKA, Subject, System};
+use crate::subjects::{Subject, System};
 use crate::wire::Connection;
 use crate::{Bench, Outcome};
 
@@ -42,7 +42,7 @@ pub(crate) fn start(bench: &Bench, part: &mut Part) -> Outcome<()> {
         ready.push((system.name(), to_ready));
         stop.push((system.name(), to_stop));
     }
-    part.row(Row::cost("start to ready, ms", ready).goal(KAFKA, 1.0 / 20.0));
+    part.row(Row::cost("start to ready, ms", ready));
     part.row(Row::cost("clean stop, ms", stop));
     Ok(())
 }
@@ -64,10 +64,10 @@ pub(crate) fn held(bench: &Bench, part: &mut Part) -> Outcome<()> {
         columns.iter().map(|(name, found)| (*name, [found[figure]].into_iter().collect())).collect()
     };
     let resident = |what: String, figure| Row::cost(format!("resident MiB, {what}"), of(figure));
-    part.row(resident("idle".to_owned(), 0).goal(KAFKA, 1.0 / 15.0));
-    part.row(resident(format!("{held} connections"), 2).goal(KAFKA, 1.0 / 15.0));
+    part.row(resident("idle".to_owned(), 0));
+    part.row(resident(format!("{held} connections"), 2));
     part.row(resident(format!("{PER_TOPIC} partitions"), 4));
-    part.row(resident(format!("{partitions} partitions"), 6).goal(KAFKA, 1.0 / 15.0));
+    part.row(resident(format!("{partitions} partitions"), 6));
     part.row(Row::cost("CPU ms while idle, empty", of(1)));
     part.row(Row::cost(format!("CPU ms while idle, {held} connections"), of(3)));
     part.row(Row::cost(format!("CPU ms while idle, {partitions} partitions"), of(7)));

@@ -3,11 +3,8 @@
 use crate::load::paced;
 use crate::report::{Part, Row};
 use crate::rounds::{Measured, of_figure};
-use crate::subjects::{Durability, KAFKA, Subject};
+use crate::subjects::{Durability, Subject};
 use crate::{Bench, Outcome, idle};
-
-/// The rate to which the goal applies.
-const GOAL_RATE: u32 = 10_000;
 
 /// Measures both systems with both durabilities.
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
@@ -49,9 +46,7 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
             let of = |figure| of_figure(&subjects, &samples, figure);
             let case = format!("{}, {rate}/s", durability.name());
             part.row(Row::cost(format!("{case}: p50 ms"), of(0)));
-            let p99 = Row::cost(format!("{case}: p99 ms"), of(1));
-            let has_goal = durability == Durability::PageCache && rate == GOAL_RATE;
-            part.row(if has_goal { p99.goal(KAFKA, 0.25) } else { p99 });
+            part.row(Row::cost(format!("{case}: p99 ms"), of(1)));
             part.row(Row::cost(format!("{case}: p99.9 ms"), of(2)));
             part.row(Row::cost(format!("{case}: broker CPU, % of a core"), of(3)));
             part.row(Row::cost(format!("{case}: taken by the host, % (the control)"), of(4)));

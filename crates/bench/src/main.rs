@@ -13,6 +13,7 @@ mod ceiling;
 mod clients;
 mod cluster;
 mod coordinators;
+mod defaults;
 mod disks;
 mod downloads;
 mod figures;
@@ -64,6 +65,13 @@ type Measure = fn(&Bench, &mut Part) -> Outcome<()>;
 
 /// In the order in which they run.
 const PARTS: &[(&str, &str, Measure)] = &[
+    ("defaults", "Defaults against defaults", defaults::measure),
+    (
+        "defaults-limited",
+        "Defaults on a disk with 3,000 writes a second",
+        defaults::measure_limited,
+    ),
+    ("defaults-cluster", "Defaults on three nodes", defaults::measure_cluster),
     ("machine", "What the machine can do", machine::measure),
     ("start", "Start and stop", idle::start),
     ("held", "Partitions and connections: memory and idle CPU", idle::held),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::clients::own::Work;
 use crate::load::paced::Pace;
 use crate::rounds::Rounds;
-use crate::{PARTS, cluster, coordinators};
+use crate::{PARTS, cluster, coordinators, defaults};
 
 /// The task of this process.
 pub(crate) enum Command {
@@ -96,9 +96,10 @@ pub(crate) struct Scale {
     pub(crate) kills: usize,
     /// The bytes by which a consumer lags behind.
     pub(crate) lag_bytes: u64,
+    pub(crate) defaults: defaults::Scale,
     pub(crate) coordinators: coordinators::Scale,
     pub(crate) cluster: cluster::Scale,
-    /// Whether the run should take two minutes, without building other systems.
+    /// Whether the run should take three minutes, without building other systems.
     pub(crate) is_quick: bool,
 }
 
@@ -120,6 +121,13 @@ const FULL: Scale = Scale {
     recovered_bytes: 10 << 30,
     kills: 3,
     lag_bytes: 2 << 30,
+    defaults: defaults::Scale {
+        partitions: &[1, 16, 100, 1_000, 10_000],
+        seconds: 10,
+        records: 500_000,
+        rounds: 3,
+        warm_ups: 12,
+    },
     coordinators: coordinators::Scale { transactions: 1_000, commits: 50_000, reloaded: 1_000_000 },
     cluster: cluster::Scale {
         passes: 1,
@@ -156,6 +164,13 @@ const QUICK: Scale = Scale {
     recovered_bytes: 512 << 20,
     kills: 1,
     lag_bytes: 256 << 20,
+    defaults: defaults::Scale {
+        partitions: &[100],
+        seconds: 3,
+        records: 200_000,
+        rounds: 1,
+        warm_ups: 2,
+    },
     coordinators: coordinators::Scale { transactions: 200, commits: 10_000, reloaded: 100_000 },
     cluster: cluster::Scale {
         passes: 1,
@@ -175,15 +190,15 @@ const QUICK: Scale = Scale {
 };
 
 /// The parts of the quick scale, if none are named.
-const QUICK_PARTS: [&str; 7] =
-    ["machine", "start", "large", "small", "durable", "latency", "recovery"];
+const QUICK_PARTS: [&str; 8] =
+    ["defaults", "machine", "start", "large", "small", "durable", "latency", "recovery"];
 
 /// The usage text.
 pub(crate) fn usage() -> String {
     let parts: Vec<&str> = PARTS.iter().map(|(name, ..)| *name).collect();
     format!(
         "usage: cargo xtask bench [--quick] [--alone] [--only PART,...] [--binary PATH] [--report DIR]\n\n  \
-         --quick        two minutes: smaller loads, fewer rounds, the most important parts\n  \
+         --quick        three minutes: smaller loads, fewer rounds, the most important parts\n  \
          --alone        without Apache Kafka and the other peers\n  \
          --only PART    of {}\n  \
          --partitions N instead of 10000, in the parts held and death\n  \

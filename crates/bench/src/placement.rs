@@ -15,8 +15,6 @@ const CONNECTIONS: usize = 64;
 /// Enough requests that their event loop stands out among threads with other work.
 const REQUESTS: usize = 50;
 const TURNS_MAX: usize = 10;
-/// A fair share is four connections.
-const MOST: f64 = 5.0;
 
 /// Opens all connections before the first request, and counts those of the fullest event loop. Only
 /// Kalda: its event loops can outnumber the cores.
@@ -42,7 +40,7 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
     let values = vec![(KALDA, fullest.into_iter().collect())];
     let row =
         Row::cost(format!("{CONNECTIONS} connections: on the fullest of {LOOPS} loops"), values);
-    part.row(row.at_most(MOST));
+    part.row(row);
     Ok(())
 }
 

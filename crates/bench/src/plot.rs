@@ -1,9 +1,9 @@
-//! SVG charts of the results: bars on a logarithmic axis, with a mark at the goal.
+//! SVG charts of the results: bars on a logarithmic axis.
 
 use std::fmt::Write as _;
 
 use crate::report::{Better, Part, Row};
-use crate::subjects::{CEILING, KAFKA, KALDA};
+use crate::subjects::{KAFKA, KALDA};
 
 const WIDTH: f64 = 960.0;
 const LABEL_WIDTH: f64 = 430.0;
@@ -17,35 +17,58 @@ const VALUE_WIDTH: f64 = 70.0;
 struct Bar {
     label: String,
     value: f64,
-    /// The goal.
-    goal: Option<f64>,
     colour: &'static str,
 }
 
-/// How many times better than Kafka Kalda is, for figures with a goal.
-pub(crate) fn against_kafka(parts: &[Part]) -> Option<String> {
-    let bars = parts.iter().flat_map(|part| part.rows.iter().map(move |row| (part, row)));
-    let bars = bars.filter_map(|(part, row)| {
-        let goal = row.goals.iter().find(|goal| goal.against == KAFKA)?.ratio;
-        let times = |ratio: f64| if row.better == Better::Less { 1.0 / ratio } else { ratio };
-        let (value, goal) = (times(ratio(row, KAFKA)?), times(goal));
-        let colour = if value >= goal { "#2a7f4f" } else { "#c0571b" };
-        Some(Bar { label: label(part, row), value, goal: Some(goal), colour })
-    });
-    picture("How many times better than Apache Kafka (black: the goal)", bars.collect())
+/// The chart of the README: for each headline figure, a bar from Kafka's value to Kalda's.
+pub(crate) fn against_kafka(part: &Part) -> Option<String> {
+    const ROW: f64 = 46.0;
+    const TOP: f64 = 84.0;
+    /// Where both are equal, and the length of a bar for a factor of two.
+    const EQUAL_AT: f64 = 440.0;
+    const DOUBLE: f64 = 50.0;
+    let rows: Vec<_> = part.rows.iter().filter_map(headline).collect();
+    let height = TOP + ROW * rows.len() as f64;
+    let mut svg = format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 860 {height}\" font-family=\"sans-serif\" \
+         font-size=\"14\">\n<rect width=\"100%\" height=\"100%\" fill=\"#ffffff\"/>\n\
+         <text x=\"16\" y=\"28\" font-size=\"18\" font-weight=\"bold\">Kalda against Apache Kafka, both with default settings</text>\n\
+         <text x=\"16\" y=\"50\" fill=\"#555555\">Java clients, keyed records, 100 partitions, one node. Kalda syncs to disk \
+         before it responds; Kafka does not.</text>\n\
+         <line x1=\"{EQUAL_AT}\" x2=\"{EQUAL_AT}\" y1=\"{}\" y2=\"{}\" stroke=\"#555555\"/>\n",
+        TOP - 12.0,
+        height - 8.0
+    );
+    for (number, (label, values, times)) in rows.iter().enumerate() {
+        let (y, end) =
+            (TOP + ROW * number as f64, EQUAL_AT + times.log2().clamp(-2.5, 6.0) * DOUBLE);
+        let (colour, verdict) = match *times >= 1.0 {
+            true => ("#2a7f4f", format!("{} × better", short(*times))),
+            false => ("#c0571b", format!("{} × worse", short(1.0 / times))),
+        };
+        let _ = writeln!(
+            svg,
+            "<text x=\"16\" y=\"{}\">{}</text><text x=\"16\" y=\"{}\" font-size=\"12\" fill=\"#555555\">{values}</text>\
+             <rect x=\"{:.1}\" y=\"{y}\" width=\"{:.1}\" height=\"22\" fill=\"{colour}\"/>\
+             <text x=\"{:.1}\" y=\"{}\">{verdict}</text>",
+            y + 8.0,
+            escaped(label),
+            y + 24.0,
+            end.min(EQUAL_AT),
+            (end - EQUAL_AT).abs().max(1.5),
+            end.max(EQUAL_AT) + 8.0,
+            y + 16.0,
+        );
+    }
+    (!rows.is_empty()).then_some(svg + "</svg>\n")
 }
 
-/// Kalda's figures relative to the ceiling.
-pub(crate) fn against_ceiling(parts: &[Part]) -> Option<String> {
-    let bars = parts.iter().flat_map(|part| part.rows.iter().map(move |row| (part, row)));
-    let bars = bars.filter_map(|(part, row)| {
-        let goal = row.goals.iter().find(|goal| goal.against == CEILING)?.ratio;
-        let value = ratio(row, CEILING)?;
-        let is_reached = if row.better == Better::Less { value <= goal } else { value >= goal };
-        let colour = if is_reached { "#2a7f4f" } else { "#c0571b" };
-        Some(Bar { label: label(part, row), value, goal: Some(goal), colour })
-    });
-    picture("Kalda ÷ bare ceiling (black: the goal)", bars.collect())
+/// The name of a headline figure, both values, and how many times better Kalda's is.
+fn headline(row: &Row) -> Option<(&'static str, String, f64)> {
+    let of = |name| row.values.iter().find(|(of, _)| *of == name)?.1.median();
+    let (kalda, kafka) = (of(KALDA)?, of(KAFKA)?);
+    let times = if row.better == Better::Less { kafka / kalda } else { kalda / kafka };
+    Some((row.headline?, format!("Kalda {}, Kafka {}", short(kalda), short(kafka)), times))
 }
 
 /// All figures of a part in milliseconds, Kalda's and Kafka's below each other.
@@ -55,25 +78,17 @@ pub(crate) fn latencies(part: &Part) -> Option<String> {
         row.values.iter().filter_map(move |(name, samples)| {
             let colour = if *name == KALDA { "#2a7f4f" } else { "#8a8f98" };
             let label = format!("{}, {name}", row.figure.trim_end_matches(" ms"));
-            Some(Bar { label, value: samples.median()?, goal: None, colour })
+            Some(Bar { label, value: samples.median()?, colour })
         })
     });
     picture("From due to consumed, ms", bars.collect())
-}
-
-fn ratio(row: &Row, against: &str) -> Option<f64> {
-    row.ratios().iter().find(|(name, _)| *name == against)?.1.median()
-}
-
-fn label(part: &Part, row: &Row) -> String {
-    format!("{}: {}", part.name, row.figure)
 }
 
 /// `None` if there are no bars.
 fn picture(title: &str, bars: Vec<Bar>) -> Option<String> {
     let bars: Vec<Bar> =
         bars.into_iter().filter(|bar| bar.value.is_finite() && bar.value > 0.0).collect();
-    let shown = bars.iter().flat_map(|bar| [Some(bar.value), bar.goal]).flatten();
+    let shown = bars.iter().map(|bar| bar.value);
     let (low, high) = shown.fold((1.0_f64, 1.0_f64), |(low, high), v| (low.min(v), high.max(v)));
     let (low, high) = (low.log10().floor(), high.log10().ceil().max(low.log10().floor() + 1.0));
     let scale = (WIDTH - LABEL_WIDTH - VALUE_WIDTH) / (high - low);
@@ -116,15 +131,6 @@ fn picture(title: &str, bars: Vec<Bar>) -> Option<String> {
             to + 6.0,
             short(bar.value)
         );
-        if let Some(goal) = bar.goal {
-            let _ = writeln!(
-                svg,
-                "<rect x=\"{:.1}\" y=\"{:.1}\" width=\"2\" height=\"{:.1}\" fill=\"#000000\"/>",
-                at(goal) - 1.0,
-                y - 2.0,
-                BAR_HEIGHT + 4.0
-            );
-        }
     }
     svg.push_str("</svg>\n");
     Some(svg)
@@ -147,13 +153,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_goal_is_drawn_in_times_better() {
-        let values =
-            vec![(KALDA, [1.0].into_iter().collect()), (KAFKA, [8.0].into_iter().collect())];
+    fn only_headline_figures_are_drawn_whatever_they_show() {
+        let values = |kalda: f64, kafka: f64| {
+            vec![(KALDA, [kalda].into_iter().collect()), (KAFKA, [kafka].into_iter().collect())]
+        };
         let mut part = Part::new("part", "A part");
-        part.rows.push(Row::cost("cost <s>", values).goal(KAFKA, 0.25));
-        let svg = against_kafka(&[part]).unwrap();
-        assert!(svg.contains("part: cost &lt;s&gt;") && svg.contains(">8.00</text>"));
-        assert!(against_kafka(&[]).is_none());
+        part.rows.push(Row::cost("other", values(1.0, 3.0)));
+        assert!(against_kafka(&part).is_none());
+        part.rows.push(Row { headline: Some("Time <s>"), ..Row::cost("time", values(1.0, 8.0)) });
+        part.rows.push(Row { headline: Some("Rate"), ..Row::rate("rate", values(1.0, 2.0)) });
+        let svg = against_kafka(&part).unwrap();
+        for text in ["Time &lt;s&gt;", "Kalda 1.00, Kafka 8.00", "8.00 × better", "2.00 × worse"]
+        {
+            assert!(svg.contains(text), "{text}");
+        }
     }
 }

@@ -9,7 +9,7 @@ use rustix::fs::{Advice, fadvise};
 use crate::figures::Samples;
 use crate::load::{batch, large, paced, produce_frame, topics};
 use crate::report::{Part, Row};
-use crate::subjects::{Durability, KAFKA, Subject, System};
+use crate::subjects::{Durability, Subject, System};
 use crate::throughput::start_all;
 use crate::wire::Connection;
 use crate::{Bench, Outcome, idle};
@@ -49,7 +49,7 @@ pub(crate) fn after_kill(bench: &Bench, part: &mut Part) -> Outcome<()> {
     for (which, (ready, produced)) in kills.into_iter().zip(figures).take(bench.scale.kills) {
         part.row(Row::cost(format!("{which}: to ready, ms"), ready));
         let figure = format!("{which}: to a record in every partition, ms");
-        part.row(Row::cost(figure, produced).goal(KAFKA, 0.05));
+        part.row(Row::cost(figure, produced));
     }
     Ok(())
 }

@@ -11,19 +11,18 @@ use crate::{Outcome, PARTS, apache, figures, plot};
 const HEAD: &str = "# Results of `cargo xtask bench`\n\nA value is a median, with the smallest and largest in \
                     brackets. Ratios are calculated per round. The method: `docs/benchmarks.md`.";
 
-/// Writes the parts of this run into `report.md`. A run of all parts also draws the pictures.
+/// Writes the parts of this run into `report.md`. It also draws their pictures.
 pub(crate) fn update(directory: &Path, options: &Options, parts: &[Part]) -> Outcome<()> {
     fs::create_dir_all(directory)?;
-    let latency = parts.iter().find(|part| part.name == "latency");
+    let part = |name: &str| parts.iter().find(|part| part.name == name);
     let pictures = [
-        ("kafka.svg", "How many times better than Apache Kafka", plot::against_kafka(parts)),
-        ("ceiling.svg", "Against the bare ceiling", plot::against_ceiling(parts)),
-        ("latency.svg", "Latency at fixed rates", latency.and_then(plot::latencies)),
+        ("kafka.svg", "Defaults against defaults", part("defaults").and_then(plot::against_kafka)),
+        ("latency.svg", "Latency at fixed rates", part("latency").and_then(plot::latencies)),
     ];
     let mut blocks = vec![HEAD.to_owned()];
     for (name, title, svg) in pictures {
         let file = directory.join(name);
-        if let Some(svg) = svg.filter(|_| options.only.is_empty() || !file.exists()) {
+        if let Some(svg) = svg {
             fs::write(&file, svg)?;
         }
         blocks.extend(file.exists().then(|| format!("![{title}]({name})")));
@@ -38,7 +37,7 @@ pub(crate) fn update(directory: &Path, options: &Options, parts: &[Part]) -> Out
     let file = directory.join("report.md");
     let kept = fs::read_to_string(&file).unwrap_or_default();
     for (name, title, _) in PARTS {
-        blocks.extend(match parts.iter().find(|part| part.name == *name) {
+        blocks.extend(match part(name) {
             Some(part) => Some(format!("{}\n\n{source}", part.markdown().trim_end())),
             None => section(&kept, title),
         });

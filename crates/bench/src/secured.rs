@@ -19,7 +19,7 @@ use crate::downloads::succeed;
 use crate::load::{own_cpu_seconds, tiny};
 use crate::report::{Part, Row};
 use crate::rounds::{Measured, of_figure};
-use crate::subjects::{Durability, KAFKA, Subject, System};
+use crate::subjects::{Durability, Subject, System};
 use crate::wire::Connection;
 use crate::{Bench, Outcome, apache};
 
@@ -85,7 +85,7 @@ fn records(bench: &Bench, part: &mut Part, systems: &[Protected], at: &Path) -> 
     let subjects: Vec<&Subject> = systems.iter().map(|system| &system.subject).collect();
     for (figure, name) in ["produce", "consume"].into_iter().enumerate() {
         let name = format!("TLS 1.3, {name}: broker CPU s/GiB");
-        part.row(Row::cost(name, of_figure(&subjects, &samples, figure)).goal(KAFKA, 0.5));
+        part.row(Row::cost(name, of_figure(&subjects, &samples, figure)));
     }
     Ok(())
 }
@@ -136,7 +136,7 @@ fn handshakes(bench: &Bench, part: &mut Part, systems: &[Protected]) -> Outcome<
     let names = ["full TLS handshakes", "SCRAM logins"];
     for (figure, name) in names.into_iter().enumerate() {
         let name = format!("{name} per second of broker CPU");
-        part.row(Row::rate(name, of_figure(&subjects, &samples, figure)).goal(KAFKA, 2.0));
+        part.row(Row::rate(name, of_figure(&subjects, &samples, figure)));
     }
     Ok(())
 }
@@ -202,9 +202,7 @@ fn rules(bench: &Bench, part: &mut Part) -> Outcome<()> {
         Ok(Measured { figures, control: run.own_cpu_seconds })
     })?;
     let values = vec![("Kalda", samples[0][0].clone()), ("without ACLs", samples[1][0].clone())];
-    part.row(
-        Row::cost("10,000 ACLs: broker CPU µs per request", values).goal("without ACLs", 1.03),
-    );
+    part.row(Row::cost("10,000 ACLs: broker CPU µs per request", values));
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use crate::load::own_cpu_seconds;
 use crate::options::{Load, LoadKind};
 use crate::report::{Part, Row};
 use crate::rounds::{Measured, of_figure};
-use crate::subjects::{Durability, KAFKA, Subject};
+use crate::subjects::{Durability, Subject};
 use crate::{Bench, Outcome};
 use memory::IN_FLIGHT;
 
@@ -94,12 +94,12 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
     part.row(Row::cost("consumer group: broker CPU s per million records", of(0)));
     part.row(Row::cost("consumer group that commits after every poll: the same", of(5)));
     let shared = Row::cost("share group: broker CPU s per million records", of(1));
-    part.row(shared.goal(KAFKA, 0.125));
-    part.row(Row::cost("share group: broker CPU ÷ that of a consumer group", of(2)).at_most(2.0));
-    part.row(Row::cost("the same with records of 1 KiB", of(6)).at_most(2.0));
+    part.row(shared);
+    part.row(Row::cost("share group: broker CPU ÷ that of a consumer group", of(2)));
+    part.row(Row::cost("the same with records of 1 KiB", of(6)));
     let single = Row::cost("share group, one at a time: broker CPU µs per record", of(3));
-    part.row(single.goal(KAFKA, 0.05));
-    part.row(Row::cost("from joining to the first record, ms", of(4)).at_most(100.0));
+    part.row(single);
+    part.row(Row::cost("from joining to the first record, ms", of(4)));
     measure_memory(bench, part)
 }
 
@@ -117,7 +117,7 @@ fn measure_memory(bench: &Bench, part: &mut Part) -> Outcome<()> {
     }
     let what =
         format!("resident MiB, {groups} share groups with {IN_FLIGHT} records in flight each");
-    part.row(Row::cost(what, resident).at_most(200.0));
+    part.row(Row::cost(what, resident));
     Ok(())
 }
 

@@ -78,7 +78,16 @@ pub(crate) struct Subject {
 impl Subject {
     /// Starts it on an empty directory and waits until it is ready.
     pub(crate) fn start(bench: &Bench, system: System, settings: &[&str]) -> Outcome<Self> {
-        let directory = tempfile::tempdir()?;
+        Self::start_in(bench, system, tempfile::tempdir()?, settings)
+    }
+
+    /// The same in this directory.
+    pub(crate) fn start_in(
+        bench: &Bench,
+        system: System,
+        directory: TempDir,
+        settings: &[&str],
+    ) -> Outcome<Self> {
         let broker = spawn(bench, system, &directory, settings)?;
         let mut subject = Self { system, broker, directory, ready: Duration::ZERO };
         subject.ready = subject.await_ready()?;

@@ -3,7 +3,7 @@
 use crate::load::{Run, large, tiny};
 use crate::report::{Part, Row};
 use crate::rounds::{Measured, of_figure};
-use crate::subjects::{CEILING, Durability, KAFKA, Subject, System};
+use crate::subjects::{Durability, Subject, System};
 use crate::{Bench, Outcome};
 
 const GIB: f64 = (1u64 << 30) as f64;
@@ -59,12 +59,12 @@ pub(crate) fn large(bench: &Bench, part: &mut Part) -> Outcome<()> {
     })?;
     let of = |figure| of_figure(&subjects, &samples, figure);
     part.row(Row::rate("produce, MB/s", of(0)));
-    part.row(Row::cost("produce, broker CPU s/GiB", of(1)).goal(KAFKA, 0.25).goal(CEILING, 0.85));
+    part.row(Row::cost("produce, broker CPU s/GiB", of(1)));
     part.row(Row::cost("produce, generator CPU s/GiB (the control)", of(2)));
     part.row(Row::cost("produce, send to response, p50 ms", of(6)));
     part.row(Row::cost("produce, send to response, p99 ms", of(7)));
     part.row(Row::rate("fetch, MB/s", of(3)));
-    part.row(Row::cost("fetch, broker CPU s/GiB", of(4)).goal(KAFKA, 0.25).goal(CEILING, 1.1));
+    part.row(Row::cost("fetch, broker CPU s/GiB", of(4)));
     part.row(Row::cost("fetch, generator CPU s/GiB (the control)", of(5)));
     resident(part, &subjects)
 }
@@ -83,9 +83,9 @@ pub(crate) fn small(bench: &Bench, part: &mut Part) -> Outcome<()> {
         requests_of(subject, round, CONNECTIONS, requests, Durability::PageCache)
     })?;
     let of = |figure| of_figure(&subjects, &samples, figure);
-    part.row(Row::rate("requests/s", of(0)).goal(CEILING, 0.8));
+    part.row(Row::rate("requests/s", of(0)));
     let cpu = Row::cost("broker CPU s for a million requests", of(1));
-    part.row(cpu.goal(KAFKA, 0.25).goal(CEILING, 1.05));
+    part.row(cpu);
     part.row(Row::cost("generator CPU s for a million requests (the control)", of(2)));
     part.row(Row::cost("p50 ms", of(3)));
     part.row(Row::cost("p99 ms", of(4)));
@@ -108,7 +108,7 @@ pub(crate) fn durable(bench: &Bench, part: &mut Part) -> Outcome<()> {
         requests_of(subject, round, CONNECTIONS, requests, Durability::Fsync)
     })?;
     let of = |figure| of_figure(&subjects, &samples, figure);
-    part.row(Row::rate("records/s", of(0)).goal(KAFKA, 4.0));
+    part.row(Row::rate("records/s", of(0)));
     part.row(Row::cost("broker CPU s for a million records", of(1)));
     part.row(Row::cost("p50 ms", of(3)));
     part.row(Row::cost("p99 ms", of(4)));

@@ -16,7 +16,7 @@ use crate::wire::Connection;
 use crate::{Bench, Outcome, apache, memory};
 
 /// The node ids.
-pub(super) const NODES: [i32; 3] = [1, 2, 3];
+pub(crate) const NODES: [i32; 3] = [1, 2, 3];
 /// The heap of each Kafka node: three nodes and the page cache must fit into memory.
 pub(super) const HEAP: &str = "768m";
 /// Below the range of ephemeral ports, so that the port of a stopped node stays free.
@@ -39,8 +39,8 @@ const SETTINGS: [&str; 8] = [
 ];
 
 /// The cluster. Dropping it kills its nodes.
-pub(super) struct Cluster {
-    pub(super) system: System,
+pub(crate) struct Cluster {
+    pub(crate) system: System,
     nodes: Vec<Node>,
     directory: TempDir,
     /// The memory that is used before each load.
@@ -57,7 +57,7 @@ struct Node {
 
 impl Cluster {
     /// Starts all nodes on empty directories and waits until each knows all others.
-    pub(super) fn start(bench: &Bench, system: System) -> Outcome<Self> {
+    pub(crate) fn start(bench: &Bench, system: System) -> Outcome<Self> {
         let directory = tempfile::tempdir()?;
         let ports = free_ports(2 * NODES.len())?;
         let (clients, controllers) = ports.split_at(NODES.len());
@@ -85,8 +85,13 @@ impl Cluster {
     }
 
     /// The address of a node for clients.
-    pub(super) fn address(&self, id: i32) -> Outcome<SocketAddr> {
+    pub(crate) fn address(&self, id: i32) -> Outcome<SocketAddr> {
         Ok(self.node(id)?.address)
+    }
+
+    /// The directory that contains those of the nodes.
+    pub(crate) fn directory(&self) -> &std::path::Path {
+        self.directory.path()
     }
 
     /// The process of a node.
@@ -148,7 +153,7 @@ impl Cluster {
     }
 
     /// The user and system time of all nodes so far, in seconds.
-    pub(super) fn cpu_seconds(&self) -> Outcome<f64> {
+    pub(crate) fn cpu_seconds(&self) -> Outcome<f64> {
         self.nodes.iter().map(|node| node.broker.cpu_seconds()).sum()
     }
 

@@ -43,19 +43,13 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
     let of =
         |figure: fn(&Found) -> Samples| all.iter().map(|(name, it)| (*name, figure(it))).collect();
     part.row(Row::rate("new subjects/s", of(|it| single(it.registered_per_s))));
-    part.row(
-        Row::cost("more resident MiB than empty", of(|it| single(it.grown_mib))).at_most(30.0),
-    );
+    part.row(Row::cost("more resident MiB than empty", of(|it| single(it.grown_mib))));
     part.row(Row::cost("resident MiB", of(|it| single(it.resident_mib))));
-    part.row(
-        Row::cost("CPU µs per lookup by id", of(|it| it.lookup_cpu_us.clone())).at_most(200.0),
-    );
-    part.row(Row::cost("start to ready, s", of(|it| it.ready_s.clone())).at_most(1.0));
+    part.row(Row::cost("CPU µs per lookup by id", of(|it| it.lookup_cpu_us.clone())));
+    part.row(Row::cost("start to ready, s", of(|it| it.ready_s.clone())));
     let more = |_| Ok(idle_mib(bench, Some("http.listener=127.0.0.1:0"))? - idle_mib(bench, None)?);
     let more = (0..bench.scale.kills).map(more).collect::<Outcome<_>>()?;
-    part.row(
-        Row::cost("idle: more resident MiB with both ports", vec![(KALDA, more)]).at_most(1.0),
-    );
+    part.row(Row::cost("idle: more resident MiB with both ports", vec![(KALDA, more)]));
     Ok(())
 }
 

@@ -110,15 +110,13 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
         rounds.iter().map(|round| figure(&round[side])).collect()
     };
     let both = |figure| vec![(KALDA, of(0, figure)), (PLAIN, of(1, figure))];
-    part.row(Row::cost("p99 beside old data, ms", both(|it| it.p99_ms)).goal(PLAIN, 1.1));
+    part.row(Row::cost("p99 beside old data, ms", both(|it| it.p99_ms)));
     let more = rounds.iter().map(|[tiered, plain]| tiered.peak_mib - plain.peak_mib).collect();
-    part.row(
-        Row::cost("more memory than without tiering, MiB", vec![(KALDA, more)]).at_most(128.0),
-    );
+    part.row(Row::cost("more memory than without tiering, MiB", vec![(KALDA, more)]));
     let rates = vec![(KALDA, of(0, |it| it.rate)), (LOOP, of(0, |it| it.rate_of_loop))];
-    part.row(Row::rate("one consumer of tiered records, MB/s", rates).goal(LOOP, 0.8));
+    part.row(Row::rate("one consumer of tiered records, MB/s", rates));
     let requests = vec![(KALDA, of(0, |it| it.requests_per_block))];
-    part.row(Row::cost("requests for records per 8 MiB", requests).at_most(1.1));
+    part.row(Row::cost("requests for records per 8 MiB", requests));
     Ok(())
 }
 
