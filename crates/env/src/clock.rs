@@ -37,7 +37,7 @@ impl SystemClock {
 }
 
 #[expect(clippy::disallowed_methods, reason = "this is the one place that reads the clock")]
-#[inline(always)]
+#[inline]
 fn read(clock: ClockId) -> TimeSpec {
     clock_gettime(clock).expect("every system has this clock")
 }

@@ -382,7 +382,7 @@ impl HostedPartition {
         }
     }
 
-    #[inline(always)]
+    #[inline]
     fn serving(&self) -> Result<MutexGuard<'_, State>, ErrorCode> {
         let mut state = self.state.lock();
         if let Some(error) = state.gone {

@@ -13,7 +13,7 @@ pub(crate) struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    #[inline(always)]
+    #[inline]
     pub(crate) fn take(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {
         let truncated = DecodeError::Truncated { needed: length, remaining: self.bytes.len() };
         let (taken, rest) = self.bytes.split_at_checked(length).ok_or(truncated)?;
@@ -21,7 +21,7 @@ impl<'a> Cursor<'a> {
         Ok(taken)
     }
 
-    #[inline(always)]
+    #[inline]
     pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let truncated = DecodeError::Truncated { needed: N, remaining: self.bytes.len() };
         let (taken, rest) = self.bytes.split_first_chunk::<N>().ok_or(truncated)?;
@@ -30,7 +30,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Most numbers have one or two bytes.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn uvarint(&mut self) -> Result<u32, DecodeError> {
         match self.bytes {
             [byte @ ..0x80, rest @ ..] => {
@@ -62,7 +62,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads the length of a byte field or an array; `None` is null.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn length(&mut self, version: Version) -> Result<Option<usize>, DecodeError> {
         if version.flexible {
             return Ok((self.uvarint()? as usize).checked_sub(1));
@@ -70,7 +70,7 @@ impl<'a> Cursor<'a> {
         Ok(usize::try_from(i32::from_be_bytes(self.array()?)).ok())
     }
 
-    #[inline(always)]
+    #[inline]
     pub(crate) fn nullable_string(
         &mut self,
         version: Version,
@@ -87,7 +87,7 @@ impl<'a> Cursor<'a> {
         str::from_utf8(self.take(length)?).map(Some).map_err(|_| DecodeError::Utf8)
     }
 
-    #[inline(always)]
+    #[inline]
     pub(crate) fn skip_tags(&mut self, version: Version) -> Result<(), DecodeError> {
         if !version.flexible {
             return Ok(());

@@ -27,7 +27,7 @@ impl RequestPrefix {
     const SIZE: usize = 8;
 
     /// Reads the prefix without consuming it.
-    #[inline(always)]
+    #[inline]
     pub fn peek(frame: &[u8]) -> Result<Self, DecodeError> {
         let Some(&[k0, k1, v0, v1, c0, c1, c2, c3]) = frame.first_chunk::<8>() else {
             return Err(DecodeError::Truncated { needed: 8, remaining: frame.len() });
@@ -75,7 +75,7 @@ impl<'a> RequestHeader<'a> {
     ///
     /// # Errors
     /// The API key is unknown, or the header is malformed.
-    #[inline(always)]
+    #[inline]
     pub fn decode(frame: &'a [u8]) -> Result<(Self, &'a [u8]), DecodeError> {
         let RequestPrefix { api_key, api_version, correlation_id } = RequestPrefix::peek(frame)?;
         let api_key = ApiKey::from_i16(api_key).ok_or(DecodeError::UnknownApiKey(api_key))?;

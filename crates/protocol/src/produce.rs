@@ -97,7 +97,7 @@ impl<'a> ProduceView<'a> {
     }
 
     /// The topics, in the order of the request.
-    #[inline(always)]
+    #[inline]
     pub fn topics(&self) -> impl Iterator<Item = ProduceTopicView<'a>> + use<'a> {
         Topics { left: self.topic_count, next: self.first_topic }
     }
@@ -112,7 +112,7 @@ struct Topics<'a> {
 impl<'a> Iterator for Topics<'a> {
     type Item = ProduceTopicView<'a>;
 
-    #[inline(always)]
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         self.left = self.left.checked_sub(1)?;
         let topic = self.next?;
@@ -132,7 +132,7 @@ impl<'a> ProduceTopicView<'a> {
     }
 
     /// The partitions, in the order of the request.
-    #[inline(always)]
+    #[inline]
     pub fn partitions(&self) -> impl Iterator<Item = ProducePartitionView<'a>> + use<'a> {
         Partitions(self.partitions)
     }
@@ -150,7 +150,7 @@ struct Partitions<'a>(Items<'a>);
 impl<'a> Iterator for Partitions<'a> {
     type Item = ProducePartitionView<'a>;
 
-    #[inline(always)]
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         let Items { count, rest, version } = &mut self.0;
         *count = count.checked_sub(1)?;
@@ -159,7 +159,7 @@ impl<'a> Iterator for Partitions<'a> {
 }
 
 impl<'a> Items<'a> {
-    #[inline(always)]
+    #[inline]
     fn read(from: &mut Cursor<'a>, version: Version) -> Result<Self, DecodeError> {
         let count = from.length(version)?.ok_or(DecodeError::Null)?;
         // Every element takes at least one byte.
@@ -173,7 +173,7 @@ impl<'a> Items<'a> {
 
 impl<'a> Cursor<'a> {
     /// Reads a topic up to its first partition.
-    #[inline(always)]
+    #[inline]
     fn topic_head(&mut self, version: Version) -> Result<ProduceTopicView<'a>, DecodeError> {
         let (name, id) = if version.number >= TOPIC_IDS {
             ("", Uuid::from_bytes(self.array()?))
@@ -185,7 +185,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Skips the partitions of a topic and its end.
-    #[inline(always)]
+    #[inline]
     fn skip_partitions(&mut self, topic: &ProduceTopicView<'a>) -> Result<(), DecodeError> {
         let version = topic.partitions.version;
         for _ in 0..topic.partitions.count {
@@ -194,7 +194,7 @@ impl<'a> Cursor<'a> {
         self.skip_tags(version)
     }
 
-    #[inline(always)]
+    #[inline]
     fn partition(&mut self, version: Version) -> Result<ProducePartitionView<'a>, DecodeError> {
         let index = i32::from_be_bytes(self.array()?);
         let records = match self.length(version)? {
@@ -302,7 +302,7 @@ impl ProduceWriter {
     }
 
     /// Nearly all lengths need one byte.
-    #[inline(always)]
+    #[inline]
     fn length(&self, out: &mut BytesMut, length: usize) -> Result<(), EncodeError> {
         match u8::try_from(length + 1) {
             Ok(byte @ ..0x80) if self.version.flexible => out.extend_from_slice(&[byte]),
@@ -364,7 +364,7 @@ impl ProduceWriter {
     }
 }
 
-#[inline(always)]
+#[inline]
 fn has_no_error(response: &PartitionProduceResponse) -> bool {
     response.error_code == 0
         && response.record_errors.is_empty()
@@ -374,7 +374,7 @@ fn has_no_error(response: &PartitionProduceResponse) -> bool {
 
 /// The partition in the flexible versions, without an error. Nearly all partitions are like this, so
 /// they are not written field by field.
-#[inline(always)]
+#[inline]
 fn without_error(response: &PartitionProduceResponse) -> [u8; 33] {
     // The last three bytes stand for no record errors, no message and no tags.
     let mut bytes = [0; 33];

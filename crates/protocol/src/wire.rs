@@ -368,7 +368,7 @@ impl Field for Uuid {
 }
 
 /// Reads the length of a byte field or an array: `i32` or compact; `None` is null.
-#[inline(always)]
+#[inline]
 pub fn write_length<S: Sink>(
     length: Option<usize>,
     sink: &mut S,

@@ -328,7 +328,7 @@ impl BatchHeader {
     /// # Errors
     /// There are fewer than [`BATCH_OVERHEAD`] bytes, the format is not v2, or the length is
     /// invalid.
-    #[inline(always)]
+    #[inline]
     pub fn peek(bytes: &[u8]) -> Result<Self, MalformedBatch> {
         claimed_size(bytes)?;
         if bytes.len() < BATCH_OVERHEAD {
@@ -338,7 +338,7 @@ impl BatchHeader {
     }
 
     /// Like [`BatchHeader::peek`] for a transactional batch. Any other costs only a look at its attributes.
-    #[inline(always)]
+    #[inline]
     #[must_use]
     pub fn peek_transactional(bytes: &[u8]) -> Option<Self> {
         let is_it =
@@ -346,7 +346,7 @@ impl BatchHeader {
         is_it.then(|| Self::peek(bytes).ok())?
     }
 
-    #[inline(always)]
+    #[inline]
     fn parse(bytes: &[u8]) -> Self {
         Self {
             base_offset: Offset(i64_at(bytes, 0)),

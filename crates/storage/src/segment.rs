@@ -163,7 +163,7 @@ impl Segment {
     }
 
     /// Performs everything for [`Segment::on_appended`] that can fail.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn prepare(&mut self, home: &Home) -> Result<(), StorageError> {
         self.newest(home)?;
         self.offsets.make_room(home.at(self.base, INDEX))?;
@@ -172,7 +172,7 @@ impl Segment {
 
     /// Whether another entry could take an index beyond `bytes_max`. The time index gets one more when
     /// the segment is sealed (Kafka's `TimeIndex.isFull`).
-    #[inline(always)]
+    #[inline]
     pub(crate) fn has_full_index(&self, home: &Home, bytes_max: u64) -> Result<bool, StorageError> {
         let exceeds = |entries: usize, len: usize| (entries * len) as u64 > bytes_max;
         let offsets = self.offsets.len(home.at(self.base, INDEX))?;

@@ -62,7 +62,7 @@ impl HostedPartition {
         appended.inspect_err(|_| self.count_failure())
     }
 
-    #[inline(always)]
+    #[inline]
     pub(super) fn validate<'a>(
         &self,
         records: &'a [u8],
@@ -104,7 +104,7 @@ impl HostedPartition {
     }
 
     /// Lets `write` append a batch, of which consumers get `size` bytes.
-    #[inline(always)]
+    #[inline]
     pub(super) fn append_with<'a>(
         self: &Arc<Self>,
         condition: Option<AppendCondition>,
@@ -179,7 +179,7 @@ impl HostedPartition {
 
 impl State {
     /// Whether producers may append now.
-    #[inline(always)]
+    #[inline]
     pub(super) fn check_writable(&self, acks: Acks) -> Result<(), AppendRefused> {
         self.partition.check_append(acks).map_err(refused)?;
         if self.writer != Writer::Clients {

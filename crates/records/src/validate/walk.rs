@@ -221,7 +221,7 @@ struct Record {
 }
 
 /// The next record; `None` if its lengths are inconsistent.
-#[inline(always)]
+#[inline]
 fn read_record(source: &mut impl Source) -> Result<Option<Record>, Stop> {
     let Some(len) = varint::read_i32(|| source.byte())? else { return Ok(None) };
     let start = source.passed();
@@ -247,7 +247,7 @@ fn read_record(source: &mut impl Source) -> Result<Option<Record>, Stop> {
 }
 
 /// Skips a length and its bytes. `Some(false)` for null, `None` for an invalid length.
-#[inline(always)]
+#[inline]
 fn skip_nullable(source: &mut impl Source) -> Result<Option<bool>, Stop> {
     match varint::read_i32(|| source.byte())? {
         Some(-1) => Ok(Some(false)),

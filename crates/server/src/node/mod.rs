@@ -94,7 +94,7 @@ impl Node {
     }
 
     /// The current committed metadata.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn image(&self) -> Arc<Image> {
         Arc::clone(&self.image.read())
     }

@@ -147,7 +147,7 @@ pub(crate) struct Usage {
 /// Counts what a request of a client used. Returns `throttle_time_ms` for the response. As in Kafka
 /// (KIP-219), the response is sent at once, and then the broker does not read from the connection
 /// for that time.
-#[inline(always)]
+#[inline]
 pub(crate) fn charge(broker: &Broker, peer: &Peer, caller: &Caller, usage: Usage) -> i32 {
     if let Some((QuotaKind::ConsumerByteRate, bytes)) = usage.bytes {
         broker.clients.metrics.activities.on_sent(caller, bytes);
@@ -183,7 +183,7 @@ pub(crate) async fn measured<F: Future>(clock: &dyn Clock, future: F) -> (F::Out
 
 impl Admitted {
     /// For how many microseconds the request has been served.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn elapsed_us(&self) -> i64 {
         self.metrics.clock.monotonic_us() - self.begun_us
     }
@@ -210,7 +210,7 @@ impl Admitted {
     }
 
     /// Appends the header of the response.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn write_response_header(&self, out: &mut BytesMut) {
         let header = ResponseHeader { correlation_id: self.correlation_id };
         header.encode(out, self.api.key, self.version);

@@ -344,7 +344,7 @@ impl Log {
     }
 
     /// Updates the state of the producers for a batch in the log.
-    #[inline(always)]
+    #[inline]
     pub(super) fn note_producer(
         &mut self,
         header: &BatchHeader,
@@ -362,7 +362,7 @@ impl Log {
         self.segments[index].on_aborted(&self.home, aborted)
     }
 
-    #[inline(always)]
+    #[inline]
     fn must_roll(
         &self,
         header: &BatchHeader,
@@ -397,7 +397,7 @@ impl Log {
 
     /// The age of the active segment: the difference between `newest` and the first timestamp, or
     /// the time since its creation if the first batch has no timestamp.
-    #[inline(always)]
+    #[inline]
     fn age(&self, newest: WallMs, now_ms: WallMs) -> Result<i64, StorageError> {
         Ok(match self.active().first_timestamp(&self.home)? {
             first if first >= 0 => newest - WallMs(first),

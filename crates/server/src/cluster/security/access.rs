@@ -127,7 +127,7 @@ impl AccessControl {
     }
 
     /// The rights of a client for one request.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn of<'a>(&'a self, caller: &'a Caller, api: ApiKey, place: Place) -> Access<'a> {
         let rules = self.authorizer.as_ref().map(|rules| rules.read().clone());
         let is_at_controllers = place == Place::Controllers;

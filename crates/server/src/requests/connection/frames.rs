@@ -150,7 +150,7 @@ impl Frames {
     }
 
     /// The size of the current frame, if it must be accounted for and is not yet.
-    #[inline(always)]
+    #[inline]
     fn unaccounted(&self) -> Result<Option<usize>, FrameError> {
         Ok(self.len_of_large(&self.carried)?.filter(|_| self.grant.is_none()))
     }
@@ -234,7 +234,7 @@ impl Frames {
     }
 
     /// The size of the first frame in `bytes`, if it must be accounted for.
-    #[inline(always)]
+    #[inline]
     fn len_of_large(&self, bytes: &[u8]) -> Result<Option<usize>, FrameError> {
         let len = self.len_of_first(bytes)?;
         let is_large = |len: &usize| *len > CARRIED_LEN_MAX && bytes.len() >= PROVEN_LEN;
@@ -242,7 +242,7 @@ impl Frames {
     }
 
     /// The length of the first frame in `bytes`, if the length field has arrived.
-    #[inline(always)]
+    #[inline]
     fn len_of_first(&self, bytes: &[u8]) -> Result<Option<usize>, FrameError> {
         let Some(prefix) = bytes.first_chunk::<4>() else { return Ok(None) };
         let len = i32::from_be_bytes(*prefix);

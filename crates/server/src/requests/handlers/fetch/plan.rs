@@ -209,7 +209,7 @@ impl Read<'_> {
     }
 
     /// The replica to read. A consumer of a view reads its source, and a follower its empty log.
-    #[inline(always)]
+    #[inline]
     fn find(
         &self,
         image: &Image,

@@ -230,9 +230,7 @@ impl Producing<'_> {
         let mut slot = 0;
         let mut writer = ProduceWriter::begin(out, self.admitted.version, request.topic_count())?;
         let together = kalda_storage::Together::begin();
-        let mut topic_at = 0;
-        #[expect(clippy::explicit_counter_loop, reason = "a build for size would call `enumerate`")]
-        for topic in request.topics() {
+        for (topic_at, topic) in request.topics().enumerate() {
             writer.topic(out, &topic)?;
             let first_slot = slot;
             for partition in topic.partitions() {
@@ -275,7 +273,6 @@ impl Producing<'_> {
                 slot += 1;
             }
             writer.end_topic(out)?;
-            topic_at += 1;
         }
         drop(together);
         let thread_us = self.admitted.elapsed_us();
@@ -427,7 +424,7 @@ fn find(
 }
 
 /// The topic whose logs get the records for `topic`.
-#[inline(always)]
+#[inline]
 fn written<'a>(
     image: &'a Image,
     topic: &'a Arc<TopicImage>,
@@ -439,7 +436,7 @@ fn written<'a>(
     })
 }
 
-#[inline(always)]
+#[inline]
 fn known<'a>(
     version: i16,
     image: &'a Image,
@@ -452,7 +449,7 @@ fn known<'a>(
     }
 }
 
-#[inline(always)]
+#[inline]
 fn hosted(
     broker: &Broker,
     topic: &TopicImage,

@@ -145,7 +145,7 @@ pub(super) fn is_transactional(partition: &ProducePartitionView<'_>) -> bool {
 }
 
 /// The header of a transactional batch.
-#[inline(always)]
+#[inline]
 fn transactional(partition: &ProducePartitionView<'_>) -> Option<BatchHeader> {
     BatchHeader::peek_transactional(partition.records?)
 }
