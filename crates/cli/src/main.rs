@@ -3,11 +3,8 @@
 //! Run it as `kalda <tool> …`, or through a link with the name of a Kafka tool, such as
 //! `kafka-topics` or `kafka-topics.sh`. This file only selects the tool and the exit code.
 
-#[cfg(feature = "tools")]
-mod cluster_tools;
 mod completions;
 mod container;
-#[cfg(feature = "tools")]
 mod controller_file;
 mod links;
 mod logging;

@@ -12,7 +12,6 @@ pub(crate) fn read(file: &str) -> Result<BrokerConfig, String> {
 }
 
 /// The log directories in the text of a file.
-#[cfg(feature = "tools")]
 pub(crate) fn log_dirs(text: &[u8]) -> Result<Vec<std::path::PathBuf>, String> {
     parse(text).map(|config| config.log_dirs)
 }

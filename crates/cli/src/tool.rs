@@ -2,9 +2,16 @@
 
 use kalda_tools::call::Call;
 use kalda_tools::failure::{Failure, Outcome};
-use kalda_tools::{features, secure, stop};
+use kalda_tools::{
+    acls, backup, balance, broker, broker_api_versions, client_metrics, cluster, cluster_file,
+    configs, console_consumer, console_producer, console_share_consumer, consume, consumer_groups,
+    delegation_tokens, delete_records, diskless, doctor, dump_log, features, get_offsets, groups,
+    leader_election, log_dirs, metadata_quorum, mirror, perf, produce, reassign_partitions,
+    replica_verification, restore, secure, share_groups, stop, streams_groups, top, topic, topics,
+    transactions, users, verifiable,
+};
 
-use crate::{completions, container, links, man, storage};
+use crate::{completions, container, controller_file, links, man, node_file, storage};
 
 /// A tool.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -332,6 +339,51 @@ impl Tool {
     /// Runs the tool. `main` handles [`Tool::Start`] itself.
     pub(crate) fn run(self, call: &Call) -> Outcome {
         match self {
+            Self::Topics => topics::run(call),
+            Self::Topic => topic::run(call),
+            Self::Produce => produce::run(call),
+            Self::Consume => consume::run(call),
+            Self::ConsoleProducer => console_producer::run(call),
+            Self::ConsoleConsumer => console_consumer::run(call),
+            Self::ConsumerGroups => consumer_groups::run(call),
+            Self::ShareGroups => share_groups::run(call),
+            Self::ConsoleShareConsumer => console_share_consumer::run(call),
+            Self::StreamsGroups => streams_groups::run(call),
+            Self::StreamsApplicationReset => streams_groups::application::run(call),
+            Self::Groups => groups::run(call),
+            Self::Transactions => transactions::run(call),
+            Self::DumpLog => dump_log::run(call),
+            Self::Configs => configs::run(call),
+            Self::ClientMetrics => client_metrics::run(call),
+            Self::Acls => acls::run(call),
+            Self::DelegationTokens => delegation_tokens::run(call),
+            Self::GetOffsets => get_offsets::run(call),
+            Self::DeleteRecords => delete_records::run(call),
+            Self::LogDirs => log_dirs::run(call),
+            Self::Cluster => cluster::run(call),
+            Self::Doctor => doctor::run(call, node_file::log_dirs),
+            Self::Top => top::run(call),
+            Self::Apply => cluster_file::apply::run(call),
+            Self::ExportConfig => cluster_file::export::run(call),
+            Self::Users => users::run(call),
+            Self::MetadataQuorum => metadata_quorum::run(call, controller_file::read),
+            Self::LeaderElection => leader_election::run(call),
+            Self::ReassignPartitions => reassign_partitions::run(call),
+            Self::ReplicaVerification => replica_verification::run(call),
+            Self::Broker => broker::run(call),
+            Self::Balance => balance::run(call),
+            Self::Backup => backup::run(call),
+            Self::Restore => restore::run(call),
+            Self::Mirror => mirror::run(call),
+            Self::Diskless => diskless::run(call),
+            Self::BrokerApiVersions => broker_api_versions::run(call),
+            Self::ProducerPerfTest => perf::producer::run(call),
+            Self::ConsumerPerfTest => perf::consumer::run(call),
+            Self::ShareConsumerPerfTest => perf::shares::run(call),
+            Self::E2eLatency => perf::latency::run(call),
+            Self::VerifiableProducer => verifiable::producer::run(call),
+            Self::VerifiableConsumer => verifiable::consumer::run(call),
+            Self::VerifiableShareConsumer => verifiable::shares::run(call),
             Self::Stop => stop::run(call),
             Self::Features => features::run(call),
             Self::Storage => storage::run(call),
@@ -345,13 +397,6 @@ impl Tool {
                 let line = "ZooKeeper is not needed: Kalda keeps its metadata in its own log, as Kafka does since 4.0.";
                 Ok(kalda_tools::output::print_line(line)?)
             }
-            #[cfg(feature = "tools")]
-            _ => crate::cluster_tools::run(self, call),
-            #[cfg(not(feature = "tools"))]
-            _ => Err(Failure::Message(format!(
-                "this build lacks `{}`: build it with the cargo feature `tools`",
-                self.description().0
-            ))),
         }
     }
 }

@@ -268,7 +268,6 @@ async fn groups_are_described_as_data() {
     assert_eq!(yaml, "- group: \"7\"\n  type: Classic\n  protocol: consumer\n");
 }
 
-#[cfg(feature = "http")]
 #[tokio::test]
 async fn json_is_sent_and_printed_with_a_schema() {
     let mut broker = Broker::start_with(&[("schema.registry.listener", "localhost:0")]).await;
@@ -305,7 +304,6 @@ async fn json_is_sent_and_printed_with_a_schema() {
 }
 
 /// A broker with the registry and a console that may write, and the URLs of both.
-#[cfg(feature = "http")]
 async fn with_registry() -> (Broker, String, String) {
     let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
     let [registry, console] = listeners.map(|it| it.local_addr().expect("it is bound").to_string());
@@ -317,12 +315,10 @@ async fn with_registry() -> (Broker, String, String) {
     (Broker::start_with(&settings).await, format!("http://{registry}"), format!("http://{console}"))
 }
 
-#[cfg(feature = "http")]
 async fn post(url: String, body: Value) -> Result<String, http::HttpError> {
     http::post_json(&*Environment::default().net, &url, None, body.to_string()).await
 }
 
-#[cfg(feature = "http")]
 #[tokio::test]
 async fn an_id_has_the_schema_of_its_context_at_once() {
     let (broker, registry, _) = with_registry().await;
@@ -338,7 +334,6 @@ async fn an_id_has_the_schema_of_its_context_at_once() {
     assert_eq!(run(&broker, &line, "").unwrap(), "\"x\"\n");
 }
 
-#[cfg(feature = "http")]
 #[tokio::test]
 async fn the_console_writes_with_the_subjects_of_a_topic() {
     use serde_json::json;

@@ -103,7 +103,6 @@ fn is_zombie(pid: i32) -> bool {
 }
 
 /// The process ids of the running nodes that this user can see.
-#[cfg(feature = "all")]
 pub(crate) fn running_pids() -> Vec<i32> {
     running().into_iter().map(|process| process.pid).collect()
 }

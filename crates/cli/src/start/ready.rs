@@ -11,6 +11,11 @@ const ZOOKEEPER: &str = "KAFKA_ZOOKEEPER_CONNECT";
 
 /// Logs the lines. The node must serve its clients already.
 pub(super) fn announce(server: &Server, node: BrokerId, place: Place) {
+    if cfg!(debug_assertions) {
+        tracing::info!(
+            "this build is not optimised; `cargo run --release -- start` is much faster"
+        );
+    }
     for (listener, bound, dialled) in server.listeners() {
         tracing::info!("listening on {listener}://{bound}; clients connect to {dialled}");
     }

@@ -23,7 +23,6 @@ use kalda_raft::quorum::QuorumSettings;
 use kalda_replication::QuotaWindow;
 use kalda_security::quota::Window;
 
-#[cfg(feature = "http")]
 pub(crate) use http::HttpAddress;
 pub use http::HttpPort;
 pub(crate) use internal_topics::{InternalTopic, InternalTopicSettings, OFFSETS_TOPIC};
@@ -69,7 +68,6 @@ pub(crate) struct Settings {
     pub(crate) console: kalda_console::Settings,
     pub(crate) http: http::HttpSettings,
     /// `schema.registry.topic`.
-    #[cfg(feature = "http")]
     pub(crate) schemas_topic: String,
     /// `alerts.webhook.url`.
     pub(crate) alerts_url: Option<String>,
@@ -332,7 +330,6 @@ impl Settings {
             metrics: MetricsSettings::read(&from)?,
             console: console::settings(&from)?,
             http: http::HttpSettings::read(&from)?,
-            #[cfg(feature = "http")]
             schemas_topic: from.topic("schema.registry.topic")?,
             alerts_url: console::alerts_url(&from)?,
         })
@@ -455,7 +452,6 @@ impl Reader<'_> {
         self.given(name).then(|| self.number(name)).transpose()
     }
 
-    #[cfg(feature = "http")]
     fn topic(&self, name: &str) -> Result<String, InvalidConfig> {
         let topic = self.text(name).unwrap_or_default().trim();
         kalda_model::validate_topic_name(topic)

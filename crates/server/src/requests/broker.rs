@@ -23,7 +23,6 @@ use crate::requests::connection::{Peer, RequestMemory};
 use crate::requests::console;
 use crate::requests::handlers::fetch::FetchSessions;
 use crate::requests::metrics::{ConnectionMetrics, RequestMetrics, Traces};
-#[cfg(feature = "http")]
 use crate::requests::registry::SchemaRegistry;
 use crate::requests::reported::Reported;
 use crate::requests::schema_checks::SchemaChecks;
@@ -58,7 +57,6 @@ pub(crate) struct Broker {
     pub(crate) mirror: parking_lot::Mutex<kalda_backup::mirror::Report>,
     /// Whether the node must start no thread, because it runs in a simulation.
     pub(crate) has_one_thread: AtomicBool,
-    #[cfg(feature = "http")]
     pub(crate) registry: SchemaRegistry,
     warned_of_localhost: AtomicBool,
 }
@@ -128,7 +126,6 @@ impl Broker {
             replicas,
             cluster,
             clients,
-            #[cfg(feature = "http")]
             registry: SchemaRegistry::default(),
             warned_of_localhost: AtomicBool::new(false),
             node,

@@ -61,7 +61,6 @@ pub(crate) fn watch(node: &Node) -> Arc<Watch> {
 /// # Errors
 /// The client may not describe the subject.
 pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, ErrorCode> {
-    #[cfg(feature = "http")]
     if let Some(query) = query.strip_prefix("registry ") {
         return Box::pin(super::registry::select(cx, query)).await;
     }

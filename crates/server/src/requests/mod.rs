@@ -10,13 +10,11 @@ pub(crate) mod controlled;
 pub(crate) mod dispatch;
 pub(crate) mod gate;
 pub(crate) mod handlers;
-#[cfg(feature = "http")]
 pub(crate) mod http;
 mod keys;
 pub(crate) mod message_sets;
 pub(crate) mod metrics;
 mod peer_login;
-#[cfg(feature = "http")]
 pub(crate) mod registry;
 pub(crate) mod reported;
 pub(crate) mod schema_checks;

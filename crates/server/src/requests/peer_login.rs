@@ -17,7 +17,6 @@ use kalda_security::sasl::{
 
 use crate::cluster::Cluster;
 use crate::cluster::peer::PeerListener;
-#[cfg(feature = "http")]
 use crate::cluster::security::ActingFor;
 
 /// Of both requests. Every broker with KRaft has it.
@@ -44,7 +43,6 @@ pub(super) async fn as_broker(
 }
 
 /// Opens a connection on which this node [acts for](ActingFor) a user.
-#[cfg(feature = "http")]
 pub(super) async fn connect(
     cluster: &Cluster,
     host: &str,

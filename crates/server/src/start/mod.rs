@@ -53,7 +53,6 @@ use crate::replicas::{
     alter_partition, assign_directories, damage, housekeeping, load_report, replica_fetcher, tier,
 };
 use crate::requests::broker::Broker;
-#[cfg(feature = "http")]
 use crate::requests::http::HttpPorts;
 use crate::requests::metrics::{self, MetricsEndpoint};
 use crate::start::listener::{ConnectionLimits, bind_all};
@@ -77,19 +76,14 @@ impl Server {
         raise_open_files_limit();
         let endpoint = MetricsEndpoint::bind(&config.settings.metrics).map_err(StartError)?;
         let metrics_address = endpoint.as_ref().map(MetricsEndpoint::address);
-        #[cfg(feature = "http")]
         let http = HttpPorts::bind(&config).map_err(StartError)?;
-        #[cfg(feature = "http")]
         let http_urls = http.urls();
-        #[cfg(not(feature = "http"))]
-        let http_urls = Vec::new();
         let Prepared { broker, metadata_log, first } = prepare(config, Environment::default())?;
         let mut threads = Vec::new();
         // It reports from now on why the node is not ready.
         threads.extend(endpoint.map(|endpoint| endpoint.serve(&broker)).transpose()?);
         threads.extend(signing_keys::keep_fresh(&broker.cluster)?);
         let begun = run_shards(&broker, first, &mut threads);
-        #[cfg(feature = "http")]
         let begun = begun.and_then(|shards| {
             let attach = Arc::new(move |connection| shard::attach(&shards, connection));
             http.serve(&broker, attach).map(|thread| threads.extend(thread))

@@ -22,7 +22,6 @@ use crate::config::settings::ClientSettings;
 use crate::replicas::replica_fetcher::NewFetcher;
 use crate::requests::broker::Broker;
 use crate::requests::connection::{Connection, Ended, FrameError, Peer};
-#[cfg(feature = "http")]
 use crate::requests::http::InnerConnection;
 use crate::requests::metrics::Software;
 use crate::start::listener::{ConnectionBounds, ConnectionLimits, ConnectionPlace};
@@ -37,7 +36,6 @@ const DRAIN_MAX: Duration = Duration::from_secs(5);
 /// Work for a shard.
 enum Assigned {
     Connection(Accepted),
-    #[cfg(feature = "http")]
     Inner(InnerConnection),
     ReplicaFetcher(NewFetcher),
 }
@@ -82,7 +80,6 @@ pub(crate) fn workers(shards: &[ShardHandle]) -> &[ShardHandle] {
 }
 
 /// Serves a client of the HTTP API on the shard with the fewest connections.
-#[cfg(feature = "http")]
 pub(crate) fn attach(shards: &[ShardHandle], connection: InnerConnection) {
     if let Some(shard) =
         workers(shards).iter().min_by_key(|it| it.connections.load(Ordering::Relaxed))
@@ -128,7 +125,6 @@ impl Shard {
                     number += 1;
                     self.spawn(&broker, &open, number, accepted);
                 }
-                #[cfg(feature = "http")]
                 Some(Assigned::Inner(connection)) => {
                     number += 1;
                     self.spawn_inner(&broker, &open, number, connection);
@@ -178,7 +174,6 @@ impl Shard {
         Self::serve(broker, open, number, (stream, peer), Some(place));
     }
 
-    #[cfg(feature = "http")]
     fn spawn_inner(
         &self,
         broker: &Arc<Broker>,

@@ -32,7 +32,7 @@ impl Shared {
         args.overrides.extend(own);
         let (config, _) = super::super::load(&args)?;
         let BrokerConfig { mut values, .. } = config;
-        if cfg!(feature = "http") && args.is_temporary && args.file.is_none() {
+        if args.is_temporary && args.file.is_none() {
             for port in HttpPort::ALL {
                 values.entry(port.setting().to_owned()).or_insert_with(|| "127.0.0.1:0".to_owned());
             }

@@ -18,7 +18,6 @@ pub(crate) struct ActingFor {
 }
 
 impl ActingFor {
-    #[cfg(feature = "http")]
     pub(crate) fn message(&self) -> Vec<u8> {
         format!("{PREFIX}{} {}", self.address, self.principal).into_bytes()
     }

@@ -8,7 +8,6 @@ mod acting;
 mod activity;
 mod audit;
 mod caller;
-#[cfg(feature = "http")]
 mod http_login;
 mod listener;
 mod login;
@@ -23,7 +22,6 @@ pub(crate) use access::{Access, AccessControl, LastAllowed};
 pub(crate) use acting::ActingFor;
 pub(crate) use activity::{Activities, Done, OwnRow, Who};
 pub(crate) use caller::{Caller, Place};
-#[cfg(feature = "http")]
 pub(crate) use http_login::{HttpLogins, LoggedIn};
 pub(crate) use listener::ListenerSecurity;
 pub(crate) use login::{Login, Reply as LoginReply};

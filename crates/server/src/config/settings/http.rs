@@ -9,7 +9,6 @@ use crate::BrokerConfig;
 
 /// The settings of both ports.
 #[derive(Clone, Debug)]
-#[cfg_attr(not(feature = "http"), expect(dead_code))]
 pub(crate) struct HttpSettings {
     /// `schema.registry.listener`; `None` if it is turned off.
     pub(crate) registry: Option<Vec<HttpAddress>>,
@@ -93,10 +92,7 @@ impl BrokerConfig {
     pub fn add_default_http(&mut self, host: &str, shift: u16) {
         let HttpSettings { registry, api, .. } = &mut self.settings.http;
         for (port, addresses) in [(HttpPort::Registry, registry), (HttpPort::Api, api)] {
-            if cfg!(feature = "http")
-                && self.roles.broker
-                && !self.values.contains_key(port.setting())
-            {
+            if self.roles.broker && !self.values.contains_key(port.setting()) {
                 let (host, port) = (host.to_owned(), port.usual().saturating_add(shift));
                 *addresses = Some(vec![HttpAddress { host, port, has_tls: None, is_given: false }]);
             }
@@ -137,15 +133,11 @@ fn list<'a>(from: &'a Reader<'_>, name: &str) -> impl Iterator<Item = &'a str> {
 
 fn addresses(from: &Reader<'_>, port: HttpPort) -> Result<Option<Vec<HttpAddress>>, InvalidConfig> {
     let (name, usual) = (port.setting(), port.usual());
-    let why = match list(from, name).map(address).collect::<Option<Vec<_>>>() {
-        Some(all) if all.is_empty() => return Ok(None),
-        Some(all) if cfg!(feature = "http") => return Ok(Some(all)),
-        Some(_) => {
-            format!("This binary has no {}: build it with the cargo feature `http`", port.title())
-        }
-        None => format!("Not an address like localhost:{usual}, :{usual} or https://:{usual}"),
-    };
-    Err(from.invalid(name, &why))
+    let all = list(from, name).map(address).collect::<Option<Vec<_>>>().ok_or_else(|| {
+        let why = format!("Not an address like localhost:{usual}, :{usual} or https://:{usual}");
+        from.invalid(name, &why)
+    })?;
+    Ok((!all.is_empty()).then_some(all))
 }
 
 fn address(text: &str) -> Option<HttpAddress> {

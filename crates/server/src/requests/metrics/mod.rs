@@ -25,7 +25,6 @@ mod traces;
 mod views;
 
 pub(crate) use endpoint::MetricsEndpoint;
-#[cfg(feature = "http")]
 pub(crate) use health::obstacles;
 pub(crate) use requests::RequestMetrics;
 pub(crate) use software::{ConnectionMetrics, Counted, Software};

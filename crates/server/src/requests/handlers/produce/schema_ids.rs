@@ -10,7 +10,6 @@ use kalda_security::{Operation, ResourceKind};
 use super::{hosted, known};
 use crate::requests::broker::Broker;
 use crate::requests::dispatch::RequestContext;
-#[cfg(feature = "http")]
 use crate::requests::registry::check_batch;
 
 /// The refused batches by their position in the request.
@@ -47,19 +46,4 @@ pub(super) async fn refusals(cx: &RequestContext, request: &ProduceView<'_>) -> 
         }
     }
     refusals
-}
-
-/// A build without the registry lets nothing through unchecked.
-#[cfg(not(feature = "http"))]
-async fn check_batch(
-    _: &Broker,
-    _: &kalda_partitions::HostedPartition,
-    _: &crate::requests::schema_checks::Checks,
-    _: &[u8],
-) -> Result<(), AppendRefused> {
-    let message = "The topic checks schemas, and this broker was built without the feature `http`.";
-    Err(AppendRefused {
-        message: Some(message.to_owned()),
-        ..kalda_protocol::ErrorCode::InvalidRecord.into()
-    })
 }
