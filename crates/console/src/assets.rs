@@ -2,8 +2,9 @@
 
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, HeaderValue, IF_NONE_MATCH};
 use hyper::{Method, Request, Response, StatusCode};
+use kalda_web::Body;
 
-use crate::{Body, text};
+use crate::text;
 
 /// A file of the front end.
 struct Asset {

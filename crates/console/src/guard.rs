@@ -5,9 +5,10 @@ use std::net::IpAddr;
 
 use hyper::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderMap, HeaderName, HeaderValue,
-    ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Method, Request};
+use kalda_web::{host_name, is_from_own_site, is_known_host};
 
 use crate::{Access, Settings};
 
@@ -48,40 +49,6 @@ pub(crate) fn refusal<B>(
     }
     (kind == Kind::Api && !is_from_own_page(request))
         .then(|| "a page of another site sent this request".to_owned())
-}
-
-/// Whether the header `Host` has `localhost`, an address, or one of `known`. Another site can point its
-/// own name at this address (DNS rebinding).
-#[must_use]
-pub fn is_known_host(known: &[String], host: &str) -> bool {
-    let name = host_name(host);
-    name.eq_ignore_ascii_case("localhost")
-        || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-        || known.iter().any(|own| own.eq_ignore_ascii_case(name))
-}
-
-/// The `Host` header without the port.
-fn host_name(host: &str) -> &str {
-    match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
-        _ => host,
-    }
-}
-
-/// Whether no page of another site sent the request. Browsers send `Sec-Fetch-Site` to trustworthy
-/// addresses, and `Origin` with each change.
-#[must_use]
-pub fn is_from_own_site(headers: &HeaderMap) -> bool {
-    if let Some(site) = headers.get("sec-fetch-site") {
-        return site == "same-origin" || site == "none";
-    }
-    let is_own = |origin: &str| {
-        origin
-            .split_once("://")
-            .zip(headers.get(HOST))
-            .is_some_and(|((_, from), host)| host == from)
-    };
-    headers.get(ORIGIN).is_none_or(|origin| origin.to_str().is_ok_and(is_own))
 }
 
 fn is_from_own_page<B>(request: &Request<B>) -> bool {

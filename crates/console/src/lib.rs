@@ -6,17 +6,10 @@
 
 mod api;
 mod assets;
-mod body;
-pub mod find;
-pub mod group_offsets;
 mod guard;
 mod history;
 mod records;
-mod remote;
-pub mod resend;
-pub mod schemas;
 mod sessions;
-pub mod users;
 mod watch;
 
 use std::net::IpAddr;
@@ -25,20 +18,15 @@ use std::sync::Arc;
 use hyper::header::{ACCEPT_ENCODING, CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response, StatusCode};
 use kalda_client::Properties;
+use kalda_inspect::remote::Remote;
+use kalda_inspect::schemas::Schemas;
 use kalda_model::WallMs;
+use kalda_web::Body;
 use tokio::sync::Semaphore;
 
-pub use body::Body;
-pub use guard::{is_from_own_site, is_known_host};
-pub use records::{LeaderSearch, RecordFilter};
-pub use watch::{NodeQuery, Surroundings, Watch, Webhook};
+pub use watch::{Surroundings, Watch, Webhook};
 
-use remote::Remote;
-use schemas::Schemas;
 use sessions::Sessions;
-
-/// The query for the ids of the nodes with the controller role, as a JSON array.
-pub const CONTROLLERS_QUERY: &str = "controllers";
 
 /// Which connections may use the console.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -118,7 +106,7 @@ impl Console {
             None if is_api => api::respond(self, request).await,
             None => assets::respond(&request),
         };
-        body::compress(accepted.as_ref(), &mut response);
+        kalda_web::compress(accepted.as_ref(), &mut response);
         guard::protect(response.headers_mut());
         response
     }

@@ -6,7 +6,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use kalda_client::{Client, ClientBuilder, Error};
-use kalda_console::schemas::Schemas;
+use kalda_inspect::schemas::Schemas;
 use tokio::time::{Instant, sleep_until};
 
 use crate::writing::Producers;

@@ -9,7 +9,7 @@ use hyper::header::ACCEPT;
 use hyper::http::request::Parts;
 use kalda_client::admin::{PartitionDescription, TopicDescription};
 use kalda_client::{Admin, Error, OffsetSpec, TopicPartition};
-use kalda_console::Body;
+use kalda_web::Body;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 

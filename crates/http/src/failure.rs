@@ -4,8 +4,8 @@ use std::fmt::Display;
 
 use hyper::{Response, StatusCode};
 use kalda_client::{Error, ErrorCode};
-use kalda_console::Body;
-use kalda_console::schemas::SchemaError;
+use kalda_inspect::schemas::SchemaError;
+use kalda_web::Body;
 use serde_json::{Value, json};
 
 /// A message may quote the request, which can be large.

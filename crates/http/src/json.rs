@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
-use kalda_console::Body;
+use kalda_web::Body;
 use serde::de::{self, Deserialize, Deserializer, SeqAccess, Visitor};
 use serde_json::Value;
 

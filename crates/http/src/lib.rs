@@ -30,7 +30,7 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response};
 use kalda_client::admin::Principal;
 use kalda_client::{BrokerId, ClientBuilder, HostPort};
-use kalda_console::Body;
+use kalda_web::Body;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use kalda_client::Record;
-use kalda_console::schemas::{Style, Wanted, Writer};
+use kalda_inspect::schemas::{Style, Wanted, Writer};
 use serde_json::{Value, json};
 
 use crate::call::{Call, Reply};

@@ -3,7 +3,7 @@
 
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use kalda_console::{Body, is_from_own_site, is_known_host};
+use kalda_web::{Body, is_from_own_site, is_known_host};
 
 use crate::failure::{Failure, code};
 

@@ -3,8 +3,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kalda_client::{Admin, Error};
-use kalda_console::users::{self, Role};
 use kalda_env::{OsRng, Rng as _};
+use kalda_inspect::users::{self, Role};
 use kalda_security::jaas::JaasConfig;
 
 use crate::call::Call;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kalda_client::{Client, ConsumedRecord, Record};
-use kalda_console::schemas::{Encoded, Format, Schemas, Side, Style, Wanted, Writer};
+use kalda_inspect::schemas::{Encoded, Format, Schemas, Side, Style, Wanted, Writer};
 
 use crate::failure::{Failure, Outcome};
 use crate::options::Parsed;

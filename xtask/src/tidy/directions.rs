@@ -39,6 +39,9 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     // The node serves the console, which uses the cluster as a client.
     ("kalda-server", "kalda-console"),
     ("kalda-server", "kalda-http"),
+    ("kalda-server", "kalda-web"),
+    // A leader evaluates the searches of such clients, and a node reports what it has measured.
+    ("kalda-server", "kalda-inspect"),
     // A broker makes scheduled backups as a client.
     ("kalda-server", "kalda-backup"),
 ];
@@ -60,10 +63,9 @@ const BESIDE: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "kalda-console",
+        "kalda-inspect",
         &[
             "kalda-model",
-            "kalda-env",
             "kalda-filter",
             "kalda-json",
             "kalda-net",
@@ -72,6 +74,22 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-schemas",
             "kalda-security",
             "kalda-client",
+        ],
+    ),
+    ("kalda-web", &[]),
+    (
+        "kalda-console",
+        &[
+            "kalda-json",
+            "kalda-model",
+            "kalda-env",
+            "kalda-net",
+            "kalda-security",
+            "kalda-client",
+            "kalda-inspect",
+            "kalda-web",
+            "kalda-protocol",
+            "kalda-schemas",
         ],
     ),
     (
@@ -85,7 +103,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-client",
         ],
     ),
-    ("kalda-http", &["kalda-model", "kalda-env", "kalda-client", "kalda-console"]),
+    ("kalda-http", &["kalda-model", "kalda-env", "kalda-client", "kalda-inspect", "kalda-web"]),
     (
         "kalda-tools",
         &[
@@ -99,7 +117,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-raft",
             "kalda-security",
             "kalda-client",
-            "kalda-console",
+            "kalda-inspect",
         ],
     ),
     // The client's tests use it.

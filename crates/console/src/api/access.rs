@@ -1,11 +1,11 @@
 //! Users and ACLs. The brokers decide who may see and change them.
 
+use kalda_inspect::users::{self, Role};
 use kalda_security::{Acl, Host, Operation, ResourceKind, UnknownName};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Call, Failure};
-use crate::users::{self, Role};
 
 /// An ACL with Kafka's names.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -2,11 +2,11 @@
 //! data with a schema, so plain text goes there only on request.
 
 use bytes::Bytes;
+use kalda_inspect::schemas::{Side, Style, Writer};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Call, Failure};
-use crate::schemas::{Side, Style, Writer};
 
 /// How a user wants a text to be stored. Without a choice, the topic's subject decides.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]

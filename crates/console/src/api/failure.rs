@@ -3,9 +3,8 @@
 use hyper::{Response, StatusCode};
 use kalda_client::Error;
 use kalda_protocol::ErrorCode;
+use kalda_web::Body;
 use serde_json::json;
-
-use crate::Body;
 
 /// A failed request.
 #[derive(Clone, PartialEq, Eq, Debug)]

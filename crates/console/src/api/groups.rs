@@ -6,12 +6,12 @@ use kalda_client::admin::{
     GroupDescription, GroupListing, GroupMember, ShareGroupDescription, StreamsGroupDescription,
 };
 use kalda_client::{Admin, Error, OffsetSpec};
+use kalda_inspect::group_offsets;
 use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
 use serde_json::{Value, json};
 
 use super::{Call, Failure};
-use crate::group_offsets;
 
 /// The maximum number of groups in the list whose lag is computed.
 const LAGS_MAX: usize = 10_000;

@@ -25,11 +25,12 @@ use hyper::body::Body as HttpBody;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use kalda_client::Admin;
+use kalda_web::Body;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::sessions::Account;
-use crate::{Body, Console, records};
+use crate::{Console, records};
 
 pub(crate) use failure::Failure;
 pub(crate) use parameters::Parameters;

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use kalda_client::Record;
+use kalda_inspect::schemas::Side;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::encoding::{Choice, encode};
 use super::{Call, Failure};
-use crate::schemas::Side;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kalda_client::{ConsumedRecord, Consumer, OffsetSpec, Seek, TopicPartition};
+use kalda_inspect::find::CONSUMER;
+use kalda_inspect::resend::Edits;
+use kalda_inspect::schemas::{Encoded, Side};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::encoding::{Choice, encode};
 use super::{Call, Failure};
-use crate::find::CONSUMER;
-use crate::resend::Edits;
-use crate::schemas::{Encoded, Side};
 
 /// As many as a search shows.
 const RECORDS_MAX: usize = 1_000;
@@ -133,8 +133,8 @@ async fn read(
             false => None,
         };
         let gone = format!("{index}:{offset} is not a committed record; nothing was sent");
-        let record = crate::find::detached(found.ok_or_else(|| Failure::missing(&gone))?);
-        bytes += crate::find::size(&record);
+        let record = kalda_inspect::find::detached(found.ok_or_else(|| Failure::missing(&gone))?);
+        bytes += kalda_inspect::find::size(&record);
         if bytes > BYTES_MAX {
             return Err(Failure::input("the records are too large; use kalda topic resend".into()));
         }

@@ -35,8 +35,8 @@ fn subject(call: &Call<'_>) -> Result<String, Failure> {
 
 async fn ask(call: &Call<'_>, path: &str, body: Option<String>) -> Result<Value, Failure> {
     // The account in `console.schema.registry.url` would show all subjects to every user.
-    let schemas = crate::schemas::Schemas::of_cluster(call.account.client.clone());
-    schemas.source.call(path, body).await.map_err(|error| match error.status() {
+    let schemas = kalda_inspect::schemas::Schemas::of_cluster(call.account.client.clone());
+    schemas.call(path, body).await.map_err(|error| match error.status() {
         403 => Failure::refused(&error.message),
         404 | 503 => Failure::missing(&error.message),
         _ => Failure::input(error.message),

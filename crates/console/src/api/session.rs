@@ -3,11 +3,12 @@
 use hyper::header::{COOKIE, HOST, HeaderMap, HeaderValue, SET_COOKIE};
 use hyper::http::request::Parts;
 use hyper::{Method, Response};
+use kalda_web::Body;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Failure;
-use crate::{Body, Console};
+use crate::Console;
 
 #[derive(Deserialize)]
 struct Login {

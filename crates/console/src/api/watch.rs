@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kalda_client::Error;
+use kalda_inspect::node_query::{NodeQuery, Series, join};
 use kalda_model::BrokerId;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -10,7 +11,6 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{Call, Failure};
-use crate::watch::{NodeQuery, Series, join};
 
 /// How long a page waits for one of several nodes.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -1,9 +1,6 @@
 //! Reads records for a page: searches and live tails. Both have limits on bytes, time and
 //! concurrency, so that they never slow down the producers of a node.
 
-mod filter;
-mod leader;
-mod query;
 mod scan;
 mod tail;
 mod view;
@@ -14,16 +11,15 @@ use bytes::Bytes;
 use hyper::Response;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use kalda_client::{ConsumedRecord, Consumer, Error};
+use kalda_inspect::RecordFilter;
+use kalda_inspect::schemas::Schemas;
 use kalda_net::task::spawn_local;
+use kalda_web::Body;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use crate::Body;
 use crate::api::{Call, Failure};
-use crate::schemas::Schemas;
 use crate::sessions::Account;
-pub use filter::RecordFilter;
-pub use leader::LeaderSearch;
 use view::Part;
 
 /// The maximum number of lines that wait for a slow browser.
@@ -60,7 +56,7 @@ struct Search {
 impl Search {
     /// A consumer that gets only batches in which a record may match.
     fn consumer(&self, account: &Account) -> Result<Consumer, Error> {
-        let own = if self.key.is_some() { &crate::find::CONSUMER[..2] } else { &[] };
+        let own = if self.key.is_some() { &kalda_inspect::find::CONSUMER[..2] } else { &[] };
         self.query.with_settings(|settings| account.consumer(&[settings, own].concat()))
     }
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicRef;
 use kalda_client::{Admin, ConsumedRecord, Consumer, OffsetSpec, Seek};
+use kalda_inspect::find::Absence;
 use kalda_model::TopicPartition;
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::{Lines, Search, Start, Stopped, view};
-use crate::find::Absence;
 use crate::sessions::Account;
 
 /// The maximum number of records that one search returns.

@@ -1,9 +1,8 @@
 //! A record as JSON for a page. Large values are cut off.
 
 use kalda_client::ConsumedRecord;
+use kalda_inspect::schemas::{Encoded, Schemas};
 use serde_json::{Value, json};
-
-use crate::schemas::{Encoded, Schemas};
 
 /// How much a page gets of a key or a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

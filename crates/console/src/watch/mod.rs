@@ -4,7 +4,6 @@
 mod alerts;
 mod measured;
 mod metrics;
-mod node_query;
 mod webhook;
 
 use std::fmt;
@@ -13,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_env::{Clock, Disk};
+use kalda_inspect::node_query::{CLOCK, NodeQuery, Series};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
@@ -23,9 +23,6 @@ use alerts::{Rules, full_in_s};
 use measured::Measured;
 
 use alerts::Alert;
-use node_query::CLOCK;
-pub use node_query::NodeQuery;
-pub(crate) use node_query::{Series, join};
 pub use webhook::Webhook;
 
 /// How often the node is measured.

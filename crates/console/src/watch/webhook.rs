@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use kalda_inspect::remote::Remote;
 use kalda_model::WallMs;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::Alert;
 use crate::assets::fingerprint;
-use crate::remote::Remote;
 use crate::rfc3339;
 
 /// Alertmanager forgets an alert that is not repeated.

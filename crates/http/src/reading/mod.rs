@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use hyper::header::HeaderValue;
 use kalda_client::ConsumedRecord;
-use kalda_console::RecordFilter;
+use kalda_inspect::RecordFilter;
 use tokio::time::Instant;
 
 pub use position::Position;

@@ -5,8 +5,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kalda_client::{ConsumedRecord, Consumer, OffsetSpec, Seek, TopicPartition};
-use kalda_console::RecordFilter;
-use kalda_console::find::{self, Absence, KeyReader};
+use kalda_inspect::RecordFilter;
+use kalda_inspect::find::{self, Absence, KeyReader};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::Position;

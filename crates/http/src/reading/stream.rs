@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kalda_client::ConsumedRecord;
-use kalda_console::Body;
+use kalda_web::Body;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 

@@ -2,7 +2,7 @@
 //! refuses some, the status is 200 all the same, and their entries have an `error_code`.
 
 use kalda_client::Record;
-use kalda_console::schemas::Wanted;
+use kalda_inspect::schemas::Wanted;
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;

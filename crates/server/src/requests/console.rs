@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use kalda_client::Properties;
-use kalda_console::{Console, NodeQuery, Surroundings, Target, Watch, Webhook};
+use kalda_console::{Console, Surroundings, Target, Watch, Webhook};
+use kalda_inspect::NodeQuery;
 use kalda_protocol::ErrorCode;
 use kalda_security::{Operation, SecurityProtocol};
 
@@ -70,13 +71,13 @@ pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, E
     if let Some(query) = query.strip_prefix(kalda_backup::query::PREFIX) {
         return Box::pin(super::backup::select(cx, query)).await;
     }
-    if let Some(query) = query.strip_prefix(kalda_console::find::QUERY_PREFIX) {
+    if let Some(query) = query.strip_prefix(kalda_inspect::find::QUERY_PREFIX) {
         return Box::pin(super::keys::find::select(cx, query)).await;
     }
     if let Some(query) = query.strip_prefix(kalda_backup::erase::PREFIX) {
         return Box::pin(super::keys::erase::select(cx, query)).await;
     }
-    if query == kalda_console::CONTROLLERS_QUERY {
+    if query == kalda_inspect::CONTROLLERS_QUERY {
         cx.access().cluster(Operation::Describe)?;
         return Ok(controllers(&cx.broker.node));
     }

@@ -7,7 +7,7 @@ use kalda_client::admin::{
     Acl, AlterOp, ConfigChange, ConfigResource, FactorChange, NewTopic, ScramChange, TopicRef,
 };
 use kalda_client::{Error, Result};
-use kalda_console::users::{MECHANISMS, filter_of};
+use kalda_inspect::users::{MECHANISMS, filter_of};
 use kalda_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_console::users::{ITERATIONS, MECHANISMS};
+use kalda_inspect::users::{ITERATIONS, MECHANISMS};
 use kalda_model::is_topic_state;
 use serde_json::{Value, json};
 

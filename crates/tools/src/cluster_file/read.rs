@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use kalda_client::admin::{QuotaEntity, QuotaPart};
-use kalda_console::users::{ITERATIONS, MECHANISMS, Role, principal};
+use kalda_inspect::users::{ITERATIONS, MECHANISMS, Role, principal};
 use kalda_security::quota::{QuotaKind, check_alteration};
 use kalda_security::{CLUSTER_NAME, Host, Operation, PatternKind, Permission, ResourceKind};
 

@@ -1,7 +1,7 @@
 //! `--key`: prints the records of one key, without reading the whole topic.
 
 use kalda_client::Client;
-use kalda_console::find::KeyReader;
+use kalda_inspect::find::KeyReader;
 
 use super::Printer;
 use crate::failure::{Failure, Outcome};

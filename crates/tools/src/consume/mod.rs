@@ -6,7 +6,7 @@ mod template;
 use std::io::Write;
 
 use kalda_client::{Client, ConsumedRecord, OffsetSpec, Properties, Seek};
-use kalda_console::schemas::Schemas;
+use kalda_inspect::schemas::Schemas;
 
 use crate::call::Call;
 use crate::connect::{block_on, client, gather};
@@ -114,7 +114,7 @@ pub fn run(call: &Call) -> Outcome {
     properties.set("auto.offset.reset", "earliest");
     // As in kcat.
     properties.set("isolation.level", "read_committed");
-    for (name, value) in kalda_console::find::CONSUMER.iter().filter(|_| key.is_some()) {
+    for (name, value) in kalda_inspect::find::CONSUMER.iter().filter(|_| key.is_some()) {
         properties.set(*name, *value);
     }
     properties.extend(gather(&parsed, &["command-config"], &["property"])?);

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::Admin;
-use kalda_console::group_offsets;
+use kalda_inspect::group_offsets;
 use kalda_model::TopicPartition;
 use serde_json::{Value, json};
 

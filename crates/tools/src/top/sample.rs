@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::{Admin, OffsetSpec};
-use kalda_console::NodeQuery;
-use kalda_console::group_offsets::{self, Offsets};
+use kalda_inspect::NodeQuery;
+use kalda_inspect::group_offsets::{self, Offsets};
 use kalda_model::TopicPartition;
 use serde_json::{Value, json};
 use tokio::time::Instant;

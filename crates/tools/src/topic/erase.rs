@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use kalda_backup::erase::{self, Kind, Order, Place, Report, SetAside, Target, Wanted};
 use kalda_client::{Admin, Client};
-use kalda_console::find::CONSUMER;
 use kalda_env::OsRng;
+use kalda_inspect::find::CONSUMER;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
 use hyper::{Request, Response};
-use kalda_console::Body;
 use kalda_http::{Bound, Failure, RestApi, Sender, Settings, Sites, Upload, UploadMemory, User};
 use kalda_security::Principal;
+use kalda_web::Body;
 use tokio::time::Instant;
 
 use super::node::{Attach, ThisNode};

@@ -13,9 +13,9 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use kalda_console::Body;
 use kalda_metrics::Format;
 use kalda_net::task::spawn_local;
+use kalda_web::Body;
 use tokio::task::LocalSet;
 
 use super::connections::{Connection, Connections};

@@ -3,7 +3,7 @@
 mod gitops;
 mod julie;
 
-use kalda_console::users::principal;
+use kalda_inspect::users::principal;
 use kalda_security::{Operation, Permission, ResourceKind};
 
 use super::document::Node;

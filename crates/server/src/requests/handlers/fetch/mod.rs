@@ -14,7 +14,7 @@ mod view;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use kalda_console::LeaderSearch;
+use kalda_inspect::LeaderSearch;
 use kalda_model::{BrokerEpoch, BrokerId};
 use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::{

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kalda_console::LeaderSearch;
+use kalda_inspect::LeaderSearch;
 
 use super::Fetched;
 use crate::requests::broker::Broker;

@@ -9,7 +9,7 @@ use rustls::ClientConfig;
 
 /// A service at a URL, which can contain an account, as in `https://user:password@host/path`.
 #[derive(Clone, Debug)]
-pub(crate) struct Remote {
+pub struct Remote {
     url: String,
     /// For `https`. Trusts the authorities that the operating system trusts.
     tls: Option<Arc<ClientConfig>>,
@@ -18,7 +18,7 @@ pub(crate) struct Remote {
 impl Remote {
     /// # Errors
     /// It is not a URL with `http` or `https`.
-    pub(crate) fn new(url: &str) -> Result<Self, String> {
+    pub fn new(url: &str) -> Result<Self, String> {
         let invalid = || "not a URL like http://host:port/path".to_owned();
         let parsed: Uri = url.parse().map_err(|_| invalid())?;
         parsed.host().ok_or_else(invalid)?;
@@ -33,21 +33,23 @@ impl Remote {
         Ok(Self { url: url.trim_end_matches('/').to_owned(), tls })
     }
 
-    pub(crate) fn url(&self) -> &str {
+    /// The URL, without a slash at its end.
+    pub fn url(&self) -> &str {
         &self.url
     }
 
     /// Gets the text at a path below the URL.
-    pub(crate) async fn get(&self, path: &str) -> Result<String, HttpError> {
+    pub async fn get(&self, path: &str) -> Result<String, HttpError> {
         http::get(&SystemNet, &format!("{}{path}", self.url), self.tls.as_ref()).await
     }
 
-    pub(crate) async fn post(&self, json: String) -> Result<String, HttpError> {
+    /// Posts to the URL.
+    pub async fn post(&self, json: String) -> Result<String, HttpError> {
         self.post_to("", json).await
     }
 
     /// Posts to a path below the URL.
-    pub(crate) async fn post_to(&self, path: &str, json: String) -> Result<String, HttpError> {
+    pub async fn post_to(&self, path: &str, json: String) -> Result<String, HttpError> {
         http::post_json(&SystemNet, &format!("{}{path}", self.url), self.tls.as_ref(), json).await
     }
 }

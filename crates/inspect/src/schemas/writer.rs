@@ -70,7 +70,7 @@ impl Schemas {
     }
 
     /// Whether the registry is a service outside of the cluster.
-    pub(crate) fn is_remote(&self) -> bool {
+    pub fn is_remote(&self) -> bool {
         matches!(self.source, Source::Remote(_))
     }
 

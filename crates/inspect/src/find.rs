@@ -77,7 +77,7 @@ impl Absence {
     }
 
     /// A range without the offsets at its two ends that lack the key.
-    pub(crate) fn trim(&self, partition: i32, range: &Range<i64>) -> Range<i64> {
+    pub fn trim(&self, partition: i32, range: &Range<i64>) -> Range<i64> {
         let start = self.next(partition, range.start).min(range.end);
         start..self.before(partition, range.end).max(start)
     }
@@ -218,14 +218,15 @@ impl KeyReader {
     }
 }
 
-pub(crate) fn size(record: &ConsumedRecord) -> usize {
+/// The memory that a record takes.
+pub fn size(record: &ConsumedRecord) -> usize {
     let headers = record.headers.iter().flat_map(|(name, value)| [Some(name), value.as_ref()]);
     let parts = headers.chain([record.key.as_ref(), record.value.as_ref()]).flatten();
     size_of::<ConsumedRecord>() + parts.map(bytes::Bytes::len).sum::<usize>()
 }
 
 /// A record that does not keep its whole Fetch response in memory.
-pub(crate) fn detached(mut record: ConsumedRecord) -> ConsumedRecord {
+pub fn detached(mut record: ConsumedRecord) -> ConsumedRecord {
     let headers = record.headers.iter_mut().flat_map(|(name, value)| [Some(name), value.as_mut()]);
     for part in headers.chain([record.key.as_mut(), record.value.as_mut()]).flatten() {
         *part = bytes::Bytes::copy_from_slice(part);

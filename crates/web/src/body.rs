@@ -36,7 +36,7 @@ impl Body {
 const GZIP_BYTES_MIN: usize = 1_024;
 
 /// Compresses a complete body if the client accepts that. Lists of a large cluster shrink to a thirtieth.
-pub(crate) fn compress(accepted: Option<&HeaderValue>, response: &mut Response<Body>) {
+pub fn compress(accepted: Option<&HeaderValue>, response: &mut Response<Body>) {
     let accepted = accepted.and_then(|value| value.to_str().ok()).unwrap_or_default();
     let is_accepted = accepted.split(',').any(|coding| {
         let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));

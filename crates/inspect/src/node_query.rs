@@ -5,6 +5,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// The query for the ids of the nodes with the controller role, as a JSON array.
+pub const CONTROLLERS_QUERY: &str = "controllers";
+
 /// A query, which is sent as JSON in a DescribeCluster request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -47,13 +50,13 @@ impl fmt::Display for NodeQuery {
 }
 
 /// Measurements by time, in milliseconds since 1970.
-pub(crate) type Points = Vec<(i64, f64)>;
+pub type Points = Vec<(i64, f64)>;
 
 /// The history by the name of the measured value.
-pub(crate) type Series = BTreeMap<String, Points>;
+pub type Series = BTreeMap<String, Points>;
 
 /// A series whose only point has the time of the node.
-pub(crate) const CLOCK: &str = "clock";
+pub const CLOCK: &str = "clock";
 /// Below this difference, the points of nodes belong to the same steps anyway.
 const CLOCK_MS_MAX: i64 = 10_000;
 
@@ -81,7 +84,7 @@ fn align(nodes: &mut [Series]) {
 
 /// Joins what the nodes of a cluster measured. Each of them measures the partitions that it leads and
 /// the groups that it coordinates.
-pub(crate) fn join(mut nodes: Vec<Series>) -> Series {
+pub fn join(mut nodes: Vec<Series>) -> Series {
     align(&mut nodes);
     let mut joined = Series::new();
     for name in nodes.iter().flat_map(BTreeMap::keys) {

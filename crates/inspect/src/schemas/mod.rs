@@ -32,7 +32,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 /// The schemas of a registry. The default has no registry.
 #[derive(Debug, Default)]
 pub struct Schemas {
-    pub(crate) source: Source,
+    source: Source,
     cache: Mutex<Cache>,
 }
 
@@ -105,8 +105,22 @@ pub struct Decoded {
 }
 
 impl Schemas {
-    pub(crate) fn new(registry: Option<Remote>) -> Self {
+    /// The registry of another server, if there is one.
+    #[must_use]
+    pub fn new(registry: Option<Remote>) -> Self {
         Self { source: registry.map_or(Source::None, Source::Remote), ..Self::default() }
+    }
+
+    /// Gets a path of the registry, or posts the body if there is one. The request may be repeated.
+    ///
+    /// # Errors
+    /// The registry refuses it, or cannot be reached.
+    pub async fn call(
+        &self,
+        path: &str,
+        body: Option<String>,
+    ) -> Result<serde_json::Value, SchemaError> {
+        self.source.call(path, body).await
     }
 
     /// The registry at a URL.
