@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use kalda_backup::erase::{self, Report, SetAside, Wanted};
 use kalda_client::admin::FactorChange;
 use kalda_client::{Admin, OffsetSpec, Producer, Record};
+use kalda_moves::erase::{self, Report, SetAside, Wanted};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -169,7 +169,7 @@ impl Workload {
         self.repeat(async || erase::close(&admin, SECRETS.name, report.order.id).await).await;
     }
 
-    async fn repeat<T>(&self, attempt: impl AsyncFn() -> Result<T, kalda_backup::Error>) -> T {
+    async fn repeat<T>(&self, attempt: impl AsyncFn() -> Result<T, kalda_moves::Error>) -> T {
         loop {
             match attempt().await {
                 Ok(result) => return result,

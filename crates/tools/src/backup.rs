@@ -4,13 +4,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use kalda_backup::locations::{Granting, ensure_allowed};
-use kalda_backup::query::{Facts, Query};
-use kalda_backup::{Keep, Repository, SaveOptions, Summary, duration_ms};
 use kalda_bucket::SystemBuckets;
 use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_model::WallMs;
+use kalda_moves::locations::{Granting, ensure_allowed};
+use kalda_moves::query::{Facts, Query};
+use kalda_moves::{Keep, Repository, SaveOptions, Summary, duration_ms};
 use serde_json::{Value, json};
 
 use crate::call::Call;
@@ -158,8 +158,7 @@ fn create_directory(directory: &Path) -> std::io::Result<()> {
 async fn save(admin: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     let (keep, repository) = (keep(parsed)?, open(parsed, "to")?);
     let options = SaveOptions { is_full: parsed.has("full"), ..SaveOptions::default() };
-    let saved =
-        kalda_backup::save(admin, &repository, options, &|note| complain!("{note}")).await?;
+    let saved = kalda_moves::save(admin, &repository, options, &|note| complain!("{note}")).await?;
     let (number, topics) = (saved.number, counted(saved.topics as u64, "topic"));
     let (time, size, new) = (time(saved.time_ms), mega(saved.bytes), mega(saved.new_bytes));
     let text =
@@ -191,7 +190,7 @@ async fn list(repository: &Repository, format: Format) -> Outcome {
 }
 
 async fn verify(repository: &Repository, parsed: &Parsed, format: Format) -> Outcome {
-    let it = kalda_backup::verify(repository, parsed.number("backup")?).await?;
+    let it = kalda_moves::verify(repository, parsed.number("backup")?).await?;
     let text = match it.problems.is_empty() {
         true => format!(
             "Intact: {} with {} in {} MB.",
@@ -350,11 +349,11 @@ fn mega(bytes: u64) -> String {
     format!("{:.1}", bytes as f64 / 1e6)
 }
 
-impl From<kalda_backup::Error> for Failure {
-    fn from(error: kalda_backup::Error) -> Self {
+impl From<kalda_moves::Error> for Failure {
+    fn from(error: kalda_moves::Error) -> Self {
         let blame = match error {
-            kalda_backup::Error::Cluster(error) => return Self::Client(error),
-            kalda_backup::Error::Store(kalda_bucket::BucketError::Unavailable(_)) => {
+            kalda_moves::Error::Cluster(error) => return Self::Client(error),
+            kalda_moves::Error::Store(kalda_bucket::BucketError::Unavailable(_)) => {
                 Blame::Unreachable
             }
             _ => Blame::Refused,

@@ -4,9 +4,9 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use kalda_backup::duration_ms;
-use kalda_backup::mirror::{self, Clusters, Plan, Scope, StartOptions, Status, SwitchOptions};
 use kalda_client::Admin;
+use kalda_moves::duration_ms;
+use kalda_moves::mirror::{self, Clusters, Plan, Scope, StartOptions, Status, SwitchOptions};
 use serde_json::json;
 use tokio::net::TcpStream;
 

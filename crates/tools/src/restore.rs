@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_backup::{Part, Point, RestoreOptions};
+use kalda_moves::{Part, Point, RestoreOptions};
 use serde_json::json;
 
 use crate::backup::{FROM, KEY_FILE, STORE_CONFIG, counted, open, print, time};
@@ -88,7 +88,7 @@ pub fn run(call: &Call) -> Outcome {
     let (admin, repository) =
         (admin_client(&parsed, "kalda-restore")?.admin(), open(&parsed, "from")?);
     block_on(async {
-        let it = kalda_backup::restore(&admin, &repository, &options, &|note| complain!("{note}"))
+        let it = kalda_moves::restore(&admin, &repository, &options, &|note| complain!("{note}"))
             .await?;
         let verb = if options.is_dry_run { "Would restore" } else { "Restored" };
         let backups =

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use kalda_backup::duration_ms;
-use kalda_backup::shrink::{GroupPlan, KeyOrder, Partitioner, Shrink, ShrinkOptions, ShrinkPlan};
 use kalda_env::{Clock as _, SystemClock};
+use kalda_moves::duration_ms;
+use kalda_moves::shrink::{GroupPlan, KeyOrder, Partitioner, Shrink, ShrinkOptions, ShrinkPlan};
 use serde_json::{Value, json};
 
 use crate::backup::{counted, print};

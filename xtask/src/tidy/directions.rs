@@ -43,7 +43,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     // A leader evaluates the searches of such clients, and a node reports what it has measured.
     ("kalda-server", "kalda-inspect"),
     // A broker makes scheduled backups as a client.
-    ("kalda-server", "kalda-backup"),
+    ("kalda-server", "kalda-moves"),
 ];
 
 /// Crates outside of the layers, with the workspace crates that they may use.
@@ -93,7 +93,7 @@ const BESIDE: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "kalda-backup",
+        "kalda-moves",
         &[
             "kalda-model",
             "kalda-env",
@@ -109,7 +109,7 @@ const BESIDE: &[(&str, &[&str])] = &[
         &[
             "kalda-model",
             "kalda-env",
-            "kalda-backup",
+            "kalda-moves",
             "kalda-bucket",
             "kalda-records",
             "kalda-protocol",

@@ -5,11 +5,9 @@
 
 use std::path::{Path, PathBuf};
 
-use kalda_backup::locations::{
-    ALLOWED_FILE, ALLOWED_LOCATIONS, Allowed, OF_BACKUP, OF_MIRROR, Use,
-};
 use kalda_metadata::config::listener_store_key;
 use kalda_metadata::{ConfigMap, ConfigResource, ResourceType};
+use kalda_moves::locations::{ALLOWED_FILE, ALLOWED_LOCATIONS, Allowed, OF_BACKUP, OF_MIRROR, Use};
 
 use super::Node;
 

@@ -5,8 +5,8 @@ mod erasures;
 pub(crate) mod mirror;
 mod schedule;
 
-use kalda_backup::query::{Credential, Facts, Query};
 use kalda_metadata::{Image, shrink};
+use kalda_moves::query::{Credential, Facts, Query};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use kalda_security::Operation;

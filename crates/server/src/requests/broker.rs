@@ -54,7 +54,7 @@ pub(crate) struct Broker {
     /// The history and the alerts of this node.
     pub(crate) watch: Arc<Watch>,
     pub(crate) backups: Scheduled,
-    pub(crate) mirror: parking_lot::Mutex<kalda_backup::mirror::Report>,
+    pub(crate) mirror: parking_lot::Mutex<kalda_moves::mirror::Report>,
     /// Whether the node must start no thread, because it runs in a simulation.
     pub(crate) has_one_thread: AtomicBool,
     pub(crate) registry: SchemaRegistry,

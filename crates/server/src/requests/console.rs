@@ -68,13 +68,13 @@ pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, E
     if query.len() > QUERY_BYTES_MAX {
         return Ok(String::new());
     }
-    if let Some(query) = query.strip_prefix(kalda_backup::query::PREFIX) {
+    if let Some(query) = query.strip_prefix(kalda_moves::query::PREFIX) {
         return Box::pin(super::backup::select(cx, query)).await;
     }
     if let Some(query) = query.strip_prefix(kalda_inspect::find::QUERY_PREFIX) {
         return Box::pin(super::keys::find::select(cx, query)).await;
     }
-    if let Some(query) = query.strip_prefix(kalda_backup::erase::PREFIX) {
+    if let Some(query) = query.strip_prefix(kalda_moves::erase::PREFIX) {
         return Box::pin(super::keys::erase::select(cx, query)).await;
     }
     if query == kalda_inspect::CONTROLLERS_QUERY {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use kalda_backup::query::Query;
+use kalda_moves::query::Query;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterableConfig,

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use kalda_backup::mirror::{self, Clusters, Plan, Scope, StartOptions, SwitchOptions};
 use kalda_client::{Admin, CommittedOffset, Record, TopicPartition};
+use kalda_moves::mirror::{self, Clusters, Plan, Scope, StartOptions, SwitchOptions};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Moves, create, number, read_all, run_clusters, soon};
@@ -165,12 +165,12 @@ impl Mirror {
     }
 }
 
-async fn switch(target: &Admin, source: &Admin) -> Result<(), kalda_backup::Error> {
+async fn switch(target: &Admin, source: &Admin) -> Result<(), kalda_moves::Error> {
     let (quiet, timeout) = (Duration::from_millis(500), Duration::from_secs(10));
     let options = SwitchOptions { scope: Scope::All, quiet, timeout, is_fenced: true };
     match mirror::switch(target, Some(source), &options, &drop).await {
         // The tool was killed after it had ended the mirror.
-        Err(kalda_backup::Error::Refused(text)) if text == "this cluster has no mirror" => Ok(()),
+        Err(kalda_moves::Error::Refused(text)) if text == "this cluster has no mirror" => Ok(()),
         switched => switched.map(drop),
     }
 }

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use kalda_backup::shrink::{Shrink, ShrinkOptions};
 use kalda_client::producer::partition_of_key;
 use kalda_client::{Admin, CommittedOffset, Record, TopicPartition};
+use kalda_moves::shrink::{Shrink, ShrinkOptions};
 use tokio::time::{sleep, timeout};
 
 use super::{Moves, create, number, read_all, run_clusters, soon};
@@ -198,7 +198,7 @@ impl Shrinks {
 }
 
 /// Returns false if the topic has only `fewest` partitions.
-async fn halve(admin: &Admin, attempt: u64, fewest: i32) -> Result<bool, kalda_backup::Error> {
+async fn halve(admin: &Admin, attempt: u64, fewest: i32) -> Result<bool, kalda_moves::Error> {
     let count = admin.partition_counts(&[TOPIC.to_owned()]).await?.remove(TOPIC);
     let count = count.expect("the topic exists at all times");
     if count <= fewest {

@@ -1,8 +1,8 @@
 //! Finds the copies of erased records in dead letter topics. They are other topics, with rights of their
 //! own, so an erasure only names them.
 
-use kalda_backup::erase::Order;
 use kalda_client::{Client, ConsumedRecord, OffsetSpec};
+use kalda_moves::erase::Order;
 
 use crate::failure::{Failure, Outcome};
 use crate::offset_range::{OffsetRange, Selection, Start};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kalda_backup::erase::{self, Kind, Order, Place, Report, SetAside, Target, Wanted};
 use kalda_client::{Admin, Client};
 use kalda_env::OsRng;
 use kalda_inspect::find::CONSUMER;
+use kalda_moves::erase::{self, Kind, Order, Place, Report, SetAside, Target, Wanted};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

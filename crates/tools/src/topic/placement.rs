@@ -1,7 +1,7 @@
 //! Finds out how the producers of a topic place keys, so that a copy follows the records of its key.
 
-use kalda_backup::shrink::Partitioner;
 use kalda_client::{Client, ErrorCode, OffsetSpec};
+use kalda_moves::shrink::Partitioner;
 
 use crate::failure::{Failure, Outcome};
 use crate::offset_range::{OffsetRange, Selection, Start};

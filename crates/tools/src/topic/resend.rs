@@ -3,12 +3,12 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use kalda_backup::shrink::Partitioner;
 use kalda_client::{Client, ConsumedRecord, OffsetSpec, Properties, Record};
 use kalda_inspect::RecordFilter;
 use kalda_inspect::find::{CONSUMER, KeyReader};
 use kalda_inspect::resend::Edits;
 use kalda_inspect::schemas::{Schemas, Side, Style, Wanted};
+use kalda_moves::shrink::Partitioner;
 use serde_json::json;
 
 use super::placement::usual_hash;

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kalda_backup::erase::Order;
 use kalda_env::{Ended, Next, Worker};
 use kalda_metadata::config::ERASE_ORDERS;
 use kalda_metadata::{ConfigResource, Image};
 use kalda_model::MonotonicMs;
+use kalda_moves::erase::Order;
 use kalda_partitions::HostedPartition;
 use kalda_tier::PartitionKey;
 use parking_lot::Mutex;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use kalda_backup::erase::{Kind, Place};
-use kalda_backup::{Error, Repository};
+use kalda_moves::erase::{Kind, Place};
+use kalda_moves::{Error, Repository};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use kalda_backup::Error;
-use kalda_backup::locations::Use;
-use kalda_backup::mirror::{self, Host, Importing, Led, Plan, Report};
 use kalda_client::{Admin, BrokerId, Environment, TopicPartition};
 use kalda_metadata::ConfigResource;
+use kalda_moves::Error;
+use kalda_moves::locations::Use;
+use kalda_moves::mirror::{self, Host, Importing, Led, Plan, Report};
 use kalda_protocol::messages::write_txn_markers::ImportPartition;
 use parking_lot::Mutex;
 

@@ -9,13 +9,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_backup::erase::Place;
-use kalda_backup::locations::Use;
-use kalda_backup::query::{Query, Schedule};
-use kalda_backup::{Error, Keep, Repository, SaveOptions, Summary};
 use kalda_bucket::Location;
 use kalda_client::{Client, Environment, HostPort};
 use kalda_metadata::config::broker_key;
+use kalda_moves::erase::Place;
+use kalda_moves::locations::Use;
+use kalda_moves::query::{Query, Schedule};
+use kalda_moves::{Error, Keep, Repository, SaveOptions, Summary};
 use kalda_net::{Listener, Net, Pending, Stream};
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 use parking_lot::Mutex;
@@ -202,7 +202,7 @@ async fn back_up(broker: &Broker, plan: &Plan) -> Result<(), Error> {
     // The operator has allowed the place.
     let (keys, options) = (super::credentials(&broker.node.image()), SaveOptions::default());
     let saved =
-        kalda_backup::save_with_keys(&admin, &repository, options, Some(&keys), &notes).await?;
+        kalda_moves::save_with_keys(&admin, &repository, options, Some(&keys), &notes).await?;
     tracing::info!("backup {} is at {location}, with {} new bytes", saved.number, saved.new_bytes);
     broker.backups.state.lock().newest = Some(saved);
     repository.prune(keep).await.map(drop)

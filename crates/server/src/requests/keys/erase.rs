@@ -1,9 +1,9 @@
 //! Places and closes the orders of erasures. The broker checks the client's rights, adds its principal,
 //! and changes the topic's setting in its own name.
 
-use kalda_backup::erase::{Order, Query, Reply, acl_resource};
 use kalda_metadata::config::ERASE_ORDERS;
 use kalda_metadata::{ConfigResource, Image, ResourceType};
+use kalda_moves::erase::{Order, Query, Reply, acl_resource};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kalda_backup::erase::{Bound, Kind, Order, Place, SetAside, Target};
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{LeaderEpoch, Offset, TopicId};
+use kalda_moves::erase::{Bound, Kind, Order, Place, SetAside, Target};
 use kalda_partitions::{DataDirectory, HostedPartition};
 use kalda_protocol::ErrorCode;
 use kalda_storage::{Log, StorageError};

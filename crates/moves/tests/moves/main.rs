@@ -15,10 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kalda_backup::{Error, Key, Point, Repository, RestoreOptions, Restored, SaveOptions, Summary};
 use kalda_bucket::MemoryBucket;
 use kalda_client::admin::NewTopic;
 use kalda_client::{Admin, CommittedOffset, OffsetSpec, Producer, Record, Seek, TopicPartition};
+use kalda_moves::{Error, Key, Point, Repository, RestoreOptions, Restored, SaveOptions, Summary};
 use kalda_testing::Broker;
 
 /// Offset, timestamp, key, value and headers.
@@ -105,7 +105,7 @@ impl Cluster {
     }
 
     async fn save(&self, bucket: &MemoryBucket) -> Result<Summary, Error> {
-        kalda_backup::save(&self.admin, &repository(bucket), SMALL, &drop).await
+        kalda_moves::save(&self.admin, &repository(bucket), SMALL, &drop).await
     }
 
     async fn restore(
@@ -113,7 +113,7 @@ impl Cluster {
         bucket: &MemoryBucket,
         options: &RestoreOptions<'_>,
     ) -> Result<Restored, Error> {
-        kalda_backup::restore(&self.admin, &repository(bucket), options, &drop).await
+        kalda_moves::restore(&self.admin, &repository(bucket), options, &drop).await
     }
 
     /// Restores the topic `t` under another name.

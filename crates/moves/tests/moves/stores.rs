@@ -1,7 +1,7 @@
 //! Damage, wrong keys, other clusters and other processes at the place of the backups.
 
-use kalda_backup::{Keep, verify};
 use kalda_bucket::Bucket as _;
+use kalda_moves::{Keep, verify};
 
 use super::*;
 
@@ -45,7 +45,7 @@ async fn another_key_or_another_cluster_changes_nothing() {
     let before = bucket.objects();
     for (key, expected) in [(None, "are encrypted"), (Key::new(&[b'x'; 32]).ok(), "not the key")] {
         let other = Repository::new(Arc::new(bucket.clone()), key);
-        let error = kalda_backup::save(&cluster.admin, &other, SMALL, &drop).await.unwrap_err();
+        let error = kalda_moves::save(&cluster.admin, &other, SMALL, &drop).await.unwrap_err();
         assert!(error.to_string().contains(expected), "{error}");
     }
     let error = Cluster::start(&[]).await.save(&bucket).await.unwrap_err();
@@ -86,7 +86,7 @@ async fn every_kept_backup_stays_whole_while_records_come_and_go() {
         write(&producer, "t", "c").await;
         cluster.admin.delete_records(&first("t"), round).await.unwrap();
         let options = SaveOptions { is_full: round == 4, ..SMALL };
-        kalda_backup::save(&cluster.admin, &repository(&bucket), options, &drop).await.unwrap();
+        kalda_moves::save(&cluster.admin, &repository(&bucket), options, &drop).await.unwrap();
         repository(&bucket).prune(Some(Keep::Count(4))).await.unwrap();
         let verified = verify(&repository(&bucket), None).await.unwrap();
         assert_eq!((verified.backups, verified.problems.len()), (4.min(round as usize + 2), 0));

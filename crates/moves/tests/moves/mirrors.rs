@@ -1,8 +1,8 @@
 //! Mirrors between two brokers in this process.
 
-use kalda_backup::mirror::{self, Clusters, Plan, Scope, StartOptions, SwitchOptions, Switched};
 use kalda_client::ErrorCode;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
+use kalda_moves::mirror::{self, Clusters, Plan, Scope, StartOptions, SwitchOptions, Switched};
 
 use super::*;
 
@@ -396,7 +396,7 @@ async fn retention_in_the_target_waits_for_the_source() {
 
 #[tokio::test]
 async fn compaction_explains_only_a_missing_record_that_is_old_and_replaced() {
-    use kalda_backup::erase::{self, Report, Wanted};
+    use kalda_moves::erase::{self, Report, Wanted};
 
     let pair = Pair::new("a").await;
     let settings = [("cleanup.policy", "compact"), ("min.compaction.lag.ms", "86400000")];

@@ -1,13 +1,13 @@
 //! What comes back.
 
-use kalda_backup::Part;
-use kalda_backup::query::{Credential, Query};
 use kalda_client::admin::{
     Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, ConfigSource, Host, Operation,
     PatternFilter, PatternKind, Permission, QuotaMatch, QuotaPart, ResourceKind, ResourceType,
     ScramChange, ScramMechanism,
 };
 use kalda_client::{BrokerId, ConsumerGroupMetadata, ErrorCode};
+use kalda_moves::Part;
+use kalda_moves::query::{Credential, Query};
 
 use super::*;
 
@@ -49,7 +49,7 @@ async fn a_view_comes_back_over_its_source_and_adds_no_records_to_the_backup() {
     source.create("b", 2, &[("view.source", "t"), ("view.filter", "key=b")]).await;
     source.commit("g", "alias", 2).await;
     source.save(&bucket).await.unwrap();
-    let verified = kalda_backup::verify(&repository(&bucket), None).await.unwrap();
+    let verified = kalda_moves::verify(&repository(&bucket), None).await.unwrap();
     // The three records, and the commit.
     assert_eq!((verified.records, verified.problems), (4, vec![]));
 

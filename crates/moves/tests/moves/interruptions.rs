@@ -1,7 +1,7 @@
 //! Backups and restores that end at each of their requests to the store.
 
-use kalda_backup::{Keep, verify};
 use kalda_bucket::{Bucket as _, Fault};
+use kalda_moves::{Keep, verify};
 
 use super::*;
 

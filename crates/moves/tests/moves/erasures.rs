@@ -1,8 +1,8 @@
 //! Erasures in backups, and what a replica serves while it erases.
 
-use kalda_backup::erase::{self, Order, Report, Wanted};
-use kalda_backup::verify;
 use kalda_bucket::{Bucket as _, Fault};
+use kalda_moves::erase::{self, Order, Report, Wanted};
+use kalda_moves::verify;
 
 use super::*;
 
@@ -27,7 +27,7 @@ async fn every_backup_can_be_restored_after_each_step_of_an_erasure() {
     for words in ["a secret b", "secret c"] {
         write(&producer, "t", words).await;
         let options = SaveOptions::default();
-        kalda_backup::save(&source.admin, &repository(&before), options, &drop).await.unwrap();
+        kalda_moves::save(&source.admin, &repository(&before), options, &drop).await.unwrap();
     }
     let (order, (cluster, topic)) = (order(&source, "secret").await, ids(&source).await);
     for fault in [Fault::Unavailable, Fault::LoseResponse] {

@@ -1,5 +1,6 @@
-//! Backups of a running cluster in an object store, and their restore with the same offsets.
-//! A [`mirror`] does both at once, from one cluster to another.
+//! Work that moves records: backups of a running cluster in an object store, and their restore with the same
+//! offsets. A [`mirror`] does both at once, from one cluster to another. A [`shrink`] copies a topic to fewer
+//! partitions, and [`erase`] removes records from every copy.
 //!
 //! The tools and the brokers call this crate. It is a client of the cluster, and never
 //! reads a log. See `docs/decisions/0039-backups-are-clients.md`.

@@ -1,9 +1,9 @@
 //! Shrinks at a broker in this process.
 
-use kalda_backup::shrink::{KeyOrder, Partitioner, Shrink, ShrinkOptions, Shrunk};
 use kalda_client::ErrorCode;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_client::producer::partition_of_key;
+use kalda_moves::shrink::{KeyOrder, Partitioner, Shrink, ShrinkOptions, Shrunk};
 use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use kalda_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use kalda_records::{BatchBuilder, BatchOptions, BatchView};
