@@ -4,14 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kalda_extensions::settings::is_topic_state;
+use kalda_extensions::settings::{ERASE_ORDERS, is_of_backup_or_mirror};
 use kalda_metadata::client_metrics::read_patterns;
 use kalda_metadata::config::{
-    ConfigKey, ConfigType, ERASE_ORDERS, MIN_INSYNC_REPLICAS, broker_key, check_group_bounds,
-    client_metrics_key, custom_key, group_key, is_of_backup_or_mirror, is_store_key,
-    listener_dynamic_key, topic_key,
+    ConfigKey, ConfigType, MIN_INSYNC_REPLICAS, broker_key, check_group_bounds, client_metrics_key,
+    custom_key, group_key, is_store_key, listener_dynamic_key, topic_key,
 };
 use kalda_metadata::{ConfigResource, ResourceType, TopicImage, VIEW_SOURCE};
-use kalda_model::{BrokerId, is_topic_state};
+use kalda_model::BrokerId;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse,

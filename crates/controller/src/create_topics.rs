@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_metadata::config::{ERASE_ORDERS, topic_key};
+use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, Image, PartitionRegistration, ResourceType, TopicImage};
 use kalda_model::{
     BrokerId, LeaderEpoch, PartitionEpoch, TopicId, topic_names_collide, validate_topic_name,

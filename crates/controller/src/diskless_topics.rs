@@ -1,6 +1,7 @@
 //! Checks that a topic may be diskless, and keeps away brokers that would serve its placeholders.
 
-use kalda_metadata::config::{ConfigSources, ERASE_ORDERS, topic_key};
+use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_metadata::config::{ConfigSources, topic_key};
 use kalda_metadata::{ConfigMap, DISKLESS_ENABLE, KALDA_VERSION};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::broker_registration::BrokerRegistrationRequest;

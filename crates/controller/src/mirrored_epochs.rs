@@ -1,6 +1,7 @@
 //! Raises the leader epochs of mirrored topics above those of their source. The request is a tagged
 //! field of ElectLeaders. See `docs/decisions/0040-leaders-mirror-their-partitions.md`.
 
+use kalda_extensions::state::mirror;
 use kalda_metadata::ConfigResource;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::elect_leaders::{
@@ -24,7 +25,7 @@ impl Controller<'_> {
         for (topic_id, leader_epoch) in by_topic {
             let Some(topic) = self.image.topics.by_id(topic_id) else { continue };
             let resource = ConfigResource::topic(&topic.name);
-            if self.image.configs.value(&resource, "mirror.state").is_none() {
+            if self.image.configs.value(&resource, mirror::STATE).is_none() {
                 continue;
             }
             let lower = topic.partitions.iter().filter(|(_, it)| it.leader_epoch.0 < leader_epoch);

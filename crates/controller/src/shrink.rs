@@ -4,8 +4,10 @@
 //! original. Without the tool the lease lapses, and only the original remains. Every step can be
 //! repeated. See `docs/decisions/0045-a-shrink-renames-a-copy.md`.
 
-use kalda_metadata::config::ERASE_ORDERS;
-use kalda_metadata::shrink::{self, LEASE, Lease, OFFSETS, PAUSED, STAGING_PREFIX, Shrunk};
+use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_metadata::shrink::{
+    self, LEASE, Lease, OFFSETS, PAUSED, STAGING_PREFIX, Shrunk, lease_of, shrunk_of,
+};
 use kalda_metadata::{ConfigMap, ConfigResource, DISKLESS_ENABLE, ResourceType, TopicImage};
 use kalda_model::{TopicId, WallMs};
 use kalda_protocol::ErrorCode;
@@ -58,7 +60,7 @@ impl Controller<'_> {
     /// Whether a shrink is under way, so that a lease can lapse.
     #[must_use]
     pub fn has_shrinks(&self) -> bool {
-        self.leases().next().is_some()
+        shrink::leases(self.image).next().is_some()
     }
 
     /// Removes the staging topics whose tool is silent, and every pause without a staging topic.
@@ -69,12 +71,12 @@ impl Controller<'_> {
             let length = lease_ms(lease);
             (now_ms.0..=now_ms.0 + 2 * length).contains(&lease.until_ms)
         };
-        let lapsed = self.leases().filter(|(_, lease)| !is_valid(lease));
+        let lapsed = shrink::leases(self.image).filter(|(_, lease)| !is_valid(lease));
         let mut records: Vec<_> = lapsed.map(|(staging, _)| removal(staging.id)).collect();
         for (resource, settings) in self.image.configs.iter() {
             let Some(staging) = settings.get(PAUSED) else { continue };
             let topic = self.image.topics.by_name(&resource.name).map(|topic| topic.id);
-            let lease = Lease::of(self.image, staging).filter(is_valid);
+            let lease = lease_of(self.image, staging).filter(is_valid);
             if resource.kind == ResourceType::Topic
                 && lease.is_none_or(|lease| Some(lease.original) != topic)
             {
@@ -87,7 +89,7 @@ impl Controller<'_> {
     /// The copy of a shrink would keep the records of an erasure.
     pub(crate) fn check_is_not_copied(&self, name: &str) -> Result<(), Refusal> {
         let id = self.image.topics.by_name(name).map(|topic| topic.id);
-        if self.leases().all(|(_, lease)| Some(lease.original) != id) {
+        if shrink::leases(self.image).all(|(_, lease)| Some(lease.original) != id) {
             return Ok(());
         }
         crate::tiered_topics::refuse(format!("{name} is being shrunk. Erase when that has ended."))
@@ -96,7 +98,7 @@ impl Controller<'_> {
     fn shrink_step(&self, step: &ShrinkStep, now_ms: WallMs) -> Records {
         let topic = self.image.topics.by_name(&step.name);
         if topic
-            .and_then(|it| Shrunk::of(self.image, it))
+            .and_then(|it| shrunk_of(self.image, it))
             .is_some_and(|it| it.staging == step.staging)
         {
             return Err(Refusal::new(ErrorCode::DuplicateResource, "the shrink has ended"));
@@ -148,7 +150,7 @@ impl Controller<'_> {
         if !step.staging.starts_with(STAGING_PREFIX) {
             return Err(refusal(format!("the staging topic must begin with {STAGING_PREFIX}")));
         }
-        if Lease::of(self.image, &step.staging).is_some_and(|lease| lease.original == topic.id) {
+        if lease_of(self.image, &step.staging).is_some_and(|lease| lease.original == topic.id) {
             return Ok(Vec::new());
         }
         let mut settings = self.settings_of(&topic.name);
@@ -174,7 +176,7 @@ impl Controller<'_> {
         if let Some(problem) = created.response.topics.into_iter().find_map(|it| it.error_message) {
             return Err(refusal(problem));
         }
-        let earlier = self.leases().filter(|(_, lease)| lease.original == topic.id);
+        let earlier = shrink::leases(self.image).filter(|(_, lease)| lease.original == topic.id);
         let mut records: Vec<_> = earlier.map(|(staging, _)| removal(staging.id)).collect();
         let is_paused = shrink::paused_for(self.image, topic).is_some();
         records.extend(is_paused.then(|| setting(&topic.name, PAUSED, None)));
@@ -244,7 +246,8 @@ impl Controller<'_> {
         let is_own = |(staging, lease): &(&TopicImage, Lease)| {
             *staging.name == step.staging && lease.original == step.topic_id
         };
-        let staging = self.leases().find(is_own).map(|(staging, _)| removal(staging.id));
+        let staging =
+            shrink::leases(self.image).find(is_own).map(|(staging, _)| removal(staging.id));
         let paused = topic.filter(|it| shrink::paused_for(self.image, it) == Some(&step.staging));
         staging.into_iter().chain(paused.map(|it| setting(&it.name, PAUSED, None))).collect()
     }
@@ -257,7 +260,7 @@ impl Controller<'_> {
     ) -> Result<(&TopicImage, Lease), Refusal> {
         let staging =
             self.image.topics.by_id(step.staging_id).filter(|it| *it.name == step.staging);
-        let lease = Lease::of(self.image, &step.staging).filter(|it| it.original == topic.id);
+        let lease = lease_of(self.image, &step.staging).filter(|it| it.original == topic.id);
         let (staging, lease) = staging.zip(lease).ok_or_else(|| {
             refusal("the copy is gone: its lease has lapsed, or another shrink has begun")
         })?;
@@ -268,14 +271,6 @@ impl Controller<'_> {
             return Err(refusal(format!("{PAUSED} was removed during the pause")));
         }
         Ok((staging, lease))
-    }
-
-    fn leases(&self) -> impl Iterator<Item = (&TopicImage, Lease)> {
-        self.image.configs.iter().filter_map(|(resource, _)| {
-            let name = Some(&resource.name).filter(|_| resource.kind == ResourceType::Topic)?;
-            let lease = Lease::of(self.image, name)?;
-            Some((&**self.image.topics.by_name(name)?, lease))
-        })
     }
 
     fn settings_of(&self, topic: &str) -> ConfigMap {

@@ -1,9 +1,11 @@
 //! Views: topics that show another one. A view has as many partitions as its source, with empty logs.
 
+use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_extensions::settings::applies_to_views;
 use kalda_filter::Filter;
-use kalda_metadata::config::{ERASE_ORDERS, topic_key};
+use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigMap, ConfigResource, TopicImage, VIEW_FILTER, VIEW_SOURCE};
-use kalda_model::{AliasTag, TopicId, applies_to_views};
+use kalda_model::{AliasTag, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::CreatableTopic;
 

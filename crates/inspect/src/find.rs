@@ -12,9 +12,6 @@ use kalda_client::admin::TopicRef;
 use kalda_client::{Admin, BrokerId, ConsumedRecord, Consumer, Error, Seek, TopicPartition};
 use kalda_records::erase::key_hash;
 
-/// A query is this, the hash of the key as a decimal number, a blank and the topic.
-pub const QUERY_PREFIX: &str = "keys ";
-
 /// With these settings, a consumer reads little beyond a chunk of the index.
 pub const CONSUMER: [(&str, &str); 3] = [
     ("max.partition.fetch.bytes", "262144"),
@@ -60,7 +57,7 @@ impl Absence {
         admin.nodes().await?;
         let leaders: BTreeSet<i32> = partitions.iter().filter_map(|it| it.leader).collect();
         let (query, mut all) =
-            (format!("{QUERY_PREFIX}{} {topic}", key_hash(key)), BTreeMap::new());
+            (kalda_extensions::calls::find(key_hash(key), topic), BTreeMap::new());
         for leader in leaders {
             let asked =
                 tokio::time::timeout(QUERY_WAIT, admin.query_kalda(BrokerId(leader), &query));

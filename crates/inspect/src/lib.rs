@@ -1,16 +1,13 @@
-//! What the tools, the console and the HTTP API do alike: find, filter and decode records, manage users, and
-//! read what a node has measured.
+//! What the tools, the console and the HTTP API do alike: find, filter and decode records, and manage users.
 //!
 //! It is a client of the cluster, with the rights of its user, and never reads the state of a node.
 
 pub mod find;
 pub mod group_offsets;
-pub mod node_query;
 pub mod remote;
 pub mod resend;
 pub mod schemas;
 pub mod search;
 pub mod users;
 
-pub use node_query::{CONTROLLERS_QUERY, NodeQuery};
 pub use search::{LeaderSearch, RecordFilter};

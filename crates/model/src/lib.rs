@@ -9,7 +9,6 @@ mod ids;
 mod offsets;
 mod time;
 mod topic;
-mod topic_state;
 mod uuid;
 
 pub use alias_producer::AliasTag;
@@ -22,5 +21,4 @@ pub use topic::{
     CLUSTER_METADATA_TOPIC, InvalidTopicName, TOPIC_NAME_LEN_MAX, TopicPartition,
     topic_names_collide, validate_topic_name,
 };
-pub use topic_state::{applies_to_views, is_topic_state};
 pub use uuid::{ClusterId, DirectoryId, InvalidUuid, TopicId, Uuid};

@@ -20,7 +20,7 @@ use crate::error::{check, refuse};
 use crate::leaders::any_broker;
 use crate::manifest::Settings;
 use crate::patience::Patience;
-use crate::query::{Credential, Query};
+use crate::query::{self, Credential, Query};
 use crate::{Error, Notes, Result};
 
 const QUOTA_PARTS: [QuotaPart; 3] = [QuotaPart::User, QuotaPart::ClientId, QuotaPart::Ip];
@@ -94,7 +94,7 @@ impl ClusterState {
         };
         let mut of_brokers = self.defaults.clone();
         // The target must not write to the place of the source's backups, nor run its mirror.
-        of_brokers.retain(|name, _| !name.starts_with("backup.") && !name.starts_with("mirror."));
+        of_brokers.retain(|name, _| !kalda_extensions::settings::is_of_backup_or_mirror(name));
         let all = [
             vec![(defaults(), of_brokers)],
             of_kind(ResourceType::Group, &self.group_settings),
@@ -309,7 +309,7 @@ async fn credentials(admin: &Admin, notes: Notes<'_>) -> Result<Vec<Credential>>
     if users.is_empty() {
         return Ok(Vec::new());
     }
-    let saved = Query::Credentials.ask_any(admin).await?;
+    let saved = query::ask_any(admin, Query::Credentials).await?;
     if saved.is_none() {
         let names: Vec<_> = users.into_iter().map(|user| user.name).collect();
         notes(format!("No broker shows the keys of users. Not saved: {}.", names.join(", ")));

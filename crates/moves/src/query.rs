@@ -1,35 +1,12 @@
-//! What backups need from a broker that Kafka's protocol does not have. The queries and their
-//! results are JSON in the tagged fields of DescribeCluster. Apache Kafka and earlier releases
+//! Sends the queries of backups, mirrors and shrinks, and has their results. Apache Kafka and earlier releases
 //! return nothing.
 
 use kalda_client::{Admin, BrokerId};
+pub use kalda_extensions::calls::backup::Query;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::{Error, Result, Summary};
-
-/// All queries begin with this.
-pub const PREFIX: &str = "backup ";
-
-/// A query.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Query {
-    /// Returns [`Facts`].
-    Facts,
-    /// Returns all [`Credential`]s, or nothing if the broker keeps them to itself.
-    Credentials,
-    /// Returns the [`Report`](crate::mirror::Report) of the mirror.
-    Mirror,
-    /// Returns the staging topics of the shrinks whose pause the broker has seen.
-    Paused,
-    /// Reserves producer ids for an import. Returns the first, or null if the wanted ones are in use.
-    Reserve {
-        /// The first id, or `None` for any.
-        first: Option<i64>,
-        /// The number of ids.
-        count: i64,
-    },
-}
 
 /// What a broker knows.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -82,49 +59,35 @@ impl Credential {
     }
 }
 
-impl Query {
-    /// Reads what follows the [`PREFIX`].
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        serde_json::from_str(text).ok()
-    }
+/// Sends the query. Returns `None` if the broker does not know it.
+///
+/// # Errors
+/// The broker refuses, or cannot be reached.
+pub async fn ask<T: DeserializeOwned>(
+    admin: &Admin,
+    broker: BrokerId,
+    query: Query,
+) -> Result<Option<T>> {
+    let result = match admin.query_kalda(broker, &query.text()).await {
+        Err(kalda_client::Error::UnsupportedApi { .. }) => return Ok(None),
+        result => result.map_err(Error::about(format!("broker {broker}")))?,
+    };
+    let malformed = |error: serde_json::Error| kalda_client::Error::Protocol(error.to_string());
+    Ok((!result.is_empty())
+        .then(|| serde_json::from_str(&result))
+        .transpose()
+        .map_err(malformed)?)
+}
 
-    /// The text of the request.
-    #[must_use]
-    pub fn text(self) -> String {
-        format!("{PREFIX}{}", serde_json::to_string(&self).expect("it has no map"))
-    }
-
-    /// Sends the query. Returns `None` if the broker does not know it.
-    ///
-    /// # Errors
-    /// The broker refuses, or cannot be reached.
-    pub async fn ask<T: DeserializeOwned>(
-        self,
-        admin: &Admin,
-        broker: BrokerId,
-    ) -> Result<Option<T>> {
-        let result = match admin.query_kalda(broker, &self.text()).await {
-            Err(kalda_client::Error::UnsupportedApi { .. }) => return Ok(None),
-            result => result.map_err(Error::about(format!("broker {broker}")))?,
-        };
-        let malformed = |error: serde_json::Error| kalda_client::Error::Protocol(error.to_string());
-        Ok((!result.is_empty())
-            .then(|| serde_json::from_str(&result))
-            .transpose()
-            .map_err(malformed)?)
-    }
-
-    /// Sends the query to one broker after the other, until one knows it.
-    pub(crate) async fn ask_any<T: DeserializeOwned>(self, admin: &Admin) -> Result<Option<T>> {
-        let mut unknown = Ok(());
-        for node in admin.nodes().await? {
-            match self.ask(admin, node.id).await {
-                Ok(None) => {}
-                Err(error) if error.is_retriable() => unknown = Err(error),
-                known => return known,
-            }
+/// Sends the query to one broker after the other, until one knows it.
+pub(crate) async fn ask_any<T: DeserializeOwned>(admin: &Admin, query: Query) -> Result<Option<T>> {
+    let mut unknown = Ok(());
+    for node in admin.nodes().await? {
+        match ask(admin, node.id, query).await {
+            Ok(None) => {}
+            Err(error) if error.is_retriable() => unknown = Err(error),
+            known => return known,
         }
-        unknown.map(|()| None)
     }
+    unknown.map(|()| None)
 }

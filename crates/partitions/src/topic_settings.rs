@@ -3,9 +3,10 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
+use kalda_extensions::state::mirror;
 use kalda_metadata::Image;
 use kalda_metadata::config::{ConfigKey, ConfigSources, MinInsyncReplicas, topic_key};
-use kalda_metadata::shrink::{self, Shrunk};
+use kalda_metadata::shrink::{self, Shrunk, shrunk_of};
 use kalda_metadata::{ConfigResource, config::ConfigSource};
 use kalda_records::{BatchRules, Compression, CompressionType, TimestampType};
 use kalda_replication::{Durability, Settings, ThrottledReplicas};
@@ -129,7 +130,7 @@ impl TopicSettings {
             deletes_tier: log.tiering.is_none() && view.flag("remote.log.delete.on.disable"),
             is_diskless: view.flag("diskless.enable") && !NEVER_TIERED.contains(&topic),
             writer: view.writer(),
-            shrunk: image.topics.by_name(topic).and_then(|it| Shrunk::of(image, it)).map(Arc::new),
+            shrunk: image.topics.by_name(topic).and_then(|it| shrunk_of(image, it)).map(Arc::new),
             log: Arc::new(log),
             replication: Settings {
                 durability,
@@ -163,9 +164,9 @@ impl View<'_> {
     }
 
     fn writer(&self) -> Writer {
-        match self.text("mirror.state").trim() {
-            "following" => Writer::Mirror,
-            "switching" => Writer::Neither,
+        match self.text(mirror::STATE).trim() {
+            mirror::FOLLOWING => Writer::Mirror,
+            mirror::SWITCHING => Writer::Neither,
             _ if !self.text(shrink::PAUSED).is_empty() => Writer::Neither,
             _ => Writer::Clients,
         }
@@ -174,8 +175,8 @@ impl View<'_> {
     /// The copy of a mirror starts where its source starts. With other segments and other times of the
     /// check, the same retention would delete records that the source still has.
     fn retention(&self, name: &str) -> i64 {
-        let is_copy = !self.text("mirror.origin").is_empty()
-            && matches!(self.text("mirror.state").trim(), "following" | "switching");
+        let is_copy =
+            !self.text(mirror::ORIGIN).is_empty() && mirror::is_copy(&self.text(mirror::STATE));
         if is_copy { -1 } else { self.number(name) }
     }
 

@@ -9,6 +9,7 @@ mod coordinators;
 mod node;
 mod replicas;
 mod requests;
+mod services;
 mod start;
 
 pub use config::settings::HttpPort;

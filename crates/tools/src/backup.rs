@@ -9,7 +9,7 @@ use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_model::WallMs;
 use kalda_moves::locations::{Granting, ensure_allowed};
-use kalda_moves::query::{Facts, Query};
+use kalda_moves::query::{self, Facts, Query};
 use kalda_moves::{Keep, Repository, SaveOptions, Summary, duration_ms};
 use serde_json::{Value, json};
 
@@ -311,7 +311,7 @@ async fn status(admin: &Admin, format: Format) -> Outcome {
 async fn facts(admin: &Admin) -> Outcome<Vec<(i32, Facts)>> {
     let mut all = Vec::new();
     for node in admin.nodes().await? {
-        all.extend(Query::Facts.ask(admin, node.id).await?.map(|facts| (node.id.0, facts)));
+        all.extend(query::ask(admin, node.id, Query::Facts).await?.map(|facts| (node.id.0, facts)));
     }
     all.sort_by_key(|(id, _)| *id);
     Ok(all)

@@ -6,6 +6,7 @@ use crate::workspace::Package;
 const LAYERS: &[&[&str]] = &[
     &["kalda-model", "kalda-env", "kalda-json", "kalda-metrics", "kalda-protocol-derive"],
     &["kalda-records", "kalda-protocol", "kalda-schemas"],
+    &["kalda-extensions"],
     &[
         "kalda-storage",
         "kalda-raft",
@@ -22,7 +23,7 @@ const LAYERS: &[&[&str]] = &[
 
 /// The highest layer of the core, which gets time, randomness and disk as arguments and has no
 /// async runtime.
-const CORE: usize = 3;
+const CORE: usize = 4;
 
 /// Allowed dependencies within a layer or outside of the layers, each with its reason.
 const EXCEPTIONS: &[(&str, &str)] = &[
@@ -40,7 +41,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("kalda-server", "kalda-console"),
     ("kalda-server", "kalda-http"),
     ("kalda-server", "kalda-web"),
-    // A leader evaluates the searches of such clients, and a node reports what it has measured.
+    // A leader evaluates the searches of such clients.
     ("kalda-server", "kalda-inspect"),
     // A broker makes scheduled backups as a client.
     ("kalda-server", "kalda-moves"),
@@ -65,6 +66,7 @@ const BESIDE: &[(&str, &[&str])] = &[
     (
         "kalda-inspect",
         &[
+            "kalda-extensions",
             "kalda-model",
             "kalda-filter",
             "kalda-json",
@@ -80,6 +82,7 @@ const BESIDE: &[(&str, &[&str])] = &[
     (
         "kalda-console",
         &[
+            "kalda-extensions",
             "kalda-json",
             "kalda-model",
             "kalda-env",
@@ -95,6 +98,7 @@ const BESIDE: &[(&str, &[&str])] = &[
     (
         "kalda-moves",
         &[
+            "kalda-extensions",
             "kalda-model",
             "kalda-env",
             "kalda-bucket",
@@ -107,6 +111,7 @@ const BESIDE: &[(&str, &[&str])] = &[
     (
         "kalda-tools",
         &[
+            "kalda-extensions",
             "kalda-model",
             "kalda-env",
             "kalda-moves",

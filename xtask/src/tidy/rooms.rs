@@ -7,7 +7,7 @@ const ROOT: &str = "crates/server/src/";
 
 /// The folders, lowest first.
 const ROOMS: &[&str] =
-    &["config", "node", "cluster", "replicas", "coordinators", "requests", "start"];
+    &["config", "node", "cluster", "replicas", "coordinators", "requests", "services", "start"];
 
 /// Returns complaints about paths that point up. Tests may use everything.
 pub(crate) fn check(sources: &[Source]) -> Vec<String> {

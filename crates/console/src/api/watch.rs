@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kalda_client::Error;
-use kalda_inspect::node_query::{NodeQuery, Series, join};
+use kalda_extensions::calls::node::{NodeQuery, Series, join};
 use kalda_model::BrokerId;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

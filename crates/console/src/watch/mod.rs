@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_env::{Clock, Disk};
-use kalda_inspect::node_query::{CLOCK, NodeQuery, Series};
+use kalda_extensions::calls::node::{CLOCK, NodeQuery, Series};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;

@@ -26,16 +26,6 @@ pub fn topic_key(name: &str) -> Option<&'static ConfigKey> {
     find(topic_keys(), name).or_else(|| find(keys::internal_topic_keys(), name))
 }
 
-/// The topic setting with the erasures that are not complete. Only brokers change it.
-pub const ERASE_ORDERS: &str = "erase.orders";
-
-/// Whether a setting belongs to the scheduled backups or to the mirror. With these, brokers copy all records
-/// to or from another place, so a change needs `Alter` on the cluster.
-#[must_use]
-pub fn is_of_backup_or_mirror(name: &str) -> bool {
-    name.starts_with("backup.") || name.starts_with("mirror.")
-}
-
 /// The broker setting `name`, including throttles and internal ones.
 #[must_use]
 pub fn broker_key(name: &str) -> Option<&'static ConfigKey> {

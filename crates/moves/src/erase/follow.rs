@@ -10,6 +10,8 @@ use super::{Bound, Kind, Order, Place, Query, Reply, SetAside, Target};
 use crate::error::{refuse, waiting_for};
 use crate::{Error, Result};
 
+/// The longest wait for the response of one broker.
+const RESPONSE_MAX: Duration = Duration::from_secs(10);
 /// The pause after a round in which a place was not done.
 const PAUSE: Duration = Duration::from_millis(200);
 /// Brokers are asked one after the other. The second round sees all that has happened before the end of
@@ -52,7 +54,7 @@ pub async fn open_orders(admin: &Admin, topic: &str) -> Result<Vec<Order>> {
     let mut texts = BTreeSet::new();
     let mut outcome = Err(waiting_for("a broker"));
     for broker in admin.nodes().await? {
-        match Query::List.ask(admin, broker.id, topic).await {
+        match ask(admin, broker.id, topic, &Query::List).await {
             Ok(Reply::Orders(orders)) => {
                 texts.extend(orders);
                 outcome = Ok(());
@@ -132,10 +134,26 @@ pub async fn close(admin: &Admin, topic: &str, id: u64) -> Result<()> {
     ask_any(admin, topic, &Query::Close(id)).await.map(drop)
 }
 
+async fn ask(admin: &Admin, broker: BrokerId, topic: &str, query: &Query) -> Result<Reply> {
+    let query = query.text(topic);
+    let asked = tokio::time::timeout(RESPONSE_MAX, admin.query_kalda(broker, &query)).await;
+    let text = match asked.map_err(|_| waiting_for(format!("broker {broker}")))? {
+        Err(kalda_client::Error::UnsupportedApi { .. }) => String::new(),
+        text => text.map_err(Error::about(topic))?,
+    };
+    match serde_json::from_str(&text) {
+        Ok(Reply::Refused(why)) => refuse(why),
+        Ok(reply) => Ok(reply),
+        Err(_) => refuse(format!(
+            "broker {broker} cannot erase records: it runs Apache Kafka or an earlier release of Kalda"
+        )),
+    }
+}
+
 async fn ask_any(admin: &Admin, topic: &str, query: &Query) -> Result<Reply> {
     let mut reply = Err(waiting_for("a broker"));
     for broker in admin.nodes().await? {
-        reply = query.ask(admin, broker.id, topic).await;
+        reply = ask(admin, broker.id, topic, query).await;
         if !reply.as_ref().is_err_and(Error::is_retriable) {
             break;
         }
@@ -194,7 +212,7 @@ impl Report {
     }
 
     async fn ask(&self, admin: &Admin, broker: BrokerId, query: &Query) -> Result<Vec<Place>> {
-        match query.ask(admin, broker, &self.topic).await {
+        match ask(admin, broker, &self.topic, query).await {
             Ok(Reply::Places(places)) => Ok(places),
             Err(error) if !error.is_retriable() => Err(error),
             _ => Ok(vec![Place::obstacle("it does not respond")]),

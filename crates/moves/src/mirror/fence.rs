@@ -17,7 +17,7 @@ use crate::error::{check, refuse, waiting_for};
 use crate::leaders::any_broker;
 use crate::manifest::Settings;
 use crate::patience::Patience;
-use crate::query::{Facts, Query};
+use crate::query::{self, Facts, Query};
 use crate::{Error, Notes, Result, topic_settings};
 
 const BATCH_BYTES: &str = "max.message.bytes";
@@ -82,7 +82,8 @@ impl<'a> Fence<'a> {
         here: &Target,
         names: &[String],
     ) -> Result<Self> {
-        let is_kalda = Query::Facts.ask_any::<Facts>(source).await.is_ok_and(|it| it.is_some());
+        let is_kalda =
+            query::ask_any::<Facts>(source, Query::Facts).await.is_ok_and(|it| it.is_some());
         let all = topic_settings::read(source, names).await?;
         let topics = all.into_iter().map(|(name, settings)| (name, settings.own)).collect();
         let mut fence = Self { source, setting: STATE, topics };

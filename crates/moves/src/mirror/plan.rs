@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, TopicDescription};
 use kalda_client::{Admin, Client, Properties, Uuid};
+pub(super) use kalda_extensions::state::mirror::{FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING};
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 
@@ -24,12 +25,6 @@ const EXCLUDE: &str = "mirror.topics.exclude";
 const SKIP: &str = "mirror.skip";
 const PRODUCER_IDS: &str = "mirror.producer.ids";
 const SWITCHED_GROUPS: &str = "mirror.switched.groups";
-
-pub(super) const ORIGIN: &str = "mirror.origin";
-pub(super) const STATE: &str = "mirror.state";
-pub(super) const FOLLOWING: &str = "following";
-pub(super) const SWITCHING: &str = "switching";
-pub(super) const SWITCHED: &str = "switched";
 
 /// How long a broker waits for the source before it reports a problem.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(15);

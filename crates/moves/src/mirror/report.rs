@@ -7,7 +7,7 @@ use super::Plan;
 use super::plan::STATE;
 use super::topics::Target;
 use crate::Result;
-use crate::query::Query;
+use crate::query::{self, Query};
 
 /// What one broker knows.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -101,7 +101,7 @@ pub async fn status(target: &Admin) -> Result<Status> {
     let (mut problems, mut losses) = (Vec::new(), Vec::new());
     for node in target.nodes().await? {
         let at_broker = |text: &str| Problem::general(format!("broker {}: {text}", node.id));
-        match Query::Mirror.ask::<Report>(target, node.id).await {
+        match query::ask::<Report>(target, node.id, Query::Mirror).await {
             Ok(Some(report)) if report.plan.as_ref() == Some(&plan) => {
                 has_begun &= report.has_begun;
                 let named = |it: Problem| if it.topic.is_some() { it } else { at_broker(&it.text) };

@@ -13,7 +13,7 @@ use super::{Clusters, Plan, Problem, ProducerIds, Report};
 use crate::error::refuse;
 use crate::leaders::any_broker;
 use crate::locations::{Granting, ensure_allowed};
-use crate::query::{Facts, Query};
+use crate::query::{self, Facts, Query};
 use crate::{Error, Notes, Result};
 
 /// How many more producer ids the source may give out during the mirror.
@@ -92,7 +92,7 @@ pub async fn start(
 /// Any other broker would let producers write to a mirrored topic.
 async fn check_brokers(target: &Admin) -> Result<()> {
     for node in target.nodes().await? {
-        if Query::Mirror.ask::<Report>(target, node.id).await?.is_none() {
+        if query::ask::<Report>(target, node.id, Query::Mirror).await?.is_none() {
             return refuse(format!(
                 "broker {} cannot run a mirror: it runs Apache Kafka or an earlier release",
                 node.id
@@ -130,7 +130,8 @@ async fn unreadable(source: &Admin, topics: &Topics) -> Result<Vec<Problem>> {
 async fn reserve(clusters: Clusters<'_>) -> Result<ProducerIds> {
     let count = ids_in_use(clusters.source).await.saturating_add(SPARE_IDS);
     for first in [Some(0), None] {
-        let reserved = Query::Reserve { first, count }.ask_any::<Option<i64>>(clusters.target);
+        let reserved =
+            query::ask_any::<Option<i64>>(clusters.target, Query::Reserve { first, count });
         if let Some(first) = reserved.await?.flatten() {
             return Ok(ProducerIds { first, count });
         }
@@ -141,7 +142,7 @@ async fn reserve(clusters: Clusters<'_>) -> Result<ProducerIds> {
 /// About the highest producer id of the source, or 0 if it does not tell. It is far from 0 only in
 /// a cluster that was the target of a mirror.
 async fn ids_in_use(source: &Admin) -> i64 {
-    if let Ok(Some(facts)) = Query::Facts.ask_any::<Facts>(source).await
+    if let Ok(Some(facts)) = query::ask_any::<Facts>(source, Query::Facts).await
         && facts.next_producer_id > 0
     {
         return facts.next_producer_id;

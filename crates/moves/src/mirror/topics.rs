@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
 use kalda_client::{Admin, ErrorCode};
+use kalda_extensions::settings::Class;
 
 use super::fence::is_fence;
 use super::plan::{FOLLOWING, Filter, ORIGIN, STATE, SWITCHED, alter, followed_origin};
@@ -225,9 +226,7 @@ impl Changes {
 
 /// Settings about the brokers and the stores of one cluster. The target has its own.
 fn is_of_cluster(name: &str) -> bool {
-    name.ends_with(".throttled.replicas")
-        || kalda_model::is_topic_state(name)
-        || ["diskless.", "remote.", "local.retention."].iter().any(|it| name.starts_with(it))
+    matches!(Class::of(name), Class::Throttle | Class::State | Class::Store)
 }
 
 /// The settings that the target must set, or remove.

@@ -14,7 +14,7 @@ use kalda_records::{BatchView, Producer, with_producer};
 use crate::Result;
 use crate::error::refuse;
 use crate::manifest::PRODUCER_BLOCK;
-use crate::query::Query;
+use crate::query::{self, Query};
 
 pub(super) struct ProducerIds {
     /// The blocks of ids in the backup, in order.
@@ -34,7 +34,7 @@ impl ProducerIds {
         };
         let reserve = async |first, blocks: i64| {
             let query = Query::Reserve { first, count: blocks.saturating_mul(PRODUCER_BLOCK) };
-            match query.ask_any::<Option<i64>>(admin).await? {
+            match query::ask_any::<Option<i64>>(admin, query).await? {
                 Some(reserved) => Ok(reserved),
                 None => refuse("a restore needs brokers with this release of Kalda or a later one"),
             }

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use kalda_extensions::state::shrink;
 use kalda_model::ProducerId;
 use kalda_records::{BatchIter, BatchView};
 
@@ -11,7 +12,7 @@ use super::cut::each_record;
 use crate::manifest::{Manifest, Topic};
 use crate::{Error, Notes, Repository, Result};
 
-/// What the setting `shrink.offsets` says. `kalda_metadata::shrink::Shrunk` writes it.
+/// What the setting `shrink.offsets` says.
 pub(super) struct Shrunk {
     /// When the tool began.
     began_ms: i64,
@@ -25,15 +26,13 @@ pub(super) struct Shrunk {
 
 impl Shrunk {
     pub(super) fn of(topic: &Topic) -> Option<Self> {
-        let fields = Vec::from_iter(topic.settings.get("shrink.offsets")?.split(';'));
-        let [id, staging, first_offset, read_ends, _, ends, ..] = fields[..] else { return None };
-        let list = |text: &str| text.split(',').map(|it| it.parse().ok()).collect::<Option<_>>();
-        (id == topic.id).then_some(())?;
+        let stored = shrink::Shrunk::parse(topic.settings.get(shrink::OFFSETS)?)?;
+        (stored.topic_id.to_string() == topic.id).then_some(())?;
         Some(Self {
-            began_ms: staging.rsplit('-').next()?.parse().ok()?,
-            first_offset: first_offset.parse().ok()?,
-            read_ends: list(read_ends)?,
-            merged_ends: list(ends)?,
+            began_ms: stored.staging.rsplit('-').next()?.parse().ok()?,
+            first_offset: stored.first_offset,
+            read_ends: stored.read_ends,
+            merged_ends: stored.new_ends,
         })
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
 use kalda_client::{ErrorCode, OffsetSpec, Uuid};
+use kalda_extensions::settings::Class;
 
 use super::marks::Marks;
 use crate::error::{refuse, waiting_for};
@@ -32,7 +33,7 @@ impl Planned {
         let mut effective = saved.effective.clone();
         for (name, value) in &saved.settings {
             // Throttles name the brokers of the source.
-            if !name.ends_with(".throttled.replicas") && !kalda_model::is_topic_state(name) {
+            if !matches!(Class::of(name), Class::Throttle | Class::State) {
                 new.configs.entry(name.clone()).or_insert_with(|| value.clone());
             }
         }
@@ -46,7 +47,7 @@ impl Planned {
         new.partitions = None;
         new.configs.insert(VIEW_SOURCE.to_owned(), source.to_owned());
         let mut view = Self { effective: Settings::new(), ..Self::new(saved, new, brokers, &drop) };
-        view.new.configs.retain(|name, _| kalda_model::applies_to_views(name));
+        view.new.configs.retain(|name, _| kalda_extensions::settings::applies_to_views(name));
         view
     }
 

@@ -11,7 +11,7 @@ use kalda_env::{Clock as _, SystemClock};
 
 use crate::error::{refuse, waiting_for};
 use crate::patience::Patience;
-use crate::query::{Facts, Query};
+use crate::query::{self, Facts, Query};
 use crate::{Notes, Result};
 
 /// The most that the clocks of brokers may differ. The backup waits as long.
@@ -46,7 +46,7 @@ pub(super) async fn choose(admin: &Admin, notes: Notes<'_>) -> Result<i64> {
 async fn clocks(admin: &Admin) -> Result<(Vec<i64>, bool)> {
     let (mut clocks, mut is_complete) = (Vec::new(), true);
     for node in admin.nodes().await? {
-        let facts: Option<Facts> = Query::Facts.ask(admin, node.id).await?;
+        let facts: Option<Facts> = query::ask(admin, node.id, Query::Facts).await?;
         if let Some(hidden) = facts.as_ref().map(|it| it.hidden_topics).filter(|count| *count > 0) {
             return refuse(format!("this user may not describe {hidden} of the topics"));
         }

@@ -18,7 +18,7 @@ use crate::error::{check, refuse, waiting_for};
 use crate::import::empty_batch;
 use crate::leaders::Leaders;
 use crate::patience::Patience;
-use crate::query::Query;
+use crate::query::{self, Query};
 use crate::{Error, Result, topic_settings};
 
 /// The records that are fetched and not copied yet, of all partitions together.
@@ -212,7 +212,7 @@ impl Topic {
 
     /// The staging topics of the pauses that a broker has seen.
     pub(super) async fn pauses_at(&self, broker: BrokerId) -> Result<Vec<String>> {
-        let pauses = Query::Paused.ask(self.admin(), broker).await?;
+        let pauses = query::ask(self.admin(), broker, Query::Paused).await?;
         pauses.map_or_else(
             || refuse(format!("broker {broker} runs Apache Kafka or an earlier release")),
             Ok,

@@ -7,7 +7,7 @@ use kalda_client::admin::{
 };
 use kalda_client::{BrokerId, ConsumerGroupMetadata, ErrorCode};
 use kalda_moves::Part;
-use kalda_moves::query::{Credential, Query};
+use kalda_moves::query::{self, Credential, Query};
 
 use super::*;
 
@@ -254,7 +254,7 @@ async fn users_quotas_settings_and_acls_come_back_and_acls_need_an_authorizer() 
     target.admin.alter_scram_credentials("admin", &password("new")).await.unwrap();
     target.restore(&bucket, &RestoreOptions::default()).await.unwrap();
     let keys = async |cluster: &Cluster, user: &str| {
-        let all = Query::Credentials.ask(&cluster.admin, BrokerId(1)).await;
+        let all = query::ask(&cluster.admin, BrokerId(1), Query::Credentials).await;
         let all: Vec<Credential> = all.unwrap().unwrap();
         all.into_iter()
             .find(|it| it.name == user)

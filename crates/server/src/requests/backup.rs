@@ -1,26 +1,18 @@
-//! What a broker does for backups and mirrors: it responds to their queries, makes the scheduled
-//! backups, and runs its part of the mirror.
+//! Responds to the queries of backups, mirrors and shrinks.
 
 mod erasures;
-pub(crate) mod mirror;
 mod schedule;
 
 use kalda_metadata::{Image, shrink};
 use kalda_moves::query::{Credential, Facts, Query};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
-use kalda_security::Operation;
 use serde_json::json;
 
 use crate::requests::dispatch::RequestContext;
-pub(crate) use schedule::{Scheduled, erasure_status, run};
+pub(crate) use schedule::{Plan, Scheduled, erasure_status, has_duty};
 
-/// The result of a query; empty for one of a later release.
-pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, ErrorCode> {
-    let Some(query) = Query::parse(query) else { return Ok(String::new()) };
-    // A client with Alter can give itself any right, and set any user's password.
-    let needed = if query == Query::Facts { Operation::Describe } else { Operation::Alter };
-    cx.access().cluster(needed)?;
+pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, ErrorCode> {
     let (broker, image) = (&cx.broker, cx.broker.node.image());
     let result = match query {
         Query::Facts => {
@@ -50,7 +42,7 @@ pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, E
     Ok(result.to_string())
 }
 
-fn credentials(image: &Image) -> Vec<Credential> {
+pub(crate) fn credentials(image: &Image) -> Vec<Credential> {
     let all = image.scram_credentials().map(|it| Credential {
         name: it.name.clone(),
         mechanism: it.mechanism,

@@ -4,17 +4,13 @@ use std::sync::Arc;
 
 use kalda_client::Properties;
 use kalda_console::{Console, Surroundings, Target, Watch, Webhook};
-use kalda_inspect::NodeQuery;
-use kalda_protocol::ErrorCode;
-use kalda_security::{Operation, SecurityProtocol};
+use kalda_security::SecurityProtocol;
 
 use crate::cluster::BoundListener;
 use crate::cluster::security::ListenerSettings;
 use crate::config::AdvertisedHost;
 use crate::node::Node;
 use crate::requests::broker::Broker;
-use crate::requests::dispatch::RequestContext;
-use crate::requests::metrics::{clients, topic_bytes};
 
 /// The mechanisms with a user name and a password, the safest first.
 const MECHANISMS: &[&str] = &["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
@@ -26,8 +22,6 @@ const TRUST: &[&str] = &[
     "ssl.truststore.certificates",
 ];
 
-/// A query has one name of Kafka's protocol at most.
-const QUERY_BYTES_MAX: usize = 64 * 1024;
 /// The file of the history in the first log directory. Kafka ignores it.
 const HISTORY: &str = "kalda-history";
 
@@ -55,55 +49,6 @@ pub(crate) fn watch(node: &Node) -> Arc<Watch> {
         path: node.directories.first().map(|directory| directory.path().join(HISTORY)),
         webhook: webhook.and_then(|url| Webhook::new(url, labels).ok()),
     }))
-}
-
-/// Selects from the alerts and the history of this node, if the client may describe the subject.
-///
-/// # Errors
-/// The client may not describe the subject.
-pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, ErrorCode> {
-    if let Some(query) = query.strip_prefix("registry ") {
-        return Box::pin(super::registry::select(cx, query)).await;
-    }
-    if query.len() > QUERY_BYTES_MAX {
-        return Ok(String::new());
-    }
-    if let Some(query) = query.strip_prefix(kalda_moves::query::PREFIX) {
-        return Box::pin(super::backup::select(cx, query)).await;
-    }
-    if let Some(query) = query.strip_prefix(kalda_inspect::find::QUERY_PREFIX) {
-        return Box::pin(super::keys::find::select(cx, query)).await;
-    }
-    if let Some(query) = query.strip_prefix(kalda_moves::erase::PREFIX) {
-        return Box::pin(super::keys::erase::select(cx, query)).await;
-    }
-    if query == kalda_inspect::CONTROLLERS_QUERY {
-        cx.access().cluster(Operation::Describe)?;
-        return Ok(controllers(&cx.broker.node));
-    }
-    let Some(query) = NodeQuery::parse(query) else { return Ok(String::new()) };
-    let access = cx.access();
-    match &query {
-        NodeQuery::Alerts | NodeQuery::Clients | NodeQuery::Activity | NodeQuery::Node(_) => {
-            access.cluster(Operation::Describe)?
-        }
-        NodeQuery::TopicBytes => return Ok(topic_bytes::json(&cx.broker, access.caller)),
-        NodeQuery::Topic(topic, _) => access.topic(Operation::Describe, topic)?,
-        NodeQuery::Group(group, _) => access.group(Operation::Describe, group)?,
-    }
-    if query == NodeQuery::Activity {
-        return Ok(clients::json(&cx.broker.clients.metrics.activities));
-    }
-    Ok(cx.broker.watch.select(query).await)
-}
-
-/// The registration of a controller outlives its role, so a node speaks for itself.
-fn controllers(node: &Node) -> String {
-    let image = node.image();
-    let others = image.controllers.keys().filter(|id| **id != node.id);
-    let ids: Vec<_> =
-        others.chain(node.config.roles.controller.then_some(&node.id)).map(|id| id.0).collect();
-    format!("{ids:?}")
 }
 
 fn target(node: &Node, bound: &BoundListener) -> Target {

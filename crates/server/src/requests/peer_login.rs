@@ -24,7 +24,7 @@ const VERSION: i16 = 1;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Secures a new connection to the broker `host`, and logs in as this node.
-pub(super) async fn as_broker(
+pub(crate) async fn as_broker(
     cluster: &Cluster,
     mut stream: Stream,
     host: &str,
@@ -43,7 +43,7 @@ pub(super) async fn as_broker(
 }
 
 /// Opens a connection on which this node [acts for](ActingFor) a user.
-pub(super) async fn connect(
+pub(crate) async fn connect(
     cluster: &Cluster,
     host: &str,
     port: u16,

@@ -53,8 +53,9 @@ use crate::replicas::{
     alter_partition, assign_directories, damage, housekeeping, load_report, replica_fetcher, tier,
 };
 use crate::requests::broker::Broker;
-use crate::requests::http::HttpPorts;
-use crate::requests::metrics::{self, MetricsEndpoint};
+use crate::requests::metrics;
+use crate::services::endpoint::MetricsEndpoint;
+use crate::services::http::HttpPorts;
 use crate::start::listener::{ConnectionLimits, bind_all};
 use crate::start::shard::{Shard, ShardHandle};
 
@@ -423,8 +424,8 @@ fn serve_clients(broker: &Arc<Broker>, acceptors: Vec<impl Future<Output = ()> +
         spawn_essential(broker, "the tiered storage", tier::run(Arc::clone(&broker.replicas)));
         let diskless = tier::diskless::run(Arc::clone(&broker.replicas));
         spawn_essential(broker, "the diskless topics", diskless);
-        spawn_essential(broker, "the backups", crate::requests::backup::run(Arc::clone(broker)));
-        let mirror = crate::requests::backup::mirror::run(Arc::clone(broker));
+        spawn_essential(broker, "the backups", crate::services::backups::run(Arc::clone(broker)));
+        let mirror = crate::services::mirror::run(Arc::clone(broker));
         spawn_essential(broker, "the mirror", mirror);
         Cleaner::start(&broker.replicas);
         crate::replicas::keys::Keys::start(&broker.replicas);

@@ -22,8 +22,8 @@ use crate::config::settings::ClientSettings;
 use crate::replicas::replica_fetcher::NewFetcher;
 use crate::requests::broker::Broker;
 use crate::requests::connection::{Connection, Ended, FrameError, Peer};
-use crate::requests::http::InnerConnection;
 use crate::requests::metrics::Software;
+use crate::services::http::InnerConnection;
 use crate::start::listener::{ConnectionBounds, ConnectionLimits, ConnectionPlace};
 
 /// The interval of the check for idle and stuck connections.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::BrokerEndpoint;
 use kalda_client::{Admin, Error};
-use kalda_inspect::NodeQuery;
+use kalda_extensions::calls::node::NodeQuery;
 use kalda_model::BrokerId;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_client::admin::{BrokerEndpoint, QuorumDescription, QuorumReplica};
 use kalda_client::{Admin, Result};
-use kalda_inspect::CONTROLLERS_QUERY;
+use kalda_extensions::calls::node::CONTROLLERS_QUERY;
 use kalda_model::BrokerId;
 
 use super::from_each;

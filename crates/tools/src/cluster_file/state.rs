@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use kalda_client::admin::{ConfigResource, QuotaEntity, ResourceType};
-use kalda_model::is_topic_state;
+use kalda_extensions::settings::is_topic_state;
 use kalda_security::{Acl, Host, Operation, PatternKind, Permission, Principal, ResourceKind};
 
 use super::document::Place;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kalda_client::admin::{BrokerVersions, QuorumDescription};
 use kalda_client::{Admin, Result};
 use kalda_env::{Clock as _, SystemClock};
-use kalda_inspect::NodeQuery;
+use kalda_extensions::calls::node::NodeQuery;
 use kalda_model::BrokerId;
 
 use super::{Finding, Target, unchecked};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::{Admin, OffsetSpec};
-use kalda_inspect::NodeQuery;
+use kalda_extensions::calls::node::NodeQuery;
 use kalda_inspect::group_offsets::{self, Offsets};
 use kalda_model::TopicPartition;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::Admin;
-use kalda_model::is_topic_state;
+use kalda_extensions::settings::Class;
 
 use crate::failure::Outcome;
 use crate::output::complain;
@@ -36,11 +36,7 @@ pub(super) async fn of_copy(
             None => shown_by_view(admin, topic, &source).await?,
         };
     }
-    // Throttles name replicas of the original.
-    let is_of_original = |name: &str| {
-        is_topic_state(name) || name.starts_with("view.") || name.ends_with(".throttled.replicas")
-    };
-    settings.retain(|name, _| !is_of_original(name));
+    settings.retain(|name, _| matches!(Class::of(name), Class::User | Class::Store));
     Ok(settings)
 }
 

@@ -12,10 +12,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kalda_env::{Ended, Next, Worker};
-use kalda_metadata::config::ERASE_ORDERS;
+use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_extensions::state::erasure::Order;
 use kalda_metadata::{ConfigResource, Image};
 use kalda_model::MonotonicMs;
-use kalda_moves::erase::Order;
 use kalda_partitions::HostedPartition;
 use kalda_tier::PartitionKey;
 use parking_lot::Mutex;

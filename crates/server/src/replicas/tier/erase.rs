@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_env::{DiskFile, OpenMode};
+use kalda_extensions::calls::erase::{Kind, Place};
 use kalda_model::{MonotonicMs, Uuid, WallMs};
-use kalda_moves::erase::{Kind, Place};
 use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::Erasure;
 use kalda_records::erase::{self, Erased};

@@ -1,7 +1,7 @@
 //! Requests about the cluster, its nodes, its settings and its users.
 
 use kalda_controller::token_owner;
-use kalda_metadata::config::is_of_backup_or_mirror;
+use kalda_extensions::settings::is_of_backup_or_mirror;
 use kalda_metadata::{Image, ResourceType};
 
 use kalda_protocol::ErrorCode;
@@ -181,6 +181,10 @@ impl Authorize for DescribeClusterRequest {
     fn authorize(&mut self, access: &Access<'_>, _: &Image) -> Refused<DescribeClusterResponse> {
         let allowed =
             if access.is_at_controllers { access.cluster(Operation::Alter) } else { Ok(()) };
+        if allowed.is_ok() && !self.kalda_query.is_empty() {
+            return super::calls::refusal(&self.kalda_query, access)
+                .map_or(Refused::Nothing, Refused::All);
+        }
         Refused::unless(allowed, |error| DescribeClusterResponse {
             error_code: error.code(),
             ..DescribeClusterResponse::default()
@@ -319,7 +323,7 @@ macro_rules! alter_configs {
                 let refused = take_refused(&mut self.resources, |resource| {
                     let (kind, name) = (resource.resource_type, &resource.resource_name);
                     // A broker writes an order when it has checked the client's right to erase.
-                    let is_order = |name: &str| name.trim() == kalda_metadata::config::ERASE_ORDERS;
+                    let is_order = |name: &str| name.trim() == kalda_extensions::settings::ERASE_ORDERS;
                     if resource.configs.iter().any(|it| is_order(&it.name)) {
                         access.cluster(Operation::ClusterAction)?;
                         if resource.configs.len() == 1 && access.is_at_controllers {

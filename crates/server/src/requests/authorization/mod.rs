@@ -5,6 +5,7 @@
 //! decoded like the others, and check each topic themselves. So do requests that select what a client
 //! sees, such as Metadata.
 
+mod calls;
 mod cluster;
 mod groups;
 mod shares;

@@ -1,8 +1,8 @@
 //! Requests about topics and their records.
 
-use kalda_metadata::config::ERASE_ORDERS;
+use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_extensions::settings::is_topic_state;
 use kalda_metadata::{Image, VIEW_FILTER, VIEW_SOURCE};
-use kalda_model::is_topic_state;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopicResult,

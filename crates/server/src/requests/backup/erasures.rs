@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_moves::erase::{Kind, Place};
+use kalda_extensions::calls::erase::{Kind, Place};
 use kalda_moves::{Error, Repository};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -15,7 +15,7 @@ use crate::replicas::keys::orders_of;
 #[derive(Debug, Default)]
 pub(crate) struct Erasures {
     places: Mutex<BTreeMap<(String, u64), Place>>,
-    pub(super) requested: Notify,
+    pub(crate) requested: Notify,
 }
 
 impl Erasures {
@@ -33,19 +33,19 @@ impl Erasures {
     }
 
     /// Forgets all, because the backups are somewhere else now.
-    pub(super) fn clear(&self) {
+    pub(crate) fn clear(&self) {
         self.places.lock().clear();
     }
 
     /// Forgets the closed erasures. Returns whether an open one is not done.
-    pub(super) fn are_due(&self, node: &Node) -> bool {
+    pub(crate) fn are_due(&self, node: &Node) -> bool {
         let (image, mut places) = (node.image(), self.places.lock());
         places.retain(|(topic, id), _| orders_of(&image, topic).iter().any(|it| it.id == *id));
         places.values().any(|place| place.done_ms.is_none())
     }
 
     /// Does the requested erasures. One that fails reports why.
-    pub(super) async fn perform(&self, node: &Node, repository: Result<Repository, Error>) {
+    pub(crate) async fn perform(&self, node: &Node, repository: Result<Repository, Error>) {
         let (image, places) = (node.image(), self.places.lock().clone());
         for ((name, id), mut place) in places.into_iter().filter(|(_, it)| it.done_ms.is_none()) {
             let order = orders_of(&image, &name).into_iter().find(|order| order.id == id);

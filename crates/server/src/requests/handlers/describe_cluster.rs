@@ -10,7 +10,7 @@ use kalda_protocol::messages::describe_cluster::{
 };
 
 use super::authorized_operations::{self, if_requested};
-use crate::requests::console;
+use crate::requests::calls;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 /// `EndpointType.BROKER`.
@@ -23,7 +23,7 @@ impl Handle for DescribeClusterRequest {
         let is_at_controllers = cx.broker.is_controller_listener(&cx.peer);
         let ours = if is_at_controllers { CONTROLLERS } else { BROKERS };
         if !self.kalda_query.is_empty() {
-            return match console::select(cx, &self.kalda_query).await {
+            return match calls::serve(cx, &self.kalda_query).await {
                 Ok(kalda_result) => DescribeClusterResponse { kalda_result, ..Default::default() },
                 Err(error) => DescribeClusterResponse {
                     error_code: error.code(),

@@ -2,12 +2,12 @@
 //! only shows whether a value is the default. v1 adds sources and synonyms (KIP-226), v3 types and
 //! documentation (KIP-569).
 
+use kalda_extensions::settings::applies_to_views;
 use kalda_metadata::config::{
     ConfigKey, ConfigSource, Resolved, Synonym, broker_keys, client_metrics_keys, custom_key,
     group_key, group_keys, listener_dynamic_key, throttle_keys, topic_key, topic_keys,
 };
 use kalda_metadata::{ConfigMap, ConfigResource, Image, ResourceType, TopicImage};
-use kalda_model::applies_to_views;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,

@@ -4,6 +4,7 @@
 //! A consumer that has read the original of a mirrored or shrunk topic names an epoch of that one.
 //! All copied records count as one epoch for it.
 
+use kalda_extensions::state::mirror;
 use kalda_metadata::ConfigResource;
 use kalda_model::LeaderEpoch;
 use kalda_protocol::ErrorCode;
@@ -26,8 +27,8 @@ impl Handle for OffsetForLeaderEpochRequest {
                 _ => image.source_by_name(&topic.topic),
             };
             let resource = known.map(|known| ConfigResource::topic(&known.name));
-            let state = resource.and_then(|it| image.configs.value(&it, "mirror.state"));
-            let is_following = state == Some("following");
+            let state = resource.and_then(|it| image.configs.value(&it, mirror::STATE));
+            let is_following = state == Some(mirror::FOLLOWING);
             let look_up = |requested: &OffsetForLeaderPartition| {
                 let known = known.ok_or(ErrorCode::UnknownTopicOrPartition)?;
                 let hosted = cx.broker.replicas.partitions.find(known.id, requested.partition);

@@ -1,14 +1,14 @@
-//! Places and closes the orders of erasures. The broker checks the client's rights, adds its principal,
+//! Places and closes the orders of erasures. The broker adds the client's principal,
 //! and changes the topic's setting in its own name.
 
-use kalda_metadata::config::ERASE_ORDERS;
+use kalda_extensions::calls::erase::{Query, Reply};
+use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_extensions::state::erasure::Order;
 use kalda_metadata::{ConfigResource, Image, ResourceType};
-use kalda_moves::erase::{Order, Query, Reply, acl_resource};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use kalda_security::Operation;
 use serde_json::json;
 
 use crate::config::settings::InternalTopic;
@@ -20,29 +20,12 @@ use crate::requests::dispatch::RequestContext;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
-/// The result of a query; empty for one of a later release.
-pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, ErrorCode> {
-    let Some((topic, query)) = Query::parse(query) else { return Ok(String::new()) };
-    let reply = match may_erase(cx, &topic, &query) {
-        true => respond(cx, &topic, query).await?,
-        false => Reply::Refused(format!(
-            "{} may not erase records of {topic}: it needs Delete on the topics {topic} and {}",
-            cx.caller.principal,
-            acl_resource(&topic)
-        )),
-    };
-    Ok(json!(reply).to_string())
-}
-
-/// With `allow.everyone.if.no.acl.found`, the right of its own alone would protect no topic.
-fn may_erase(cx: &RequestContext, topic: &str, query: &Query) -> bool {
-    let (access, kind) = (cx.access(), kalda_security::ResourceKind::Topic);
-    [topic, &acl_resource(topic)].into_iter().all(|name| {
-        // The audit log needs no line for each look at the progress.
-        let is_look = matches!(query, Query::Status { .. } | Query::List);
-        is_look && access.shows(Operation::Delete, kind, name)
-            || access.allows(Operation::Delete, kind, name)
-    })
+pub(crate) async fn select(
+    cx: &RequestContext,
+    topic: &str,
+    query: Query,
+) -> Result<String, ErrorCode> {
+    Ok(json!(respond(cx, topic, query).await?).to_string())
 }
 
 async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply, ErrorCode> {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kalda_protocol::ErrorCode;
-use kalda_security::Operation;
 use serde_json::json;
 
 use crate::requests::dispatch::RequestContext;
@@ -12,11 +11,12 @@ use crate::requests::dispatch::RequestContext;
 /// The most ranges in a response. The client reads what a longer list would have left out.
 const RANGES_MAX: usize = 100_000;
 
-/// `query` is the hash of the key and the topic. The result is empty if there is nothing to say.
-pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, ErrorCode> {
-    let parsed = query.split_once(' ').and_then(|(hash, it)| Some((hash.parse().ok()?, it)));
-    let Some((hash, topic)): Option<(u32, _)> = parsed else { return Ok(String::new()) };
-    cx.access().topic(Operation::Read, topic)?;
+/// `hash` is that of the key. The result is empty if there is nothing to say.
+pub(crate) async fn select(
+    cx: &RequestContext,
+    hash: u32,
+    topic: &str,
+) -> Result<String, ErrorCode> {
     let replicas = Arc::clone(&cx.broker.replicas);
     let Some(topic_id) = cx.broker.node.image().topics.by_name(topic).map(|it| it.id) else {
         return Ok(String::new());

@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kalda_extensions::calls::erase::{Kind, Place};
+use kalda_extensions::state::erasure::{Bound, Order, SetAside, Target};
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{LeaderEpoch, Offset, TopicId};
-use kalda_moves::erase::{Bound, Kind, Order, Place, SetAside, Target};
 use kalda_partitions::{DataDirectory, HostedPartition};
 use kalda_protocol::ErrorCode;
 use kalda_storage::{Log, StorageError};

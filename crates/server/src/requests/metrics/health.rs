@@ -9,7 +9,7 @@ use crate::requests::broker::Broker;
 const RESPONSIVE: Duration = Duration::from_secs(5);
 
 /// Why the node should be restarted. Empty if it works.
-pub(super) async fn faults(broker: &Broker) -> Vec<String> {
+pub(crate) async fn faults(broker: &Broker) -> Vec<String> {
     let mut faults = Vec::new();
     faults.extend(broker.node.stop.failure());
     if !broker.node.is_stopping()
@@ -55,7 +55,7 @@ pub(crate) fn obstacles(broker: &Broker) -> Vec<String> {
 
 /// The replicas of this broker that are not in sync. While there are any, another broker should not
 /// be restarted. New replicas of a reassignment do not count.
-pub(super) fn behind(broker: &Broker) -> Option<String> {
+pub(crate) fn behind(broker: &Broker) -> Option<String> {
     let (image, node) = (broker.node.image(), broker.node.id);
     let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
     let own = partitions.filter(|partition| partition.replicas.contains(&node));

@@ -1,4 +1,4 @@
-//! The metrics of this node, and the endpoint that serves them.
+//! The metrics of this node.
 //!
 //! The event loops only count. A thread of its own reads the state of the node for a page, and
 //! takes the lock of one partition or coordinator at a time.
@@ -6,14 +6,12 @@
 pub(crate) mod clients;
 mod cluster;
 mod compat;
-mod connections;
-mod endpoint;
 mod families;
 mod groups;
-mod health;
+pub(crate) mod health;
 mod lag;
 mod machine;
-mod page;
+pub(crate) mod page;
 mod requests;
 mod software;
 #[cfg(test)]
@@ -24,7 +22,6 @@ mod topics;
 mod traces;
 mod views;
 
-pub(crate) use endpoint::MetricsEndpoint;
 pub(crate) use health::obstacles;
 pub(crate) use requests::RequestMetrics;
 pub(crate) use software::{ConnectionMetrics, Counted, Software};

@@ -23,9 +23,9 @@ use crate::requests::console;
 const QUORUM_WAIT: Duration = Duration::from_secs(1);
 
 /// Writes the pages for `/metrics`.
-pub(super) struct Pages {
-    pub(super) broker: Arc<Broker>,
-    pub(super) console: Option<Console>,
+pub(crate) struct Pages {
+    pub(crate) broker: Arc<Broker>,
+    pub(crate) console: Option<Console>,
     lags: Lags,
     compat: Compat,
     last: Arc<Mutex<Option<Written>>>,
@@ -39,18 +39,18 @@ struct Written {
 }
 
 impl Pages {
-    pub(super) fn new(broker: Arc<Broker>) -> Self {
+    pub(crate) fn new(broker: Arc<Broker>) -> Self {
         let (lags, compat, last) = (Lags::default(), Compat::default(), Arc::default());
         Self { console: console::open(&broker), broker, lags, compat, last }
     }
 
     /// Writes the history and the alerts of the node until the future is dropped.
-    pub(super) async fn watch(&self) {
+    pub(crate) async fn watch(&self) {
         self.broker.watch.run(async || self.write(Format::Prometheus).await).await;
     }
 
     /// A page with the current values. Clients that wait for the same page share the next one.
-    pub(super) async fn write(&self, format: Format) -> String {
+    pub(crate) async fn write(&self, format: Format) -> String {
         let now_us = || self.broker.node.clock.monotonic_us();
         let (requested_us, last) = (now_us(), Arc::clone(&self.last));
         let mut last = last.lock().await;

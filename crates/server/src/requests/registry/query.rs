@@ -13,7 +13,6 @@ use kalda_model::{BrokerId, Offset, Uuid};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 use kalda_registry::{Code, Error, Request, Response};
-use kalda_security::Operation;
 use tokio::time::timeout;
 
 use super::copy::Position;
@@ -29,13 +28,10 @@ pub(super) const TARGET_BYTES_MAX: usize = 16 * 1024;
 /// Serves what follows `registry `.
 ///
 /// # Errors
-/// The query is invalid, or only brokers may send it.
+/// The query is invalid.
 pub(crate) async fn select(cx: &RequestContext, query: &str) -> Result<String, ErrorCode> {
     let (broker, invalid) = (&cx.broker, ErrorCode::InvalidRequest);
     let (kind, rest) = query.split_once(' ').ok_or(invalid)?;
-    if kind != "client" {
-        cx.access().cluster(Operation::ClusterAction)?;
-    }
     let result = match kind {
         "client" if broker.node.config.settings.http.registry.is_none() => return Ok(String::new()),
         "client" => serve(broker, &cx.caller, request(rest).ok_or(invalid)?).await,

@@ -1,18 +1,10 @@
 //! The queries of an erasure, as JSON in the tagged fields of DescribeCluster. Apache Kafka and earlier
 //! releases return nothing.
 
-use std::time::Duration;
-
-use kalda_client::{Admin, BrokerId};
 use serde::{Deserialize, Serialize};
-
-use crate::error::{refuse, waiting_for};
-use crate::{Error, Result};
 
 /// All queries begin with this.
 pub const PREFIX: &str = "erase ";
-/// The longest wait for the response of one broker.
-const RESPONSE_MAX: Duration = Duration::from_secs(10);
 
 /// A query about one topic.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -101,20 +93,9 @@ impl Query {
         serde_json::from_str(text).ok()
     }
 
-    pub(super) async fn ask(&self, admin: &Admin, broker: BrokerId, topic: &str) -> Result<Reply> {
-        let json = serde_json::to_string(&(topic, self)).expect("it has no map");
-        let query = format!("{PREFIX}{json}");
-        let asked = tokio::time::timeout(RESPONSE_MAX, admin.query_kalda(broker, &query)).await;
-        let text = match asked.map_err(|_| waiting_for(format!("broker {broker}")))? {
-            Err(kalda_client::Error::UnsupportedApi { .. }) => String::new(),
-            text => text.map_err(Error::about(topic))?,
-        };
-        match serde_json::from_str(&text) {
-            Ok(Reply::Refused(why)) => refuse(why),
-            Ok(reply) => Ok(reply),
-            Err(_) => refuse(format!(
-                "broker {broker} cannot erase records: it runs Apache Kafka or an earlier release of Kalda"
-            )),
-        }
+    /// The text of the request.
+    #[must_use]
+    pub fn text(&self, topic: &str) -> String {
+        format!("{PREFIX}{}", serde_json::json!((topic, self)))
     }
 }

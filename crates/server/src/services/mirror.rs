@@ -14,7 +14,7 @@ use kalda_moves::mirror::{self, Host, Importing, Led, Plan, Report};
 use kalda_protocol::messages::write_txn_markers::ImportPartition;
 use parking_lot::Mutex;
 
-use super::schedule::{client, environment, on_thread};
+use super::duty::{self, client, environment, on_thread};
 use crate::node::{Node, locations};
 use crate::requests::broker::Broker;
 use crate::requests::handlers::import::{OwnMirror, import};
@@ -27,21 +27,11 @@ struct MirrorHost(Arc<Broker>);
 
 /// Follows the settings until the node stops.
 pub(crate) async fn run(broker: Arc<Broker>) {
-    let mut published = broker.node.subscribe();
-    loop {
-        let current = plan(&broker.node);
-        *broker.mirror.lock() = Report::default();
-        tokio::select! {
-            biased;
-            () = broker.node.stopping() => return,
-            () = published.wait_for(|_| plan(&broker.node) != current) => {}
-            () = follow(&broker, current.as_ref()) => {}
-        }
-    }
+    let reset = || *broker.mirror.lock() = Report::default();
+    duty::follow(&broker.node, plan, reset, async |plan| follow(&broker, plan).await).await;
 }
 
-async fn follow(broker: &Arc<Broker>, plan: Option<&Plan>) {
-    let Some(plan) = plan else { return std::future::pending().await };
+async fn follow(broker: &Arc<Broker>, plan: &Plan) {
     let uses = Use::of_mirror(|name| plan.locations().into_iter().find(|it| it.0 == name)?.1);
     loop {
         let (host, own) = (Arc::new(MirrorHost(Arc::clone(broker))) as Arc<dyn Host>, plan.clone());

@@ -1,6 +1,8 @@
 //! The HTTP server for `/metrics`, `/healthz` and `/readyz`. It has its own thread and event loop,
 //! so a page never delays a request of a Kafka client.
 
+mod connections;
+
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpListener};
 use std::rc::Rc;
@@ -18,12 +20,12 @@ use kalda_net::task::spawn_local;
 use kalda_web::Body;
 use tokio::task::LocalSet;
 
-use super::connections::{Connection, Connections};
-use super::health;
-use super::page::Pages;
 use crate::config::settings::{Address, MetricsSettings};
 use crate::node::start_error::StartError;
 use crate::requests::broker::Broker;
+use crate::requests::metrics::health;
+use crate::requests::metrics::page::Pages;
+use connections::{Connection, Connections};
 
 /// How many ports are tried from the default one, so that several nodes run on one machine.
 const PORTS: u16 = 10;

@@ -1,0 +1,40 @@
+//! What backups, mirrors and shrinks need from a broker that Kafka's protocol does not have.
+
+use serde::{Deserialize, Serialize};
+
+/// All queries begin with this.
+pub const PREFIX: &str = "backup ";
+
+/// A query.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Query {
+    /// Returns what the broker knows.
+    Facts,
+    /// Returns all SCRAM credentials, or nothing if the broker keeps them to itself.
+    Credentials,
+    /// Returns the report of the mirror.
+    Mirror,
+    /// Returns the staging topics of the shrinks whose pause the broker has seen.
+    Paused,
+    /// Reserves producer ids for an import. Returns the first, or null if the wanted ones are in use.
+    Reserve {
+        /// The first id, or `None` for any.
+        first: Option<i64>,
+        /// The number of ids.
+        count: i64,
+    },
+}
+
+impl Query {
+    /// Reads what follows the [`PREFIX`].
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        serde_json::from_str(text).ok()
+    }
+
+    /// The text of the request.
+    #[must_use]
+    pub fn text(self) -> String {
+        format!("{PREFIX}{}", serde_json::json!(self))
+    }
+}

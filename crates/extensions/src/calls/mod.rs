@@ -1,0 +1,147 @@
+//! The requests that Kafka's protocol lacks, and the right that each needs.
+//!
+//! A call is a text in a tagged field of DescribeCluster, and so is its result. A node returns an empty text for a
+//! call that it does not know, and Apache Kafka for every call.
+
+pub mod backup;
+pub mod erase;
+pub mod node;
+
+use node::{CONTROLLERS_QUERY, NodeQuery};
+
+/// A call has one name of Kafka's protocol at most, unless it is for the registry.
+const BYTES_MAX: usize = 64 * 1024;
+const FIND_PREFIX: &str = "keys ";
+
+/// A call.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Call<'a> {
+    /// A request for the schema registry. The text follows `registry `.
+    Registry(&'a str),
+    /// A query of a backup, a mirror or a shrink.
+    Backup(backup::Query),
+    /// Returns the offsets of a topic that do not have the key with this hash.
+    Find(u32, &'a str),
+    /// A step of an erasure in a topic.
+    Erase(String, erase::Query),
+    /// Returns the ids of the nodes with the controller role.
+    Controllers,
+    /// Returns alerts or history.
+    Node(NodeQuery),
+}
+
+/// What the sender of a call must be allowed to do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Right<'a> {
+    /// `Describe` on the cluster.
+    DescribeCluster,
+    /// `Alter` on the cluster.
+    AlterCluster,
+    /// `ClusterAction`, which brokers have.
+    ClusterAction,
+    /// `Describe` on a topic.
+    DescribeTopic(&'a str),
+    /// `Read` on a topic.
+    ReadTopic(&'a str),
+    /// `Describe` on a group.
+    DescribeGroup(&'a str),
+    /// `Delete` on a topic and on its [`erase::acl_resource`].
+    Erase(&'a str),
+    /// The same, but the call changes no order.
+    WatchErasure(&'a str),
+    /// The handler checks each topic or subject, because only it knows them.
+    OfEachItem,
+}
+
+/// The text of [`Call::Find`].
+#[must_use]
+pub fn find(hash: u32, topic: &str) -> String {
+    format!("{FIND_PREFIX}{hash} {topic}")
+}
+
+impl<'a> Call<'a> {
+    /// `None` if the text is too long, or a call of a later release.
+    #[must_use]
+    pub fn parse(text: &'a str) -> Option<Self> {
+        if let Some(rest) = text.strip_prefix("registry ") {
+            Some(Self::Registry(rest))
+        } else if text.len() > BYTES_MAX {
+            None
+        } else if let Some(rest) = text.strip_prefix(backup::PREFIX) {
+            backup::Query::parse(rest).map(Self::Backup)
+        } else if let Some(rest) = text.strip_prefix(FIND_PREFIX) {
+            let (hash, topic) = rest.split_once(' ')?;
+            Some(Self::Find(hash.parse().ok()?, topic))
+        } else if let Some(rest) = text.strip_prefix(erase::PREFIX) {
+            erase::Query::parse(rest).map(|(topic, query)| Self::Erase(topic, query))
+        } else if text == CONTROLLERS_QUERY {
+            Some(Self::Controllers)
+        } else {
+            NodeQuery::parse(text).map(Self::Node)
+        }
+    }
+
+    /// No pattern here is a catch-all, so a new call does not compile without its right.
+    #[must_use]
+    pub fn right(&self) -> Right<'_> {
+        use backup::Query as Backup;
+        use erase::Query as Erase;
+        match self {
+            Self::Registry(text) if text.starts_with("client ") => Right::OfEachItem,
+            Self::Registry(_) => Right::ClusterAction,
+            // A client with Alter can give itself any right, and set any user's password.
+            Self::Backup(
+                Backup::Credentials | Backup::Mirror | Backup::Paused | Backup::Reserve { .. },
+            ) => Right::AlterCluster,
+            Self::Find(_, topic) => Right::ReadTopic(topic),
+            Self::Erase(topic, Erase::Place(_) | Erase::Close(_)) => Right::Erase(topic),
+            Self::Erase(topic, Erase::List | Erase::Status { .. }) => Right::WatchErasure(topic),
+            Self::Backup(Backup::Facts)
+            | Self::Controllers
+            | Self::Node(
+                NodeQuery::Alerts | NodeQuery::Clients | NodeQuery::Activity | NodeQuery::Node(_),
+            ) => Right::DescribeCluster,
+            Self::Node(NodeQuery::TopicBytes) => Right::OfEachItem,
+            Self::Node(NodeQuery::Topic(topic, _)) => Right::DescribeTopic(topic),
+            Self::Node(NodeQuery::Group(group, _)) => Right::DescribeGroup(group),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_texts_of_earlier_releases_keep_their_rights() {
+        for (text, right) in [
+            ("registry client GET /subjects ", Right::OfEachItem),
+            ("registry leader POST /subjects/a {}", Right::ClusterAction),
+            ("registry log 1 0", Right::ClusterAction),
+            (r#"backup "Facts""#, Right::DescribeCluster),
+            (r#"backup "Credentials""#, Right::AlterCluster),
+            (r#"backup {"Reserve":{"first":null,"count":1}}"#, Right::AlterCluster),
+            ("keys 7 t", Right::ReadTopic("t")),
+            (r#"erase ["t","List"]"#, Right::WatchErasure("t")),
+            (r#"erase ["t",{"Close":18446744073709551615}]"#, Right::Erase("t")),
+            ("controllers", Right::DescribeCluster),
+            (r#""alerts""#, Right::DescribeCluster),
+            (r#"{"group":["g",6]}"#, Right::DescribeGroup("g")),
+        ] {
+            assert_eq!(Call::parse(text).unwrap().right(), right, "{text}");
+        }
+        assert_eq!(
+            erase::Query::Close(u64::MAX).text("t"),
+            r#"erase ["t",{"Close":18446744073709551615}]"#
+        );
+    }
+
+    #[test]
+    fn other_texts_are_no_calls() {
+        for text in
+            ["", "weather", "keys x t", r#"backup "Later""#, &find(7, &"t".repeat(BYTES_MAX))]
+        {
+            assert_eq!(Call::parse(text), None);
+        }
+    }
+}

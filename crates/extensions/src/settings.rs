@@ -1,0 +1,60 @@
+//! The settings of Kalda's own features, and what may happen to each.
+
+/// The topic setting with the open erasures. Only brokers change it.
+pub const ERASE_ORDERS: &str = "erase.orders";
+
+/// What a setting of a topic is about.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Class {
+    /// What the user wants for the records, in any cluster.
+    User,
+    /// How the topic uses the object store of its cluster.
+    Store,
+    /// Which replicas a reassignment throttles. The value names brokers.
+    Throttle,
+    /// What makes the topic a view.
+    View,
+    /// Work on one topic in one cluster. It survives a request that replaces all settings, and no copy, export or
+    /// restore carries it to another topic.
+    State,
+}
+
+const PREFIXES: &[(&str, Class)] = &[
+    ("diskless.", Class::Store),
+    ("erase.", Class::State),
+    ("follower.replication.throttled.", Class::Throttle),
+    ("leader.replication.throttled.", Class::Throttle),
+    ("local.retention.", Class::Store),
+    ("mirror.", Class::State),
+    ("remote.", Class::Store),
+    ("shrink.", Class::State),
+    ("view.", Class::View),
+];
+
+impl Class {
+    /// The class of the topic setting `name`.
+    #[must_use]
+    pub fn of(name: &str) -> Self {
+        PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix)).map_or(Self::User, |it| it.1)
+    }
+}
+
+/// Whether the setting `name` has the class [`Class::State`].
+#[must_use]
+pub fn is_topic_state(name: &str) -> bool {
+    Class::of(name) == Class::State
+}
+
+/// Whether a view has its own value for the setting `name`. For all others, that of its source counts.
+#[must_use]
+pub fn applies_to_views(name: &str) -> bool {
+    // A reassignment throttles the empty logs of a view like any others.
+    matches!(Class::of(name), Class::View | Class::Throttle)
+}
+
+/// Whether a broker setting belongs to the scheduled backups or to the mirror. With these, brokers copy all
+/// records to or from another place, so a change needs `Alter` on the cluster.
+#[must_use]
+pub fn is_of_backup_or_mirror(name: &str) -> bool {
+    name.starts_with("backup.") || name.starts_with("mirror.")
+}

@@ -1,0 +1,5 @@
+//! The state that features keep in settings, with its only parsers and printers.
+
+pub mod erasure;
+pub mod mirror;
+pub mod shrink;

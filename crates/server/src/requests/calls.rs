@@ -1,0 +1,35 @@
+//! Passes each of Kalda's own calls to its handler. `authorization/calls.rs` has checked its right.
+
+use kalda_extensions::calls::Call;
+use kalda_extensions::calls::node::NodeQuery;
+use kalda_protocol::ErrorCode;
+
+use super::dispatch::RequestContext;
+use super::metrics::{clients, topic_bytes};
+use super::{backup, keys, registry};
+use crate::node::Node;
+
+/// The result of the call with this text; empty for one of a later release.
+pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, ErrorCode> {
+    let Some(call) = Call::parse(text) else { return Ok(String::new()) };
+    let broker = &cx.broker;
+    match call {
+        Call::Registry(text) => Box::pin(registry::select(cx, text)).await,
+        Call::Backup(query) => Box::pin(backup::select(cx, query)).await,
+        Call::Find(hash, topic) => Box::pin(keys::find::select(cx, hash, topic)).await,
+        Call::Erase(topic, query) => Box::pin(keys::erase::select(cx, &topic, query)).await,
+        Call::Controllers => Ok(controllers(&broker.node)),
+        Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),
+        Call::Node(NodeQuery::Activity) => Ok(clients::json(&broker.clients.metrics.activities)),
+        Call::Node(query) => Ok(broker.watch.select(query).await),
+    }
+}
+
+/// The registration of a controller outlives its role, so a node speaks for itself.
+fn controllers(node: &Node) -> String {
+    let image = node.image();
+    let others = image.controllers.keys().filter(|id| **id != node.id);
+    let ids: Vec<_> =
+        others.chain(node.config.roles.controller.then_some(&node.id)).map(|id| id.0).collect();
+    format!("{ids:?}")
+}

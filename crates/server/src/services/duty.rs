@@ -1,0 +1,105 @@
+//! What the long work of a broker shares: it follows a plan in the metadata, as a client with the login of the brokers.
+
+use std::io;
+use std::sync::Arc;
+
+use kalda_client::{Client, Environment, HostPort};
+use kalda_moves::Error;
+use kalda_net::{Listener, Net, Pending, Stream};
+use tokio::sync::oneshot;
+
+use crate::cluster::Cluster;
+use crate::node::Node;
+use crate::requests::broker::Broker;
+use crate::requests::peer_login;
+
+/// Connections on which the client is logged in as this broker.
+#[derive(Debug)]
+struct BrokerNet {
+    cluster: Arc<Cluster>,
+    /// The advertised address of this broker, and the one at which it reaches itself.
+    own: (HostPort, HostPort),
+}
+
+/// Runs `work` while there is a plan, until the node stops. A new plan ends the work, and `reset` forgets its state.
+pub(super) async fn follow<P: PartialEq>(
+    node: &Node,
+    plan_of: impl Fn(&Node) -> Option<P>,
+    reset: impl Fn(),
+    work: impl AsyncFn(&P),
+) {
+    let mut published = node.subscribe();
+    loop {
+        let plan = plan_of(node);
+        reset();
+        let working = async {
+            match &plan {
+                Some(plan) => work(plan).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            () = node.stopping() => return,
+            () = published.wait_for(|_| plan_of(node) != plan) => {}
+            () = working => {}
+        }
+    }
+}
+
+/// Compression and encryption must not delay an event loop. The thread ends with this future.
+pub(super) async fn on_thread(
+    name: &str,
+    work: impl AsyncFnOnce() -> Result<(), Error> + Send + 'static,
+) -> Result<(), String> {
+    let (mut done, outcome) = oneshot::channel();
+    let work = move || {
+        let outcome = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+            Err(error) => Err(error.to_string()),
+            Ok(runtime) => runtime.block_on(async {
+                tokio::select! {
+                    biased;
+                    () = done.closed() => Ok(()),
+                    outcome = work() => outcome.map_err(|error| error.to_string()),
+                }
+            }),
+        };
+        let _cancelled = done.send(outcome);
+    };
+    std::thread::Builder::new().name(name.to_owned()).spawn(work).map_err(|it| it.to_string())?;
+    outcome.await.map_err(|_| "its thread has failed")?
+}
+
+pub(super) fn client(broker: &Broker, id: &str) -> Result<Client, Error> {
+    let (cluster, name) = (Arc::clone(&broker.cluster), &broker.node.config.inter_broker_listener);
+    let bound = cluster.listeners.iter().find(|bound| bound.listener.name == *name);
+    let bound = bound.ok_or_else(|| Error::Refused(format!("there is no listener {name}")))?;
+    // A node in a container often cannot reach its own advertised address.
+    let ip = bound.address.ip();
+    let host = if ip.is_unspecified() { "localhost".to_owned() } else { ip.to_string() };
+    let own = (cluster.advertised(bound), HostPort { host, port: bound.address.port() });
+    let builder = Client::builder(&own.0.to_string()).client_id(id);
+    let net = Arc::new(BrokerNet { cluster, own });
+    Ok(builder.environment(Environment { net, ..environment(&broker.node) }).build()?)
+}
+
+pub(super) fn environment(node: &Node) -> Environment {
+    let (clock, rng, net) = (Arc::clone(&node.clock), Arc::clone(&node.rng), Arc::clone(&node.net));
+    Environment { clock, rng, net }
+}
+
+impl Net for BrokerNet {
+    fn connect<'a>(&'a self, host: &'a str, port: u16) -> Pending<'a, Stream> {
+        Box::pin(async move {
+            let (advertised, own) = &self.own;
+            let is_own = advertised.host == host && advertised.port == port;
+            let (dialled, port) = if is_own { (own.host.as_str(), own.port) } else { (host, port) };
+            let stream = self.cluster.node.net.connect(dialled, port).await?;
+            peer_login::as_broker(&self.cluster, stream, host).await
+        })
+    }
+
+    fn bind(&self, _: &str, _: u16, _: i32) -> io::Result<Box<dyn Listener>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}

@@ -1,0 +1,7 @@
+//! What a node runs beside the requests of Kafka's clients: its HTTP servers, and its long work.
+
+pub(crate) mod backups;
+mod duty;
+pub(crate) mod endpoint;
+pub(crate) mod http;
+pub(crate) mod mirror;
