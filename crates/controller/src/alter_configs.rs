@@ -216,10 +216,8 @@ impl Controller<'_> {
                 None => new.remove(name),
             };
         }
-        if changes.contains_key(ERASE_ORDERS) && new.contains_key(ERASE_ORDERS) {
-            self.check_is_not_copied(&resource.name)?;
-        }
         crate::views::check_change(old, &new)?;
+        self.check_conflicts(&resource.name, old, &new)?;
         if let Some(source) = new.get(VIEW_SOURCE).and_then(|name| self.image.topics.by_name(name))
         {
             let is_new = |(name, value): &(&String, &String)| {

@@ -143,6 +143,7 @@ impl Controller<'_> {
             settings.insert(config.name.clone(), value.clone());
         }
         self.check_tiering(None, &settings)?;
+        self.check_conflicts(&topic.name, None, &settings)?;
         self.check_diskless(&topic.name, None, &settings)?;
         Ok(settings)
     }

@@ -10,6 +10,7 @@ mod alter_configs;
 mod alter_partition;
 pub mod balance;
 mod client_quotas;
+mod conflicts;
 mod controllers;
 mod create_partitions;
 mod create_topics;

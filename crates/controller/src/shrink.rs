@@ -4,11 +4,11 @@
 //! original. Without the tool the lease lapses, and only the original remains. Every step can be
 //! repeated. See `docs/decisions/0045-a-shrink-renames-a-copy.md`.
 
-use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_extensions::conflicts::Feature;
 use kalda_metadata::shrink::{
     self, LEASE, Lease, OFFSETS, PAUSED, STAGING_PREFIX, Shrunk, lease_of, shrunk_of,
 };
-use kalda_metadata::{ConfigMap, ConfigResource, DISKLESS_ENABLE, ResourceType, TopicImage};
+use kalda_metadata::{ConfigMap, ConfigResource, ResourceType, TopicImage};
 use kalda_model::{TopicId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_partitions::{
@@ -86,15 +86,6 @@ impl Controller<'_> {
         Decision { records, response: () }
     }
 
-    /// The copy of a shrink would keep the records of an erasure.
-    pub(crate) fn check_is_not_copied(&self, name: &str) -> Result<(), Refusal> {
-        let id = self.image.topics.by_name(name).map(|topic| topic.id);
-        if shrink::leases(self.image).all(|(_, lease)| Some(lease.original) != id) {
-            return Ok(());
-        }
-        crate::tiered_topics::refuse(format!("{name} is being shrunk. Erase when that has ended."))
-    }
-
     fn shrink_step(&self, step: &ShrinkStep, now_ms: WallMs) -> Records {
         let topic = self.image.topics.by_name(&step.name);
         if topic
@@ -120,25 +111,14 @@ impl Controller<'_> {
 
     fn check_shrink(&self, topic: &TopicImage, step: &ShrinkStep) -> Result<(), Refusal> {
         let (own, count) = (self.settings_of(&topic.name), topic.partitions.len());
-        let is_on = |name| own.get(name).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"));
         let problem = if !usize::try_from(step.count).is_ok_and(|it| (1..count).contains(&it)) {
             format!("it has {count} partition(s), so {} would not be a decrease", step.count)
         } else if topic.name.starts_with("__") {
             "it is an internal topic".to_owned()
         } else if count > PARTITIONS_MAX {
             format!("it has more than {PARTITIONS_MAX} partitions")
-        } else if is_on("remote.storage.enable") {
-            "it is tiered (remote.storage.enable)".to_owned()
-        } else if is_on(DISKLESS_ENABLE) {
-            "its records are in an object store (diskless.enable)".to_owned()
-        } else if topic.view.is_some() {
-            "it is a view, which has the partitions of its source".to_owned()
-        } else if let Some(view) = self.image.views_of(&topic.name).next() {
-            format!("the view {} shows it; delete the view first", view.name)
-        } else if own.get(ERASE_ORDERS).is_some_and(|orders| !orders.trim().is_empty()) {
-            "records are being erased in it; wait until that has ended".to_owned()
-        } else if own.get("mirror.state").is_some_and(|state| state != "switched") {
-            "it belongs to a mirror; switch it first".to_owned()
+        } else if let Some(why) = self.obstacle(&topic.name, &own, Feature::Shrink) {
+            why
         } else {
             return Ok(());
         };
@@ -273,7 +253,7 @@ impl Controller<'_> {
         Ok((staging, lease))
     }
 
-    fn settings_of(&self, topic: &str) -> ConfigMap {
+    pub(crate) fn settings_of(&self, topic: &str) -> ConfigMap {
         let own = self.image.configs.of(&ConfigResource::topic(topic));
         own.map(|it| ConfigMap::clone(it)).unwrap_or_default()
     }

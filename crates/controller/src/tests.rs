@@ -4,6 +4,7 @@ mod balance;
 mod brokers;
 mod bugs;
 mod cluster;
+mod conflicts;
 mod disk_space;
 mod features;
 mod leaders;

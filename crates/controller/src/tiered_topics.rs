@@ -1,12 +1,13 @@
 //! Checks that the settings of a tiered topic fit together (`LogConfig.validateTopicLogConfigValues`).
 
+use kalda_extensions::conflicts::TIER_WITH_COMPACTION;
 use kalda_metadata::ConfigMap;
 use kalda_metadata::config::{ConfigSources, topic_key};
 use kalda_protocol::ErrorCode;
 
 use crate::{Controller, Refusal};
 
-const ENABLE: &str = "remote.storage.enable";
+pub(crate) const ENABLE: &str = "remote.storage.enable";
 /// The local retention that means "as the total one".
 const AS_TOTAL: i64 = -2;
 const UNLIMITED: i64 = -1;
@@ -44,10 +45,9 @@ impl Controller<'_> {
                 "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.",
             );
         }
+        // As in Kafka, also if the topic has both already.
         if text("cleanup.policy").contains("compact") {
-            return refuse(
-                "Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.",
-            );
+            return refuse(TIER_WITH_COMPACTION);
         }
         let is_read_only = is_true(&text("remote.log.copy.disable"));
         LIMITS.iter().try_for_each(|names| {

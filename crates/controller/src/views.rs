@@ -1,6 +1,6 @@
 //! Views: topics that show another one. A view has as many partitions as its source, with empty logs.
 
-use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_extensions::conflicts::{Feature, VIEW_IS_FIXED};
 use kalda_extensions::settings::applies_to_views;
 use kalda_filter::Filter;
 use kalda_metadata::config::topic_key;
@@ -25,8 +25,8 @@ impl Controller<'_> {
         let Some(source) = self.image.topics.by_name(name) else {
             return invalid(format!("The {VIEW_SOURCE} '{name}' does not exist."));
         };
-        if let Some(view) = &source.view {
-            return invalid(format!("'{name}' is a view. Name its source, '{}'.", view.source));
+        if let Some(why) = self.obstacle(name, &self.settings_of(name), Feature::Source) {
+            return invalid(why);
         }
         if name.starts_with("__") || topic.name.starts_with("__") {
             return invalid("An internal topic can neither be a view nor have one.".to_owned());
@@ -105,13 +105,10 @@ impl Controller<'_> {
 pub(crate) fn check_change(old: Option<&ConfigMap>, new: &ConfigMap) -> Result<(), Refusal> {
     let old = |name| old.and_then(|old| old.get(name));
     if old(VIEW_SOURCE) != new.get(VIEW_SOURCE) {
-        return refuse(format!("{VIEW_SOURCE} is set when a topic is created, and cannot change."));
+        return refuse(VIEW_IS_FIXED);
     }
     if old(VIEW_FILTER).is_some() != new.contains_key(VIEW_FILTER) {
         return refuse(format!("{VIEW_FILTER} cannot be added or removed. Create another view."));
-    }
-    if let Some(source) = new.get(VIEW_SOURCE).filter(|_| new.contains_key(ERASE_ORDERS)) {
-        return refuse(format!("A view has no records of its own. Erase them from '{source}'."));
     }
     check_filter(new)
 }

@@ -4,5 +4,6 @@
 //! `docs/decisions/0050-one-home-for-own-features.md`.
 
 pub mod calls;
+pub mod conflicts;
 pub mod settings;
 pub mod state;
