@@ -42,7 +42,7 @@ pub(crate) struct Scale {
 /// A figure of a run, and its name in the README's chart.
 type Figure = (&'static str, fn(&Run) -> f64, Option<&'static str>);
 
-const PACED: [Figure; 7] = [
+const PACED: [Figure; 8] = [
     (
         "until acknowledged, p50 ms",
         |it| it.acknowledged_ms[0],
@@ -54,6 +54,7 @@ const PACED: [Figure; 7] = [
     ("broker CPU µs per record", |it| it.cpu_us, Some("Broker CPU for a record, µs")),
     ("disk writes/s", |it| it.disk_writes_per_s, None),
     ("bytes to the disk ÷ bytes sent", |it| it.amplification, None),
+    ("time that the host of the machine took, %", |it| it.stolen * 100.0, None),
 ];
 
 /// One node, with more and more partitions.

@@ -123,10 +123,10 @@ const FULL: Scale = Scale {
     lag_bytes: 2 << 30,
     defaults: defaults::Scale {
         partitions: &[1, 16, 100, 1_000, 10_000],
-        seconds: 10,
+        seconds: 5,
         records: 500_000,
         rounds: 3,
-        warm_ups: 12,
+        warm_ups: 8,
     },
     coordinators: coordinators::Scale { transactions: 1_000, commits: 50_000, reloaded: 1_000_000 },
     cluster: cluster::Scale {

@@ -54,6 +54,8 @@ pub(super) struct Run {
     pub(super) disk_writes_per_s: f64,
     /// The bytes that the disk has got for each byte of a replica's values.
     pub(super) amplification: f64,
+    /// The part of the time in which the host of a virtual machine took a processor away.
+    pub(super) stolen: f64,
 }
 
 impl Clients {
@@ -85,7 +87,9 @@ impl Clients {
     pub(super) fn run(&mut self, target: &Target<'_>, partitions: u32, load: Load) -> Outcome<Run> {
         self.call("run", target, partitions, &format!("{} {}", load.records, load.rate))?;
         let before = ((target.cpu_seconds)()?, device::written(target.directory)?);
+        let stolen_before = crate::figures::stolen_seconds()?;
         let figures = self.line()?;
+        let stolen = crate::figures::stolen_seconds()? - stolen_before;
         let (cpu_seconds, written) = ((target.cpu_seconds)()?, device::written(target.directory)?);
         let figures: Vec<f64> = figures.split(' ').map(str::parse).collect::<Result<_, _>>()?;
         let [seconds, p50, p99, read_p50, read_p99] = figures[..] else {
@@ -95,6 +99,7 @@ impl Clients {
         let payload = records * VALUE_BYTES * f64::from(target.replicas);
         Ok(Run {
             records_per_s: records / seconds,
+            stolen: stolen / seconds,
             acknowledged_ms: [p50, p99],
             read_ms: [read_p50, read_p99],
             cpu_us: (cpu_seconds - before.0) / records * 1e6,
