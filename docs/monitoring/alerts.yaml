@@ -103,12 +103,19 @@ groups:
           summary: "Consumers with read_committed wait for a transaction that has no end"
           action: "`kalda transactions find-hanging --broker-id ID` names it, and `kalda transactions abort` ends it."
       - alert: KaldaBackupFails
-        expr: kalda_backup_failed == 1
+        expr: kalda_backup_failed == 1 or kalda_failed_jobs{kind="backup"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "The scheduled backups of {{ $labels.instance }} fail"
           action: "`kalda backup status` shows the cause."
+      - alert: KaldaJobFails
+        expr: kalda_failed_jobs{kind!="backup"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.topic }} fails on {{ $labels.instance }}"
+          action: "`kalda jobs` shows the cause."
       - alert: KaldaEventLoopBusy
         expr: rate(kalda_thread_cpu_seconds_total{thread=~"kalda-[0-9]+"}[5m]) > 0.9
         for: 10m

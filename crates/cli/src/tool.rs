@@ -6,7 +6,7 @@ use kalda_tools::{
     acls, backup, balance, broker, broker_api_versions, client_metrics, cluster, cluster_file,
     configs, console_consumer, console_producer, console_share_consumer, consume, consumer_groups,
     delegation_tokens, delete_records, diskless, doctor, dump_log, features, get_offsets, groups,
-    leader_election, log_dirs, metadata_quorum, mirror, perf, produce, reassign_partitions,
+    jobs, leader_election, log_dirs, metadata_quorum, mirror, perf, produce, reassign_partitions,
     replica_verification, restore, secure, share_groups, stop, streams_groups, top, topic, topics,
     transactions, users, verifiable,
 };
@@ -56,6 +56,7 @@ pub(crate) enum Tool {
     Backup,
     Restore,
     Mirror,
+    Jobs,
     Diskless,
     BrokerApiVersions,
     Storage,
@@ -195,6 +196,7 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     (Tool::Backup, "backup", &[], "Save a cluster in an object store, now or on a schedule"),
     (Tool::Restore, "restore", &[], "Bring a backup back, with the same offsets"),
     (Tool::Mirror, "mirror", &[], "Follow another cluster with the same offsets, and take over"),
+    (Tool::Jobs, "jobs", &[], "List backups, erasures and other long work, and what has failed"),
     (
         Tool::Diskless,
         "diskless",
@@ -375,6 +377,7 @@ impl Tool {
             Self::Backup => backup::run(call),
             Self::Restore => restore::run(call),
             Self::Mirror => mirror::run(call),
+            Self::Jobs => jobs::run(call),
             Self::Diskless => diskless::run(call),
             Self::BrokerApiVersions => broker_api_versions::run(call),
             Self::ProducerPerfTest => perf::producer::run(call),

@@ -445,3 +445,49 @@ async fn a_missing_right_and_a_refused_connection_are_named() {
         run(&broker, &format!("mirror start --source {}", source.local_addr().unwrap()), "");
     assert!(refused.as_ref().unwrap_err().contains("check the address"), "{refused:?}");
 }
+
+/// Repeats `kalda jobs` until its exit code and its output fit.
+fn await_jobs(broker: &Broker, code: i32, text: &str) {
+    let begun = std::time::Instant::now();
+    loop {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
+        let output = command
+            .args(["jobs", "--json", "--bootstrap-server", &broker.bootstrap_servers()])
+            .output();
+        let output = output.expect("the binary runs");
+        let jobs: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        if output.status.code() == Some(code) && jobs.to_string().contains(text) {
+            return;
+        }
+        assert!(begun.elapsed().as_secs() < 60, "{jobs}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn brokers_finish_an_erasure_in_the_backups_and_list_what_fails() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, url) = (dir.path().join("store"), format!("file://{}/store", dir.path().display()));
+    let broker = Broker::start_with(&[("allowed.locations", &url)]).await;
+    assert_eq!(run(&broker, "jobs", "").unwrap(), "No job is open.\n");
+    run(&broker, "topics --create --topic t --partitions 1", "").unwrap();
+    let produce = "console-producer --topic t --property parse.key=true --property key.separator=:";
+    run(&broker, produce, "anna:secret\nbert:public\n").unwrap();
+    run(&broker, &format!("backup --to {url} --schedule 1h"), "").unwrap();
+    await_jobs(&broker, 0, "backup 1 is the newest");
+
+    run(&broker, "topic erase --topic t --key anna --timeout 0", "").unwrap_err();
+    await_jobs(&broker, 0, r#""state":"done""#);
+    let target = Broker::start().await;
+    run(&target, &format!("restore --from {url}"), "").unwrap();
+    let values = content(&target, "t").await.into_iter().map(|record| record.value.unwrap());
+    assert_eq!(Vec::from_iter(values), ["public"]);
+    let report = run(&broker, "topic erase --topic t --resume", "").unwrap();
+    assert!(report.contains("1 from the scheduled backups"), "{report}");
+    assert!(!run(&broker, "jobs", "").unwrap().contains("erasure"));
+
+    std::fs::rename(&store, dir.path().join("moved")).unwrap();
+    std::fs::write(&store, "no directory").unwrap();
+    let alter = "configs --alter --entity-type brokers --entity-default --add-config backup.interval.ms=60000";
+    run(&broker, alter, "").unwrap();
+    await_jobs(&broker, 1, r#""state":"failed""#);
+}

@@ -5,5 +5,6 @@
 
 pub mod calls;
 pub mod conflicts;
+pub mod jobs;
 pub mod settings;
 pub mod state;

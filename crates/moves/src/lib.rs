@@ -9,6 +9,7 @@ mod cluster_state;
 pub mod erase;
 mod error;
 mod import;
+pub mod jobs;
 mod keep;
 mod leaders;
 pub mod locations;

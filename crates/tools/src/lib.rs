@@ -27,6 +27,7 @@ pub mod features;
 pub mod get_offsets;
 pub mod groups;
 pub mod input;
+pub mod jobs;
 pub mod leader_election;
 pub mod log_dirs;
 pub mod metadata_quorum;

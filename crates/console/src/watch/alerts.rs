@@ -86,6 +86,7 @@ impl Rules {
         self.early_deletions(now_ms, measured, &mut all);
         certificates(now_ms, measured, &mut all);
         all.extend(tier(measured));
+        all.extend(measured.failed_jobs.iter().map(failed_job));
         self.groups.retain(|name, _| measured.groups.contains_key(name));
         for (name, group) in &measured.groups {
             let remembered = self.groups.entry(name.clone()).or_default();
@@ -144,6 +145,11 @@ fn tier(measured: &Measured) -> Option<Alert> {
         );
         alert("TierFailing", "", text, "doctor".to_owned())
     })
+}
+
+fn failed_job((kind, topic): &(String, String)) -> Alert {
+    let subject = if topic.is_empty() { kind.clone() } else { format!("{kind} in {topic}") };
+    alert("JobFailed", &subject, format!("the {subject} fails"), "jobs".to_owned())
 }
 
 fn partitions(measured: &Measured, all: &mut Vec<Alert>) {
@@ -312,6 +318,13 @@ mod tests {
         ] {
             assert_eq!(fires(40, |_| Measured::of(page)), expected, "{page}");
         }
+    }
+
+    #[test]
+    fn a_job_that_fails_is_an_alert() {
+        let page = |count| format!("kalda_failed_jobs{{kind=\"mirror\",topic=\"\"}} {count}\n");
+        assert_eq!(fires(4, |_| Measured::of(&page(1))), ["JobFailed"]);
+        assert_eq!(fires(4, |_| Measured::of(&page(0))), [""; 0]);
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub(super) struct Measured {
     pub(super) is_tier_failing: bool,
     /// The bytes that wait for their copy.
     pub(super) copy_lag: f64,
+    /// The kind and the topic of each job that fails.
+    pub(super) failed_jobs: Vec<(String, String)>,
     pub(super) disks: BTreeMap<String, Disk>,
     /// When the certificates of the listeners expire, in seconds since 1970.
     pub(super) certificates: BTreeMap<String, f64>,
@@ -84,6 +86,9 @@ impl Measured {
                 "kalda_tier_up" => it.is_tier_failing |= value == 0.0,
                 "kalda_tier_copy_failing_partitions" => it.is_tier_failing |= value > 0.0,
                 "kalda_tier_copy_lag_bytes" => it.copy_lag += value,
+                "kalda_failed_jobs" if value > 0.0 => {
+                    it.failed_jobs.push((label("kind"), label("topic")))
+                }
                 "kalda_requests_total" => it.requests += value,
                 "kalda_request_bytes_total" if label("api") == "Produce" => it.bytes_in = value,
                 "kalda_request_duration_seconds_sum" if label("api") == "Produce" => {

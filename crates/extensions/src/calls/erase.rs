@@ -72,6 +72,19 @@ pub struct Place {
 }
 
 impl Place {
+    /// Its name in a report. `broker` has reported it, or is negative.
+    #[must_use]
+    pub fn name(&self, broker: i32) -> String {
+        let partition = self.partition.unwrap_or_default();
+        match self.kind {
+            Kind::Replica => format!("partition {partition} on broker {broker}"),
+            Kind::Tier => format!("partition {partition} in the object store"),
+            Kind::Backups => "the scheduled backups".to_owned(),
+            Kind::Broker if broker < 0 => "the cluster".to_owned(),
+            Kind::Broker => format!("broker {broker}"),
+        }
+    }
+
     /// Something on a broker that keeps the erasure from its end.
     #[must_use]
     pub fn obstacle(waits_for: impl Into<String>) -> Self {

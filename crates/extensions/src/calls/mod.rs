@@ -26,6 +26,8 @@ pub enum Call<'a> {
     Erase(String, erase::Query),
     /// Returns the ids of the nodes with the controller role.
     Controllers,
+    /// Returns the open and the failed jobs.
+    Jobs,
     /// Returns alerts or history.
     Node(NodeQuery),
 }
@@ -47,7 +49,7 @@ pub enum Right<'a> {
     DescribeGroup(&'a str),
     /// `Delete` on a topic and on its [`erase::acl_resource`].
     Erase(&'a str),
-    /// The same, but the call changes no order.
+    /// The same, or `ClusterAction`: brokers follow erasures too.
     WatchErasure(&'a str),
     /// The handler checks each topic or subject, because only it knows them.
     OfEachItem,
@@ -74,6 +76,8 @@ impl<'a> Call<'a> {
             Some(Self::Find(hash.parse().ok()?, topic))
         } else if let Some(rest) = text.strip_prefix(erase::PREFIX) {
             erase::Query::parse(rest).map(|(topic, query)| Self::Erase(topic, query))
+        } else if text == crate::jobs::QUERY {
+            Some(Self::Jobs)
         } else if text == CONTROLLERS_QUERY {
             Some(Self::Controllers)
         } else {
@@ -98,6 +102,7 @@ impl<'a> Call<'a> {
             Self::Erase(topic, Erase::List | Erase::Status { .. }) => Right::WatchErasure(topic),
             Self::Backup(Backup::Facts)
             | Self::Controllers
+            | Self::Jobs
             | Self::Node(
                 NodeQuery::Alerts | NodeQuery::Clients | NodeQuery::Activity | NodeQuery::Node(_),
             ) => Right::DescribeCluster,

@@ -136,3 +136,9 @@ impl fmt::Display for Shrunk {
         Ok(())
     }
 }
+
+/// When the shrink with this staging topic began, in milliseconds since 1970.
+#[must_use]
+pub fn began_ms(staging: &str) -> Option<i64> {
+    staging.rsplit('-').next()?.parse().ok()
+}

@@ -10,7 +10,7 @@ use crate::leaders::Offsets;
 use crate::repository::to_json;
 use crate::{Error, Result};
 
-pub(super) const GROUP_PREFIX: &str = "kalda-restore-";
+pub(crate) const GROUP_PREFIX: &str = "kalda-restore-";
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Mark {

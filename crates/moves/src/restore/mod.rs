@@ -5,7 +5,7 @@
 
 mod cut;
 mod groups;
-mod marks;
+pub(crate) mod marks;
 mod point;
 mod producers;
 mod shrunk;

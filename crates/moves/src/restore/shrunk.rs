@@ -29,7 +29,7 @@ impl Shrunk {
         let stored = shrink::Shrunk::parse(topic.settings.get(shrink::OFFSETS)?)?;
         (stored.topic_id.to_string() == topic.id).then_some(())?;
         Some(Self {
-            began_ms: stored.staging.rsplit('-').next()?.parse().ok()?,
+            began_ms: shrink::began_ms(&stored.staging)?,
             first_offset: stored.first_offset,
             read_ends: stored.read_ends,
             merged_ends: stored.new_ends,

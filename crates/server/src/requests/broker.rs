@@ -54,6 +54,7 @@ pub(crate) struct Broker {
     /// The history and the alerts of this node.
     pub(crate) watch: Arc<Watch>,
     pub(crate) backups: Scheduled,
+    pub(crate) erasures: super::jobs::Followed,
     pub(crate) mirror: parking_lot::Mutex<kalda_moves::mirror::Report>,
     /// Whether the node must start no thread, because it runs in a simulation.
     pub(crate) has_one_thread: AtomicBool,
@@ -120,6 +121,7 @@ impl Broker {
         Arc::new(Self {
             watch: console::watch(&node),
             backups: Scheduled::default(),
+            erasures: parking_lot::Mutex::default(),
             mirror: parking_lot::Mutex::default(),
             has_one_thread: AtomicBool::new(false),
             coordinators: Coordinators::new(&replicas),

@@ -6,7 +6,7 @@ use kalda_protocol::ErrorCode;
 
 use super::dispatch::RequestContext;
 use super::metrics::{clients, topic_bytes};
-use super::{backup, keys, registry};
+use super::{backup, jobs, keys, registry};
 use crate::node::Node;
 
 /// The result of the call with this text; empty for one of a later release.
@@ -18,6 +18,7 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Backup(query) => Box::pin(backup::select(cx, query)).await,
         Call::Find(hash, topic) => Box::pin(keys::find::select(cx, hash, topic)).await,
         Call::Erase(topic, query) => Box::pin(keys::erase::select(cx, &topic, query)).await,
+        Call::Jobs => Ok(serde_json::json!(jobs::shown(cx)).to_string()),
         Call::Controllers => Ok(controllers(&broker.node)),
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),
         Call::Node(NodeQuery::Activity) => Ok(clients::json(&broker.clients.metrics.activities)),

@@ -151,6 +151,7 @@ async fn examine(client: &Client, target: &Target, notes: &mut Vec<String>) -> V
         ("Disks", data::disks(&admin, &state, target).await),
         ("Transactions", work::transactions(&admin, &state, target).await),
         ("Groups", work::groups(&admin, target, now_ms).await),
+        ("Jobs", work::jobs(&admin, target).await),
         machine,
     ]
 }

@@ -1,8 +1,9 @@
-//! What clients work on: transactions that never end, and groups that are behind.
+//! What clients work on: transactions that never end, groups that are behind, and jobs that fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::{Admin, Error, ListedOffset, OffsetSpec};
+use kalda_extensions::jobs::{JobStatus, State};
 use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
 
@@ -42,6 +43,19 @@ pub(super) async fn transactions(
         Err(failure) => {
             unchecked("The transactions", &why(failure), target.command("transactions", "list"))
         }
+    }
+}
+
+/// Whether backups, erasures and the mirror work.
+pub(super) async fn jobs(admin: &Admin, target: &Target) -> Vec<Finding> {
+    let command = target.command("jobs", "").trim_end().to_owned();
+    let finding = |job: &JobStatus| {
+        let topic = job.topic.as_ref().map_or(String::new(), |topic| format!(" in {topic}"));
+        Finding::new(format!("The {}{topic} fails: {}", job.kind, job.detail), &command)
+    };
+    match kalda_moves::jobs::list(admin).await {
+        Ok(jobs) => jobs.iter().filter(|job| job.state == State::Failed).map(finding).collect(),
+        Err(error) => unchecked("The jobs", &error, command),
     }
 }
 

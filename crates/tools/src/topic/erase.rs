@@ -134,7 +134,7 @@ async fn follow(admin: &Admin, report: &mut Report, deadline: Option<Instant>) -
             for (broker, place) in report.open().take(NOTE_LINES) {
                 complain!(
                     "The erasure {id:016x} waits for {}: {}",
-                    name(*broker, place),
+                    place.name(*broker),
                     place.waits_for
                 );
             }
@@ -145,17 +145,6 @@ async fn follow(admin: &Admin, report: &mut Report, deadline: Option<Instant>) -
                 report.topic
             )));
         }
-    }
-}
-
-fn name(broker: i32, place: &Place) -> String {
-    let partition = place.partition.unwrap_or_default();
-    match place.kind {
-        Kind::Replica => format!("partition {partition} on broker {broker}"),
-        Kind::Tier => format!("partition {partition} in the object store"),
-        Kind::Backups => "the scheduled backups".to_owned(),
-        Kind::Broker if broker < 0 => "the cluster".to_owned(),
-        Kind::Broker => format!("broker {broker}"),
     }
 }
 
@@ -207,7 +196,7 @@ fn text(report: &Report) -> String {
             true => String::new(),
             false => format!(" (offsets {}{more})", offsets.join(", ")),
         };
-        let (name, when) = (name(*broker, place), time(place.done_ms.unwrap_or_default()));
+        let (name, when) = (place.name(*broker), time(place.done_ms.unwrap_or_default()));
         lines.push(format!("Removed:    {} from {name} at {when}{offsets}", place.count));
     }
     lines.extend(unchanged.into_iter().map(|(kind, count)| match kind {

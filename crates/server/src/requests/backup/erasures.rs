@@ -1,5 +1,5 @@
 //! The erasures in the scheduled backups. The broker that makes the backups does them between two
-//! backups, when a client has seen that the cluster has no other copy.
+//! backups, when a tool or a broker has seen that the cluster has no other copy.
 
 use std::collections::BTreeMap;
 

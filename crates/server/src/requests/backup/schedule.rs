@@ -50,8 +50,13 @@ pub(crate) async fn erasure_status(broker: &Broker, topic: &str, id: u64) -> Opt
 
 /// Whether no broker with a lower id runs and can make backups.
 pub(crate) async fn has_duty(broker: &Broker) -> bool {
+    is_first_with(broker, &Query::Facts.text()).await
+}
+
+/// Whether no broker with a lower id runs and knows this call. Apache Kafka and earlier releases cannot do all work.
+pub(crate) async fn is_first_with(broker: &Broker, call: &str) -> bool {
     let (cluster, image) = (&broker.cluster, broker.node.image());
-    let request = DescribeClusterRequest { kalda_query: Query::Facts.text(), ..Default::default() };
+    let request = DescribeClusterRequest { kalda_query: call.to_owned(), ..Default::default() };
     for lower in image.brokers.values().filter(|it| it.id < broker.node.id && !it.fenced) {
         let response = crate::coordinators::runtime::remote::ask(cluster, lower.id, &request).await;
         if response.is_ok_and(|response| !response.kalda_result.is_empty()) {

@@ -37,11 +37,10 @@ async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply
     if InternalTopic::named(topic).is_some() || topic == kalda_tier::METADATA_TOPIC {
         return Ok(Reply::Refused(format!("{topic} is an internal topic")));
     }
-    let has = |image: &Image, id| orders_of(image, topic).iter().any(|order| order.id == id);
     let refusal = match query {
         Query::List => None,
         Query::Status { id, are_backups_due } => {
-            if are_backups_due && has(&image, id) {
+            if are_backups_due && has(&image, topic, id) {
                 broker.backups.erasures.request(topic, id);
             }
             return super::status::of(broker, &image, known, id).await.map(Reply::Places);
@@ -53,36 +52,46 @@ async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply
             }
             order.by = cx.caller.principal.to_string();
             order.time_ms = broker.node.clock.wall_ms().0;
-            let refusal = match has(&image, order.id) {
+            let refusal = match has(&image, topic, order.id) {
                 true => None,
                 false => alter(broker, topic, APPEND, order.to_string()).await?,
             };
             if refusal.is_none() {
                 tracing::info!("{} has ordered the erasure {:016x} in {topic}", order.by, order.id);
-                broker.node.until_seen(|image| has(image, order.id)).await;
+                broker.node.until_seen(|image| has(image, topic, order.id)).await;
             }
             refusal
         }
-        Query::Close(id) => {
-            let setting = image.configs.value(&ConfigResource::topic(topic), ERASE_ORDERS);
-            let is_it = |text: &&str| Order::parse(text).is_some_and(|order| order.id == id);
-            let texts: Vec<&str> = setting.unwrap_or_default().split(',').filter(is_it).collect();
-            let refusal = match texts.is_empty() {
-                true => None,
-                false => alter(broker, topic, SUBTRACT, texts.join(",")).await?,
-            };
-            if refusal.is_none() {
-                tracing::info!(
-                    "{} has closed the erasure {id:016x} in {topic}",
-                    cx.caller.principal
-                );
-                broker.node.until_seen(|image| !has(image, id)).await;
-            }
-            refusal
-        }
+        Query::Close(id) => close(broker, topic, id, &cx.caller.principal.to_string()).await?,
     };
     let orders = orders_of(&broker.node.image(), topic);
     Ok(refusal.map_or(Reply::Orders(orders.iter().map(Order::to_string).collect()), Reply::Refused))
+}
+
+fn has(image: &Image, topic: &str, id: u64) -> bool {
+    orders_of(image, topic).iter().any(|order| order.id == id)
+}
+
+/// Removes an order. Returns why the controller refuses, if it does.
+pub(crate) async fn close(
+    broker: &Broker,
+    topic: &str,
+    id: u64,
+    by: &str,
+) -> Result<Option<String>, ErrorCode> {
+    let image = broker.node.image();
+    let setting = image.configs.value(&ConfigResource::topic(topic), ERASE_ORDERS);
+    let is_it = |text: &&str| Order::parse(text).is_some_and(|order| order.id == id);
+    let texts: Vec<&str> = setting.unwrap_or_default().split(',').filter(is_it).collect();
+    let refusal = match texts.is_empty() {
+        true => None,
+        false => alter(broker, topic, SUBTRACT, texts.join(",")).await?,
+    };
+    if refusal.is_none() {
+        tracing::info!("{by} has closed the erasure {id:016x} in {topic}");
+        broker.node.until_seen(|image| !has(image, topic, id)).await;
+    }
+    Ok(refusal)
 }
 
 /// Changes the list of orders. Returns why the controller refuses, if it does.

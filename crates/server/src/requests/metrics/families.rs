@@ -193,6 +193,8 @@ families! { ALL;
         "Time of the newest scheduled backup, in seconds since 1970. The broker that makes them reports it.";
     BACKUP_FAILED: Gauge "kalda_backup_failed" [] "boolean",
         "1 if the last scheduled backup of this broker has failed.";
+    FAILED_JOBS: Gauge "kalda_failed_jobs" ["kind", "topic"] "jobs",
+        "Jobs that kalda jobs shows as failed. The broker that does the work reports them.";
     MIRROR_LAG: Gauge "kalda_mirror_lag" ["topic"] "offsets",
         "Offsets that the source of the mirror has and this cluster lacks. The broker with the lowest id reports it.";
     MIRROR_TIME: Gauge "kalda_mirror_time_seconds" [] "seconds",

@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 
 use kalda_env::clock::cpu_seconds;
+use kalda_extensions::jobs::State;
 use kalda_metrics::{Labels, Page};
 use kalda_partitions::Room;
 use rustix::process::{Resource, getrlimit};
 
 use super::families::{
     BACKUP_FAILED, BACKUP_TIME, CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE, DISK_OFFLINE,
-    DISK_SHORT, DISK_TOTAL, EARLY_DELETED, FLUSH_SECONDS, JOURNAL_BYTES, MEMORY, MIRROR_LAG,
-    MIRROR_PROBLEMS, MIRROR_TIME, OPEN_FILES, OPEN_FILES_MAX, START_TIME, THREAD_SECONDS,
+    DISK_SHORT, DISK_TOTAL, EARLY_DELETED, FAILED_JOBS, FLUSH_SECONDS, JOURNAL_BYTES, MEMORY,
+    MIRROR_LAG, MIRROR_PROBLEMS, MIRROR_TIME, OPEN_FILES, OPEN_FILES_MAX, START_TIME,
+    THREAD_SECONDS,
 };
 use crate::node::Node;
 use crate::requests::broker::Broker;
@@ -42,6 +44,7 @@ pub(super) fn write(broker: &Broker, page: &mut Page) {
         page.value(&Labels::default(), newest.time_ms / 1000);
     }
     write_mirror(broker, page);
+    write_jobs(broker, page);
     page.family(&CERTIFICATE_EXPIRY);
     for bound in &broker.cluster.listeners {
         let expires_s = bound.security.certificate_expires_s.load(Relaxed);
@@ -50,6 +53,18 @@ pub(super) fn write(broker: &Broker, page: &mut Page) {
         }
     }
     write_disks(&broker.node, page);
+}
+
+fn write_jobs(broker: &Broker, page: &mut Page) {
+    let mut failed = std::collections::BTreeMap::<_, usize>::new();
+    for job in crate::requests::jobs::list(broker) {
+        *failed.entry((job.kind, job.topic.unwrap_or_default())).or_default() +=
+            usize::from(job.state == State::Failed);
+    }
+    page.family(&FAILED_JOBS);
+    for ((kind, topic), count) in &failed {
+        page.value(&Labels::new([("kind", kind.as_str()), ("topic", topic.as_str())]), *count);
+    }
 }
 
 fn write_mirror(broker: &Broker, page: &mut Page) {

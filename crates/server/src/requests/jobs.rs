@@ -1,0 +1,110 @@
+//! The long work that this broker knows of. `kalda jobs`, the metrics and the alerts all use this list.
+
+use std::collections::BTreeMap;
+
+use kalda_extensions::jobs::{self, JobStatus, State};
+use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_extensions::state::erasure::Order;
+use kalda_extensions::state::shrink::began_ms;
+use kalda_metadata::{Image, shrink};
+use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
+use parking_lot::Mutex;
+
+use super::backup::Plan;
+use super::broker::Broker;
+use super::dispatch::RequestContext;
+
+/// A backup may take this long beyond two intervals.
+const BACKUP_GRACE_MS: i64 = 3_600_000;
+
+/// The state and the detail of the erasures that this broker follows, by topic and id.
+pub(crate) type Followed = Mutex<BTreeMap<(String, u64), (State, String)>>;
+
+pub(crate) fn list(broker: &Broker) -> Vec<JobStatus> {
+    let image = broker.node.image();
+    let of_cluster = backup(broker).into_iter().chain(mirror(broker));
+    of_cluster.chain(erasures(broker, &image)).chain(shrinks(&image)).collect()
+}
+
+/// The jobs as a client may see them.
+pub(super) fn shown(cx: &RequestContext) -> Vec<JobStatus> {
+    let (mut all, control) = (list(&cx.broker), &cx.broker.cluster.access_control);
+    all.retain(|job| job.topic.as_ref().is_none_or(|it| control.shows_topic(&cx.caller, it)));
+    // The problems of a mirror name topics and addresses of its source.
+    for job in all.iter_mut().filter(|job| job.kind == jobs::MIRROR && job.state == State::Failed) {
+        if !cx.access().shows(Operation::Alter, ResourceKind::Cluster, CLUSTER_NAME) {
+            job.detail = "the cause needs Alter on the cluster".to_owned();
+        }
+    }
+    all
+}
+
+/// Only the broker that makes the backups has a state.
+fn backup(broker: &Broker) -> Option<JobStatus> {
+    let (plan, schedule) = (Plan::of(&broker.node)?, broker.backups.state());
+    let job = |state, detail| Some(JobStatus::new(jobs::BACKUP, state, detail));
+    if let Some(error) = schedule.error {
+        return job(State::Failed, error);
+    }
+    let Some(newest) = schedule.newest else {
+        return job(
+            State::Running,
+            if schedule.is_running { "makes the first backup" } else { "" }.to_owned(),
+        );
+    };
+    let age_ms = broker.node.clock.wall_ms().0 - newest.time_ms;
+    let is_late = age_ms - BACKUP_GRACE_MS > plan.interval_ms.saturating_mul(2);
+    let detail = format!("backup {} is the newest, and {} min old", newest.number, age_ms / 60_000);
+    job(if is_late { State::Failed } else { State::Running }, detail)
+}
+
+fn mirror(broker: &Broker) -> Option<JobStatus> {
+    let report = broker.mirror.lock();
+    report.plan.as_ref()?;
+    let of_survey = report.survey.iter().flat_map(|survey| &survey.problems);
+    if let Some(problem) = report.problems.iter().chain(of_survey).next() {
+        return Some(JobStatus::new(jobs::MIRROR, State::Failed, &problem.text));
+    }
+    let detail = report.survey.as_ref().map(|survey| {
+        let lag: i64 = survey.topics.iter().filter_map(|topic| topic.lag).sum();
+        format!("{lag} offsets behind its source")
+    });
+    Some(JobStatus::new(jobs::MIRROR, State::Running, detail.unwrap_or_default()))
+}
+
+fn erasures(broker: &Broker, image: &Image) -> Vec<JobStatus> {
+    let followed = broker.erasures.lock();
+    let job = |(topic, order): (String, Order)| {
+        let (state, detail) = followed.get(&(topic.clone(), order.id)).cloned().unwrap_or_default();
+        JobStatus {
+            topic: Some(topic),
+            id: format!("{:016x}", order.id),
+            since_ms: Some(order.time_ms),
+            ..JobStatus::new(jobs::ERASURE, state, detail)
+        }
+    };
+    open_orders(image).map(job).collect()
+}
+
+/// The erasures of all topics.
+pub(crate) fn open_orders(image: &Image) -> impl Iterator<Item = (String, Order)> {
+    image.topics_with(ERASE_ORDERS).flat_map(|(topic, orders)| {
+        Order::list(orders).into_iter().map(|order| (topic.name.to_string(), order))
+    })
+}
+
+/// A shrink whose tool has failed ends with its lease.
+fn shrinks(image: &Image) -> impl Iterator<Item = JobStatus> {
+    shrink::leases(image).filter_map(|(staging, lease)| {
+        let detail = if lease.is_pause() {
+            "producers wait for the last records"
+        } else {
+            "copies the records"
+        };
+        Some(JobStatus {
+            topic: Some(image.topics.by_id(lease.original)?.name.to_string()),
+            since_ms: began_ms(&staging.name),
+            ..JobStatus::new(jobs::SHRINK, State::Running, detail)
+        })
+    })
+}

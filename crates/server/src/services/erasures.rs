@@ -1,0 +1,122 @@
+//! Brings every erasure to its end, also in the backups, when no tool waits for it.
+//!
+//! The running broker with the lowest id follows the orders as the tool does. Its progress is in memory, so another
+//! broker that takes over checks all places again. Two that follow one order do no harm.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kalda_client::Admin;
+use kalda_extensions::calls::erase::Kind;
+use kalda_extensions::jobs::{self, State};
+use kalda_moves::Error;
+use kalda_moves::erase::Report;
+use tokio::time::sleep;
+
+use super::duty::client;
+use crate::requests::backup::is_first_with;
+use crate::requests::broker::Broker;
+use crate::requests::jobs::open_orders;
+use crate::requests::keys::erase::close;
+
+/// The pause between two looks at the orders.
+const PAUSE: Duration = Duration::from_secs(5);
+/// Two clean rounds, one that asks for the backups, and one that finds them done.
+const ROUNDS_MAX: usize = 4;
+/// An erasure that takes longer needs an operator.
+const LATE_MS: i64 = 3_600_000;
+/// How long a complete order stays, so that `--resume` can print its report.
+const REPORT_MS: i64 = 24 * 3_600_000;
+
+struct Followed {
+    report: Report,
+    /// When this broker saw that it is complete.
+    done_ms: Option<i64>,
+}
+
+/// Follows the orders until the node stops.
+pub(crate) async fn run(broker: Arc<Broker>) {
+    tokio::select! {
+        biased;
+        () = broker.node.stopping() => {}
+        () = follow(&broker) => {}
+    }
+}
+
+async fn follow(broker: &Broker) {
+    let (mut published, mut all) = (broker.node.subscribe(), BTreeMap::new());
+    let mut admin = None;
+    loop {
+        sleep(PAUSE).await;
+        let (seen, mut orders) = {
+            let image = broker.node.image();
+            let orders = open_orders(&image).map(|(topic, order)| ((topic, order.id), order));
+            (image.end_offset, BTreeMap::from_iter(orders))
+        };
+        let is_idle = orders.is_empty();
+        if is_idle || !is_first_with(broker, jobs::QUERY).await {
+            orders.clear();
+            admin = None;
+        }
+        all.retain(|key, _| orders.contains_key(key));
+        broker.erasures.lock().retain(|key, _| orders.contains_key(key));
+        for (key, order) in orders {
+            let new = || Followed { report: Report::new(&key.0, order), done_ms: None };
+            let followed = all.entry(key.clone()).or_insert_with(new);
+            let admin =
+                admin.get_or_insert_with(|| client(broker, "kalda-erasures").map(|it| it.admin()));
+            let status = match admin {
+                Ok(admin) => followed.advance(broker, admin).await,
+                Err(error) => Err(error.clone()),
+            };
+            broker
+                .erasures
+                .lock()
+                .insert(key, status.unwrap_or_else(|error| (State::Failed, error.to_string())));
+        }
+        if is_idle {
+            published.wait_for(|_| broker.node.image().end_offset != seen).await;
+        }
+    }
+}
+
+impl Followed {
+    /// Returns the state of the job, and its detail.
+    async fn advance(&mut self, broker: &Broker, admin: &Admin) -> Result<(State, String), Error> {
+        let (report, now_ms) = (&mut self.report, broker.node.clock.wall_ms().0);
+        for _ in 0..ROUNDS_MAX {
+            if report.is_complete() {
+                break;
+            }
+            report.ask_all(admin).await?;
+            if report.open().any(|(_, place)| place.kind != Kind::Backups) {
+                break;
+            }
+        }
+        let (topic, id) = (&report.topic, report.order.id);
+        if !report.is_complete() {
+            let state = if now_ms - report.order.time_ms > LATE_MS {
+                State::Failed
+            } else {
+                State::Running
+            };
+            let open = report.open().next();
+            let detail = open
+                .map(|(at, place)| format!("waits for {}: {}", place.name(*at), place.waits_for));
+            return Ok((state, detail.unwrap_or_default()));
+        }
+        let done_ms = *self.done_ms.get_or_insert_with(|| {
+            tracing::info!("the erasure {id:016x} in {topic} is complete");
+            now_ms
+        });
+        if now_ms - done_ms >= REPORT_MS {
+            // The next look repeats a request that has failed.
+            let _failed = close(broker, topic, id, "the broker").await;
+        }
+        Ok((
+            State::Done,
+            format!("`kalda topic erase --topic {topic} --resume` prints the report and closes it"),
+        ))
+    }
+}

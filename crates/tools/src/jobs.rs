@@ -1,0 +1,56 @@
+//! `jobs`, which Kafka does not have: lists the long work of a cluster that is open or has failed.
+
+use kalda_extensions::jobs::{JobStatus, State};
+use serde_json::{Value, json};
+
+use crate::backup::{print, time};
+use crate::call::Call;
+use crate::connect::{admin_client, block_on};
+use crate::failure::{Failure, Outcome};
+use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar};
+use crate::table::render;
+
+const GRAMMAR: Grammar = Grammar {
+    about: "This tool lists scheduled backups, erasures, the mirror, restores and shrinks. The exit code is 1 if one of them has failed.",
+    options: &[BOOTSTRAP_SERVER, COMMAND_CONFIG, Format::OPTION, Format::JSON],
+};
+
+/// Runs the tool.
+pub fn run(call: &Call) -> Outcome {
+    let CommandLine::Run(parsed) = GRAMMAR.parse(call)? else { return Ok(()) };
+    let format = Format::of(&parsed)?;
+    GRAMMAR.require(&parsed, &["bootstrap-server"])?;
+    let jobs = block_on(async {
+        let admin = admin_client(&parsed, "kalda-jobs")?.admin();
+        Ok(kalda_moves::jobs::list(&admin).await?)
+    })?;
+    let text = match jobs.is_empty() {
+        true => "No job is open.".to_owned(),
+        false => render(
+            &["KIND", "TOPIC", "ID", "STATE", "SINCE", "DETAIL"],
+            &Vec::from_iter(jobs.iter().map(row)),
+        ),
+    };
+    print(format, &text, &jobs.iter().map(to_json).collect())?;
+    match jobs.iter().any(|job| job.state == State::Failed) {
+        true => Err(Failure::Code(1)),
+        false => Ok(()),
+    }
+}
+
+fn row(job: &JobStatus) -> Vec<String> {
+    let data = to_json(job);
+    let cell = |name| data[name].as_str().filter(|it| !it.is_empty()).unwrap_or("-").to_owned();
+    ["kind", "topic", "id", "state", "since", "detail"].map(cell).into()
+}
+
+fn to_json(job: &JobStatus) -> Value {
+    json!({
+        "kind": job.kind,
+        "topic": job.topic,
+        "id": job.id,
+        "state": job.state,
+        "since": job.since_ms.map(time),
+        "detail": job.detail,
+    })
+}
