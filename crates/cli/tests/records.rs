@@ -467,6 +467,7 @@ fn await_jobs(broker: &Broker, code: i32, text: &str) {
 async fn brokers_finish_an_erasure_in_the_backups_and_list_what_fails() {
     let dir = tempfile::tempdir().unwrap();
     let (store, url) = (dir.path().join("store"), format!("file://{}/store", dir.path().display()));
+    std::fs::create_dir(&store).unwrap();
     let broker = Broker::start_with(&[("allowed.locations", &url)]).await;
     assert_eq!(run(&broker, "jobs", "").unwrap(), "No job is open.\n");
     run(&broker, "topics --create --topic t --partitions 1", "").unwrap();

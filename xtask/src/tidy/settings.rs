@@ -17,7 +17,7 @@ use crate::workspace::Source;
 pub(crate) const PAGE: &str = "docs/configuration.md";
 /// The crates that read settings.
 const READERS: [&str; 9] = [
-    "backup",
+    "moves",
     "server",
     "partitions",
     "controller",
