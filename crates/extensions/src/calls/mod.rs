@@ -49,7 +49,7 @@ pub enum Right<'a> {
     DescribeGroup(&'a str),
     /// `Delete` on a topic and on its [`erase::acl_resource`].
     Erase(&'a str),
-    /// The same, or `ClusterAction`: brokers follow erasures too.
+    /// The same, but the call changes no order.
     WatchErasure(&'a str),
     /// The handler checks each topic or subject, because only it knows them.
     OfEachItem,

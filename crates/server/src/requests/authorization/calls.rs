@@ -3,7 +3,7 @@
 use kalda_extensions::calls::erase::{Reply, acl_resource};
 use kalda_extensions::calls::{Call, Right};
 use kalda_protocol::messages::describe_cluster::DescribeClusterResponse;
-use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
+use kalda_security::{Operation, ResourceKind};
 use serde_json::json;
 
 use crate::cluster::security::Access;
@@ -37,8 +37,7 @@ fn of_erasure(access: &Access<'_>, topic: &str, is_look: bool) -> Option<Describ
         is_look && access.shows(Operation::Delete, kind, name)
             || access.allows(Operation::Delete, kind, name)
     };
-    let is_broker = || access.shows(Operation::ClusterAction, ResourceKind::Cluster, CLUSTER_NAME);
-    if is_look && is_broker() || may_delete(topic) && may_delete(&own) {
+    if may_delete(topic) && may_delete(&own) {
         return None;
     }
     let user = &access.caller.principal;
