@@ -85,6 +85,11 @@ impl Followed {
     /// Returns the state of the job, and its detail.
     async fn advance(&mut self, broker: &Broker, admin: &Admin) -> Result<(State, String), Error> {
         let (report, now_ms) = (&mut self.report, broker.node.clock.wall_ms().0);
+        let is_due = self.done_ms.is_some_and(|done_ms| now_ms - done_ms >= REPORT_MS);
+        if is_due {
+            // A broker may have returned with an old disk, or the backups may have moved.
+            *report = Report::new(&report.topic, report.order.clone());
+        }
         for _ in 0..ROUNDS_MAX {
             if report.is_complete() {
                 break;
@@ -96,6 +101,7 @@ impl Followed {
         }
         let (topic, id) = (&report.topic, report.order.id);
         if !report.is_complete() {
+            self.done_ms = None;
             let state = if now_ms - report.order.time_ms > LATE_MS {
                 State::Failed
             } else {
@@ -106,11 +112,11 @@ impl Followed {
                 .map(|(at, place)| format!("waits for {}: {}", place.name(*at), place.waits_for));
             return Ok((state, detail.unwrap_or_default()));
         }
-        let done_ms = *self.done_ms.get_or_insert_with(|| {
+        if self.done_ms.is_none() {
             tracing::info!("the erasure {id:016x} in {topic} is complete");
-            now_ms
-        });
-        if now_ms - done_ms >= REPORT_MS {
+            self.done_ms = Some(now_ms);
+        }
+        if is_due {
             // The next look repeats a request that has failed.
             let _failed = close(broker, topic, id, "the broker").await;
         }
