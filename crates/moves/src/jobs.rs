@@ -1,24 +1,34 @@
 //! Lists the long work of a cluster.
 
-use kalda_client::Admin;
+use kalda_client::{Admin, BrokerId};
 use kalda_extensions::jobs::{self, JobStatus, State};
 
 use crate::restore::marks::GROUP_PREFIX;
 use crate::{Error, Result};
 
-/// The jobs that the running brokers know, and the restores that have not ended. Apache Kafka and earlier releases
-/// report none.
+/// What the running brokers have reported.
+#[derive(Clone, Debug)]
+pub struct Listed {
+    /// Their jobs, and the restores that have not ended.
+    pub jobs: Vec<JobStatus>,
+    /// The brokers that cannot report jobs, because they run Apache Kafka or an earlier release.
+    pub unable: Vec<BrokerId>,
+}
+
+/// Asks every running broker.
 ///
 /// # Errors
 /// A broker refuses or does not respond, so a job may be missing.
-pub async fn list(admin: &Admin) -> Result<Vec<JobStatus>> {
-    let mut all = Vec::new();
+pub async fn list(admin: &Admin) -> Result<Listed> {
+    let (mut all, mut unable) = (Vec::new(), Vec::new());
     for node in admin.nodes().await? {
         let text = match admin.query_kalda(node.id, jobs::QUERY).await {
-            Err(kalda_client::Error::UnsupportedApi { .. }) => continue,
+            Err(kalda_client::Error::UnsupportedApi { .. }) => String::new(),
             text => text.map_err(Error::about(format!("broker {}", node.id)))?,
         };
-        if !text.is_empty() {
+        if text.is_empty() {
+            unable.push(node.id);
+        } else {
             let parsed = serde_json::from_str::<Vec<JobStatus>>(&text);
             all.extend(parsed.map_err(|error| kalda_client::Error::Protocol(error.to_string()))?);
         }
@@ -31,5 +41,5 @@ pub async fn list(admin: &Admin) -> Result<Vec<JobStatus>> {
             ..JobStatus::new(jobs::RESTORE, State::Running, detail)
         });
     }
-    Ok(jobs::merge(all))
+    Ok(Listed { jobs: jobs::merge(all), unable })
 }

@@ -1,6 +1,7 @@
 //! `jobs`, which Kafka does not have: lists the long work of a cluster that is open or has failed.
 
 use kalda_extensions::jobs::{JobStatus, State};
+use kalda_moves::jobs::Listed;
 use serde_json::{Value, json};
 
 use crate::backup::{print, time};
@@ -8,6 +9,7 @@ use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
 use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar};
+use crate::output::complain;
 use crate::table::render;
 
 const GRAMMAR: Grammar = Grammar {
@@ -20,12 +22,18 @@ pub fn run(call: &Call) -> Outcome {
     let CommandLine::Run(parsed) = GRAMMAR.parse(call)? else { return Ok(()) };
     let format = Format::of(&parsed)?;
     GRAMMAR.require(&parsed, &["bootstrap-server"])?;
-    let jobs = block_on(async {
+    let Listed { jobs, unable } = block_on(async {
         let admin = admin_client(&parsed, "kalda-jobs")?.admin();
         Ok(kalda_moves::jobs::list(&admin).await?)
     })?;
+    for id in &unable {
+        complain!(
+            "Broker {id} cannot list its jobs: it runs Apache Kafka or an earlier release of Kalda."
+        );
+    }
     let text = match jobs.is_empty() {
-        true => "No job is open.".to_owned(),
+        true if unable.is_empty() => "No job is open.".to_owned(),
+        true => "No job was reported, but some may be open.".to_owned(),
         false => render(
             &["KIND", "TOPIC", "ID", "STATE", "SINCE", "DETAIL"],
             &Vec::from_iter(jobs.iter().map(row)),

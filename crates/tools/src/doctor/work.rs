@@ -54,7 +54,9 @@ pub(super) async fn jobs(admin: &Admin, target: &Target) -> Vec<Finding> {
         Finding::new(format!("The {}{topic} fails: {}", job.kind, job.detail), &command)
     };
     match kalda_moves::jobs::list(admin).await {
-        Ok(jobs) => jobs.iter().filter(|job| job.state == State::Failed).map(finding).collect(),
+        Ok(listed) => {
+            listed.jobs.iter().filter(|job| job.state == State::Failed).map(finding).collect()
+        }
         Err(error) => unchecked("The jobs", &error, command),
     }
 }
