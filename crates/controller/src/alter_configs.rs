@@ -4,8 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kalda_extensions::settings::is_topic_state;
-use kalda_extensions::settings::{ERASE_ORDERS, is_of_backup_or_mirror};
+use kalda_extensions::settings::{ERASE_ORDERS, is_of_backup_or_mirror, is_topic_state};
 use kalda_metadata::client_metrics::read_patterns;
 use kalda_metadata::config::{
     ConfigKey, ConfigType, MIN_INSYNC_REPLICAS, broker_key, check_group_bounds, client_metrics_key,

@@ -10,7 +10,7 @@ use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use serde_json::json;
 
 use crate::requests::dispatch::RequestContext;
-pub(crate) use schedule::{Plan, Scheduled, erasure_status, has_duty, is_first_with};
+pub(crate) use schedule::{Plan, Scheduled, erasure_status, has_duty};
 
 pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, ErrorCode> {
     let (broker, image) = (&cx.broker, cx.broker.node.image());

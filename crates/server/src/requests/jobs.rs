@@ -7,6 +7,7 @@ use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::state::erasure::Order;
 use kalda_extensions::state::shrink::began_ms;
 use kalda_metadata::{Image, shrink};
+use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
 use parking_lot::Mutex;
 
@@ -107,4 +108,17 @@ fn shrinks(image: &Image) -> impl Iterator<Item = JobStatus> {
             ..JobStatus::new(jobs::SHRINK, State::Running, detail)
         })
     })
+}
+
+/// Whether no broker with a lower id runs and knows this call. Apache Kafka and earlier releases cannot do all work.
+pub(crate) async fn is_first_with(broker: &Broker, call: &str) -> bool {
+    let (cluster, image) = (&broker.cluster, broker.node.image());
+    let request = DescribeClusterRequest { kalda_query: call.to_owned(), ..Default::default() };
+    for lower in image.brokers.values().filter(|it| it.id < broker.node.id && !it.fenced) {
+        let response = crate::coordinators::runtime::remote::ask(cluster, lower.id, &request).await;
+        if response.is_ok_and(|response| !response.kalda_result.is_empty()) {
+            return false;
+        }
+    }
+    true
 }

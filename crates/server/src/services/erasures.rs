@@ -15,9 +15,8 @@ use kalda_moves::erase::Report;
 use tokio::time::sleep;
 
 use super::duty::client;
-use crate::requests::backup::is_first_with;
 use crate::requests::broker::Broker;
-use crate::requests::jobs::open_orders;
+use crate::requests::jobs::{is_first_with, open_orders};
 use crate::requests::keys::erase::close;
 
 /// The pause between two looks at the orders.

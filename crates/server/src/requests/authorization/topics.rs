@@ -1,7 +1,6 @@
 //! Requests about topics and their records.
 
-use kalda_extensions::settings::ERASE_ORDERS;
-use kalda_extensions::settings::is_topic_state;
+use kalda_extensions::settings::{ERASE_ORDERS, is_topic_state};
 use kalda_metadata::{Image, VIEW_FILTER, VIEW_SOURCE};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_partitions::{

@@ -8,12 +8,12 @@ use kalda_metadata::config::broker_key;
 use kalda_moves::locations::Use;
 use kalda_moves::query::{Query, Schedule};
 use kalda_moves::{Error, Repository};
-use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 use parking_lot::Mutex;
 
 use super::erasures::Erasures;
 use crate::node::{Node, locations};
 use crate::requests::broker::Broker;
+use crate::requests::jobs::is_first_with;
 
 /// The state of the scheduled backups, for tools and metrics.
 #[derive(Debug, Default)]
@@ -51,19 +51,6 @@ pub(crate) async fn erasure_status(broker: &Broker, topic: &str, id: u64) -> Opt
 /// Whether no broker with a lower id runs and can make backups.
 pub(crate) async fn has_duty(broker: &Broker) -> bool {
     is_first_with(broker, &Query::Facts.text()).await
-}
-
-/// Whether no broker with a lower id runs and knows this call. Apache Kafka and earlier releases cannot do all work.
-pub(crate) async fn is_first_with(broker: &Broker, call: &str) -> bool {
-    let (cluster, image) = (&broker.cluster, broker.node.image());
-    let request = DescribeClusterRequest { kalda_query: call.to_owned(), ..Default::default() };
-    for lower in image.brokers.values().filter(|it| it.id < broker.node.id && !it.fenced) {
-        let response = crate::coordinators::runtime::remote::ask(cluster, lower.id, &request).await;
-        if response.is_ok_and(|response| !response.kalda_result.is_empty()) {
-            return false;
-        }
-    }
-    true
 }
 
 impl Plan {
