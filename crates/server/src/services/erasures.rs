@@ -106,7 +106,8 @@ impl Followed {
             } else {
                 State::Running
             };
-            let open = report.open().next();
+            // The backups wait for every other place, so they are the cause only if nothing else is open.
+            let open = report.open().min_by_key(|(_, place)| place.kind == Kind::Backups);
             let detail = open
                 .map(|(at, place)| format!("waits for {}: {}", place.name(*at), place.waits_for));
             return Ok((state, detail.unwrap_or_default()));
