@@ -6,7 +6,7 @@
 
 use kalda_extensions::conflicts::Feature;
 use kalda_metadata::shrink::{
-    self, LEASE, Lease, OFFSETS, PAUSED, STAGING_PREFIX, Shrunk, lease_of, shrunk_of,
+    self, LEASE, Lease, OFFSETS, PAUSED, STAGING_PREFIX, Shrunk, lease_of,
 };
 use kalda_metadata::{ConfigMap, ConfigResource, ResourceType, TopicImage};
 use kalda_model::{TopicId, WallMs};
@@ -88,10 +88,7 @@ impl Controller<'_> {
 
     fn shrink_step(&self, step: &ShrinkStep, now_ms: WallMs) -> Records {
         let topic = self.image.topics.by_name(&step.name);
-        if topic
-            .and_then(|it| shrunk_of(self.image, it))
-            .is_some_and(|it| it.staging == step.staging)
-        {
+        if topic.and_then(|it| it.shrunk.as_ref()).is_some_and(|it| it.staging == step.staging) {
             return Err(Refusal::new(ErrorCode::DuplicateResource, "the shrink has ended"));
         }
         let topic = topic.filter(|topic| topic.id == step.topic_id);

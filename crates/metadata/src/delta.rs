@@ -10,6 +10,7 @@ use crate::brokers::BrokerRegistration;
 use crate::configs::{ConfigResource, ResourceType};
 use crate::controllers::ControllerRegistration;
 use crate::image::Image;
+use crate::shrink;
 use crate::topics::{PartitionRegistration, TopicImage};
 use crate::views::{VIEW_FILTER, VIEW_SOURCE, View};
 
@@ -177,7 +178,8 @@ impl Delta {
                 let name: Arc<str> = record.name.as_str().into();
                 let view = View::of(self.image.configs.of(&ConfigResource::topic(&name)));
                 let partitions = BTreeMap::new();
-                let topic = TopicImage { name, id: record.topic_id, partitions, view };
+                let shrunk = shrink::parse_shrunk(&self.image.configs, &name, record.topic_id);
+                let topic = TopicImage { name, id: record.topic_id, partitions, view, shrunk };
                 Arc::make_mut(&mut self.image.topics).insert(topic);
                 self.topics.insert(record.topic_id, TopicChange::Changed(BTreeSet::new()));
                 Ok(())
@@ -206,11 +208,12 @@ impl Delta {
         let resource = ConfigResource { kind, name: record.resource_name.as_str().into() };
         Arc::make_mut(&mut self.image.configs).replay(&resource, record);
         if kind == ResourceType::Topic
-            && [VIEW_SOURCE, VIEW_FILTER].contains(&record.name.as_str())
+            && [VIEW_SOURCE, VIEW_FILTER, shrink::OFFSETS].contains(&record.name.as_str())
             && let Some(id) = self.image.topics.by_name(&resource.name).map(|topic| topic.id)
             && let Some(topic) = Arc::make_mut(&mut self.image.topics).by_id_mut(id)
         {
             topic.view = View::of(self.image.configs.of(&resource));
+            topic.shrunk = shrink::parse_shrunk(&self.image.configs, &resource.name, id);
         }
         self.configs.insert(resource);
         Ok(())

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 pub use kalda_extensions::state::shrink::{LEASE, Lease, OFFSETS, PAUSED, STAGING_PREFIX, Shrunk};
+use kalda_model::TopicId;
 
-use crate::{ConfigResource, Image, ResourceType, TopicImage};
+use crate::{ConfigResource, ConfigsImage, Image, ResourceType, TopicImage};
 
 /// The lease of a staging topic.
 #[must_use]
@@ -18,11 +19,10 @@ pub fn leases(image: &Image) -> impl Iterator<Item = (&TopicImage, Lease)> {
     image.topics_with(LEASE).filter_map(|(it, _)| Some((&**it, lease_of(image, &it.name)?)))
 }
 
-/// `None` unless the topic is the result of a shrink.
-#[must_use]
-pub fn shrunk_of(image: &Image, topic: &TopicImage) -> Option<Shrunk> {
-    let shrunk = Shrunk::parse(setting(image, topic, OFFSETS)?)?;
-    (shrunk.topic_id == topic.id && shrunk.is_consistent()).then_some(shrunk)
+/// `None` unless the topic with this name and id is the result of a shrink.
+pub(crate) fn parse_shrunk(configs: &ConfigsImage, name: &str, id: TopicId) -> Option<Arc<Shrunk>> {
+    let shrunk = Shrunk::parse(configs.value(&ConfigResource::topic(name), OFFSETS)?)?;
+    (shrunk.topic_id == id && shrunk.is_consistent()).then(|| Arc::new(shrunk))
 }
 
 /// Whether a shrink is copying the records of `topic`.

@@ -7,6 +7,7 @@ use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, TopicId};
 use kalda_protocol::stored::metadata::{PartitionChangeRecord, PartitionRecord};
 
 use crate::chunks::ChunkedMap;
+use crate::shrink::Shrunk;
 use crate::views::View;
 
 /// The setting of a topic whose records are only in the object store.
@@ -154,6 +155,8 @@ pub struct TopicImage {
     pub partitions: BTreeMap<i32, Arc<PartitionRegistration>>,
     /// Follows from its settings. It is here, so that a request finds it without a lookup.
     pub view: Option<Arc<View>>,
+    /// How its offsets relate to those before its shrink. It follows from the settings, too.
+    pub shrunk: Option<Arc<Shrunk>>,
 }
 
 /// All topics, by name and by id.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kalda_extensions::state::mirror;
 use kalda_metadata::Image;
 use kalda_metadata::config::{ConfigKey, ConfigSources, MinInsyncReplicas, topic_key};
-use kalda_metadata::shrink::{self, Shrunk, shrunk_of};
+use kalda_metadata::shrink::{self, Shrunk};
 use kalda_metadata::{ConfigResource, config::ConfigSource};
 use kalda_records::{BatchRules, Compression, CompressionType, TimestampType};
 use kalda_replication::{Durability, Settings, ThrottledReplicas};
@@ -130,7 +130,7 @@ impl TopicSettings {
             deletes_tier: log.tiering.is_none() && view.flag("remote.log.delete.on.disable"),
             is_diskless: view.flag("diskless.enable") && !NEVER_TIERED.contains(&topic),
             writer: view.writer(),
-            shrunk: image.topics.by_name(topic).and_then(|it| shrunk_of(image, it)).map(Arc::new),
+            shrunk: image.topics.by_name(topic).and_then(|it| it.shrunk.clone()),
             log: Arc::new(log),
             replication: Settings {
                 durability,

@@ -1,6 +1,6 @@
 //! Tests of the steps of a shrink, also late and repeated ones.
 
-use kalda_metadata::shrink::{paused_for, shrunk_of};
+use kalda_metadata::shrink::paused_for;
 use kalda_model::WallMs;
 use kalda_protocol::messages::create_partitions::ShrinkStep;
 use kalda_protocol::messages::incremental_alter_configs::{
@@ -74,7 +74,7 @@ fn one_decision_renames_the_copy_with_the_settings_and_a_higher_epoch() {
     let (image, topic) = (&it.cluster.image, it.cluster.image.topics.by_name("t").unwrap());
     assert_eq!(topic.id, it.step.staging_id);
     assert!(topic.partitions.values().all(|it| it.leader_epoch.0 == 1_000_000));
-    assert_eq!(shrunk_of(image, topic).unwrap().continuation(1, 2), Some(107));
+    assert_eq!(topic.shrunk.as_ref().unwrap().continuation(1, 2), Some(107));
     let settings = image.configs.of(&kalda_metadata::ConfigResource::topic("t")).unwrap();
     assert_eq!(Vec::from_iter(settings.keys()), ["retention.ms", "shrink.offsets"]);
     for action in [ShrinkStep::BEGIN, ShrinkStep::HOLD, ShrinkStep::REPLACE, ShrinkStep::CANCEL] {

@@ -2,7 +2,6 @@
 //! shard has already checked the membership of the sender.
 
 use kalda_metadata::Image;
-use kalda_metadata::shrink::shrunk_of;
 use kalda_model::Uuid;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::offset_commit::{
@@ -137,7 +136,7 @@ impl Commit<'_> {
         }
         let (image, mut commit) = (turn.cx.image, *commit);
         // A running consumer commits its old positions until it has read the new topic.
-        let shrunk = image.topics.by_name(commit.topic).and_then(|it| shrunk_of(image, it));
+        let shrunk = image.topics.by_name(commit.topic).and_then(|it| it.shrunk.as_deref());
         let is_known = exists(image, commit.topic, commit.partition);
         if let Some(shrunk) = shrunk {
             if !is_known && shrunk.is_removed(commit.partition, commit.offset) {

@@ -4,7 +4,7 @@
 //! coordinator sees the new topic, and at the latest before it tells an offset. So no failure leaves
 //! a group with old offsets. See `docs/decisions/0045-a-shrink-renames-a-copy.md`.
 
-use kalda_metadata::shrink::{self, Shrunk, shrunk_of};
+use kalda_metadata::shrink::{self, Shrunk};
 use kalda_metadata::{Image, TopicImage};
 use kalda_protocol::messages::offset_fetch::OffsetFetchRequestGroup;
 use kalda_protocol::stored::group::{OffsetCommitKey, OffsetCommitValue};
@@ -26,8 +26,8 @@ impl GroupShard {
     pub(super) fn moved_offsets(&self, group: &str, image: &Image) -> Vec<CoordinatorRecord> {
         let Some(offsets) = self.offsets.of_group(group) else { return Vec::new() };
         let topics = offsets.keys().filter_map(|name| image.topics.by_name(name));
-        let shrunk = topics.filter_map(|topic| Some((topic, shrunk_of(image, topic)?)));
-        let moved = shrunk.flat_map(|(topic, shrunk)| moved(group, offsets, topic, &shrunk));
+        let shrunk = topics.filter_map(|topic| Some((topic, topic.shrunk.as_deref()?)));
+        let moved = shrunk.flat_map(|(topic, shrunk)| moved(group, offsets, topic, shrunk));
         // A staging topic is gone when its shrink has ended or was cancelled.
         let staged = offsets.iter().filter(|(name, _)| {
             name.starts_with(shrink::STAGING_PREFIX) && image.topics.by_name(name).is_none()

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_coordinator::{GroupShard, TransactionEnding};
-use kalda_metadata::shrink::shrunk_of;
 use kalda_model::LeaderEpoch;
 
 use crate::config::settings::{InternalTopic, Settings};
@@ -57,9 +56,8 @@ impl GroupCoordinator {
     /// topic.
     pub(crate) fn on_topics_deleted(&self, coordinators: &Arc<Coordinators>, names: &[Arc<str>]) {
         let image = coordinators.node.image();
-        let is_shrunk = |name: &String| {
-            image.topics.by_name(name).is_some_and(|topic| shrunk_of(&image, topic).is_some())
-        };
+        let is_shrunk =
+            |name: &String| image.topics.by_name(name).is_some_and(|topic| topic.shrunk.is_some());
         let (shrunk, names): (Vec<_>, Vec<_>) =
             names.iter().map(ToString::to_string).partition(is_shrunk);
         if !shrunk.is_empty() {

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use kalda_env::{Disk, Rng};
-use kalda_metadata::shrink::{STAGING_PREFIX, shrunk_of};
+use kalda_metadata::shrink::STAGING_PREFIX;
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{TopicPartition, Uuid};
 use kalda_partitions::DataDirectory;
@@ -26,7 +26,7 @@ pub(super) fn rename_found(
     let mut found = directory.storage.partitions()?.present;
     found.retain(|it| it.topic.starts_with(STAGING_PREFIX));
     for topic in image.topics.iter().filter(|_| !found.is_empty()) {
-        let Some(shrunk) = shrunk_of(image, topic) else { continue };
+        let Some(shrunk) = &topic.shrunk else { continue };
         for from in found.iter().filter(|it| *it.topic == shrunk.staging) {
             let to = TopicPartition::new(Arc::clone(&topic.name), from.partition);
             directory.storage.rename_to_other_topic(from, &to, unique(rng))?;

@@ -226,8 +226,7 @@ fn key_of(number: u64) -> String {
 fn compare_replicas(machines: &[Machine]) {
     let image = machines.iter().find_map(Machine::image).expect("the nodes run");
     let topic = image.topics.by_name(TOPIC).expect("it exists");
-    let first =
-        kalda_metadata::shrink::shrunk_of(&image, topic).expect("it is shrunk").first_offset;
+    let first = topic.shrunk.as_ref().expect("it is shrunk").first_offset;
     let from_first = |_, bytes: &[u8]| {
         let batches = kalda_records::BatchIter::new(bytes).map(|it| it.expect("it is whole"));
         Vec::from_iter(batches.map(|it| (it.base_offset().0, it.crc())).filter(|it| it.0 >= first))
