@@ -304,6 +304,7 @@ impl Shared {
                 chance,
                 has_ended,
             }),
+            loops: Arc::new(crate::threads::SimLoops),
             buckets: Arc::new(self.store.clone()),
         };
         let begun = |observer| *self.observer.borrow_mut() = Some(observer);

@@ -21,6 +21,17 @@ pub(crate) struct SimThreads {
     pub(crate) has_ended: Arc<AtomicBool>,
 }
 
+/// Runs long tasks on the one event loop of the machine.
+#[derive(Debug)]
+pub(crate) struct SimLoops;
+
+impl kalda_server::EventLoops for SimLoops {
+    fn run(&self, _name: &str, task: kalda_server::Task) -> io::Result<()> {
+        tokio::task::spawn_local(task());
+        Ok(())
+    }
+}
+
 impl Threads for SimThreads {
     fn run(&self, _name: &str, job: Job) -> io::Result<Box<dyn Worker>> {
         let mut job = Some(job);

@@ -6,6 +6,8 @@ use kalda_bucket::{Buckets, SystemBuckets};
 use kalda_env::{Clock, Disk, FsDisk, OsRng, Rng, SystemClock, SystemThreads, Threads};
 use kalda_net::{Net, SystemNet};
 
+use super::aside::{EventLoops, SystemLoops};
+
 /// The interfaces of a node to the operating system.
 #[derive(Clone, Debug)]
 pub struct Environment {
@@ -19,6 +21,8 @@ pub struct Environment {
     pub net: Arc<dyn Net>,
     /// Starts the threads for work beside the event loops.
     pub threads: Arc<dyn Threads>,
+    /// Runs backups and the mirror beside the event loops of the clients.
+    pub loops: Arc<dyn EventLoops>,
     /// The object stores.
     pub buckets: Arc<dyn Buckets>,
 }
@@ -32,6 +36,7 @@ impl Default for Environment {
             disk: Arc::new(FsDisk),
             net: Arc::new(SystemNet),
             threads: Arc::new(SystemThreads),
+            loops: Arc::new(SystemLoops),
             buckets: Arc::new(SystemBuckets),
         }
     }

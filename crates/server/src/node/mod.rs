@@ -1,5 +1,6 @@
 //! What every part of a node may use: its settings, clocks, disks and metadata.
 
+mod aside;
 pub(crate) mod checkpoints;
 mod environment;
 pub(crate) mod in_order;
@@ -25,6 +26,8 @@ use kalda_partitions::DataDirectory;
 use kalda_protocol::ErrorCode;
 use parking_lot::RwLock;
 
+pub(crate) use aside::ThreadError;
+pub use aside::{EventLoops, Task};
 pub use environment::Environment;
 pub(crate) use stop::Stop;
 
@@ -42,6 +45,7 @@ pub(crate) struct Node {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) net: Arc<dyn Net>,
     pub(crate) threads: Arc<dyn Threads>,
+    loops: Arc<dyn EventLoops>,
     pub(crate) buckets: Arc<dyn Buckets>,
     /// The directories in `log.dirs`. Some may be offline.
     pub(crate) directories: Vec<Arc<DataDirectory>>,
@@ -64,7 +68,7 @@ impl Node {
         directories: Vec<Arc<DataDirectory>>,
         stop: Stop,
     ) -> Arc<Self> {
-        let Environment { clock, rng, disk, net, threads, buckets } = environment;
+        let Environment { clock, rng, disk, net, threads, loops, buckets } = environment;
         Arc::new(Self {
             id: config.node_id,
             config,
@@ -74,6 +78,7 @@ impl Node {
             disk,
             net,
             threads,
+            loops,
             buckets,
             directories,
             stop,

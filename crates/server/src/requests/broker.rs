@@ -56,8 +56,6 @@ pub(crate) struct Broker {
     pub(crate) backups: Scheduled,
     pub(crate) erasures: super::jobs::Followed,
     pub(crate) mirror: parking_lot::Mutex<kalda_moves::mirror::Report>,
-    /// Whether the node must start no thread, because it runs in a simulation.
-    pub(crate) has_one_thread: AtomicBool,
     pub(crate) registry: SchemaRegistry,
     warned_of_localhost: AtomicBool,
 }
@@ -123,7 +121,6 @@ impl Broker {
             backups: Scheduled::default(),
             erasures: parking_lot::Mutex::default(),
             mirror: parking_lot::Mutex::default(),
-            has_one_thread: AtomicBool::new(false),
             coordinators: Coordinators::new(&replicas),
             replicas,
             cluster,

@@ -7,6 +7,7 @@ use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::state::erasure::Order;
 use kalda_extensions::state::shrink::began_ms;
 use kalda_metadata::{Image, shrink};
+use kalda_model::BrokerId;
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
 use parking_lot::Mutex;
@@ -14,6 +15,7 @@ use parking_lot::Mutex;
 use super::backup::Plan;
 use super::broker::Broker;
 use super::dispatch::RequestContext;
+use crate::node::Node;
 
 /// A backup may take this long beyond two intervals.
 const BACKUP_GRACE_MS: i64 = 3_600_000;
@@ -110,12 +112,18 @@ fn shrinks(image: &Image) -> impl Iterator<Item = JobStatus> {
     })
 }
 
+/// The brokers that are asked to do long work before this one.
+pub(crate) fn brokers_before(node: &Node) -> Vec<BrokerId> {
+    let image = node.image();
+    image.brokers.values().filter(|it| it.id < node.id && !it.fenced).map(|it| it.id).collect()
+}
+
 /// Whether no broker with a lower id runs and knows this call. Apache Kafka and earlier releases cannot do all work.
 pub(crate) async fn is_first_with(broker: &Broker, call: &str) -> bool {
-    let (cluster, image) = (&broker.cluster, broker.node.image());
+    let cluster = &broker.cluster;
     let request = DescribeClusterRequest { kalda_query: call.to_owned(), ..Default::default() };
-    for lower in image.brokers.values().filter(|it| it.id < broker.node.id && !it.fenced) {
-        let response = crate::coordinators::runtime::remote::ask(cluster, lower.id, &request).await;
+    for lower in brokers_before(&broker.node) {
+        let response = crate::coordinators::runtime::remote::ask(cluster, lower, &request).await;
         if response.is_ok_and(|response| !response.kalda_result.is_empty()) {
             return false;
         }

@@ -41,9 +41,9 @@ async fn follow(broker: &Arc<Broker>, plan: &Plan) {
             due_ms.min(check_ms)
         } else if has_duty(broker).await {
             state.lock().is_running = true;
-            let (broker, plan) = (Arc::clone(broker), plan.clone());
-            let outcome =
-                on_thread("kalda-backup", async move || back_up(&broker, &plan).await).await;
+            let (own, plan) = (Arc::clone(broker), plan.clone());
+            let work = async move || back_up(&own, &plan).await;
+            let outcome = on_thread(&broker.node, "kalda-backup", work).await;
             let mut state = state.lock();
             (state.is_running, state.error) = (false, outcome.err());
             state
@@ -77,7 +77,7 @@ async fn erase(broker: &Arc<Broker>, plan: &Plan) {
         own.backups.erasures.perform(&own.node, repository).await;
         Ok(())
     };
-    if let Err(error) = on_thread("kalda-backup", work).await {
+    if let Err(error) = on_thread(&broker.node, "kalda-backup", work).await {
         tracing::error!("the erasure in the backups failed: {error}");
     }
     if broker.backups.erasures.are_due(&broker.node) {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use kalda_client::{Client, Environment, HostPort};
 use kalda_moves::Error;
 use kalda_net::{Listener, Net, Pending, Stream};
-use tokio::sync::oneshot;
 
 use crate::cluster::Cluster;
 use crate::node::Node;
@@ -47,27 +46,13 @@ pub(super) async fn follow<P: PartialEq>(
     }
 }
 
-/// Compression and encryption must not delay an event loop. The thread ends with this future.
+/// Compression and encryption must not delay the clients. The work ends with this future.
 pub(super) async fn on_thread(
+    node: &Node,
     name: &str,
     work: impl AsyncFnOnce() -> Result<(), Error> + Send + 'static,
 ) -> Result<(), String> {
-    let (mut done, outcome) = oneshot::channel();
-    let work = move || {
-        let outcome = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-            Err(error) => Err(error.to_string()),
-            Ok(runtime) => runtime.block_on(async {
-                tokio::select! {
-                    biased;
-                    () = done.closed() => Ok(()),
-                    outcome = work() => outcome.map_err(|error| error.to_string()),
-                }
-            }),
-        };
-        let _cancelled = done.send(outcome);
-    };
-    std::thread::Builder::new().name(name.to_owned()).spawn(work).map_err(|it| it.to_string())?;
-    outcome.await.map_err(|_| "its thread has failed")?
+    node.on_own_loop(name, work).await.map_err(|it| it.to_string())?.map_err(|it| it.to_string())
 }
 
 pub(super) fn client(broker: &Broker, id: &str) -> Result<Client, Error> {

@@ -3,7 +3,6 @@
 //! It runs on a thread of its own, as a client with the login of the brokers.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId, Environment, TopicPartition};
@@ -18,6 +17,7 @@ use super::duty::{self, client, environment, on_thread};
 use crate::node::{Node, locations};
 use crate::requests::broker::Broker;
 use crate::requests::handlers::import::{OwnMirror, import};
+use crate::requests::jobs::brokers_before;
 
 /// How long a broker waits after it could not begin, for example without the file of the login.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -38,10 +38,7 @@ async fn follow(broker: &Arc<Broker>, plan: &Plan) {
         let work = async move || mirror::run(&host, &own).await;
         let ended = match locations::check(&broker.node, &uses) {
             Err(refusal) => Err(refusal),
-            Ok(()) if broker.has_one_thread.load(Ordering::Relaxed) => {
-                work().await.map_err(|error| error.to_string())
-            }
-            Ok(()) => on_thread("kalda-mirror", work).await,
+            Ok(()) => on_thread(&broker.node, "kalda-mirror", work).await,
         };
         if let Err(error) = ended {
             let report = Report::failed(plan, &error);
@@ -75,8 +72,9 @@ impl Host for MirrorHost {
         Box::pin(async move { import(&broker, &OwnMirror, &imports).await })
     }
 
+    /// A broker that merely does not respond keeps this duty: two that copy the offsets of groups could move them back.
     fn has_duty(&self) -> bool {
-        !self.0.node.image().brokers.values().any(|it| it.id < self.0.node.id && !it.fenced)
+        brokers_before(&self.0.node).is_empty()
     }
 
     fn led(&self) -> Vec<Led> {

@@ -34,7 +34,6 @@ impl LocalServer {
         on_begin: impl FnOnce(Observer),
     ) -> Result<Self, StartError> {
         let Prepared { broker, metadata_log, first } = super::prepare(config, environment)?;
-        broker.has_one_thread.store(true, std::sync::atomic::Ordering::Relaxed);
         on_begin(Observer::of(&broker));
         let (handle, shard) = Shard::new();
         let (sender, outcome) = oneshot::channel();

@@ -33,7 +33,7 @@ use kalda_partitions::HostedPartition;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_tier::{Author, PartitionKey};
-use tokio::sync::{Notify, Semaphore, oneshot};
+use tokio::sync::{Notify, Semaphore};
 
 pub(crate) use follow::start_after_tier;
 pub(crate) use lookup::{Search, Sought};
@@ -186,11 +186,8 @@ impl Tier {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, TierError> {
-        let (sender, result) = oneshot::channel();
-        let job = Box::new(move || drop(sender.send(work())));
-        let failed = |why: String| TierError::Unavailable(format!("a thread has failed: {why}"));
-        self.node.threads.run("kalda-tier", job).map_err(|error| failed(error.to_string()))?;
-        result.await.map_err(|_| failed("see the log lines above".to_owned()))
+        let outcome = self.node.aside("kalda-tier", work).await;
+        outcome.map_err(|error| TierError::Unavailable(error.to_string()))
     }
 
     /// Waits until the quota allows `bytes`. So a rate also holds within a segment.

@@ -5,8 +5,8 @@ pub(crate) mod find;
 mod status;
 
 use kalda_protocol::ErrorCode;
-use tokio::sync::oneshot;
 
+use crate::node::ThreadError;
 use crate::requests::broker::Broker;
 
 /// Runs work that reads a disk on another thread. Few run at the same time.
@@ -15,8 +15,8 @@ async fn aside<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ErrorCode> {
     let _place = broker.clients.searches.acquire().await;
-    let (sender, result) = oneshot::channel();
-    let job = Box::new(move || drop(sender.send(work())));
-    broker.node.threads.run("kalda-lookup", job).map_err(|_| ErrorCode::RequestTimedOut)?;
-    result.await.map_err(|_| ErrorCode::UnknownServerError)
+    broker.node.aside("kalda-lookup", work).await.map_err(|error| match error {
+        ThreadError::NotStarted(_) => ErrorCode::RequestTimedOut,
+        ThreadError::Failed => ErrorCode::UnknownServerError,
+    })
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use kalda_protocol::ApiKey;
 use kalda_registry::{Action, AllRights, Code, Error, Request, Resource, Rights};
 use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
-use tokio::sync::oneshot;
 
 use super::Decided;
 use super::copy::Snapshot;
@@ -42,14 +41,8 @@ pub(super) async fn aside<T: Send + 'static>(
     broker: &Broker,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
-    let (sender, result) = oneshot::channel();
-    let started =
-        broker.node.threads.run("kalda-schemas", Box::new(move || drop(sender.send(work()))));
-    started
-        .map_err(|error| Code::Store.with(format!("The node cannot start a thread: {error}")))?;
-    result
-        .await
-        .map_err(|_| Code::Store.with("The request has failed; the log of the node says why."))
+    let outcome = broker.node.aside("kalda-schemas", work).await;
+    outcome.map_err(|error| Code::Store.with(format!("The request has failed: {error}.")))
 }
 
 impl Rights for Access<'_> {

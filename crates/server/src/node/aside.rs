@@ -1,0 +1,78 @@
+//! Work that must not run on an event loop of the node.
+
+use std::fmt::Debug;
+use std::io;
+use std::pin::Pin;
+
+use tokio::sync::oneshot;
+
+use super::Node;
+
+/// Creates a task on the thread that runs it.
+pub type Task = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = ()>>> + Send>;
+
+/// Runs tasks that both wait and compute for long, such as a backup.
+pub trait EventLoops: Send + Sync + Debug {
+    /// Runs `task` to its end.
+    ///
+    /// # Errors
+    /// The system cannot start a thread.
+    fn run(&self, name: &str, task: Task) -> io::Result<()>;
+}
+
+/// Gives each task a thread with an event loop.
+#[derive(Debug)]
+pub(super) struct SystemLoops;
+
+impl EventLoops for SystemLoops {
+    fn run(&self, name: &str, task: Task) -> io::Result<()> {
+        let run = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+            Ok(runtime) => runtime.block_on(task()),
+            Err(error) => tracing::error!("cannot start an event loop: {error}"),
+        };
+        std::thread::Builder::new().name(name.to_owned()).spawn(run).map(drop)
+    }
+}
+
+/// Why work on another thread has no result.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ThreadError {
+    #[error("the node cannot start a thread: {0}")]
+    NotStarted(#[from] io::Error),
+    #[error("a thread has failed; the log of the node says why")]
+    Failed,
+}
+
+impl Node {
+    /// Runs work that reads a disk or takes long on another thread. A panic costs only this work.
+    pub(crate) async fn aside<T: Send + 'static>(
+        &self,
+        name: &str,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ThreadError> {
+        let (sender, result) = oneshot::channel();
+        self.threads.run(name, Box::new(move || drop(sender.send(work()))))?;
+        result.await.map_err(|_| ThreadError::Failed)
+    }
+
+    /// Like [`Node::aside`], for work that also waits. The work ends when this future is dropped.
+    pub(crate) async fn on_own_loop<T: Send + 'static>(
+        &self,
+        name: &str,
+        work: impl AsyncFnOnce() -> T + Send + 'static,
+    ) -> Result<T, ThreadError> {
+        let (mut sender, result) = oneshot::channel();
+        let task: Task = Box::new(move || {
+            Box::pin(async move {
+                let outcome = tokio::select! {
+                    biased;
+                    () = sender.closed() => return,
+                    outcome = work() => outcome,
+                };
+                let _cancelled = sender.send(outcome);
+            })
+        });
+        self.loops.run(name, task)?;
+        result.await.map_err(|_| ThreadError::Failed)
+    }
+}
