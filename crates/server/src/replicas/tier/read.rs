@@ -80,6 +80,15 @@ pub(super) enum Served {
     Local(Offset),
 }
 
+/// The result of a read in one segment or block.
+enum Attempt {
+    Served(Served),
+    /// It has no records from that offset on.
+    Beyond,
+    /// The read waits for the store.
+    Loading,
+}
+
 /// The segment with an offset.
 struct Located {
     segment: Segment,
@@ -136,8 +145,9 @@ impl Reader {
             };
             match served {
                 // Compaction has removed the last records of the segment (KAFKA-15388).
-                Some(None) => from = located.end,
-                served => return Ok(served.flatten()),
+                Attempt::Beyond => from = located.end,
+                Attempt::Loading => return Ok(None),
+                Attempt::Served(served) => return Ok(Some(served)),
             }
         }
     }
@@ -175,24 +185,25 @@ impl Reader {
         self.get(want, |()| false, load).map(drop)
     }
 
-    /// The inner `None` means that the segment has no records from that offset on.
-    fn serve_stored(&self, request: &Request<'_>) -> Result<Option<Option<Served>>, ErrorCode> {
+    fn serve_stored(&self, request: &Request<'_>) -> Result<Attempt, ErrorCode> {
         let segment = &request.located.segment;
-        let Some(opened) = self.opened(segment)? else { return Ok(None) };
+        let Some(opened) = self.opened(segment)? else { return Ok(Attempt::Loading) };
         let mut position = opened.outline.lock().position_of(request.from);
         loop {
-            let Some(place) = opened.outline.lock().place(position) else { return Ok(Some(None)) };
+            let Some(place) = opened.outline.lock().place(position) else {
+                return Ok(Attempt::Beyond);
+            };
             if self.begins_before(BlockKey::Stored(segment.id, place.limit), request.from) {
                 position = place.limit;
                 continue;
             }
             let Some(loaded) = self.block((segment, &opened), place, Urgency::Now)? else {
-                return Ok(None);
+                return Ok(Attempt::Loading);
             };
             let next = position + loaded.block.len as u64;
             let served = self.serve_block(request, BlockKey::Stored(segment.id, position), &loaded);
             match served {
-                Ok(Some(None)) => position = next,
+                Ok(Attempt::Beyond) => position = next,
                 Err(ErrorCode::CorruptMessage) => {
                     let object = opened.described.objects.log();
                     let why = format!("the object {object} is damaged at offset {}", request.from);
@@ -216,9 +227,9 @@ impl Reader {
         matches!(cached, Some(Cached::Ready(it)) if it.block.start().is_some_and(|at| at <= from))
     }
 
-    fn serve_rescued(&self, request: &Request<'_>) -> Result<Option<Option<Served>>, ErrorCode> {
+    fn serve_rescued(&self, request: &Request<'_>) -> Result<Attempt, ErrorCode> {
         let key = BlockKey::Rescued(request.located.segment.id, request.from);
-        let Some(loaded) = self.rescued(key, request.from)? else { return Ok(None) };
+        let Some(loaded) = self.rescued(key, request.from)? else { return Ok(Attempt::Loading) };
         self.serve_block(request, key, &loaded)
     }
 
@@ -227,7 +238,7 @@ impl Reader {
         request: &Request<'_>,
         key: BlockKey,
         loaded: &Loaded,
-    ) -> Result<Option<Option<Served>>, ErrorCode> {
+    ) -> Result<Attempt, ErrorCode> {
         let (now_ms, mut options) = (self.tier.node.clock.monotonic_ms(), request.options);
         self.tier.loads.blocks.lock().on_read(&key, now_ms);
         let mut decided = None;
@@ -238,18 +249,18 @@ impl Reader {
                     self.decided(key, &loaded.block, (request.from, request.located.leader_epoch))?
                 }
             };
-            let Some(decided) = &decided else { return Ok(None) };
+            let Some(decided) = &decided else { return Ok(Attempt::Loading) };
             options.upper = options.upper.min(decided.below);
         }
         let headers = |part| loaded.records.slice(part).headers();
         let selected = loaded.block.select(request.from, options, headers);
         let (bytes, offsets) = match selected.map_err(|_| ErrorCode::KafkaStorageError)? {
             Selected::Batches { bytes, offsets } => (bytes, offsets),
-            Selected::Nothing => return Ok(Some(Some(Served::Nothing))),
+            Selected::Nothing => return Ok(Attempt::Served(Served::Nothing)),
             Selected::Damaged => return Err(ErrorCode::CorruptMessage),
             Selected::Beyond => {
                 self.tier.loads.blocks.lock().on_spent(&key, now_ms);
-                return Ok(Some(None));
+                return Ok(Attempt::Beyond);
             }
         };
         if bytes.end == loaded.block.len {
@@ -259,7 +270,7 @@ impl Reader {
         let aborted =
             aborted.filter(|it| it.last_offset >= offsets.start && it.first_offset < offsets.end);
         let aborted = aborted.map(|txn| (txn.producer_id, txn.first_offset)).collect();
-        Ok(Some(Some(Served::Batches { records: loaded.records.slice(bytes), aborted })))
+        Ok(Attempt::Served(Served::Batches { records: loaded.records.slice(bytes), aborted }))
     }
 
     /// Starts the loads of the next blocks, also in later segments. Their errors wait for a reader.
