@@ -22,15 +22,9 @@ pub struct Listed {
 pub async fn list(admin: &Admin) -> Result<Listed> {
     let (mut all, mut unable) = (Vec::new(), Vec::new());
     for node in admin.nodes().await? {
-        let text = match admin.query_kalda(node.id, jobs::QUERY).await {
-            Err(kalda_client::Error::UnsupportedApi { .. }) => String::new(),
-            text => text.map_err(Error::about(format!("broker {}", node.id)))?,
-        };
-        if text.is_empty() {
-            unable.push(node.id);
-        } else {
-            let parsed = serde_json::from_str::<Vec<JobStatus>>(&text);
-            all.extend(parsed.map_err(|error| kalda_client::Error::Protocol(error.to_string()))?);
+        match crate::query::call::<Vec<JobStatus>>(admin, node.id, jobs::QUERY).await? {
+            Some(jobs) => all.extend(jobs),
+            None => unable.push(node.id),
         }
     }
     for group in admin.list_groups().await? {

@@ -68,7 +68,16 @@ pub async fn ask<T: DeserializeOwned>(
     broker: BrokerId,
     query: Query,
 ) -> Result<Option<T>> {
-    let result = match admin.query_kalda(broker, &query.text()).await {
+    call(admin, broker, &query.text()).await
+}
+
+/// Sends the text of any call, and decodes its result. Returns `None` if the broker does not know the call.
+pub(crate) async fn call<T: DeserializeOwned>(
+    admin: &Admin,
+    broker: BrokerId,
+    text: &str,
+) -> Result<Option<T>> {
+    let result = match admin.query_kalda(broker, text).await {
         Err(kalda_client::Error::UnsupportedApi { .. }) => return Ok(None),
         result => result.map_err(Error::about(format!("broker {broker}")))?,
     };

@@ -13,6 +13,9 @@ use node::{CONTROLLERS_QUERY, NodeQuery};
 const BYTES_MAX: usize = 64 * 1024;
 const FIND_PREFIX: &str = "keys ";
 
+/// The name of [`Call::Registry`]. The registry's HTTP port makes the same decisions.
+pub const REGISTRY: &str = "SchemaRegistry";
+
 /// A call.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Call<'a> {
@@ -82,6 +85,20 @@ impl<'a> Call<'a> {
             Some(Self::Controllers)
         } else {
             NodeQuery::parse(text).map(Self::Node)
+        }
+    }
+
+    /// Its name in the audit log and in the metrics.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Registry(_) => REGISTRY,
+            Self::Backup(_) => "Backup",
+            Self::Find(..) => "FindKey",
+            Self::Erase(..) => "Erase",
+            Self::Controllers => "ListControllers",
+            Self::Jobs => "ListJobs",
+            Self::Node(_) => "DescribeNode",
         }
     }
 

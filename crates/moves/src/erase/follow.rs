@@ -136,15 +136,11 @@ pub async fn close(admin: &Admin, topic: &str, id: u64) -> Result<()> {
 
 async fn ask(admin: &Admin, broker: BrokerId, topic: &str, query: &Query) -> Result<Reply> {
     let query = query.text(topic);
-    let asked = tokio::time::timeout(RESPONSE_MAX, admin.query_kalda(broker, &query)).await;
-    let text = match asked.map_err(|_| waiting_for(format!("broker {broker}")))? {
-        Err(kalda_client::Error::UnsupportedApi { .. }) => String::new(),
-        text => text.map_err(Error::about(topic))?,
-    };
-    match serde_json::from_str(&text) {
-        Ok(Reply::Refused(why)) => refuse(why),
-        Ok(reply) => Ok(reply),
-        Err(_) => refuse(format!(
+    let asked = tokio::time::timeout(RESPONSE_MAX, crate::query::call(admin, broker, &query)).await;
+    match asked.map_err(|_| waiting_for(format!("broker {broker}")))?? {
+        Some(Reply::Refused(why)) => refuse(why),
+        Some(reply) => Ok(reply),
+        None => refuse(format!(
             "broker {broker} cannot erase records: it runs Apache Kafka or an earlier release of Kalda"
         )),
     }

@@ -13,6 +13,7 @@ use crate::node::Node;
 pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, ErrorCode> {
     let Some(call) = Call::parse(text) else { return Ok(String::new()) };
     let broker = &cx.broker;
+    broker.clients.metrics.on_call(call.name());
     match call {
         Call::Registry(text) => Box::pin(registry::select(cx, text)).await,
         Call::Backup(query) => Box::pin(backup::select(cx, query)).await,

@@ -131,7 +131,7 @@ impl AccessControl {
     pub(crate) fn of<'a>(&'a self, caller: &'a Caller, api: ApiKey, place: Place) -> Access<'a> {
         let rules = self.authorizer.as_ref().map(|rules| rules.read().clone());
         let is_at_controllers = place == Place::Controllers;
-        Access { rules, audit: &self.audit, caller, api, is_at_controllers }
+        Access { rules, audit: &self.audit, caller, api, call: None, is_at_controllers }
     }
 
     /// Whether the rights of a request must be checked, or its changes recorded.
@@ -167,17 +167,24 @@ impl AccessControl {
 }
 
 /// The rights of a client during one request.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Access<'a> {
     rules: Option<Rules>,
     audit: &'a AuditLog,
     pub(crate) caller: &'a Caller,
     api: ApiKey,
+    /// The name of a call of Kalda's own in that request.
+    call: Option<&'static str>,
     /// Whether the request came to a controller listener.
     pub(crate) is_at_controllers: bool,
 }
 
 impl Access<'_> {
+    /// The same rights. The audit log names the call with each decision.
+    pub(crate) fn in_call(&self, name: &'static str) -> Self {
+        Self { call: Some(name), ..self.clone() }
+    }
+
     /// Whether there is an authorizer.
     pub(crate) fn is_limited(&self) -> bool {
         self.rules.is_some()
@@ -209,7 +216,15 @@ impl Access<'_> {
             None => Rule::DefaultAllow.into(),
         };
         let kind = ResourceKind::Topic;
-        self.audit.write(Decided { caller, api, operation, kind, name: topic, verdict });
+        self.audit.write(Decided {
+            caller,
+            api,
+            call: self.call,
+            operation,
+            kind,
+            name: topic,
+            verdict,
+        });
     }
 
     /// Whether the client may act for `user`: only a broker, and only if it could give itself any right
@@ -232,7 +247,7 @@ impl Access<'_> {
         let as_broker = decide(operation);
         let verdict = if as_broker.is_allowed { decide(Operation::Alter) } else { as_broker };
         let (kind, name) = (ResourceKind::User, &user.to_string());
-        self.audit.write(Decided { caller, api, operation, kind, name, verdict });
+        self.audit.write(Decided { caller, api, call: self.call, operation, kind, name, verdict });
         verdict.is_allowed
     }
 
@@ -297,7 +312,15 @@ impl Access<'_> {
         let Some(Rules { version, authorizer, .. }) = &self.rules else {
             if audit == Audit::All && self.audit.has_change(operation) {
                 let verdict = Rule::DefaultAllow.into();
-                self.audit.write(Decided { caller, api, operation, kind, name, verdict });
+                self.audit.write(Decided {
+                    caller,
+                    api,
+                    call: self.call,
+                    operation,
+                    kind,
+                    name,
+                    verdict,
+                });
             }
             return true;
         };
@@ -311,7 +334,15 @@ impl Access<'_> {
         let verdict =
             authorizer.authorize(&caller.principal, caller.address, operation, kind, name);
         if has_successes || (!verdict.is_allowed && audit == Audit::All) {
-            self.audit.write(Decided { caller, api, operation, kind, name, verdict });
+            self.audit.write(Decided {
+                caller,
+                api,
+                call: self.call,
+                operation,
+                kind,
+                name,
+                verdict,
+            });
         }
         if verdict.is_allowed && !has_successes {
             caller.allowed.set(*version, operation, kind, name);

@@ -28,6 +28,7 @@ pub(crate) use crate::node::log_levels::AUDIT_LOGGER as LOGGER;
 pub(super) struct Decided<'a> {
     pub(super) caller: &'a Caller,
     pub(super) api: ApiKey,
+    pub(super) call: Option<&'static str>,
     pub(super) operation: Operation,
     pub(super) kind: ResourceKind,
     pub(super) name: &'a str,
@@ -44,13 +45,14 @@ impl fmt::Display for Decided<'_> {
             "Principal = {principal} is {effect} operation = {operation} from host = {address} on resource = {kind}:LITERAL:{name} for request = {} with resourceRefCount = 1 based on rule {}",
             self.api.name(),
             self.verdict.rule
-        )
+        )?;
+        self.call.map_or(Ok(()), |call| write!(f, " in call {call}"))
     }
 }
 
 impl Decided<'_> {
     fn to_json(self, at: WallMs) -> String {
-        json!({
+        let mut line = json!({
             "time_ms": at.0,
             "principal": self.caller.principal.to_string(),
             "host": self.caller.address.to_string(),
@@ -61,8 +63,11 @@ impl Decided<'_> {
             "resource": self.name,
             "allowed": self.verdict.is_allowed,
             "rule": self.verdict.rule.to_string(),
-        })
-        .to_string()
+        });
+        if let Some(call) = self.call {
+            line["call"] = call.into();
+        }
+        line.to_string()
     }
 }
 

@@ -10,7 +10,9 @@ use crate::cluster::security::Access;
 
 /// The response if the client may not send the call with this text.
 pub(super) fn refusal(text: &str, access: &Access<'_>) -> Option<DescribeClusterResponse> {
-    let error = match Call::parse(text)?.right() {
+    let call = Call::parse(text)?;
+    let access = &access.in_call(call.name());
+    let error = match call.right() {
         Right::DescribeCluster => access.cluster(Operation::Describe),
         Right::AlterCluster => access.cluster(Operation::Alter),
         Right::ClusterAction => access.cluster(Operation::ClusterAction),

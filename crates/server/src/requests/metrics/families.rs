@@ -19,6 +19,8 @@ pub(super) use families;
 families! { ALL;
     REQUESTS: Counter "kalda_requests_total" ["api"] "requests",
         "Requests that have ended.";
+    CALLS: Counter "kalda_calls_total" ["call"] "requests",
+        "Calls of Kalda's own features that were allowed, such as Erase. They also count as DescribeCluster requests.";
     REQUEST_BYTES: Counter "kalda_request_bytes_total" ["api"] "bytes",
         "Size of these requests.";
     REQUEST_ERRORS: Counter "kalda_request_errors_total" ["api", "error"] "errors",

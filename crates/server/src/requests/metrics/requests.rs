@@ -1,13 +1,15 @@
 //! The requests by API. The gate records each one when it ends.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use kalda_env::Clock;
 use kalda_metrics::{Counter, Durations, Labels, Page, PerThread};
 use kalda_protocol::{ApiKey, ErrorCode};
+use parking_lot::Mutex;
 
 use super::families::{
-    REQUEST_BYTES, REQUEST_ERRORS, REQUEST_SECONDS, REQUEST_STAGE_SECONDS, REQUESTS,
+    CALLS, REQUEST_BYTES, REQUEST_ERRORS, REQUEST_SECONDS, REQUEST_STAGE_SECONDS, REQUESTS,
 };
 use super::{Ended, Traces};
 use crate::cluster::security::Activities;
@@ -23,6 +25,8 @@ pub(crate) struct RequestMetrics {
     pub(crate) activities: Activities,
     /// The index is the API key.
     by_api: Vec<OfApi>,
+    /// Kalda's own calls by name. They are rare, so they can take a lock.
+    calls: Mutex<BTreeMap<&'static str, u64>>,
 }
 
 #[derive(Debug)]
@@ -50,7 +54,8 @@ impl RequestMetrics {
         let last = APIS.iter().map(|api| api.key.value()).max().unwrap_or(0);
         let of_api = |_| OfApi { threads: PerThread::new(event_loops), errors: OnceLock::new() };
         let activities = Activities::new(event_loops);
-        Arc::new(Self { clock, traces, activities, by_api: (0..=last).map(of_api).collect() })
+        let by_api = (0..=last).map(of_api).collect();
+        Arc::new(Self { clock, traces, activities, by_api, calls: Mutex::default() })
     }
 
     fn of(&self, api: i16) -> Option<&OfApi> {
@@ -69,6 +74,11 @@ impl RequestMetrics {
         if spent.throttle_ms > 0 {
             of_thread.throttle_ms.add(unsigned(spent.throttle_ms.into()));
         }
+    }
+
+    /// Records one of Kalda's own calls.
+    pub(crate) fn on_call(&self, name: &'static str) {
+        *self.calls.lock().entry(name).or_default() += 1;
     }
 
     /// Records an error in a response.
@@ -100,6 +110,10 @@ impl RequestMetrics {
         page.family(&REQUESTS);
         for (labels, count, _) in &used {
             page.value(labels, *count);
+        }
+        page.family(&CALLS);
+        for (name, count) in self.calls.lock().iter() {
+            page.value(&Labels::new([("call", *name)]), *count);
         }
         page.family(&REQUEST_BYTES);
         for (labels, _, key) in &used {

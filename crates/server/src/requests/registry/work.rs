@@ -23,7 +23,8 @@ pub(super) async fn decide(
     let decide = move || {
         let access = caller
             .as_ref()
-            .map(|it| cluster.access_control.of(it, ApiKey::DescribeCluster, Place::Clients));
+            .map(|it| cluster.access_control.of(it, ApiKey::DescribeCluster, Place::Clients))
+            .map(|it| it.in_call(kalda_extensions::calls::REGISTRY));
         let rights: &dyn Rights = access.as_ref().map_or(&AllRights, |it| it);
         let decision = snapshot.registry.decide(&own, rights, &cluster.node.cluster_id);
         Decided { at: snapshot.at, decision }
