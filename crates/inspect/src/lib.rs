@@ -3,7 +3,7 @@
 //! It is a client of the cluster, with the rights of its user, and never reads the state of a node.
 
 pub mod find;
-pub mod group_offsets;
+pub mod lag;
 pub mod remote;
 pub mod resend;
 pub mod schemas;

@@ -55,6 +55,7 @@ mod diskless;
 mod election;
 mod features;
 mod groups;
+mod many_groups;
 mod partitions;
 mod quorum;
 mod reassign;

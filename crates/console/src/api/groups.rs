@@ -6,7 +6,6 @@ use kalda_client::admin::{
     GroupDescription, GroupListing, GroupMember, ShareGroupDescription, StreamsGroupDescription,
 };
 use kalda_client::{Admin, Error, OffsetSpec};
-use kalda_inspect::group_offsets;
 use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
 use serde_json::{Value, json};
@@ -38,7 +37,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
             "state": group.state,
             "type": group.group_type,
             "isOfConsumers": group.is_of_consumers(),
-            "lag": group_offsets::total_lag(lags.into_iter().flatten().map(|it| it.lag)),
+            "lag": kalda_inspect::lag::total(lags.into_iter().flatten().map(|it| it.lag)),
             "worst": behind.max_by_key(|it| it.lag).map(|it| {
                 json!({ "topic": &*it.at.topic, "partition": it.at.partition, "offset": it.offset })
             }),
@@ -65,7 +64,7 @@ async fn lags(
     let is = |group: &GroupListing, kind: &str| group.group_type.eq_ignore_ascii_case(kind);
     let committing = groups.iter().filter(|it| it.is_of_consumers() || is(it, "streams"));
     let ids: Vec<String> = committing.map(|group| group.group_id.clone()).collect();
-    let committed = group_offsets::of(admin, &ids).await;
+    let committed = admin.list_offsets_of_groups(&ids).await;
     let read = committed.values().flatten().flat_map(|offsets| offsets.keys());
     let ends = ends(admin, read.filter(|at| is_wanted(at)).cloned()).await?;
     let mut all = BTreeMap::new();

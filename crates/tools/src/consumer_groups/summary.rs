@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::Admin;
-use kalda_inspect::group_offsets;
 use kalda_model::TopicPartition;
 use serde_json::{Value, json};
 
@@ -38,13 +37,13 @@ impl Position {
 
 /// Unknown if a part is unknown: a smaller number would look like progress.
 fn total(positions: &[Position]) -> Option<i64> {
-    group_offsets::total_lag(positions.iter().map(Position::lag).collect::<Option<Vec<_>>>()?)
+    kalda_inspect::lag::total(positions.iter().map(Position::lag).collect::<Option<Vec<_>>>()?)
 }
 
 pub(super) async fn print(parsed: &Parsed, admin: &Admin, ids: &[String]) -> Outcome {
     let listed = admin.list_groups().await?.into_iter();
     let mut states: BTreeMap<_, _> = listed.map(|it| (it.group_id, it.state)).collect();
-    let committed = group_offsets::of(admin, ids).await;
+    let committed = admin.list_offsets_of_groups(ids).await;
     let partitions: BTreeSet<_> = committed.values().flatten().flat_map(|it| it.keys()).collect();
     let ends = log_ends(admin, &partitions.into_iter().cloned().collect::<Vec<_>>()).await?;
     let mut groups = Vec::new();

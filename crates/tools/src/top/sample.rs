@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use kalda_client::{Admin, OffsetSpec};
 use kalda_extensions::calls::node::NodeQuery;
-use kalda_inspect::group_offsets::{self, Offsets};
 use kalda_model::TopicPartition;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -14,6 +13,9 @@ use super::clients::{self, Clients};
 use super::view::{BYTES_IN, BYTES_OUT, RECORDS, Table, rate};
 use crate::cluster::from_each;
 use crate::failure::Outcome;
+
+/// The next offset that a group reads in each partition.
+type Offsets = BTreeMap<kalda_client::TopicPartition, i64>;
 
 /// Clients commit every 5 s by default, so a shorter time would show busy groups as idle.
 pub(super) const GROUPS_OVER: Duration = Duration::from_secs(10);
@@ -46,7 +48,8 @@ pub(super) async fn sample(admin: &Admin) -> Outcome<Sample> {
     };
     let ends = listed.into_iter().filter_map(end).collect();
     let groups = admin.list_groups().await?.into_iter().filter(|it| it.is_of_consumers());
-    let groups = group_offsets::of(admin, &groups.map(|it| it.group_id).collect::<Vec<_>>()).await;
+    let groups =
+        admin.list_offsets_of_groups(&groups.map(|it| it.group_id).collect::<Vec<_>>()).await;
     let groups = groups.into_iter().filter_map(|(id, offsets)| Some((id, offsets.ok()?))).collect();
     let mut bytes = BTreeMap::<String, [u64; 2]>::new();
     for row in from_brokers(admin, &NodeQuery::TopicBytes).await {
@@ -87,7 +90,7 @@ pub(super) fn by_group(before: &Sample, now: &Sample) -> Vec<(String, Option<i64
             let lag = offsets
                 .iter()
                 .map(|(partition, at)| now.ends.get(partition).map_or(0, |end| (end - at).max(0)));
-            (group.clone(), group_offsets::total_lag(lag), read)
+            (group.clone(), kalda_inspect::lag::total(lag), read)
         })
         .collect();
     groups.sort_by_key(|(_, lag, read): &(_, _, i64)| std::cmp::Reverse((*read, *lag)));

@@ -1,53 +1,54 @@
-//! The committed offsets of thousands of groups in a few requests (KIP-699, KIP-709), for the console and
-//! the tools.
+//! The committed offsets of thousands of groups in a few requests (KIP-699, KIP-709).
 
 use std::collections::BTreeMap;
 
-use kalda_client::{Admin, BrokerId, Result, TopicPartition};
+use kalda_model::{BrokerId, TopicPartition};
 use kalda_protocol::messages::find_coordinator::FindCoordinatorRequest;
 use kalda_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup,
 };
 
+use super::Admin;
+use crate::Result;
+
 /// The groups in one request.
 const BATCH: usize = 500;
 
 /// The next offset that a group reads in each partition.
-pub type Offsets = BTreeMap<TopicPartition, i64>;
+type Offsets = BTreeMap<TopicPartition, i64>;
 
-/// The lag of a group from those of its partitions. Unknown if it has none: a group that has never
-/// committed is not up to date.
-pub fn total_lag(lags: impl IntoIterator<Item = i64>) -> Option<i64> {
-    lags.into_iter().reduce(|sum, lag| sum + lag)
-}
-
-/// The offsets of each group, or why they cannot be read.
-pub async fn of(admin: &Admin, groups: &[String]) -> BTreeMap<String, Result<Offsets>> {
-    let mut all = BTreeMap::new();
-    let mut silence = None;
-    for batch in groups.chunks(BATCH) {
-        for (broker, groups) in coordinators(admin, batch).await.unwrap_or_default() {
-            let fetched = fetch(admin, broker, groups).await.unwrap_or_default();
-            all.extend(fetched.into_iter().filter_map(offsets).map(|(id, it)| (id, Ok(it))));
+impl Admin {
+    /// The next offset of each group in each partition, or why the offsets of a group cannot be read.
+    pub async fn list_offsets_of_groups(
+        &self,
+        groups: &[String],
+    ) -> BTreeMap<String, Result<BTreeMap<TopicPartition, i64>>> {
+        let mut all = BTreeMap::new();
+        let mut silence = None;
+        for batch in groups.chunks(BATCH) {
+            for (broker, groups) in coordinators(self, batch).await.unwrap_or_default() {
+                let fetched = fetch(self, broker, groups).await.unwrap_or_default();
+                all.extend(fetched.into_iter().filter_map(offsets).map(|(id, it)| (id, Ok(it))));
+            }
         }
-    }
-    // The admin client retries, and knows the requests of older brokers.
-    for group in groups {
-        if all.contains_key(group) {
-            continue;
+        // That call retries, and knows the requests of older brokers.
+        for group in groups {
+            if all.contains_key(group) {
+                continue;
+            }
+            // Each further group of a missing coordinator would wait as long.
+            let listed = match silence.clone() {
+                Some(error) => Err(error),
+                None => self.list_group_offsets(group).await,
+            };
+            let is_silence = |error: &crate::Error| error.code().is_none() || error.is_retriable();
+            silence = listed.as_ref().err().cloned().filter(is_silence);
+            let listed =
+                listed.map(|all| all.into_iter().map(|(at, it)| (at, it.offset)).collect());
+            all.insert(group.clone(), listed);
         }
-        // Each further group of a missing coordinator would wait as long.
-        let listed = match silence.clone() {
-            Some(error) => Err(error),
-            None => admin.list_group_offsets(group).await,
-        };
-        let is_silence =
-            |error: &kalda_client::Error| error.code().is_none() || error.is_retriable();
-        silence = listed.as_ref().err().cloned().filter(is_silence);
-        let listed = listed.map(|all| all.into_iter().map(|(at, it)| (at, it.offset)).collect());
-        all.insert(group.clone(), listed);
+        all
     }
-    all
 }
 
 async fn coordinators(admin: &Admin, groups: &[String]) -> Option<BTreeMap<BrokerId, Vec<String>>> {
