@@ -20,7 +20,6 @@ use hyper::{Request, Response, StatusCode};
 use kalda_client::Properties;
 use kalda_inspect::remote::Remote;
 use kalda_inspect::schemas::Schemas;
-use kalda_model::WallMs;
 use kalda_web::Body;
 use tokio::sync::Semaphore;
 
@@ -118,10 +117,6 @@ impl Console {
 /// It is not a URL with `http` or `https`.
 pub fn check_url(url: &str) -> Result<(), String> {
     Remote::new(url).map(drop)
-}
-
-fn rfc3339(time: WallMs) -> String {
-    time.as_text().replace(' ', "T").replace(',', ".") + "Z"
 }
 
 fn text(status: StatusCode, body: &str) -> Response<Body> {

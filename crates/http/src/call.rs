@@ -48,10 +48,8 @@ impl<'a> Call<'a> {
         if head.headers.get("content-encoding").is_some_and(|coding| coding != "identity") {
             return Err(Failure::new(code::WRONG_TYPE, "Send the body without Content-Encoding."));
         }
-        let query = head.uri.query().unwrap_or_default().replace('+', " ");
-        let pairs = query.split('&').filter(|pair| !pair.is_empty());
-        let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-        let parameters = pairs.map(|(name, value)| (unescaped(name), unescaped(value))).collect();
+        let query = head.uri.query().unwrap_or_default();
+        let parameters = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
         let account = api.accounts.of(&sender.user, &*api.node)?;
         upload.login_ends = sender.login_ends;
         Ok(Self { api, head, upload, sender, account, parameters, names })

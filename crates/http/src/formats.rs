@@ -173,10 +173,6 @@ pub(crate) fn timestamp(text: &str) -> Result<i64, Failure> {
     })
 }
 
-pub(crate) fn rfc3339(ms: i64) -> String {
-    WallMs(ms).as_text().replace(' ', "T").replace(',', ".") + "Z"
-}
-
 /// Turns records into JSON.
 #[derive(Clone, Copy)]
 pub(crate) struct Decoder<'a> {

@@ -24,6 +24,12 @@ impl WallMs {
         let (seconds, millis) = (of_day / 1000 % 60, of_day % 1000);
         format!("{year:04}-{month:02}-{day:02} {hours:02}:{minutes:02}:{seconds:02},{millis:03}")
     }
+
+    /// The form of RFC 3339, such as `2026-12-24T10:00:00.000Z`.
+    #[must_use]
+    pub fn as_rfc3339(self) -> String {
+        self.as_text().replace(' ', "T").replace(',', ".") + "Z"
+    }
 }
 
 /// The date `days` after 1970-01-01 (Howard Hinnant's `civil_from_days`).

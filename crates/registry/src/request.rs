@@ -75,12 +75,8 @@ impl Request {
     }
 
     pub(crate) fn parameters<'a>(&'a self, name: &'a str) -> impl Iterator<Item = String> {
-        let values = self
-            .parts()
-            .1
-            .split('&')
-            .filter_map(move |it| it.strip_prefix(name)?.strip_prefix('='));
-        values.map(|it| percent::decode(&it.replace('+', " ")))
+        let pairs = form_urlencoded::parse(self.parts().1.as_bytes());
+        pairs.filter(move |(key, _)| key == name).map(|(_, value)| value.into_owned())
     }
 
     pub(crate) fn parameter(&self, name: &str) -> Option<String> {

@@ -338,7 +338,7 @@ fn data(it: &Summary) -> Value {
 
 /// A time in the form that `restore --at` takes.
 pub(crate) fn time(ms: i64) -> String {
-    WallMs(ms).as_text().replace(' ', "T").replace(',', ".") + "Z"
+    WallMs(ms).as_rfc3339()
 }
 
 pub(crate) fn counted(count: u64, noun: &str) -> String {

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 
 use super::Alert;
 use crate::assets::fingerprint;
-use crate::rfc3339;
 
 /// Alertmanager forgets an alert that is not repeated.
 const REPEAT_MS: i64 = 60_000;
@@ -120,10 +119,10 @@ impl Webhook {
         let mut message = json!({
             "labels": labels,
             "annotations": { "summary": alert.text, "command": format!("kalda {}", alert.command) },
-            "startsAt": rfc3339(WallMs(alert.since_ms)),
+            "startsAt": WallMs(alert.since_ms).as_rfc3339(),
         });
         if let Some(end) = end {
-            message["endsAt"] = json!(rfc3339(end));
+            message["endsAt"] = json!(end.as_rfc3339());
         }
         if !self.is_alertmanager() {
             message["status"] = json!(if end.is_some() { "resolved" } else { "firing" });

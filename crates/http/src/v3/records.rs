@@ -242,7 +242,7 @@ impl Writing {
             topic_name: &self.destination.topic,
             partition_id: stored.partition.partition,
             offset: stored.offset.unwrap_or(-1),
-            timestamp: formats::rfc3339(stored.timestamp),
+            timestamp: kalda_model::WallMs(stored.timestamp).as_rfc3339(),
             key,
             value,
         })
