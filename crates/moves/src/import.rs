@@ -6,15 +6,14 @@
 //! another client has written to.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use kalda_client::{Connection, ErrorCode, Offset, TopicPartition, Uuid};
-use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use kalda_protocol::messages::write_txn_markers::{
-    ImportPartition, ImportResult, WriteTxnMarkersRequest,
-};
+use kalda_client::{ErrorCode, Offset, TopicPartition, Uuid};
+use kalda_protocol::messages::write_txn_markers::{ImportPartition, ImportResult};
 use kalda_records::{BatchBuilder, BatchOptions, BatchView, IMPORT_STEP_MAX};
 
+use crate::batches::{self, FetchLimits, Position};
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::Leaders;
 use crate::patience::Patience;
@@ -22,6 +21,8 @@ use crate::{Error, Result};
 
 /// The size of a request. The leader validates it on an event loop.
 const REQUEST_BYTES: usize = 2 * 1024 * 1024;
+/// How long a leader may take to find a batch, for example in an object store.
+const STORE_WAIT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Import {
     leaders: Arc<Leaders>,
@@ -120,9 +121,7 @@ impl Import {
                 log_start_offset,
                 is_mirrored: false,
             };
-            let request =
-                WriteTxnMarkersRequest { kalda_imports: vec![import], ..Default::default() };
-            let result = Patience::default().repeat(|| self.send(&request)).await?;
+            let result = Patience::default().repeat(|| self.send(&import)).await?;
             if result.log_end_offset < self.log_end {
                 return refuse(format!(
                     "{} has lost records during the restore; start it again",
@@ -136,14 +135,11 @@ impl Import {
         }
     }
 
-    async fn send(&self, request: &WriteTxnMarkersRequest) -> Result<ImportResult> {
+    async fn send(&self, import: &ImportPartition) -> Result<ImportResult> {
         let attempt = async {
-            let Some(result) = self.leader().await?.call(request).await?.kalda_imports.pop() else {
-                return refuse(format!(
-                    "the leader of {} cannot import records: it runs Apache Kafka or an earlier release",
-                    self.name
-                ));
-            };
+            let leader = self.leaders.known(&self.name, self.topic_id)?;
+            let imports = vec![import.clone()];
+            let result = batches::import(&self.leaders.admin, leader, imports).await?.remove(0);
             // The leader may not have seen the reservation yet.
             if result.error_code == ErrorCode::UnknownProducerId.code() {
                 return Err(waiting_for(format!(
@@ -160,20 +156,11 @@ impl Import {
 
     async fn is_in_log(&self, batch: &Bytes) -> Result<bool> {
         let own = view(batch);
-        let partition = FetchPartition {
-            partition: self.name.partition,
-            fetch_offset: own.last_offset().0,
-            partition_max_bytes: 1,
-            ..FetchPartition::default()
-        };
-        let (topic, topic_id) = (self.name.topic.to_string(), self.topic_id);
-        let topics = vec![FetchTopic { topic, topic_id, partitions: vec![partition] }];
-        let request =
-            FetchRequest { topics, max_wait_ms: 2000, min_bytes: 1, ..FetchRequest::default() };
+        let (name, topic_id, offset) = (self.name.clone(), self.topic_id, own.last_offset().0);
+        let at = Position { name, topic_id, offset, last_epoch: None, bytes_max: 1 };
         let attempt = async {
-            let response = self.leader().await?.call(&request).await?;
-            let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
-            let data = data.ok_or_else(|| waiting_for(&self.name))?;
+            let data =
+                self.leaders.fetch(at, FetchLimits::uncommitted(STORE_WAIT, i32::MAX)).await?;
             // The log has its start offset already, or retention has removed all of it.
             if data.error_code == ErrorCode::OffsetOutOfRange.code() {
                 return Ok(true);
@@ -184,12 +171,6 @@ impl Import {
             Ok((found.base_offset(), found.crc()) == (own.base_offset(), own.crc()))
         };
         self.refreshing(attempt.await).await
-    }
-
-    async fn leader(&self) -> Result<Arc<Connection>> {
-        let leader = self.leaders.of(self.topic_id, self.name.partition);
-        let leader = leader.ok_or_else(|| waiting_for(format!("a leader of {}", self.name)))?;
-        Ok(self.leaders.admin.connection(leader).await?)
     }
 
     async fn refreshing<T>(&self, result: Result<T>) -> Result<T> {

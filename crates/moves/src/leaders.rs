@@ -5,8 +5,11 @@ use std::sync::Arc;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, Connection, OffsetSpec, TopicPartition, Uuid};
+use kalda_protocol::messages::fetch::PartitionData;
 use parking_lot::Mutex;
 
+use crate::batches::{self, FetchLimits, Position};
+use crate::error::waiting_for;
 use crate::patience::Patience;
 use crate::{Error, Result};
 
@@ -35,6 +38,19 @@ impl Leaders {
 
     pub(crate) fn of(&self, topic: Uuid, index: i32) -> Option<BrokerId> {
         self.known.lock().get(&(topic, index)).copied().flatten().map(BrokerId)
+    }
+
+    /// The leader, or an error that is worth another attempt.
+    pub(crate) fn known(&self, name: &TopicPartition, topic: Uuid) -> Result<BrokerId> {
+        self.of(topic, name.partition).ok_or_else(|| waiting_for(format!("a leader of {name}")))
+    }
+
+    /// Fetches from the leader of one partition.
+    pub(crate) async fn fetch(&self, at: Position, limits: FetchLimits) -> Result<PartitionData> {
+        let leader = self.known(&at.name, at.topic_id)?;
+        let mut all =
+            batches::fetch(&self.admin, leader, std::slice::from_ref(&at), limits).await?;
+        all.remove(&at.name).ok_or_else(|| waiting_for(&at.name))
     }
 
     pub(crate) fn exists(&self, topic: Uuid) -> bool {

@@ -5,6 +5,7 @@
 //! The tools and the brokers call this crate. It is a client of the cluster, and never
 //! reads a log. See `docs/decisions/0039-backups-are-clients.md`.
 
+mod batches;
 mod cluster_state;
 pub mod erase;
 mod error;

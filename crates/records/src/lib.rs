@@ -3,6 +3,7 @@
 //! Used by storage, the server's produce path, raft and the client. Pure: no disk, no clock, no
 //! Kafka requests.
 
+mod committed;
 mod emptied;
 mod header;
 mod imported;
@@ -18,6 +19,7 @@ pub mod placeholder;
 pub mod validate;
 
 pub use builder::{BatchBuilder, BatchOptions, NewHeader, Producer, with_producer};
+pub use committed::CommittedFilter;
 pub use compression::{Compression, CompressionError, CompressionType};
 pub use control::{ControlType, EndTxnMarker};
 pub use emptied::emptied;

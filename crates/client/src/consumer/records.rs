@@ -3,14 +3,13 @@
 //! Pure. Skips what the consumer must not return: records before its position, control records, and
 //! for `read_committed` the records of aborted transactions.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use kalda_model::{LeaderEpoch, Offset, TopicPartition};
-use kalda_protocol::messages::fetch::AbortedTransaction;
 use kalda_records::compression::decompress;
 use kalda_records::{
-    BatchView, Compression, ControlType, MalformedBatch, RecordIter, RecordView, TimestampType,
+    BatchView, CommittedFilter, Compression, MalformedBatch, RecordIter, RecordView, TimestampType,
 };
 
 use super::fetcher::FetchedPartition;
@@ -99,14 +98,10 @@ pub(super) struct Fetched {
     next_offset: i64,
     /// The leader epoch of the last batch decoded.
     epoch: LeaderEpoch,
-    isolation: IsolationLevel,
     check_crcs: bool,
     /// The most bytes that one batch may decompress to.
     batch_bytes_max: usize,
-    /// Aborted transactions that begin after the current batch, by first offset.
-    aborted: VecDeque<AbortedTransaction>,
-    /// The producers whose records are skipped until their abort marker.
-    aborting: BTreeSet<i64>,
+    committed: CommittedFilter,
 }
 
 impl Fetched {
@@ -117,19 +112,17 @@ impl Fetched {
         isolation: IsolationLevel,
         check_crcs: bool,
     ) -> Self {
-        let mut aborted = data.aborted;
-        aborted.sort_by_key(|transaction| transaction.first_offset);
+        let aborted = data.aborted.iter().filter(|_| isolation == IsolationLevel::ReadCommitted);
+        let committed = CommittedFilter::new(aborted.map(|it| (it.first_offset, it.producer_id)));
         Self {
             partition,
             rest: data.records,
             decoded: VecDeque::new(),
             next_offset: from,
             epoch: LeaderEpoch::UNKNOWN,
-            isolation,
             check_crcs,
             batch_bytes_max: usize::MAX,
-            aborted: aborted.into(),
-            aborting: BTreeSet::new(),
+            committed,
         }
     }
 
@@ -187,31 +180,11 @@ impl Fetched {
         }
         self.rest = rest.slice(batch.size()..);
         let next_offset = self.next_offset.max(batch.next_offset().0);
-        if self.is_visible(&batch) {
+        if self.committed.keeps(&batch) {
             self.decode_records(&rest, &batch)?;
         }
         (self.next_offset, self.epoch) = (next_offset, batch.leader_epoch());
         Ok(())
-    }
-
-    /// Whether the consumer returns the records of this batch. Also tracks aborted transactions.
-    fn is_visible(&mut self, batch: &BatchView<'_>) -> bool {
-        let producer = batch.producer_id().0;
-        if self.isolation == IsolationLevel::ReadCommitted {
-            while let Some(next) = self.aborted.front()
-                && next.first_offset <= batch.last_offset().0
-            {
-                self.aborting.insert(next.producer_id);
-                self.aborted.pop_front();
-            }
-        }
-        if batch.is_control() {
-            if is_abort_marker(batch) {
-                self.aborting.remove(&producer);
-            }
-            return false;
-        }
-        !(batch.is_transactional() && self.aborting.contains(&producer))
     }
 
     fn decode_records(&mut self, bytes: &Bytes, batch: &BatchView<'_>) -> Result<()> {
@@ -263,12 +236,6 @@ impl Fetched {
             "Record batch for partition {partition} at offset {offset} is invalid, cause: {why}"
         ))
     }
-}
-
-fn is_abort_marker(batch: &BatchView<'_>) -> bool {
-    let first = batch.records().next().and_then(std::result::Result::ok);
-    let key = first.and_then(|record| record.key);
-    key.and_then(ControlType::from_key) == Some(ControlType::Abort)
 }
 
 #[cfg(test)]

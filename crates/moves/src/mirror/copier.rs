@@ -17,8 +17,9 @@ use tokio::time::{Instant, sleep_until};
 use super::compare::batches;
 use super::cursor::{Cursor, Fetched};
 use super::plan::Filter;
-use super::requests::{self, Position, Topics, Wait};
+use super::requests::{self, Topics, Wait};
 use super::{Host, Led, Plan, Problem, ProducerIds};
+use crate::batches::Position;
 use crate::error::{check, waiting_for};
 use crate::{Error, Result};
 
@@ -260,7 +261,7 @@ impl Job {
     }
 
     fn position(&self, topic_id: Uuid) -> Position {
-        Position { name: self.led.name.clone(), topic_id, offset: self.cursor.position() }
+        requests::position(self.led.name.clone(), topic_id, self.cursor.position())
     }
 
     fn is_behind(&self) -> bool {

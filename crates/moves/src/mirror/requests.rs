@@ -6,13 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, OffsetSpec, TopicPartition, Uuid};
-use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
-use kalda_protocol::messages::write_txn_markers::{
-    ImportPartition, ImportResult, WriteTxnMarkersRequest,
-};
+use kalda_protocol::messages::fetch::PartitionData;
+use kalda_protocol::messages::write_txn_markers::ImportPartition;
 
 use crate::Result;
-use crate::error::{check, refuse, waiting_for};
+use crate::batches::{self, FetchLimits, Position};
+use crate::error::{check, waiting_for};
 use crate::leaders::Offsets;
 
 const PARTITION_BYTES: i32 = 2 * 1024 * 1024;
@@ -40,13 +39,9 @@ impl Wait {
     }
 }
 
-/// Where a fetch begins.
-#[derive(Clone, Debug)]
-pub(super) struct Position {
-    pub(super) name: TopicPartition,
-    /// Zero in a cluster without topic ids.
-    pub(super) topic_id: Uuid,
-    pub(super) offset: i64,
+/// Where a fetch of the mirror begins.
+pub(super) fn position(name: TopicPartition, topic_id: Uuid, offset: i64) -> Position {
+    Position { name, topic_id, offset, last_epoch: None, bytes_max: PARTITION_BYTES }
 }
 
 pub(super) async fn topics(admin: &Admin) -> Result<Topics> {
@@ -84,34 +79,8 @@ pub(super) async fn fetch(
     positions: &[Position],
     wait: Wait,
 ) -> Result<BTreeMap<TopicPartition, PartitionData>> {
-    let mut topics: Vec<FetchTopic> = Vec::new();
-    for Position { name, topic_id, offset } in positions {
-        if topics.last().is_none_or(|last| last.topic != *name.topic) {
-            let (topic, topic_id) = (name.topic.to_string(), *topic_id);
-            topics.push(FetchTopic { topic, topic_id, partitions: Vec::new() });
-        }
-        topics.last_mut().expect("it was added").partitions.push(FetchPartition {
-            partition: name.partition,
-            fetch_offset: *offset,
-            partition_max_bytes: PARTITION_BYTES,
-            ..FetchPartition::default()
-        });
-    }
-    let (max_wait_ms, max_bytes) = (wait.length().as_millis() as i32, RESPONSE_BYTES);
-    let request =
-        FetchRequest { topics, max_wait_ms, min_bytes: 1, max_bytes, ..Default::default() };
-    let response = admin.connection(leader).await?.call(&request).await?;
-    check(response.error_code, None)?;
-    let names: BTreeMap<_, _> = request.topics.iter().map(|it| (it.topic_id, &it.topic)).collect();
-    let mut fetched = BTreeMap::new();
-    for topic in response.responses {
-        // A version has either the name or the id.
-        let by_id = names.get(&topic.topic_id).copied().filter(|_| topic.topic.is_empty());
-        let name = by_id.unwrap_or(&topic.topic).as_str();
-        let named = |data: PartitionData| (TopicPartition::new(name, data.partition_index), data);
-        fetched.extend(topic.partitions.into_iter().map(named));
-    }
-    Ok(fetched)
+    let limits = FetchLimits::uncommitted(wait.length(), RESPONSE_BYTES);
+    batches::fetch(admin, leader, positions, limits).await
 }
 
 /// Records that one partition is known to have. The last batch may be incomplete.
@@ -121,24 +90,6 @@ pub(super) async fn fetch_one(admin: &Admin, leader: BrokerId, at: Position) -> 
     let data = fetched.remove(&name).ok_or_else(|| waiting_for(name))?;
     check(data.error_code, None)?;
     Ok(data.records.unwrap_or_default())
-}
-
-/// Returns a result for each import, in their order.
-pub(super) async fn import(
-    admin: &Admin,
-    leader: BrokerId,
-    kalda_imports: Vec<ImportPartition>,
-) -> Result<Vec<ImportResult>> {
-    let count = kalda_imports.len();
-    if count == 0 {
-        return Ok(Vec::new());
-    }
-    let request = WriteTxnMarkersRequest { kalda_imports, ..Default::default() };
-    let results = admin.connection(leader).await?.call(&request).await?.kalda_imports;
-    if results.len() != count {
-        return refuse(format!("broker {leader} runs Apache Kafka or an earlier release"));
-    }
-    Ok(results)
 }
 
 /// An import that only learns where a log ends.

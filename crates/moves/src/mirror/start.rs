@@ -7,9 +7,10 @@ use kalda_protocol::messages::init_producer_id::InitProducerIdRequest;
 
 use super::access::Access;
 use super::plan::cluster_id;
-use super::requests::{self, Position, Topics, Wait};
+use super::requests::{self, Topics, Wait};
 use super::topics::{self, Planner, Target};
 use super::{Clusters, Plan, Problem, ProducerIds, Report};
+use crate::batches::Position;
 use crate::error::refuse;
 use crate::leaders::any_broker;
 use crate::locations::{Granting, ensure_allowed};
@@ -110,7 +111,7 @@ async fn unreadable(source: &Admin, topics: &Topics) -> Result<Vec<Problem>> {
             Some((requests::leader(topic, name.partition)?, name))
         };
         if let Some((leader, name)) = requests::partitions(topic).find_map(led) {
-            let position = Position { name, topic_id: topic.id, offset: i64::MAX / 2 };
+            let position = requests::position(name, topic.id, i64::MAX / 2);
             by_leader.entry(leader).or_default().push(position);
         }
     }

@@ -395,7 +395,8 @@ async fn final_ends(target: &Admin, topics: &[&TopicDescription]) -> Result<Offs
         }
     }
     for (leader, (looks, names)) in by_leader {
-        for (name, result) in names.into_iter().zip(requests::import(target, leader, looks).await?)
+        for (name, result) in
+            names.into_iter().zip(crate::batches::import(target, leader, looks).await?)
         {
             if result.error_code == ErrorCode::PolicyViolation.code() {
                 return Err(waiting_for(format!("the leader of {name} to stop the mirror")));

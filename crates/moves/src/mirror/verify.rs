@@ -13,7 +13,7 @@ use super::access::Access;
 use super::compacted::Removed;
 use super::compare::{Likeness, batches, likeness};
 use super::plan::{ORIGIN, switched_groups};
-use super::requests::{self, Position, partitions};
+use super::requests::{self, partitions};
 use super::topics::{self, Planner, Target};
 use super::views::Views;
 use super::{Clusters, Plan, Problem, ProducerIds, bounds, groups};
@@ -232,7 +232,7 @@ impl Reader<'_> {
         let (name, offset) = (self.name.clone(), self.unread.start);
         let leader = requests::leader(self.topic, name.partition);
         let leader = leader.ok_or_else(|| waiting_for("its leader"))?;
-        let position = Position { name, topic_id: self.topic.id, offset };
+        let position = requests::position(name, self.topic.id, offset);
         let records = requests::fetch_one(self.admin, leader, position).await?;
         let whole = batches(&records, self.ids).map_err(Error::Refused)?;
         match whole.last().is_some_and(|last| view(last).next_offset().0 > offset) {

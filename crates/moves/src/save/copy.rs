@@ -3,14 +3,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kalda_client::{BrokerId, ErrorCode, OffsetSpec, TopicPartition, Uuid};
-use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use kalda_protocol::messages::fetch::PartitionData;
 use kalda_records::{BatchIter, EndTxnMarker, MalformedBatch};
 use tokio::task::JoinSet;
 
 use super::SaveOptions;
 use super::packs::Packs;
+use crate::batches::{self, FetchLimits, Position};
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::{Leaders, Offsets};
 use crate::manifest::{Manifest, PRODUCER_BLOCK, Partition, Piece};
@@ -21,7 +23,7 @@ const PARTITION_BYTES: i32 = 4 * 1024 * 1024;
 const RESPONSE_BYTES: i32 = 8 * 1024 * 1024;
 const PARTITIONS_PER_REQUEST: usize = 256;
 /// How long a leader may take to find old records, for example in an object store.
-const WAIT_MS: i32 = 2000;
+const STORE_WAIT: Duration = Duration::from_secs(2);
 /// How often the end of a compacted partition moves to the newest records.
 const EXTENSIONS: u8 = 2;
 /// How often a partition may turn out to be truncated.
@@ -143,40 +145,32 @@ impl Copier {
 
     /// Sends one request to each leader. Returns the results by the index of their job.
     async fn fetch(&mut self, jobs: &[Job]) -> Vec<(usize, Result<PartitionData>)> {
-        let mut requests: BTreeMap<BrokerId, (FetchRequest, Vec<usize>)> = BTreeMap::new();
+        let mut requests: BTreeMap<BrokerId, (Vec<Position>, Vec<usize>)> = BTreeMap::new();
         for (at, job) in jobs.iter().enumerate() {
             let Some(leader) = self.leaders.of(job.topic_id, job.name.partition) else { continue };
-            let (request, asked) = requests.entry(leader).or_default();
+            let (positions, asked) = requests.entry(leader).or_default();
             if asked.len() < PARTITIONS_PER_REQUEST {
-                add(request, job, self.partition(job));
+                positions.push(position(job, self.partition(job)));
                 asked.push(at);
             }
         }
         let mut fetches = JoinSet::new();
-        for (leader, (request, asked)) in requests {
+        for (leader, (positions, asked)) in requests {
             let admin = self.leaders.admin.clone();
-            let call = async move { admin.connection(leader).await?.call(&request).await };
-            fetches.spawn(async move { (asked, call.await) });
+            let has_more = positions.iter().any(|it| it.bytes_max == PARTITION_BYTES);
+            let wait = if has_more { STORE_WAIT } else { Duration::ZERO };
+            let limits = FetchLimits::uncommitted(wait, RESPONSE_BYTES);
+            fetches.spawn(async move {
+                (asked, batches::fetch(&admin, leader, &positions, limits).await)
+            });
         }
         let mut results = Vec::new();
         for (asked, response) in fetches.join_all().await {
-            match response.and_then(|response| check(response.error_code, None).map(|()| response))
-            {
-                Err(error) => results.push((asked[0], Err(error.into()))),
-                Ok(response) => {
-                    for topic in response.responses {
-                        // A version has either the name or the id.
-                        let is_of = |job: &Job| {
-                            job.topic_id == topic.topic_id || *job.name.topic == topic.topic
-                        };
-                        for data in topic.partitions {
-                            let is_it = |at: &&usize| {
-                                jobs[**at].name.partition == data.partition_index
-                                    && is_of(&jobs[**at])
-                            };
-                            results.extend(asked.iter().find(is_it).map(|at| (*at, Ok(data))));
-                        }
-                    }
+            match response {
+                Err(error) => results.push((asked[0], Err(error))),
+                Ok(mut all) => {
+                    let of_job = |at: usize| Some((at, Ok(all.remove(&jobs[at].name)?)));
+                    results.extend(asked.into_iter().filter_map(of_job));
                 }
             }
         }
@@ -281,22 +275,15 @@ pub(super) fn start_at(
     partition.pieces.retain(|piece| piece.end > start);
 }
 
-fn add(request: &mut FetchRequest, job: &Job, saved: &Partition) {
-    if request.topics.last().is_none_or(|last| last.topic_id != job.topic_id) {
-        let (topic, topic_id) = (job.name.topic.to_string(), job.topic_id);
-        request.topics.push(FetchTopic { topic, topic_id, partitions: Vec::new() });
+/// A partition without new records is fetched too, so that the leader reports a truncation.
+fn position(job: &Job, saved: &Partition) -> Position {
+    Position {
+        name: job.name.clone(),
+        topic_id: job.topic_id,
+        offset: saved.end,
+        last_epoch: saved.last_epoch,
+        bytes_max: if saved.end < job.target { PARTITION_BYTES } else { 1 },
     }
-    // A partition without new records is fetched too, so that the leader reports a truncation.
-    let has_more = saved.end < job.target;
-    request.topics.last_mut().expect("it was added").partitions.push(FetchPartition {
-        partition: job.name.partition,
-        fetch_offset: saved.end,
-        last_fetched_epoch: saved.last_epoch.unwrap_or(-1),
-        partition_max_bytes: if has_more { PARTITION_BYTES } else { 1 },
-        ..FetchPartition::default()
-    });
-    (request.min_bytes, request.max_bytes) = (1, RESPONSE_BYTES);
-    request.max_wait_ms = request.max_wait_ms.max(if has_more { WAIT_MS } else { 0 });
 }
 
 /// Describes the whole batches below the job's target. Returns also their size, and the leader

@@ -1,16 +1,18 @@
 //! Reads the committed records of one old partition.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use kalda_client::{ErrorCode, OffsetSpec, TopicPartition, Uuid};
-use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use kalda_client::{ErrorCode, IsolationLevel, OffsetSpec, TopicPartition, Uuid};
+use kalda_protocol::messages::fetch::PartitionData;
 use kalda_records::{
-    BatchBuilder, BatchIter, BatchOptions, BatchView, Compression, MalformedBatch, TimestampType,
-    emptied,
+    BatchBuilder, BatchIter, BatchOptions, BatchView, CommittedFilter, Compression, MalformedBatch,
+    TimestampType, emptied,
 };
 
+use crate::batches::{FetchLimits, Position};
 use crate::error::{check, refuse, waiting_for};
 use crate::import::view;
 use crate::leaders::Leaders;
@@ -20,7 +22,11 @@ use crate::{Error, Result};
 
 /// How many batches of a producer a leader remembers to find duplicates.
 const REMEMBERED: usize = 5;
-const READ_COMMITTED: i8 = 1;
+const COMMITTED: FetchLimits = FetchLimits {
+    wait: Duration::ZERO,
+    bytes_max: i32::MAX,
+    isolation: IsolationLevel::ReadCommitted,
+};
 
 /// What a merge orders by time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -166,32 +172,19 @@ impl Source {
     }
 
     async fn request(&self) -> Result<PartitionData> {
-        let partition = FetchPartition {
-            partition: self.name.partition,
-            fetch_offset: self.fetched,
-            partition_max_bytes: self.fetch_bytes,
-            ..FetchPartition::default()
-        };
-        let (topic, topic_id) = (self.name.topic.to_string(), self.topic_id);
-        if !self.leaders.exists(topic_id) {
+        if !self.leaders.exists(self.topic_id) {
             return refuse("the topic was deleted or replaced meanwhile");
         }
-        let topics = vec![FetchTopic { topic, topic_id, partitions: vec![partition] }];
-        let request =
-            FetchRequest { topics, isolation_level: READ_COMMITTED, ..Default::default() };
-        let leader = self.leaders.of(topic_id, self.name.partition);
-        let leader = leader.ok_or_else(|| waiting_for(format!("a leader of {}", self.name)))?;
-        let response = self.leaders.admin.connection(leader).await?.call(&request).await?;
-        let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
-        data.ok_or_else(|| waiting_for(&self.name))
+        let (name, topic_id, offset) = (self.name.clone(), self.topic_id, self.fetched);
+        let at = Position { name, topic_id, offset, last_epoch: None, bytes_max: self.fetch_bytes };
+        self.leaders.fetch(at, COMMITTED).await
     }
 
     fn on_fetched(&mut self, data: &PartitionData) -> Result<()> {
         let records = data.records.clone().unwrap_or_default();
         let aborted = data.aborted_transactions.iter().flatten();
-        let mut aborted: BTreeSet<_> =
-            aborted.map(|it| (it.first_offset, it.producer_id)).collect();
-        let mut aborting = BTreeSet::new();
+        let mut committed =
+            CommittedFilter::new(aborted.map(|it| (it.first_offset, it.producer_id)));
         for batch in BatchIter::new(&records) {
             let batch = match batch {
                 Ok(batch) if batch.is_intact() => batch,
@@ -203,14 +196,7 @@ impl Source {
                     ));
                 }
             };
-            while aborted.first().is_some_and(|(first, _)| *first < batch.next_offset().0) {
-                aborting.extend(aborted.pop_first().map(|(_, producer)| producer));
-            }
-            let producer = batch.producer_id().0;
-            if batch.is_control() {
-                // A producer's next marker after the first record of an aborted transaction ends it.
-                aborting.remove(&producer);
-            } else if !(batch.is_transactional() && aborting.contains(&producer)) {
+            if committed.keeps(&batch) {
                 self.remember(&batch);
                 self.batches.push_back(records.slice_ref(batch.bytes()));
             }
