@@ -1,7 +1,5 @@
 //! Runs the cluster tools against three nodes in processes of their own.
 
-#![allow(clippy::disallowed_methods, reason = "a test starts processes")]
-
 use std::io::{BufRead as _, BufReader};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;

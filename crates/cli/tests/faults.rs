@@ -1,13 +1,6 @@
 //! Operator errors and disk failures. Each time, one line of output says what is wrong and what to
 //! do, and no acknowledged record is lost. If the broker cannot continue, it exits with code 1.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "a test may look at the real clock")]
-
-#[path = "../../server/tests/broker/client.rs"]
-mod client;
-mod process;
-
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -18,8 +11,8 @@ use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use tempfile::TempDir;
 
-use client::batch;
-use process::{Broker, Ended, check_logs, free_port, pause};
+use crate::client::batch;
+use crate::process::{Broker, Ended, check_logs, free_port, pause};
 
 /// A directory for log directories and for the output of processes.
 struct Home(TempDir);

@@ -1,18 +1,11 @@
 //! End-to-end tests of consumer groups: the tools and the broker are processes.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "a test may look at the real clock")]
-
-#[path = "../../server/tests/broker/client.rs"]
-mod client;
-mod process;
-
 use std::io::Write;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use process::{Broker, pause};
+use crate::process::{Broker, pause};
 
 /// The first rebalance starts without a delay.
 const SETTINGS: [(&str, &str); 1] = [("group.initial.rebalance.delay.ms", "0")];

@@ -1,7 +1,5 @@
 //! Sends, prints and copies records with `produce`, `consume` and `topic`.
 
-#![allow(clippy::disallowed_methods, reason = "a test starts processes")]
-
 use std::io::Write as _;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};

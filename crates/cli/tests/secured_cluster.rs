@@ -1,8 +1,5 @@
 //! A protected cluster from `kalda secure`, whose nodes are processes with a loopback address each.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "a test starts processes")]
-
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};

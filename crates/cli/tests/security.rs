@@ -1,18 +1,11 @@
 //! End-to-end tests of users, access control lists and wrong security settings: the tools and the
 //! broker are processes.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "a test may look at the real clock")]
-
-#[path = "../../server/tests/broker/client.rs"]
-mod client;
-mod process;
-
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use process::{Broker, free_port};
+use crate::process::{Broker, free_port};
 use tempfile::TempDir;
 
 /// The client of PLAINTEXT is the administrator. Users log in at another port.

@@ -1,18 +1,11 @@
 //! Commands that the documentation, `doctor` and error messages recommend, on a single node with
 //! its defaults.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "a test starts processes")]
-
-#[path = "../../server/tests/broker/client.rs"]
-mod client;
-mod process;
-
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Output, Stdio};
 
-use process::Broker;
+use crate::process::Broker;
 
 fn kalda(broker: &Broker, tool: &str, args: &str) -> Output {
     let server = broker.address.to_string();
@@ -87,7 +80,7 @@ fn a_temporary_cluster_ends_with_its_standard_input() {
     let ready = lines.find(|line| line.as_ref().unwrap().contains("\"ready\"")).unwrap().unwrap();
     let (_, address) = ready.split_once("\"bootstrapServers\":\"").unwrap();
     let address = address.split('"').next().unwrap().parse().unwrap();
-    client::Client::connect(address).create("t", 1, &[]);
+    crate::client::Client::connect(address).create("t", 1, &[]);
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     drop(child.stdin.take());
     assert!(child.wait().unwrap().success());
@@ -100,7 +93,7 @@ fn systemd_knows_when_the_node_serves_and_stops() {
     let path = dir.path().join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
-    let port = process::free_port();
+    let port = crate::process::free_port();
     let listeners = format!("listeners=PLAINTEXT://127.0.0.1:{port}");
     let data = format!("log.dirs={}", dir.path().join("data").display());
     command.args(["start", "--override", &listeners, "--override", &data]);
@@ -122,7 +115,7 @@ fn systemd_knows_when_the_node_serves_and_stops() {
 
 /// Starts the node of the images with these variables, and its data in `home`.
 fn container(home: &std::path::Path, variables: &[(&str, &str)]) -> Broker {
-    let address = ([127, 0, 0, 1], process::free_port()).into();
+    let address = ([127, 0, 0, 1], crate::process::free_port()).into();
     let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
     command.args(["container", "start"]).envs(variables.iter().copied());
     command.env("KAFKA_LOG_DIRS", home.join("data"));

@@ -1,8 +1,6 @@
 //! Hand-written bytes for versions that the `kafka-protocol` crate lacks and for special cases: old
 //! versions, ApiVersions, tagged fields, and values that a version does not have.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use bytes::{Bytes, BytesMut};
 use kalda_protocol::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirsRequest,

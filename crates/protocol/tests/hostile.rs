@@ -1,8 +1,6 @@
 //! Invalid input: decoding must return a value or an error. It must never panic or allocate memory
 //! because of a declared length alone.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use bytes::{BufMut, Bytes, BytesMut};
 use kalda_protocol::messages::metadata::MetadataRequest;
 use kalda_protocol::stored::raft::ControlRecord;

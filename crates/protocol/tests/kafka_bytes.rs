@@ -1,8 +1,6 @@
 //! Bytes that Apache Kafka has written: stored records, and versions that the `kafka-protocol`
 //! crate lacks. They must decode completely and encode to the same bytes.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use bytes::{Bytes, BytesMut};
 use kalda_protocol::wire::Versioned;
 use kalda_protocol::{Message, messages, stored};

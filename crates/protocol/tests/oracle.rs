@@ -1,8 +1,6 @@
 //! Compares every API in every version with the independent crate `kafka-protocol`. Each side must
 //! decode the other's bytes and encode them identically.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::fmt::Debug;
 
 use bytes::BytesMut;

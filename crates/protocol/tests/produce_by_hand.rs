@@ -1,7 +1,5 @@
 //! Compares the hand-written codec for Produce with the derived one, in every version.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::io::IoSlice;
 use std::ops::RangeInclusive;
 

@@ -1,7 +1,5 @@
 //! Encodes and decodes every message and stored record in each of its versions.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::fmt::Debug;
 
 use bytes::{Bytes, BytesMut};

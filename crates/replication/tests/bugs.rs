@@ -1,7 +1,5 @@
 //! Regression tests for bugs of Kafka and other systems, named after their issues.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::collections::BTreeMap;
 
 use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs, Offset, PartitionEpoch};

@@ -11,7 +11,7 @@ use kalda_sim::{Counts, Options, Outcome, SEEDS_FOR_MOST, run};
 
 const SEEDS: u64 = SEEDS_FOR_MOST;
 const SECONDS: u64 = 30;
-const REPLAY: &str = "cargo test --release -p kalda-sim --test seeds seeds -- --nocapture";
+const REPLAY: &str = "cargo test --release -p kalda-sim --test all seeds::seeds -- --nocapture";
 
 /// Prints the command that repeats a failed seed.
 struct Replay(Options);
@@ -43,7 +43,7 @@ fn watched(options: Options) -> Outcome {
 fn seeds() {
     if let Ok(level) = std::env::var("KALDA_SIM_LOG") {
         let filter = tracing_subscriber::EnvFilter::new(level);
-        tracing_subscriber::fmt().with_env_filter(filter).without_time().init();
+        let _set_once = tracing_subscriber::fmt().with_env_filter(filter).without_time().try_init();
     }
     let seconds = number("KALDA_SIM_SECONDS").unwrap_or(SECONDS);
     let flips_bits = number("KALDA_SIM_FLIPS").is_some_and(|flips| flips > 0);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use kalda_client::{Client, Delivery, Producer, Record};
 use kalda_env::{Rng, SeededRng};
 
-use crate::mover::PARTITIONS;
+use crate::transactions::mover::PARTITIONS;
 
 /// The output topic. It has as many partitions as that of the movers.
 pub(crate) const TOPIC: &str = "lines";

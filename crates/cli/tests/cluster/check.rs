@@ -14,12 +14,13 @@ use kalda_protocol::messages::offset_fetch::{
 };
 
 use crate::client::Client as Raw;
-use crate::mover::{Mover, Outcome};
-use crate::nodes::{Cluster, NODES};
+use crate::cluster::nodes::{Cluster, NODES};
+use crate::cluster::workers::Workers;
+use crate::cluster::{TIMEOUT, appender};
 use crate::process::pause;
-use crate::reader::{Seen, partitions, read_committed};
-use crate::workers::Workers;
-use crate::{TIMEOUT, appender, copier, member, mover};
+use crate::transactions::mover::{Mover, Outcome};
+use crate::transactions::reader::{Seen, partitions, read_committed};
+use crate::transactions::{copier, member, mover};
 
 /// The records that were read so far, and the next offsets.
 #[derive(Default)]

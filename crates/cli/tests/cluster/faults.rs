@@ -7,9 +7,9 @@ use kalda_client::Client;
 use kalda_env::{Rng, SeededRng};
 use rustix::process::Signal;
 
-use crate::mover;
-use crate::nodes::{Cluster, NODES, leader};
+use crate::cluster::nodes::{Cluster, NODES, leader};
 use crate::process::pause;
+use crate::transactions::mover;
 
 /// The affected node.
 #[derive(Clone, Copy, Debug)]

@@ -12,9 +12,9 @@ use kalda_protocol::messages::describe_quorum::{
 };
 use rustix::process::Signal;
 
-use crate::network::Network;
+use crate::cluster::network::Network;
+use crate::cluster::{TIMEOUT, client_of};
 use crate::process::{Broker, Ended, pause};
-use crate::{TIMEOUT, client_of};
 
 pub(crate) const NODES: [u8; 3] = [1, 2, 3];
 /// The node with a small disk that can be filled.

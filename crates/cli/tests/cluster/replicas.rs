@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use kalda_records::BatchIter;
 
-use crate::TIMEOUT;
+use crate::cluster::TIMEOUT;
 use crate::process::pause;
 
 /// The log of one replica, with all segments joined.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_client::{Client, Consumer, Seek};
 
-use crate::reader::{Seen, partitions};
+use crate::transactions::reader::{Seen, partitions};
 
 /// Reads one topic from the beginning.
 pub(crate) struct Watcher {

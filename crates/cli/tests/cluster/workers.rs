@@ -6,12 +6,12 @@ use kalda_env::{Rng, SeededRng};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::appender::{self, Appender};
-use crate::copier::{self, Copier};
-use crate::member::Member;
-use crate::mover::{self, Mover};
-use crate::watcher::Watcher;
-use crate::{ROUND_MAX, client_of};
+use crate::cluster::appender::{self, Appender};
+use crate::cluster::watcher::Watcher;
+use crate::cluster::{ROUND_MAX, client_of};
+use crate::transactions::copier::{self, Copier};
+use crate::transactions::member::Member;
+use crate::transactions::mover::{self, Mover};
 
 /// The phase of a round.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::disk::SmallDisk;
+use crate::full_disk::disk::SmallDisk;
+use crate::full_disk::{TIMEOUT, client_of};
 use crate::process::{Broker, Ended, check_logs, free_port};
-use crate::{TIMEOUT, client_of};
 
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 const DISK_MIB: u64 = 160;
@@ -125,7 +125,7 @@ impl Nodes {
         (0..self.count()).for_each(|index| self.stop(index));
         (0..self.count()).for_each(|index| self.start_one(index));
         self.wait_until_ready();
-        crate::runtime().block_on(self.wait_until_whole());
+        crate::full_disk::runtime().block_on(self.wait_until_whole());
     }
 
     /// Stops all nodes, and checks their files. Returns the number of batches.

@@ -8,8 +8,10 @@ use kalda_client::{Client, CommittedOffset, Record, Seek};
 use kalda_env::{Rng, SeededRng};
 use kalda_model::TopicPartition;
 
-use crate::nodes::Nodes;
-use crate::{TIMEOUT, appender, client_of, mover};
+use crate::cluster::appender;
+use crate::full_disk::nodes::Nodes;
+use crate::full_disk::{TIMEOUT, client_of};
+use crate::transactions::mover;
 
 /// The topic that uses the space.
 pub(crate) const BULK: &str = "bulk";

@@ -1,8 +1,6 @@
 //! Runs a broker as a process: starts it, waits for it, ends it in different ways, and reads its
 //! output.
 
-#![allow(dead_code, reason = "each test binary uses its part of it")]
-
 use std::fs::File;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};

@@ -11,7 +11,7 @@ use kalda_env::{Rng, SeededRng};
 use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
 
-use crate::mover;
+use crate::transactions::mover;
 
 /// The output topic. It has the same partitions as the input topic.
 pub(crate) const TOPIC: &str = "copies";

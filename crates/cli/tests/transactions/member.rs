@@ -6,8 +6,8 @@ use std::time::Duration;
 use kalda_client::{Client, GroupConsumer};
 use kalda_model::TopicPartition;
 
-use crate::copier::is_of_a_rebalance;
-use crate::mover;
+use crate::transactions::copier::is_of_a_rebalance;
+use crate::transactions::mover;
 
 pub(crate) const GROUP: &str = "member";
 

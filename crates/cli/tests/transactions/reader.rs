@@ -10,8 +10,8 @@ use kalda_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
 
-use crate::mover::PARTITIONS;
 use crate::process::pause;
+use crate::transactions::mover::PARTITIONS;
 
 /// Longer than any step takes on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);

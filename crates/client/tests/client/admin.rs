@@ -11,7 +11,7 @@ use kalda_client::admin::{
 use kalda_client::{CommittedOffset, Error, ErrorCode, OffsetSpec, Record, Result, TopicPartition};
 use kalda_testing::Broker;
 
-use crate::{LONG, create, produce, read};
+use crate::client::{LONG, create, produce, read};
 
 fn code<T>(result: Result<T>) -> Option<ErrorCode> {
     result.err().as_ref().and_then(Error::code)

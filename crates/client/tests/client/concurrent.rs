@@ -10,7 +10,7 @@ use kalda_testing::Broker;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{sleep, timeout};
 
-use crate::{LONG, create, numbers, produce, read};
+use crate::client::{LONG, create, numbers, produce, read};
 
 async fn client(broker: &Broker, partitions: i32, settings: &[(&str, &str)]) -> Client {
     create(broker, "t", partitions).await;

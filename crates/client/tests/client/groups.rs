@@ -8,7 +8,7 @@ use kalda_client::{
 };
 use kalda_testing::Broker;
 
-use crate::{LONG, create, numbers, produce, read};
+use crate::client::{LONG, create, numbers, produce, read};
 
 const SHORT: Duration = Duration::from_millis(50);
 

@@ -15,7 +15,7 @@ use kalda_client::{
 use kalda_testing::Broker;
 use tokio::task::JoinSet;
 
-use crate::{LONG, create, numbers, produce, share_from_the_start};
+use crate::client::{LONG, create, numbers, produce, share_from_the_start};
 
 /// Polls a future until it waits for the `times + 1`st time, and drops it then.
 pub(crate) async fn dropped_after<T>(times: usize, future: impl Future<Output = T>) -> Option<T> {

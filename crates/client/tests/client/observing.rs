@@ -10,7 +10,7 @@ use kalda_client::{
 };
 use kalda_testing::Broker;
 
-use crate::{create, numbers, read};
+use crate::client::{create, numbers, read};
 
 /// Doubles the numbers on their way to the broker, and hides the number 4.
 #[derive(Clone, Default)]

@@ -8,7 +8,7 @@ use kalda_client::{Client, Error, Record, Seek, TopicPartition};
 use kalda_protocol::ApiKey;
 use kalda_testing::Broker;
 
-use crate::{LONG, create, numbers};
+use crate::client::{LONG, create, numbers};
 
 /// All values of `t-0`, in order.
 async fn values(client: &Client, count: usize) -> Vec<i32> {

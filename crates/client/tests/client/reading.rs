@@ -9,7 +9,7 @@ use kalda_client::{
 };
 use kalda_testing::Broker;
 
-use crate::{LONG, create, numbers, produce};
+use crate::client::{LONG, create, numbers, produce};
 
 async fn next(stream: &mut RecordStream<'_>) -> ConsumedRecord {
     let next = std::future::poll_fn(|context: &mut Context<'_>| {

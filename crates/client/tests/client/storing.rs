@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use kalda_client::{OffsetStore, Record, StoreResult, TopicPartition};
 use kalda_testing::Broker;
 
-use crate::{create, numbers, produce, read};
+use crate::client::{create, numbers, produce, read};
 
 /// A database whose transactions always commit.
 #[derive(Clone, Default)]

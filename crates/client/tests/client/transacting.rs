@@ -7,8 +7,8 @@ use kalda_client::{Client, ClientBuilder, Error, Record, Result, TopicPartition,
 use kalda_protocol::ApiKey;
 use kalda_testing::Broker;
 
-use crate::interrupting::dropped_after;
-use crate::{LONG, create, numbers, produce, read};
+use crate::client::interrupting::dropped_after;
+use crate::client::{LONG, create, numbers, produce, read};
 
 fn settings(broker: &Broker, id: &str) -> ClientBuilder {
     let settings = [

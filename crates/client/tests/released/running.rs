@@ -11,7 +11,7 @@ use kalda_client::{
 };
 use kalda_testing::Broker;
 
-use crate::implementing::Own;
+use crate::released::implementing::Own;
 
 const LONG: Duration = Duration::from_secs(60);
 

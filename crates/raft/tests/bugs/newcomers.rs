@@ -7,7 +7,7 @@ use kalda_raft::quorum::{
 };
 
 use super::one::{One, key, static_voters, voters};
-use crate::{begin, data, end, fetched, vote};
+use crate::bugs::{begin, data, end, fetched, vote};
 
 fn is_granted(one: &mut One, from: i32, epoch: i32, last: OffsetAndEpoch, pre_vote: bool) -> bool {
     let effects = one.request(vote(from, 3, epoch, last, pre_vote));

@@ -11,7 +11,7 @@ use kalda_raft::quorum::{
 };
 
 use super::one::{One, key, static_voters};
-use crate::{begin, data, end, fetch, fetched, high_watermarks, vote};
+use crate::bugs::{begin, data, end, fetch, fetched, high_watermarks, vote};
 
 #[test]
 fn static_voters_become_a_record_once_all_have_sent_their_data() {

@@ -16,7 +16,7 @@ use kalda_raft::quorum::{
     Request, RequestId, Response, ResponseBody, Restored, RoleName, Voter, VoterSet,
 };
 
-use crate::{Begin, Bounds, Pace};
+use crate::model::{Begin, Bounds, Pace};
 
 pub(crate) const NODES: usize = 3;
 /// Longer than all timeouts of a replica.

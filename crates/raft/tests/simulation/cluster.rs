@@ -12,9 +12,9 @@ use kalda_raft::quorum::{
     Voter, VoterSet,
 };
 
-use crate::disk::Disk;
-use crate::names::{endpoint, id, index_of, voter};
-use crate::oracle::Oracle;
+use crate::simulation::disk::Disk;
+use crate::simulation::names::{endpoint, id, index_of, voter};
+use crate::simulation::oracle::Oracle;
 use kalda_env::{Rng, SeededRng};
 
 /// How long a leader continues without a majority: 1.5 times the fetch timeout.

@@ -7,9 +7,9 @@ use kalda_model::{LeaderEpoch, MonotonicMs, Offset};
 use kalda_raft::SnapshotId;
 use kalda_raft::quorum::{Input, Quorum, Request, VoterSet};
 
-use crate::cluster::{Cluster, Event, Node};
-use crate::disk::{Disk, Snapshot};
-use crate::names::{id, voter};
+use crate::simulation::cluster::{Cluster, Event, Node};
+use crate::simulation::disk::{Disk, Snapshot};
+use crate::simulation::names::{id, voter};
 
 /// Long enough for every sequence of elections and snapshots.
 const SETTLE_MS: i64 = 40_000;

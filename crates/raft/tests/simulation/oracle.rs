@@ -7,7 +7,7 @@ use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, Offset};
 use kalda_raft::QuorumState;
 use kalda_raft::quorum::{Batch, Body};
 
-use crate::disk::{Disk, Snapshot};
+use crate::simulation::disk::{Disk, Snapshot};
 
 macro_rules! counts {
     ($($name:ident),*) => {

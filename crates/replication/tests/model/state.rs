@@ -13,8 +13,8 @@ use kalda_replication::{
 };
 use kalda_storage::EpochCache;
 
-use crate::controller::{Controller, View, at};
-use crate::{Bounds, Pace};
+use crate::model::{Bounds, Pace};
+use crate::simulation::controller::{Controller, View, at};
 
 pub(crate) const NODES: usize = 3;
 const LAG_MS_MAX: i64 = 10;

@@ -10,9 +10,9 @@ use kalda_replication::{
     Partition, Proposal, Refused, ReplicaFetch, Settings,
 };
 
-use crate::controller::{Controller, View, at};
-use crate::disk::{Disk, Record};
-use crate::oracle::Oracle;
+use crate::simulation::controller::{Controller, View, at};
+use crate::simulation::disk::{Disk, Record};
+use crate::simulation::oracle::Oracle;
 use kalda_env::SeededRng;
 
 pub(crate) const LAG_MS_MAX: i64 = 300;

@@ -3,7 +3,7 @@
 use kalda_model::{LeaderEpoch, Offset};
 use kalda_storage::EpochCache;
 
-use crate::controller::at;
+use crate::simulation::controller::at;
 use kalda_env::SeededRng;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

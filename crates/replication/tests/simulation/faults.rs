@@ -3,7 +3,7 @@
 use kalda_model::BrokerId;
 use kalda_replication::Durability;
 
-use crate::cluster::{Cluster, Event};
+use crate::simulation::cluster::{Cluster, Event};
 
 const CHAOS_MS: i64 = 3000;
 const FAULT_EVERY_MS: i64 = 60;
@@ -100,8 +100,10 @@ impl Cluster {
         self.oracle.counts.wipes += 1;
         self.stop(index);
         let node = &mut self.nodes[index];
-        node.disk =
-            crate::disk::Disk { generation: node.disk.generation + 1, ..Default::default() };
+        node.disk = crate::simulation::disk::Disk {
+            generation: node.disk.generation + 1,
+            ..Default::default()
+        };
         node.has_lost_data = true;
         if self.controller.min_isr == 1 {
             // With `min.insync.replicas=1` this replica may become the only one in the ISR before

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use kalda_model::{LeaderEpoch, Offset};
 
-use crate::controller::at;
-use crate::disk::Record;
+use crate::simulation::controller::at;
+use crate::simulation::disk::Record;
 
 macro_rules! counts {
     ($($name:ident),*) => {

@@ -4,10 +4,10 @@ use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::delete_topics::DeleteTopicsRequest;
 use kalda_protocol::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
 
+use crate::broker::rig::Rig;
+use crate::broker::transaction_probes::Transactional;
+use crate::broker::transactions::{IMPLICIT, NAMED, await_stable};
 use crate::client::{Batch, Client};
-use crate::rig::Rig;
-use crate::transaction_probes::Transactional;
-use crate::transactions::{IMPLICIT, NAMED, await_stable};
 
 const NAMES: [&str; 3] = ["t", "a", "b"];
 

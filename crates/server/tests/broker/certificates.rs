@@ -12,7 +12,7 @@ use kalda_security::tls::client_config;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 
-use crate::rig::Rig;
+use crate::broker::rig::Rig;
 
 type TlsStream = StreamOwned<ClientConnection, TcpStream>;
 

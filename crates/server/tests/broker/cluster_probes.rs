@@ -3,8 +3,8 @@
 use kalda_protocol::ApiKey;
 use kalda_protocol::messages as api;
 
+use crate::broker::group_probes::Groups;
 use crate::client::Client;
-use crate::group_probes::Groups;
 
 /// Returns the error codes in a response; `None` for other APIs.
 pub(crate) fn probe(

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use kalda_model::{ProducerEpoch, ProducerId};
 use kalda_records::{BatchBuilder, BatchOptions, Producer};
 
+use crate::broker::rig::Rig;
 use crate::client::{Client, NOON};
-use crate::rig::Rig;
 
 const KEYS: usize = 10;
 

@@ -10,8 +10,8 @@ use kalda_protocol::messages::fetch::FetchRequest;
 use kalda_protocol::messages::metadata::MetadataRequest;
 use kalda_protocol::messages::produce::ProduceRequest;
 
+use crate::broker::rig::Rig;
 use crate::client::{Client, batch, fetch_request, produce_request};
-use crate::rig::Rig;
 
 fn hello(client: &mut Client) -> bool {
     client.try_call(0, &ApiVersionsRequest::default()).is_ok()

@@ -5,8 +5,8 @@ use std::net::TcpStream;
 
 use kalda_protocol::messages::fetch::FetchRequest;
 
+use crate::broker::rig::Rig;
 use crate::client::{batch, fetch_request, only, records};
-use crate::rig::Rig;
 
 #[test]
 fn the_leader_leaves_out_batches_without_a_match() {

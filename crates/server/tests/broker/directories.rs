@@ -13,8 +13,8 @@ use kalda_protocol::messages::delete_records::{
 use kalda_protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use kalda_protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
 
+use crate::broker::rig::Rig;
 use crate::client::{Batch, Client, batch};
-use crate::rig::Rig;
 
 /// The partitions of each directory, by the last part of its path.
 fn layout(client: &mut Client) -> Vec<(String, Vec<(String, i32)>)> {

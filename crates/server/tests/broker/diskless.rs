@@ -9,9 +9,9 @@ use kalda_protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
 use kalda_protocol::messages::produce::ProduceRequest;
 use kalda_records::{BatchBuilder, BatchOptions, Compression};
 
+use crate::broker::metrics::scrape;
+use crate::broker::rig::Rig;
 use crate::client::{Batch, Client, NOON, batch, produce_request};
-use crate::metrics::scrape;
-use crate::rig::Rig;
 use crate::tier_rig::{
     DISKLESS, EARLIEST, EARLIEST_LOCAL, Store, await_offset, expect, fill, first_at, until, value,
 };

@@ -11,12 +11,12 @@ use kalda_protocol::messages::create_topics::{
 };
 use kalda_protocol::{ApiKey, ErrorCode};
 
-use crate::client::{Client, batch, fetch_request, new_topic, produce_request};
-use crate::rig::Rig;
-use crate::{
+use crate::broker::rig::Rig;
+use crate::broker::{
     cluster_probes, controller_probes, group_probes, security_probes, share_probes, streams_probes,
     transaction_probes,
 };
+use crate::client::{Client, batch, fetch_request, new_topic, produce_request};
 
 /// Whether the request names existing objects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -8,8 +8,8 @@ use kalda_protocol::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic,
 };
 
+use crate::broker::rig::Rig;
 use crate::client::{Client, batch, fetch_request, only, records};
-use crate::rig::Rig;
 
 /// Much longer than any test takes, and much shorter than the client's timeout.
 const LONG_WAIT_MS: i32 = 30_000;

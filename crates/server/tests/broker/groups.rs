@@ -18,8 +18,8 @@ use kalda_protocol::messages::offset_fetch::{
 };
 use kalda_records::{BatchBuilder, BatchOptions};
 
+use crate::broker::rig::Rig;
 use crate::client::{Client, NOON};
-use crate::rig::Rig;
 
 /// One group for each of the two partitions.
 const DAMAGED: &str = "b";
@@ -28,20 +28,6 @@ const INTACT: &str = "a";
 /// The positions of the base offset and the leader epoch in a batch.
 const BASE_OFFSET: std::ops::Range<usize> = 0..8;
 const LEADER_EPOCH: std::ops::Range<usize> = 12..16;
-
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<u8>>>);
-
-impl Write for Log {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().unwrap().extend(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
-}
 
 pub(crate) fn commit(client: &mut Client, group: &str, offset: i64) -> i16 {
     let partition = OffsetCommitRequestPartition {
@@ -99,14 +85,7 @@ fn append_unknown_version(segment: &Path, offset: i64) {
 /// KAFKA-18672: serving only a part of the groups would lose the rest.
 #[test]
 fn an_unreadable_record_stops_only_its_own_coordinator() {
-    let log = Log::default();
-    let writer = log.clone();
-    let subscriber = tracing_subscriber::fmt()
-        .with_ansi(false)
-        .with_max_level(tracing::Level::ERROR)
-        .with_writer(move || writer.clone());
-    subscriber.try_init().unwrap();
-
+    crate::node_log::init();
     assert_eq!((partition_for(DAMAGED, 2), partition_for(INTACT, 2)), (0, 1));
     let rig = Rig::start(&[("offsets.topic.num.partitions", "2")]);
     let mut client = rig.client();
@@ -139,7 +118,7 @@ fn an_unreadable_record_stops_only_its_own_coordinator() {
     let join = ConsumerGroupHeartbeatRequest { group_id: INTACT.to_owned(), ..join };
     assert_eq!(client.call(1, &join).error_code, 0);
 
-    let said = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
+    let said = crate::node_log::errors();
     let said: Vec<&str> = said
         .lines()
         .filter(|line| line.contains("__consumer_offsets-0 cannot be loaded"))

@@ -18,8 +18,8 @@ use kalda_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
 
+use crate::broker::rig::Rig;
 use crate::client::{Client, batch};
-use crate::rig::Rig;
 
 const ALL: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 const INVALID_TOPIC: i16 = 17;

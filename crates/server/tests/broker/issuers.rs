@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use kalda_client::{Client, Error};
 
-use crate::rig::Rig;
+use crate::broker::rig::Rig;
 
 const KEYS: &str = r#"{"keys":[{"kty":"EC","crv":"P-256","kid":"one","use":"sig","x":"B5Gw9yXYFQa_g1XIDu58jncMIs3WEW_9kTkYR4kBlm8","y":"MH0htMVCjVFdS5ev1nWpGcwOSZlouzPG2g8nBPvrYqE"}]}"#;
 /// Signed with the key above for alice, until the year 2100.

@@ -10,9 +10,9 @@ use kalda_protocol::messages::alter_configs::{
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 use kalda_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 
+use crate::broker::rig::Rig;
+use crate::broker::security::{allow_on, bob, secured};
 use crate::client::Client;
-use crate::rig::Rig;
-use crate::security::{allow_on, bob, secured};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

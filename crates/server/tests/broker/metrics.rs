@@ -8,9 +8,9 @@ use kalda_protocol::messages::api_versions::ApiVersionsRequest;
 use kalda_protocol::messages::find_coordinator::FindCoordinatorRequest;
 use kalda_server::{BrokerConfig, Server};
 
+use crate::broker::groups::commit;
+use crate::broker::rig::Rig;
 use crate::client::{NOON, batch, produce_request};
-use crate::groups::commit;
-use crate::rig::Rig;
 
 const OPEN_METRICS: &str = "application/openmetrics-text";
 

@@ -11,8 +11,8 @@ use kalda_protocol::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 
+use crate::broker::rig::Rig;
 use crate::client::{Batch, Client, NOON, batch, fetch_request, only};
-use crate::rig::Rig;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;

@@ -9,8 +9,8 @@ use kalda_protocol::messages::produce::{
 };
 use kalda_records::{BatchIter, Compression, TimestampType};
 
+use crate::broker::rig::Rig;
 use crate::client::{Batch, NOON, batch, fetch_request, only, produce_request, records};
-use crate::rig::Rig;
 
 #[test]
 fn every_version_of_produce_is_read_back_by_every_version_of_fetch() {

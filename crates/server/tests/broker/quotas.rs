@@ -12,8 +12,8 @@ use kalda_protocol::messages::create_topics::CreateTopicsRequest;
 use kalda_protocol::messages::delete_topics::DeleteTopicsRequest;
 use kalda_protocol::messages::metadata::MetadataRequest;
 
+use crate::broker::rig::Rig;
 use crate::client::{Client, batch, fetch_request, new_topic, only, produce_request, records};
-use crate::rig::Rig;
 
 pub(super) const OF_TEST: (&str, Option<&str>) = ("client-id", Some("test"));
 /// One second, so that a small excess leads to a short delay.

@@ -21,8 +21,8 @@ use kalda_protocol::wire::Versioned;
 use kalda_protocol::{ApiKey, ErrorCode, Request, for_each_api, messages};
 use kalda_records::{BatchBuilder, BatchOptions, Producer};
 
+use crate::broker::rig::Rig;
 use crate::client::{Client, batch, fetch_request};
-use crate::rig::Rig;
 
 const AUTHORIZER: (&str, &str) =
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");

@@ -12,8 +12,8 @@ use kalda_protocol::messages::incremental_alter_configs::{
 };
 use kalda_protocol::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 
+use crate::broker::rig::Rig;
 use crate::client::Client;
-use crate::rig::Rig;
 
 const GROUP: &str = "g";
 /// The resource types in requests about settings.

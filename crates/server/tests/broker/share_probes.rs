@@ -14,8 +14,8 @@ use kalda_protocol::messages::{
     read_share_group_state_summary as summary, write_share_group_state as write,
 };
 
+use crate::broker::group_probes::Groups;
 use crate::client::Client;
-use crate::group_probes::Groups;
 
 /// Sends the request and returns the error codes in the response; `None` for other APIs.
 pub(crate) fn probe(

@@ -17,10 +17,10 @@ use kalda_protocol::messages::share_fetch::{
 use kalda_protocol::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 use kalda_protocol::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 
+use crate::broker::quotas::{OF_TEST, SHORT_WINDOW, set_quota};
+use crate::broker::rig::Rig;
+use crate::broker::views::{EU, keyed};
 use crate::client::{Client, batch, fetch_request, only, records};
-use crate::quotas::{OF_TEST, SHORT_WINDOW, set_quota};
-use crate::rig::Rig;
-use crate::views::{EU, keyed};
 
 const GROUP: &str = "g";
 /// The type of a group in IncrementalAlterConfigs.

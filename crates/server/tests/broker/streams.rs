@@ -7,10 +7,10 @@ use kalda_protocol::messages::streams_group_heartbeat::{
     TopicInfo, Topology,
 };
 
+use crate::broker::rig::Rig;
+use crate::broker::security::{allow_on, bob, secured};
+use crate::broker::streams_probes::enable;
 use crate::client::Client;
-use crate::rig::Rig;
-use crate::security::{allow_on, bob, secured};
-use crate::streams_probes::enable;
 
 const TOPIC: i8 = 2;
 const GROUP: i8 = 3;

@@ -9,8 +9,8 @@ use kalda_protocol::messages::streams_group_heartbeat::{
 use kalda_protocol::messages::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest;
 use kalda_protocol::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 
+use crate::broker::group_probes::Groups;
 use crate::client::Client;
-use crate::group_probes::Groups;
 
 /// Sends the request and returns the error codes in the response; `None` for other APIs.
 pub(crate) fn probe(

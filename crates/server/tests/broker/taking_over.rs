@@ -6,8 +6,8 @@ use std::path::Path;
 
 use kalda_server::{BrokerConfig, Server};
 
+use crate::broker::rig::Rig;
 use crate::client::batch;
-use crate::rig::Rig;
 
 /// Every file below a directory with its content, except the lock file.
 fn tree(of: &Path) -> BTreeMap<String, Vec<u8>> {

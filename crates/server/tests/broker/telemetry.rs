@@ -9,9 +9,9 @@ use kalda_protocol::messages::incremental_alter_configs::{
 use kalda_protocol::messages::push_telemetry::PushTelemetryRequest;
 use kalda_records::compression::{Compression, compress};
 
+use crate::broker::metrics::scrape;
+use crate::broker::rig::Rig;
 use crate::client::Client;
-use crate::metrics::scrape;
-use crate::rig::Rig;
 
 const CLIENT_METRICS: i8 = 16;
 

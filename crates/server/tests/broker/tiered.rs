@@ -10,14 +10,14 @@ use kalda_protocol::messages::describe_log_dirs::{
 };
 use kalda_server::BrokerConfig;
 
+use crate::broker::directories::move_to;
+use crate::broker::rig::Rig;
+use crate::broker::transaction_probes::Transactional;
 use crate::client::{Client, NOON, batch, fetch_request, list_offsets_request, only, records};
-use crate::directories::move_to;
-use crate::rig::Rig;
 use crate::tier_rig::{
     EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, Store, TIERED, await_offset, expect, fill, first_at,
     until, value,
 };
-use crate::transaction_probes::Transactional;
 
 const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_NOT_TIERED: i64 = -6;

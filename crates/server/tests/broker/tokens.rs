@@ -17,8 +17,8 @@ use kalda_protocol::messages::sasl_handshake::SaslHandshakeRequest;
 use kalda_security::sasl::scram::token_password;
 use kalda_security::sasl::{ClientCredentials, ClientStep, Mechanism, SaslClient};
 
+use crate::broker::rig::Rig;
 use crate::client::Client;
-use crate::rig::Rig;
 
 const KEY: &str = "shared secret";
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required \

@@ -11,8 +11,8 @@ use kalda_protocol::messages::find_coordinator::FindCoordinatorRequest;
 use kalda_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use kalda_server::{LogLevels, ROOT_LOGGER, manage_log_levels};
 
+use crate::broker::rig::Rig;
 use crate::client::Client;
-use crate::rig::Rig;
 
 /// Without an authorizer, clients may use all operations that a resource supports. The bits are
 /// those of Apache Kafka 4.1.

@@ -19,8 +19,8 @@ use kalda_protocol::messages::fetch::FetchRequest;
 use kalda_protocol::messages::metadata::MetadataRequest;
 use kalda_protocol::messages::produce::ProduceRequest;
 
+use crate::broker::rig::Rig;
 use crate::client::{Batch, Client, batch, fetch_request, new_topic, only, produce_request};
-use crate::rig::Rig;
 
 const EARLIEST: i64 = -2;
 

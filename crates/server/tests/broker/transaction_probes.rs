@@ -20,8 +20,8 @@ use kalda_protocol::messages::write_txn_markers::{
 };
 use kalda_records::{BatchBuilder, BatchOptions, Producer};
 
+use crate::broker::group_probes::Groups;
 use crate::client::{Client, produce_request};
-use crate::group_probes::Groups;
 
 /// The first version of AddPartitionsToTxn for brokers.
 const MANY_TRANSACTIONS: i16 = 4;

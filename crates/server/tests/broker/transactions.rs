@@ -10,9 +10,9 @@ use kalda_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
 
+use crate::broker::rig::Rig;
+use crate::broker::transaction_probes::Transactional;
 use crate::client::{Client, batch, fetch_request, only, records};
-use crate::rig::Rig;
-use crate::transaction_probes::Transactional;
 
 /// The versions of Produce and EndTxn in the older protocol, and in the one with a new epoch for
 /// every transaction.

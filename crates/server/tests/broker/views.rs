@@ -12,10 +12,10 @@ use kalda_protocol::messages::describe_configs::{DescribeConfigsRequest, Describ
 use kalda_protocol::messages::fetch::FetchRequest;
 use kalda_records::{BatchBuilder, BatchIter, BatchOptions};
 
+use crate::broker::metrics::scrape;
+use crate::broker::rig::Rig;
+use crate::broker::security::{allow_on, bob, secured};
 use crate::client::{Client, NOON, batch, fetch_request, only, records};
-use crate::metrics::scrape;
-use crate::rig::Rig;
-use crate::security::{allow_on, bob, secured};
 
 const TOPIC: i8 = 2;
 const ALIAS: [(&str, &str); 1] = [("view.source", "t")];

@@ -5,8 +5,8 @@ use kalda_protocol::messages::list_partition_reassignments::ListPartitionReassig
 use serde_json::{Value, json};
 
 use crate::client::new_topic;
-use crate::replicas::{create_on, in_sync};
-use crate::rig::{Cluster, await_some};
+use crate::cluster::replicas::{create_on, in_sync};
+use crate::cluster::rig::{Cluster, await_some};
 
 fn status(cluster: &Cluster) -> Value {
     let request =

@@ -6,8 +6,8 @@ use std::path::Path;
 use kalda_protocol::ErrorCode;
 
 use crate::client::{batch, records};
-use crate::replicas::{await_leader, create_on, in_sync, produce, read_near};
-use crate::rig::{Cluster, await_some};
+use crate::cluster::replicas::{await_leader, create_on, in_sync, produce, read_near};
+use crate::cluster::rig::{Cluster, await_some};
 
 /// The number of batches in each log. Each has one record, and all have the same size.
 const BATCHES: usize = 10;

@@ -3,8 +3,8 @@
 use kalda_protocol::ErrorCode;
 
 use crate::client::{Batch, batch};
-use crate::replicas::{await_leader, create_on, in_sync, move_to, produce};
-use crate::rig::Cluster;
+use crate::cluster::replicas::{await_leader, create_on, in_sync, move_to, produce};
+use crate::cluster::rig::Cluster;
 use crate::tier_rig::{DISKLESS, EARLIEST, Store, await_offset, expect, fill, until, value};
 
 const ALONE: (&str, &str) = ("min.insync.replicas", "1");

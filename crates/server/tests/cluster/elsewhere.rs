@@ -8,8 +8,8 @@ use kalda_protocol::messages::describe_quorum::{
 use kalda_protocol::messages::find_coordinator::FindCoordinatorRequest;
 
 use crate::client::{Batch, new_topic};
-use crate::replicas::{await_leader, create_on};
-use crate::rig::{Cluster, await_some};
+use crate::cluster::replicas::{await_leader, create_on};
+use crate::cluster::rig::{Cluster, await_some};
 
 /// The leader responds in the newest version. The broker returns the fields that the client's
 /// version supports.

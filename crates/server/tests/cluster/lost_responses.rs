@@ -13,7 +13,7 @@ use kalda_protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequ
 use parking_lot::Mutex;
 
 use crate::client::new_topic;
-use crate::rig::{Cluster, await_some, free_port};
+use crate::cluster::rig::{Cluster, await_some, free_port};
 
 /// The API key of Envelope.
 const ENVELOPE: [u8; 2] = [0, 58];

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use kalda_client::{Client, Record, Seek, TopicPartition};
 
-use crate::replicas::{await_leader, create_on};
-use crate::rig::Cluster;
+use crate::cluster::replicas::{await_leader, create_on};
+use crate::cluster::rig::Cluster;
 
 const SELECTOR: (&str, &str) =
     ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector");

@@ -21,7 +21,7 @@ use kalda_protocol::messages::metadata::MetadataResponsePartition;
 use crate::client::{
     Client, batch, fetch_request, list_offsets_request, new_topic, only, produce_request, records,
 };
-use crate::rig::{Cluster, await_some};
+use crate::cluster::rig::{Cluster, await_some};
 
 fn create(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str, &str)]) {
     let topic = CreatableTopic { replication_factor: 3, ..new_topic(name, partitions, configs) };

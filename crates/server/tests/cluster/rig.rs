@@ -40,14 +40,6 @@ impl Drop for Cluster {
     }
 }
 
-/// Writes the log of the nodes to the test output, with the filter in `RUST_LOG`.
-pub(crate) fn init_logging() {
-    let _set_once = tracing_subscriber::fmt()
-        .with_env_filter(std::env::var("RUST_LOG").unwrap_or_default())
-        .with_test_writer()
-        .try_init();
-}
-
 /// A free port. Ports from 32768 on are not used, because outgoing connections get those.
 pub(crate) fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
@@ -67,7 +59,7 @@ impl Cluster {
 
     /// Starts a cluster whose controller listens on a given port.
     pub(crate) fn start_at(controller_port: u16, count: usize, settings: &[(&str, &str)]) -> Self {
-        init_logging();
+        crate::node_log::init();
         let settings = settings.iter().map(|(key, value)| ((*key).into(), (*value).into()));
         let mut cluster = Self { nodes: Vec::new(), controller_port, settings: settings.collect() };
         for index in 0..count {

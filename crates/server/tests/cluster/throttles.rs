@@ -7,8 +7,8 @@ use kalda_protocol::messages::incremental_alter_configs::{
 };
 
 use crate::client::{Client, batch};
-use crate::replicas::{await_leader, create_on, in_sync, move_to, produce};
-use crate::rig::{Cluster, await_some};
+use crate::cluster::replicas::{await_leader, create_on, in_sync, move_to, produce};
+use crate::cluster::rig::{Cluster, await_some};
 
 const RECORD_LEN: usize = 32 * 1024;
 const RECORDS: usize = 64;

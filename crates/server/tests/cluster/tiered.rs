@@ -3,8 +3,8 @@
 use kalda_protocol::ErrorCode;
 
 use crate::client::{Batch, Client, list_offsets_request};
-use crate::replicas::{await_leader, create_on, in_sync, move_to, produce};
-use crate::rig::Cluster;
+use crate::cluster::replicas::{await_leader, create_on, in_sync, move_to, produce};
+use crate::cluster::rig::Cluster;
 use crate::tier_rig::{
     EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, Store, TIERED, await_offset, expect, fill, first_at,
     until, value,

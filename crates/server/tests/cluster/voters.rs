@@ -22,7 +22,7 @@ use kalda_server::{BrokerConfig, Server};
 use tempfile::TempDir;
 
 use crate::client::Client;
-use crate::rig::{await_some, free_port, init_logging};
+use crate::cluster::rig::{await_some, free_port};
 
 /// A node that is both controller and broker.
 struct Node {
@@ -85,7 +85,7 @@ impl Drop for Nodes {
 
 impl Nodes {
     fn formatted(voter_count: usize, ids: RangeInclusive<i32>) -> Self {
-        init_logging();
+        crate::node_log::init();
         let nodes: Vec<_> = ids.map(Node::new).collect();
         let voters = VoterSet::new(nodes[..voter_count].iter().map(|node| Voter {
             key: ReplicaKey { id: BrokerId(node.id), directory: Some(node.directory) },

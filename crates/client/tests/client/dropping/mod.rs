@@ -19,8 +19,8 @@ use kalda_client::{
 use kalda_testing::Broker;
 use tokio::sync::Notify;
 
-use crate::interrupting::{dropped_after, stored};
-use crate::{LONG, create, numbers, produce, share_from_the_start};
+use crate::client::interrupting::{dropped_after, stored};
+use crate::client::{LONG, create, numbers, produce, share_from_the_start};
 
 /// How long each request and each response is on its way.
 const LATENCY: Duration = Duration::from_millis(30);

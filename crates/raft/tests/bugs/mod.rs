@@ -1,16 +1,12 @@
 //! Bugs of other implementations and of Kalda, each with a test.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod bugs {
-    mod newcomers;
-    pub(crate) mod one;
-    mod static_voters;
-}
+mod newcomers;
+mod one;
+mod static_voters;
 
 use std::collections::BTreeSet;
 
-use bugs::one::{One, key, static_voters, voters};
+use self::one::{One, key, static_voters, voters};
 use bytes::Bytes;
 use kalda_env::FsDisk;
 use kalda_model::{BrokerId, LeaderEpoch, Offset};

@@ -6,22 +6,14 @@
 //!
 //! `KALDA_RELEASED=BINARY` writes the outputs of an earlier binary into `commands.txt`.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "a test starts processes")]
-
-#[path = "../../../server/tests/broker/client.rs"]
-mod client;
-#[path = "../process/mod.rs"]
-mod process;
-
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs, io};
 
+use crate::process::{Broker, free_port};
 use kalda_client::{Environment, http};
-use process::{Broker, free_port};
 use tempfile::TempDir;
 
 /// The groups and transactions in the data are older than their usual retention.

@@ -4,14 +4,7 @@
 //! `KALDA_KILL_ROUNDS` (default 50) sets the number of kills, `KALDA_KILL_SEED` (default: the
 //! clock) the seed. A failure prints both.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "a test may look at the real clock")]
-
-#[path = "../../../server/tests/broker/client.rs"]
-mod client;
 mod power;
-#[path = "../process/mod.rs"]
-mod process;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
@@ -21,9 +14,9 @@ use bytes::Bytes;
 use kalda_env::{Rng, SeededRng};
 use kalda_protocol::messages::produce::ProduceRequest;
 
-use client::{Batch, Client, batch, produce_request};
+use crate::client::{Batch, Client, batch, produce_request};
+use crate::process::{Broker, Ended, check_logs, pause};
 use power::PowerDisk;
-use process::{Broker, Ended, check_logs, pause};
 
 /// The largest number of requests in flight, as in the Java client.
 const IN_FLIGHT_MAX: usize = 5;

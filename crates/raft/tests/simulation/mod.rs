@@ -3,8 +3,6 @@
 //!
 //! [`Seeds`] has the environment variables that choose the seeds.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod cluster;
 mod disk;
 mod faults;
@@ -16,7 +14,7 @@ use kalda_env::seeded::{Replay, Seeds};
 use kalda_env::{Rng, SeededRng};
 
 const SEEDS: u64 = 2500;
-const REPLAY: &str = "cargo test -p kalda-raft --test simulation seeds -- --nocapture";
+const REPLAY: &str = "cargo test -p kalda-raft --test all simulation::seeds -- --nocapture";
 
 fn run(seed: u64, is_verbose: bool) -> Cluster {
     let _replay = Replay { seed, command: REPLAY };

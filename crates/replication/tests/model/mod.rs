@@ -1,16 +1,11 @@
 //! Explores every order of a few events on a partition of three replicas, with `stateright` and the
 //! real replication code. The simulation covers longer runs, at random.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-#[path = "../simulation/controller.rs"]
-#[expect(dead_code, reason = "the model uses a part of the controller")]
-mod controller;
 mod state;
 
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
-use crate::state::{Broken, NODES, State};
+use crate::model::state::{Broken, NODES, State};
 
 /// Limits on the events that multiply the number of states.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

@@ -8,27 +8,11 @@
 //! (default: all) lists the faults, separated by commas. A failure prints the command that repeats
 //! it, and keeps the directories.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "a test may look at the real clock")]
-
-mod appender;
+pub(crate) mod appender;
 mod check;
-#[path = "../../../server/tests/broker/client.rs"]
-mod client;
-#[path = "../transactions/copier.rs"]
-mod copier;
 mod faults;
-#[path = "../transactions/member.rs"]
-mod member;
-#[path = "../transactions/mover.rs"]
-mod mover;
 mod network;
 mod nodes;
-#[path = "../process/mod.rs"]
-mod process;
-#[path = "../transactions/reader.rs"]
-#[allow(dead_code, reason = "this test requests offsets from the coordinator directly")]
-mod reader;
 mod replicas;
 mod watcher;
 mod workers;
@@ -41,12 +25,13 @@ use kalda_env::{Rng, SeededRng};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
+use crate::process::{check_logs, pause};
 use check::Known;
 use faults::{Fault, KINDS};
-use mover::Outcome;
 use nodes::{Cluster, NODES};
-use process::{check_logs, pause};
 use workers::{Kills, Phase, Workers};
+
+use crate::transactions::mover::{self, Outcome};
 
 /// Longer than any step takes on a busy machine after all faults are repaired.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -93,7 +78,7 @@ impl Drop for Test {
             self.home.disable_cleanup(true);
             let kinds: Vec<_> = self.kinds.iter().map(|kind| KINDS[*kind]).collect();
             eprintln!(
-                "failed in round {} after {:?}; see {}\nagain: KALDA_SEED={} KALDA_FAULTS='{}' KALDA_CLUSTER_SECONDS=600 cargo test -p kalda --test cluster",
+                "failed in round {} after {:?}; see {}\nagain: KALDA_SEED={} KALDA_FAULTS='{}' KALDA_CLUSTER_SECONDS=600 cargo test -p kalda --test all cluster::",
                 self.rounds,
                 self.counts(),
                 self.home.path().display(),

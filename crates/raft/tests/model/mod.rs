@@ -1,13 +1,11 @@
 //! Explores every order of a few events on a quorum of three, with `stateright` and the real quorum
 //! code. The simulation covers longer runs, at random.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod state;
 
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
-use crate::state::{Broken, NODES, Packet, State};
+use crate::model::state::{Broken, NODES, Packet, State};
 
 /// The initial state.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

@@ -1,7 +1,7 @@
 //! A client for tests, with one blocking socket. It sends and returns the structs of the protocol
 //! crate, so tests can also send invalid requests. The tests of the command line use it too.
 
-#![allow(dead_code, reason = "each test binary uses its part of it")]
+#![allow(dead_code, reason = "the tests of the binary use only a part of it")]
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};

@@ -6,20 +6,8 @@
 //! `KALDA_FULL_DISK_ROUNDS` (default 2) is the number of rounds, `KALDA_SEED` (default: the clock) the
 //! seed, and `KALDA_FILE_SYSTEM=ext4` uses image files instead of file systems in memory.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "a test may look at the real clock")]
-
-#[path = "../cluster/appender.rs"]
-mod appender;
-#[path = "../../../server/tests/broker/client.rs"]
-mod client;
 mod disk;
 mod nodes;
-#[path = "../process/mod.rs"]
-mod process;
-#[path = "../transactions/reader.rs"]
-#[allow(dead_code, reason = "this test reads offsets with the admin client")]
-mod reader;
 mod round;
 
 use std::collections::BTreeMap;
@@ -32,15 +20,12 @@ use kalda_model::TopicPartition;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-use appender::Appender;
 use nodes::Nodes;
-use reader::Seen;
 use round::{BULK, Round};
 
-/// What the modules of other tests expect.
-mod mover {
-    pub(crate) const PARTITIONS: i32 = 3;
-}
+use crate::cluster::appender::{self, Appender};
+use crate::transactions::mover;
+use crate::transactions::reader::{self, Seen};
 
 /// Longer than any step takes on a busy machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);
@@ -76,7 +61,7 @@ impl Drop for Test {
         if std::thread::panicking() {
             self.home.disable_cleanup(true);
             eprintln!(
-                "failed in round {}; see {}\nagain: KALDA_SEED={} KALDA_FULL_DISK_ROUNDS={} cargo test -p kalda --test full_disk -- --ignored",
+                "failed in round {}; see {}\nagain: KALDA_SEED={} KALDA_FULL_DISK_ROUNDS={} cargo test -p kalda --test all full_disk:: -- --ignored",
                 self.rounds,
                 self.home.path().display(),
                 self.seed,

@@ -1,14 +1,9 @@
 //! Tests of a whole broker in this process, with a temporary directory, a free port, and a client
 //! that sends the structs of the protocol crate over a socket.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "a test may read the system clock")]
-
-mod client;
 mod cluster_probes;
 mod controller_probes;
 mod rig;
-mod tier_rig;
 
 mod aliases;
 mod certificates;

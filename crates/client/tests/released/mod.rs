@@ -4,7 +4,6 @@
 //! traits. They must never change: a line that no longer compiles is an application that no longer
 //! compiles. [`running`] runs such an application.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![allow(dead_code, unused_imports, clippy::all, reason = "most is only compiled")]
 
 mod admin_calls;

@@ -9,20 +9,10 @@
 //! `KALDA_KILL_ROUNDS` (default: as many as fit into half a minute) sets the number of rounds,
 //! `KALDA_KILL_SEED` (default: the clock) the seed. A failure prints both.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "a test may look at the real clock")]
-
-#[path = "../../server/tests/broker/client.rs"]
-mod client;
-#[path = "transactions/copier.rs"]
-mod copier;
-#[path = "transactions/member.rs"]
-mod member;
-#[path = "transactions/mover.rs"]
-mod mover;
-mod process;
-#[path = "transactions/reader.rs"]
-mod reader;
+pub(crate) mod copier;
+pub(crate) mod member;
+pub(crate) mod mover;
+pub(crate) mod reader;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -38,10 +28,10 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::process::{Broker, check_logs, free_port, pause};
 use copier::Copier;
 use member::Member;
 use mover::{Mover, Outcome};
-use process::{Broker, check_logs, free_port, pause};
 use reader::{Seen, committed, ends, partitions, read_committed};
 
 /// The time limit, unless the number of rounds is set.
@@ -369,7 +359,7 @@ impl Test {
 
     /// The copies are exactly the records below the committed offsets.
     fn check_copies(&mut self, client: &Client) {
-        let mut raw = client::Client::connect(self.address());
+        let mut raw = crate::client::Client::connect(self.address());
         let offsets = committed(&mut raw, copier::GROUP, mover::TOPIC);
         self.check_forward(copier::GROUP, &offsets);
         let mut start = BTreeMap::new();
@@ -386,7 +376,7 @@ impl Test {
 
     /// No acknowledged commit is lost.
     fn check_member(&mut self) {
-        let mut raw = client::Client::connect(self.address());
+        let mut raw = crate::client::Client::connect(self.address());
         let offsets = committed(&mut raw, member::GROUP, mover::TOPIC);
         self.check_forward(member::GROUP, &offsets);
         for (partition, acknowledged) in &self.workers.member.acknowledged {
@@ -568,6 +558,6 @@ fn a_failed_send_allows_only_an_abort_and_a_fenced_producer_nothing() {
         assert_eq!(seen.len(), 1);
         assert_eq!(seen[0].value.as_deref(), Some(&b"committed"[..]));
     });
-    let mut raw = client::Client::connect(address);
+    let mut raw = crate::client::Client::connect(address);
     assert_eq!(committed(&mut raw, "g", "t")[&TopicPartition::new("t", 0)], 1);
 }

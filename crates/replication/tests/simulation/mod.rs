@@ -4,10 +4,8 @@
 //!
 //! [`Seeds`] has the environment variables that choose the seeds.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod cluster;
-mod controller;
+pub(crate) mod controller;
 mod disk;
 mod faults;
 mod oracle;
@@ -16,7 +14,7 @@ use cluster::Cluster;
 use kalda_env::seeded::{Replay, Seeds};
 
 const SEEDS: u64 = 2000;
-const REPLAY: &str = "cargo test -p kalda-replication --test simulation seeds -- --nocapture";
+const REPLAY: &str = "cargo test -p kalda-replication --test all simulation::seeds -- --nocapture";
 
 fn run(seed: u64, is_verbose: bool) -> Cluster {
     let _replay = Replay { seed, command: REPLAY };

@@ -1,7 +1,5 @@
 //! The client against a broker in the same process.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod admin;
 mod concurrent;
 mod dropping;

@@ -1,0 +1,24 @@
+//! Tests that run the binary as a process.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a test starts processes and looks at the real clock"
+)]
+
+#[path = "../../server/tests/client.rs"]
+mod client;
+mod process;
+
+mod cluster;
+mod cluster_tools;
+mod faults;
+mod full_disk;
+mod groups;
+mod kill;
+mod records;
+mod released;
+mod secured_cluster;
+mod security;
+mod single_node;
+mod transactions;

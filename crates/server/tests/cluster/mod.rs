@@ -1,0 +1,13 @@
+//! Tests of several brokers in one cluster: replication, ISRs and failover.
+
+mod balancing;
+mod damage;
+mod diskless;
+mod elsewhere;
+mod lost_responses;
+mod near;
+mod replicas;
+pub(crate) mod rig;
+mod throttles;
+mod tiered;
+mod voters;
