@@ -32,11 +32,11 @@ pub(super) fn announce(server: &Server, node: BrokerId, place: Place) {
             true => format!("localhost:{}", address.port()),
             false => address.to_string(),
         };
-        let listener = "KAFKA_METRICS_LISTENER=:9404";
-        tracing::info!("metrics are at http://{address}/metrics{}", hint(listener));
+        let (scheme, listener) = (server.metrics_scheme(), "KAFKA_METRICS_LISTENER=:9404");
+        tracing::info!("metrics are at {scheme}://{address}/metrics{}", hint(listener));
         if server.has_console() {
             let hint = hint(&format!("{listener} and KAFKA_CONSOLE_ACCESS=network"));
-            tracing::info!("the console is at http://{address}/{hint}");
+            tracing::info!("the console is at {scheme}://{address}/{hint}");
         }
     }
     for (port, url) in server.http_urls() {

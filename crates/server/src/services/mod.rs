@@ -2,7 +2,6 @@
 
 pub(crate) mod backups;
 mod duty;
-pub(crate) mod endpoint;
 pub(crate) mod erasures;
 pub(crate) mod http;
 pub(crate) mod mirror;

@@ -54,8 +54,7 @@ use crate::replicas::{
 };
 use crate::requests::broker::Broker;
 use crate::requests::metrics;
-use crate::services::endpoint::MetricsEndpoint;
-use crate::services::http::HttpPorts;
+use crate::services::http::{HttpPorts, MetricsEndpoint};
 use crate::start::listener::{ConnectionLimits, bind_all};
 use crate::start::shard::{Shard, ShardHandle};
 
@@ -75,7 +74,7 @@ impl Server {
     /// A directory or an address cannot be used, or the data is damaged.
     pub fn start(config: BrokerConfig) -> Result<Self, StartError> {
         raise_open_files_limit();
-        let endpoint = MetricsEndpoint::bind(&config.settings.metrics).map_err(StartError)?;
+        let endpoint = MetricsEndpoint::bind(&config).map_err(StartError)?;
         let metrics_address = endpoint.as_ref().map(MetricsEndpoint::address);
         let http = HttpPorts::bind(&config).map_err(StartError)?;
         let http_urls = http.urls();
@@ -153,6 +152,13 @@ impl Server {
     #[must_use]
     pub fn metrics_address(&self) -> Option<SocketAddr> {
         self.metrics_address
+    }
+
+    /// `https` if that address has TLS, or else `http`.
+    #[must_use]
+    pub fn metrics_scheme(&self) -> &'static str {
+        let listener = self.broker.node.config.settings.metrics.listener.as_ref();
+        if listener.is_some_and(|it| it.has_tls) { "https" } else { "http" }
     }
 
     /// The URLs of the schema registry and of the HTTP API, as far as they are turned on.

@@ -39,6 +39,15 @@ fn connect_as(
     trusted: &KeyAndCertificate,
     own: Option<&KeyAndCertificate>,
 ) -> Option<TlsStream> {
+    let mut stream = tls_stream(address, trusted, own);
+    is_served(&mut stream).then_some(stream)
+}
+
+fn tls_stream(
+    address: SocketAddr,
+    trusted: &KeyAndCertificate,
+    own: Option<&KeyAndCertificate>,
+) -> TlsStream {
     let setting = |name: &str| match name {
         "ssl.truststore.type" | "ssl.keystore.type" => Some("PEM".to_owned()),
         "ssl.truststore.certificates" => Some(trusted.certificate.clone()),
@@ -49,8 +58,7 @@ fn connect_as(
     let config = client_config(&setting).unwrap();
     let name = ServerName::try_from("localhost").unwrap();
     let connection = ClientConnection::new(Arc::clone(&config), name).unwrap();
-    let mut stream = StreamOwned::new(connection, TcpStream::connect(address).unwrap());
-    is_served(&mut stream).then_some(stream)
+    StreamOwned::new(connection, TcpStream::connect(address).unwrap())
 }
 
 fn is_served(stream: &mut TlsStream) -> bool {
@@ -171,4 +179,48 @@ async fn a_client_with_tls_at_a_listener_without_it_fails_at_once() {
     let error = client.admin().list_topics().await.unwrap_err();
     assert!(error.is_authentication(), "{error}");
     assert!(error.to_string().contains("does not use TLS at this port"), "{error}");
+}
+
+#[test]
+fn the_console_has_the_certificate_of_a_listener() {
+    let home = tempfile::tempdir().unwrap();
+    let (authority, text) = issue("console");
+    let store = home.path().join("node.pem");
+    std::fs::write(&store, text).unwrap();
+    let listener = format!("https://127.0.0.1:{}", crate::cluster::rig::free_port());
+    let rig = Rig::start(&[
+        ("listeners", "PLAINTEXT://127.0.0.1:0,SSL://localhost:0"),
+        ("ssl.keystore.type", "PEM"),
+        ("ssl.keystore.location", store.to_str().unwrap()),
+        ("metrics.listener", &listener),
+    ]);
+    let address = rig.server().metrics_address().unwrap();
+    let request = b"POST /api/logout HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nConnection: close\r\n\r\n";
+    let (mut secure, mut response) = (tls_stream(address, &authority, None), Vec::new());
+    secure.write_all(request).unwrap();
+    let _closed = secure.read_to_end(&mut response);
+    let response = String::from_utf8(response).unwrap();
+    assert!(
+        response.starts_with("HTTP/1.1 200") && response.contains("; Secure\r\n"),
+        "{response}"
+    );
+
+    let (mut plain, mut response) = (TcpStream::connect(address).unwrap(), Vec::new());
+    plain.write_all(request).unwrap();
+    let _reset = plain.read_to_end(&mut response);
+    assert!(!response.starts_with(b"HTTP"));
+}
+
+#[test]
+fn https_without_a_certificate_stops_the_start() {
+    let home = tempfile::tempdir().unwrap();
+    let settings = [
+        ("listeners", "PLAINTEXT://127.0.0.1:0"),
+        ("log.dirs", home.path().to_str().unwrap()),
+        ("metrics.listener", "https://127.0.0.1:1"),
+    ];
+    let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let (config, _) = kalda_server::BrokerConfig::load(None, [], &settings).unwrap();
+    let error = kalda_server::Server::start(config).err().unwrap().to_string();
+    assert!(error.contains("listener PLAINTEXT, which has no TLS"), "{error}");
 }

@@ -102,6 +102,9 @@ fn numbered(path: &Path, id: u16) -> String {
 
 /// The same host, with a port that is `steps` higher. Port 0 turns a listener off.
 fn next_address(address: &str, steps: u16) -> Result<String, String> {
+    if let Some((scheme, rest)) = address.trim().split_once("://") {
+        return Ok(format!("{scheme}://{}", next_address(rest, steps)?));
+    }
     let (host, port) = address.trim().rsplit_once(':').unwrap_or(("", address.trim()));
     let wrong = || format!("metrics.listener: `{address}` leaves no port for each node");
     let port: u16 = port.parse().map_err(|_| wrong())?;

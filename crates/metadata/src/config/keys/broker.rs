@@ -230,7 +230,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     broker("metadata.max.retention.ms", Long, Some("604800000"), Any, ReadOnly, "Age after which segments and snapshots of the metadata log are deleted."),
     broker("metric.reporters", List, Some("org.apache.kafka.common.metrics.JmxReporter"), Any, ClusterWide, "Metrics reporter classes to load."),
     broker("metrics.compat", List, Some("strimzi"), ListOf(&["strimzi"]), ReadOnly, "Other names under which /metrics repeats values, for existing dashboards. strimzi: those of Kafka's JMX metrics with the rules of Strimzi. Empty for none. A setting of Kalda."),
-    broker("metrics.listener", String, Some("localhost:9404"), Any, ReadOnly, "Address of /metrics, /healthz and /readyz, as host:port. Without a host, all addresses of the machine. Empty or port 0 turns them off. If the default port is in use, the node takes the next free one and logs it. A setting of Kalda."),
+    broker("metrics.listener", String, Some("localhost:9404"), Any, ReadOnly, "Address of /metrics, /healthz, /readyz and the console, as host:port. Without a host, all addresses of the machine. With https:// in front, the port uses the certificate of http.security.listener.name. Empty or port 0 turns them off. If the default port is in use, the node takes the next free one and logs it. A setting of Kalda."),
     broker("metrics.num.samples", Int, Some("2"), AtLeast(1), ReadOnly, "Number of samples per metric."),
     broker("metrics.recording.level", String, Some("INFO"), Any, ReadOnly, "Most detailed recording level of metrics."),
     broker("metrics.sample.window.ms", Long, Some("30000"), AtLeast(1), ReadOnly, "Length of a sample of a metric."),

@@ -140,7 +140,7 @@ fn addresses(from: &Reader<'_>, port: HttpPort) -> Result<Option<Vec<HttpAddress
     Ok((!all.is_empty()).then_some(all))
 }
 
-fn address(text: &str) -> Option<HttpAddress> {
+pub(super) fn address(text: &str) -> Option<HttpAddress> {
     let (has_tls, rest) = match text.split_once("://") {
         None => (None, text),
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => (Some(false), rest),

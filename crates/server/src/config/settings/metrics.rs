@@ -33,6 +33,8 @@ pub(crate) struct Address {
     /// Empty for all addresses of the machine.
     pub(crate) host: String,
     pub(crate) port: u16,
+    /// Whether it begins with `https://`.
+    pub(crate) has_tls: bool,
     /// Whether it was configured. The default port may be replaced by another one.
     pub(crate) is_given: bool,
 }
@@ -46,12 +48,15 @@ impl MetricsSettings {
         let compat = from.text("metrics.compat").unwrap_or_default();
         let is_like_strimzi = compat.split(',').any(|one| one.trim() == "strimzi");
         let traces = TraceSettings::read(from)?;
-        let parsed = listener.rsplit_once(':').and_then(|(host, port)| {
-            let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-            Some(Address { host, port: port.parse().ok()?, is_given: from.given(LISTENER) })
+        let parsed = super::http::address(listener).map(|it| Address {
+            host: it.host,
+            port: it.port,
+            has_tls: it.has_tls == Some(true),
+            is_given: from.given(LISTENER),
         });
         if parsed.is_none() && !listener.is_empty() {
-            return Err(from.invalid(LISTENER, "Not an address like localhost:9404 or :9404"));
+            return Err(from
+                .invalid(LISTENER, "Not an address like localhost:9404, :9404 or https://:9404"));
         }
         let listener = parsed.filter(|address| address.port != 0);
         let has_json_log = from.text("server.log.format") == Some("json");
@@ -72,9 +77,11 @@ mod tests {
 
     #[test]
     fn the_listener_is_an_address_or_nothing() {
-        let address = |host: &str, port| Address { host: host.into(), port, is_given: true };
+        let address =
+            |host: &str, port| Address { host: host.into(), port, has_tls: false, is_given: true };
         assert_eq!(read("[::1]:80"), Ok(Some(address("::1", 80))));
         assert_eq!(read(":9000"), Ok(Some(address("", 9000))));
+        assert_eq!(read("https://:1"), Ok(Some(Address { has_tls: true, ..address("", 1) })));
         assert_eq!((read(""), read("localhost:0")), (Ok(None), Ok(None)));
         assert!(read("9404").unwrap_err().contains("metrics.listener: Not an address"));
         let (default, _) = BrokerConfig::load(None, [], &[]).unwrap();

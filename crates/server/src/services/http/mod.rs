@@ -1,9 +1,13 @@
-//! The ports of the schema registry and of the HTTP API. They have one thread of their own, so that JSON
-//! never delays a Kafka client. They take TLS and logins from a Kafka listener.
+//! The HTTP ports of a node. They take TLS from a Kafka listener, and never delay a Kafka client: the schema registry
+//! and the HTTP API share one thread, and the metrics and the console another.
 
+mod connections;
+mod endpoint;
 mod gate;
 mod node;
 mod ports;
+mod server;
 
+pub(crate) use endpoint::MetricsEndpoint;
 pub(crate) use node::{Attach, InnerConnection};
 pub(crate) use ports::HttpPorts;

@@ -8,37 +8,23 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use kalda_http::Bound;
 use kalda_net::task::spawn_local;
 use kalda_net::{Listener, Net as _, Stream, SystemNet};
-use kalda_security::{Principal, SecurityProtocol};
-use tokio::io::AsyncWriteExt as _;
+use kalda_security::SecurityProtocol;
 use tokio::sync::Semaphore;
-use tokio::task::LocalSet;
-use tokio::time::timeout;
 
-use super::Attach;
 use super::gate::{Gate, Port, Visitor};
-use crate::cluster::security::{ListenerSecurity, ListenerSettings};
+use super::{Attach, server};
+use crate::cluster::security::ListenerSettings;
 use crate::config::settings::{HttpAddress, HttpPort};
 use crate::config::{self, BrokerConfig};
 use crate::node::start_error::StartError;
 use crate::requests::broker::Broker;
 
-/// The largest head of a request, and the largest buffer of a connection.
-const BUFFER_BYTES_MAX: usize = 128 << 10;
-/// How long a client may take for the TLS handshake, for the head of its next request, or to take more of
-/// a response.
-const SILENCE_MAX: Duration = Duration::from_secs(75);
-/// How long a client may go on sending after the last response.
-const UNREAD_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The connections of a port get at most this fraction of the file descriptors.
 const DESCRIPTORS_DIVISOR: usize = 16;
-/// Schemas are parsed recursively.
-const STACK_BYTES: usize = 8 << 20;
 
 /// The bound ports.
 pub(crate) struct HttpPorts {
@@ -97,31 +83,22 @@ impl HttpPorts {
         if self.sockets.is_empty() {
             return Ok(None);
         }
-        let failed = |error| StartError(format!("cannot start a thread for HTTP: {error}"));
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
-        let broker = Arc::clone(broker);
-        let run = move || {
-            // The clients of the API end within their runtime.
-            let _context = runtime.enter();
+        let (node, broker) = (&broker.node, Arc::clone(broker));
+        let serve = async move || {
             let descriptors = broker.replicas.open_files.shares.limit / DESCRIPTORS_DIVISOR;
             let places = broker.node.config.settings.http.connections_max.min(descriptors.max(1));
             let gate = Rc::new(Gate::new(&broker, self.model, attach));
-            let tasks = LocalSet::new();
             for (port, socket) in self.sockets {
-                tasks.spawn_local(accept(Rc::clone(&gate), port, socket, places));
+                spawn_local(accept(Rc::clone(&gate), port, socket, places));
             }
-            tasks.block_on(&runtime, broker.node.stopping());
         };
-        let thread =
-            std::thread::Builder::new().name("kalda-http".to_owned()).stack_size(STACK_BYTES);
-        thread.spawn(run).map(Some).map_err(failed)
+        server::start_thread("kalda-http", node, serve).map(Some)
     }
 }
 
-/// Without a setting it is the listener that demands most. An open listener beside it is usually one that
+/// The index of the Kafka listener whose security applies. Without a setting it is the listener that demands most. An open listener beside it is usually one that
 /// only brokers can reach.
-fn model(config: &BrokerConfig) -> Result<usize, String> {
+pub(super) fn model(config: &BrokerConfig) -> Result<usize, String> {
     let wanted = config.settings.http.security_listener.as_deref();
     let all = config.listeners.iter().enumerate();
     let fitting =
@@ -190,11 +167,7 @@ fn bind(
 async fn accept(gate: Rc<Gate>, port: Port, mut socket: Box<dyn Listener>, connections_max: usize) {
     let places = Arc::new(Semaphore::new(connections_max));
     loop {
-        let Ok((stream, remote)) = socket.accept().await else {
-            // The process is probably out of file descriptors.
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            continue;
-        };
+        let (stream, remote) = server::accept(&mut *socket).await;
         let (gate, address) = (Rc::clone(&gate), remote.ip().to_canonical());
         let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
             gate.report(address, &format!("there are {connections_max} connections; see http.max.connections and `ulimit -n`"));
@@ -208,53 +181,27 @@ async fn accept(gate: Rc<Gate>, port: Port, mut socket: Box<dyn Listener>, conne
 }
 
 async fn serve_connection(gate: &Gate, port: Port, stream: Stream, address: IpAddr) {
-    let (stream, principal) = match timeout(SILENCE_MAX, begin(&gate.security, port, stream)).await
-    {
-        Ok(Ok(begun)) => begun,
-        Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
-            return gate.report(
+    let security = &*gate.security;
+    let begun = server::begin(stream, port.has_tls.then_some(security)).await.and_then(|stream| {
+        // With SASL, each request needs a login.
+        let principal = (!security.protocol.has_sasl())
+            .then(|| security.principal(&stream.peer_certificates()));
+        let principal =
+            principal.transpose().map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?;
+        Ok((stream, Visitor { port, address, principal }))
+    });
+    match begun {
+        Ok((stream, visitor)) => {
+            let respond =
+                async |request| Ok::<_, Infallible>(gate.respond(request, &visitor).await);
+            server::converse(stream, Duration::MAX, service_fn(respond)).await;
+        }
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            gate.report(
                 address,
                 &format!("TLS handshake: {}", kalda_security::tls::explain(&error)),
             );
         }
-        Ok(Err(_)) | Err(_) => return,
-    };
-    let visitor = Visitor { port, address, principal };
-    let respond =
-        service_fn(async |request| Ok::<_, Infallible>(gate.respond(request, &visitor).await));
-    let (reader, writer) = stream.into_split();
-    let mut both = tokio::io::join(reader, writer);
-    let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(SILENCE_MAX).max_buf_size(BUFFER_BYTES_MAX);
-    // A client that misbehaves harms only its own connection.
-    let _ended = http.serve_connection(TokioIo::new(&mut both), respond).await;
-    // Closing with unread data resets the connection, and a client that still sends its body would never
-    // see why it was refused.
-    let drain = async {
-        both.shutdown().await?;
-        tokio::io::copy(&mut both, &mut tokio::io::sink()).await
-    };
-    let _closed = timeout(UNREAD_WAIT_MAX, drain).await;
-}
-
-/// Also returns the principal of the connection, unless each request needs a login.
-async fn begin(
-    security: &ListenerSecurity,
-    port: Port,
-    mut stream: Stream,
-) -> io::Result<(Stream, Option<Principal>)> {
-    stream.set_nodelay()?;
-    if let Err(error) = stream.close_after(SILENCE_MAX) {
-        tracing::debug!("a broken HTTP connection is noticed late: {error}");
+        Err(_) => {}
     }
-    if let Some(tls) = security.tls().filter(|_| port.has_tls) {
-        stream = stream.into_tls_server(tls)?;
-        stream.handshake().await?;
-    }
-    let principal =
-        (!security.protocol.has_sasl()).then(|| security.principal(&stream.peer_certificates()));
-    Ok((
-        stream,
-        principal.transpose().map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?,
-    ))
 }

@@ -1,66 +1,71 @@
-//! The HTTP server for `/metrics`, `/healthz` and `/readyz`. It has its own thread and event loop,
-//! so a page never delays a request of a Kafka client.
-
-mod connections;
+//! The port of `/metrics`, `/healthz`, `/readyz` and the console.
 
 use std::io;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use hyper::header::{ACCEPT, ALLOW, CONTENT_TYPE, HeaderValue};
-use hyper::server::conn::http1;
+use hyper::header::{ACCEPT, ALLOW, CONTENT_TYPE, HeaderMap, HeaderValue, SET_COOKIE};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::{TokioIo, TokioTimer};
 use kalda_metrics::Format;
 use kalda_net::task::spawn_local;
+use kalda_net::{Listener, Net as _, Stream, SystemNet};
 use kalda_web::Body;
-use tokio::task::LocalSet;
 
-use crate::config::settings::{Address, MetricsSettings};
+use super::connections::{Connection, Connections};
+use super::{ports, server};
+use crate::config::settings::Address;
+use crate::config::{self, BrokerConfig};
 use crate::node::start_error::StartError;
 use crate::requests::broker::Broker;
 use crate::requests::metrics::health;
 use crate::requests::metrics::page::Pages;
-use connections::{Connection, Connections};
 
 /// How many ports are tried from the default one, so that several nodes run on one machine.
 const PORTS: u16 = 10;
 /// The connections that wait to be accepted.
 const BACKLOG: i32 = 128;
-/// The largest head of a request, and the size of its buffer.
-const REQUEST_HEAD_MAX: usize = 64 * 1024;
 /// How long a connection stays open. Clients that continue connect again.
 const CONNECTION_TIME: Duration = Duration::from_secs(600);
-/// How long its last response may take.
-const LAST_RESPONSE: Duration = Duration::from_secs(30);
 
 /// The bound address of the endpoint.
-#[derive(Debug)]
 pub(crate) struct MetricsEndpoint {
-    socket: TcpListener,
-    address: SocketAddr,
+    socket: Box<dyn Listener>,
+    /// With https: the index of the Kafka listener that has the certificate.
+    tls_of: Option<usize>,
+}
+
+/// What the connections of the endpoint share.
+struct Served {
+    pages: Pages,
+    connections: Connections,
+    tls_of: Option<usize>,
 }
 
 impl MetricsEndpoint {
     /// Binds the address, unless the endpoint is turned off.
     ///
     /// # Errors
-    /// The configured address cannot be used. The text names the setting to change.
-    pub(crate) fn bind(settings: &MetricsSettings) -> Result<Option<Self>, String> {
-        let Some(Address { host, port, is_given }) = &settings.listener else { return Ok(None) };
+    /// The configured address cannot be used, or not be protected. The text names the setting to change.
+    pub(crate) fn bind(config: &BrokerConfig) -> Result<Option<Self>, String> {
+        let Some(Address { host, port, has_tls, is_given }) = &config.settings.metrics.listener
+        else {
+            return Ok(None);
+        };
+        let tls_of = has_tls.then(|| listener_with_tls(config)).transpose()?;
+        let bind =
+            |port| io::Result::Ok(Self { socket: SystemNet.bind(host, port, BACKLOG)?, tls_of });
         if *is_given {
-            let bound = bind(host, *port).map(Some);
-            return bound.map_err(|error| {
+            return bind(*port).map(Some).map_err(|error| {
                 format!("metrics.listener: cannot listen on {host}:{port}: {error}")
             });
         }
         // Port 0 is any free one.
         let mut ports = (0..PORTS).map(|next| port.saturating_add(next)).chain([0]);
-        let bound = ports.find_map(|port| bind(host, port).ok());
+        let bound = ports.find_map(|port| bind(port).ok());
         if bound.is_none() {
             tracing::warn!("no metrics: cannot listen on {host}; see `metrics.listener`");
         }
@@ -69,87 +74,81 @@ impl MetricsEndpoint {
 
     /// The bound address.
     pub(crate) fn address(&self) -> SocketAddr {
-        self.address
+        self.socket.local_addr()
     }
 
     /// Starts the thread, which ends when the broker stops.
     pub(crate) fn serve(self, broker: &Arc<Broker>) -> Result<JoinHandle<()>, StartError> {
-        let failed = |error| StartError(format!("cannot start a thread for the metrics: {error}"));
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
-        let socket = {
-            let _context = runtime.enter();
-            tokio::net::TcpListener::from_std(self.socket).map_err(failed)?
+        let (Self { socket, tls_of }, pages) = (self, Pages::new(Arc::clone(broker)));
+        let serve = async move || {
+            let served = Rc::new(Served { pages, connections: Connections::new(), tls_of });
+            spawn_local(accept(Rc::clone(&served), socket));
+            served.pages.watch().await;
         };
-        let pages = Arc::new(Pages::new(Arc::clone(broker)));
-        let run = move || {
-            LocalSet::new().block_on(&runtime, async {
-                tokio::select! {
-                    biased;
-                    () = pages.broker.node.stopping() => {}
-                    () = accept(&pages, socket) => {}
-                    () = pages.watch() => {}
-                }
-            });
-        };
-        std::thread::Builder::new().name("kalda-metrics".to_owned()).spawn(run).map_err(failed)
+        server::start_thread("kalda-metrics", &broker.node, serve)
     }
 }
 
-fn bind(host: &str, port: u16) -> io::Result<MetricsEndpoint> {
-    let socket = kalda_net::listen(host, port, BACKLOG)?;
-    Ok(MetricsEndpoint { address: socket.local_addr()?, socket })
+/// A node that is only a controller has no listener for clients, and takes one of its own.
+fn listener_with_tls(config: &BrokerConfig) -> Result<usize, String> {
+    let index = match config.roles.broker {
+        true => ports::model(config)?,
+        false => config.listeners.iter().position(|it| it.protocol.has_tls()).unwrap_or(0),
+    };
+    let config::Listener { name, protocol, .. } = &config.listeners[index];
+    protocol.has_tls().then_some(index).ok_or_else(|| format!(
+        "metrics.listener: https takes the certificate of listener {name}, which has no TLS; see http.security.listener.name"
+    ))
 }
 
-async fn accept(pages: &Arc<Pages>, socket: tokio::net::TcpListener) {
-    let connections = Rc::new(Connections::new());
+async fn accept(served: Rc<Served>, mut socket: Box<dyn Listener>) {
     loop {
-        match socket.accept().await {
-            Ok((stream, peer)) => {
-                let (pages, connections) = (Arc::clone(pages), Rc::clone(&connections));
-                let connection = connections.add();
-                // A browser on this machine may use any of its addresses.
-                let is_here = stream.local_addr().is_ok_and(|own| own.ip() == peer.ip());
-                let from = if is_here { Ipv6Addr::LOCALHOST.into() } else { peer.ip() };
-                spawn_local(async move {
-                    tokio::select! {
-                        () = serve_connection(&pages, stream, from, &connections, &connection) => {}
-                        () = connection.ended() => {}
-                    }
-                    connections.remove(&connection);
-                });
+        let (stream, peer) = server::accept(&mut *socket).await;
+        let (served, connection) = (Rc::clone(&served), served.connections.add());
+        // A browser on this machine may use any of its addresses.
+        let is_here = stream.local_addr().is_ok_and(|own| own.ip() == peer.ip());
+        let from = if is_here { Ipv6Addr::LOCALHOST.into() } else { peer.ip() };
+        spawn_local(async move {
+            tokio::select! {
+                () = serve_connection(&served, stream, from, &connection) => {}
+                () = connection.ended() => {}
             }
-            // The process is probably out of file descriptors.
-            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
-        }
+            served.connections.remove(&connection);
+        });
     }
 }
 
 async fn serve_connection(
-    pages: &Pages,
-    stream: tokio::net::TcpStream,
+    served: &Served,
+    stream: Stream,
     peer: IpAddr,
-    connections: &Connections,
     connection: &Rc<Connection>,
 ) {
+    let Served { pages, connections, tls_of } = served;
+    let security = tls_of.map(|index| &*pages.broker.cluster.listeners[index].security);
+    let Ok(stream) = server::begin(stream, security).await else { return };
     let respond = service_fn(async |request: Request<hyper::body::Incoming>| {
         connection.on_progress();
         let is_own = ["/metrics", "/healthz", "/readyz"].contains(&request.uri().path());
-        let response = match &pages.console {
+        let mut response = match &pages.console {
             Some(console) if !is_own => console.respond(request, peer).await,
             _ => respond(pages, &request).await.map(Body::from),
         };
+        if tls_of.is_some() {
+            secure_cookie(response.headers_mut());
+        }
         // Otherwise the connection ends.
         connections.hold(response, connection).ok_or("too many responses wait for their clients")
     });
-    let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).max_buf_size(REQUEST_HEAD_MAX);
-    let connection = http.serve_connection(TokioIo::new(stream), respond);
-    tokio::pin!(connection);
-    // A client that misbehaves harms only its own connection.
-    if tokio::time::timeout(CONNECTION_TIME, connection.as_mut()).await.is_err() {
-        connection.as_mut().graceful_shutdown();
-        let _closed = tokio::time::timeout(LAST_RESPONSE, connection).await;
+    server::converse(stream, CONNECTION_TIME, respond).await;
+}
+
+/// The browser then never sends the session without TLS.
+fn secure_cookie(headers: &mut HeaderMap) {
+    if let Some(cookie) = headers.get_mut(SET_COOKIE)
+        && let Ok(secured) = HeaderValue::from_bytes(&[cookie.as_bytes(), b"; Secure"].concat())
+    {
+        *cookie = secured;
     }
 }
 
