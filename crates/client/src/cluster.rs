@@ -349,16 +349,19 @@ impl Cluster {
     }
 
     /// Requests metadata: of these topics, of no topic for an empty list, of all topics for `None`.
-    pub(crate) async fn refresh(
+    #[inline(never)]
+    pub(crate) fn refresh(
         &self,
         topics: Option<Vec<String>>,
         auto_create: AutoCreate,
-    ) -> Result<MetadataResponse> {
-        let connection = self.any().await?;
-        if self.config.bootstrap == Bootstrap::Controllers {
-            return self.refresh_controllers(&connection).await;
-        }
-        self.refresh_at(connection, topics, auto_create).await
+    ) -> crate::Boxed<'_, Result<MetadataResponse>> {
+        Box::pin(async move {
+            let connection = self.any().await?;
+            if self.config.bootstrap == Bootstrap::Controllers {
+                return self.refresh_controllers(&connection).await;
+            }
+            self.refresh_at(connection, topics, auto_create).await
+        })
     }
 
     async fn refresh_at(

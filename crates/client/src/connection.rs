@@ -145,6 +145,24 @@ impl Connection {
     /// # Errors
     /// No address accepts the connection in time, or the peer does not speak Kafka's protocol.
     pub async fn open(net: &dyn Net, peer: &HostPort, config: &ClientConfig) -> Result<Arc<Self>> {
+        Self::opening(net, peer, config).await
+    }
+
+    /// The compiler copies an `async fn` into every unit that awaits it. Behind a pointer it exists once.
+    #[inline(never)]
+    fn opening<'a>(
+        net: &'a dyn Net,
+        peer: &'a HostPort,
+        config: &'a ClientConfig,
+    ) -> crate::Boxed<'a, Result<Arc<Self>>> {
+        Box::pin(Self::connect_and_log_in(net, peer, config))
+    }
+
+    async fn connect_and_log_in(
+        net: &dyn Net,
+        peer: &HostPort,
+        config: &ClientConfig,
+    ) -> Result<Arc<Self>> {
         let setup = Duration::from_millis(config.connection_setup_timeout_ms);
         let stream = timeout(setup, net.connect(&peer.host, peer.port))
             .await

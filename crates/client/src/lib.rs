@@ -124,3 +124,6 @@ pub use versions::ApiVersionTable;
 
 /// The result of a client call.
 pub type Result<T> = std::result::Result<T, Error>;
+
+/// A future whose code is compiled once, however many callers await it.
+type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

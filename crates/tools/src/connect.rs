@@ -10,13 +10,20 @@ use crate::options::Parsed;
 
 /// Runs a tool's work on one thread, so that the tool starts within a few milliseconds.
 pub fn block_on<T>(work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
+    let mut outcome = None;
+    run_to_end(Box::pin(async { outcome = Some(work.await) }))?;
+    outcome.expect("the work has ended")
+}
+
+/// Not generic, so that the compiler generates the runtime once, and not for each tool.
+fn run_to_end(work: std::pin::Pin<Box<dyn Future<Output = ()> + '_>>) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime =
         runtime.map_err(|error| Failure::Message(format!("cannot start the runtime: {error}")))?;
-    let outcome = runtime.block_on(work);
+    runtime.block_on(work);
     // A pending read of the standard input must not delay the exit.
     runtime.shutdown_background();
-    outcome
+    Ok(())
 }
 
 /// Reads a properties file.
