@@ -6,6 +6,7 @@ mod imports;
 mod interruptions;
 mod logs;
 mod mirrors;
+mod pairs;
 mod restores;
 mod shrinks;
 mod stores;

@@ -56,7 +56,7 @@ impl Pair {
     }
 }
 
-async fn reaches(cluster: &Cluster, topic: &str, end: i64) {
+pub(super) async fn reaches(cluster: &Cluster, topic: &str, end: i64) {
     let wanted = [(first(topic), OffsetSpec::Latest)].into();
     until(async || {
         let listed = cluster.admin.list_offsets(&wanted).await.unwrap();
@@ -65,7 +65,7 @@ async fn reaches(cluster: &Cluster, topic: &str, end: i64) {
     .await;
 }
 
-async fn until(holds: impl AsyncFn() -> bool) {
+pub(super) async fn until(holds: impl AsyncFn() -> bool) {
     let waiting = async {
         while !holds().await {
             tokio::time::sleep(Duration::from_millis(20)).await;

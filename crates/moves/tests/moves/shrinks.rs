@@ -12,7 +12,7 @@ use super::*;
 
 const FIRST: i64 = 1_000_000_000;
 
-fn options(partitions: i32) -> ShrinkOptions {
+pub(super) fn options(partitions: i32) -> ShrinkOptions {
     ShrinkOptions {
         topic: "t".into(),
         partitions,

@@ -16,6 +16,7 @@ mod every_version;
 mod fetching;
 mod group_probes;
 mod groups;
+mod http_api;
 mod internal_topics;
 mod issuers;
 mod locations;
