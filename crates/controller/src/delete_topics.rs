@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_metadata::VIEW_SOURCE;
 use kalda_model::TopicId;
 use kalda_protocol::ErrorCode;
@@ -32,6 +33,7 @@ impl Controller<'_> {
                 if sources.contains(name.as_str()) {
                     self.check_has_no_views(&name, |view| all.contains(&view.id))?;
                 }
+                self.check_has_no_erasure(&name)?;
                 Ok((name, id))
             });
             let (error_code, error_message, name, topic_id) = match found {
@@ -54,6 +56,19 @@ impl Controller<'_> {
         }
         let response = DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() };
         Decision { records, response }
+    }
+
+    /// The order would go with the topic, and backups and stopped brokers would keep the records.
+    fn check_has_no_erasure(&self, name: &str) -> Result<(), Refusal> {
+        let orders =
+            self.image.configs.value(&kalda_metadata::ConfigResource::topic(name), ERASE_ORDERS);
+        if orders.is_none_or(|it| it.trim().is_empty()) {
+            return Ok(());
+        }
+        let text = format!(
+            "{name} has an open erasure, which would end with the topic. Finish it first: kalda topic erase --topic {name} --resume"
+        );
+        Err(Refusal::new(ErrorCode::PolicyViolation, text))
     }
 
     fn find(&self, state: &DeleteTopicState) -> Result<(String, TopicId), Refusal> {

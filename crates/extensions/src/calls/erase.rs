@@ -69,6 +69,9 @@ pub struct Place {
     pub done_ms: Option<i64>,
     /// What is left to do, until then.
     pub waits_for: String,
+    /// Copies that may exist there, and that the erasure cannot find.
+    #[serde(default)]
+    pub unreached: String,
 }
 
 impl Place {

@@ -139,6 +139,14 @@ impl Order {
         Some(Arc::new(Selected(self.target, *self.bounds.get(&partition)?)))
     }
 
+    /// The records in an earlier topic of the same name, whose partitions and offsets were others. Only a key can be
+    /// found there.
+    #[must_use]
+    pub fn selection_of_earlier_topic(&self) -> Option<Arc<dyn Selection>> {
+        let everything = Bound { end: i64::MAX, epoch: i32::MAX };
+        (self.target != Target::Offset).then(|| Arc::new(Selected(self.target, everything)) as _)
+    }
+
     /// Whether the order is about the record that had this place and this key.
     #[must_use]
     pub fn covers(&self, partition: i32, offset: i64, key: Option<&[u8]>) -> bool {

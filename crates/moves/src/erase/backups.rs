@@ -7,10 +7,11 @@
 //! No piece changes its pack, so the rules by which packs are removed still hold.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kalda_bucket::BucketError;
-use kalda_records::erase::{self, Erased};
+use kalda_records::erase::{self, Erased, Selection};
 
 use super::Order;
 use crate::manifest::{Manifest, Pack, Piece};
@@ -23,31 +24,65 @@ type Span = (u64, u64);
 #[derive(Default)]
 struct Inventory {
     used: BTreeMap<Pack, BTreeSet<Span>>,
-    /// The pieces that may have selected records, with their partitions.
-    suspects: BTreeMap<Pack, BTreeMap<Span, (i32, Piece)>>,
+    /// The pieces that may have selected records.
+    suspects: BTreeMap<Pack, BTreeMap<Span, Suspect>>,
+    unreached: BTreeSet<u64>,
+}
+
+type Suspect = (Arc<dyn Selection>, Piece);
+
+/// The topic of an order.
+#[derive(Clone, Copy, Debug)]
+pub struct ErasedTopic<'a> {
+    /// The id of its cluster.
+    pub cluster_id: &'a str,
+    /// Its name. Earlier topics had the same before a shrink, a restore or a deletion.
+    pub name: &'a str,
+    /// Its id.
+    pub id: &'a str,
+}
+
+/// What an erasure has done in the backups.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ErasedInBackups {
+    /// The number of removed copies.
+    pub count: u64,
+    /// The backups with an earlier topic of this name, if the order names an offset. It means nothing there.
+    pub unreached: BTreeSet<u64>,
+}
+
+impl Inventory {
+    fn suspect(&mut self, selection: &Arc<dyn Selection>, pieces: Vec<Piece>) {
+        let offsets = selection.offsets();
+        for piece in
+            pieces.into_iter().filter(|it| it.first < offsets.end.0 && it.end > offsets.start.0)
+        {
+            let of_pack = self.suspects.entry(piece.pack).or_default();
+            of_pack.insert((piece.at, piece.len), (Arc::clone(selection), piece));
+        }
+    }
 }
 
 impl Repository {
-    /// Erases the records of an order from the topic with this id. Returns the number of removed copies.
+    /// Erases the records of an order from its topic, and from earlier topics of the same name.
     /// It can be repeated after any error. A backup that runs at the same time fails.
     ///
     /// # Errors
     /// The store fails, an object is damaged, or the backups are those of another cluster.
-    pub async fn erase(&self, cluster_id: &str, topic_id: &str, order: &Order) -> Result<u64> {
-        self.claim(cluster_id).await?;
+    pub async fn erase(&self, topic: ErasedTopic<'_>, order: &Order) -> Result<ErasedInBackups> {
+        self.claim(topic.cluster_id).await?;
         self.note_erasure().await?;
         // It names pieces that are about to move.
         self.delete_progress(self.numbers().await?.pop().unwrap_or(0) + 1).await?;
-        let Inventory { mut used, suspects } = self.inventory(topic_id, order).await?;
+        let Inventory { mut used, suspects, unreached } = self.inventory(topic, order).await?;
         let (mut count, mut moved) = (0, BTreeMap::new());
         for (pack, suspects) in suspects {
             let Some(content) = self.pack(&pack.key()).await? else { continue };
             let (mut content, used) = (content.to_vec(), used.entry(pack).or_default());
             let moved_before = moved.len();
-            for (span, (partition, mut piece)) in suspects {
+            for (span, (selection, mut piece)) in suspects {
                 let mut erased = Erased::default();
-                let Some(rest) = self.rest_of(&content, &piece, (order, partition), &mut erased)?
-                else {
+                let Some(rest) = self.rest_of(&content, &piece, &*selection, &mut erased)? else {
                     continue;
                 };
                 // The sealed length does not depend on the place.
@@ -66,25 +101,37 @@ impl Repository {
         }
         self.name_copies(&moved).await?;
         self.note_erasure().await?;
-        self.blank_unused(&self.inventory(topic_id, order).await?.used).await?;
+        self.blank_unused(&self.inventory(topic, order).await?.used).await?;
         self.note_erasure().await?;
-        Ok(count)
+        Ok(ErasedInBackups { count, unreached })
     }
 
-    async fn inventory(&self, topic_id: &str, order: &Order) -> Result<Inventory> {
+    async fn inventory(&self, wanted: ErasedTopic<'_>, order: &Order) -> Result<Inventory> {
         let mut all = Inventory::default();
         for number in self.numbers().await? {
             let manifest = self.manifest(number).await?;
             for piece in manifest.pieces() {
                 all.used.entry(piece.pack).or_default().insert((piece.at, piece.len));
             }
-            let topics = manifest.topics.into_iter().filter(|topic| topic.id == topic_id);
-            for (index, partition) in (0..).zip(topics.flat_map(|topic| topic.partitions)) {
-                let Some(offsets) = order.selection(index).map(|it| it.offsets()) else { continue };
-                let overlaps = |it: &Piece| it.first < offsets.end.0 && it.end > offsets.start.0;
-                for piece in partition.pieces.into_iter().filter(overlaps) {
-                    let of_pack = all.suspects.entry(piece.pack).or_default();
-                    of_pack.insert((piece.at, piece.len), (index, piece));
+            for topic in manifest
+                .topics
+                .into_iter()
+                .filter(|it| it.id == wanted.id || it.name == wanted.name)
+            {
+                let is_earlier = topic.id != wanted.id;
+                for (index, partition) in (0..).zip(topic.partitions) {
+                    let selection = if is_earlier {
+                        order.selection_of_earlier_topic()
+                    } else {
+                        order.selection(index)
+                    };
+                    match selection {
+                        Some(selection) => all.suspect(&selection, partition.pieces),
+                        None if is_earlier && !partition.pieces.is_empty() => {
+                            _ = all.unreached.insert(number)
+                        }
+                        None => {}
+                    }
                 }
             }
         }
@@ -96,13 +143,12 @@ impl Repository {
         &self,
         pack: &[u8],
         piece: &Piece,
-        (order, partition): (&Order, i32),
+        selection: &dyn Selection,
         erased: &mut Erased,
     ) -> Result<Option<Vec<u8>>> {
-        let Some(selection) = order.selection(partition) else { return Ok(None) };
         let sealed = pack.get(piece.at as usize..).and_then(|it| it.get(..piece.len as usize));
         let sealed = sealed.ok_or_else(|| BucketError::Short(piece.pack.key()))?;
-        let rest = erase::from_batches(&self.unseal(&piece.place(), sealed)?, &*selection, erased);
+        let rest = erase::from_batches(&self.unseal(&piece.place(), sealed)?, selection, erased);
         Ok(rest.map_err(|error| Error::damaged(&piece.place(), error))?.changed)
     }
 

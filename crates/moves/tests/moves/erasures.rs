@@ -11,6 +11,10 @@ async fn order(cluster: &Cluster, key: &str) -> Order {
     erase::prepare(&cluster.admin, "t", wanted, &kalda_env::OsRng).await.unwrap()
 }
 
+fn topic_of((cluster_id, id): &(String, String)) -> erase::ErasedTopic<'_> {
+    erase::ErasedTopic { cluster_id, name: "t", id }
+}
+
 /// The ids of the cluster and of the topic `t`.
 async fn ids(cluster: &Cluster) -> (String, String) {
     let topic = cluster.admin.describe_topic(&"t".into(), 10).await.unwrap();
@@ -29,7 +33,7 @@ async fn every_backup_can_be_restored_after_each_step_of_an_erasure() {
         let options = SaveOptions::default();
         kalda_moves::save(&source.admin, &repository(&before), options, &drop).await.unwrap();
     }
-    let (order, (cluster, topic)) = (order(&source, "secret").await, ids(&source).await);
+    let (order, ids) = (order(&source, "secret").await, ids(&source).await);
     for fault in [Fault::Unavailable, Fault::LoseResponse] {
         for step in 0.. {
             let bucket = MemoryBucket::new();
@@ -37,12 +41,12 @@ async fn every_backup_can_be_restored_after_each_step_of_an_erasure() {
                 bucket.put(&key, content).await.unwrap();
             }
             bucket.set_fault_after(step, fault);
-            let outcome = repository(&bucket).erase(&cluster, &topic, &order).await;
+            let outcome = repository(&bucket).erase(topic_of(&ids), &order).await;
             bucket.set_fault(None);
             assert_eq!(verify(&repository(&bucket), None).await.unwrap().problems, [""; 0]);
 
             // In the end, the packs have the other records, and zeros.
-            repository(&bucket).erase(&cluster, &topic, &order).await.unwrap();
+            repository(&bucket).erase(topic_of(&ids), &order).await.unwrap();
             let verified = verify(&repository(&bucket), None).await.unwrap();
             let packs = bucket.objects().into_iter().filter(|(key, _)| key.starts_with("records/"));
             let filled = packs.flat_map(|(_, content)| content).filter(|byte| *byte != 0).count();
@@ -54,7 +58,7 @@ async fn every_backup_can_be_restored_after_each_step_of_an_erasure() {
                 let offsets: Vec<i64> = target.read(&name).await.iter().map(|it| it.0).collect();
                 assert_eq!(offsets, expected, "{name}");
             }
-            if let Ok(count) = outcome {
+            if let Ok(erase::ErasedInBackups { count, .. }) = outcome {
                 // The record of the other topic has the same key.
                 assert_eq!((count, verified.records, step > 10), (2, 4, true));
                 break;
@@ -69,7 +73,7 @@ async fn a_backup_that_runs_during_an_erasure_fails_and_the_next_one_is_intact()
     source.create("t", 1, &[]).await;
     write(&source.producer(), "t", "a secret").await;
     source.save(&bucket).await.unwrap();
-    let (order, (cluster, topic)) = (order(&source, "secret").await, ids(&source).await);
+    let (order, ids) = (order(&source, "secret").await, ids(&source).await);
     // The backup has looked at the store, and waits for the cluster.
     let mut saving = Box::pin(source.save(&bucket));
     let requests = bucket.requests();
@@ -81,7 +85,7 @@ async fn a_backup_that_runs_during_an_erasure_fails_and_the_next_one_is_intact()
         }
     })
     .await;
-    repository(&bucket).erase(&cluster, &topic, &order).await.unwrap();
+    repository(&bucket).erase(topic_of(&ids), &order).await.unwrap();
     assert!(saving.await.unwrap_err().to_string().contains("erased"));
     source.save(&bucket).await.unwrap();
     assert_eq!(verify(&repository(&bucket), None).await.unwrap().problems, [""; 0]);
@@ -122,4 +126,76 @@ async fn an_erasure_in_a_view_is_refused_with_the_name_of_the_source() {
     let order = order(&cluster, "secret").await;
     let refused = erase::place(&cluster.admin, "t", &order).await.unwrap_err();
     assert!(refused.to_string().contains("Erase them from 'source'"), "{refused}");
+}
+
+/// The files below `home` that have these bytes.
+fn files_with(home: &std::path::Path, bytes: &[u8]) -> Vec<std::path::PathBuf> {
+    let all = std::fs::read_dir(home).unwrap().map(|entry| entry.unwrap().path());
+    all.flat_map(|path| match std::fs::read(&path) {
+        Ok(content) => {
+            Vec::from_iter(content.windows(bytes.len()).any(|it| it == bytes).then_some(path))
+        }
+        Err(_) if path.is_dir() => files_with(&path, bytes),
+        Err(_) => Vec::new(),
+    })
+    .collect()
+}
+
+async fn complete(cluster: &Cluster, order: &Order) {
+    let mut report = Report::new("t", erase::place(&cluster.admin, "t", order).await.unwrap());
+    while !report.is_complete() {
+        report.ask_all(&cluster.admin).await.unwrap();
+    }
+    erase::close(&cluster.admin, "t", order.id).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_erasure_by_key_reaches_the_topic_before_its_shrink_or_deletion() {
+    for is_shrunk in [true, false] {
+        let source = Cluster::start(&[("log.segment.delete.delay.ms", "3600000")]).await;
+        let (target, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+        source.create("t", 4, &[]).await;
+        for word in ["secret", "other"] {
+            let record = record("t", word).partition(3).key(word);
+            source.producer().send(record).await.unwrap().await.unwrap();
+        }
+        source.save(&bucket).await.unwrap();
+        if is_shrunk {
+            let shrink =
+                kalda_moves::shrink::Shrink::prepare(&source.admin, crate::shrinks::options(1));
+            shrink.await.unwrap().run(&drop).await.unwrap();
+        } else {
+            source.admin.delete_topic(&"t".into()).await.unwrap();
+            source.create("t", 1, &[]).await;
+        }
+        write(&source.producer(), "t", "new").await;
+        let (order, ids) = (order(&source, "secret").await, ids(&source).await);
+        complete(&source, &order).await;
+        assert_eq!(
+            files_with(source.broker.directory(), b"secret"),
+            [] as [std::path::PathBuf; 0],
+            "{is_shrunk}"
+        );
+
+        let by_offset = Order { target: erase::Target::Offset, ..order.clone() };
+        let erased = repository(&bucket).erase(topic_of(&ids), &by_offset).await.unwrap();
+        assert_eq!((erased.count, erased.unreached), (0, [1].into()));
+        let erased = repository(&bucket).erase(topic_of(&ids), &order).await.unwrap();
+        assert_eq!((erased.count, erased.unreached), (1, [].into()));
+        target.restore_as(&bucket, Point::Backup(1), "u").await.unwrap();
+        assert!(files_with(target.broker.directory(), b"secret").is_empty());
+        assert!(!files_with(target.broker.directory(), b"other").is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_topic_stays_until_its_erasure_is_closed() {
+    let cluster = Cluster::start(&[]).await;
+    cluster.create("t", 1, &[]).await;
+    write(&cluster.producer(), "t", "secret").await;
+    let order = erase::place(&cluster.admin, "t", &order(&cluster, "secret").await).await.unwrap();
+    let refused = cluster.admin.delete_topic(&"t".into()).await.unwrap_err();
+    assert!(refused.to_string().contains("--resume"), "{refused}");
+    complete(&cluster, &order).await;
+    cluster.admin.delete_topic(&"t".into()).await.unwrap();
 }

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::dead_letters::{self, Letters};
+use super::erase_preview as preview;
 use crate::backup::time;
 use crate::call::Call;
 use crate::connect::{block_on, client, gather};
@@ -25,6 +26,7 @@ const TOOL: Commands = Commands {
         options: &[
             BOOTSTRAP_SERVER,
             COMMAND_CONFIG,
+            ("dry-run", Arg::None, "Count the records that match, and erase nothing.", Show::Yes),
             ("json", Arg::None, "Print the report as JSON.", Show::Yes),
             ("key", Arg::Text("key"), "Erase all records that have this key now.", Show::Yes),
             KEY_HEX,
@@ -50,10 +52,11 @@ const TOOL: Commands = Commands {
                 "End an open erasure. Copies that are not erased yet stay.",
                 Show::Yes,
             ),
+            ("yes", Arg::None, "Do not ask on a terminal.", Show::Yes),
         ],
     },
     names: &["erase"],
-    shorts: &[("-b", "--bootstrap-server"), ("-t", "--topic")],
+    shorts: &[("-b", "--bootstrap-server"), ("-t", "--topic"), ("--plan", "--dry-run")],
 };
 
 /// How often the tool says what it waits for.
@@ -70,7 +73,7 @@ pub(super) fn run(call: &Call) -> Outcome {
     TOOL.require(&call.name, &parsed, &["bootstrap-server", "topic"])?;
     TOOL.grammar.require_one(&parsed, &["key", "key-hex", "offset", "resume", "withdraw"])?;
     for option in ["resume", "withdraw"] {
-        TOOL.grammar.forbid(&parsed, option, &["partition", "remove-set-aside"])?;
+        TOOL.grammar.forbid(&parsed, option, &["partition", "remove-set-aside", "dry-run"])?;
     }
     if parsed.has("offset") {
         TOOL.require(&call.name, &parsed, &["partition"])?;
@@ -101,6 +104,9 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
         let mut order = erase::prepare(admin, topic, wanted, &OsRng).await?;
         if parsed.has("remove-set-aside") {
             order.set_aside = SetAside::Remove;
+        }
+        if !preview::goes_on(client, parsed, (topic, key.as_deref()), &order).await? {
+            return Ok(());
         }
         orders = vec![erase::place(admin, topic, &order).await?];
     } else if orders.is_empty() {
@@ -208,7 +214,20 @@ fn text(report: &Report) -> String {
         lines
             .push("Backups:    none are scheduled; other backups and mirrors are unchanged".into());
     }
+    lines.extend(unreached(report).iter().map(|it| format!("Unchecked:  {it}")));
     lines.join("\n")
+}
+
+/// What may still have the records, and what no broker can change.
+fn unreached(report: &Report) -> Vec<String> {
+    let places = || report.places.iter().map(|(_, place)| place);
+    let mut all: Vec<_> =
+        places().map(|it| it.unreached.clone()).filter(|it| !it.is_empty()).collect();
+    // <https://cloud.google.com/storage/docs/soft-delete> is on by default.
+    if places().any(|it| matches!(it.kind, Kind::Tier | Kind::Backups)) {
+        all.push("what a bucket keeps by itself: old versions, locked objects, and soft deletion (7 days by default at Google)".to_owned());
+    }
+    all
 }
 
 fn letters_text(Letters { topic, found }: &Letters) -> String {
@@ -254,6 +273,7 @@ fn to_json(report: &Report, letters: &[Letters]) -> Value {
         "ordered": time(report.order.time_ms),
         "complete": time(completed_ms(report)),
         "places": report.places.iter().map(place).collect::<Vec<_>>(),
+        "unchecked": unreached(report),
         "deadLetters": letters.iter().flat_map(of_topic).collect::<Vec<_>>(),
     })
 }

@@ -5,6 +5,7 @@
 
 mod dead_letters;
 mod erase;
+mod erase_preview;
 mod file;
 mod line;
 mod placement;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use kalda_extensions::calls::erase::{Kind, Place};
+use kalda_moves::erase::{ErasedInBackups, ErasedTopic};
 use kalda_moves::{Error, Repository};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -51,12 +52,18 @@ impl Erasures {
             let order = orders_of(&image, &name).into_iter().find(|order| order.id == id);
             let (Some(order), Some(topic)) = (order, image.topics.by_name(&name)) else { continue };
             let ids = (node.cluster_id.to_string(), topic.id.to_string());
-            match async { repository.clone()?.erase(&ids.0, &ids.1, &order).await }.await {
-                Ok(count) => {
+            let topic = ErasedTopic { cluster_id: &ids.0, name: &name, id: &ids.1 };
+            match async { repository.clone()?.erase(topic, &order).await }.await {
+                Ok(ErasedInBackups { count, unreached }) => {
                     tracing::info!(
                         "the erasure {id:016x} has removed {count} records from the backups"
                     );
                     (place.count, place.done_ms) = (count, Some(node.clock.wall_ms().0));
+                    if let Some((first, last)) = unreached.first().zip(unreached.last()) {
+                        place.unreached = format!(
+                            "backups {first} to {last} have an earlier topic of this name, whose offsets may differ. Erase by key to reach it"
+                        );
+                    }
                 }
                 Err(error) => place.waits_for = error.to_string(),
             }

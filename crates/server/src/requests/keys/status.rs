@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use kalda_extensions::calls::erase::{Kind, Place};
 use kalda_extensions::state::erasure::{Bound, Order, SetAside, Target};
+use kalda_metadata::shrink::STAGING_PREFIX;
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{LeaderEpoch, Offset, TopicId};
 use kalda_partitions::{DataDirectory, HostedPartition};
 use kalda_protocol::ErrorCode;
+use kalda_storage::checkpoint::read_partition_metadata;
 use kalda_storage::{Log, StorageError};
 
 use crate::replicas::Replicas;
@@ -17,6 +19,8 @@ use crate::requests::broker::Broker;
 
 /// The name of a marked directory is cut to this length.
 const NAME_BYTES_MAX: usize = 255;
+/// The file with the id of a partition's topic.
+const PARTITION_METADATA: &str = "partition.metadata";
 
 pub(super) async fn of(
     broker: &Broker,
@@ -45,8 +49,10 @@ pub(super) async fn of(
         }
     }
     let (replicas, name, topic_id) = (Arc::clone(&broker.replicas), topic.name.clone(), topic.id);
-    let look =
-        move || Files { replicas: &replicas, topic: &name, topic_id, order: &order }.obstacles();
+    let staging = topic.shrunk.as_ref().map(|it| it.staging.clone());
+    let look = move || {
+        Files { replicas: &replicas, topic: &name, topic_id, staging, order: &order }.obstacles()
+    };
     places.extend(super::aside(broker, look).await?.into_iter().map(Place::obstacle));
     places.extend(crate::requests::backup::erasure_status(broker, &topic.name, id).await);
     Ok(places)
@@ -79,6 +85,7 @@ async fn of_partition(replicas: &Replicas, hosted: &Arc<HostedPartition>, id: u6
         offsets: erasure.erased.offsets.clone(),
         done_ms: erasure.done_ms.map(|ms| ms.0),
         waits_for: erasure.problem.clone().unwrap_or(progress),
+        unreached: String::new(),
     }];
     match &replicas.tier {
         _ if !is_tiered => {}
@@ -104,6 +111,8 @@ struct Files<'a> {
     replicas: &'a Replicas,
     topic: &'a str,
     topic_id: TopicId,
+    /// The name that the topic had before its shrink ended.
+    staging: Option<String>,
     order: &'a Order,
 }
 
@@ -127,7 +136,12 @@ impl Files<'_> {
         left: &mut Vec<String>,
     ) -> Result<(), StorageError> {
         let (found, disk) = (directory.storage.partitions()?, &self.replicas.node.disk);
-        for path in found.deleted.iter().filter(|path| self.partition_of(path).is_some()) {
+        // A cancelled shrink has left copies, too. These directories only wait for their removal.
+        let is_copy = |path: &&PathBuf| {
+            name_of(path)
+                .is_some_and(|it| self.is_topic(path, it.0) || it.0.starts_with(STAGING_PREFIX))
+        };
+        for path in found.deleted.iter().filter(is_copy) {
             directory.storage.remove_deleted(path)?;
         }
         let mut set_aside: Vec<PathBuf> = found.set_aside;
@@ -137,7 +151,7 @@ impl Files<'_> {
         if moves.next().is_some() {
             set_aside.retain(|path| !path.to_string_lossy().ends_with("-future"));
         }
-        set_aside.retain(|path| self.partition_of(path).is_some());
+        set_aside.retain(|path| self.may_have_records(path));
         for name in found.present.iter().filter(|name| *name.topic == *self.topic) {
             let hosted = self.replicas.partitions.find(self.topic_id, name.partition);
             match hosted.and_then(|hosted| hosted.with_state(|log, _| log.side_files())) {
@@ -184,12 +198,26 @@ impl Files<'_> {
         }
     }
 
-    /// The partition of a directory such as `t-0.<id>-delete`, if the order concerns it.
-    fn partition_of(&self, path: &Path) -> Option<i32> {
-        let name = path.file_name()?.to_str()?;
-        let (topic, index) = name.rsplit_once('.')?.0.rsplit_once('-')?;
-        let is_cut = name.len() >= NAME_BYTES_MAX && self.topic.starts_with(topic);
-        let is_meant = |index: &i32| self.order.bounds.contains_key(index);
-        index.parse().ok().filter(|index| (topic == self.topic || is_cut) && is_meant(index))
+    /// Whether a directory that was set aside has a partition of the order, or one of an earlier topic of this name.
+    fn may_have_records(&self, path: &Path) -> bool {
+        let Some((topic, index)) = name_of(path) else { return false };
+        let is_of_this_topic = || {
+            let file = self.replicas.node.disk.read(&path.join(PARTITION_METADATA)).ok();
+            let id = file.and_then(|it| read_partition_metadata(str::from_utf8(&it).ok()?).ok());
+            id == Some(self.topic_id)
+        };
+        (self.is_topic(path, topic) || self.staging.as_deref() == Some(topic))
+            && (self.order.bounds.contains_key(&index) || !is_of_this_topic())
     }
+
+    fn is_topic(&self, path: &Path, named: &str) -> bool {
+        let is_cut = path.file_name().is_some_and(|name| name.len() >= NAME_BYTES_MAX);
+        named == self.topic || is_cut && self.topic.starts_with(named)
+    }
+}
+
+/// The topic and the partition in the name of a directory such as `t-0.<id>-delete`.
+fn name_of(path: &Path) -> Option<(&str, i32)> {
+    let (topic, index) = path.file_name()?.to_str()?.rsplit_once('.')?.0.rsplit_once('-')?;
+    Some((topic, index.parse().ok()?))
 }
