@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde_json::{Value, json};
 
 use super::measured::{Group, Measured};
+use kalda_extensions::calls::node::DISK_IS_SHORT;
 
 /// An alert.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -184,6 +185,9 @@ fn disks(measured: &Measured, full_in_s: impl Fn(&str) -> Option<f64>, all: &mut
         if disk.is_offline {
             let text = format!("log directory {path} has failed");
             all.push(Alert { is_critical: true, ..alert("DiskFailed", path, text, command) });
+        } else if disk.is_short {
+            let text = format!("the disk of {path} {DISK_IS_SHORT}");
+            all.push(Alert { is_critical: true, ..alert("DiskFull", path, text, command) });
         } else if disk.total > 0.0 && disk.free < disk.total * FREE_MIN {
             let free = disk.free / disk.total * 100.0;
             let text = format!("the disk of {path} has only {free:.1} % of free space");

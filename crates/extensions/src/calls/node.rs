@@ -5,6 +5,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// The end of the text of the alert `DiskFull` when the disk takes no more records.
+pub const DISK_IS_SHORT: &str =
+    "has less free space than log.dir.free.bytes.min, and takes no records from producers";
 /// The query for the ids of the nodes with the controller role, as a JSON array.
 pub const CONTROLLERS_QUERY: &str = "controllers";
 

@@ -3,7 +3,7 @@
 //! Below `log.dir.free.bytes.min`, another in-sync replica leads, or the leader refuses producers. With
 //! even less space, followers stop copying. So the rest is left for committed offsets, the metadata and
 //! the deletion of topics. Above `log.retention.total.bytes`, the oldest segments of all topics are
-//! deleted before their retention.
+//! deleted before their retention. In both cases the local copies of tiered segments go first, which loses nothing.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -11,12 +11,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use kalda_metadata::config::{Capacity, broker_key};
+use kalda_metadata::shrink::STAGING_PREFIX;
 use kalda_model::WallMs;
 use kalda_partitions::hosted::HostedPartition;
 use kalda_partitions::{DataDirectory, Room};
-use kalda_storage::reserve;
+use kalda_storage::{Log, Sealed, reserve};
 use parking_lot::Mutex;
 
+use crate::config::settings::InternalTopic;
 use crate::node::Node;
 use crate::replicas::Replicas;
 
@@ -55,7 +57,8 @@ impl Space {
 }
 
 fn is_internal(partition: &HostedPartition) -> bool {
-    partition.topic.starts_with("__")
+    InternalTopic::named(&partition.topic).is_some()
+        || *partition.topic == *kalda_tier::METADATA_TOPIC
 }
 
 fn setting(node: &Node, name: &str) -> Option<Capacity> {
@@ -159,57 +162,100 @@ pub(super) fn keep_reserve(node: &Node) {
     }
 }
 
-/// Deletes the oldest segments of all topics in directories above their total size.
+/// The segments that may go before their retention.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Expendable {
+    /// Those that the tier has, too.
+    Copies,
+    /// Those of topics that are only on the disk.
+    Records,
+}
+
+/// Makes room in directories that are short of space, or above their total size.
 pub(super) fn trim(replicas: &Replicas) {
-    let Some(limit) = setting(&replicas.node, TOTAL_MAX) else { return };
-    for directory in online(&replicas.node) {
+    let node = &replicas.node;
+    let limit = setting(node, TOTAL_MAX);
+    for directory in online(node).filter(|it| limit.is_some() || it.last_room() != Room::Enough) {
         let Ok(space) = directory.storage.space() else { continue };
-        trim_directory(&replicas.node, directory, limit.of(space.total));
+        let partitions = directory.hosted();
+        let sizes = partitions.iter().filter_map(|it| it.with_log(|log, _| log.size_bytes()).ok());
+        let excess = limit.map_or(0, |it| sizes.sum::<u64>().saturating_sub(it.of(space.total)));
+        // Twice the minimum, so that producers are not refused again at once.
+        let wanted = Capacity::free_min(setting(node, FREE_MIN), space.total).saturating_mul(2);
+        let lack = if directory.last_room() == Room::Enough {
+            0
+        } else {
+            wanted.saturating_sub(space.usable)
+        };
+        let freed = free(node, directory, Expendable::Copies, excess.max(lack));
+        free(node, directory, Expendable::Records, excess.saturating_sub(freed));
     }
 }
 
-fn trim_directory(node: &Node, directory: &DataDirectory, max: u64) {
-    let partitions = directory.hosted();
-    let sizes = partitions.iter().filter_map(|it| it.with_log(|log, _| log.size_bytes()).ok());
-    let mut total: u64 = sizes.sum();
-    if total <= max {
-        return;
+/// Removes the oldest segments of a kind until `bytes` are free. Returns their size.
+fn free(node: &Node, directory: &DataDirectory, kind: Expendable, bytes: u64) -> u64 {
+    if bytes == 0 {
+        return 0;
     }
-    let now_ms = node.clock.wall_ms();
-    let oldest = |index: usize| Some(Reverse((oldest_sealed(&partitions[index], now_ms)?, index)));
+    let (partitions, now_ms, mut freed) = (directory.hosted(), node.clock.wall_ms(), 0);
+    let oldest =
+        |index: usize| Some(Reverse((oldest_sealed(&partitions[index], kind, now_ms)?, index)));
     let mut next: BinaryHeap<_> = (0..partitions.len()).filter_map(oldest).collect();
-    while total > max && !node.is_stopping() {
+    while freed < bytes && !node.is_stopping() {
         // The rest is active, compacted, internal, too young or not replicated yet.
         let Some(Reverse((_, index))) = next.pop() else { break };
         let partition = &partitions[index];
-        // The log may have changed since it was compared with the others.
-        let removed = partition
-            .try_log(|log, state| log.remove_oldest_sealed(now_ms, state.high_watermark()));
+        // The log and its settings may have changed since it was compared with the others.
+        let removed = partition.try_log(|log, state| match kind_of(partition, log) == Some(kind) {
+            true => log.remove_oldest_sealed(now_ms, state.high_watermark()),
+            false => Ok(None),
+        });
         let Ok(Some(gone)) = removed else { continue };
-        total = total.saturating_sub(gone.size);
-        directory.early_deleted.add(gone.size);
-        tracing::warn!(
-            "deleted segment {} of {}-{} ({} bytes) before its retention: the logs in {} are larger than {TOTAL_MAX}",
-            gone.base_offset,
-            partition.topic,
-            partition.index,
-            gone.size,
-            directory.shown_path()
+        freed += gone.size;
+        let segment = format!(
+            "segment {} of {}-{} ({} bytes)",
+            gone.base_offset, partition.topic, partition.index, gone.size
         );
+        let path = directory.shown_path();
+        match kind {
+            Expendable::Copies => tracing::info!(
+                "deleted the local copy of the tiered {segment}: {path} needs the space"
+            ),
+            Expendable::Records => {
+                directory.early_deleted.add(gone.size);
+                tracing::warn!(
+                    "deleted {segment} before its retention: the logs in {path} are larger than {TOTAL_MAX}"
+                );
+            }
+        }
         next.extend(oldest(index));
     }
     directory.note_removal();
+    freed
+}
+
+fn kind_of(partition: &HostedPartition, log: &Log) -> Option<Expendable> {
+    if log.config().tiering.is_some() {
+        return Some(Expendable::Copies);
+    }
+    let policy = log.config().cleanup_policy;
+    // A placeholder of a few bytes stands for a whole batch. A shrink would lose what its copy loses.
+    let is_spared = log.has_placeholders()
+        || is_internal(partition)
+        || partition.topic.starts_with(STAGING_PREFIX);
+    (policy.delete && !policy.compact && !is_spared).then_some(Expendable::Records)
 }
 
 /// The time of the newest record in the oldest segment that may go.
-fn oldest_sealed(partition: &HostedPartition, now_ms: WallMs) -> Option<WallMs> {
+fn oldest_sealed(partition: &HostedPartition, kind: Expendable, now_ms: WallMs) -> Option<WallMs> {
     let found = partition.try_log(|log, state| {
-        let policy = log.config().cleanup_policy;
-        if !policy.delete || policy.compact || is_internal(partition) {
+        if kind_of(partition, log) != Some(kind) {
             return Ok(None);
         }
-        let oldest = log.oldest_sealed(state.high_watermark())?;
-        Ok(oldest.filter(|it| now_ms - it.newest_ms >= log.config().retention_min_ms))
+        let is_old = |it: &Sealed| now_ms - it.newest_ms >= log.config().retention_min_ms;
+        Ok(log
+            .oldest_sealed(state.high_watermark())?
+            .filter(|it| kind == Expendable::Copies || is_old(it)))
     });
     Some(found.ok()??.newest_ms)
 }

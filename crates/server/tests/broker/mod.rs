@@ -29,6 +29,7 @@ mod security_probes;
 mod settings;
 mod share_probes;
 mod shares;
+mod space;
 mod streams;
 mod streams_probes;
 mod taking_over;

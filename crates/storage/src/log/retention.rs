@@ -151,7 +151,17 @@ impl Log {
             Ok(max_ms >= 0 && now_ms - self.newest_ms(oldest)? > max_ms)
         };
         if let Some(local) = self.copying() {
-            let is_due = is_large(local.local_retention_bytes) || is_old(local.local_retention_ms)?;
+            // KAFKA-19952: expired records need no copy. Older ones in the tier must expire first.
+            let is_first = self.log_start >= oldest.base && !self.is_in_tier(end);
+            if is_first && self.config.cleanup_policy.delete && is_old(self.config.retention_ms)? {
+                return Ok(Some(Retained::Time));
+            }
+            // KAFKA-20609: a timestamp in the future must not keep the segment, and all later ones, on the disk.
+            let (newest_ms, max_ms) = (self.newest_ms(oldest)?, local.local_retention_ms);
+            let sealed_ms =
+                self.segments.get(1).filter(|_| newest_ms > now_ms).map(|next| next.created_ms);
+            let is_due = is_large(local.local_retention_bytes)
+                || max_ms >= 0 && now_ms - sealed_ms.unwrap_or(newest_ms) > max_ms;
             return Ok(is_due.then_some(Retained::Tiered));
         }
         if !self.config.cleanup_policy.delete {

@@ -81,12 +81,15 @@ pub(super) fn is_unreachable(alerts: &[Value], broker: BrokerId) -> bool {
     alerts.iter().any(|it| it["rule"] == UNREACHABLE && it["subject"] == subject.as_str())
 }
 
-/// The texts of the alerts that make the cluster degraded: clients cannot connect to a broker, or
-/// will not within a day.
-pub(super) fn refused_connections(alerts: &[Value]) -> impl Iterator<Item = &str> {
+/// The texts of the alerts that make the cluster degraded: a disk refuses producers, or clients cannot connect
+/// to a broker, or will not within a day.
+pub(super) fn refused_clients(alerts: &[Value]) -> impl Iterator<Item = &str> {
     let is_refused = |alert: &&Value| {
         let is_of = |rule| alert["rule"].as_str() == Some(rule);
-        is_of(UNREACHABLE) || (is_of(CERTIFICATE) && alert["isCritical"] == true)
+        let is_short = alert["text"]
+            .as_str()
+            .is_some_and(|it| it.ends_with(kalda_extensions::calls::node::DISK_IS_SHORT));
+        is_short || is_of(UNREACHABLE) || (is_of(CERTIFICATE) && alert["isCritical"] == true)
     };
     alerts.iter().filter(is_refused).filter_map(|alert| alert["text"].as_str())
 }
@@ -109,7 +112,7 @@ mod tests {
         ];
         assert!(is_unreachable(&alerts, BrokerId(2)));
         assert!(!is_unreachable(&alerts, BrokerId(1)));
-        let found: Vec<&str> = refused_connections(&alerts).collect();
+        let found: Vec<&str> = refused_clients(&alerts).collect();
         assert_eq!(found.len(), 2, "{found:?}");
         assert!(found[0].contains("broker 2 at a:9092: certificate expired"), "{found:?}");
     }

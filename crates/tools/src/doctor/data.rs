@@ -100,8 +100,8 @@ pub(super) async fn disks(admin: &Admin, state: &ClusterState, target: &Target) 
         match admin.describe_log_dirs(&[id]).await {
             Ok(all) => {
                 let dirs = all.values().flatten();
-                findings.extend(dirs.filter_map(|dir| disk(id, dir, target)));
                 let tiered = admin.describe_tiered_replicas(&[id]).await.unwrap_or_default();
+                findings.extend(dirs.filter_map(|dir| disk(id, dir, &tiered, target)));
                 findings.extend(failing_copies(id, &tiered, target));
             }
             Err(error) => {
@@ -179,7 +179,12 @@ fn early_deletions(state: &ClusterState, target: &Target) -> Vec<Finding> {
     early.map(finding).collect()
 }
 
-fn disk(broker: BrokerId, dir: &LogDir, target: &Target) -> Option<Finding> {
+fn disk(
+    broker: BrokerId,
+    dir: &LogDir,
+    tiered: &[TieredReplica],
+    target: &Target,
+) -> Option<Finding> {
     let path = &dir.path;
     if let Some(error) = &dir.error {
         return Some(Finding::new(
@@ -199,6 +204,14 @@ fn disk(broker: BrokerId, dir: &LogDir, target: &Target) -> Option<Finding> {
     let of_topics: i64 = sizes.values().sum();
     let largest = sizes.into_iter().max_by_key(|(_, size)| *size);
     Some(match largest.filter(|_| of_topics > (total - free) / 2) {
+        // A shorter retention would delete its history in the store.
+        Some((topic, _)) if tiered.iter().any(|it| *it.partition.topic == *topic) => Finding::new(
+            format!("{left}, and the tiered topic {topic} uses the most space."),
+            format!(
+                "A full disk drops the segments that the store has. See whether the copies lag: {}",
+                target.command("log-dirs", "--describe")
+            ),
+        ),
         Some((topic, _)) => {
             let change = format!("--alter --topic {topic} --add-config retention.ms=86400000");
             let problem = format!("{left}, and {topic} uses the most space.");
@@ -295,12 +308,12 @@ mod tests {
             total_bytes: Some(20),
             usable_bytes: Some(3),
         };
-        assert_eq!(disk(BrokerId(1), &dir, &target()), None);
+        assert_eq!(disk(BrokerId(1), &dir, &[], &target()), None);
         dir.usable_bytes = Some(2);
-        let found = disk(BrokerId(1), &dir, &target()).unwrap();
+        let found = disk(BrokerId(1), &dir, &[], &target()).unwrap();
         assert!(found.fix.contains("--topic large"), "{found:?}");
         dir.replicas.pop();
-        let found = disk(BrokerId(1), &dir, &target()).unwrap();
+        let found = disk(BrokerId(1), &dir, &[], &target()).unwrap();
         assert!(found.problem.contains("not used by topics"), "{found:?}");
     }
 }
