@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 
 use crate::node::Node;
 use crate::node::checkpoints;
+use crate::replicas::scrub::Scrub;
 use crate::replicas::{Replicas, space};
 
 /// How often the thread checks whether work is due. It accesses partitions only if it is.
@@ -29,6 +30,7 @@ struct Due {
     high_watermarks_ms: MonotonicMs,
     producers_ms: MonotonicMs,
     total_ms: MonotonicMs,
+    scrub_ms: MonotonicMs,
 }
 
 /// The handle of the housekeeping thread.
@@ -114,6 +116,7 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
 struct Rounds {
     replicas: Arc<Replicas>,
     due: Due,
+    scrub: Scrub,
     has_begun: bool,
 }
 
@@ -128,8 +131,9 @@ impl Rounds {
             high_watermarks_ms: now_ms + settings.high_watermarks_interval_ms,
             producers_ms: now_ms + settings.producers_interval_ms,
             total_ms: now_ms,
+            scrub_ms: now_ms,
         };
-        Self { replicas, due, has_begun: false }
+        Self { replicas, due, scrub: Scrub::new(now_ms), has_begun: false }
     }
 
     fn pass(&mut self) -> Next {
@@ -140,6 +144,12 @@ impl Rounds {
         replicas.housekeeper.serve_waiting(&replicas.node);
         if std::mem::replace(&mut self.has_begun, true) {
             tick(replicas, &mut self.due);
+            // Requests wake this thread more often.
+            let now_ms = replicas.node.clock.monotonic_ms();
+            if now_ms >= self.due.scrub_ms {
+                self.due.scrub_ms = now_ms + TICK;
+                self.scrub.take_turn(replicas, now_ms);
+            }
         } else {
             remove_deleted(replicas);
         }

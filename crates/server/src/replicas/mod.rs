@@ -11,6 +11,7 @@ pub(crate) mod keys;
 pub(crate) mod load_report;
 pub(crate) mod replica_fetcher;
 pub(crate) mod replication_quotas;
+mod scrub;
 pub(crate) mod space;
 pub(crate) mod tier;
 pub(crate) mod unmade;

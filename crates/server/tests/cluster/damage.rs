@@ -97,3 +97,11 @@ fn a_sole_replica_serves_the_records_before_the_damage() {
     let written = i64::try_from(BATCHES).unwrap();
     assert_eq!(produce(&mut client, "t", -1, batch(["v"])), (ErrorCode::None, written));
 }
+
+#[test]
+fn damage_is_repaired_although_no_client_reads_it() {
+    let cluster = Cluster::start(3, &[("log.scrub.interval.ms", "1")]);
+    let damaged = (with_records(&cluster, &[1, 2, 3]) + 1) % 3;
+    flip(&cluster.log_file(damaged, "t-0"));
+    assert_repaired(&cluster, damaged);
+}

@@ -210,6 +210,8 @@ pub(super) static KEYS: &[ConfigKey] = &[
     broker("log.roll.jitter.hours", Int, Some("0"), AtLeast(0), ReadOnly, "Maximum random number of hours to subtract from the roll time."),
     broker("log.roll.jitter.ms", Long, None, Any, ClusterWide, "Maximum random number of milliseconds to subtract from the roll time."),
     broker("log.roll.ms", Long, None, Any, ClusterWide, "Milliseconds after which the active segment is rolled."),
+    broker("log.scrub.bytes.per.second", Long, Some("2097152"), AtLeast(0), ClusterWide, "Rate at which a broker reads its old records to find damage; 0 turns that off. A setting of Kalda."),
+    broker("log.scrub.interval.ms", Long, Some("604800000"), AtLeast(1), ClusterWide, "Minimum time between the starts of two checks of all records of a broker. A setting of Kalda."),
     broker("log.segment.bytes", Int, Some("1073741824"), AtLeast(1048576), ClusterWide, "Size at which the active segment is rolled."),
     broker("log.segment.delete.delay.ms", Long, Some("60000"), AtLeast(0), ClusterWide, "Delay between the removal of a segment from the log and the removal of its files."),
     broker("max.connection.creation.rate", Int, Some("2147483647"), AtLeast(0), ClusterWide, "Maximum number of new connections per second."),

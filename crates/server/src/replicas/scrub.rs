@@ -1,0 +1,74 @@
+//! Reads all records of this broker slowly, again and again, to find damage before a reader meets it.
+//! The housekeeping gives it one turn each second.
+
+use kalda_metadata::config::broker_key;
+use kalda_model::{MonotonicMs, Offset};
+use kalda_tier::PartitionKey;
+
+use crate::node::Node;
+use crate::replicas::Replicas;
+
+const RATE: &str = "log.scrub.bytes.per.second";
+const INTERVAL: &str = "log.scrub.interval.ms";
+/// A starting broker has more urgent work.
+const FIRST_DELAY_MS: i64 = 600_000;
+/// The largest read, and what a small one counts as, because it needs a seek too.
+const STEP_BYTES: std::ops::RangeInclusive<usize> = (64 << 10)..=(1 << 20);
+
+/// The progress of a round. It is not stored, so each round begins at a random partition.
+#[derive(Debug)]
+pub(super) struct Scrub {
+    started_ms: MonotonicMs,
+    round_ms: Option<MonotonicMs>,
+    /// The partitions that are left. The last one is being checked.
+    left: Vec<PartitionKey>,
+    next: Offset,
+}
+
+impl Scrub {
+    pub(super) fn new(now_ms: MonotonicMs) -> Self {
+        Self { started_ms: now_ms, round_ms: None, left: Vec::new(), next: Offset::ZERO }
+    }
+
+    /// Checks the bytes of one second.
+    pub(super) fn take_turn(&mut self, replicas: &Replicas, now_ms: MonotonicMs) {
+        let mut budget = usize::try_from(setting(&replicas.node, RATE)).unwrap_or(0);
+        if budget > 0 && self.left.is_empty() && self.is_due(&replicas.node, now_ms) {
+            self.begin_round(replicas, now_ms);
+        }
+        while let Some((topic, index)) = self.left.last().copied()
+            && budget > 0
+            && !replicas.node.is_stopping()
+        {
+            let partition = replicas.partitions.find(topic, index);
+            let step = partition.and_then(|it| it.scrub(self.next, budget.min(*STEP_BYTES.end())));
+            budget =
+                budget.saturating_sub(step.map_or(1024, |it| it.bytes.max(*STEP_BYTES.start())));
+            self.next = step.map_or(Offset::ZERO, |it| it.next);
+            if step.is_none() {
+                self.left.pop();
+            }
+        }
+    }
+
+    fn is_due(&self, node: &Node, now_ms: MonotonicMs) -> bool {
+        let interval_ms = setting(node, INTERVAL);
+        match self.round_ms {
+            Some(round_ms) => now_ms - round_ms >= interval_ms,
+            None => now_ms - self.started_ms >= interval_ms.min(FIRST_DELAY_MS),
+        }
+    }
+
+    fn begin_round(&mut self, replicas: &Replicas, now_ms: MonotonicMs) {
+        self.round_ms = Some(now_ms);
+        self.left = replicas.partitions.all().iter().map(|it| (it.topic_id, it.index)).collect();
+        self.left.sort_unstable();
+        let first = replicas.node.rng.below(self.left.len() as u64 + 1);
+        self.left.rotate_left(first as usize);
+    }
+}
+
+fn setting(node: &Node, name: &str) -> i64 {
+    let (image, key) = (node.image(), broker_key(name).expect("the key is in the table"));
+    node.config_sources(&image).broker(key).value.and_then(|it| it.trim().parse().ok()).unwrap_or(0)
+}
