@@ -144,7 +144,7 @@ fn a_full_disk_rejects_writes_until_there_is_space_and_loses_nothing_acknowledge
     };
     assert_eq!(refused, ErrorCode::KafkaStorageError.code());
     assert!(acknowledged.iter().sum::<i64>() > 50, "{acknowledged:?}");
-    let check = |client: &mut client::Client| {
+    let check = |client: &mut crate::client::Client| {
         for (index, acknowledged) in (0..2).zip(acknowledged) {
             let read = client.read_all("t", index, 0);
             assert!(read.len() as i64 >= acknowledged, "{} of {acknowledged}", read.len());

@@ -7,7 +7,6 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
 use kalda_client::ConsumedRecord;
 use kalda_inspect::schemas::{self, Encoded, Schemas, Style, Writer};
-use kalda_model::WallMs;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use time::OffsetDateTime;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kalda_client::{Admin, BrokerId, IsolationLevel, TopicPartition, Uuid};
+use kalda_client::config::IsolationLevel;
+use kalda_client::{Admin, BrokerId, TopicPartition, Uuid};
 use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use kalda_protocol::messages::write_txn_markers::{
     ImportPartition, ImportResult, WriteTxnMarkersRequest,

@@ -3,8 +3,8 @@
 use kalda_client::{Admin, BrokerId};
 use kalda_extensions::jobs::{self, JobStatus, State};
 
+use crate::Result;
 use crate::restore::marks::GROUP_PREFIX;
-use crate::{Error, Result};
 
 /// What the running brokers have reported.
 #[derive(Clone, Debug)]

@@ -31,6 +31,7 @@ use faults::{Fault, KINDS};
 use nodes::{Cluster, NODES};
 use workers::{Kills, Phase, Workers};
 
+use crate::transactions::copier;
 use crate::transactions::mover::{self, Outcome};
 
 /// Longer than any step takes on a busy machine after all faults are repaired.

@@ -120,10 +120,6 @@ impl Broker {
         Client::connect(self.address)
     }
 
-    pub(crate) fn pid(&self) -> u32 {
-        self.child.id()
-    }
-
     /// Sends SIGKILL.
     pub(crate) fn kill(mut self) -> Ended {
         self.child.kill().expect("it is our child");

@@ -45,7 +45,10 @@ impl Admin {
     }
 
     /// The offsets that a consumer with this isolation level sees.
-    pub(crate) async fn list_offsets_as(
+    ///
+    /// # Errors
+    /// As [`Admin::list_offsets`].
+    pub async fn list_offsets_as(
         &self,
         specs: &BTreeMap<TopicPartition, OffsetSpec>,
         isolation: IsolationLevel,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kalda_client::{ErrorCode, IsolationLevel, OffsetSpec, TopicPartition, Uuid};
+use kalda_client::config::IsolationLevel;
+use kalda_client::{ErrorCode, OffsetSpec, TopicPartition, Uuid};
 use kalda_protocol::messages::fetch::PartitionData;
 use kalda_records::{
     BatchBuilder, BatchIter, BatchOptions, BatchView, CommittedFilter, Compression, MalformedBatch,

@@ -165,7 +165,7 @@ async fn an_erasure_by_key_reaches_the_topic_before_its_shrink_or_deletion() {
                 kalda_moves::shrink::Shrink::prepare(&source.admin, crate::shrinks::options(1));
             shrink.await.unwrap().run(&drop).await.unwrap();
         } else {
-            source.admin.delete_topic(&"t".into()).await.unwrap();
+            source.admin.delete_topic("t").await.unwrap();
             source.create("t", 1, &[]).await;
         }
         write(&source.producer(), "t", "new").await;
@@ -194,8 +194,8 @@ async fn a_topic_stays_until_its_erasure_is_closed() {
     cluster.create("t", 1, &[]).await;
     write(&cluster.producer(), "t", "secret").await;
     let order = erase::place(&cluster.admin, "t", &order(&cluster, "secret").await).await.unwrap();
-    let refused = cluster.admin.delete_topic(&"t".into()).await.unwrap_err();
+    let refused = cluster.admin.delete_topic("t").await.unwrap_err();
     assert!(refused.to_string().contains("--resume"), "{refused}");
     complete(&cluster, &order).await;
-    cluster.admin.delete_topic(&"t".into()).await.unwrap();
+    cluster.admin.delete_topic("t").await.unwrap();
 }

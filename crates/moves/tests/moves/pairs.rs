@@ -78,11 +78,7 @@ impl Scene {
             op: AlterOp::Set,
         };
         let changes = Vec::from_iter(settings.iter().map(change));
-        self.last()
-            .admin
-            .incremental_alter_configs(&ConfigResource::topic("t"), &changes)
-            .await
-            .unwrap();
+        self.last().admin.alter_configs(&ConfigResource::topic("t"), &changes).await.unwrap();
     }
 
     async fn prepare_shrink(&self) -> Shrink {

@@ -1,9 +1,7 @@
 //! The partitions of `__consumer_offsets` as coordinators: a damaged one does not affect the
 //! others.
 
-use std::io::Write;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
 
 use kalda_coordinator::partition_for;
 use kalda_protocol::ErrorCode;

@@ -73,7 +73,7 @@ async fn count(
     // A reader of committed records would wait for an open transaction.
     let ends = ranges.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
     for (at, stable) in
-        admin.list_offsets_as(&ends, kalda_client::IsolationLevel::ReadCommitted).await?
+        admin.list_offsets_as(&ends, kalda_client::config::IsolationLevel::ReadCommitted).await?
     {
         let stable = stable?.offset.map_or(0, |it| it.0);
         ranges.entry(at).and_modify(|range| range.end = range.end.min(stable));

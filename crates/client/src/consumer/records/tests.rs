@@ -1,6 +1,7 @@
 //! Batches in, records out: positions, codecs, control batches, aborted transactions, corrupt data.
 
 use kalda_model::{ProducerEpoch, ProducerId};
+use kalda_protocol::messages::fetch::AbortedTransaction;
 use kalda_records::{BatchBuilder, BatchOptions, EndTxnMarker, NewHeader, Producer};
 
 use super::*;
