@@ -65,7 +65,7 @@ pub(super) async fn reaches(cluster: &Cluster, topic: &str, end: i64) {
     .await;
 }
 
-pub(super) async fn until(holds: impl AsyncFn() -> bool) {
+async fn until(holds: impl AsyncFn() -> bool) {
     let waiting = async {
         while !holds().await {
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -109,12 +109,20 @@ impl Scene {
             Feature::Mirror => {
                 self.add_cluster().await;
                 let [source, target] = &self.clusters[..] else { unreachable!() };
-                let plan = Plan { servers: source.broker.bootstrap_servers(), ..Plan::default() };
+                let plan = Plan {
+                    servers: source.broker.bootstrap_servers(),
+                    exclude: Some("v".to_owned()),
+                    ..Plan::default()
+                };
                 let clusters = Clusters { source: &source.admin, target: &target.admin };
                 mirror::start(clusters, StartOptions { plan, is_dry_run: false }, &drop)
                     .await
                     .unwrap();
                 self.await_mirror().await;
+                // A mirror copies no view. The manual has this step.
+                if self.has_view {
+                    self.last().create("v", 2, &[("view.source", "t")]).await;
+                }
             }
         }
     }
@@ -154,10 +162,6 @@ async fn each_pair_that_works_keeps_the_records() {
             );
             if scene.has_view {
                 let end = scene.last().offset("t", OffsetSpec::Latest).await;
-                crate::mirrors::until(async || {
-                    scene.last().admin.list_topics().await.unwrap().iter().any(|it| it.name == "v")
-                })
-                .await;
                 crate::mirrors::reaches(scene.last(), "v", end).await;
                 assert_eq!(
                     scene.last().values("v").await,

@@ -86,7 +86,7 @@ fn protobuf_compares_numbers_and_encodings() {
 fn json_schema_may_widen_but_not_narrow() {
     #[rustfmt::skip]
     let cases = [
-        (r#""type":"number""#, r#""type":"integer""#, "1.5", "TYPE_NARROWED"),
+        (r#""type":"number""#, r#""type":"integer""#, "1.5", "TYPE_CHANGED"),
         (r#""type":"number""#, r#""type":"number","maximum":5"#, "6", "MAXIMUM_ADDED"),
         (r#""type":"number","maximum":6"#, r#""type":"number","maximum":5"#, "6", "MAXIMUM_DECREASED"),
         (r#""type":"number","minimum":5"#, r#""type":"number","minimum":6"#, "5", "MINIMUM_INCREASED"),

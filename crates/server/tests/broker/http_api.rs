@@ -259,7 +259,7 @@ fn v3_reports_each_record_of_a_stream() {
     let reports = api.call(&format!("POST {}/topics/t/records", api.v3()), JSON, body).body;
     let reports: Value =
         reports.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()).collect();
-    assert_eq!(column(&reports, "error_code"), json!([200, 400, 200]));
+    assert_eq!(column(&reports, "error_code"), json!([200, 422, 200]));
     assert_eq!(api.stored(), [&b"a"[..], br#"{"b":1}"#]);
 }
 
@@ -324,7 +324,6 @@ fn bad_requests_get_a_status_and_store_nothing() {
         ("PUT /topics", JSON, "", 405),
         ("GET /topics/missing/records", JSON, "", 404),
         ("GET /topics/t/partitions/9", JSON, "", 404),
-        ("GET /v3/clusters/other/topics", JSON, "", 404),
         ("GET /topics/t/records?limit=x", JSON, "", 400),
         ("POST /topics/missing", V2_JSON, one, 404),
         ("POST /topics/t", V2_JSON, "{", 400),

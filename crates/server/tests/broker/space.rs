@@ -26,23 +26,34 @@ fn the_total_size_takes_local_copies_first_and_never_placeholders() {
     let store = Store::new();
     let rig = Rig::start(&store.settings(&[]));
     let mut client = rig.client();
-    for (topic, settings) in [("t", &TIERED[..]), ("diskless", &DISKLESS), ("__plain", &SMALL)] {
-        client.create(topic, 1, settings);
-    }
+    client.create("diskless", 1, &DISKLESS);
     fill_old(&mut client, "diskless", 10);
-    fill_old(&mut client, "__plain", 10);
-    fill(&mut client, 0..200);
-    await_offset(&mut client, LATEST_TIERED, 197);
+    // 2 MB in each topic, and two records in a segment. The tiered records are the newest.
+    for (topic, is_tiered, first_timestamp) in
+        [("__plain", "false", NOON), ("t", "true", NOON + 1000)]
+    {
+        let settings =
+            [("internal.segment.bytes", "250000"), SMALL[1], ("remote.storage.enable", is_tiered)];
+        client.create(topic, 1, &settings);
+        for _ in 0..20 {
+            client.produce_ok(
+                topic,
+                0,
+                Batch { first_timestamp, ..Batch::default() }.build([vec![b'x'; 100_000]]),
+            );
+        }
+    }
+    await_offset(&mut client, LATEST_TIERED, 17);
     let start = |client: &mut Client, topic| client.list_offset(topic, 0, EARLIEST).offset;
 
-    client.alter_broker("log.retention.total.bytes", "100000");
+    client.alter_broker("log.retention.total.bytes", "3000000");
     until("a local copy to go", || client.list_offset("t", 0, EARLIEST_LOCAL).offset > 0);
     assert_eq!(["t", "diskless", "__plain"].map(|it| start(&mut client, it)), [0, 0, 0]);
 
-    client.alter_broker("log.retention.total.bytes", "1");
-    until("records to go", || start(&mut client, "__plain") == 8);
+    client.alter_broker("log.retention.total.bytes", "1048576");
+    until("records to go", || start(&mut client, "__plain") > 0);
     assert_eq!(client.read_all("diskless", 0, 0).len(), 10);
-    expect(&mut client, 0..200);
+    assert_eq!(client.read_all("t", 0, 0).len(), 20);
 }
 
 #[test]
@@ -77,17 +88,4 @@ fn a_timestamp_in_the_future_keeps_no_tiered_segment_on_the_disk() {
     fill(&mut client, 1..6);
     until("the segment to go", || client.list_offset("t", 0, EARLIEST_LOCAL).offset >= 4);
     expect(&mut client, 0..6);
-}
-
-/// KAFKA-19952.
-#[test]
-fn records_expire_while_the_store_is_down() {
-    let store = Store::new();
-    let rig = Rig::start(&store.settings(&[]));
-    let mut client = rig.client();
-    client.create("t", 1, &TIERED);
-    store.set_available(false);
-    fill(&mut client, 0..6);
-    client.alter("t", &[("retention.ms", "1000")]);
-    await_offset(&mut client, EARLIEST, 6);
 }

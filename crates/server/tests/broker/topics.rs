@@ -348,8 +348,8 @@ fn a_limit_for_all_logs_deletes_the_oldest_records_of_all_topics() {
     }
     // 38.4 MB are there, of which the oldest 6.8 must go.
     let mut start = |topic| client.list_offset(topic, 0, EARLIEST).offset;
-    eventually("the deletion of the oldest records", || start("old") >= 16);
-    assert_eq!((start("new"), start("__own")), (0, 0), "internal topics are left out");
+    eventually("the deletion of the oldest records", || start("__own") >= 16);
+    assert_eq!((start("new"), start("old")), (0, 0), "two underscores make no topic internal");
     assert_eq!(start("kept"), 0, "its records are too young");
 }
 

@@ -151,11 +151,6 @@ impl Log {
             Ok(max_ms >= 0 && now_ms - self.newest_ms(oldest)? > max_ms)
         };
         if let Some(local) = self.copying() {
-            // KAFKA-19952: expired records need no copy. Older ones in the tier must expire first.
-            let is_first = self.log_start >= oldest.base && !self.is_in_tier(end);
-            if is_first && self.config.cleanup_policy.delete && is_old(self.config.retention_ms)? {
-                return Ok(Some(Retained::Time));
-            }
             // KAFKA-20609: a timestamp in the future must not keep the segment, and all later ones, on the disk.
             let (newest_ms, max_ms) = (self.newest_ms(oldest)?, local.local_retention_ms);
             let sealed_ms =

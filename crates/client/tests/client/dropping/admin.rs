@@ -92,6 +92,10 @@ async fn calls_of_an_admin() {
             remove_group_members("g"),
             remove_static_members("g", &["i".to_owned()]),
             list_group_offsets("g"),
+            list_offsets_as(
+                &[(partition(), OffsetSpec::Latest)].into(),
+                kalda_client::config::IsolationLevel::ReadCommitted
+            ),
             alter_group_offsets("o", &[(partition(), CommittedOffset::at(1))].into()),
             delete_group_offsets("o", &[partition()]),
             partition_leaders(&[partition()]),
@@ -128,6 +132,13 @@ async fn calls_of_an_admin() {
             connection(node),
             random_connection(),
         );
+        // It has a result for each group.
+        let admin = admin.clone();
+        calls.spawn_local(async move {
+            let groups = ["g".to_owned()];
+            let call = async || admin.list_offsets_of_groups(&groups).await.remove("g").unwrap();
+            ("list_offsets_of_groups", at_each_wait(call).await.map(drop))
+        });
         calls.join_all().await
     };
     let outcomes = LocalSet::new().run_until(run).await;
