@@ -199,3 +199,25 @@ async fn a_topic_stays_until_its_erasure_is_closed() {
     complete(&cluster, &order).await;
     cluster.admin.delete_topic("t").await.unwrap();
 }
+
+#[tokio::test]
+async fn an_erasure_waits_for_a_stray_of_another_partition_and_never_removes_it() {
+    let cluster = Cluster::start(&[]).await;
+    cluster.create("t", 1, &[]).await;
+    write(&cluster.producer(), "t", "secret").await;
+    let log = files_with(cluster.broker.directory(), b"secret")
+        .into_iter()
+        .find(|it| it.parent().unwrap().ends_with("t-0"));
+    let stray =
+        log.unwrap().parent().unwrap().with_file_name(format!("t-3.{}-stray", "0".repeat(32)));
+    std::fs::create_dir(&stray).unwrap();
+    let order = Order { set_aside: erase::SetAside::Remove, ..order(&cluster, "secret").await };
+    let mut report = Report::new("t", erase::place(&cluster.admin, "t", &order).await.unwrap());
+    report.ask_all(&cluster.admin).await.unwrap();
+    assert!(
+        report.open().any(|(_, place)| place.waits_for.contains("-stray was set aside")),
+        "{report:?}"
+    );
+    std::fs::remove_dir(&stray).expect("it is still there");
+    complete(&cluster, &order).await;
+}

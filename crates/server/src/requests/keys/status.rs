@@ -152,6 +152,11 @@ impl Files<'_> {
             set_aside.retain(|path| !path.to_string_lossy().ends_with("-future"));
         }
         set_aside.retain(|path| self.may_have_records(path));
+        // The order allows a removal only in its own partitions. Another one may be the last copy of an earlier topic.
+        let mut of_other_partitions = set_aside.clone();
+        of_other_partitions.retain(|path| {
+            name_of(path).is_some_and(|(_, index)| !self.order.bounds.contains_key(&index))
+        });
         for name in found.present.iter().filter(|name| *name.topic == *self.topic) {
             let hosted = self.replicas.partitions.find(self.topic_id, name.partition);
             match hosted.and_then(|hosted| hosted.with_state(|log, _| log.side_files())) {
@@ -171,7 +176,7 @@ impl Files<'_> {
         }
         let journals = directory.journal.set_aside(self.topic_id)?;
         for path in set_aside.iter().chain(&journals) {
-            if self.order.set_aside == SetAside::Await {
+            if self.order.set_aside == SetAside::Await || of_other_partitions.contains(path) {
                 let path = path.display();
                 left.push(format!("{path} was set aside and may have the records; remove it"));
                 continue;
