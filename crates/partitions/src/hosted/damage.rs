@@ -2,11 +2,11 @@
 //!
 //! The broker does not verify records before it sends them, because every fetch would pay for the
 //! checksums. A reader that gets damaged records fetches the same offset again, so the broker
-//! checks offsets that are read repeatedly, and `scrub.rs` slowly checks all others. An invalid header is detected at the first read. From
-//! then on the replica serves only the records before and after the damage, and
-//! `crates/server/src/replicas/damage.rs` asks the controller to remove the replica from the ISR. The
-//! replica truncates its log only when another broker leads and this replica is in neither the ISR
-//! nor the ELR. A sole replica keeps its log, because there is no better copy.
+//! checks offsets that are read repeatedly, and `scrub.rs` slowly checks all others. An invalid
+//! header is detected at the first read. From then on the replica serves only the records before and
+//! after the damage, and `crates/server/src/replicas/damage.rs` asks the controller to remove the
+//! replica from the ISR. The replica truncates its log only when another broker leads and this replica
+//! is in neither the ISR nor the ELR. A sole replica keeps its log, because there is no better copy.
 
 use std::ops::Range;
 use std::path::PathBuf;

@@ -1,6 +1,8 @@
 //! Reads all records of this broker slowly, again and again, to find damage before a reader meets it.
 //! The housekeeping gives it one turn each second.
 
+use std::ops::{Range, RangeInclusive};
+
 use kalda_metadata::config::broker_key;
 use kalda_model::{MonotonicMs, Offset};
 use kalda_tier::PartitionKey;
@@ -13,7 +15,9 @@ const INTERVAL: &str = "log.scrub.interval.ms";
 /// A starting broker has more urgent work.
 const FIRST_DELAY_MS: i64 = 600_000;
 /// The largest read, and what a small one counts as, because it needs a seek too.
-const STEP_BYTES: std::ops::RangeInclusive<usize> = (64 << 10)..=(1 << 20);
+const STEP_BYTES: RangeInclusive<usize> = (64 << 10)..=(1 << 20);
+/// What a partition without records counts as.
+const EMPTY_BYTES: usize = 1024;
 
 /// The progress of a round. It is not stored, so each round begins at a random partition.
 #[derive(Debug)]
@@ -22,12 +26,13 @@ pub(super) struct Scrub {
     round_ms: Option<MonotonicMs>,
     /// The partitions that are left. The last one is being checked.
     left: Vec<PartitionKey>,
-    next: Offset,
+    /// What is left of that one. It ends where the partition ended at first, because producers may be faster.
+    unchecked: Option<Range<Offset>>,
 }
 
 impl Scrub {
     pub(super) fn new(now_ms: MonotonicMs) -> Self {
-        Self { started_ms: now_ms, round_ms: None, left: Vec::new(), next: Offset::ZERO }
+        Self { started_ms: now_ms, round_ms: None, left: Vec::new(), unchecked: None }
     }
 
     /// Checks the bytes of one second.
@@ -41,11 +46,16 @@ impl Scrub {
             && !replicas.node.is_stopping()
         {
             let partition = replicas.partitions.find(topic, index);
-            let step = partition.and_then(|it| it.scrub(self.next, budget.min(*STEP_BYTES.end())));
-            budget =
-                budget.saturating_sub(step.map_or(1024, |it| it.bytes.max(*STEP_BYTES.start())));
-            self.next = step.map_or(Offset::ZERO, |it| it.next);
-            if step.is_none() {
+            let step = partition.and_then(|partition| {
+                let whole =
+                    || partition.with_state(|_, state| Offset::ZERO..state.high_watermark());
+                let offsets = self.unchecked.clone().or_else(whole)?;
+                let step = partition.scrub(offsets.start, budget.min(*STEP_BYTES.end()))?;
+                Some((step.next..offsets.end, step.bytes.max(*STEP_BYTES.start())))
+            });
+            budget = budget.saturating_sub(step.as_ref().map_or(EMPTY_BYTES, |(_, cost)| *cost));
+            self.unchecked = step.map(|(rest, _)| rest).filter(|rest| !rest.is_empty());
+            if self.unchecked.is_none() {
                 self.left.pop();
             }
         }
