@@ -33,7 +33,8 @@ impl Parameters {
 
 /// The parts of a path.
 pub(super) fn segments(path: &str) -> Vec<String> {
-    path.split('/').filter(|part| !part.is_empty()).map(kalda_schemas::percent::decode).collect()
+    let decode = |part: &str| kalda_schemas::percent::decode(&part.replace('+', " "));
+    path.split('/').filter(|part| !part.is_empty()).map(decode).collect()
 }
 
 #[cfg(test)]
@@ -43,6 +44,7 @@ mod tests {
     #[test]
     fn escapes_are_decoded_once() {
         assert_eq!(segments("/api/topics/a%2Fb%252F/"), ["api", "topics", "a/b%2F"]);
+        assert_eq!(segments("/a+b%2B"), ["a b+"]);
         let parameters = Parameters::parse("q=a+b%3D%C3%A4&n=7&empty=&bad=%zz%4");
         assert_eq!(parameters.text("q"), Some("a b=ä"));
         assert_eq!(parameters.text("bad"), Some("%zz%4"));

@@ -336,7 +336,9 @@ fn a_limit_for_all_logs_deletes_the_oldest_records_of_all_topics() {
     let rig = Rig::start(&[("log.retention.total.bytes", "31.6 MB")]);
     let mut client = rig.client();
     let now_ms = SystemClock::new().wall_ms().0;
-    let topics = [("__own", 7_200_000), ("kept", 7_200_000), ("old", 3_600_000), ("new", 0)];
+    // Two underscores make no topic internal.
+    let internal = "__remote_log_metadata";
+    let topics = [(internal, 7_200_000), ("kept", 7_200_000), ("__old", 3_600_000), ("new", 0)];
     for (topic, age_ms) in topics {
         let guaranteed = if topic == "kept" { "86400000" } else { "0" };
         let settings = [("segment.bytes", "1048576"), ("retention.min.ms", guaranteed)];
@@ -348,8 +350,8 @@ fn a_limit_for_all_logs_deletes_the_oldest_records_of_all_topics() {
     }
     // 38.4 MB are there, of which the oldest 6.8 must go.
     let mut start = |topic| client.list_offset(topic, 0, EARLIEST).offset;
-    eventually("the deletion of the oldest records", || start("__own") >= 16);
-    assert_eq!((start("new"), start("old")), (0, 0), "two underscores make no topic internal");
+    eventually("the deletion of the oldest records", || start("__old") >= 16);
+    assert_eq!((start("new"), start(internal)), (0, 0), "internal topics are left out");
     assert_eq!(start("kept"), 0, "its records are too young");
 }
 

@@ -6,7 +6,7 @@ use kalda_env::Clock;
 use kalda_metadata::Image;
 use kalda_protocol::{ApiKey, ErrorCode};
 use kalda_security::{
-    Acl, AclFilter, Authorizer, CLUSTER_NAME, Operation, Principal, ResourceKind, Rule,
+    Acl, AclFilter, Authorizer, CLUSTER_NAME, Operation, Principal, ResourceKind, Rule, Verdict,
     parse_super_users,
 };
 use parking_lot::{Mutex, RwLock};
@@ -207,7 +207,7 @@ impl Access<'_> {
         if !self.audit.has_change(operation) {
             return;
         }
-        let (caller, api, kind) = (self.caller, self.api, ResourceKind::Cluster);
+        let (caller, kind) = (self.caller, ResourceKind::Cluster);
         let verdict = match &self.rules {
             Some(Rules { authorizer, .. }) => {
                 let Caller { principal, address, .. } = caller;
@@ -216,21 +216,13 @@ impl Access<'_> {
             None => Rule::DefaultAllow.into(),
         };
         let kind = ResourceKind::Topic;
-        self.audit.write(Decided {
-            caller,
-            api,
-            call: self.call,
-            operation,
-            kind,
-            name: topic,
-            verdict,
-        });
+        self.record(operation, kind, topic, verdict);
     }
 
     /// Whether the client may act for `user`: only a broker, and only if it could give itself any right
     /// anyway by changing the ACLs. Later lines of the audit log name the user, so one line names both.
     pub(crate) fn allows_acting_for(&self, user: &Principal) -> bool {
-        let (caller, api, operation) = (self.caller, self.api, Operation::ClusterAction);
+        let (caller, operation) = (self.caller, Operation::ClusterAction);
         let decide = |operation| match &self.rules {
             Some(Rules { authorizer, .. }) => {
                 let Caller { principal, address, .. } = caller;
@@ -247,7 +239,7 @@ impl Access<'_> {
         let as_broker = decide(operation);
         let verdict = if as_broker.is_allowed { decide(Operation::Alter) } else { as_broker };
         let (kind, name) = (ResourceKind::User, &user.to_string());
-        self.audit.write(Decided { caller, api, call: self.call, operation, kind, name, verdict });
+        self.record(operation, kind, name, verdict);
         verdict.is_allowed
     }
 
@@ -307,20 +299,17 @@ impl Access<'_> {
         if self.allows(operation, kind, name) { Ok(()) } else { Err(error) }
     }
 
+    fn record(&self, operation: Operation, kind: ResourceKind, name: &str, verdict: Verdict<'_>) {
+        let (caller, api, call) = (self.caller, self.api, self.call);
+        self.audit.write(Decided { caller, api, call, operation, kind, name, verdict });
+    }
+
     fn decide(&self, operation: Operation, kind: ResourceKind, name: &str, audit: Audit) -> bool {
-        let (caller, api) = (self.caller, self.api);
+        let caller = self.caller;
         let Some(Rules { version, authorizer, .. }) = &self.rules else {
             if audit == Audit::All && self.audit.has_change(operation) {
                 let verdict = Rule::DefaultAllow.into();
-                self.audit.write(Decided {
-                    caller,
-                    api,
-                    call: self.call,
-                    operation,
-                    kind,
-                    name,
-                    verdict,
-                });
+                self.record(operation, kind, name, verdict);
             }
             return true;
         };
@@ -334,15 +323,7 @@ impl Access<'_> {
         let verdict =
             authorizer.authorize(&caller.principal, caller.address, operation, kind, name);
         if has_successes || (!verdict.is_allowed && audit == Audit::All) {
-            self.audit.write(Decided {
-                caller,
-                api,
-                call: self.call,
-                operation,
-                kind,
-                name,
-                verdict,
-            });
+            self.record(operation, kind, name, verdict);
         }
         if verdict.is_allowed && !has_successes {
             caller.allowed.set(*version, operation, kind, name);

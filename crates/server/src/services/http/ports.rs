@@ -96,8 +96,8 @@ impl HttpPorts {
     }
 }
 
-/// The index of the Kafka listener whose security applies. Without a setting it is the listener that demands most. An open listener beside it is usually one that
-/// only brokers can reach.
+/// The index of the Kafka listener whose security applies. Without a setting it is the listener that demands most. An
+/// open listener beside it is usually one that only brokers can reach.
 pub(super) fn model(config: &BrokerConfig) -> Result<usize, String> {
     let wanted = config.settings.http.security_listener.as_deref();
     let all = config.listeners.iter().enumerate();
