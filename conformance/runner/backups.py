@@ -213,6 +213,41 @@ def scheduled(scene):
         expect_contains(scene.kalda("backup", target, *admin, "status").stdout, "No backups are scheduled")
 
 
+def lost_disk(scene):
+    url = f"file://{scene.folder('backups')}"
+
+    def numbers():
+        done = call([scene.binary, "backup", "list", "--from", url, "--json"], check=False)
+        return [backup["backup"] for backup in json.loads(done.stdout)] if done.returncode == 0 else [0]
+
+    def await_backups(count):
+        last = max(numbers(), default=0)
+        until("scheduled backups", lambda: max(numbers(), default=0) >= last + count)
+
+    with scene.nodes("source", 1, [f"backup.url={url}", "backup.interval.ms=1000", "backup.keep=2"]) as nodes:
+        scene.kcat(servers(nodes), "-P", "-t", "orders", "-K", ":", "-H", "origin=kcat", stdin="".join(f"k{n}:v{n}\n" for n in range(1000)))
+        await_backups(2)
+        originals = scene.read(servers(nodes), "orders")
+        nodes[0].stop()
+        before = numbers()
+        shutil.rmtree(nodes[0].directory / "data")
+        nodes[0].start()
+        nodes[0].await_ready()
+        until("refusal", lambda: "kalda backup take-over" in scene.kalda("jobs", nodes, check=False).stdout)
+        expect(numbers() == before, f"the empty node has changed the backups {before}: {numbers()}")
+        expect_contains(scene.kalda("restore", nodes, "--from", url).stderr, "kalda backup take-over")
+        expect(scene.read(servers(nodes), "orders") == originals, "the records differ")
+        scene.kalda("backup", nodes, "take-over", "--to", url)
+        scene.kcat(servers(nodes), "-P", "-t", "orders", stdin="after\n")
+        await_backups(2)
+        until("removal of the old backups", lambda: min(numbers()) > max(before))
+        scene.kalda("jobs", nodes)
+        originals = scene.read(servers(nodes), "orders")
+    with scene.nodes("target", 1) as target:
+        scene.kalda("restore", target, "--from", url)
+        expect(scene.read(servers(target), "orders") == originals and len(originals) == 1001, "the later backup has other records")
+
+
 def with_apache_kafka(scene):
     jars, url = scene.cache.kafka_jars(KAFKA_TOOLS), f"file://{scene.directory / 'backups'}"
     with apache_broker(jars, KAFKA_TOOLS, scene.folder("source")) as source:
@@ -243,6 +278,7 @@ def with_apache_kafka(scene):
 CHECKS = {
     "under load: transactions and groups survive a backup to S3 and a restore, while nodes are killed": under_load,
     "schedule: brokers with logins repeat backups and take over; a user comes back with password and ACL": scheduled,
+    "lost disk: a node with the same id leaves its backups alone, is restored, and goes on after a take-over": lost_disk,
     "Apache Kafka: is saved, and starts on the directory of the restore": with_apache_kafka,
 }
 

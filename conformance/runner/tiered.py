@@ -27,7 +27,7 @@ VALUE_BYTES = 1000
 QUICK = [
     "remote.log.storage.system.enable=true", "remote.log.manager.task.interval.ms=500",
     "log.retention.check.interval.ms=500", "log.initial.task.delay.ms=0", "log.segment.delete.delay.ms=0",
-    "rlmm.config.remote.log.metadata.topic.num.partitions=5",
+    "rlmm.config.remote.log.metadata.topic.num.partitions=5", "store.delete.delay.ms=0",
 ]
 SECRETS = {"access_key_id": "aws.access.key.id", "secret_access_key": "aws.secret.access.key", "connection_string": "azure.connection.string"}
 FILES = "org.apache.kafka.server.log.remote.storage.LocalTieredStorage"
@@ -196,7 +196,7 @@ class ThreeNodes:
         home.mkdir()
         other = mixed.Cluster(self.cluster.jars, self.cluster.binary)
         try:
-            restored = ThreeNodes(other, home, self.records.kcat, self.store, self.megabytes)
+            restored = ThreeNodes(other, home, self.records.kcat, object_stores.Store(f"{self.store.url}-restored", self.store.options), self.megabytes)
             restored.while_killed("restore", "--from", f"file://{backups}")
             restored.await_in_sync()
             restored.records.counts = self.records.counts
@@ -285,7 +285,7 @@ class ThereAndBack:
     def delete(self):
         self.turn(self.kalda)
         self.records.kalda("topics", "--delete", "--topic", TOPIC)
-        eventually(lambda: not any(it.is_file() for it in self.tier.rglob("*")), "an empty store")
+        eventually(lambda: not any(it.is_file() and it.name != "owner.json" for it in self.tier.rglob("*")), "an empty store")
 
 
 def arguments():

@@ -57,6 +57,10 @@ pub trait Bucket: Send + Sync + Debug {
     fn upload<'a>(&'a self, key: &'a str) -> Pending<'a, Box<dyn Upload>>;
     /// The objects below a prefix of whole parts, at any depth, in the order of their keys.
     fn list<'a>(&'a self, prefix: &'a str) -> Pending<'a, Vec<Object>>;
+    /// The same objects in any order, a page at a time. Real stores need memory only for one page.
+    fn scan<'a>(&'a self, prefix: &'a str) -> Pending<'a, Box<dyn Scan>> {
+        Box::pin(async move { Ok(Box::new(OnePage(Some(self.list(prefix).await?))) as _) })
+    }
     /// Removes an object. It is no error if it does not exist.
     fn delete<'a>(&'a self, key: &'a str) -> Pending<'a, ()>;
 }
@@ -70,4 +74,29 @@ pub trait Upload: Send + Debug {
     fn finish(&mut self) -> Pending<'_, ()>;
     /// Removes the parts.
     fn abort(&mut self) -> Pending<'_, ()>;
+}
+
+/// A listing that is under way. It may miss objects that are written or removed meanwhile.
+pub trait Scan: Send + Debug {
+    /// The next objects, or `None` at the end. A page may be empty. After an error, the scan must begin again.
+    fn page(&mut self) -> Pending<'_, Option<Vec<Object>>>;
+}
+
+#[derive(Debug)]
+struct OnePage(Option<Vec<Object>>);
+
+impl Scan for OnePage {
+    fn page(&mut self) -> Pending<'_, Option<Vec<Object>>> {
+        Box::pin(async move { Ok(self.0.take()) })
+    }
+}
+
+/// All objects of a scan, in the order of their keys.
+pub(crate) async fn collect(mut scan: Box<dyn Scan>) -> Result<Vec<Object>, BucketError> {
+    let mut objects = Vec::new();
+    while let Some(page) = scan.page().await? {
+        objects.extend(page);
+    }
+    objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+    Ok(objects)
 }

@@ -16,14 +16,16 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use tokio::runtime::{Builder, Runtime};
 
+use crate::bucket::collect;
 use crate::key::{self, UNFINISHED};
-use crate::{Bucket, BucketError, Object, Pending, Upload};
+use crate::{Bucket, BucketError, Object, Pending, Scan, Upload};
 
 const THREADS_MAX: usize = 8;
 /// An unfinished file of this age was left by a process that died.
 const ABANDONED_MS: i64 = 24 * 60 * 60 * 1000;
 /// How often a write creates its directories, which a deletion can remove at the same time.
 const ATTEMPTS_MAX: usize = 100;
+const PAGE_LEN: usize = 1000;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Directory {
@@ -59,6 +61,14 @@ struct FileUpload {
     key: String,
     /// `None` after an error and after the end.
     file: Option<Unfinished>,
+}
+
+#[derive(Debug)]
+struct FileScan {
+    directory: Directory,
+    prefix: String,
+    /// The directories that are being read, the deepest last. `None` before the first page.
+    open: Option<Vec<fs::ReadDir>>,
 }
 
 impl Directory {
@@ -140,7 +150,14 @@ impl Bucket for Directory {
     }
 
     fn list<'a>(&'a self, prefix: &'a str) -> Pending<'a, Vec<Object>> {
-        Box::pin(async move { self.run(key::check_prefix(prefix)?, Root::list).await })
+        Box::pin(async move { collect(self.scan(prefix).await?).await })
+    }
+
+    fn scan<'a>(&'a self, prefix: &'a str) -> Pending<'a, Box<dyn Scan>> {
+        Box::pin(async move {
+            let prefix = key::check_prefix(prefix)?.to_owned();
+            Ok(Box::new(FileScan { directory: self.clone(), prefix, open: None }) as _)
+        })
     }
 
     fn delete<'a>(&'a self, key: &'a str) -> Pending<'a, ()> {
@@ -148,6 +165,27 @@ impl Bucket for Directory {
             Ok(()) => root.sync_from(root.remove_empty_above(path)),
             Err(error) if is_absent(&error) => root.check(),
             Err(error) => Err(error),
+        })
+    }
+}
+
+impl Scan for FileScan {
+    fn page(&mut self) -> Pending<'_, Option<Vec<Object>>> {
+        Box::pin(async move {
+            if self.open.as_ref().is_some_and(Vec::is_empty) {
+                return Ok(None);
+            }
+            let open = self.open.take();
+            let work = move |root: &Root, top: &Path| {
+                let mut open = match open {
+                    Some(open) => open,
+                    None => unless_absent(fs::read_dir(top))?.into_iter().collect(),
+                };
+                Ok((root.page(&mut open)?, open))
+            };
+            let (objects, open) = self.directory.run(&self.prefix, work).await?;
+            self.open = Some(open);
+            Ok(Some(objects))
         })
     }
 }
@@ -298,30 +336,29 @@ impl Root {
         Ok(())
     }
 
-    fn list(&self, top: &Path) -> io::Result<Vec<Object>> {
-        let now_ms = SystemClock::new().wall_ms().0;
-        let (mut objects, mut directories) = (Vec::new(), vec![top.to_owned()]);
-        while let Some(directory) = directories.pop() {
-            for entry in unless_absent(fs::read_dir(directory))?.into_iter().flatten() {
-                let Some(entry) = unless_absent(entry)? else { break };
-                let Some(metadata) = unless_absent(entry.metadata())? else { continue };
-                let path = entry.path();
-                let modified_ms = metadata.mtime() * 1000 + metadata.mtime_nsec() / 1_000_000;
-                let key = path.strip_prefix(&self.0).ok().and_then(Path::to_str);
-                if entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
-                    if now_ms - modified_ms > ABANDONED_MS {
-                        // A reader may lack the right to remove it.
-                        let _kept = fs::remove_file(&path);
-                    }
-                } else if metadata.is_dir() {
-                    directories.push(path);
-                } else if let Some(key) = key.filter(|_| metadata.is_file()) {
-                    objects.push(Object { key: key.to_owned(), size: metadata.len(), modified_ms });
+    fn page(&self, open: &mut Vec<fs::ReadDir>) -> io::Result<Vec<Object>> {
+        let (now_ms, mut objects) = (SystemClock::new().wall_ms().0, Vec::new());
+        while let Some(deepest) = open.last_mut().filter(|_| objects.len() < PAGE_LEN) {
+            let Some(entry) = unless_absent(deepest.next().transpose())?.flatten() else {
+                open.pop();
+                continue;
+            };
+            let Some(metadata) = unless_absent(entry.metadata())? else { continue };
+            let path = entry.path();
+            let modified_ms = metadata.mtime() * 1000 + metadata.mtime_nsec() / 1_000_000;
+            let key = path.strip_prefix(&self.0).ok().and_then(Path::to_str);
+            if entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
+                if now_ms - modified_ms > ABANDONED_MS {
+                    // A reader may lack the right to remove it.
+                    let _kept = fs::remove_file(&path);
                 }
+            } else if metadata.is_dir() {
+                open.extend(unless_absent(fs::read_dir(&path))?);
+            } else if let Some(key) = key.filter(|_| metadata.is_file()) {
+                objects.push(Object { key: key.to_owned(), size: metadata.len(), modified_ms });
             }
         }
         self.check()?;
-        objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         Ok(objects)
     }
 }

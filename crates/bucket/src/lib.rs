@@ -13,7 +13,7 @@ mod location;
 mod memory;
 mod small_file;
 
-pub use bucket::{Bucket, BucketError, Object, Pending, Upload};
+pub use bucket::{Bucket, BucketError, Object, Pending, Scan, Upload};
 pub use buckets::{Buckets, SystemBuckets};
 pub use location::{Location, LocationError};
 pub use memory::{Fault, MemoryBucket};

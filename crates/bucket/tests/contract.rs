@@ -181,3 +181,17 @@ async fn the_faults_of_memory_have_their_effects() {
     assert_eq!(bucket.objects().into_keys().collect::<Vec<_>>(), ["a", "b"]);
     assert_eq!(bucket.requests(), 6);
 }
+
+#[tokio::test]
+async fn a_scan_of_a_directory_has_small_pages() {
+    let home = tempfile::tempdir().unwrap();
+    std::fs::create_dir(home.path().join("a")).unwrap();
+    (0..2500).for_each(|name| std::fs::write(home.path().join(format!("a/{name}")), "").unwrap());
+    let location = Location::parse(&format!("file://{}", home.path().display()), []).unwrap();
+    let bucket = SystemBuckets.open(&location).unwrap();
+    let (mut scan, mut lengths) = (bucket.scan("").await.unwrap(), Vec::new());
+    while let Some(page) = scan.page().await.unwrap() {
+        lengths.push(page.len());
+    }
+    assert_eq!(lengths, [1000, 1000, 500]);
+}

@@ -7,8 +7,8 @@ use kalda_tools::{
     configs, console_consumer, console_producer, console_share_consumer, consume, consumer_groups,
     delegation_tokens, delete_records, diskless, doctor, dump_log, features, get_offsets, groups,
     jobs, leader_election, log_dirs, metadata_quorum, mirror, perf, produce, reassign_partitions,
-    replica_verification, restore, secure, share_groups, stop, streams_groups, top, topic, topics,
-    transactions, users, verifiable,
+    replica_verification, restore, secure, share_groups, stop, store, streams_groups, top, topic,
+    topics, transactions, users, verifiable,
 };
 
 use crate::{completions, container, controller_file, links, man, node_file, storage};
@@ -57,6 +57,7 @@ pub(crate) enum Tool {
     Restore,
     Mirror,
     Jobs,
+    Store,
     Diskless,
     BrokerApiVersions,
     Storage,
@@ -197,6 +198,7 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     (Tool::Restore, "restore", &[], "Bring a backup back, with the same offsets"),
     (Tool::Mirror, "mirror", &[], "Follow another cluster with the same offsets, and take over"),
     (Tool::Jobs, "jobs", &[], "List backups, erasures and other long work, and what has failed"),
+    (Tool::Store, "store", &[], "Check the object store, or recover topics from it"),
     (
         Tool::Diskless,
         "diskless",
@@ -378,6 +380,7 @@ impl Tool {
             Self::Restore => restore::run(call),
             Self::Mirror => mirror::run(call),
             Self::Jobs => jobs::run(call),
+            Self::Store => store::run(call),
             Self::Diskless => diskless::run(call),
             Self::BrokerApiVersions => broker_api_versions::run(call),
             Self::ProducerPerfTest => perf::producer::run(call),

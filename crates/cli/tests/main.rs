@@ -21,4 +21,5 @@ mod released;
 mod secured_cluster;
 mod security;
 mod single_node;
+mod store;
 mod transactions;

@@ -9,7 +9,7 @@ use kalda_testing::Broker;
 use serde_json::Value;
 
 /// Runs a tool. Returns its output, or its errors if it failed.
-fn run(broker: &Broker, line: &str, input: &str) -> Result<String, String> {
+pub(crate) fn run(broker: &Broker, line: &str, input: &str) -> Result<String, String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
     command.args(line.split(' ')).args(["--bootstrap-server", &broker.bootstrap_servers()]);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -489,4 +489,33 @@ async fn brokers_finish_an_erasure_in_the_backups_and_list_what_fails() {
     let alter = "configs --alter --entity-type brokers --entity-default --add-config backup.interval.ms=60000";
     run(&broker, alter, "").unwrap();
     await_jobs(&broker, 1, r#""state":"failed""#);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_schedule_fails_after_a_snapshot_and_a_restore_tells_what_it_lacks() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", dir.path().display());
+    let mut broker =
+        Broker::start_with(&[("backup.url", &url), ("backup.topics.exclude", "u")]).await;
+    await_jobs(&broker, 0, "backup 1 is the newest");
+    run(&broker, "topics --create --topic t", "").unwrap();
+    broker.save();
+    run(&broker, "console-producer --topic t", "lost\n").unwrap();
+    run(&broker, &format!("backup --to {url}"), "").unwrap();
+    broker.crash_to_saved().await;
+    await_jobs(&broker, 1, &format!("kalda backup take-over --bootstrap-server BROKER --to {url}"));
+    run(&broker, &format!("backup take-over --to {url}"), "").unwrap();
+    run(&broker, "topics --create --topic u", "").unwrap();
+    broker.restart().await;
+    await_jobs(&broker, 0, "is the newest");
+
+    let restore = format!("restore --from {url} --at 4000000000000 --dry-run --bootstrap-server");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
+    let output = command.args(restore.split(' ')).arg(broker.bootstrap_servers()).output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        text.contains(": 1 topic and") && text.contains("Z: t-0 (no backup is later)"),
+        "{text}"
+    );
+    assert_eq!(output.status.code(), Some(4));
 }

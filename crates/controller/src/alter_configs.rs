@@ -5,20 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_extensions::settings::{ERASE_ORDERS, is_of_backup_or_mirror, is_topic_state};
+use kalda_extensions::state::store;
 use kalda_metadata::client_metrics::read_patterns;
 use kalda_metadata::config::{
     ConfigKey, ConfigType, MIN_INSYNC_REPLICAS, broker_key, check_group_bounds, client_metrics_key,
     custom_key, group_key, is_store_key, listener_dynamic_key, topic_key,
 };
 use kalda_metadata::{ConfigResource, ResourceType, TopicImage, VIEW_SOURCE};
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, Uuid};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse,
 };
 use kalda_protocol::messages::incremental_alter_configs::{
-    AlterConfigsResourceResponse as IncrementalResourceResponse, AlterableConfig,
-    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
+    AlterConfigsResource, AlterConfigsResourceResponse as IncrementalResourceResponse,
+    AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 use kalda_protocol::stored::metadata::{
     ClearElrRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord,
@@ -49,9 +50,11 @@ impl Controller<'_> {
         let mut seen = BTreeSet::new();
         for asked in &request.resources {
             let first = seen.insert((asked.resource_type, asked.resource_name.as_str()));
-            let decided = self.resource(asked.resource_type, &asked.resource_name, first).and_then(
-                |resource| Ok((self.incremental_changes(&resource, &asked.configs)?, resource)),
-            );
+            let decide = || -> Result<_, Refusal> {
+                let resource = self.resource(asked.resource_type, &asked.resource_name, first)?;
+                Ok((self.incremental_changes(&resource, &asked.configs)?, resource))
+            };
+            let decided = self.store_note(asked).map_or_else(decide, Ok);
             let (code, message) = match decided {
                 Ok((changes, resource)) => {
                     records.extend(self.records_of(&resource, changes));
@@ -108,6 +111,19 @@ impl Controller<'_> {
         }
         let response = AlterConfigsResponse { responses, ..AlterConfigsResponse::default() };
         Decision { records, response }
+    }
+
+    /// A broker notes the id of the object store. With APPEND, the first id stays.
+    fn store_note(&self, asked: &AlterConfigsResource) -> Option<(Changes, ConfigResource)> {
+        let resource = ConfigResource::broker(BrokerId::NONE);
+        let [config] = &asked.configs[..] else { return None };
+        let is_note = asked.resource_type == resource.kind as i8
+            && asked.resource_name == *resource.name
+            && config.name == store::NOTE;
+        let id = config.value.as_deref().filter(|id| is_note && id.parse::<Uuid>().is_ok())?;
+        let is_set = config.config_operation == op::SET || self.image.store_id().is_none();
+        let change = is_set.then(|| (config.name.clone(), Some(id.to_owned())));
+        Some((change.into_iter().collect(), resource))
     }
 
     fn resource(&self, kind: i8, name: &str, first: bool) -> Result<ConfigResource, Refusal> {
@@ -225,6 +241,7 @@ impl Controller<'_> {
             self.check_have_effect(source, new.iter().filter(is_new))?;
         }
         self.check_diskless(&resource.name, old, &new)?;
+        self.check_segments_stay_listed(&resource.name, old, &new)?;
         self.check_tiering(old, &new)
     }
 

@@ -55,6 +55,7 @@ impl Controller<'_> {
     fn grow(&self, asked: &CreatePartitionsTopic) -> Result<Vec<MetadataRecord>, Refusal> {
         let topic = self.image.topics.by_name(&asked.name);
         let topic = topic.ok_or_else(|| Refusal::plain(ErrorCode::UnknownTopicOrPartition))?;
+        self.check_lists_no_segments(&topic.name, "get more partitions")?;
         let current = topic.partitions.len();
         let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidPartitions, text));
         if let Some(view) = &topic.view {

@@ -43,7 +43,7 @@ impl Controller<'_> {
         }
         let mut records = Vec::new();
         let mut results = Vec::new();
-        let mut planned = BTreeSet::new();
+        let (mut planned, mut ids) = (BTreeSet::new(), BTreeSet::new());
         let mut partitions_left = PARTITIONS_PER_REQUEST_MAX;
         for topic in &request.topics {
             let plan = match seen.get(topic.name.as_str()) {
@@ -52,6 +52,11 @@ impl Controller<'_> {
                 Some(_) => Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
             };
             seen.remove(topic.name.as_str());
+            // A recovery chooses its id.
+            let plan = plan.and_then(|plan| match ids.insert(plan.id) {
+                true => Ok(plan),
+                false => Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic id.")),
+            });
             match plan {
                 Ok(plan) => {
                     planned.insert(topic.name.as_str());
@@ -83,6 +88,7 @@ impl Controller<'_> {
         })?;
         self.check_name_is_free(&topic.name, planned)?;
         let settings = self.topic_settings(topic)?;
+        let recovery = self.recovery_of_new(&settings)?;
         let replicas = if let Some(source) = self.source_of_new(topic, &settings)? {
             // Its logs stay empty, so any brokers will do.
             let factor = source.partitions.values().next().map_or(1, |it| it.replication_factor());
@@ -99,9 +105,14 @@ impl Controller<'_> {
         };
         let mut partitions = BTreeMap::new();
         for (index, replicas) in replicas {
-            partitions.insert(index, self.new_partition(replicas)?);
+            let leader_epoch = recovery.map_or(LeaderEpoch(0), |it| it.leader_epoch);
+            partitions.insert(
+                index,
+                PartitionRegistration { leader_epoch, ..self.new_partition(replicas)? },
+            );
         }
-        Ok(Plan { id: self.id_of_new(&settings), partitions, settings })
+        let id = recovery.map_or_else(|| self.id_of_new(&settings), |it| it.topic_id);
+        Ok(Plan { id, partitions, settings })
     }
 
     fn check_name_is_free(&self, name: &str, planned: &BTreeSet<&str>) -> Result<(), Refusal> {

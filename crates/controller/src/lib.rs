@@ -22,6 +22,7 @@ mod diskless_topics;
 mod elections;
 mod features;
 mod heartbeat;
+mod life;
 mod mirrored_epochs;
 mod partition_change;
 mod partition_updates;

@@ -193,7 +193,16 @@ impl Controller<'_> {
         }
         let id = change.broker();
         let has_all = partition.isr.contains(&id) || partition.elr.contains(&id);
-        if matches!(change, BrokerChange::MayLead(_)) && !has_all && !rules.unclean_allowed {
+        let may_lack = matches!(change, BrokerChange::MayLead(_)) && !has_all;
+        // A volume that was not mounted is back, and no other replica could have more records.
+        let has_own_directory = || {
+            self.image
+                .brokers
+                .get(&id)
+                .is_some_and(|it| it.log_dirs.contains(&partition.directory_of(id)))
+        };
+        let is_back = may_lack && is_only_replica(partition, id) && has_own_directory();
+        if may_lack && !is_back && !rules.unclean_allowed {
             return None;
         }
         let is_online = |other| match change {
@@ -203,7 +212,7 @@ impl Controller<'_> {
         };
         let may_lead = |id| is_online(id) && self.has_online_replica(partition, id);
         self.change_with(topic, index, partition, rules, &may_lead, |wanted| {
-            wanted.election = rules.election();
+            wanted.election = if is_back { Election::Unclean } else { rules.election() };
             if let BrokerChange::MayLead(_) = change {
                 return;
             }

@@ -91,6 +91,11 @@ pub trait Disk: Send + Sync + Debug {
     /// `None` if another process holds the lock.
     fn lock(&self, path: &Path) -> io::Result<Option<Arc<dyn DiskFile>>>;
 
+    /// When a file was last written, in milliseconds since 1970, if the file system tells it.
+    fn modified_ms(&self, _path: &Path) -> Option<i64> {
+        None
+    }
+
     /// How many files and connections the process may have open at a time.
     fn open_files_max(&self) -> usize {
         usize::MAX
@@ -249,6 +254,11 @@ impl Disk for FsDisk {
 
     fn len(&self, path: &Path) -> io::Result<u64> {
         Ok(fs::metadata(path)?.len())
+    }
+
+    fn modified_ms(&self, path: &Path) -> Option<i64> {
+        let modified = fs::metadata(path).ok()?.modified().ok()?;
+        modified.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis().try_into().ok()
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

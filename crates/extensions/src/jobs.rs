@@ -15,6 +15,8 @@ pub const MIRROR: &str = "mirror";
 pub const RESTORE: &str = "restore";
 /// The shrink of a topic.
 pub const SHRINK: &str = "shrink";
+/// The object store of tiered and diskless topics. It is listed only while something fails.
+pub const STORE: &str = "store";
 
 /// What a broker knows about a job.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

@@ -28,6 +28,7 @@ const PREFIXES: &[(&str, Class)] = &[
     ("mirror.", Class::State),
     ("remote.", Class::Store),
     ("shrink.", Class::State),
+    ("store.", Class::State),
     ("view.", Class::View),
 ];
 

@@ -13,6 +13,7 @@ mod configs;
 mod controllers;
 mod delta;
 mod image;
+mod life;
 mod loader;
 mod opaque;
 mod releases;

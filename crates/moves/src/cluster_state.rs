@@ -1,7 +1,7 @@
 //! What a cluster has beside its topics: settings, quotas, users, ACLs, and the offsets of share
 //! groups. A restore only adds. What the target has already stays as it is.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -26,6 +26,15 @@ use crate::{Error, Notes, Result};
 const QUOTA_PARTS: [QuotaPart; 3] = [QuotaPart::User, QuotaPart::ClientId, QuotaPart::Ip];
 /// The most ACLs or credentials in one request. A controller limits the records of a decision.
 const CHANGES_MAX: usize = 5000;
+/// How the broker settings begin that topics inherit, or that decide which records a log directory keeps.
+const OF_TOPICS: &[&str] = &[
+    "log.",
+    "compression.",
+    "message.max.bytes",
+    "max.decompressed.message.bytes",
+    "min.insync.replicas",
+    "unclean.leader.election.enable",
+];
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ClusterState {
@@ -87,7 +96,13 @@ impl ClusterState {
         Self { acls: acls.iter().map(SavedAcl::of).collect(), ..Self::default() }
     }
 
-    pub(crate) async fn restore_settings(&self, admin: &Admin, notes: Notes<'_>) -> Result<()> {
+    /// The settings that a restore of these topics sets beside theirs. Names the others in `notes`.
+    pub(crate) async fn plan_settings(
+        &self,
+        admin: &Admin,
+        restored: &[String],
+        notes: Notes<'_>,
+    ) -> Result<Vec<(ConfigResource, Settings)>> {
         let of_kind = |kind, all: &BTreeMap<String, Settings>| -> Vec<_> {
             let resource = |name: &String| ConfigResource { kind, name: name.clone() };
             all.iter().map(|(name, settings)| (resource(name), settings.clone())).collect()
@@ -95,13 +110,17 @@ impl ClusterState {
         let mut of_brokers = self.defaults.clone();
         // The target must not write to the place of the source's backups, nor run its mirror.
         of_brokers.retain(|name, _| !kalda_extensions::settings::is_of_backup_or_mirror(name));
-        let all = [
+        let mut all = [
             vec![(defaults(), of_brokers)],
             of_kind(ResourceType::Group, &self.group_settings),
             of_kind(ResourceType::ClientMetrics, &self.client_metrics),
-        ];
-        for (resource, mut settings) in all.concat() {
-            let existing = own_settings(admin, &resource, &|_| {}).await?;
+        ]
+        .concat();
+        for (resource, settings) in &mut all {
+            let mut existing = own_settings(admin, resource, &|_| {}).await?;
+            if *resource == defaults() && !settings.is_empty() {
+                existing = static_settings(admin).await?.into_iter().chain(existing).collect();
+            }
             settings.retain(|name, value| {
                 if existing.get(name).is_some_and(|kept| kept != value) {
                     notes(format!(
@@ -110,9 +129,25 @@ impl ClusterState {
                 }
                 !existing.contains_key(name)
             });
-            set(admin, &resource, &settings).await?;
         }
-        Ok(())
+        let of_brokers = &mut all[0].1;
+        if of_brokers.keys().any(|name| reaches_topics(name)) {
+            let (topics, restored) =
+                (admin.describe_all_topics().await?, BTreeSet::from_iter(restored));
+            if let Some(other) =
+                topics.iter().find(|it| !it.is_internal && !restored.contains(&it.name))
+            {
+                for (name, value) in of_brokers.iter().filter(|(name, _)| reaches_topics(name)) {
+                    notes(format!(
+                        "{name}={value} is not restored, because it would change existing topics such as {}.",
+                        other.name
+                    ));
+                }
+                of_brokers.retain(|name, _| !reaches_topics(name));
+            }
+        }
+        all.retain(|(_, settings)| !settings.is_empty());
+        Ok(all)
     }
 
     pub(crate) async fn restore_quotas(&self, admin: &Admin) -> Result<()> {
@@ -240,6 +275,35 @@ async fn send_credentials(admin: &Admin, request: &AlterUserScramCredentialsRequ
 
 pub(crate) fn defaults() -> ConfigResource {
     ConfigResource { kind: ResourceType::Broker, name: String::new() }
+}
+
+fn reaches_topics(setting: &str) -> bool {
+    OF_TOPICS.iter().any(|start| setting.starts_with(start))
+}
+
+/// What any broker has in its file. A dynamic default would override it.
+async fn static_settings(admin: &Admin) -> Result<Settings> {
+    let mut settings = Settings::new();
+    for node in admin.nodes().await? {
+        let resource = ConfigResource { kind: ResourceType::Broker, name: node.id.to_string() };
+        let entries =
+            admin.describe_configs(&resource).await.map_err(Error::about(subject(&resource)))?;
+        for entry in entries.into_iter().filter(|it| it.source == ConfigSource::StaticBroker) {
+            let value = entry.value.unwrap_or_default();
+            // `log.retention.ms` would also override `log.retention.hours`.
+            for (unit, ms) in [(".hours", 3_600_000), (".minutes", 60_000)] {
+                if let Some((stem, count)) =
+                    entry.name.strip_suffix(unit).zip(value.trim().parse::<i64>().ok())
+                {
+                    settings
+                        .entry(format!("{stem}.ms"))
+                        .or_insert(count.saturating_mul(ms).max(-1).to_string());
+                }
+            }
+            settings.insert(entry.name, value);
+        }
+    }
+    Ok(settings)
 }
 
 fn subject(resource: &ConfigResource) -> String {

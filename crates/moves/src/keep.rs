@@ -3,11 +3,18 @@
 //! It needs no lock. A running backup has a higher number than any finished one, and uses only its
 //! own packs and those of the newest finished backup, which always stays. So a pack that no kept
 //! backup uses, and that does not belong to a higher number, will never be used again.
+//!
+//! A backup also stays while it is the last one with the records of a topic. That later ones lack them is no
+//! evidence that nobody needs them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
-use crate::{Repository, Result, Summary};
+use kalda_extensions::state::shrink;
+
+use crate::error::refuse;
+use crate::manifest::{Manifest, OFFSETS_TOPIC, Pack, Partition, Topic};
+use crate::{Error, Repository, Result, Summary};
 
 /// Which backups stay. The newest always does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -16,6 +23,33 @@ pub enum Keep {
     Count(usize),
     /// All that a restore needs to go back this many milliseconds from the newest.
     Age(i64),
+}
+
+/// The result of [`Repository::prune`].
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Pruned {
+    /// The number of removed backups.
+    pub removed: usize,
+    /// Those that stay although they are too old.
+    pub held: Vec<Held>,
+}
+
+/// The last backup with some records.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Held {
+    /// Its number.
+    pub backup: u64,
+    /// The topics of these records.
+    pub topics: Vec<String>,
+}
+
+/// What the backups that stay contain.
+#[derive(Default)]
+struct Staying {
+    packs: BTreeSet<Pack>,
+    /// By name. Each partition has only its first piece.
+    topics: BTreeMap<String, Vec<Topic>>,
+    newest_ms: i64,
 }
 
 impl FromStr for Keep {
@@ -54,41 +88,149 @@ impl Keep {
 }
 
 impl Repository {
-    /// Removes the backups that `keep` does not keep, and what interrupted backups have left. Returns
-    /// the number of removed backups.
+    /// Removes the backups that `keep` does not keep, and what interrupted backups have left. Only the owner of the
+    /// place may call it, after a backup.
     ///
     /// # Errors
     /// The store fails, or the manifest of a kept backup is damaged.
-    pub async fn prune(&self, keep: Option<Keep>) -> Result<usize> {
+    pub async fn prune(&self, keep: Option<Keep>) -> Result<Pruned> {
         let numbers = self.numbers().await?;
-        let Some(&newest) = numbers.last() else { return Ok(0) };
+        let Some(&newest) = numbers.last() else { return Ok(Pruned::default()) };
         let surplus = match keep {
             None => 0,
             Some(Keep::Count(count)) => numbers.len().saturating_sub(count.max(1)),
             Some(age) => age.surplus(&self.summaries(&numbers).await?),
         };
-        let (removed, kept) = numbers.split_at(surplus);
+        let (old, kept) = numbers.split_at(surplus);
         // A backup inherits only from the one before it. So if the oldest kept one does not use an older
         // pack, no later one does. Leftovers between it and the newest wait for a later call.
         let oldest = keep.map(|_| kept[0]);
         let is_in_question =
             |number| number == newest || oldest.is_some_and(|oldest| number <= oldest);
-        let mut used = BTreeSet::new();
+        let (mut staying, mut removed, mut held) = (Staying::default(), Vec::new(), Vec::new());
         for number in &oldest.into_iter().chain([newest]).collect::<BTreeSet<_>>() {
-            let manifest = self.manifest(*number).await?;
-            let packs: BTreeSet<_> = manifest.pieces().map(|piece| piece.pack).collect();
-            used.extend(packs.into_iter().map(|pack| pack.key()));
+            staying.add(self.manifest(*number).await?);
+        }
+        for &backup in old.iter().rev() {
+            let manifest = match self.find_manifest(backup).await {
+                // Nothing can be restored from it.
+                Err(Error::Damaged { .. }) => Manifest::default(),
+                read => read?.unwrap_or_default(),
+            };
+            let only_here =
+                manifest.topics.iter().filter(|it| !staying.replaces(it, &manifest.summary));
+            let topics: Vec<_> = only_here.map(|it| it.name.clone()).collect();
+            if topics.is_empty() {
+                removed.push(backup);
+            } else {
+                held.insert(0, Held { backup, topics });
+                staying.add(manifest);
+            }
         }
         // Manifests go first, so that no backup is listed whose records are missing.
-        for number in removed {
+        for number in removed.iter().rev() {
             self.delete_manifest(*number).await?;
         }
+        self.delete_packs(is_in_question, &staying.packs).await?;
+        Ok(Pruned { removed: removed.len(), held })
+    }
+
+    /// Removes one backup, with the packs that no other one uses.
+    ///
+    /// # Errors
+    /// It is the newest one, or the store fails.
+    pub async fn remove(&self, number: u64) -> Result<()> {
+        self.cluster_id().await?;
+        let numbers = self.numbers().await?;
+        let Ok(at) = numbers.binary_search(&number) else {
+            return refuse(format!("there is no backup {number}"));
+        };
+        let Some(next) = numbers.get(at + 1) else {
+            return refuse(format!("backup {number} is the newest, on which the next one builds"));
+        };
+        let used = self.manifest(*next).await?.pieces().map(|piece| piece.pack).collect();
+        // The backup before it uses all older packs that it uses.
+        let before = numbers[..at].last().copied().unwrap_or(0);
+        self.delete_manifest(number).await?;
+        self.delete_packs(|it| before < it && it <= number, &used).await
+    }
+
+    async fn delete_packs(
+        &self,
+        is_in_question: impl Fn(u64) -> bool,
+        used: &BTreeSet<Pack>,
+    ) -> Result<()> {
+        let used: BTreeSet<_> = used.iter().map(|pack| pack.key()).collect();
         for (number, object) in self.packs().await? {
             if is_in_question(number) && !used.contains(&object.key) {
                 self.delete(&object.key).await?;
             }
         }
-        Ok(removed.len())
+        Ok(())
+    }
+}
+
+impl Staying {
+    fn add(&mut self, manifest: Manifest) {
+        self.packs.extend(manifest.pieces().map(|piece| piece.pack));
+        self.newest_ms = self.newest_ms.max(manifest.summary.time_ms);
+        for mut topic in manifest.topics {
+            topic
+                .partitions
+                .iter_mut()
+                .for_each(|it| it.pieces = it.pieces.first().cloned().into_iter().collect());
+            self.topics.entry(topic.name.clone()).or_default().push(topic);
+        }
+    }
+
+    /// Whether they make the topic in the backup `of` unnecessary.
+    fn replaces(&self, old: &Topic, of: &Summary) -> bool {
+        let later = self.topics.get(&old.name).map_or(&[][..], |it| it);
+        let pieces = old.partitions.iter().flat_map(|it| &it.pieces);
+        let times = pieces
+            .map(|it| it.newest_ms.filter(|ms| (0..of.time_ms).contains(ms)).unwrap_or(of.time_ms));
+        let Some(newest_ms) = times.max().filter(|_| old.name != OFFSETS_TOPIC) else {
+            return true;
+        };
+        // The cluster would have deleted these records by now in any case.
+        let same = later.iter().filter(|it| it.id == old.id);
+        let retention_ms = same.chain([old]).filter_map(Topic::retention_ms).min();
+        retention_ms.is_some_and(|it| self.newest_ms - newest_ms > it)
+            || later.iter().any(|later| continues(later, old, of.time_ms))
+    }
+}
+
+/// Whether `later` has the records that `old` had at `time_ms`, or newer ones in their place.
+fn continues(later: &Topic, old: &Topic, time_ms: i64) -> bool {
+    let each = |holds: &dyn Fn(&Partition, &Partition) -> bool| {
+        let mut filled = old.partitions.iter().enumerate().filter(|(_, it)| !it.pieces.is_empty());
+        filled.all(|(at, old)| later.partitions.get(at).is_some_and(|later| holds(later, old)))
+    };
+    if later.partitions.iter().all(|it| it.pieces.is_empty()) {
+        return false;
+    }
+    if later.id == old.id {
+        return each(&|later, old| {
+            later.end >= old.end && later.rewound_ms.is_none_or(|ms| ms <= time_ms)
+        });
+    }
+    let shrunk = later.settings.get(shrink::OFFSETS);
+    if shrunk.is_some() && shrunk != old.settings.get(shrink::OFFSETS) {
+        return later.partitions.iter().all(|it| it.lack.is_none());
+    }
+    // A restored topic has another id, and the same batches.
+    let first = |it: &Partition| it.pieces.first().map(|piece| (piece.first, piece.first_ms));
+    each(&|later, old| later.end >= old.end && first(later) == first(old))
+}
+
+impl std::fmt::Display for Held {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { backup, topics } = self;
+        write!(
+            out,
+            "Backup {backup} stays, because it is the last with records of {}. `kalda backup remove --backup {backup}` removes it.",
+            topics.join(", ")
+        )
     }
 }
 

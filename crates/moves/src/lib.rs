@@ -15,24 +15,31 @@ mod keep;
 mod leaders;
 pub mod locations;
 mod manifest;
+mod meter;
 pub mod mirror;
+mod owner;
 mod patience;
 pub mod query;
 mod repository;
 mod restore;
 mod save;
 mod seal;
+mod selection;
 pub mod shrink;
+pub mod store;
 mod topic_settings;
 mod verify;
 
 pub use error::Error;
-pub use keep::{Keep, duration_ms};
+pub use keep::{Held, Keep, Pruned, duration_ms};
 pub use manifest::Summary;
+pub use meter::Meter;
+pub use owner::{TakenOver, needed_take_over, take_over};
 pub use repository::Repository;
-pub use restore::{Part, Point, RestoreOptions, Restored, restore};
-pub use save::{SaveOptions, save, save_with_keys};
+pub use restore::{Part, Point, RestoreOptions, Restored, Shortfall, restore};
+pub use save::{SaveOptions, Saved, Scope, has_own_backup, save, save_with};
 pub use seal::Key;
+pub use selection::Selection;
 pub use verify::{Verified, verify};
 
 /// Receives lines for the operator: what is left out, or differs from the source.

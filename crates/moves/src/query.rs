@@ -22,6 +22,9 @@ pub struct Facts {
     pub next_producer_id: i64,
 }
 
+/// The topic id, the index and the time of creation of each replica on a broker.
+pub type Creations = Vec<(String, i32, i64)>;
+
 /// The scheduled backups of one broker, since its start.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Schedule {

@@ -3,6 +3,9 @@
 //! A backup exists when its manifest does. The manifest is written last, and only if its number is
 //! free. Only an erasure changes packs and manifests.
 
+mod exclusive;
+
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +23,7 @@ use crate::error::refuse;
 use crate::manifest::{Manifest, Piece};
 use crate::patience::{PATIENCE, Patience};
 use crate::seal::{self, Key};
-use crate::{Error, Result, Summary};
+use crate::{Error, Meter, Result, Summary};
 
 const FORMAT: u32 = 1;
 const DESCRIPTOR: &str = "kalda-backup.json";
@@ -29,12 +32,21 @@ const ERASURE: &str = "erasure";
 /// A manifest begins with its summary, padded to this size, so that a listing reads little.
 const HEAD_BYTES: usize = 512;
 
+const NEEDS_KEY: &str = "these backups are encrypted: name the file with their key";
+const NEEDS_NO_KEY: &str = "these backups are not encrypted: use no key, or another URL";
+const NEEDS_OTHER_KEY: &str = "this is not the key of these backups";
+
 /// A place with backups.
 #[derive(Clone, Debug)]
 pub struct Repository {
     bucket: Arc<dyn Bucket>,
     key: Option<Key>,
     patience: Duration,
+    /// For the commands that messages name.
+    pub(crate) url: String,
+    /// False if the store is known not to refuse an overwrite on request.
+    is_conditional: bool,
+    meter: Arc<Meter>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -49,7 +61,8 @@ impl Repository {
     /// Backups in a bucket, encrypted if there is a key.
     #[must_use]
     pub fn new(bucket: Arc<dyn Bucket>, key: Option<Key>) -> Self {
-        Self { bucket, key, patience: PATIENCE }
+        let (url, meter) = ("URL".to_owned(), Arc::default());
+        Self { bucket, key, patience: PATIENCE, url, is_conditional: true, meter }
     }
 
     /// Reads a URL, and the options of its store from a properties file.
@@ -79,13 +92,19 @@ impl Repository {
         key_file: Option<&Path>,
     ) -> Result<Self> {
         let key = key_file.map(Key::of_file).transpose()?;
-        Ok(Self::new(buckets.open(location)?, key))
+        Ok(Self { url: location.to_string(), ..Self::new(buckets.open(location)?, key) })
     }
 
     /// Sets how long a request to the store is repeated. The default is two minutes.
     #[must_use]
     pub fn with_patience(self, patience: Duration) -> Self {
         Self { patience, ..self }
+    }
+
+    /// The progress of the work on these backups.
+    #[must_use]
+    pub fn meter(&self) -> &Meter {
+        &self.meter
     }
 
     /// All backups, the oldest first.
@@ -111,13 +130,15 @@ impl Repository {
         self.key.is_some()
     }
 
-    /// The cluster whose backups are here. Checks the format and the key.
+    /// The cluster whose backups are here; empty if no object tells. Checks the format and the key.
     pub(crate) async fn cluster_id(&self) -> Result<String> {
-        let bytes = match self.read(DESCRIPTOR).await {
-            Err(Error::Store(BucketError::Missing(_))) => {
-                return refuse("there are no backups at this URL");
-            }
-            read => read?,
+        self.described().await?.map_or_else(|| refuse("there are no backups at this URL"), Ok)
+    }
+
+    /// `None` if the place is unused.
+    async fn described(&self) -> Result<Option<String>> {
+        let Some(bytes) = self.find(DESCRIPTOR).await? else {
+            return self.described_by_manifests().await;
         };
         let found: Descriptor = from_json(DESCRIPTOR, &bytes)?;
         if found.format != FORMAT {
@@ -127,32 +148,62 @@ impl Repository {
             STANDARD.decode(check).is_ok_and(|check| self.unseal(DESCRIPTOR, &check).is_ok())
         };
         match (&found.key_check, &self.key) {
-            (Some(_), None) => refuse("these backups are encrypted: name the file with their key"),
-            (None, Some(_)) => {
-                refuse("these backups are not encrypted: use no key, or another URL")
-            }
-            (Some(check), Some(_)) if !opens(check) => {
-                refuse("this is not the key of these backups")
-            }
-            _ => Ok(found.cluster_id),
+            (Some(_), None) => refuse(NEEDS_KEY),
+            (None, Some(_)) => refuse(NEEDS_NO_KEY),
+            (Some(check), Some(_)) if !opens(check) => refuse(NEEDS_OTHER_KEY),
+            _ => Ok(Some(found.cluster_id)),
         }
     }
 
-    /// Makes this the place of a cluster. An empty cluster must never push out the backups of the
-    /// one that it is about to replace.
+    /// The descriptor is the oldest object, so a lifecycle rule of the store removes it first.
+    async fn described_by_manifests(&self) -> Result<Option<String>> {
+        let numbers = self.numbers().await?;
+        let Some(&newest) = numbers.last() else { return Ok(None) };
+        for number in numbers.into_iter().rev() {
+            match async {
+                self.summaries(&[number]).await?;
+                self.manifest(number).await
+            }
+            .await
+            {
+                Err(Error::Damaged { .. } | Error::Store(BucketError::Short(_))) => {}
+                read => return Ok(Some(read?.cluster_id)),
+            }
+        }
+        let plain = Self { key: None, ..self.clone() };
+        match self.key {
+            None => refuse(NEEDS_KEY),
+            Some(_) if plain.summaries(&[newest]).await.is_ok() => refuse(NEEDS_NO_KEY),
+            Some(_) => refuse(NEEDS_OTHER_KEY),
+        }
+    }
+
+    /// Refuses a wrong key, and a cluster with another id. Returns false if there are backups of an unknown one.
+    pub(crate) async fn admit(&self, cluster_id: &str) -> Result<bool> {
+        match self.described().await? {
+            Some(owner) if owner.is_empty() => Ok(cluster_id.is_empty()),
+            Some(owner) if owner != cluster_id => refuse(format!(
+                "this URL has the backups of the cluster {owner}: use another one for {cluster_id}"
+            )),
+            _ => Ok(true),
+        }
+    }
+
+    /// Makes this the place of a cluster id, unless it has backups of an unknown cluster. The module `owner`
+    /// decides which life of the cluster may use it.
     pub(crate) async fn claim(&self, cluster_id: &str) -> Result<()> {
-        if let Err(Error::Store(BucketError::Missing(_))) = self.read(DESCRIPTOR).await {
+        if self.admit(cluster_id).await? { self.describe(cluster_id).await } else { Ok(()) }
+    }
+
+    /// Writes the descriptor if it is missing. The caller has checked the key with [`Self::admit`].
+    pub(crate) async fn describe(&self, cluster_id: &str) -> Result<()> {
+        if self.find(DESCRIPTOR).await?.is_none() {
             let check = self.key.is_some().then(|| self.seal(DESCRIPTOR, b"kalda")).transpose()?;
             let key_check = check.map(|check| STANDARD.encode(check));
             let own = Descriptor { format: FORMAT, cluster_id: cluster_id.to_owned(), key_check };
             self.create(DESCRIPTOR, to_json(&own).into()).await?;
         }
-        match self.cluster_id().await? {
-            owner if owner == cluster_id => Ok(()),
-            owner => refuse(format!(
-                "this URL has the backups of the cluster {owner}: use another one for {cluster_id}"
-            )),
-        }
+        self.admit(cluster_id).await.map(drop)
     }
 
     /// The numbers of all backups, in order.
@@ -177,6 +228,23 @@ impl Repository {
         Ok(objects.into_iter().filter_map(numbered).collect())
     }
 
+    /// The size of each pack, by key.
+    pub(crate) async fn pack_sizes(&self) -> Result<BTreeMap<String, u64>> {
+        Ok(self.packs().await?.into_iter().map(|(_, it)| (it.key, it.size)).collect())
+    }
+
+    /// The newest of these backups that has a topic.
+    pub(crate) async fn last_with_topics(&self, numbers: &[u64]) -> Result<Option<Summary>> {
+        for number in numbers.iter().rev() {
+            match self.summaries(&[*number]).await {
+                Ok(mut read) if read[0].topics > 0 => return Ok(read.pop()),
+                Ok(_) | Err(Error::Damaged { .. } | Error::Store(BucketError::Short(_))) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
+    }
+
     pub(crate) async fn summaries(&self, numbers: &[u64]) -> Result<Vec<Summary>> {
         let mut summaries = Vec::new();
         for key in numbers.iter().map(|number| manifest_key(*number)) {
@@ -190,11 +258,14 @@ impl Repository {
     }
 
     pub(crate) async fn manifest(&self, number: u64) -> Result<Manifest> {
+        let found = self.find_manifest(number).await?;
+        found.map_or_else(|| refuse(format!("there is no backup {number}")), Ok)
+    }
+
+    pub(crate) async fn find_manifest(&self, number: u64) -> Result<Option<Manifest>> {
         match self.read_manifest(&manifest_key(number)).await {
-            Err(Error::Store(BucketError::Missing(_))) => {
-                refuse(format!("there is no backup {number}"))
-            }
-            read => read,
+            Err(Error::Store(BucketError::Missing(_))) => Ok(None),
+            read => read.map(Some),
         }
     }
 
@@ -216,12 +287,17 @@ impl Repository {
         let number = manifest.summary.number;
         let key = manifest_key(number);
         let content = self.encode(&key, manifest)?;
-        // The number may be free again because later backups have removed its manifest and packs.
-        let is_overtaken = self.numbers().await?.last().is_some_and(|newest| *newest >= number);
-        if is_overtaken || !self.create(&key, content).await? {
-            return refuse(format!("another process has written backup {number} in the meantime"));
-        }
-        Ok(())
+        let write = async {
+            // The number may be free again because later backups have removed its manifest and packs.
+            let is_overtaken = self.numbers().await?.last().is_some_and(|newest| *newest >= number);
+            if is_overtaken || !self.create(&key, content).await? {
+                return refuse(format!(
+                    "another process has written backup {number} in the meantime"
+                ));
+            }
+            Ok(())
+        };
+        self.alone(number, write).await
     }
 
     pub(crate) async fn replace_manifest(&self, manifest: &Manifest) -> Result<()> {
@@ -236,10 +312,7 @@ impl Repository {
 
     /// Something that differs after each step of an erasure.
     pub(crate) async fn last_erasure(&self) -> Result<Bytes> {
-        match self.read(ERASURE).await {
-            Err(Error::Store(BucketError::Missing(_))) => Ok(Bytes::new()),
-            read => read,
-        }
+        Ok(self.find(ERASURE).await?.unwrap_or_default())
     }
 
     pub(crate) async fn delete_progress(&self, number: u64) -> Result<()> {
@@ -248,15 +321,6 @@ impl Repository {
 
     pub(crate) async fn put(&self, key: &str, content: Bytes) -> Result<()> {
         self.patient().repeat(|| self.bucket.put(key, content.clone())).await
-    }
-
-    /// Returns false if another object has this key.
-    pub(crate) async fn create(&self, key: &str, content: Bytes) -> Result<bool> {
-        match self.patient().repeat(|| self.bucket.create(key, content.clone())).await {
-            // The response to an earlier attempt may have been lost.
-            Err(Error::Store(BucketError::Exists(_))) => Ok(self.read(key).await? == content),
-            created => created.map(|()| true),
-        }
     }
 
     /// The batches of a piece.
@@ -286,6 +350,14 @@ impl Repository {
         seal::open(self.key.as_ref(), place, sealed)
     }
 
+    /// `None` if there is no such object.
+    pub(crate) async fn find(&self, key: &str) -> Result<Option<Bytes>> {
+        match self.read(key).await {
+            Err(Error::Store(BucketError::Missing(_))) => Ok(None),
+            read => read.map(Some),
+        }
+    }
+
     async fn read_manifest(&self, key: &str) -> Result<Manifest> {
         let content = self.read(key).await?;
         from_json(key, &self.unseal(key, content.get(HEAD_BYTES..).unwrap_or_default())?)
@@ -294,7 +366,7 @@ impl Repository {
     fn encode(&self, key: &str, manifest: &Manifest) -> Result<Bytes> {
         let summary = self.seal(&format!("{key} at 0"), &to_json(&manifest.summary))?;
         let mut content = [&(summary.len() as u16).to_be_bytes()[..], &summary].concat();
-        assert!(content.len() <= HEAD_BYTES, "a summary has five numbers");
+        assert!(content.len() <= HEAD_BYTES, "a summary has only a few numbers");
         content.resize(HEAD_BYTES, 0);
         content.extend(self.seal(key, &to_json(manifest))?);
         Ok(content.into())
@@ -317,6 +389,6 @@ pub(crate) fn to_json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("all maps have strings as keys")
 }
 
-fn from_json<T: DeserializeOwned>(key: &str, json: &[u8]) -> Result<T> {
+pub(crate) fn from_json<T: DeserializeOwned>(key: &str, json: &[u8]) -> Result<T> {
     serde_json::from_slice(json).map_err(|error| Error::damaged(key, error))
 }

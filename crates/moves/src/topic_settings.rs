@@ -58,6 +58,8 @@ pub(crate) struct TopicSettings {
     pub(crate) own: Settings,
     /// The values that a copy of the topic needs, from any source.
     pub(crate) effective: Settings,
+    /// The value of `unclean.leader.election.enable`.
+    pub(crate) allows_unclean: bool,
 }
 
 impl TopicSettings {
@@ -77,6 +79,8 @@ impl TopicSettings {
                 old_limit = Some(value);
                 continue;
             }
+            settings.allows_unclean |= name == "unclean.leader.election.enable"
+                && value.trim().eq_ignore_ascii_case("true");
             if EFFECTIVE.contains(&name.as_str())
                 || EFFECTIVE_IF_SET.contains(&name.as_str()) && config.config_source != NOT_SET
             {

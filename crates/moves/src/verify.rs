@@ -7,7 +7,7 @@ use kalda_model::Offset;
 use kalda_records::{BatchIter, ImportedBatches};
 
 use crate::error::refuse;
-use crate::manifest::{Pack, Piece};
+use crate::manifest::{Manifest, OFFSETS_TOPIC, Pack, Piece};
 use crate::{Error, Repository, Result};
 
 const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
@@ -23,6 +23,8 @@ pub struct Verified {
     pub bytes: u64,
     /// What is missing or damaged, and which backups and partitions need it.
     pub problems: Vec<String>,
+    /// The records that the cluster had, and that the backups never got.
+    pub gaps: Vec<String>,
 }
 
 /// The partition of a piece, and the first and the last backup that has it.
@@ -42,6 +44,7 @@ pub async fn verify(repository: &Repository, only: Option<u64>) -> Result<Verifi
     }
     let mut verified = Verified { backups: numbers.len(), ..Verified::default() };
     let mut packs: BTreeMap<Pack, BTreeMap<Piece, Use>> = BTreeMap::new();
+    let mut before: Option<Manifest> = None;
     for number in numbers {
         let read =
             async { repository.summaries(&[number]).await.and(repository.manifest(number).await) };
@@ -52,23 +55,34 @@ pub async fn verify(repository: &Repository, only: Option<u64>) -> Result<Verifi
                 continue;
             }
         };
-        for topic in manifest.topics {
-            for (index, partition) in topic.partitions.into_iter().enumerate() {
+        let earlier = before.take().filter(|it| it.summary.number + 1 == number);
+        verified.gaps.extend(gaps(earlier.as_ref(), &manifest));
+        for topic in &before.insert(manifest).topics {
+            for (index, partition) in topic.partitions.iter().enumerate() {
                 let name = format!("{}-{index}", topic.name);
                 if !partition.pieces.is_sorted_by(|a, b| a.end <= b.first) {
                     verified.problems.push(format!("backup {number}, {name}: its pieces overlap"));
                 }
-                for piece in partition.pieces {
+                for piece in &partition.pieces {
                     let pieces = packs.entry(piece.pack).or_default();
+                    // An earlier release drops these fields of a piece that it inherits.
+                    let piece = Piece {
+                        plain_len: None,
+                        newest_ms: None,
+                        last_marker_ms: None,
+                        ..piece.clone()
+                    };
                     pieces.entry(piece).or_insert((name.clone(), number, number)).2 = number;
                 }
             }
         }
     }
+    repository.meter().on_due(packs.values().flat_map(BTreeMap::keys).map(|it| it.len).sum());
     for (pack, pieces) in packs {
         let content = damage(repository.read(&pack.key()).await)?;
         let mut problems = BTreeSet::new();
         for (piece, (name, first, last)) in pieces {
+            repository.meter().on_done(piece.len);
             match content
                 .as_ref()
                 .map_err(Error::clone)
@@ -88,6 +102,39 @@ pub async fn verify(repository: &Repository, only: Option<u64>) -> Result<Verifi
         verified.problems.extend(problems);
     }
     Ok(verified)
+}
+
+/// What a backup could not read, and what was deleted between it and the one before.
+fn gaps(earlier: Option<&Manifest>, later: &Manifest) -> Vec<String> {
+    let (number, mut gaps) = (later.summary.number, Vec::new());
+    let mut known = earlier.map(Manifest::by_id).unwrap_or_default();
+    for topic in &later.topics {
+        let old = known.remove(&topic.identity()).map_or(&[][..], |it| &it.partitions);
+        for (index, partition) in topic.partitions.iter().enumerate() {
+            let name = format!("backup {number}, {}-{index}", topic.name);
+            if let Some(old) = old.get(index).filter(|old| old.end < partition.start) {
+                let (first, last) = (old.end, partition.start - 1);
+                gaps.push(format!(
+                    "{name}: the offsets {first} to {last} were deleted before a backup saved them"
+                ));
+            }
+            if let Some(lack) = &partition.lack {
+                gaps.push(format!(
+                    "{name}: it ends at offset {}, because {}",
+                    partition.end, lack.cause
+                ));
+            }
+        }
+    }
+    for (_, name) in known.into_keys().filter(|(_, name)| *name != OFFSETS_TOPIC) {
+        let fate = if later.left_out.contains_key(name) {
+            "is left out"
+        } else {
+            "was deleted or replaced"
+        };
+        gaps.push(format!("backup {number}, {name}: the topic {fate}, so its records after backup {} are not saved", number - 1));
+    }
+    gaps
 }
 
 /// Separates damage from failures of the store.

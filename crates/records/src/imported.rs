@@ -5,6 +5,7 @@
 //! and compaction may have removed any of its records. The rules of a topic for new records, such
 //! as its limits for timestamps, do not apply: the source has accepted the batch.
 
+use bytes::Bytes;
 use kalda_model::{LeaderEpoch, Offset, ProducerId};
 
 use crate::validate::{BatchError, walk_with_gaps};
@@ -99,6 +100,20 @@ impl ImportedBatches {
         self.producer_id_max
     }
 
+    /// The batches.
+    pub fn views(&self) -> impl Iterator<Item = BatchView<'_>> {
+        BatchIter::new(&self.bytes).map_while(Result::ok)
+    }
+
+    /// Puts placeholders in the place of batches. `placeholder` gets the index of each batch.
+    pub fn replace(&mut self, mut placeholder: impl FnMut(usize) -> Option<Bytes>) {
+        let mut bytes = Vec::new();
+        for (at, view) in self.views().enumerate() {
+            bytes.extend_from_slice(placeholder(at).as_deref().unwrap_or(view.bytes()));
+        }
+        self.bytes = bytes;
+    }
+
     /// The batches with this leader epoch, which their CRC does not cover. Replicas find their common
     /// history by epochs, so those of another cluster must not enter the log.
     pub fn stamped(&mut self, leader_epoch: LeaderEpoch) -> &[u8] {
@@ -160,7 +175,6 @@ fn is_marker(view: &BatchView<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use kalda_model::ProducerEpoch;
 
     use super::*;

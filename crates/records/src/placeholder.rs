@@ -125,8 +125,17 @@ pub fn placeholder(
         for record in RecordIter::new(&plain(batch)?, &batch.header()) {
             let record = record.map_err(failed)?;
             let key = record.key.ok_or_else(|| failed("a record has no key"))?;
-            builder.append(record.timestamp, Some(key), record.value.and(Some(&[])), &header);
+            // Compaction may have left gaps in a restored batch.
+            let delta = i32::try_from(record.offset.0 - batch.base_offset().0).map_err(failed)?;
+            builder.append_at(
+                delta,
+                record.timestamp,
+                Some(key),
+                record.value.and(Some(&[])),
+                &header,
+            );
         }
+        builder.set_last_offset_delta(batch.last_offset_delta());
     }
     builder.build().map_err(failed)
 }

@@ -42,6 +42,7 @@ impl Store {
             ("rsm.config.storage.url", &self.url),
             ("rlmm.config.remote.log.metadata.topic.num.partitions", "2"),
             ("remote.log.manager.task.interval.ms", "50"),
+            ("store.delete.delay.ms", "0"),
             ("remote.fetch.max.wait.ms", "30000"),
             ("diskless.append.commit.interval.ms", "1"),
             ("log.retention.check.interval.ms", "50"),
@@ -59,7 +60,7 @@ impl Store {
         if is_available { std::fs::rename(off, on) } else { std::fs::rename(on, off) }.unwrap();
     }
 
-    /// The objects with this suffix, in the order of their offsets.
+    /// The objects with this suffix, in the order of their offsets. The mark and the descriptions are left out.
     pub(crate) fn objects(&self, suffix: &str) -> Vec<PathBuf> {
         fn below(directory: &Path) -> Vec<PathBuf> {
             let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
@@ -68,6 +69,7 @@ impl Store {
         }
         let mut all = below(self.home.path());
         all.retain(|path| path.to_string_lossy().ends_with(suffix));
+        all.retain(|path| !path.starts_with(self.home.path().join("on/kalda")));
         all.sort();
         all
     }

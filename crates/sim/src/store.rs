@@ -12,7 +12,8 @@ use kalda_bucket::{Bucket, BucketError, Buckets, Location, MemoryBucket, Object,
 use crate::chance::Chance;
 
 /// The settings of the brokers. A segment is copied and leaves the disk within about a second.
-pub(crate) const BROKER_SETTINGS: [(&str, &str); 8] = [
+pub(crate) const BROKER_SETTINGS: [(&str, &str); 9] = [
+    ("store.delete.delay.ms", "1000"),
     ("diskless.append.commit.interval.ms", "20"),
     ("remote.log.storage.system.enable", "true"),
     ("rsm.config.storage.url", "file:///store"),

@@ -341,6 +341,27 @@ impl LogDirectory {
         self.disk.sync_dir(&self.path).map_err(StorageError::disk(&self.path))
     }
 
+    /// A directory in which a log is prepared. The next start removes it, unless [`Self::put_in_place`] was called.
+    #[must_use]
+    pub fn draft_dir(&self, partition: &TopicPartition, unique: Uuid) -> PathBuf {
+        self.path.join(marked_name(partition, unique, DELETE_SUFFIX))
+    }
+
+    /// Makes a draft the directory of its partition, durably.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn put_in_place(
+        &self,
+        draft: &Path,
+        partition: &TopicPartition,
+    ) -> Result<(), StorageError> {
+        self.disk
+            .rename(draft, &self.partition_dir(partition))
+            .map_err(StorageError::disk(draft))?;
+        self.disk.sync_dir(&self.path).map_err(StorageError::disk(&self.path))
+    }
+
     /// The directory for the copy of a partition that is being moved here:
     /// `<topic>-<partition>.<unique>-future`.
     #[must_use]

@@ -124,7 +124,8 @@ impl StorageError {
         matches!(self, Self::Disk { source, .. } if source.kind() == ErrorKind::NotFound)
     }
 
-    pub(crate) fn corrupt(path: impl Into<PathBuf>, reason: impl Into<String>) -> Self {
+    /// A file that does not have what it should.
+    pub fn corrupt(path: impl Into<PathBuf>, reason: impl Into<String>) -> Self {
         Self::Corrupt { path: path.into(), reason: reason.into() }
     }
 }

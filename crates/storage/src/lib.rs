@@ -42,6 +42,7 @@ pub use log::{
 pub use log::{BackgroundSync, Reach, Replay, Taken};
 pub use log::{KeyAbsence, KeyIndexes, Keyless, SideFiles, Sweep};
 pub use log::{Replacement, Tally, TallyWork};
+pub use names::PARTITION_METADATA;
 pub use objects::{ObjectSet, Shelf};
 pub use producers::{CompletedTxn, ProducerEntry, Producers, RememberedBatch};
 pub use segment::Placed;

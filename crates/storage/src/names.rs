@@ -25,7 +25,8 @@ pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 /// An empty file in the directory of a log with placeholders.
 pub(crate) const PLACEHOLDERS: &str = "diskless";
 pub(crate) const RESUME_POINT: &str = "kalda-resume-point";
-pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
+/// The file in which a log has the id of its topic.
+pub const PARTITION_METADATA: &str = "partition.metadata";
 
 /// The directory of a partition.
 #[derive(Clone, Debug)]

@@ -52,6 +52,37 @@ impl ObjectSet {
         self.0.is_empty()
     }
 
+    /// The number of objects.
+    #[must_use]
+    pub fn len(&self) -> u64 {
+        self.0.values().flat_map(|words| words.iter()).map(|it| u64::from(it.count_ones())).sum()
+    }
+
+    /// The shelves with objects.
+    pub fn shelves(&self) -> impl Iterator<Item = Shelf> {
+        self.0.keys().copied()
+    }
+
+    /// Whether it has an object on this shelf.
+    #[must_use]
+    pub fn has_shelf(&self, shelf: Shelf) -> bool {
+        self.0.contains_key(&shelf)
+    }
+
+    /// The objects, in order.
+    pub fn iter(&self) -> impl Iterator<Item = ObjectId> {
+        self.shelves().flat_map(Shelf::objects).filter(|object| self.contains(*object))
+    }
+
+    /// Removes the objects of another set.
+    pub fn subtract(&mut self, other: &Self) {
+        self.0.retain(|shelf, words| {
+            let less = other.0.get(shelf).into_iter().flat_map(|less| less.iter());
+            words.iter_mut().zip(less).for_each(|(word, less)| *word &= !less);
+            words.iter().any(|word| *word != 0)
+        });
+    }
+
     /// Adds the objects of another set.
     pub fn extend(&mut self, other: &Self) {
         for (shelf, more) in &other.0 {

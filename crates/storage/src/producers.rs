@@ -386,6 +386,11 @@ impl Producers {
         });
     }
 
+    /// Removes all producers without an open transaction.
+    pub fn keep_only_open(&mut self) {
+        self.entries.retain(|_, entry| entry.current_txn_first_offset.is_some());
+    }
+
     /// Handles a new log start offset: transactions with markers below it are complete.
     pub fn on_log_start(&mut self, log_start: Offset) {
         self.unreplicated.retain(|_, marker| *marker >= log_start.0);

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use kalda_model::{TopicId, Uuid};
+use kalda_model::{Offset, TopicId, Uuid};
 use kalda_protocol::stored::remote_log::{
     RemoteLogRecord, RemoteLogSegmentMetadataUpdateRecord, TopicIdPartition,
 };
@@ -18,7 +18,7 @@ pub const METADATA_TOPIC: &str = "__remote_log_metadata";
 /// A partition, by the id of its topic and its index.
 pub type PartitionKey = (TopicId, i32);
 
-/// The partitions that have segments.
+/// The partitions that have or had segments.
 #[derive(Debug, Default)]
 pub struct Catalog {
     partitions: BTreeMap<PartitionKey, PartitionTier>,
@@ -31,9 +31,12 @@ pub struct PartitionTier {
     pub topic: String,
     /// In the order of their base offsets. They overlap, because replicas roll at different offsets.
     pub(crate) segments: VecDeque<Segment>,
+    /// A leader has given up the records below this offset.
+    pub(crate) deleted_end: Option<Offset>,
 }
 
-static EMPTY: PartitionTier = PartitionTier { topic: String::new(), segments: VecDeque::new() };
+static EMPTY: PartitionTier =
+    PartitionTier { topic: String::new(), segments: VecDeque::new(), deleted_end: None };
 
 /// The bytes whose murmur2 hash selects the partition of `__remote_log_metadata`: Java's
 /// `Objects.hash` of both halves of the id and the index (`RemoteLogMetadataTopicPartitioner`).
@@ -55,7 +58,7 @@ impl Catalog {
                 };
                 let TopicIdPartition { name, id, partition } =
                     record.remote_log_segment_id.topic_id_partition;
-                let new = || PartitionTier { topic: name, segments: VecDeque::new() };
+                let new = || PartitionTier { topic: name, ..PartitionTier::default() };
                 self.partitions.entry((id, partition)).or_insert_with(new).add(segment);
             }
             RemoteLogRecord::Update(record) => {
@@ -64,7 +67,7 @@ impl Catalog {
                 let Some(tier) = self.partitions.get_mut(&key) else { return };
                 tier.update(&record);
                 if tier.segments.is_empty() {
-                    self.partitions.remove(&key);
+                    tier.segments = VecDeque::new();
                 }
             }
             // Its segments get records of their own.
@@ -80,7 +83,13 @@ impl Catalog {
 
     /// All partitions with segments.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionKey> {
-        self.partitions.keys().copied()
+        self.partitions.iter().filter(|(_, it)| !it.segments.is_empty()).map(|(key, _)| *key)
+    }
+
+    /// Whether a leader has ever begun to copy a segment of this partition.
+    #[must_use]
+    pub fn has_had(&self, key: PartitionKey) -> bool {
+        self.partitions.contains_key(&key)
     }
 }
 
@@ -94,6 +103,23 @@ impl PartitionTier {
     #[must_use]
     pub fn state_of(&self, id: Uuid) -> Option<State> {
         self.index_of(id).map(|index| self.segments[index].state)
+    }
+
+    /// The attempt with this base offset and this id.
+    #[must_use]
+    pub fn at(&self, start: Offset, id: Uuid) -> Option<&Segment> {
+        self.starting_at(start).find(|it| it.id == id)
+    }
+
+    /// Whether a leader has given up the segment with this offset, or a later one.
+    #[must_use]
+    pub fn has_deleted(&self, offset: Offset) -> bool {
+        Some(offset) < self.deleted_end
+    }
+
+    fn starting_at(&self, start: Offset) -> impl Iterator<Item = &Segment> {
+        let first = self.segments.partition_point(|other| other.start < start);
+        self.segments.range(first..).take_while(move |it| it.start == start)
     }
 
     fn add(&mut self, segment: Segment) {
@@ -112,9 +138,19 @@ impl PartitionTier {
             None => {}
             Some(State::DeleteFinished) => drop(self.segments.remove(index)),
             Some(state) => {
-                segment.state = state;
+                let was = std::mem::replace(&mut segment.state, state);
                 if record.custom_metadata.is_some() {
                     segment.set_custom(record.custom_metadata.as_ref());
+                }
+                if state == State::DeleteStarted {
+                    let seconds = record.event_timestamp_ms.saturating_add(999) / 1000;
+                    segment.delete_started_s = u32::try_from(seconds).unwrap_or(0);
+                }
+                // An erasure deletes a segment after it has added one with the same offsets.
+                let (start, end) = (segment.start, segment.end);
+                let is_twin = |it: &Segment| it.state == State::CopyFinished && it.end == end;
+                if was == State::CopyFinished && !self.starting_at(start).any(is_twin) {
+                    self.deleted_end = self.deleted_end.max(Some(end));
                 }
             }
         }

@@ -3,6 +3,8 @@
 //! The log start offset moves first. Objects go only when all in-sync replicas have that start
 //! (KAFKA-15352).
 
+use std::ops::Range;
+
 use kalda_model::{LeaderEpoch, Offset, WallMs};
 
 use crate::catalog::PartitionTier;
@@ -36,7 +38,29 @@ impl PartitionTier {
         self.segments.iter().any(|segment| segment.last_epoch() > leader_epoch)
     }
 
-    /// The log start offset after retention. It passes only records that are in the tier, or nowhere.
+    /// The start of a log whose checkpoint may be older than its last deletion. Only the record of a deletion or the
+    /// leader epochs prove one. That segments are missing does not.
+    fn proven_start(&self, lineage: Lineage<'_>, local_start: Offset) -> Offset {
+        let first = self.pieces(lineage).next().map_or(local_start, |piece| piece.offsets.start);
+        let proven = self.deleted_end.max(lineage.epochs.first().map(|(_, start)| *start));
+        proven.map_or(lineage.log_start, |it| it.min(first).min(local_start).max(lineage.log_start))
+    }
+
+    /// The first offsets of the log that neither the tier nor this disk has. That is damage.
+    #[must_use]
+    pub fn gap(&self, lineage: Lineage<'_>, local_start: Offset) -> Option<Range<Offset>> {
+        let wanted = self.proven_start(lineage, local_start)..local_start;
+        holes(wanted, self.pieces(lineage).map(|piece| piece.offsets)).into_iter().next()
+    }
+
+    /// The parts of `wanted` that no complete segment has, whichever leader has written it.
+    #[must_use]
+    pub fn lacks(&self, wanted: Range<Offset>) -> Vec<Range<Offset>> {
+        let complete = self.segments.iter().filter(|it| it.state == State::CopyFinished);
+        holes(wanted, complete.map(|it| it.start..it.end))
+    }
+
+    /// The log start offset after retention. It passes missing records only when later ones are due.
     #[must_use]
     pub fn plan_start(
         &self,
@@ -45,9 +69,7 @@ impl PartitionTier {
         retention: Retention,
         now_ms: WallMs,
     ) -> Offset {
-        let first = self.pieces(lineage).next().map(|piece| piece.offsets.start);
-        // A checkpoint can be older than the last deletion.
-        let mut start = first.map_or(local.start, |first| first.min(local.start));
+        let mut start = self.proven_start(lineage, local.start);
         let tiered_bytes: u64 = self.pieces(lineage).map(|piece| piece.size()).sum();
         let mut total = tiered_bytes + local.untiered_bytes;
         for piece in self.pieces(lineage) {
@@ -77,4 +99,18 @@ impl PartitionTier {
                 || segment.state == State::CopyStarted && Some(segment.end) <= tiered_end
         })
     }
+}
+
+/// The parts of `wanted` outside of the `ranges`, which are in the order of their starts.
+fn holes(wanted: Range<Offset>, ranges: impl Iterator<Item = Range<Offset>>) -> Vec<Range<Offset>> {
+    let (mut holes, mut covered) = (Vec::new(), wanted.start);
+    for range in
+        ranges.take_while(|it| it.start < wanted.end).chain(std::iter::once(wanted.end..wanted.end))
+    {
+        if range.start > covered {
+            holes.push(covered..range.start);
+        }
+        covered = covered.max(range.end);
+    }
+    holes
 }

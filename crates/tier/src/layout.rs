@@ -5,6 +5,7 @@
 //! `RemoteLogSegmentFileset`.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use kalda_model::{Offset, TopicId, Uuid};
 use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_protocol::wire::{read_uvarint, take, write_uvarint};
 
@@ -83,7 +84,98 @@ pub struct Objects {
     has_manifest: bool,
 }
 
+/// What the key of a segment's object says.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Named {
+    /// The partition.
+    pub partition: TopicIdPartition,
+    /// The base offset.
+    pub start: Offset,
+    /// The id of the attempt.
+    pub id: Uuid,
+    /// The keys of that attempt.
+    pub objects: Objects,
+}
+
 impl Layout {
+    /// The beginning of all keys.
+    #[must_use]
+    pub fn prefix(&self) -> &str {
+        match self {
+            Self::Plugin(plugin) => &plugin.prefix,
+            Self::Files => "",
+        }
+    }
+
+    /// The key of the [`Mark`](crate::Mark).
+    #[must_use]
+    pub fn mark(&self) -> String {
+        self.own("owner.json")
+    }
+
+    /// The key of an object that exists while the store has records that a start from a snapshot has undone.
+    #[must_use]
+    pub fn undone(&self) -> String {
+        self.own("undone")
+    }
+
+    /// The key of a topic's [`Description`](crate::Description).
+    #[must_use]
+    pub fn description(&self, topic: TopicId) -> String {
+        self.own(&format!("topics/{topic}.json"))
+    }
+
+    /// The topic whose description has this key.
+    #[must_use]
+    pub fn described_at(&self, key: &str) -> Option<TopicId> {
+        key.strip_prefix(&self.own("topics/"))?.strip_suffix(".json")?.parse().ok()
+    }
+
+    /// The key of a partition's log start offset. Segments below it wait for their deletion.
+    #[must_use]
+    pub fn log_start(&self, (topic, index): (TopicId, i32)) -> String {
+        self.own(&format!("starts/{topic}/{index}"))
+    }
+
+    /// The key of an object that Kafka's plug-ins do not have.
+    #[must_use]
+    pub fn own(&self, name: &str) -> String {
+        format!("{}kalda/{name}", self.prefix())
+    }
+
+    /// The folder with the manifests of a partition. `None` in the layout without manifests.
+    #[must_use]
+    pub fn folder(&self, partition: &TopicIdPartition) -> Option<String> {
+        let (Self::Plugin(plugin), TopicIdPartition { name, id, partition }) = (self, partition)
+        else {
+            return None;
+        };
+        Some(format!("{}{name}-{id}/{partition}", plugin.prefix))
+    }
+
+    /// `None` for a key that no segment has with the present prefix.
+    #[must_use]
+    pub fn named(&self, key: &str) -> Option<Named> {
+        let (folder, file) = key.strip_prefix(self.prefix())?.rsplit_once('/')?;
+        let (stem, _) = file.split_once('.')?;
+        let (start, id) = before_id(stem)?;
+        let ((name, topic), index) = match self {
+            Self::Plugin(_) => folder
+                .split_once('/')
+                .and_then(|(topic, index)| Some((before_id(topic)?, index)))?,
+            Self::Files => {
+                let (partition, topic) = before_id(folder.strip_prefix("kafka-tiered-storage/")?)?;
+                partition.rsplit_once('-').map(|(name, index)| ((name, topic), index))?
+            }
+        };
+        let index = index.parse().ok().filter(|index| *index >= 0)?;
+        let partition = TopicIdPartition { name: name.to_owned(), id: topic, partition: index };
+        let stem = key[..key.len() - file.len() + stem.len()].to_owned();
+        let objects = Objects { stem, has_manifest: *self != Self::Files };
+        let start = Offset(start.parse().ok()?);
+        objects.all().iter().any(|it| it == key).then_some(Named { partition, start, id, objects })
+    }
+
     /// The keys of a segment. Those that its record notes win, so a changed prefix loses nothing.
     #[must_use]
     pub fn objects(&self, partition: &TopicIdPartition, segment: &Segment) -> Objects {
@@ -142,6 +234,14 @@ impl Objects {
         format!("{}.{}", self.stem, if self.has_manifest { "indexes" } else { kind.names().1 })
     }
 
+    /// The keys that a complete segment must have.
+    #[must_use]
+    pub fn required(&self) -> Vec<String> {
+        let mut keys = self.all();
+        keys.retain(|key| self.has_manifest || *key != self.index(IndexKind::Transaction));
+        keys
+    }
+
     /// All keys that the segment can have.
     #[must_use]
     pub fn all(&self) -> Vec<String> {
@@ -151,6 +251,12 @@ impl Objects {
         keys.extend(self.manifest());
         keys
     }
+}
+
+/// Splits `text-ID`. An id has 22 characters, and dashes among them.
+fn before_id(text: &str) -> Option<(&str, Uuid)> {
+    let (before, id) = text.split_at_checked(text.len().checked_sub(22)?)?;
+    Some((before.strip_suffix('-')?, id.parse().ok()?))
 }
 
 fn file_stem(segment: &Segment) -> String {

@@ -12,7 +12,9 @@ mod lineage;
 
 mod layout;
 mod manifest;
+mod mark;
 mod packer;
+mod recovery;
 
 mod block;
 mod cache;
@@ -27,9 +29,11 @@ pub use block::{Block, Selected};
 pub use cache::{Cache, Cached, Urgency, Weight};
 pub use catalog::{Catalog, METADATA_TOPIC, PartitionKey, PartitionTier, partition_hash};
 pub use expiry::{Local, Retention};
-pub use layout::{CustomField, IndexKind, Layout, Objects, PluginLayout};
+pub use layout::{CustomField, IndexKind, Layout, Named, Objects, PluginLayout};
 pub use lineage::{Lineage, Piece};
 pub use manifest::{Manifest, Unreadable};
+pub use mark::{Claimant, Mark, Objection};
 pub use outline::{BLOCK_BYTES, Outline, Place, aborted_entries, offset_before_timestamp};
 pub use packer::{Damaged, Ending, Packed, Packer, Packing};
+pub use recovery::Description;
 pub use segment::{Author, Segment, State};

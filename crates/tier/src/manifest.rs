@@ -9,11 +9,14 @@ use std::ops::Range;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::{Buf as _, BufMut as _, Bytes};
-use kalda_protocol::stored::remote_log::TopicIdPartition;
+use kalda_model::WallMs;
+use kalda_protocol::stored::remote_log::{
+    RemoteLogSegmentId, RemoteLogSegmentMetadataRecord, SegmentLeaderEpoch, TopicIdPartition,
+};
 use serde_json::{Map, Value, json};
 
-use crate::layout::IndexKind;
-use crate::segment::{Author, Segment};
+use crate::layout::{IndexKind, Named};
+use crate::segment::{Author, Segment, State};
 
 /// The largest compressed chunk that a reader unpacks.
 pub(crate) const CHUNK_BYTES_MAX: u64 = 64 << 20;
@@ -51,6 +54,41 @@ impl Manifest {
         }
         let manifest = Self::of_json(&json).filter(|it| it.size == u64::from(segment.size));
         manifest.ok_or_else(|| Unreadable("the manifest does not describe it".to_owned()))
+    }
+
+    /// The complete segment that the manifest with this name describes, and when it was written.
+    ///
+    /// # Errors
+    /// It is damaged, or lacks the metadata of the segment.
+    pub fn segment(text: &[u8], named: &Named) -> Result<(Segment, WallMs), Unreadable> {
+        let read = || {
+            let json: Value = serde_json::from_slice(text).ok()?;
+            let (manifest, about) = (Self::of_json(&json)?, &json["remoteLogSegmentMetadata"]);
+            let epochs = about["segmentLeaderEpochs"].as_object()?.iter().map(|(epoch, offset)| {
+                Some(SegmentLeaderEpoch {
+                    leader_epoch: epoch.parse().ok()?,
+                    offset: offset.as_i64()?,
+                })
+            });
+            let topic_id_partition = named.partition.clone();
+            let segment = Segment::of_record(&RemoteLogSegmentMetadataRecord {
+                remote_log_segment_id: RemoteLogSegmentId { topic_id_partition, id: named.id },
+                start_offset: about["startOffset"].as_i64().filter(|it| *it == named.start.0)?,
+                end_offset: about["endOffset"].as_i64()?,
+                max_timestamp_ms: about["maxTimestampMs"].as_i64()?,
+                segment_leader_epochs: epochs.collect::<Option<_>>()?,
+                segment_size_in_bytes: manifest.size.try_into().ok()?,
+                remote_log_segment_state: State::CopyFinished as i8,
+                txn_index_empty: manifest
+                    .index(IndexKind::Transaction)
+                    .is_none_or(|it| it.is_empty()),
+                ..RemoteLogSegmentMetadataRecord::default()
+            })?;
+            Some((segment, WallMs(about["eventTimestampMs"].as_i64()?)))
+        };
+        let found =
+            read().ok_or_else(|| Unreadable("the manifest does not describe it".to_owned()))?;
+        Self::decode(text, &found.0).map(|_| found)
     }
 
     fn of_json(json: &Value) -> Option<Self> {

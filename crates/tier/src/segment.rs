@@ -59,6 +59,8 @@ pub struct Segment {
     /// Whether its transaction index may have entries.
     pub has_aborted: bool,
     first_epoch: LeaderEpoch,
+    /// When its deletion began, in seconds since 1970.
+    pub(crate) delete_started_s: u32,
     rare: Option<Box<Rare>>,
 }
 
@@ -93,6 +95,7 @@ impl Segment {
             state: State::CopyStarted,
             has_aborted: !copy.aborted.is_empty(),
             first_epoch,
+            delete_started_s: 0,
             rare: rare(later.to_vec(), None),
         })
     }
@@ -114,6 +117,7 @@ impl Segment {
             state: State::from_id(record.remote_log_segment_state)?,
             has_aborted: !record.txn_index_empty,
             first_epoch,
+            delete_started_s: 0,
             rare: rare(later.to_vec(), record.custom_metadata.as_ref()),
         })
     }
@@ -135,6 +139,13 @@ impl Segment {
     pub fn last_epoch(&self) -> LeaderEpoch {
         let last = self.epochs().rfind(|(_, offsets)| !offsets.is_empty());
         last.map_or(self.first_epoch, |(epoch, _)| epoch)
+    }
+
+    /// Whether its deletion began at least `delay_ms` ago.
+    #[must_use]
+    pub fn has_waited(&self, delay_ms: i64, now_ms: WallMs) -> bool {
+        self.state == State::DeleteStarted
+            && now_ms.0 - i64::from(self.delete_started_s) * 1000 >= delay_ms
     }
 
     /// What the writer of its objects has noted about them.

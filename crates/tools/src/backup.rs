@@ -1,6 +1,9 @@
 //! `backup`, which Kafka does not have: saves a cluster in an object store, now or on a schedule,
 //! and lists and checks its backups.
 
+mod metered;
+
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,7 +13,7 @@ use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_model::WallMs;
 use kalda_moves::locations::{Granting, ensure_allowed};
 use kalda_moves::query::{self, Facts, Query};
-use kalda_moves::{Keep, Repository, SaveOptions, Summary, duration_ms};
+use kalda_moves::{Keep, Repository, SaveOptions, Scope, Selection, Summary, duration_ms};
 use serde_json::{Value, json};
 
 use crate::call::Call;
@@ -21,6 +24,7 @@ use crate::options::{
 };
 use crate::output::{complain, print_line};
 use crate::table::render;
+pub(crate) use metered::{Metered, Unit};
 
 pub(crate) const FROM: Opt = ("from", Arg::Text("URL"), "The place of the backups.", Show::Yes);
 pub(crate) const KEY_FILE: Opt = (
@@ -35,9 +39,11 @@ pub(crate) const STORE_CONFIG: Opt = (
     "A properties file with the options and credentials of the object store.",
     Show::Yes,
 );
+pub(crate) const EXCLUDE: Opt =
+    ("exclude", Arg::Text("pattern"), "Leave out these topics. Can be repeated.", Show::Yes);
 
 const GRAMMAR: Grammar = Grammar {
-    about: "usage: kalda backup [list|verify|status] OPTIONS\n\nSaves records, topics, settings, group offsets, ACLs, users and quotas at --to. It copies only new records.\n\n  list    shows the backups at --from\n  verify  reads the backups at --from back and checks them\n  status  shows the schedule of the brokers, and its last result",
+    about: "usage: kalda backup [list|verify|status|take-over|remove] OPTIONS\n\nSaves records, topics, settings, group offsets, ACLs, users and quotas at --to. It copies only new records.\n\n  list       shows the backups at --from\n  verify     reads the backups at --from back and checks them\n  status     shows the schedule of the brokers, and its last result\n  take-over  lets a cluster that has lost its disks, or has gone back to a snapshot, make backups at --to again\n  remove     removes the --backup at --from",
     options: &[
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
@@ -68,20 +74,27 @@ const GRAMMAR: Grammar = Grammar {
             "Copy all records again, and use no object of earlier backups.",
             Show::Yes,
         ),
-        ("backup", Arg::Long("number"), "verify: check only this backup.", Show::Yes),
+        ("topic", Arg::Text("pattern"), "Save only these topics. Can be repeated.", Show::Yes),
+        EXCLUDE,
+        (
+            "backup",
+            Arg::Long("number"),
+            "verify: check only this backup. remove: the backup.",
+            Show::Yes,
+        ),
         Format::OPTION,
         Format::JSON,
     ],
 };
 
-const COMMANDS: &[&str] = &["list", "verify", "status"];
+const COMMANDS: &[&str] = &["list", "verify", "status", "take-over", "remove"];
 /// How long the tool waits for the brokers to begin a new schedule.
 const SCHEDULE_WAIT: Duration = Duration::from_secs(5);
 
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
     let mut call = call.clone();
-    let command = take_command(&GRAMMAR, COMMANDS, &mut call.args)?;
+    let command = GRAMMAR.take_command(COMMANDS, &mut call.args)?;
     let CommandLine::Run(parsed) = GRAMMAR.parse(&call)? else { return Ok(()) };
     let format = Format::of(&parsed)?;
     let (needed, unused): (&[&str], &[&str]) = match (command.as_deref(), parsed.value("schedule")?)
@@ -89,13 +102,18 @@ pub fn run(call: &Call) -> Outcome {
         (Some("status"), _) => {
             (&["bootstrap-server"], &["to", "from", "keep", "schedule", "full", "backup"])
         }
+        (Some("take-over"), _) => {
+            (&["bootstrap-server", "to"], &["from", "keep", "schedule", "full", "backup"])
+        }
+        (Some("remove"), _) => (&["from", "backup"], &["to", "keep", "schedule", "full"]),
         (Some(_), _) => (&["from"], &["to", "keep", "schedule", "full"]),
         (None, Some("off")) => (&["bootstrap-server"], &["from", "full", "backup"]),
         (None, Some(_)) => (&["bootstrap-server", "to"], &["from", "full", "backup"]),
         (None, None) => (&["bootstrap-server", "to"], &["from", "backup"]),
     };
     GRAMMAR.require(&parsed, needed)?;
-    if let Some(option) = unused.iter().find(|option| parsed.has(option)) {
+    let patterns = ["topic", "exclude"].iter().filter(|_| command.is_some());
+    if let Some(option) = unused.iter().chain(patterns).find(|option| parsed.has(option)) {
         return Err(Failure::usage(format!("--{option} has no meaning in this command.")));
     }
     let admin = || admin_client(&parsed, "kalda-backup").map(|client| client.admin());
@@ -103,34 +121,13 @@ pub fn run(call: &Call) -> Outcome {
         match (command.as_deref(), parsed.value("schedule")?) {
             (Some("list"), _) => list(&open(&parsed, "from")?, format).await,
             (Some("verify"), _) => verify(&open(&parsed, "from")?, &parsed, format).await,
+            (Some("take-over"), _) => take_over(&admin()?, &open(&parsed, "to")?, format).await,
+            (Some("remove"), _) => remove(&open(&parsed, "from")?, &parsed, format).await,
             (Some(_), _) => status(&admin()?, format).await,
             (None, Some(interval)) => schedule(&admin()?, &parsed, interval, format).await,
             (None, None) => save(&admin()?, &parsed, format).await,
         }
     })
-}
-
-/// Removes the word that is neither an option nor its value. A misspelt command must not make a backup.
-pub(crate) fn take_command(
-    grammar: &Grammar,
-    commands: &[&str],
-    args: &mut Vec<String>,
-) -> Outcome<Option<String>> {
-    let takes_value = |arg: &str| {
-        let name = arg.trim_start_matches('-');
-        let is_it = |(option, takes, ..): &Opt| option.starts_with(name) && *takes != Arg::None;
-        arg.starts_with('-') && grammar.options.iter().any(is_it)
-    };
-    let is_word =
-        |at: &usize| !args[*at].starts_with('-') && (*at == 0 || !takes_value(&args[at - 1]));
-    match (0..args.len()).find(is_word).map(|at| args.remove(at)) {
-        Some(word) if !commands.contains(&word.as_str()) => {
-            let (others, last) = commands.split_at(commands.len() - 1);
-            let (others, last) = (others.join(", "), last[0]);
-            Err(Failure::usage(format!("{word} is not a command. There are {others} and {last}.")))
-        }
-        command => Ok(command),
-    }
 }
 
 /// The backups at the URL of an option.
@@ -156,19 +153,56 @@ fn create_directory(directory: &Path) -> std::io::Result<()> {
 }
 
 async fn save(admin: &Admin, parsed: &Parsed, format: Format) -> Outcome {
+    let scope = Scope { selection: selection(parsed)?, ..Scope::default() };
     let (keep, repository) = (keep(parsed)?, open(parsed, "to")?);
     let options = SaveOptions { is_full: parsed.has("full"), ..SaveOptions::default() };
-    let saved = kalda_moves::save(admin, &repository, options, &|note| complain!("{note}")).await?;
-    let (number, topics) = (saved.number, counted(saved.topics as u64, "topic"));
-    let (time, size, new) = (time(saved.time_ms), mega(saved.bytes), mega(saved.new_bytes));
+    let metered = Metered::new(&repository, Unit::Offsets);
+    let notes = |note: String| metered.note(&note);
+    let saved =
+        metered.show(kalda_moves::save_with(admin, &repository, options, &scope, &notes)).await?;
+    let it = &saved.summary;
+    let (number, topics) = (it.number, counted(it.topics as u64, "topic"));
+    let (time, size, new) = (time(it.time_ms), mega(it.bytes), mega(it.new_bytes));
+    let what = if saved.lacks.is_empty() { "backup" } else { "the incomplete backup" };
     let text =
-        format!("Saved backup {number} of {time}: {topics}, {size} MB, {new} MB of them new.");
-    print(format, &text, &data(&saved))?;
-    let removed = repository.prune(keep).await?;
-    if removed > 0 && format == Format::Text {
-        print_line(&format!("Removed {removed} of the old backups."))?;
+        format!("Saved {what} {number} of {time}: {topics}, {size} MB, {new} MB of them new.");
+    let (mut data, mut by_cause) = (data(it), BTreeMap::<_, Vec<_>>::new());
+    let lacks = saved.lacks.iter().map(
+        |(name, cause)| json!({"topic": &*name.topic, "partition": name.partition, "cause": cause}),
+    );
+    data["lacks"] = lacks.collect();
+    print(format, &text, &data)?;
+    saved
+        .lacks
+        .iter()
+        .for_each(|(name, cause)| by_cause.entry(cause).or_default().push(name.to_string()));
+    for (cause, names) in by_cause {
+        complain!("Not saved to its end, because {cause}: {}", names.join(", "));
     }
-    Ok(())
+    let pruned = repository.prune(keep).await?;
+    if pruned.removed > 0 && format == Format::Text {
+        print_line(&format!("Removed {} of the old backups.", pruned.removed))?;
+    }
+    pruned.held.iter().for_each(|held| complain!("{held}"));
+    if saved.lacks.is_empty() { Ok(()) } else { Err(Failure::Code(1)) }
+}
+
+async fn take_over(admin: &Admin, repository: &Repository, format: Format) -> Outcome {
+    let taken = kalda_moves::take_over(admin, repository).await?;
+    if let Some(backup) = taken.backup.filter(|_| !taken.missing.is_empty()) {
+        complain!(
+            "This cluster lacks topics of backup {backup}: {}. `kalda restore --backup {backup}` brings them back.",
+            taken.missing.join(", ")
+        );
+    }
+    let text = "This cluster now owns the URL. A schedule goes on within a minute.";
+    print(format, text, &json!({"backup": taken.backup, "missingTopics": taken.missing}))
+}
+
+async fn remove(repository: &Repository, parsed: &Parsed, format: Format) -> Outcome {
+    let number = parsed.number("backup")?.unwrap_or_default();
+    repository.remove(number).await?;
+    print(format, &format!("Removed backup {number}."), &json!({"backup": number}))
 }
 
 async fn list(repository: &Repository, format: Format) -> Outcome {
@@ -186,11 +220,20 @@ async fn list(repository: &Repository, format: Format) -> Outcome {
         &["BACKUP", "TIME", "TOPICS", "MB", "NEW-MB"],
         &backups.iter().map(row).collect::<Vec<_>>(),
     );
+    for it in backups.iter().filter(|it| it.lacking > 0) {
+        let partitions = counted(it.lacking as u64, "partition");
+        complain!(
+            "Backup {} lacks records of {partitions}; `kalda backup verify` names them.",
+            it.number
+        );
+    }
     print(format, table.trim_end(), &backups.iter().map(data).collect())
 }
 
 async fn verify(repository: &Repository, parsed: &Parsed, format: Format) -> Outcome {
-    let it = kalda_moves::verify(repository, parsed.number("backup")?).await?;
+    let verifying = kalda_moves::verify(repository, parsed.number("backup")?);
+    let it = Metered::new(repository, Unit::Bytes).show(verifying).await?;
+    it.gaps.iter().for_each(|gap| complain!("Never saved: {gap}."));
     let text = match it.problems.is_empty() {
         true => format!(
             "Intact: {} with {} in {} MB.",
@@ -203,7 +246,7 @@ async fn verify(repository: &Repository, parsed: &Parsed, format: Format) -> Out
             it.problems.join("\n")
         ),
     };
-    let data = json!({"backups": it.backups, "records": it.records, "bytes": it.bytes, "problems": it.problems});
+    let data = json!({"backups": it.backups, "records": it.records, "bytes": it.bytes, "problems": it.problems, "gaps": it.gaps});
     print(format, &text, &data)?;
     if it.problems.is_empty() { Ok(()) } else { Err(Failure::Reported(Blame::Refused)) }
 }
@@ -217,6 +260,7 @@ async fn schedule(admin: &Admin, parsed: &Parsed, interval: &str, format: Format
         })?;
         Repository::locate(parsed.value("to")?.unwrap_or_default(), None)?;
         keep(parsed)?;
+        selection(parsed)?;
         if facts(admin).await?.is_empty() {
             return Err(Failure::Message(
                 "No broker can make backups: they run Apache Kafka or an earlier release."
@@ -240,7 +284,15 @@ async fn schedule(admin: &Admin, parsed: &Parsed, interval: &str, format: Format
     if is_on {
         ensure_allowed(admin, &settings, Granting::Write, &|note| complain!("{note}")).await?;
     }
-    let changes = settings.map(|(name, value)| {
+    let brokers = ConfigResource { kind: ResourceType::Broker, name: String::new() };
+    // A controller of an earlier release does not know these settings, so they are sent only if they change.
+    let present = admin.describe_configs(&brokers).await.unwrap_or_default();
+    let patterns = [("backup.topics", "topic"), ("backup.topics.exclude", "exclude")]
+        .map(|(name, option)| (name, pattern(parsed, option)));
+    let patterns = patterns
+        .into_iter()
+        .filter(|(name, value)| value.is_some() || present.iter().any(|it| it.name == *name));
+    let changes = settings.into_iter().chain(patterns).map(|(name, value)| {
         let value = value.filter(|_| is_on);
         ConfigChange {
             name: name.to_owned(),
@@ -248,28 +300,22 @@ async fn schedule(admin: &Admin, parsed: &Parsed, interval: &str, format: Format
             value,
         }
     });
-    admin
-        .alter_configs(
-            &ConfigResource { kind: ResourceType::Broker, name: String::new() },
-            &changes,
-        )
-        .await?;
+    admin.alter_configs(&brokers, &changes.collect::<Vec<_>>()).await?;
     // A missing file or right shows at once. A large backup goes on after the tool has ended.
-    let first_result = async {
-        loop {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            if !is_on
-                || facts(admin).await?.iter().any(|(_, it)| {
-                    it.schedule.error.is_some()
-                        || it.schedule.newest.is_some() && !it.schedule.is_running
-                })
-            {
-                return Ok::<_, Failure>(());
-            }
-        }
-    };
-    tokio::time::timeout(SCHEDULE_WAIT, first_result).await.unwrap_or(Ok(()))?;
+    tokio::time::timeout(SCHEDULE_WAIT, first_result(admin, is_on)).await.unwrap_or(Ok(()))?;
     status(admin, format).await
+}
+
+async fn first_result(admin: &Admin, is_on: bool) -> Outcome {
+    let has_one = |(_, it): &(i32, Facts)| {
+        it.schedule.error.is_some() || it.schedule.newest.is_some() && !it.schedule.is_running
+    };
+    loop {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        if !is_on || facts(admin).await?.iter().any(has_one) {
+            return Ok(());
+        }
+    }
 }
 
 async fn status(admin: &Admin, format: Format) -> Outcome {
@@ -297,12 +343,15 @@ async fn status(admin: &Admin, format: Format) -> Outcome {
         None => "No backups are scheduled.".to_owned(),
     }];
     lines.extend(keep.iter().map(|keep| format!("They keep: {keep}.")));
+    let [topics, excluded] = ["backup.topics", "backup.topics.exclude"].map(setting);
+    lines.extend(topics.iter().map(|pattern| format!("They save only: {pattern}.")));
+    lines.extend(excluded.iter().map(|pattern| format!("They leave out: {pattern}.")));
     lines.extend(
         newest.map(|it| format!("The newest is backup {} of {}.", it.number, time(it.time_ms))),
     );
     lines.extend(running.iter().map(|id| format!("Broker {id} is making one.")));
     lines.extend(errors.iter().map(|error| format!("The last attempt failed at {error}")));
-    let data = json!({"url": url, "intervalMs": interval_ms, "keep": keep, "newest": newest.map(data), "running": running, "errors": errors});
+    let data = json!({"url": url, "intervalMs": interval_ms, "keep": keep, "topics": topics, "exclude": excluded, "newest": newest.map(data), "running": running, "errors": errors});
     print(format, &lines.join("\n"), &data)?;
     if errors.is_empty() { Ok(()) } else { Err(Failure::Reported(Blame::Refused)) }
 }
@@ -315,6 +364,16 @@ async fn facts(admin: &Admin) -> Outcome<Vec<(i32, Facts)>> {
     }
     all.sort_by_key(|(id, _)| *id);
     Ok(all)
+}
+
+/// All values of an option, as one pattern.
+fn pattern(parsed: &Parsed, option: &str) -> Option<String> {
+    parsed.has(option).then(|| parsed.values(option).collect::<Vec<_>>().join("|"))
+}
+
+pub(crate) fn selection(parsed: &Parsed) -> Outcome<Selection> {
+    Selection::new(pattern(parsed, "topic").as_deref(), pattern(parsed, "exclude").as_deref())
+        .map_err(|error| Failure::usage(error.to_string()))
 }
 
 fn keep(parsed: &Parsed) -> Outcome<Option<Keep>> {
@@ -333,7 +392,7 @@ pub(crate) fn print(format: Format, text: &str, data: &Value) -> Outcome {
 }
 
 fn data(it: &Summary) -> Value {
-    json!({"backup": it.number, "time": time(it.time_ms), "timeMs": it.time_ms, "topics": it.topics, "bytes": it.bytes, "newBytes": it.new_bytes})
+    json!({"backup": it.number, "time": time(it.time_ms), "timeMs": it.time_ms, "topics": it.topics, "bytes": it.bytes, "newBytes": it.new_bytes, "lackingPartitions": it.lacking})
 }
 
 /// A time in the form that `restore --at` takes.
@@ -370,7 +429,7 @@ mod tests {
     #[test]
     fn a_command_may_stand_anywhere_but_is_never_the_value_of_an_option() {
         let command = |line: &str| {
-            take_command(&GRAMMAR, COMMANDS, &mut line.split(' ').map(str::to_owned).collect()).ok()
+            GRAMMAR.take_command(COMMANDS, &mut line.split(' ').map(str::to_owned).collect()).ok()
         };
         assert_eq!(command("--from u --json verify"), Some(Some("verify".to_owned())));
         assert_eq!(command("--to=u --key-file list"), Some(None));

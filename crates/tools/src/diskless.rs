@@ -8,7 +8,7 @@ use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, DisklessReplica};
 use serde_json::json;
 
-use crate::backup::{counted, print, take_command};
+use crate::backup::{counted, print};
 use crate::call::Call;
 use crate::cluster::{ClusterState, fetch_state};
 use crate::connect::{admin_client, block_on};
@@ -35,7 +35,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
     let mut call = call.clone();
-    let command = take_command(&GRAMMAR, &["list", "convert"], &mut call.args)?;
+    let command = GRAMMAR.take_command(&["list", "convert"], &mut call.args)?;
     let CommandLine::Run(parsed) = GRAMMAR.parse(&call)? else { return Ok(()) };
     let command = command.ok_or_else(|| Failure::usage("Name a command: list or convert."))?;
     let format = Format::of(&parsed)?;

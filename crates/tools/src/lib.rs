@@ -52,6 +52,7 @@ pub mod set_aside;
 pub mod share_groups;
 mod shrink;
 pub mod stop;
+pub mod store;
 pub mod streams_groups;
 pub mod table;
 pub mod text_file;

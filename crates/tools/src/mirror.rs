@@ -10,7 +10,7 @@ use kalda_moves::mirror::{self, Clusters, Plan, Scope, StartOptions, Status, Swi
 use serde_json::json;
 use tokio::net::TcpStream;
 
-use crate::backup::{counted, print, take_command, time};
+use crate::backup::{counted, print, time};
 use crate::call::Call;
 use crate::connect::{admin_client, block_on, client_of, gather};
 use crate::failure::{Blame, Failure, Outcome};
@@ -93,7 +93,7 @@ const WAY_BACK: &str = "After the switch, another mirror can lead back only to K
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
     let mut call = call.clone();
-    let command = take_command(&GRAMMAR, COMMANDS, &mut call.args)?;
+    let command = GRAMMAR.take_command(COMMANDS, &mut call.args)?;
     let CommandLine::Run(parsed) = GRAMMAR.parse(&call)? else { return Ok(()) };
     let command = command
         .ok_or_else(|| Failure::usage("Name a command: start, status, verify or switch."))?;

@@ -38,3 +38,11 @@ pub fn to_stderr(message: std::fmt::Arguments<'_>) {
     // An error of the standard error cannot be reported.
     let _ = writeln!(io::stderr(), "{message}");
 }
+
+/// Asks a person a question, and returns whether the answer is yes.
+pub(crate) fn is_agreed(question: &str) -> std::io::Result<bool> {
+    complain!("{question} (y/n)");
+    let mut line = String::new();
+    std::io::stdin().read_line(&mut line)?;
+    Ok(matches!(line.trim().to_lowercase().as_str(), "y" | "yes"))
+}

@@ -3,10 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use kalda_moves::{Part, Point, RestoreOptions};
-use serde_json::json;
+use kalda_moves::{Part, Point, RestoreOptions, Restored, Shortfall};
+use serde_json::{Value, json};
 
-use crate::backup::{FROM, KEY_FILE, STORE_CONFIG, counted, open, print, time};
+use crate::backup::{
+    EXCLUDE, FROM, KEY_FILE, Metered, STORE_CONFIG, Unit, counted, open, print, time,
+};
 use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::consumer_groups::reset::moment::datetime_ms;
@@ -17,8 +19,11 @@ use crate::options::{
 use crate::output::complain;
 use crate::topic_filter::TopicFilter;
 
+/// The exit code of a restore that has ended without the whole state. `--strict-exit` has 1 to 3.
+pub(crate) const INCOMPLETE: u8 = 4;
+
 const GRAMMAR: Grammar = Grammar {
-    about: "Restores a backup into this cluster. Records keep their offsets, and groups continue where they were. The same command continues an interrupted restore.",
+    about: "Restores a backup into this cluster. Records keep their offsets, and groups continue where they were. The same command continues an interrupted restore. The exit code is 4 if a partition does not reach the wanted time.",
     options: &[
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
@@ -38,6 +43,7 @@ const GRAMMAR: Grammar = Grammar {
             "Restore only these topics and the offsets of groups in them. Can be repeated.",
             Show::Yes,
         ),
+        EXCLUDE,
         (
             "rename",
             Arg::Text("old=new"),
@@ -73,13 +79,17 @@ pub fn run(call: &Call) -> Outcome {
     GRAMMAR.require(&parsed, &["bootstrap-server", "from"])?;
     GRAMMAR.forbid(&parsed, "at", &["backup"])?;
     let format = Format::of(&parsed)?;
-    let filters = parsed.values("topic").map(|pattern| TopicFilter::new(Some(pattern)));
-    let filters = filters.collect::<Outcome<Vec<_>>>()?;
+    let patterns = |option| {
+        parsed.values(option).map(|it| TopicFilter::new(Some(it))).collect::<Outcome<Vec<_>>>()
+    };
+    let (filters, exclusions) = (patterns("topic")?, patterns("exclude")?);
+    let excluded = |name: &str| exclusions.iter().any(|filter| filter.matches(name));
     let filter = |name: &str| filters.iter().any(|filter| filter.matches(name));
     let skipped = parsed.values("skip").flat_map(|parts| parts.split(',')).map(part);
     let options = RestoreOptions {
         point: point(&parsed)?,
         filter: if filters.is_empty() { None } else { Some(&filter) },
+        excluded: Some(&excluded),
         renames: pairs(&parsed, "rename")?,
         settings: pairs(&parsed, "config")?,
         skipped: skipped.collect::<Outcome<_>>()?,
@@ -88,23 +98,53 @@ pub fn run(call: &Call) -> Outcome {
     let (admin, repository) =
         (admin_client(&parsed, "kalda-restore")?.admin(), open(&parsed, "from")?);
     block_on(async {
-        let it = kalda_moves::restore(&admin, &repository, &options, &|note| complain!("{note}"))
-            .await?;
-        let verb = if options.is_dry_run { "Would restore" } else { "Restored" };
-        let backups =
-            it.backups.iter().map(|number| format!("backup {number}")).collect::<Vec<_>>();
-        let text = format!(
-            "{verb} the state of {} from {}: {} and the offsets of {}.",
-            time(it.time_ms),
-            backups.join(" and "),
-            counted(it.topics.len() as u64, "topic"),
-            counted(it.groups as u64, "group")
-        );
-        let names =
-            it.topics.iter().filter(|_| options.is_dry_run).map(|name| format!("\n  {name}"));
-        let data = json!({"backups": it.backups, "timeMs": it.time_ms, "topics": it.topics, "groups": it.groups});
-        print(format, &(text + &names.collect::<String>()), &data)
+        let metered = Metered::new(&repository, Unit::Bytes);
+        let notes = |note: String| metered.note(&note);
+        let it = metered.show(kalda_moves::restore(&admin, &repository, &options, &notes)).await?;
+        print(format, &text(&it, &options), &data(&it))?;
+        if !options.is_dry_run
+            && let Some(command) = kalda_moves::needed_take_over(&admin, &repository).await
+        {
+            complain!("If this cluster replaces the saved one, let its backups go on: {command}");
+        }
+        if it.shortfalls.is_empty() { Ok(()) } else { Err(Failure::Code(INCOMPLETE)) }
     })
+}
+
+fn text(it: &Restored, options: &RestoreOptions<'_>) -> String {
+    let [restored, set] =
+        if options.is_dry_run { ["Would restore", "Would set"] } else { ["Restored", "Set"] };
+    let backups = it.backups.iter().map(|number| format!("backup {number}")).collect::<Vec<_>>();
+    let mut lines = vec![format!(
+        "{restored} {} state of {} from {}: {} and the offsets of {}.",
+        if it.shortfalls.is_empty() { "the" } else { "only a part of the" },
+        time(it.time_ms),
+        backups.join(" and "),
+        counted(it.topics.len() as u64, "topic"),
+        counted(it.groups as u64, "group")
+    )];
+    lines.extend(it.topics.iter().filter(|_| options.is_dry_run).map(|name| format!("  {name}")));
+    for (owner, settings) in &it.settings {
+        let pairs: Vec<_> =
+            settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        lines.push(format!("{set} for {owner}: {}", pairs.join(", ")));
+    }
+    let mut alike = BTreeMap::<_, Vec<_>>::new();
+    for short in &it.shortfalls {
+        alike.entry((short.reach_ms, &short.cause)).or_default().push(short.to_string());
+    }
+    for ((reach_ms, cause), names) in alike {
+        let reach = reach_ms
+            .map_or("Incomplete".to_owned(), |ms| format!("Complete only up to {}", time(ms)));
+        lines.push(format!("{reach}: {} ({cause}).", names.join(", ")));
+    }
+    lines.join("\n")
+}
+
+fn data(it: &Restored) -> Value {
+    let shortfall = |it: &Shortfall| json!({"topic": it.topic, "partition": it.partition, "reachMs": it.reach_ms, "cause": it.cause});
+    let shortfalls: Vec<_> = it.shortfalls.iter().map(shortfall).collect();
+    json!({"backups": it.backups, "timeMs": it.time_ms, "topics": it.topics, "groups": it.groups, "settings": it.settings, "shortfalls": shortfalls})
 }
 
 fn point(parsed: &Parsed) -> Outcome<Point> {
@@ -125,7 +165,7 @@ fn time_ms(text: &str) -> Option<i64> {
     datetime_ms(&format!("{seconds}{}{rest}", if rest.starts_with('.') { "" } else { ".000" })).ok()
 }
 
-fn pairs(parsed: &Parsed, option: &str) -> Outcome<BTreeMap<String, String>> {
+pub(crate) fn pairs(parsed: &Parsed, option: &str) -> Outcome<BTreeMap<String, String>> {
     let mut pairs = BTreeMap::new();
     for pair in parsed.values(option) {
         let is_new =

@@ -47,37 +47,59 @@ pub(super) fn store(
         location.option(option).or_else(|| names.iter().find_map(|it| var(it))).or_else(in_profile)
     };
     let region = setting("region", &["AWS_REGION", "AWS_DEFAULT_REGION"], "region");
-    let mut builder = AmazonS3Builder::new()
-        .with_bucket_name(&location.bucket)
-        .with_region(region.unwrap_or("us-east-1"))
+    let region = region.unwrap_or("us-east-1");
+    let endpoint =
+        setting("endpoint", &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"], "endpoint_url");
+    let mut builder = addressed(location, region, endpoint)?
         .with_retry(retries())
         // Not every store has the request that deletes many objects.
         .with_disable_bulk_delete(true)
         .with_http_connector(Transport::new(setting("ca_file", &["AWS_CA_BUNDLE"], "ca_bundle"))?);
-    let endpoint =
-        setting("endpoint", &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"], "endpoint_url");
-    // The certificate of S3 does not cover the host of a bucket with a dot in its name.
-    let is_path_style = location
-        .option("path_style")
-        .map_or(endpoint.is_some() || location.bucket.contains('.'), |value| value == "true");
-    builder = builder.with_virtual_hosted_style_request(!is_path_style);
-    if let Some(endpoint) = endpoint.map(|endpoint| endpoint.trim_end_matches('/')) {
-        if !is_endpoint(endpoint) {
-            return Err("the endpoint must be like https://host:port".into());
-        }
-        let host =
-            if is_path_style { "://".to_owned() } else { format!("://{}.", location.bucket) };
-        builder = builder.with_endpoint(endpoint.replacen("://", &host, 1));
-    }
-    if location.option("checksum") == Some("true") {
-        builder = builder.with_checksum_algorithm(Checksum::SHA256);
-    }
     for name in ["server_side_encryption", "sse_kms_key_id"] {
         if let Some(value) = location.option(name) {
             builder = builder.with_config(name.parse()?, value);
         }
     }
     Ok(Arc::new(with_login(builder, location, variables, profile)?.build()?))
+}
+
+/// Says where the bucket is, and how that server takes uploads.
+pub(super) fn addressed(
+    location: &Location,
+    region: &str,
+    endpoint: Option<&str>,
+) -> Result<AmazonS3Builder, AnyError> {
+    let bucket = &location.bucket;
+    let switch = |name, default| location.option(name).map_or(default, |value| value == "true");
+    // The certificate of S3 does not cover the host of a bucket with a dot in its name.
+    let is_path_style = switch("path_style", endpoint.is_some() || bucket.contains('.'));
+    let mut builder = AmazonS3Builder::new()
+        .with_bucket_name(bucket)
+        .with_region(region)
+        .with_virtual_hosted_style_request(!is_path_style);
+    // A bucket with Object Lock refuses uploads without a checksum, and some other stores refuse those with one:
+    // <https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutObject.html>.
+    if switch("checksum", endpoint.is_none()) {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
+    // Directory buckets have hosts and sessions of their own. `object_store` finds the zone in the name.
+    if endpoint.is_none() && ["--x-s3", "--xa-s3"].iter().any(|end| bucket.ends_with(end)) {
+        return Ok(builder.with_s3_express(true));
+    }
+    // `object_store` knows only the domain amazonaws.com.
+    let in_china = |service| {
+        region.starts_with("cn-").then(|| format!("https://{service}.{region}.amazonaws.com.cn"))
+    };
+    if let Some(sts) = in_china("sts") {
+        builder = builder.with_config(Key::StsEndpoint, sts);
+    }
+    let endpoint = endpoint.map(|it| it.trim_end_matches('/').to_owned());
+    let Some(endpoint) = endpoint.or_else(|| in_china("s3")) else { return Ok(builder) };
+    if !is_endpoint(&endpoint) {
+        return Err("the endpoint must be like https://host:port".into());
+    }
+    let host = if is_path_style { "://".to_owned() } else { format!("://{bucket}.") };
+    Ok(builder.with_endpoint(endpoint.replacen("://", &host, 1)))
 }
 
 fn with_login(
@@ -133,7 +155,13 @@ fn with_login(
         let files = profile.files.join(" or ");
         return Err(format!("there are no keys for the profile {} in {files}", profile.name).into());
     }
-    let has_container = variables.keys().any(|it| it.starts_with("AWS_CONTAINER_CREDENTIALS_"));
+    let full_uri = var("AWS_CONTAINER_CREDENTIALS_FULL_URI");
+    let has_container = var("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI").is_some()
+        || full_uri.and(var("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")).is_some();
+    // `object_store` would ignore the variable, and log in with the role of the instance.
+    if full_uri.is_some() && !has_container {
+        return Err("AWS_CONTAINER_CREDENTIALS_FULL_URI needs AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: write the token into a file, and name that".into());
+    }
     let is_off = var("AWS_EC2_METADATA_DISABLED").is_some_and(|it| it.eq_ignore_ascii_case("true"));
     if is_off && !has_container {
         return Err("there are no credentials, and AWS_EC2_METADATA_DISABLED is set".into());

@@ -26,6 +26,9 @@ pub(super) fn explain(error: &Error, seen: Seen, key: &str, missing: Missing) ->
     let text = shortened(&whole);
     match (error, seen.status) {
         _ if has(NO_BUCKET) => BucketError::Refused(text),
+        _ if whole.contains("x-amz-checksum- HTTP header is required") => BucketError::Refused(
+            format!("the bucket has Object Lock, which needs the option checksum=true: {text}"),
+        ),
         _ if has(TEMPORARY) => BucketError::Unavailable(text),
         (Error::NotFound { .. }, _) => match missing {
             Missing::Object => BucketError::Missing(key.to_owned()),

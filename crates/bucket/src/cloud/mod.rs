@@ -29,8 +29,9 @@ use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
 use self::failure::{Missing, explain};
+use crate::bucket::collect;
 use crate::location::Kind;
-use crate::{Bucket, BucketError, Location, Object, Pending, Upload, key};
+use crate::{Bucket, BucketError, Location, Object, Pending, Scan, Upload, key};
 
 /// The environment variables of the process.
 pub(crate) type Variables = BTreeMap<String, String>;
@@ -55,6 +56,15 @@ struct CloudUpload {
     parts: Arc<tokio::sync::Mutex<Box<dyn MultipartUpload>>>,
     /// False after an error and after the end.
     is_open: bool,
+}
+
+#[derive(Debug)]
+struct CloudScan {
+    cloud: Cloud,
+    /// The beginning of the keys in the bucket.
+    below: String,
+    page_token: Option<String>,
+    has_ended: bool,
 }
 
 /// Ends a request for which the caller no longer waits.
@@ -192,13 +202,18 @@ impl Bucket for Cloud {
     }
 
     fn list<'a>(&'a self, prefix: &'a str) -> Pending<'a, Vec<Object>> {
+        // The directory buckets of S3 list in any order.
+        Box::pin(async move { collect(self.scan(prefix).await?).await })
+    }
+
+    fn scan<'a>(&'a self, prefix: &'a str) -> Pending<'a, Box<dyn Scan>> {
         Box::pin(async move {
-            let (store, own) = (Arc::clone(&self.0.store), self.prefix());
             let below = match key::check_prefix(prefix)? {
-                "" => own.clone(),
-                parts => format!("{own}{parts}/"),
+                "" => self.prefix(),
+                parts => format!("{}{parts}/", self.prefix()),
             };
-            self.run(prefix, Missing::Bucket, Box::pin(list(store, own.len(), below))).await
+            let scan = CloudScan { cloud: self.clone(), below, page_token: None, has_ended: false };
+            Ok(Box::new(scan) as _)
         })
     }
 
@@ -274,30 +289,32 @@ impl Drop for AbortOnDrop {
     }
 }
 
-async fn list(
-    store: Arc<dyn Store>,
-    skipped: usize,
-    below: String,
-) -> object_store::Result<Vec<Object>> {
-    let (mut objects, mut page_token) = (Vec::new(), None);
-    loop {
-        let options = PaginatedListOptions { page_token, ..PaginatedListOptions::default() };
-        let prefix = Some(below.as_str()).filter(|below| !below.is_empty());
-        let page = store.list_paginated(prefix, options).await?;
-        // Consoles create empty objects that stand for folders. Their keys lose the final slash.
-        let found =
-            page.result.objects.iter().filter(|it| it.location.as_ref().starts_with(&below));
-        objects.extend(found.map(|object| Object {
-            key: object.location.as_ref()[skipped..].to_owned(),
-            size: object.size,
-            modified_ms: object.last_modified.timestamp_millis(),
-        }));
-        page_token = page.page_token.filter(|token| !token.is_empty());
-        if page_token.is_none() {
-            // The directory buckets of S3 list in any order.
-            objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
-            return Ok(objects);
-        }
+impl Scan for CloudScan {
+    fn page(&mut self) -> Pending<'_, Option<Vec<Object>>> {
+        Box::pin(async move {
+            if self.has_ended {
+                return Ok(None);
+            }
+            let (store, below) = (Arc::clone(&self.cloud.0.store), self.below.clone());
+            let page_token = self.page_token.clone();
+            let options = PaginatedListOptions { page_token, ..PaginatedListOptions::default() };
+            let work = async move {
+                let prefix = Some(below.as_str()).filter(|below| !below.is_empty());
+                store.list_paginated(prefix, options).await
+            };
+            let page = self.cloud.run(&self.below, Missing::Bucket, Box::pin(work)).await?;
+            self.page_token = page.page_token.filter(|token| !token.is_empty());
+            self.has_ended = self.page_token.is_none();
+            // Consoles create empty objects that stand for folders. Their keys lose the final slash.
+            let (all, skipped) = (page.result.objects.iter(), self.cloud.prefix().len());
+            let found = all.filter(|it| it.location.as_ref().starts_with(&self.below));
+            let objects = found.map(|object| Object {
+                key: object.location.as_ref()[skipped..].to_owned(),
+                size: object.size,
+                modified_ms: object.last_modified.timestamp_millis(),
+            });
+            Ok(Some(objects.collect()))
+        })
     }
 }
 

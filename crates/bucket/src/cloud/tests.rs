@@ -141,6 +141,7 @@ async fn errors_say_what_to_do_and_show_no_secret() {
         (&[(403, wrong)], "SignatureDoesNotMatch"),
         (&[(400, "<Code>ExpiredToken</Code>")], "refuses"),
         (&[(301, "")], "region"),
+        (&[(400, "Content-MD5 OR x-amz-checksum- HTTP header is required")], "checksum=true"),
         (&[(503, ""); 4], "not available"),
         (&[], "not available"),
     ] {
@@ -173,4 +174,30 @@ async fn create_sends_the_condition_of_google() {
         put.contains("x-goog-if-generation-match: 0") && !put.contains("authorization"),
         "{put}"
     );
+}
+
+#[tokio::test]
+async fn the_login_of_a_container_is_never_replaced_by_that_of_the_instance() {
+    let server = Server::start(&[]).await;
+    let uri = ("AWS_CONTAINER_CREDENTIALS_FULL_URI", server.url.as_str());
+    let error = server.open("s3://b", &[], &[uri]).unwrap_err();
+    assert!(error.to_string().contains("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"), "{error}");
+}
+
+/// It only looks at the settings of a client, and builds none.
+#[test]
+fn the_name_and_the_region_of_a_bucket_choose_its_host() {
+    use object_store::aws::AmazonS3ConfigKey as Key;
+    let setting = |url, region, endpoint, key| {
+        let location = Location::parse(url, []).unwrap();
+        aws::addressed(&location, region, endpoint).unwrap().get_config_value(&key)
+    };
+    let china = |key| setting("s3://b", "cn-north-1", None, key).unwrap();
+    assert_eq!(china(Key::Endpoint), "https://b.s3.cn-north-1.amazonaws.com.cn");
+    assert_eq!(china(Key::StsEndpoint), "https://sts.cn-north-1.amazonaws.com.cn");
+    let express = |url| setting(url, "us-east-1", None, Key::S3Express).unwrap();
+    assert_eq!([express("s3://b--use1-az4--x-s3"), express("s3://b")], ["true", "false"]);
+    let has_checksum = |url, endpoint| setting(url, "us-east-1", endpoint, Key::Checksum).is_some();
+    assert!(has_checksum("s3://b", None) && !has_checksum("s3://b?checksum=false", None));
+    assert!(!has_checksum("s3://b", Some("http://store")));
 }

@@ -2,6 +2,7 @@
 //! <https://github.com/Aiven-Open/tiered-storage-for-apache-kafka/blob/main/docs/configs.rst>.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use super::{Kind, Location, LocationError, fail};
 
@@ -75,6 +76,16 @@ impl Location {
                 location.set(option, value).map_err(within(name))?;
             }
         }
+        // Without this, a login under its own name would be ignored, and the store would get that of the instance.
+        for option in location.kind.options() {
+            let name = format!("storage.{option}");
+            if let Some(value) = setting(&name) {
+                location.set(option, value).map_err(within(&name))?;
+            }
+        }
+        if setting(CLASS).is_some() && location.kind == Kind::S3 && has_bucket_hosts(&location) {
+            location.set("path_style", "false")?;
+        }
         if let Some(class) = setting(PROVIDER).filter(|_| location.kind == Kind::S3) {
             match class.strip_prefix("software.amazon.awssdk.auth.credentials.") {
                 Some("AnonymousCredentialsProvider") => location.set("anonymous", "true")?,
@@ -107,6 +118,14 @@ fn of_class<'a>(
     }
     let root = std::path::absolute(value).or_else(|error| fail(format!("{name}: {error}")))?;
     Location::new(*kind, "", &root.to_string_lossy())
+}
+
+/// Without a setting, the plugin names the bucket in the host (its `S3ClientBuilder`). A public endpoint has such
+/// hosts. An address, a single name or a port shows a private store, which usually lacks them.
+fn has_bucket_hosts(location: &Location) -> bool {
+    let host = location.option("endpoint").and_then(|it| it.split('/').nth(2)).unwrap_or_default();
+    let is_public = host.contains('.') && !host.contains(':') && host.parse::<Ipv4Addr>().is_err();
+    is_public && location.option("path_style").is_none() && !location.bucket.contains('.')
 }
 
 fn refuse_protection(settings: &BTreeMap<String, String>) -> Result<(), LocationError> {
@@ -147,6 +166,31 @@ mod tests {
              storage.s3.region=r storage.s3.path.style.access.enabled=TRUE storage.gcs.endpoint.url=x");
         assert_eq!(location, Location::parse("s3://b?region=r&path_style=true", []));
         assert!(location.is_ok());
+    }
+
+    #[cfg(feature = "cloud")]
+    #[test]
+    fn the_class_of_the_plugin_keeps_its_hosts_for_buckets() {
+        let path_style = |more: &str| {
+            let class = "storage.backend.class=@s3.S3Storage storage.s3.bucket.name=b";
+            let location = of(&format!("{class} storage.s3.endpoint.url={more}")).unwrap();
+            location.option("path_style").map(str::to_owned)
+        };
+        assert_eq!(path_style("https://oss.example.com").as_deref(), Some("false"));
+        let chosen = "https://oss.example.com storage.s3.path.style.access.enabled=true";
+        assert_eq!(path_style(chosen).as_deref(), Some("true"));
+        for private in ["http://minio", "http://store.example:9000", "http://192.0.2.1"] {
+            assert_eq!(path_style(private), None, "{private}");
+        }
+    }
+
+    #[cfg(feature = "cloud")]
+    #[test]
+    fn an_option_is_also_read_under_its_own_name() {
+        assert_eq!(
+            of("storage.url=s3://b storage.anonymous=true").unwrap().option("anonymous"),
+            Some("true")
+        );
     }
 
     #[test]

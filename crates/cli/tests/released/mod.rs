@@ -26,7 +26,7 @@ const SETTINGS: [(&str, &str); 6] = [
     ("super.users", "User:ANONYMOUS"),
 ];
 
-fn here() -> PathBuf {
+pub(crate) fn here() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
 }
 
@@ -89,7 +89,7 @@ fn binary() -> String {
     released().unwrap_or_else(|| env!("CARGO_BIN_EXE_kalda").to_owned())
 }
 
-fn copy(from: &Path, to: &Path) -> io::Result<()> {
+pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;

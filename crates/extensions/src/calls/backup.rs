@@ -23,6 +23,8 @@ pub enum Query {
         /// The number of ids.
         count: i64,
     },
+    /// Returns when each replica of the broker was created.
+    Creations,
 }
 
 impl Query {

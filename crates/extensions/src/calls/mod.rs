@@ -6,6 +6,7 @@
 pub mod backup;
 pub mod erase;
 pub mod node;
+pub mod store;
 
 use node::{CONTROLLERS_QUERY, NodeQuery};
 
@@ -27,10 +28,14 @@ pub enum Call<'a> {
     Find(u32, &'a str),
     /// A step of an erasure in a topic.
     Erase(String, erase::Query),
+    /// A query about the object store of tiered and diskless topics.
+    Store(store::Query),
     /// Returns the ids of the nodes with the controller role.
     Controllers,
     /// Returns the open and the failed jobs.
     Jobs,
+    /// Returns the life of the cluster.
+    Life,
     /// Returns alerts or history.
     Node(NodeQuery),
 }
@@ -79,8 +84,12 @@ impl<'a> Call<'a> {
             Some(Self::Find(hash.parse().ok()?, topic))
         } else if let Some(rest) = text.strip_prefix(erase::PREFIX) {
             erase::Query::parse(rest).map(|(topic, query)| Self::Erase(topic, query))
+        } else if let Some(rest) = text.strip_prefix(store::PREFIX) {
+            store::Query::parse(rest).map(Self::Store)
         } else if text == crate::jobs::QUERY {
             Some(Self::Jobs)
+        } else if text == crate::state::life::QUERY {
+            Some(Self::Life)
         } else if text == CONTROLLERS_QUERY {
             Some(Self::Controllers)
         } else {
@@ -96,6 +105,8 @@ impl<'a> Call<'a> {
             Self::Backup(_) => "Backup",
             Self::Find(..) => "FindKey",
             Self::Erase(..) => "Erase",
+            Self::Store(_) => "Store",
+            Self::Life => "DescribeLife",
             Self::Controllers => "ListControllers",
             Self::Jobs => "ListJobs",
             Self::Node(_) => "DescribeNode",
@@ -107,6 +118,7 @@ impl<'a> Call<'a> {
     pub fn right(&self) -> Right<'_> {
         use backup::Query as Backup;
         use erase::Query as Erase;
+        use store::Query as Store;
         match self {
             Self::Registry(text) if text.starts_with("client ") => Right::OfEachItem,
             Self::Registry(_) => Right::ClusterAction,
@@ -114,12 +126,18 @@ impl<'a> Call<'a> {
             Self::Backup(
                 Backup::Credentials | Backup::Mirror | Backup::Paused | Backup::Reserve { .. },
             ) => Right::AlterCluster,
+            // The findings name all topics, and the work loads the store.
+            Self::Store(Store::Claim | Store::Begin(_) | Store::Progress { .. }) => {
+                Right::AlterCluster
+            }
+            Self::Store(Store::Status) => Right::DescribeCluster,
             Self::Find(_, topic) => Right::ReadTopic(topic),
             Self::Erase(topic, Erase::Place(_) | Erase::Close(_)) => Right::Erase(topic),
             Self::Erase(topic, Erase::List | Erase::Status { .. }) => Right::WatchErasure(topic),
-            Self::Backup(Backup::Facts)
+            Self::Backup(Backup::Facts | Backup::Creations)
             | Self::Controllers
             | Self::Jobs
+            | Self::Life
             | Self::Node(
                 NodeQuery::Alerts | NodeQuery::Clients | NodeQuery::Activity | NodeQuery::Node(_),
             ) => Right::DescribeCluster,

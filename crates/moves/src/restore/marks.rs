@@ -3,6 +3,8 @@
 //! The marks are the offsets of a group that is named after the restore. So the cluster replicates
 //! them, and removes those of a deleted topic.
 
+use std::collections::BTreeSet;
+
 use kalda_client::{Admin, CommittedOffset, CommittedOffsets, ErrorCode, TopicPartition};
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +20,8 @@ pub(super) struct Mark {
     pub(super) moved_to: Option<i64>,
     /// Whether the partition has all its records. Then the offset is its end.
     pub(super) is_filled: bool,
+    /// The first backup of the restore, which may no longer be the newest when it continues.
+    pub(super) backup: Option<u64>,
 }
 
 pub(super) struct Marks {
@@ -25,7 +29,26 @@ pub(super) struct Marks {
     found: CommittedOffsets,
 }
 
+/// The topics whose restore has begun and not ended.
+pub(crate) async fn unfinished_topics(admin: &Admin) -> Result<BTreeSet<String>> {
+    let all = Marks::all(admin).await?;
+    Ok(all.iter().flat_map(|it| it.found.keys()).map(|it| it.topic.to_string()).collect())
+}
+
 impl Marks {
+    /// Those of each unfinished restore.
+    pub(super) async fn all(admin: &Admin) -> Result<Vec<Self>> {
+        let (groups, mut all) =
+            (admin.list_groups().await.map_err(Error::about("groups"))?, Vec::new());
+        for group in
+            groups.into_iter().map(|it| it.group_id).filter(|it| it.starts_with(GROUP_PREFIX))
+        {
+            let found = admin.list_group_offsets(&group).await.map_err(Error::about(&group))?;
+            all.push(Self { group, found });
+        }
+        Ok(all)
+    }
+
     /// `identity` is all that decides which batches a restore writes.
     pub(super) async fn read(admin: &Admin, identity: &impl Serialize) -> Result<Self> {
         let digest = ring::digest::digest(&ring::digest::SHA256, &to_json(identity));

@@ -43,15 +43,23 @@ impl Shrunk {
     }
 }
 
-/// Takes from `later` each shrunk topic that `earlier` has as it was at `at_ms`. Returns a refusal for each
-/// topic of which neither backup can tell the transactions of that time.
+/// What holds for the shrunk topics at a point in time, by their names.
+#[derive(Default)]
+pub(super) struct Verdicts {
+    /// The earlier backup has them as they were.
+    pub(super) unchanged: BTreeSet<String>,
+    /// Neither backup can tell their transactions.
+    pub(super) refusals: BTreeMap<String, String>,
+}
+
+/// Takes from `later` each shrunk topic that `earlier` has as it was at `at_ms`.
 pub(super) async fn prefer_earlier(
     repository: &Repository,
     (earlier, later): (&Manifest, &mut Manifest),
     at_ms: i64,
     notes: Notes<'_>,
-) -> Result<BTreeMap<String, String>> {
-    let (mut kept, mut refusals) = (Vec::new(), BTreeMap::new());
+) -> Result<Verdicts> {
+    let (mut kept, mut verdicts) = (Vec::new(), Verdicts::default());
     let (times, number) = (earlier.summary.time_ms..=at_ms, earlier.summary.number);
     for topic in std::mem::take(&mut later.topics) {
         let old = earlier.topics.iter().find(|it| it.name == topic.name && it.id != topic.id);
@@ -62,10 +70,11 @@ pub(super) async fn prefer_earlier(
             // A producer can give a new record an old time, so each added offset needs a later record.
             let are_all_later = merged.later - saved.later >= shrunk.added_to(old);
             if is_before && are_all_later && !merged.has_recent && saved.undecided.is_empty() {
+                verdicts.unchanged.insert(topic.name);
                 continue;
             }
             if saved.has_transactions && (is_before || merged.later > 0) {
-                refusals.insert(name.clone(), format!(
+                verdicts.refusals.insert(name.clone(), format!(
                     "{name} has transactions, and was shrunk between the two backups, so neither tells which were committed at that time; restore it with --backup {number} or --backup {}, or leave it out",
                     later.summary.number
                 ));
@@ -78,7 +87,7 @@ pub(super) async fn prefer_earlier(
         kept.push(topic);
     }
     later.topics = kept;
-    Ok(refusals)
+    Ok(verdicts)
 }
 
 /// How the saved records of a topic relate to the time from the earlier backup to the point in time.

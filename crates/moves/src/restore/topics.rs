@@ -3,18 +3,21 @@
 use std::collections::BTreeMap;
 
 use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
-use kalda_client::{ErrorCode, OffsetSpec, Uuid};
+use kalda_client::{Admin, ErrorCode, OffsetSpec, Uuid};
 use kalda_extensions::settings::Class;
+use kalda_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 
 use super::marks::Marks;
 use crate::error::{refuse, waiting_for};
-use crate::leaders::Leaders;
+use crate::leaders::{Leaders, any_broker};
 use crate::manifest::{Settings, Topic, VIEW_SOURCE};
 use crate::patience::Patience;
 use crate::{Error, Notes, Result, cluster_state, topic_settings};
 
 /// A topic in the target.
 pub(super) struct Planned {
+    /// Its name in the backup.
+    pub(super) saved: String,
     new: NewTopic,
     effective: Settings,
     exists: bool,
@@ -38,7 +41,7 @@ impl Planned {
             }
         }
         effective.retain(|name, _| !new.configs.contains_key(name));
-        Self { new, effective, exists: false }
+        Self { saved: saved.name.clone(), new, effective, exists: false }
     }
 
     /// The defaults of the cluster mean nothing for a view, so it gets only its own settings.
@@ -49,6 +52,22 @@ impl Planned {
         let mut view = Self { effective: Settings::new(), ..Self::new(saved, new, brokers, &drop) };
         view.new.configs.retain(|name, _| kalda_extensions::settings::applies_to_views(name));
         view
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.new.name
+    }
+
+    pub(super) fn replicas(&self) -> usize {
+        self.new.replication_factor.map_or(1, |it| usize::from(it.unsigned_abs()))
+    }
+
+    /// False if its records go to the object store, at once or segment by segment.
+    pub(super) fn stays_on_disks(&self) -> bool {
+        let value =
+            |name: &str| self.new.configs.get(name).map(|it| it.trim().to_ascii_lowercase());
+        let is_on = |name| value(name).is_some_and(|it| it == "true");
+        !is_on("diskless.enable") && !is_on("remote.storage.enable")
     }
 
     pub(super) fn retention_ms(&self) -> Option<i64> {
@@ -87,6 +106,43 @@ pub(super) async fn check(leaders: &Leaders, planned: &mut [Planned], marks: &Ma
         Some((partition, _)) => taken(&partition.topic, "and has been written to"),
         None => Ok(()),
     }
+}
+
+/// The settings that [`create`] will give each topic, by its name.
+pub(super) async fn settings(
+    admin: &Admin,
+    planned: &[Planned],
+) -> Result<BTreeMap<String, Settings>> {
+    let existing: Vec<_> =
+        planned.iter().filter(|it| it.exists).map(|it| it.new.name.clone()).collect();
+    let existing = topic_settings::read(admin, &existing).await?;
+    let defaults = match planned.iter().find(|it| !it.exists) {
+        Some(topic) => Patience::default().repeat(|| defaults(admin, topic.name())).await?,
+        None => Settings::new(),
+    };
+    let of_topic = |topic: &Planned| {
+        let here = existing.get(topic.name()).map_or(&defaults, |it| &it.effective);
+        let mut all = topic.effective.clone();
+        all.retain(|name, value| !topic_settings::is_same(value, here.get(name)));
+        all.extend(topic.new.configs.clone());
+        (topic.new.name.clone(), all)
+    };
+    Ok(planned.iter().map(of_topic).collect())
+}
+
+/// What a new topic would inherit. The response to a trial has it (KIP-525).
+async fn defaults(admin: &Admin, unused: &str) -> Result<Settings> {
+    let trial = CreatableTopic {
+        name: unused.to_owned(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    };
+    let request =
+        CreateTopicsRequest { topics: vec![trial], validate_only: true, ..Default::default() };
+    let result = any_broker(admin).await?.call(&request).await?.topics.pop();
+    let configs = result.and_then(|it| it.configs).unwrap_or_default();
+    Ok(configs.into_iter().filter_map(|it| Some((it.name, it.value?))).collect())
 }
 
 /// Returns the id of each topic when it has its settings.

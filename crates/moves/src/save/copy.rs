@@ -5,17 +5,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_bucket::BucketError;
 use kalda_client::{BrokerId, ErrorCode, OffsetSpec, TopicPartition, Uuid};
 use kalda_protocol::messages::fetch::PartitionData;
 use kalda_records::{BatchIter, EndTxnMarker, MalformedBatch};
 use tokio::task::JoinSet;
 
 use super::SaveOptions;
+use super::continuity::{is_dense, original_crc};
 use super::packs::Packs;
+use super::readable::{NO_LEADER, Readable};
 use crate::batches::{self, FetchLimits, Position};
-use crate::error::{check, refuse, waiting_for};
+use crate::error::{check, waiting_for};
 use crate::leaders::{Leaders, Offsets};
-use crate::manifest::{Manifest, PRODUCER_BLOCK, Partition, Piece};
+use crate::manifest::{Manifest, PRODUCER_BLOCK, Pack, Partition, Piece};
 use crate::patience::Patience;
 use crate::{Error, Notes, Repository, Result};
 
@@ -36,8 +39,8 @@ pub(super) struct Copier {
     options: SaveOptions,
     packs: Packs,
     sent: u64,
-    /// The number of complete partitions, by the index of their topic.
-    complete: Vec<usize>,
+    /// How long it waits for the last partitions before it gives them up.
+    patience: Duration,
 }
 
 /// A partition that is being copied.
@@ -52,27 +55,38 @@ struct Job {
     extensions: u8,
     restarts: u8,
     is_done: bool,
+    /// Why the last attempt got no further.
+    failure: Option<Error>,
+}
+
+/// The whole batches of a response that are below the target.
+#[derive(Default)]
+struct Fetched {
+    piece: Piece,
+    len: usize,
+    last_epoch: Option<i32>,
+    last_crc: Option<u32>,
+    /// Whether an offset among them has no record.
+    has_gap: bool,
 }
 
 impl Copier {
     pub(super) fn new(
-        leaders: &Arc<Leaders>,
+        readable: &Readable,
         repository: &Repository,
         manifest: Manifest,
         options: SaveOptions,
     ) -> Self {
         let packs = Packs::new(repository, manifest.summary.number);
-        let (leaders, repository) = (Arc::clone(leaders), repository.clone());
-        let complete = vec![0; manifest.topics.len()];
-        Self { leaders, repository, manifest, options, packs, sent: 0, complete }
+        let (leaders, repository) = (Arc::clone(&readable.leaders), repository.clone());
+        Self { leaders, repository, manifest, options, packs, sent: 0, patience: readable.patience }
     }
 
-    /// Copies partitions up to these offsets.
+    /// Copies partitions up to these offsets. Gives up those that their leaders do not send.
     pub(super) async fn copy(&mut self, targets: &Offsets, notes: Notes<'_>) -> Result<()> {
         let mut jobs = self.jobs(targets);
-        let mut patience = Patience::default();
-        while let Some(first) = jobs.first() {
-            let mut failure = waiting_for(format!("the records of {}", first.name));
+        let mut patience = Patience::new(self.patience);
+        while !jobs.is_empty() {
             let (mut has_progress, mut is_stale) = (false, false);
             for (at, fetched) in self.fetch(&jobs).await {
                 let handled = match fetched {
@@ -81,14 +95,23 @@ impl Copier {
                 };
                 match handled {
                     Ok(is_further) => has_progress |= is_further,
-                    Err(error) if error.is_retriable() => (failure, is_stale) = (error, true),
+                    Err(error @ Error::Cluster(_)) if error.is_retriable() => {
+                        (jobs[at].failure, is_stale) = (Some(error), true);
+                    }
                     Err(error) => return Err(error),
                 }
             }
             if has_progress {
                 patience.on_progress();
+            } else if patience.after(waiting_for("records")).await.is_ok() {
+                // A request has room for few partitions, so those that fail must not stay in front.
+                let step = PARTITIONS_PER_REQUEST.min(jobs.len() - 1);
+                jobs.rotate_left(step);
             } else {
-                patience.after(failure).await?;
+                for job in &mut jobs {
+                    let cause = self.cause(job);
+                    self.give_up(job, cause);
+                }
             }
             if is_stale || !has_progress {
                 self.leaders.refresh().await?;
@@ -98,22 +121,78 @@ impl Copier {
         Ok(())
     }
 
-    /// Returns the manifest when all its records are durable.
-    pub(super) async fn finish(mut self, notes: Notes<'_>) -> Result<Manifest> {
+    /// Moves the pieces out of older packs that are mostly unused, so that these can go. `sizes` are those of the packs.
+    pub(super) async fn repack(&mut self, sizes: &BTreeMap<String, u64>) -> Result<()> {
+        let mut sparse: BTreeMap<Pack, u64> = BTreeMap::new();
+        self.manifest.pieces().for_each(|it| *sparse.entry(it.pack).or_default() += it.len);
+        let number = self.manifest.summary.number;
+        sparse.retain(|pack, used| {
+            pack.0 < number && sizes.get(&pack.key()).is_some_and(|size| 2 * *used < *size)
+        });
+        let partitions = self.manifest.topics.iter_mut().flat_map(|it| &mut it.partitions);
+        for piece in partitions.flat_map(|it| &mut it.pieces) {
+            if !sparse.contains_key(&piece.pack) {
+                continue;
+            }
+            match self.repository.piece(piece).await {
+                // A verification reports it.
+                Err(
+                    Error::Damaged { .. }
+                    | Error::Store(BucketError::Missing(_) | BucketError::Short(_)),
+                ) => {}
+                read => self.packs.add(&read?, piece)?,
+            }
+            if self.packs.unsent_bytes() >= self.options.pack_bytes {
+                self.packs.send().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the manifest when all its records are durable, and the partitions that it lacks.
+    pub(super) async fn finish(
+        mut self,
+        given_up: &BTreeMap<TopicPartition, String>,
+        notes: Notes<'_>,
+    ) -> Result<(Manifest, BTreeMap<TopicPartition, String>)> {
         self.packs.flush().await?;
         self.leaders.refresh().await?;
-        let topics = self.manifest.topics.iter().zip(&self.complete);
-        let topics = topics.filter(|(topic, _)| topic.source().is_none());
-        for (topic, _) in topics.filter(|(topic, complete)| **complete < topic.partitions.len()) {
-            if topic.id.parse().is_ok_and(|id| self.leaders.exists(id)) {
-                return refuse(format!("the topic {} was not available; try again", topic.name));
+        let mut lacks = BTreeMap::new();
+        for topic in &mut self.manifest.topics {
+            let exists = topic.id.parse().is_ok_and(|id| self.leaders.exists(id));
+            if !exists && topic.partitions.iter().any(|it| it.lack.is_some()) {
+                notes(format!(
+                    "The topic {} was deleted during the backup, and lacks records.",
+                    topic.name
+                ));
             }
-            notes(format!(
-                "The topic {} was deleted during the backup, and lacks records.",
-                topic.name
-            ));
+            for (index, partition) in (0..).zip(&mut topic.partitions) {
+                let Some(lack) = &mut partition.lack else { continue };
+                let name = TopicPartition::new(topic.name.as_str(), index);
+                if exists {
+                    lack.cause = given_up.get(&name).unwrap_or(&lack.cause).clone();
+                    lacks.insert(name, lack.cause.clone());
+                } else {
+                    lack.cause = "its topic was deleted during the backup".to_owned();
+                }
+            }
         }
-        Ok(self.manifest)
+        Ok((self.manifest, lacks))
+    }
+
+    /// Why a job gets no further.
+    fn cause(&mut self, job: &Job) -> String {
+        let offset = self.partition(job).end;
+        match &job.failure {
+            _ if self.leaders.of(job.topic_id, job.name.partition).is_none() => {
+                NO_LEADER.to_owned()
+            }
+            Some(Error::Cluster(it)) if it.code() == Some(ErrorCode::CorruptMessage) => format!(
+                "its leader cannot read offset {offset}, because a batch is damaged or an object is lost (see the broker's log)"
+            ),
+            Some(error) => format!("its leader does not send offset {offset} ({error})"),
+            None => format!("its leader does not send offset {offset}"),
+        }
     }
 
     fn jobs(&self, targets: &Offsets) -> Vec<Job> {
@@ -131,7 +210,9 @@ impl Copier {
                     extensions: if topic.is_compacted() { EXTENSIONS } else { 0 },
                     restarts: RESTARTS,
                     is_done: false,
+                    failure: None,
                 });
+                self.repository.meter().on_due(offsets(partition.end, target));
             }
         }
         // Compacted partitions come first, because they change behind their end.
@@ -192,26 +273,42 @@ impl Copier {
         check(data.error_code, None).map_err(Error::about(&job.name))?;
         let (records, time_ms) = (data.records.unwrap_or_default(), self.manifest.summary.time_ms);
         let (before, was_target) = (self.partition(job).end, job.target);
-        let (mut piece, len, last_epoch) = inspect(&records, before, job)?;
+        let Fetched { mut piece, len, last_epoch, last_crc, has_gap } =
+            match inspect(&records, before, job) {
+                Ok(fetched) => fetched,
+                Err(cause) => {
+                    self.give_up(job, cause);
+                    return Ok(true);
+                }
+            };
+        // The log was cleaned beyond the saved end. A tombstone may be gone, whose key the backup still has.
+        if has_gap && !job.is_from_start {
+            let start = self.partition(job).start;
+            self.partition(job).restart_at(start);
+            self.repository.meter().on_due(offsets(start, before));
+            (job.is_from_start, job.extensions) = (true, EXTENSIONS);
+            return Ok(true);
+        }
         if len > 0 {
             self.packs.add(&records[..len], &mut piece)?;
             let partition = self.partition(job);
-            (partition.end, partition.last_epoch) = (piece.end, last_epoch);
+            (partition.end, partition.last_epoch, partition.last_crc) =
+                (piece.end, last_epoch, last_crc);
             partition.pieces.push(piece);
         } else if piece.first >= job.target {
             // Compaction has removed all that was left below the target.
             self.partition(job).end = before.max(job.target);
         }
         let end = self.partition(job).end;
+        self.repository.meter().on_done(offsets(before, end));
         // Compaction may have removed a record because of a newer one beyond the target.
         if end >= job.target && job.extensions > 0 && data.high_watermark > end {
             (job.target, job.extensions) = (data.high_watermark, job.extensions - 1);
         }
         job.is_done = end >= job.target;
         if job.is_done {
-            self.complete[job.topic] += 1;
             let partition = self.partition(job);
-            partition.read_ms = time_ms;
+            (partition.read_ms, partition.lack) = (time_ms, None);
             if job.is_from_start {
                 partition.whole_bytes = partition.bytes();
             }
@@ -227,21 +324,28 @@ impl Copier {
             listed.into_values().next().ok_or_else(|| waiting_for(&job.name))
         };
         let (start, end) = (list(OffsetSpec::Earliest).await?, list(OffsetSpec::Latest).await?);
+        let time_ms = self.manifest.summary.time_ms;
         let partition = self.partition(job);
         if start <= partition.end {
             let Some(restarts) = job.restarts.checked_sub(1) else {
-                return refuse(format!("{} is truncated again and again", job.name));
+                self.give_up(job, "it is truncated again and again".to_owned());
+                return Ok(());
             };
             notes(format!(
                 "{} is copied again: its log no longer continues what was saved.",
                 job.name
             ));
-            let certain = partition.certain.min(end);
-            *partition = Partition { end: start, certain, ..Partition::default() };
+            partition.restart_at(start);
+            (partition.certain, partition.rewound_ms) = (partition.certain.min(end), Some(time_ms));
             (job.restarts, job.target, job.is_from_start) = (restarts, end, true);
         }
         start_at(partition, start, &job.name, notes);
         Ok(())
+    }
+
+    fn give_up(&mut self, job: &mut Job, cause: String) {
+        job.is_done = true;
+        self.partition(job).lack.get_or_insert_default().cause = cause;
     }
 
     async fn send_if_full(&mut self) -> Result<()> {
@@ -269,7 +373,7 @@ pub(super) fn start_at(
         notes(format!(
             "The offsets {first} to {last} of {name} were deleted before a backup saved them."
         ));
-        (partition.end, partition.last_epoch) = (start, None);
+        (partition.end, partition.last_epoch, partition.last_crc) = (start, None, None);
     }
     partition.start = start;
     partition.pieces.retain(|piece| piece.end > start);
@@ -286,43 +390,47 @@ fn position(job: &Job, saved: &Partition) -> Position {
     }
 }
 
-/// Describes the whole batches below the job's target. Returns also their size, and the leader
-/// epoch of the last.
-fn inspect(records: &[u8], position: i64, job: &Job) -> Result<(Piece, usize, Option<i32>)> {
-    let (mut piece, mut len, mut last_epoch) = (Piece { first: -1, ..Piece::default() }, 0, None);
+fn offsets(from: i64, to: i64) -> u64 {
+    u64::try_from(to - from).unwrap_or(0)
+}
+
+/// Describes the whole batches below the job's target, or says why they cannot be saved.
+fn inspect(records: &[u8], position: i64, job: &Job) -> std::result::Result<Fetched, String> {
+    let mut found =
+        Fetched { piece: Piece { first: -1, ..Piece::default() }, ..Fetched::default() };
     for batch in BatchIter::new(records) {
-        let at = piece.end.max(position);
+        let (at, piece) = (found.piece.end.max(position), &mut found.piece);
         let view = match batch {
             Ok(view) if view.is_intact() && view.next_offset().0 > at => view,
             Err(MalformedBatch::Incomplete { .. }) => break,
+            // The next request begins with this batch.
+            _ if found.len > 0 => break,
             Err(MalformedBatch::Magic(0 | 1)) => {
-                return refuse(format!(
-                    "{} has a format from before Kafka 0.11 at offset {at}",
-                    job.name
-                ));
+                return Err(format!("it has a format from before Kafka 0.11 at offset {at}"));
             }
-            _ => {
-                return refuse(format!(
-                    "the leader of {} has a damaged batch at offset {at}",
-                    job.name
-                ));
-            }
+            _ => return Err(format!("its leader has a damaged batch at offset {at}")),
         };
-        if len == 0 {
+        if found.len == 0 {
             (piece.first, piece.first_ms) = (view.base_offset().0, view.max_timestamp());
         }
+        found.has_gap |= view.base_offset().0.min(job.target) > at;
         if view.base_offset().0 >= job.target {
             break;
         }
-        (piece.end, len) = (view.next_offset().0, len + view.size());
-        last_epoch = Some(view.leader_epoch().0).filter(|epoch| *epoch >= 0);
+        found.has_gap |= !is_dense(&view);
+        (piece.end, found.len) = (view.next_offset().0, found.len + view.size());
+        found.last_epoch = Some(view.leader_epoch().0).filter(|epoch| *epoch >= 0);
+        found.last_crc = original_crc(&view);
+        piece.plain_len = Some(found.len as u64);
+        piece.newest_ms = piece.newest_ms.max(Some(view.max_timestamp()));
         piece.has_transactions |= view.is_transactional();
         if view.producer_id().0 >= 0 {
             piece.producers.insert(view.producer_id().own().0 / PRODUCER_BLOCK);
         }
         if EndTxnMarker::of(&view).is_some() {
             piece.marker_ms = Some(view.max_timestamp().min(piece.marker_ms.unwrap_or(i64::MAX)));
+            piece.last_marker_ms = piece.last_marker_ms.max(Some(view.max_timestamp()));
         }
     }
-    Ok((piece, len, last_epoch))
+    Ok(found)
 }

@@ -7,12 +7,15 @@
 //! 4. Only then it chooses where the other partitions end. So it has every record that a group had
 //!    read or written when it committed.
 
+mod continuity;
 mod copy;
 mod moment;
+mod outset;
 mod packs;
+mod readable;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::time::Duration;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
@@ -21,17 +24,25 @@ use kalda_protocol::messages::create_partitions::STAGING_PREFIX;
 use crate::cluster_state::ClusterState;
 use crate::error::{refuse, waiting_for};
 use crate::leaders::{Leaders, Offsets};
-use crate::manifest::{Manifest, OFFSETS_TOPIC, Partition, Topic};
+use crate::manifest::{Lack, Manifest, OFFSETS_TOPIC, Partition, Topic};
+use crate::owner::Owner;
 use crate::patience::Patience;
-use crate::query::Credential;
-use crate::{Error, Notes, Repository, Result, Summary, topic_settings};
+use crate::query::{self, Creations, Credential, Query};
+use crate::restore::marks;
+use crate::{Notes, Repository, Result, Selection, Summary, topic_settings};
+pub(crate) use continuity::is_dense;
 use copy::Copier;
+use outset::Outset;
+use readable::Readable;
 
 /// Topics whose records mean nothing in another cluster.
 pub(crate) const LEFT_OUT: &[&str] =
-    &["__transaction_state", "__share_group_state", "__remote_log_metadata"];
+    &[TRANSACTIONS_TOPIC, "__share_group_state", "__remote_log_metadata"];
+pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// A compacted partition is read from its start again when its backup has doubled, plus this.
 const GROWTH_BYTES: u64 = 16 * 1024 * 1024;
+/// Longer than the session of a broker and an election.
+const PARTITION_PATIENCE: Duration = Duration::from_secs(30);
 
 /// How a backup is made.
 #[derive(Clone, Copy, Debug)]
@@ -44,123 +55,214 @@ pub struct SaveOptions {
     pub packs_per_progress: u64,
 }
 
+/// What a backup contains.
+#[derive(Clone, Debug)]
+pub struct Scope {
+    /// The topics. The offsets of groups are always saved.
+    pub selection: Selection,
+    /// A broker passes the keys of the SCRAM users, because it may show them to no client.
+    pub keys: Option<Vec<Credential>>,
+    /// How long it waits for a partition before it goes on without it.
+    pub patience: Duration,
+}
+
+/// A new backup.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Saved {
+    /// Its figures.
+    pub summary: Summary,
+    /// The partitions that it could not read to their end, with the cause.
+    pub lacks: BTreeMap<TopicPartition, String>,
+}
+
 impl Default for SaveOptions {
     fn default() -> Self {
         Self { is_full: false, pack_bytes: 16 * 1024 * 1024, packs_per_progress: 64 }
     }
 }
 
-/// Saves a cluster. Copies only the records that the last backup lacks.
+impl Default for Scope {
+    fn default() -> Self {
+        Self { selection: Selection::default(), keys: None, patience: PARTITION_PATIENCE }
+    }
+}
+
+/// Saves a whole cluster.
 ///
 /// # Errors
-/// The cluster or the store fails. Then there is no new backup, and the earlier ones are intact.
+/// As [`save_with`].
 pub async fn save(
     admin: &Admin,
     repository: &Repository,
     options: SaveOptions,
     notes: Notes<'_>,
 ) -> Result<Summary> {
-    save_with_keys(admin, repository, options, None, notes).await
+    Ok(save_with(admin, repository, options, &Scope::default(), notes).await?.summary)
 }
 
-/// Like [`save`]. A broker passes the `keys` of the SCRAM users, because it may show them to no client.
+/// Saves what `scope` names. Copies only the records that the last backup lacks.
 ///
 /// # Errors
-/// As [`save`].
-pub async fn save_with_keys(
+/// The cluster does not own the place, or it or the store fails. Then there is no new backup, and the earlier ones
+/// are intact. A partition that cannot be read is no error: it is in the result.
+pub async fn save_with(
     admin: &Admin,
     repository: &Repository,
     options: SaveOptions,
-    keys: Option<&[Credential]>,
+    scope: &Scope,
     notes: Notes<'_>,
-) -> Result<Summary> {
-    let cluster_id = admin.describe_cluster().await?.cluster_id.unwrap_or_default();
-    repository.claim(&cluster_id).await?;
-    let last_erasure = repository.last_erasure().await?;
-    let newest = repository.numbers().await?.pop();
-    let number = newest.map_or(1, |newest| newest + 1);
-    let base =
-        if options.is_full { Manifest::default() } else { base(repository, number, notes).await? };
-
-    let leaders = Arc::new(Leaders::new(admin));
-    // A partition of the transaction log without a leader would hide its transactions.
-    let before = leaders.refresh().await?;
-    let certain = leaders.offsets(&before.iter().collect::<Vec<_>>(), OffsetSpec::Latest).await?;
-    let time_ms = moment::choose(admin, notes).await?;
-    let state = Patience::default().repeat(|| ClusterState::read(admin, keys, notes)).await?;
-    if !state.credentials.is_empty() && !repository.is_encrypted() {
+) -> Result<Saved> {
+    let mut readable = Readable::new(admin, scope.patience);
+    let outset = Outset::read(repository, &mut readable, notes).await?;
+    repository.describe(&outset.cluster_id).await?;
+    let repository = &repository.probed(notes).await?;
+    let owner = Owner::claim(repository, outset.owner.as_ref(), outset.stamp.as_ref()).await?;
+    let sizes = repository.pack_sizes().await?;
+    let base = match options.is_full {
+        true => Manifest::default(),
+        false => base(&outset, &readable, &sizes, notes).await,
+    };
+    let (manifest, described) = begin(&outset, base, &mut readable, scope, notes).await?;
+    if !manifest.state.credentials.is_empty() && !repository.is_encrypted() {
         notes("The backup has the keys of users and is not encrypted.".to_owned());
     }
+
+    let mut copier = Copier::new(&readable, repository, manifest, options);
+    let (of_groups, others): (Vec<_>, Vec<_>) =
+        described.iter().partition(|it| it.name == OFFSETS_TOPIC);
+    copier.copy(&readable.offsets(&of_groups, OffsetSpec::Latest).await?, notes).await?;
+    let restoring = Patience::default().repeat(|| marks::unfinished_topics(admin)).await?;
+    let mut targets = readable.offsets(&others, OffsetSpec::Latest).await?;
+    for name in targets.keys().filter(|name| restoring.contains(&*name.topic)) {
+        readable.given_up.insert(name.clone(), "its restore has not ended".to_owned());
+    }
+    targets.retain(|name, _| !readable.given_up.contains_key(name));
+    copier.copy(&targets, notes).await?;
+    copier.repack(&sizes).await?;
+    let (mut manifest, mut lacks) = copier.finish(&readable.given_up, notes).await?;
+    lacks.extend(readable.given_up.into_iter().filter(|(it, _)| &*it.topic == TRANSACTIONS_TOPIC));
+    let new = manifest.pieces().filter(|piece| piece.pack.0 == outset.number);
+    manifest.summary = Summary {
+        topics: manifest.topics.iter().filter(|topic| topic.name != OFFSETS_TOPIC).count(),
+        bytes: manifest.pieces().map(|piece| piece.len).sum(),
+        new_bytes: new.map(|piece| piece.len).sum(),
+        lacking: lacks.len(),
+        ..manifest.summary
+    };
+    if repository.last_erasure().await? != outset.last_erasure {
+        repository.delete_progress(outset.number).await?;
+        return refuse("records were erased from these backups in the meantime; try again");
+    }
+    owner.confirm(repository).await?;
+    repository.commit(&manifest).await?;
+    Ok(Saved { summary: manifest.summary, lacks })
+}
+
+/// Whether the cluster has made the newest backup. False if it has only just taken the place over.
+///
+/// # Errors
+/// The cluster does not own the place, or it or the store fails.
+pub async fn has_own_backup(admin: &Admin, repository: &Repository) -> Result<bool> {
+    let outset = Outset::read(repository, &mut Readable::new(admin, Duration::ZERO), &drop).await?;
+    Ok(outset.previous.is_some() && !outset.is_taken_over())
+}
+
+/// What is saved already, without the partitions whose packs are lost or cut, or whose logs have other records.
+async fn base(
+    outset: &Outset,
+    readable: &Readable,
+    sizes: &BTreeMap<String, u64>,
+    notes: Notes<'_>,
+) -> Manifest {
+    let (mut base, diverged) = match (&outset.progress, &outset.previous) {
+        (Some(progress), _) => (progress.clone(), outset.diverged(readable, progress).await),
+        (None, Some(it)) if it.summary.number + 1 == outset.number => {
+            (it.clone(), outset.rewound.clone())
+        }
+        _ => return Manifest::default(),
+    };
+    for topic in &mut base.topics {
+        for (index, partition) in (0..).zip(&mut topic.partitions) {
+            let name = TopicPartition::new(topic.name.as_str(), index);
+            let cause = if diverged.contains(&name) {
+                "its log may not continue what was saved"
+            } else if !partition.pieces.iter().all(|piece| piece.is_in(sizes)) {
+                "an object of it is lost"
+            } else {
+                continue;
+            };
+            notes(format!("{name} is copied again: {cause}."));
+            *partition = Partition::default();
+        }
+    }
+    base
+}
+
+/// Chooses the time. Returns a manifest with the records of `base`, and the topics whose new records it needs.
+async fn begin(
+    outset: &Outset,
+    base: Manifest,
+    readable: &mut Readable,
+    scope: &Scope,
+    notes: Notes<'_>,
+) -> Result<(Manifest, Vec<TopicDescription>)> {
+    let leaders = std::sync::Arc::clone(&readable.leaders);
+    let (admin, keys) = (&leaders.admin, scope.keys.as_deref());
+    let time_ms = moment::choose(readable, notes).await?;
+    let state = Patience::default().repeat(|| ClusterState::read(admin, keys, notes)).await?;
     let mut described = leaders.refresh().await?;
     described.retain(|topic| !LEFT_OUT.contains(&topic.name.as_str()));
     described.retain(|topic| !topic.name.starts_with(STAGING_PREFIX));
+    let left_out = select(&mut described, &scope.selection, outset.previous.as_ref())?;
     let mut topics = Patience::default().repeat(|| describe(&leaders, &described)).await?;
     let views: BTreeSet<_> =
         topics.iter().filter(|it| it.source().is_some()).map(|it| &it.name).collect();
     described.retain(|topic| !views.contains(&topic.name));
     let starts =
-        leaders.offsets(&described.iter().collect::<Vec<_>>(), OffsetSpec::Earliest).await?;
+        readable.offsets(&described.iter().collect::<Vec<_>>(), OffsetSpec::Earliest).await?;
+    let known: BTreeSet<_> =
+        outset.topics.iter().map(|it| (it.id.to_string(), it.name.clone())).collect();
     let mut earlier: BTreeMap<_, _> =
-        base.topics.into_iter().map(|it| (it.id, it.partitions)).collect();
+        base.topics.into_iter().map(|it| ((it.id, it.name), it.partitions)).collect();
     for topic in topics.iter_mut().filter(|it| it.source().is_none()) {
-        let is_known =
-            before.iter().any(|it| it.name == topic.name && it.id.to_string() == topic.id);
-        let certain = if is_known { &certain } else { &Offsets::new() };
-        let earlier = earlier.remove(&topic.id).unwrap_or_default();
+        let identity = (topic.id.clone(), topic.name.clone());
+        let certain = if known.contains(&identity) { &outset.ends } else { &Offsets::new() };
+        let earlier = (earlier.remove(&identity).unwrap_or_default(), base.summary.time_ms);
         continue_from(topic, earlier, [&starts, certain], time_ms, notes);
     }
-
-    let summary = Summary { number, time_ms, ..Summary::default() };
-    let mut copier =
-        Copier::new(&leaders, repository, Manifest { summary, topics, state }, options);
-    let (of_groups, others): (Vec<_>, Vec<_>) =
-        described.iter().partition(|it| it.name == OFFSETS_TOPIC);
-    for topics in [of_groups, others] {
-        copier.copy(&leaders.offsets(&topics, OffsetSpec::Latest).await?, notes).await?;
-    }
-    let mut manifest = copier.finish(notes).await?;
-    let new = manifest.pieces().filter(|piece| piece.pack.0 == number);
-    manifest.summary = Summary {
-        topics: manifest.topics.iter().filter(|topic| topic.name != OFFSETS_TOPIC).count(),
-        bytes: manifest.pieces().map(|piece| piece.len).sum(),
-        new_bytes: new.map(|piece| piece.len).sum(),
-        ..manifest.summary
+    date(admin, &mut topics, outset, time_ms).await;
+    let manifest = Manifest {
+        summary: Summary { number: outset.number, time_ms, ..Summary::default() },
+        topics,
+        state,
+        cluster_id: outset.cluster_id.clone(),
+        // A topic that is younger than the first stamp is in the backup, too.
+        stamp: crate::owner::life(admin).await?.map(|life| life.stamp()),
+        left_out,
+        lacks_coordinator: readable.given_up.keys().any(|it| &*it.topic == TRANSACTIONS_TOPIC),
     };
-    if repository.last_erasure().await? != last_erasure {
-        repository.delete_progress(number).await?;
-        return refuse("records were erased from these backups in the meantime; try again");
-    }
-    repository.commit(&manifest).await?;
-    Ok(manifest.summary)
+    Ok((manifest, described))
 }
 
-/// What is saved already, without the partitions whose packs are lost or cut.
-async fn base(repository: &Repository, number: u64, notes: Notes<'_>) -> Result<Manifest> {
-    let mut base = match repository.progress(number).await? {
-        Some(progress) => progress,
-        None if number == 1 => return Ok(Manifest::default()),
-        None => match repository.manifest(number - 1).await {
-            Err(error @ Error::Damaged { .. }) => {
-                notes(format!("All records are copied again, because {error}."));
-                return Ok(Manifest::default());
-            }
-            read => read?,
-        },
-    };
-    let sizes: BTreeMap<_, _> =
-        repository.packs().await?.into_iter().map(|(_, it)| (it.key, it.size)).collect();
-    for topic in &mut base.topics {
-        for (index, partition) in topic.partitions.iter_mut().enumerate() {
-            let mut pieces = partition.pieces.iter();
-            if !pieces
-                .all(|it| sizes.get(&it.pack.key()).is_some_and(|size| it.at + it.len <= *size))
-            {
-                notes(format!("{}-{index} is copied again: an object of it is lost.", topic.name));
-                *partition = Partition::default();
-            }
-        }
+/// Removes the topics that are not selected. Returns them, each with the last backup that has it.
+fn select(
+    topics: &mut Vec<TopicDescription>,
+    selection: &Selection,
+    previous: Option<&Manifest>,
+) -> Result<BTreeMap<String, Option<u64>>> {
+    let mut last = previous.map(|it| it.left_out.clone()).unwrap_or_default();
+    if let Some(previous) = previous {
+        last.extend(
+            previous.topics.iter().map(|it| (it.name.clone(), Some(previous.summary.number))),
+        );
     }
-    Ok(base)
+    let others = topics.extract_if(.., |it| it.name != OFFSETS_TOPIC && !selection.has(&it.name));
+    let left_out: BTreeMap<_, _> =
+        others.map(|it| (it.name.clone(), last.remove(&it.name).flatten())).collect();
+    if !left_out.is_empty() && topics.iter().all(|it| it.name == OFFSETS_TOPIC) {
+        return refuse("the patterns select no topic of this cluster");
+    }
+    Ok(left_out)
 }
 
 async fn describe(leaders: &Leaders, described: &[TopicDescription]) -> Result<Vec<Topic>> {
@@ -189,26 +291,61 @@ async fn describe(leaders: &Leaders, described: &[TopicDescription]) -> Result<V
 /// Takes over what an earlier backup has of a topic, as far as the log still has it.
 fn continue_from(
     topic: &mut Topic,
-    earlier: Vec<Partition>,
+    (earlier, earlier_ms): (Vec<Partition>, i64),
     [starts, certain]: [&Offsets; 2],
     time_ms: i64,
     notes: Notes<'_>,
 ) {
-    let (is_compacted, tombstone_ms) = (topic.is_compacted(), topic.number("delete.retention.ms"));
-    // If compaction has removed a tombstone that no backup saw, its key would come back.
-    let is_usable = |earlier: &Partition| {
-        !is_compacted
-            || time_ms - earlier.read_ms < tombstone_ms.unwrap_or(0) / 2
-                && earlier.bytes() <= 2 * earlier.whole_bytes + GROWTH_BYTES
-    };
+    let is_compacted = topic.is_compacted();
+    let is_bloated =
+        |it: &Partition| is_compacted && it.bytes() > 2 * it.whole_bytes + GROWTH_BYTES;
     let mut earlier = earlier.into_iter();
     for (index, partition) in (0..).zip(&mut topic.partitions) {
         let name = TopicPartition::new(topic.name.as_str(), index);
-        let start = starts.get(&name).copied().unwrap_or(0);
-        let kept = earlier.next().filter(|it| it.read_ms > 0 && it.start <= start && is_usable(it));
-        *partition =
-            kept.unwrap_or(Partition { end: start, read_ms: time_ms, ..Partition::default() });
-        copy::start_at(partition, start, &name, notes);
-        partition.certain = certain.get(&name).copied().unwrap_or(0);
+        // A partition that cannot be read keeps all that is saved.
+        let start = starts.get(&name).copied();
+        let is_usable = |it: &Partition| {
+            it.read_ms > 0 && start.is_none_or(|start| it.start <= start && !is_bloated(it))
+        };
+        let kept = earlier.next().filter(is_usable);
+        let reach_ms = kept.as_ref().and_then(|it| it.reach_ms(earlier_ms));
+        let end = start.unwrap_or(0);
+        *partition = kept.unwrap_or(Partition { end, read_ms: time_ms, ..Partition::default() });
+        partition.lack = Some(Lack { cause: "it was not available".to_owned(), reach_ms });
+        if let Some(start) = start {
+            copy::start_at(partition, start, &name, notes);
+        }
+        partition.certain = certain.get(&name).copied().unwrap_or(partition.certain);
+    }
+}
+
+/// Notes when each partition was created, and when it has last lost records.
+async fn date(admin: &Admin, topics: &mut [Topic], outset: &Outset, time_ms: i64) {
+    let previous = outset.previous.as_ref().map(Manifest::by_id).unwrap_or_default();
+    let mut undated = BTreeMap::new();
+    for topic in topics {
+        let old = previous.get(&topic.identity()).map_or(&[][..], |it| &it.partitions);
+        for (index, partition) in (0..).zip(&mut topic.partitions) {
+            if let Some(old) = old.get(index as usize) {
+                let is_rewound =
+                    outset.rewound.contains(&TopicPartition::new(topic.name.as_str(), index));
+                partition.rewound_ms = is_rewound.then_some(time_ms).or(old.rewound_ms);
+                partition.created_ms = old.created_ms;
+            } else {
+                undated.insert((topic.id.clone(), index), &mut partition.created_ms);
+            }
+        }
+    }
+    if undated.is_empty() {
+        return;
+    }
+    // A restore does without the times, so no failure counts.
+    for node in admin.nodes().await.unwrap_or_default() {
+        let told = query::ask::<Creations>(admin, node.id, Query::Creations).await;
+        for (id, index, time_ms) in told.ok().flatten().unwrap_or_default() {
+            if let Some(known) = undated.get_mut(&(id, index)) {
+                **known = Some(known.map_or(time_ms, |known| known.min(time_ms)));
+            }
+        }
     }
 }

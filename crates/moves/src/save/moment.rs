@@ -9,6 +9,7 @@ use kalda_client::Admin;
 use kalda_client::admin::{TransactionDescription, TransactionFilter};
 use kalda_env::{Clock as _, SystemClock};
 
+use super::readable::Readable;
 use crate::error::{refuse, waiting_for};
 use crate::patience::Patience;
 use crate::query::{self, Facts, Query};
@@ -17,7 +18,8 @@ use crate::{Notes, Result};
 /// The most that the clocks of brokers may differ. The backup waits as long.
 const SKEW_MS_MAX: i64 = 60_000;
 
-pub(super) async fn choose(admin: &Admin, notes: Notes<'_>) -> Result<i64> {
+pub(super) async fn choose(readable: &Readable, notes: Notes<'_>) -> Result<i64> {
+    let admin = &readable.leaders.admin;
     let (clocks, is_complete) = Patience::default().repeat(|| clocks(admin)).await?;
     let (earliest, time_ms) = (clocks[0], clocks[clocks.len() - 1]);
     if time_ms - earliest > SKEW_MS_MAX {
@@ -36,8 +38,16 @@ pub(super) async fn choose(admin: &Admin, notes: Notes<'_>) -> Result<i64> {
                 .to_owned(),
         );
     }
+    let is_whole = readable.given_up.is_empty();
+    let mut patience =
+        if is_whole { Patience::default() } else { Patience::new(readable.patience) };
     for ending in listed.iter().filter(|listed| listed.state.starts_with("Prepare")) {
-        await_end(admin, &ending.transactional_id).await?;
+        match await_end(admin, &ending.transactional_id, &mut patience).await {
+            Ok(()) => patience.on_progress(),
+            // Its last marker is for a partition without a leader, which the backup names as lacking.
+            Err(error) if error.is_retriable() && !is_whole => {}
+            Err(error) => return Err(error),
+        }
     }
     Ok(time_ms)
 }
@@ -57,7 +67,7 @@ async fn clocks(admin: &Admin) -> Result<(Vec<i64>, bool)> {
     if clocks.is_empty() { Err(waiting_for("a broker")) } else { Ok((clocks, is_complete)) }
 }
 
-async fn await_end(admin: &Admin, id: &str) -> Result<()> {
+async fn await_end(admin: &Admin, id: &str, patience: &mut Patience) -> Result<()> {
     let ending = |it: TransactionDescription| {
         it.state.starts_with("Prepare").then_some((
             it.producer_id,
@@ -65,7 +75,7 @@ async fn await_end(admin: &Admin, id: &str) -> Result<()> {
             it.start_time_ms,
         ))
     };
-    let (mut patience, mut first) = (Patience::default(), None);
+    let mut first = None;
     while let Some(now) = admin.describe_transaction(id).await?.and_then(ending) {
         // A busy producer may already be ending its next transaction.
         if *first.get_or_insert(now) != now {

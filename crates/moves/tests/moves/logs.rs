@@ -2,16 +2,6 @@
 
 use super::*;
 
-/// Repeats a look at the broker, which has no event for its background work.
-async fn until(is_so: impl AsyncFn() -> bool) {
-    let looking = async {
-        while !is_so().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), looking).await.expect("the broker does its work");
-}
-
 #[tokio::test]
 async fn a_compacted_log_keeps_its_gaps() {
     let (cluster, bucket) =
@@ -67,4 +57,39 @@ async fn a_tiered_log_is_saved_whole_and_is_tiered_again() {
     until(async || cluster.offset("copy", OffsetSpec::EarliestLocal).await > 10).await;
     assert_eq!(cluster.values("copy").await, "a b c d e f g h i j k");
     assert_eq!(cluster.read("copy").await, cluster.read("t").await);
+}
+
+#[tokio::test]
+async fn a_key_whose_tombstone_no_backup_has_seen_stays_deleted() {
+    // The setting that allows the purge is gone again at the second backup.
+    for policy in ["compact", "delete"] {
+        let (cluster, bucket) = (Cluster::start(CLEANER).await, MemoryBucket::new());
+        cluster.create("t", 1, &[("cleanup.policy", policy), SMALL_SEGMENTS, ALWAYS_DIRTY]).await;
+        let (producer, topic) = (cluster.producer(), ConfigResource::topic("t"));
+        write(&producer, "t", "purged kept").await;
+        cluster.save(&bucket).await.unwrap();
+        producer.send(Record::to("t").partition(0).key("purged")).await.unwrap().await.unwrap();
+        cluster.alter(&topic, "cleanup.policy", Some("compact")).await;
+        cluster.alter(&topic, "delete.retention.ms", Some("0")).await;
+        until(async || {
+            write(&producer, "t", "filler").await;
+            cluster.read("t").await.iter().all(|it| it.2.as_deref() != Some(b"purged"))
+        })
+        .await;
+        cluster.alter(&topic, "delete.retention.ms", None).await;
+        cluster.alter(&topic, "cleanup.policy", Some(policy)).await;
+        cluster.save(&bucket).await.unwrap();
+        let target = Cluster::start(&[("log.cleaner.enable", "false")]).await;
+        target.restore(&bucket, &RestoreOptions::default()).await.unwrap();
+        assert!(target.values("t").await.starts_with("kept filler"), "{policy}");
+    }
+}
+
+#[tokio::test]
+async fn a_compacted_topic_that_was_not_cleaned_is_not_read_again() {
+    let (cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    cluster.create("t", 1, &[("cleanup.policy", "compact"), ("delete.retention.ms", "1")]).await;
+    write(&cluster.producer(), "t", "a").await;
+    cluster.save(&bucket).await.unwrap();
+    assert_eq!(cluster.save(&bucket).await.unwrap().new_bytes, 0);
 }

@@ -6,10 +6,15 @@ mod imports;
 mod interruptions;
 mod logs;
 mod mirrors;
+mod owners;
 mod pairs;
+mod parts;
+mod released;
 mod restores;
 mod shrinks;
 mod stores;
+mod targets;
+mod times;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +22,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kalda_bucket::MemoryBucket;
-use kalda_client::admin::NewTopic;
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic};
 use kalda_client::{Admin, CommittedOffset, OffsetSpec, Producer, Record, Seek, TopicPartition};
 use kalda_moves::{Error, Key, Point, Repository, RestoreOptions, Restored, SaveOptions, Summary};
 use kalda_testing::Broker;
@@ -27,6 +32,11 @@ type Read = (i64, i64, Option<Bytes>, Option<Bytes>, Vec<(Bytes, Option<Bytes>)>
 
 /// Each piece is an object, and the progress is saved often, so that a small backup has many steps.
 const SMALL: SaveOptions = SaveOptions { is_full: false, pack_bytes: 1, packs_per_progress: 2 };
+
+/// A broker and a topic with these settings compact at once.
+const CLEANER: &[(&str, &str)] = &[("log.cleaner.backoff.ms", "20")];
+const SMALL_SEGMENTS: (&str, &str) = ("internal.segment.bytes", "300");
+const ALWAYS_DIRTY: (&str, &str) = ("min.cleanable.dirty.ratio", "0");
 
 struct Cluster {
     broker: Broker,
@@ -117,6 +127,24 @@ impl Cluster {
         kalda_moves::restore(&self.admin, &repository(bucket), options, &drop).await
     }
 
+    /// A time after all that has happened, and before all that will. Files have a clock that lags by a tick.
+    async fn now_ms(&self) -> i64 {
+        let now_ms = || kalda_env::Clock::wall_ms(&kalda_env::SystemClock::new()).0;
+        let (time_ms, file) = (now_ms() + 1, self.broker.directory().join("clock"));
+        until(async || {
+            std::fs::write(&file, "tick").unwrap();
+            kalda_env::Disk::modified_ms(&kalda_env::FsDisk, &file).unwrap() > time_ms
+        })
+        .await;
+        time_ms
+    }
+
+    async fn alter(&self, resource: &ConfigResource, name: &str, value: Option<&str>) {
+        let op = if value.is_some() { AlterOp::Set } else { AlterOp::Delete };
+        let change = ConfigChange { name: name.into(), value: value.map(Into::into), op };
+        self.admin.alter_configs(resource, &[change]).await.unwrap();
+    }
+
     /// Restores the topic `t` under another name.
     async fn restore_as(
         &self,
@@ -138,6 +166,25 @@ impl Cluster {
 fn repository(bucket: &MemoryBucket) -> Repository {
     let key = Key::new(&[b'k'; 32]).unwrap();
     Repository::new(Arc::new(bucket.clone()), Some(key)).with_patience(Duration::ZERO)
+}
+
+/// Repeats a look at the broker, which has no event for its background work.
+async fn until(is_so: impl AsyncFn() -> bool) {
+    let looking = async {
+        while !is_so().await {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), looking).await.expect("the broker does its work");
+}
+
+async fn numbers(bucket: &MemoryBucket) -> Vec<u64> {
+    repository(bucket).list().await.unwrap().iter().map(|it| it.number).collect()
+}
+
+/// The partitions that a restore names, with the time that each reaches.
+fn reaches(restored: &Restored) -> Vec<(String, Option<i64>)> {
+    restored.shortfalls.iter().map(|it| (it.to_string(), it.reach_ms)).collect()
 }
 
 fn first(topic: &str) -> TopicPartition {

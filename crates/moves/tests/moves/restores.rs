@@ -188,34 +188,6 @@ async fn a_time_between_backups_has_what_was_there_then() {
 }
 
 #[tokio::test]
-async fn a_compacted_topic_is_read_again_before_a_tombstone_can_be_missed() {
-    for (tombstone_ms, is_again) in [("1", true), ("86400000", false)] {
-        let (cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
-        cluster
-            .create("t", 1, &[("cleanup.policy", "compact"), ("delete.retention.ms", tombstone_ms)])
-            .await;
-        write(&cluster.producer(), "t", "a").await;
-        cluster.save(&bucket).await.unwrap();
-        assert_eq!(cluster.save(&bucket).await.unwrap().new_bytes > 0, is_again);
-    }
-}
-
-#[tokio::test]
-async fn a_log_that_has_lost_saved_records_is_read_again() {
-    let (mut cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
-    cluster.create("t", 1, &[]).await;
-    write(&cluster.producer(), "t", "a").await;
-    cluster.broker.save();
-    write(&cluster.producer(), "t", "lost").await;
-    cluster.save(&bucket).await.unwrap();
-    cluster.broker.crash_to_saved().await;
-    write(&cluster.producer(), "t", "b c").await;
-    cluster.save(&bucket).await.unwrap();
-    cluster.restore_as(&bucket, Point::Newest, "copy").await.unwrap();
-    assert_eq!(cluster.values("copy").await, "a b c");
-}
-
-#[tokio::test]
 async fn users_quotas_settings_and_acls_come_back_and_acls_need_an_authorizer() {
     let (source, bucket) = (Cluster::start(AUTHORIZER).await, MemoryBucket::new());
     let password = |password: &str| {

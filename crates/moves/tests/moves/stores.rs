@@ -1,6 +1,6 @@
 //! Damage, wrong keys, other clusters and other processes at the place of the backups.
 
-use kalda_bucket::Bucket as _;
+use kalda_bucket::{Bucket, BucketError, Object, Pending, Upload};
 use kalda_moves::{Keep, verify};
 
 use super::*;
@@ -92,5 +92,124 @@ async fn every_kept_backup_stays_whole_while_records_come_and_go() {
         assert_eq!((verified.backups, verified.problems.len()), (4.min(round as usize + 2), 0));
         let packs = bucket.objects().into_iter().filter(|(key, _)| key.starts_with("records/"));
         assert_eq!(packs.map(|(_, content)| content.len() as u64).sum::<u64>(), verified.bytes);
+    }
+}
+
+#[tokio::test]
+async fn backups_and_their_key_survive_the_loss_of_the_descriptor() {
+    let (cluster, bucket) = saved().await;
+    bucket.delete("kalda-backup.json").await.unwrap();
+    let before = bucket.objects();
+    for (key, expected) in [(None, "are encrypted"), (Key::new(&[b'x'; 32]).ok(), "not the key")] {
+        let other = Repository::new(Arc::new(bucket.clone()), key);
+        let error = kalda_moves::save(&cluster.admin, &other, SMALL, &drop).await.unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+    let error = Cluster::start(&[]).await.save(&bucket).await.unwrap_err();
+    assert!(error.to_string().contains("the backups of the cluster"), "{error}");
+    assert_eq!(bucket.objects(), before);
+    cluster.restore_as(&bucket, Point::Newest, "copy").await.unwrap();
+    cluster.save(&bucket).await.unwrap();
+    assert!(bucket.objects().contains_key("kalda-backup.json"));
+}
+
+#[tokio::test]
+async fn expired_records_leave_a_pack_that_another_topic_uses() {
+    let (cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    let noise = (0..9000_u64).map(|it| it.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_string());
+    write(&cluster.producer(), "expiring", &noise.collect::<String>()).await;
+    write(&cluster.producer(), "t", "a").await;
+    let stored_bytes = async || {
+        let repository = repository(&bucket);
+        kalda_moves::save(&cluster.admin, &repository, SaveOptions::default(), &drop)
+            .await
+            .unwrap();
+        repository.prune(Some(Keep::Count(1))).await.unwrap();
+        bucket.objects().values().map(Bytes::len).sum::<usize>()
+    };
+    assert!(stored_bytes().await > 50_000);
+    cluster.alter(&ConfigResource::topic("expiring"), "retention.ms", Some("1")).await;
+    cluster.admin.delete_records(&first("expiring"), 1).await.unwrap();
+    assert!(stored_bytes().await < 5_000);
+    cluster.restore_as(&bucket, Point::Newest, "copy").await.unwrap();
+    assert_eq!(cluster.values("copy").await, "a");
+}
+
+/// A store without conditional writes. It holds a manifest back until the rival of its writer has got as far.
+#[derive(Debug)]
+struct Unconditional {
+    bucket: MemoryBucket,
+    /// Its response to a condition, if it does not ignore it.
+    refusal: Option<&'static str>,
+    rivals: Option<tokio::sync::Barrier>,
+}
+
+impl Bucket for Unconditional {
+    fn create<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, ()> {
+        match self.refusal {
+            Some(text) => Box::pin(async move { Err(BucketError::Refused(text.to_owned())) }),
+            None => self.put(key, content),
+        }
+    }
+
+    fn put<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, ()> {
+        Box::pin(async move {
+            let is_last_step = key.starts_with("backups/") || key.starts_with("writers/");
+            let written = self.bucket.put(key, content);
+            if let Some(rivals) = self.rivals.as_ref().filter(|_| is_last_step) {
+                let has_met = self.bucket.objects().keys().any(|it| it.starts_with("writers/"));
+                if !has_met {
+                    rivals.wait().await;
+                }
+            }
+            written.await
+        })
+    }
+
+    fn read<'a>(&'a self, key: &'a str) -> Pending<'a, Bytes> {
+        self.bucket.read(key)
+    }
+
+    fn read_range<'a>(&'a self, key: &'a str, range: std::ops::Range<u64>) -> Pending<'a, Bytes> {
+        self.bucket.read_range(key, range)
+    }
+
+    fn size<'a>(&'a self, key: &'a str) -> Pending<'a, u64> {
+        self.bucket.size(key)
+    }
+
+    fn upload<'a>(&'a self, key: &'a str) -> Pending<'a, Box<dyn Upload>> {
+        self.bucket.upload(key)
+    }
+
+    fn list<'a>(&'a self, prefix: &'a str) -> Pending<'a, Vec<Object>> {
+        self.bucket.list(prefix)
+    }
+
+    fn delete<'a>(&'a self, key: &'a str) -> Pending<'a, ()> {
+        self.bucket.delete(key)
+    }
+}
+
+#[tokio::test]
+async fn a_store_without_conditional_writes_takes_backups_and_never_two_with_one_number() {
+    let cluster = Cluster::start(&[]).await;
+    write(&cluster.producer(), "t", "a").await;
+    for refusal in [None, Some("status code: 501 Not Implemented")] {
+        let bucket = MemoryBucket::new();
+        let open = |rivals| {
+            Repository::new(
+                Arc::new(Unconditional { bucket: bucket.clone(), refusal, rivals }),
+                None,
+            )
+        };
+        let (alone, shared) = (open(None), open(Some(tokio::sync::Barrier::new(2))));
+        let save =
+            async |repository| kalda_moves::save(&cluster.admin, repository, SMALL, &drop).await;
+        save(&alone).await.unwrap();
+        let (one, other) = tokio::join!(save(&shared), save(&shared));
+        assert!(one.is_err() || other.is_err());
+        save(&alone).await.unwrap();
+        assert_eq!(verify(&alone, None).await.unwrap().problems, [""; 0]);
     }
 }

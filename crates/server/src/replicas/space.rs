@@ -84,6 +84,12 @@ pub(crate) fn announce(replicas: &Replicas, bytes: usize) {
     }
 }
 
+/// The bytes that a directory can take before it reaches its reserve.
+pub(crate) fn spare_bytes(node: &Node, directory: &DataDirectory) -> u64 {
+    let Ok(space) = directory.storage.space() else { return 0 };
+    space.usable.saturating_sub(Capacity::free_min(setting(node, FREE_MIN), space.total))
+}
+
 /// The regular look at the free space.
 pub(super) fn watch(replicas: &Replicas) {
     let is_full = |directory: &&Arc<DataDirectory>| directory.last_room() == Room::Full;

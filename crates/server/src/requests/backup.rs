@@ -3,10 +3,13 @@
 mod erasures;
 mod schedule;
 
+use std::sync::Arc;
+
 use kalda_metadata::{Image, shrink};
-use kalda_moves::query::{Credential, Facts, Query};
+use kalda_moves::query::{Creations, Credential, Facts, Query};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
+use kalda_storage::PARTITION_METADATA;
 use serde_json::json;
 
 use crate::requests::dispatch::RequestContext;
@@ -38,6 +41,7 @@ pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, 
             json!(credentials(&image))
         }
         Query::Reserve { first, count } => json!(reserve(cx, first, count).await?),
+        Query::Creations => json!(creations(cx).await?),
     };
     Ok(result.to_string())
 }
@@ -52,6 +56,21 @@ pub(crate) fn credentials(image: &Image) -> Vec<Credential> {
         server_key: Credential::encode(&it.server_key),
     });
     all.collect()
+}
+
+/// The metadata has no such time. A replica writes its topic id into a file once, when it is created.
+async fn creations(cx: &RequestContext) -> Result<Creations, ErrorCode> {
+    let (broker, disk) = (&cx.broker, Arc::clone(&cx.broker.node.disk));
+    let mut replicas = broker.replicas.partitions.all();
+    replicas.retain(|it| broker.cluster.access_control.shows_topic(&cx.caller, &it.topic));
+    let look = move || {
+        let created = replicas.iter().filter_map(|it| {
+            let file = it.with_state(|log, _| log.dir().join(PARTITION_METADATA))?;
+            Some((it.topic_id.to_string(), it.index, disk.modified_ms(&file)?))
+        });
+        created.collect()
+    };
+    super::keys::aside(broker, look).await
 }
 
 /// Returns the first reserved id, or `None` if the wanted ones are in use.

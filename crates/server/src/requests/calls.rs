@@ -8,6 +8,7 @@ use super::dispatch::RequestContext;
 use super::metrics::{clients, topic_bytes};
 use super::{backup, jobs, keys, registry};
 use crate::node::Node;
+use crate::replicas::tier;
 
 /// The result of the call with this text; empty for one of a later release.
 pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, ErrorCode> {
@@ -19,7 +20,9 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Backup(query) => Box::pin(backup::select(cx, query)).await,
         Call::Find(hash, topic) => Box::pin(keys::find::select(cx, hash, topic)).await,
         Call::Erase(topic, query) => Box::pin(keys::erase::select(cx, &topic, query)).await,
+        Call::Store(query) => Ok(Box::pin(tier::serve(&broker.replicas, query)).await),
         Call::Jobs => Ok(serde_json::json!(jobs::shown(cx)).to_string()),
+        Call::Life => Ok(serde_json::json!(broker.node.image().life()).to_string()),
         Call::Controllers => Ok(controllers(&broker.node)),
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),
         Call::Node(NodeQuery::Activity) => Ok(clients::json(&broker.clients.metrics.activities)),

@@ -26,7 +26,8 @@ pub(crate) type Followed = Mutex<BTreeMap<(String, u64), (State, String)>>;
 pub(crate) fn list(broker: &Broker) -> Vec<JobStatus> {
     let image = broker.node.image();
     let of_cluster = backup(broker).into_iter().chain(mirror(broker));
-    of_cluster.chain(erasures(broker, &image)).chain(shrinks(&image)).collect()
+    let of_store = broker.replicas.tier.iter().flat_map(|tier| tier.failed_jobs(&image));
+    of_cluster.chain(erasures(broker, &image)).chain(shrinks(&image)).chain(of_store).collect()
 }
 
 /// The jobs as a client may see them.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_moves::query::Schedule;
-use kalda_moves::{Error, Keep, SaveOptions, Summary};
+use kalda_moves::{Error, Keep, SaveOptions, Saved, Scope, Selection, Summary};
 use tokio::time::sleep;
 
 use super::duty::{self, client, on_thread};
@@ -87,26 +87,43 @@ async fn erase(broker: &Arc<Broker>, plan: &Plan) {
 
 async fn back_up(broker: &Broker, plan: &Plan) -> Result<(), Error> {
     let keep = plan.keep.as_deref().map(str::parse::<Keep>).transpose().map_err(Error::Refused)?;
+    let selection = Selection::new(plan.topics.as_deref(), plan.excluded.as_deref())?;
     let (location, repository) = plan.open(&broker.node)?;
-    let now_ms = broker.node.clock.wall_ms().0;
     // A store that is not there is reported at once.
-    match repository.clone().with_patience(Duration::ZERO).newest().await {
-        Ok(Some(newest)) if now_ms - newest.time_ms < plan.interval_ms => {
-            broker.backups.state.lock().newest = Some(newest);
-            return Ok(());
-        }
-        Ok(newest) => broker.backups.state.lock().newest = newest,
+    let newest = match repository.clone().with_patience(Duration::ZERO).newest().await {
         // The next backup does without it.
-        Err(Error::Damaged { .. }) => {}
-        Err(error) => return Err(error),
-    }
+        Err(Error::Damaged { .. }) => None,
+        newest => newest?,
+    };
     let admin = client(broker, "kalda-backup")?.admin();
+    let is_young = |it: &Summary| broker.node.clock.wall_ms().0 - it.time_ms < plan.interval_ms;
+    // The young backup of another life must not make this one look safe.
+    let is_done = newest.as_ref().is_some_and(|it| is_young(it) && it.lacking == 0)
+        && kalda_moves::has_own_backup(&admin, &repository).await?;
+    if is_done || !newest.as_ref().is_some_and(is_young) {
+        broker.backups.state.lock().newest = newest;
+    }
+    if is_done {
+        return Ok(());
+    }
     let notes = |note| tracing::warn!("backup: {note}");
     // The operator has allowed the place.
-    let (keys, options) = (credentials(&broker.node.image()), SaveOptions::default());
-    let saved =
-        kalda_moves::save_with_keys(&admin, &repository, options, Some(&keys), &notes).await?;
-    tracing::info!("backup {} is at {location}, with {} new bytes", saved.number, saved.new_bytes);
-    broker.backups.state.lock().newest = Some(saved);
-    repository.prune(keep).await.map(drop)
+    let scope =
+        Scope { selection, keys: Some(credentials(&broker.node.image())), ..Scope::default() };
+    let Saved { summary, lacks } =
+        kalda_moves::save_with(&admin, &repository, SaveOptions::default(), &scope, &notes).await?;
+    let number = summary.number;
+    tracing::info!("backup {number} is at {location}, with {} new bytes", summary.new_bytes);
+    broker.backups.state.lock().newest = Some(summary);
+    repository.prune(keep).await?.held.iter().for_each(|held| tracing::info!("backup: {held}"));
+    let Some((first, cause)) = lacks.first_key_value() else { return Ok(()) };
+    lacks.iter().for_each(|(name, cause)| notes(format!("{name} lacks records: {cause}")));
+    let others = if lacks.len() > 1 {
+        format!("; so do {} other partitions", lacks.len() - 1)
+    } else {
+        String::new()
+    };
+    Err(Error::Refused(format!(
+        "backup {number} is saved, but {first} lacks records, because {cause}{others}"
+    )))
 }

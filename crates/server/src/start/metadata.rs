@@ -393,23 +393,35 @@ fn leave_closed(broker: &Broker, topic: &TopicImage, name: &TopicPartition, erro
 /// Creates the logs of partitions whose records were committed before the previous run could create
 /// them.
 fn create_missing(broker: &Arc<Broker>, hosted: &BTreeSet<TopicPartition>) {
-    let image = broker.node.image();
+    let (image, mut homeless) = (broker.node.image(), Vec::new());
     for topic in image.topics.iter() {
         let settings = std::cell::OnceCell::new();
-        for index in topic.partitions.keys() {
+        for (index, partition) in &topic.partitions {
             if !hosted.contains(&TopicPartition::new(Arc::clone(&topic.name), *index)) {
                 let settings = settings.get_or_init(|| {
                     metadata_publisher::settings(&broker.node, &image, &topic.name)
                 });
                 metadata_publisher::apply_partition(
                     broker,
+                    &image,
                     topic,
                     *index,
                     settings,
                     Succession::Abrupt,
                 );
+                if partition.replicas.contains(&broker.node.id)
+                    && metadata_publisher::lacks_directory(&broker.node, partition)
+                {
+                    homeless.push(TopicPartition::new(Arc::clone(&topic.name), *index));
+                }
             }
         }
+    }
+    if let Some(first) = homeless.first() {
+        tracing::warn!(
+            "{} replicas, such as {first}, were in a log directory that this broker does not have. If a volume is not mounted, mount it and restart",
+            homeless.len()
+        );
     }
 }
 

@@ -1,6 +1,7 @@
 //! Applies each metadata image to this broker: creates, deletes and reconfigures logs, and then
 //! makes the image visible to the whole node (`BrokerMetadataPublisher`).
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::StartError;
 use crate::replicas::handovers;
 use crate::replicas::keys::orders_of;
+use crate::replicas::tier::{Beginning, recovery_of};
 use crate::requests::broker::Broker;
 use crate::start;
 
@@ -134,7 +136,7 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
         let settings = settings(&broker.node, image, &topic.name);
         for index in indexes {
             let succession = handovers::succession(&before, image, topic, *index);
-            apply_partition(broker, topic, *index, &settings, succession);
+            apply_partition(broker, image, topic, *index, &settings, succession);
             made += 1;
             if made % PARTITIONS_PER_TURN == 0 {
                 tokio::task::yield_now().await;
@@ -188,6 +190,7 @@ fn apply_settings(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
     for topic in topics {
         let settings = settings(&broker.node, image, &topic.name);
         let orders = orders_of(image, &topic.name);
+        broker.replicas.tier.iter().for_each(|tier| tier.on_topic_changed(image, topic));
         for partition in broker.replicas.partitions.of_topic(topic.id) {
             broker.replicas.tier.iter().for_each(|it| it.on_topic_settings(&partition, &settings));
             partition.on_settings(Arc::clone(&settings));
@@ -204,6 +207,7 @@ pub(crate) fn settings(node: &Node, image: &Image, topic: &str) -> Arc<TopicSett
 
 pub(crate) fn apply_partition(
     broker: &Arc<Broker>,
+    image: &Image,
     topic: &TopicImage,
     index: i32,
     settings: &Arc<TopicSettings>,
@@ -236,9 +240,18 @@ pub(crate) fn apply_partition(
         None if !is_replica => return,
         None => {}
     }
+    let mut beginning = None;
+    if recovery_of(image, topic).is_some() {
+        // An empty log would give new records the offsets of the tiered ones.
+        beginning =
+            broker.replicas.tier.as_ref().and_then(|it| it.take_beginning((topic.id, index)));
+        if beginning.is_none() {
+            return broker.replicas.unmade.add(topic.id, index);
+        }
+    }
     let wish = broker.replicas.wished_directories.take(&topic.name, index);
     let Some(directory) = home_of(broker, registration, wish) else { return };
-    match make(broker, directory, topic, index, settings) {
+    match make(broker, directory, topic, index, settings, beginning) {
         Ok(hosted) => {
             // Flushing makes the new directory durable and closes its files.
             hosted.queue_flush();
@@ -329,12 +342,20 @@ fn emptiest(directories: &[Arc<DataDirectory>]) -> Option<&Arc<DataDirectory>> {
     })
 }
 
+/// Whether the metadata has this broker's replica in a log directory that the broker does not know.
+pub(crate) fn lacks_directory(node: &Node, registration: &PartitionRegistration) -> bool {
+    let assigned = registration.directory_of(node.id);
+    assigned > DirectoryId::LOST_DIRECTORY
+        && !node.directories.iter().any(|directory| directory.id == assigned)
+}
+
 fn make(
     broker: &Arc<Broker>,
     directory: &Arc<DataDirectory>,
     topic: &TopicImage,
     index: i32,
     settings: &Arc<TopicSettings>,
+    beginning: Option<Beginning>,
 ) -> Result<Arc<HostedPartition>, StorageError> {
     let partition = TopicPartition::new(Arc::clone(&topic.name), index);
     let path = directory.storage.partition_dir(&partition);
@@ -352,7 +373,21 @@ fn make(
     let now_ms = broker.node.clock.wall_ms();
     let files = broker.replicas.open_files.of_partition();
     let disk = Arc::clone(&files) as Arc<dyn Disk>;
-    let log = Log::create(&disk, &path, Arc::clone(&settings.log), Some(topic.id), now_ms)?;
+    let create =
+        |path: &Path| Log::create(&disk, path, Arc::clone(&settings.log), Some(topic.id), now_ms);
+    let log = match beginning {
+        None => create(&path)?,
+        // A crash must not leave a part of the beginning, which would count as the whole.
+        Some(beginning) => {
+            let unique =
+                kalda_model::Uuid::from_bytes(kalda_env::random_uuid_bytes(&*broker.node.rng));
+            let draft = directory.storage.draft_dir(&partition, unique);
+            let options = beginning.write(create(&draft)?, now_ms)?;
+            directory.storage.put_in_place(&draft, &partition)?;
+            directory.note_removal();
+            Log::open(&disk, &path, Arc::clone(&settings.log), options)?.0
+        }
+    };
     let opened = OpenedLog { log, files, high_watermark: Offset::ZERO };
     Ok(host(broker, directory, topic, index, opened, Arc::clone(settings)))
 }

@@ -4,9 +4,10 @@
 //! has a [`Tally`]. Appends keep that of the active segment current. The others are read when the log is
 //! opened and after a compaction, without the lock.
 
+use std::path::Path;
 use std::sync::Arc;
 
-use kalda_env::{DiskFile, OpenMode};
+use kalda_env::{Disk, DiskFile, OpenMode};
 use kalda_model::{LeaderEpoch, Offset, WallMs};
 use kalda_records::placeholder::Reference;
 use kalda_records::{BatchIter, BatchView, ValidBatch};
@@ -51,6 +52,31 @@ impl Tally {
     fn add(&mut self, reference: &Reference) {
         self.bytes += u64::from(reference.len);
         self.objects.insert(reference.object);
+    }
+}
+
+impl Tally {
+    /// The objects that a directory refers to whose log is not open. A damaged placeholder refers to none.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn objects_in(disk: &dyn Disk, dir: &Path) -> std::io::Result<ObjectSet> {
+        let (mut objects, mut bytes) = (ObjectSet::default(), Vec::new());
+        let entries = disk.list(dir)?;
+        let is_marked = entries.iter().any(|entry| entry.name == PLACEHOLDERS);
+        for entry in entries.iter().filter(|entry| {
+            is_marked && Path::new(&entry.name).extension().is_some_and(|it| it == LOG)
+        }) {
+            let file = disk.open(&dir.join(&entry.name), OpenMode::Read)?;
+            let all = Headers::new(Arc::clone(&file), 0, file.len()?).map_while(Result::ok);
+            for placed in all.filter(|placed| placed.header.is_placeholder()) {
+                bytes.resize(placed.header.size, 0);
+                file.read_exact_at(&mut bytes, placed.position)?;
+                let reference = BatchView::new(&bytes).ok().and_then(|view| Reference::of(&view));
+                reference.iter().for_each(|reference| objects.insert(reference.object));
+            }
+        }
+        Ok(objects)
     }
 }
 
@@ -100,6 +126,15 @@ impl Log {
     #[must_use]
     pub fn has_placeholders(&self) -> bool {
         self.has_placeholders
+    }
+
+    /// No record below this offset has a placeholder here.
+    #[must_use]
+    pub fn placeholders_from(&self) -> Offset {
+        let may_have =
+            |it: &&Segment| self.has_placeholders && !matches!(it.tallied, Tallied::Nothing);
+        let first = self.segments.iter().find(may_have).map_or(self.log_end, |it| it.base);
+        Offset(first.max(self.log_start))
     }
 
     /// Like [`Log::append_as_leader`], for a placeholder with this reference.

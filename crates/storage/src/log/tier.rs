@@ -99,6 +99,33 @@ impl Log {
         }
     }
 
+    /// The offset after the sealed segments that `retention.ms` or `retention.bytes` has passed.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn expired_end(
+        &self,
+        high_watermark: Offset,
+        now_ms: WallMs,
+    ) -> Result<Offset, StorageError> {
+        let (config, mut end) = (&self.config, self.local_start_offset());
+        let mut rest: u64 = self.segments.iter().map(Segment::weight).sum();
+        for (segment, next) in self.segments.iter().zip(&self.segments[1..]) {
+            rest -= segment.weight();
+            let is_large = u64::try_from(config.retention_bytes).is_ok_and(|kept| rest >= kept);
+            let is_old =
+                config.retention_ms >= 0 && now_ms - self.newest_ms(segment)? > config.retention_ms;
+            if !config.cleanup_policy.delete
+                || next.base > high_watermark.0
+                || !(is_large || is_old)
+            {
+                break;
+            }
+            end = end.max(Offset(next.base));
+        }
+        Ok(end)
+    }
+
     /// Whether [`Log::next_copy`] finds a segment.
     ///
     /// # Errors
@@ -200,9 +227,16 @@ impl Log {
         self.config.tiering.filter(|tiering| tiering.is_copying)
     }
 
-    /// Whether the records below `end` may leave this disk without being lost.
+    /// Whether the next flush stores leader epochs. Until then, no segment leaves the disk for the tier.
+    #[must_use]
+    pub fn has_unsaved_epochs(&self) -> bool {
+        self.unsynced.has_new_epochs()
+    }
+
+    /// Whether the records below `end` may leave this disk without being lost. Their leader epochs lead to the copies,
+    /// and a recovery finds only the epochs of local segments again.
     pub(super) fn is_in_tier(&self, end: i64) -> bool {
-        self.tiered_end >= Some(end)
+        self.tiered_end >= Some(end) && !self.has_unsaved_epochs()
     }
 
     fn copy_from(&self) -> i64 {

@@ -20,6 +20,15 @@ impl Log {
         self.producers.expire(now_ms, self.config.producer_id_expiration_ms);
     }
 
+    /// Removes the producers without an open transaction, also for the next start.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn forget_producers(&mut self) -> Result<(), crate::StorageError> {
+        self.producers.keep_only_open();
+        self.take_snapshot()
+    }
+
     /// The first offset of a transaction that is open, or whose marker is not below the high
     /// watermark yet.
     #[must_use]

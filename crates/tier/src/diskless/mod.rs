@@ -2,15 +2,21 @@
 //!
 //! The design is in `docs/decisions/0041-placeholders-in-the-log.md`.
 
+mod inventory;
 mod keys;
 mod object;
 mod pieces;
-mod sweep;
+mod report;
+mod salvage;
 
 #[cfg(test)]
 mod tests;
 
+pub use inventory::{End, Inventory};
 pub use keys::Keys;
-pub use object::{ObjectWriter, joined, restore};
+pub use object::{
+    Expected, LISTED_FROM, Listed, ObjectWriter, joined, list, list_len, restore, stored_len,
+};
 pub use pieces::{Piece, Pieces};
-pub use sweep::{Report, Round, Sweeper};
+pub use report::{LogState, Report, Round, Writer};
+pub use salvage::{Salvaged, Tiered};

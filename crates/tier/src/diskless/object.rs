@@ -1,15 +1,49 @@
 //! The content of an object: batches as producers have sent them, each after its topic id and its
 //! partition. A reader checks both, so a reference never yields records of another partition.
+//!
+//! A list of the batches follows, for a recovery without the disks. An entry has the same topic id and partition, the
+//! first offset that the log has a placeholder for, and the placeholder of the batch. The last eight bytes are the
+//! size of the list and its CRC-32C.
 
 use std::ops::Range;
 
 use bytes::Bytes;
+use kalda_model::{LeaderEpoch, Offset, TopicId};
 use kalda_records::placeholder::{self, Keeps, ObjectId, Reference, Unrestorable};
-use kalda_records::{BatchView, ValidBatch};
+use kalda_records::{BatchView, ValidBatch, crc32c, stamp};
 
 use crate::PartitionKey;
 
 const OWNER_LEN: usize = 16 + 4;
+const FOOTER_LEN: usize = 4 + 4;
+/// Objects from this number on have a list. Earlier releases count from 0, and their objects end with bytes of a client.
+pub const LISTED_FROM: i64 = 1 << 32;
+
+/// What the leader knows about a batch before its upload.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Expected {
+    /// The partition.
+    pub partition: PartitionKey,
+    /// Below this offset, the log has no placeholder.
+    pub start: Offset,
+    /// The offset that the batch gets, unless an earlier batch is refused or a marker comes between.
+    pub offset: Offset,
+    /// The leader epoch.
+    pub leader_epoch: LeaderEpoch,
+}
+
+/// An entry of the list.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Listed {
+    /// [`Expected::partition`].
+    pub partition: PartitionKey,
+    /// [`Expected::start`].
+    pub start: Offset,
+    /// An intact placeholder, with the expected offset and the leader epoch.
+    pub placeholder: Bytes,
+    /// The reference in it.
+    pub reference: Reference,
+}
 
 /// An object that is being filled.
 #[derive(Debug)]
@@ -17,13 +51,14 @@ pub struct ObjectWriter {
     id: ObjectId,
     keeps: Keeps,
     bytes: Vec<u8>,
+    list: Vec<u8>,
 }
 
 impl ObjectWriter {
     /// An empty object for batches of about `len` bytes.
     #[must_use]
     pub fn new(id: ObjectId, keeps: Keeps, len: usize) -> Self {
-        Self { id, keeps, bytes: Vec::with_capacity(len + len / 16) }
+        Self { id, keeps, bytes: Vec::with_capacity(len + len / 16), list: Vec::new() }
     }
 
     /// Adds a batch, and returns its placeholder.
@@ -32,7 +67,7 @@ impl ObjectWriter {
     /// The batch cannot have one.
     pub fn add(
         &mut self,
-        partition: PartitionKey,
+        Expected { partition, start, offset, leader_epoch }: Expected,
         batch: &[u8],
     ) -> Result<(ValidBatch<'static>, Reference), Unrestorable> {
         let failed = |why: &dyn ToString| Unrestorable(why.to_string());
@@ -45,14 +80,59 @@ impl ObjectWriter {
         let placeholder = placeholder::placeholder(&view, &reference, self.keeps)?;
         self.bytes.extend(owner(partition));
         self.bytes.extend_from_slice(batch);
+        self.list.extend(owner(partition).into_iter().chain(start.0.to_be_bytes()));
+        let at = self.list.len();
+        self.list.extend_from_slice(&placeholder);
+        stamp(&mut self.list[at..], offset, leader_epoch);
         Ok((ValidBatch::own(placeholder).map_err(|why| failed(&why))?, reference))
     }
 
     /// The bytes to upload.
     #[must_use]
-    pub fn finish(self) -> Bytes {
+    pub fn finish(mut self) -> Bytes {
+        self.bytes.extend_from_slice(&self.list);
+        self.bytes.extend((self.list.len() as u32).to_be_bytes());
+        self.bytes.extend(crc32c(&self.list).to_be_bytes());
         self.bytes.into()
     }
+}
+
+/// How many bytes at the end of an object [`list`] needs. `tail` is any end of the object.
+#[must_use]
+pub fn list_len(tail: &[u8]) -> Option<u64> {
+    let [len @ .., _, _, _, _] = *tail.last_chunk::<FOOTER_LEN>()?;
+    Some(u64::from(u32::from_be_bytes(len)) + FOOTER_LEN as u64)
+}
+
+/// The list in the last bytes of the object `id`. `None` if it is damaged.
+#[must_use]
+pub fn list(id: ObjectId, tail: &[u8]) -> Option<Vec<Listed>> {
+    let first = tail.len().checked_sub(list_len(tail)?.try_into().ok()?)?;
+    let (mut rest, footer) = tail[first..].split_last_chunk::<FOOTER_LEN>()?;
+    if footer[4..] != crc32c(rest).to_be_bytes() {
+        return None;
+    }
+    let mut all = Vec::new();
+    while !rest.is_empty() {
+        let (topic, after) = rest.split_first_chunk()?;
+        let (index, after) = after.split_first_chunk()?;
+        let (start, after) = after.split_first_chunk()?;
+        let view = BatchView::new(after).ok().filter(BatchView::is_intact)?;
+        all.push(Listed {
+            partition: (TopicId::from_bytes(*topic), i32::from_be_bytes(*index)),
+            start: Offset(i64::from_be_bytes(*start)),
+            placeholder: Bytes::copy_from_slice(view.bytes()),
+            reference: Reference::of(&view).filter(|it| it.object == id)?,
+        });
+        rest = &after[view.size()..];
+    }
+    Some(all)
+}
+
+/// The size of the batch that a reference names.
+#[must_use]
+pub fn stored_len(reference: &Reference) -> u64 {
+    u64::from(reference.len).saturating_sub(OWNER_LEN as u64)
 }
 
 /// Adds to `out` the batch for a placeholder of `partition`. `stored` are the bytes at its reference.

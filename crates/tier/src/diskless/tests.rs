@@ -1,7 +1,7 @@
 //! The decisions about diskless topics.
 
 use bytes::Bytes;
-use kalda_model::{MonotonicMs, Uuid};
+use kalda_model::{LeaderEpoch, MonotonicMs, Offset, Uuid, WallMs};
 use kalda_records::placeholder::{Keeps, ObjectId, Reference};
 use kalda_records::{BatchBuilder, BatchOptions, BatchView};
 use kalda_storage::{ObjectSet, Shelf};
@@ -13,44 +13,89 @@ fn id(broker: i32, epoch: i64, number: i64) -> ObjectId {
     ObjectId { broker, epoch, number }
 }
 
-fn report(settled: ObjectId, used: &[ObjectId]) -> Report {
+const DAY: i64 = 86_400_000;
+
+fn set(numbers: &[i64]) -> ObjectSet {
     let mut objects = ObjectSet::default();
-    used.iter().for_each(|object| objects.insert(*object));
-    Report::decode(settled.broker, &Report { settled, assignment: 7, objects }.encode()).unwrap()
+    numbers.iter().for_each(|number| objects.insert(id(1, 10, *number)));
+    objects
 }
 
-fn round(reports: &[Report]) -> Round {
-    Round::of(reports, 7, 100).unwrap()
+/// The process with `epoch` has written five objects. Its log ends at `end`, and has one leader epoch.
+fn report(epoch: i64, used: &[i64], (leader_epoch, end): (i32, i64)) -> Report {
+    let log = LogState {
+        topic: "t".into(),
+        topic_id: "id".into(),
+        has_placeholders: end > 0,
+        high_watermark: end,
+        end,
+        epochs: vec![(leader_epoch, 0)],
+        partition: 0,
+    };
+    let writer = Writer { broker: 1, epoch, first: 0, settled: if epoch == 10 { 5 } else { 0 } };
+    Report { writer, assignment: 7, objects: set(used), logs: vec![log], ..Report::default() }
+}
+
+/// The numbers of the objects that are deleted. The inventory goes through its text.
+fn sweep(inventory: &mut Inventory, reports: &[Option<Report>], now_ms: i64) -> Vec<i64> {
+    let due =
+        inventory.on_round(&Round::of(reports.to_vec(), 7, 100), |_| true, (WallMs(now_ms), DAY));
+    inventory.on_deleted(&due);
+    *inventory = serde_json::from_str(&serde_json::to_string(inventory).unwrap()).unwrap();
+    due.iter().map(|id| id.number).collect()
 }
 
 #[test]
-fn an_object_goes_after_two_rounds_without_a_reference() {
-    let (mut sweeper, of_follower) = (Sweeper::default(), id(1, 10, 2));
-    let first = [report(id(1, 10, 5), &[id(1, 10, 0)]), report(id(2, 11, 0), &[of_follower])];
-    assert!(!sweeper.on_round(round(&first)) && !sweeper.is_unused(id(1, 10, 1)));
-    let second = [report(id(1, 10, 9), &[id(1, 10, 3)]), report(id(2, 11, 0), &[of_follower])];
-    assert!(sweeper.on_round(round(&second)));
-    let unused: Vec<_> = (0..10).filter(|number| sweeper.is_unused(id(1, 10, *number))).collect();
-    assert_eq!(unused, [1, 4]);
-    assert!(sweeper.is_unused(id(1, 9, 50)), "an earlier process of the writer");
-    assert!(sweeper.is_unused(id(3, 99, 0)), "an unregistered writer");
-    assert!(!sweeper.is_unused(id(3, 100, 0)) && !sweeper.is_unused(id(1, 12, 0)), "newer writers");
-    assert!(Round::of(&second, 8, 100).is_none(), "a replica may have moved");
+fn an_unused_object_waits_for_the_delay_and_for_every_broker() {
+    let mut inventory = Inventory::default();
+    let own = |used| Some(report(10, used, (0, 5)));
+    assert_eq!(sweep(&mut inventory, &[own(&[3, 4])], 0), [0; 0]);
+    assert_eq!((sweep(&mut inventory, &[own(&[3, 4])], DAY - 1), inventory.waiting()), (vec![], 3));
+    assert_eq!(sweep(&mut inventory, &[own(&[3, 4]), None], DAY), [0; 0]);
+    let moved = Report { assignment: 8, ..report(10, &[4], (0, 5)) };
+    assert_eq!(sweep(&mut inventory, &[Some(moved)], DAY), [0; 0], "a replica may have moved");
+    assert_eq!(sweep(&mut inventory, &[own(&[2, 4])], DAY), [0, 1], "2 is needed again");
+    let stray = Report { set_aside: set(&[2]), ..report(20, &[], (0, 5)) };
+    assert_eq!(sweep(&mut inventory, &[Some(stray.clone())], 2 * DAY), [3]);
+    assert_eq!(sweep(&mut inventory, &[Some(stray)], 9 * DAY), [4]);
 }
 
 #[test]
-fn logs_that_stay_the_same_cause_no_request() {
-    let (mut sweeper, shelf) = (Sweeper::default(), Shelf::of(id(1, 10, 0)));
-    let same = || round(&[report(id(1, 10, 5), &[id(1, 10, 0)])]);
-    assert_eq!([(); 3].map(|()| sweeper.on_round(same())), [false, true, true], "it has failed");
-    assert!(sweeper.is_due(shelf) && !sweeper.is_over(shelf));
-    sweeper.on_swept(shelf);
-    sweeper.on_finished();
-    assert!(!sweeper.on_round(same()) && !sweeper.is_due(shelf));
-    let restarted = || round(&[report(id(1, 20, 0), &[])]);
-    assert!(sweeper.on_round(restarted()) && !sweeper.is_due(shelf));
-    sweeper.on_finished();
-    assert!(sweeper.on_round(restarted()) && sweeper.is_due(shelf) && sweeper.is_over(shelf));
+fn a_log_that_is_empty_cut_or_filled_again_frees_nothing() {
+    for log in [(1, 0), (0, 3), (1, 50)] {
+        let mut inventory = Inventory::default();
+        sweep(&mut inventory, &[Some(report(10, &[0, 1, 2, 3, 4], (0, 5)))], 0);
+        for day in 1..4 {
+            assert_eq!(sweep(&mut inventory, &[Some(report(20, &[], log))], day * DAY), [0; 0]);
+            assert_eq!(inventory.lost().map(|it| it.end).collect::<Vec<_>>(), [5], "{log:?}");
+        }
+        let back = [Some(report(30, &[2, 3, 4], (0, 5)))];
+        sweep(&mut inventory, &back, 4 * DAY);
+        assert_eq!(sweep(&mut inventory, &back, 5 * DAY), [0, 1]);
+    }
+}
+
+#[test]
+fn objects_that_no_round_has_seen_stay() {
+    let mut inventory = Inventory::default();
+    for day in 0..3 {
+        assert_eq!(sweep(&mut inventory, &[Some(report(20, &[], (1, 0)))], day * DAY), [0; 0]);
+    }
+}
+
+#[test]
+fn a_topic_and_a_shelf_are_forgotten_with_their_last_object() {
+    let mut inventory = Inventory::default();
+    sweep(&mut inventory, &[Some(report(10, &[0], (0, 5)))], 0);
+    let mut converted = report(20, &[], (0, 5));
+    converted.logs[0].has_placeholders = false;
+    let (reports, shelf) = (vec![Some(converted)], Shelf::of(id(1, 10, 0)));
+    let round = Round::of(reports.clone(), 7, 100);
+    sweep(&mut inventory, &reports, DAY);
+    assert_eq!((inventory.take_empty_shelf(&round), inventory.topics().count()), (None, 1));
+    assert_eq!(sweep(&mut inventory, &reports, 2 * DAY), [0]);
+    assert_eq!(inventory.take_empty_shelf(&round), Some(shelf));
+    assert!(inventory.is_empty(), "{inventory:?}");
 }
 
 #[test]
@@ -58,9 +103,9 @@ fn only_own_keys_are_recognised() {
     let (keys, object) = (Keys::new("eu/", "a-b"), id(1, 10, 4097));
     let shelf = Shelf::of(object);
     assert_eq!(keys.object(object), "eu/diskless/a-b/1_10_4096/4097.batches");
-    assert_eq!(keys.object_at(shelf, &keys.object(object)), Some(object));
+    assert_eq!(keys.object_at(&keys.object(object)), Some(object));
     assert_eq!(keys.shelf_at(&keys.shelf(shelf)), Some(shelf));
-    assert_eq!(keys.object_at(shelf, "eu/diskless/a-b/1_10_4096/7.batches"), None);
+    assert_eq!(keys.object_at("eu/diskless/a-b/1_10_4096/7.batches"), None);
     assert_eq!(keys.shelf_at("eu/diskless/a-b/shelves/1_10_5"), None);
 }
 
@@ -70,7 +115,14 @@ fn a_reference_yields_only_records_of_its_partition() {
     batch.append(1, None, Some(b"v"), &[]);
     let (batch, own) = (batch.build().unwrap(), (Uuid::ONE, 3));
     let mut writer = ObjectWriter::new(id(1, 1, 1), Keeps::Nothing, 0);
-    let added = [own, own, (Uuid::ONE, 4)].map(|partition| writer.add(partition, &batch).unwrap());
+    let at = |partition| Expected {
+        partition,
+        start: Offset::ZERO,
+        offset: Offset::ZERO,
+        leader_epoch: LeaderEpoch(0),
+    };
+    let added =
+        [own, own, (Uuid::ONE, 4)].map(|partition| writer.add(at(partition), &batch).unwrap());
     let (object, len) = (writer.finish(), u64::from(added[0].1.len));
     assert_eq!(joined([added[0].1, added[1].1]), [(id(1, 1, 1), 0..2 * len)]);
     assert_eq!(joined([added[0].1, added[2].1]).len(), 2);

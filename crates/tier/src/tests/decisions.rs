@@ -136,7 +136,44 @@ fn the_start_follows_time_and_never_jumps_to_the_disk_15351() {
     assert_eq!(start_after(&catalog, KEEP, 30, 0), 0);
     assert_eq!(start_after(&catalog, Retention { ms: 80, bytes: -1 }, 30, 0), 10);
     assert_eq!(start_after(&catalog, Retention { ms: 0, bytes: -1 }, 0, 0), 30);
-    assert_eq!(start_after(&finished(&three()[1..]), KEEP, 30, 0), 10, "an old checkpoint");
+    let mut catalog = catalog;
+    update(&mut catalog, &three()[0], State::DeleteStarted);
+    update(&mut catalog, &three()[0], State::DeleteFinished);
+    assert_eq!(start_after(&catalog, KEEP, 30, 0), 10, "an old checkpoint");
+}
+
+#[test]
+fn missing_segments_are_a_gap_and_no_expiry() {
+    let gap = |catalog: &Catalog, epochs: &[_]| {
+        let gap = catalog.of(KEY).gap(lineage(&history(epochs), 0, 100), Offset(30));
+        gap.map(|it| it.start.0..it.end.0)
+    };
+    let [one, two, three] = &three()[..] else { unreachable!() };
+    let mut erased = finished(&[two.clone(), segment(9, 10..20, &[(0, 10)]), three.clone()]);
+    update(&mut erased, two, State::DeleteStarted);
+    for (catalog, missing) in [
+        (Catalog::default(), 0..30),
+        (erased, 0..10),
+        (finished(&[one.clone(), three.clone()]), 10..20),
+    ] {
+        assert_eq!(start_after(&catalog, KEEP, 30, 0), 0);
+        assert_eq!(gap(&catalog, &[(0, 0)]), Some(missing));
+    }
+    assert_eq!(
+        gap(&Catalog::default(), &[(0, 30)]),
+        None,
+        "they expired before the topic was tiered"
+    );
+}
+
+#[test]
+fn a_deletion_waits_from_its_record_on() {
+    let mut catalog = finished(&three());
+    update(&mut catalog, &three()[0], State::DeleteStarted);
+    let waited = |now_ms| {
+        catalog.of(KEY).segments().filter(|it| it.has_waited(5_000, WallMs(now_ms))).count()
+    };
+    assert_eq!([5_004, 6_000].map(waited), [0, 1]);
 }
 
 #[test]

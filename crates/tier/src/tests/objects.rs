@@ -183,3 +183,19 @@ fn the_keys_in_a_record_outlast_a_new_prefix() {
     segment.set_custom(old.custom(&name(), &segment, 300).as_ref());
     assert_eq!(Layout::Plugin(PluginLayout::default()).objects(&name(), &segment).log(), key);
 }
+
+#[test]
+fn a_key_names_its_segment_and_no_other_prefix() {
+    let plugin =
+        |prefix: &str| Layout::Plugin(PluginLayout { prefix: prefix.into(), ..Default::default() });
+    let partition =
+        TopicIdPartition { name: "a.b-1".to_owned(), id: Uuid(u128::MAX / 3), partition: 4 };
+    let one = segment(0xfb_efbe << 104, 70..80, &[(0, 70)]);
+    for layout in [plugin(""), plugin("eu/x-"), Layout::Files] {
+        let objects = layout.objects(&partition, &one);
+        let named = Named { partition: partition.clone(), start: one.start, id: one.id, objects };
+        assert!(named.objects.all().iter().all(|key| layout.named(key).as_ref() == Some(&named)));
+        assert_eq!(layout.named(&format!("other/{}", named.objects.log())), None);
+        assert_eq!(layout.named(&format!("{}.bak", named.objects.log())), None);
+    }
+}

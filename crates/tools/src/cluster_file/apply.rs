@@ -178,13 +178,7 @@ fn passwords(plan: &Plan, wanted: &Wanted, problems: &mut Vec<String>) -> Passwo
 }
 
 fn confirm() -> Outcome {
-    complain!("Apply these changes? (y/n)");
-    let mut line = String::new();
-    std::io::stdin().read_line(&mut line)?;
-    match line.trim().to_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        _ => Err(refusal(&[])),
-    }
+    if crate::output::is_agreed("Apply these changes?")? { Ok(()) } else { Err(refusal(&[])) }
 }
 
 fn refusal(problems: &[String]) -> Failure {

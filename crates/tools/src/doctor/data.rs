@@ -17,6 +17,7 @@ const FREE_PERCENT_MIN: i64 = 15;
 pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut leaderless = Vec::new();
+    let mut unelected = Vec::new();
     let mut refusing = Vec::new();
     let mut lacking = Vec::new();
     let mut single = Vec::new();
@@ -25,7 +26,11 @@ pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding>
         let min_insync = state.min_insync.get(&topic.name).copied().unwrap_or(1);
         for partition in &topic.partitions {
             let name = TopicPartition::new(topic.name.as_str(), partition.index);
-            if partition.leader.is_none() {
+            let runs =
+                |id: &i32| state.brokers.iter().any(|it| it.node.id.0 == *id && !it.is_fenced);
+            if partition.leader.is_none() && partition.replicas.iter().all(runs) {
+                unelected.push(name.to_string());
+            } else if partition.leader.is_none() {
                 leaderless.push(name.to_string());
             } else if partition.isr.len() < min_insync.min(partition.replicas.len()) {
                 refusing.push(name.to_string());
@@ -48,6 +53,15 @@ pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding>
             format!(
                 "Start their brokers: {}",
                 target.command("topics", "--describe --unavailable-partitions")
+            ),
+        ));
+    }
+    if !unelected.is_empty() {
+        findings.push(Finding::new(
+            format!("Partitions without a leader, whose brokers run but may lack their records: {}.", some_of(&unelected)),
+            format!(
+                "Mount the missing log directory and restart its broker. Or let a replica lead with the records that it has: {}",
+                target.command("leader-election", "--election-type unclean --all-topic-partitions")
             ),
         ));
     }

@@ -143,7 +143,7 @@ async fn examine(client: &Client, target: &Target, notes: &mut Vec<String>) -> V
     notes.extend(data::diskless_note(&admin, &state, target).await);
     let brokers = admin.api_versions().await;
     let clocks = nodes::clocks(&admin, &state).await;
-    vec![
+    let mut checked = vec![
         ("Addresses and certificates", nodes::addresses(&brokers, &state, target, now_ms)),
         ("Controllers and clocks", nodes::controllers(&state, clocks, target, now_ms)),
         ("Versions", nodes::versions(&admin, &brokers, target).await),
@@ -151,9 +151,10 @@ async fn examine(client: &Client, target: &Target, notes: &mut Vec<String>) -> V
         ("Disks", data::disks(&admin, &state, target).await),
         ("Transactions", work::transactions(&admin, &state, target).await),
         ("Groups", work::groups(&admin, target, now_ms).await),
-        ("Jobs", work::jobs(&admin, target).await),
-        machine,
-    ]
+    ];
+    checked.extend(work::jobs(&admin, target).await.map(|findings| ("Jobs", findings)));
+    checked.push(machine);
+    checked
 }
 
 /// The finding if the brokers respond, but refuse this user.

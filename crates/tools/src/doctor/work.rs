@@ -46,8 +46,9 @@ pub(super) async fn transactions(
     }
 }
 
-/// Whether backups, erasures and the mirror work.
-pub(super) async fn jobs(admin: &Admin, target: &Target) -> Vec<Finding> {
+/// Whether backups, erasures, the mirror and the object store work. `None` if some brokers cannot tell, and the others
+/// have no failure.
+pub(super) async fn jobs(admin: &Admin, target: &Target) -> Option<Vec<Finding>> {
     let command = target.command("jobs", "").trim_end().to_owned();
     let finding = |job: &JobStatus| {
         let topic = job.topic.as_ref().map_or(String::new(), |topic| format!(" in {topic}"));
@@ -55,9 +56,11 @@ pub(super) async fn jobs(admin: &Admin, target: &Target) -> Vec<Finding> {
     };
     match kalda_moves::jobs::list(admin).await {
         Ok(listed) => {
-            listed.jobs.iter().filter(|job| job.state == State::Failed).map(finding).collect()
+            let failed: Vec<_> =
+                listed.jobs.iter().filter(|job| job.state == State::Failed).map(finding).collect();
+            (listed.unable.is_empty() || !failed.is_empty()).then_some(failed)
         }
-        Err(error) => unchecked("The jobs", &error, command),
+        Err(error) => Some(unchecked("The jobs", &error, command)),
     }
 }
 

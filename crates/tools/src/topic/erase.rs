@@ -223,6 +223,8 @@ fn unreached(report: &Report) -> Vec<String> {
     let places = || report.places.iter().map(|(_, place)| place);
     let mut all: Vec<_> =
         places().map(|it| it.unreached.clone()).filter(|it| !it.is_empty()).collect();
+    all.sort();
+    all.dedup();
     // <https://cloud.google.com/storage/docs/soft-delete> is on by default.
     if places().any(|it| matches!(it.kind, Kind::Tier | Kind::Backups)) {
         all.push("what a bucket keeps by itself: old versions, locked objects, and soft deletion (7 days by default at Google)".to_owned());

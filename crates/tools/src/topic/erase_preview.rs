@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::failure::{Blame, Failure, Outcome};
 use crate::options::Parsed;
-use crate::output::{complain, print_line};
+use crate::output::{complain, is_agreed, print_line};
 
 /// Whether to place the order. A script without `--dry-run` reads nothing here, so it needs no right to read.
 pub(super) async fn goes_on(
@@ -41,12 +41,9 @@ pub(super) async fn goes_on(
         Err(Failure::Client(error)) => complain!("The records cannot be counted: {error}"),
         Err(other) => return Err(other),
     }
-    complain!(
-        "Erase them from all replicas, tiered objects and scheduled backups? It cannot be undone. (y/n)"
-    );
-    let mut line = String::new();
-    std::io::stdin().read_line(&mut line)?;
-    if matches!(line.trim().to_lowercase().as_str(), "y" | "yes") {
+    if is_agreed(
+        "Erase them from all replicas, tiered objects and scheduled backups? It cannot be undone.",
+    )? {
         return Ok(true);
     }
     complain!("Nothing was erased.");

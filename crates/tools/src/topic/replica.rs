@@ -50,6 +50,9 @@ impl Replica {
             let mut reader = open(segment)?;
             while let Some(bytes) = reader.next_batch().map_err(|error| failed(segment, &error))? {
                 let Ok(batch) = BatchView::new(&bytes) else { break };
+                if batch.header().is_placeholder() {
+                    return Err(is_diskless(&partition));
+                }
                 scan.add(&batch)?;
             }
         }
@@ -151,6 +154,13 @@ impl Scan {
         self.aborted.extend(self.open.iter().map(|(producer, at)| (*producer, *at, i64::MAX)));
         self.aborted
     }
+}
+
+/// Only brokers can turn a placeholder into its records.
+fn is_diskless(partition: &TopicPartition) -> Failure {
+    Failure::Message(format!(
+        "{partition} is diskless: the directory has only placeholders, and the records are in the object store. Nothing was imported. Put the directory back into the log directory of its stopped broker, and read the topic there"
+    ))
 }
 
 fn open(segment: &Path) -> Outcome<Reader<BufReader<File>>> {

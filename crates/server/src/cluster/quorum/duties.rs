@@ -61,6 +61,7 @@ impl QuorumLoop {
             return self.cluster.node.stop.ask(Some(MIGRATING.to_owned()));
         }
         let is_new = self.active.as_ref().is_some_and(|it| it.image().features.is_empty());
+        let mut records = Vec::new();
         if is_new {
             // Partitions without metadata show that this is not a new cluster. A new one would
             // treat them as unknown.
@@ -70,9 +71,13 @@ impl QuorumLoop {
                 let line = missing_metadata(&self.cluster.node.config, left);
                 return self.cluster.node.stop.ask(Some(line));
             }
-            let records = first_records(&self.cluster, &self.directory);
-            self.append(records, None);
+            records = first_records(&self.cluster, &self.directory);
         }
+        let end = self.quorum.log().end_offset();
+        self.decide_alone(|controller, _, _| {
+            records.extend(controller.begin_term(end));
+            Decision { records, response: () }
+        });
         // The previous leader may have been a broker too, in the same process.
         self.fence_former_leader();
         if let Some(active) = &self.active {

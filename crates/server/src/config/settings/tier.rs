@@ -51,6 +51,8 @@ pub(crate) struct TierSettings {
     pub(crate) packing: Packing,
     /// `remote.log.manager.task.interval.ms`.
     pub(crate) interval: Duration,
+    /// `store.delete.delay.ms`.
+    pub(crate) delete_delay_ms: i64,
     /// `remote.log.metadata.custom.metadata.max.bytes`.
     pub(crate) custom_bytes_max: usize,
     /// `upload.rate.limit.bytes.per.second`.
@@ -133,6 +135,7 @@ impl TierSettings {
             packing: if layout == Layout::Files { Packing::default() } else { store.packing()? },
             layout,
             interval: from.ms("remote.log.manager.task.interval.ms")?,
+            delete_delay_ms: from.number("store.delete.delay.ms")?,
             custom_bytes_max: from.number("remote.log.metadata.custom.metadata.max.bytes")?,
             upload_rate: store.positive("upload.rate.limit.bytes.per.second")?,
             copy_window: window(

@@ -7,15 +7,16 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use kalda_bucket::Upload;
-use kalda_env::random_uuid_bytes;
-use kalda_model::{LeaderEpoch, Uuid};
+use kalda_model::LeaderEpoch;
 use kalda_partitions::HostedPartition;
 use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_storage::{SegmentCopy, StorageError};
 use kalda_tier::{Ending, Objects, Packer, Segment, State};
 
 use super::catalogs::Shelf;
+use super::diskless::Restoring;
 use super::loads::Reader;
+use super::owner::Aim;
 use super::work::Job;
 use super::{Tier, TierError, key_of, name_of, round};
 
@@ -31,6 +32,7 @@ pub(super) fn start(tier: &Arc<Tier>, shelf: &Arc<Shelf>, hosted: &Arc<HostedPar
         loop {
             // The permit is for one segment, so that partitions take turns.
             let _turn = tier.copies.acquire().await;
+            tier.may_write().await?;
             if tier.node.is_stopping() || !round::survey(&tier, &shelf, &hosted)?.has_copy {
                 return Ok(());
             }
@@ -43,13 +45,15 @@ pub(super) fn start(tier: &Arc<Tier>, shelf: &Arc<Shelf>, hosted: &Arc<HostedPar
                 let why = "the copy does not match the leader epochs of the log";
                 return Err(TierError::Damaged(why.to_owned()));
             }
+            let mut restoring = None;
             if hosted.with_log(|log, _| log.has_placeholders())? {
                 // The tier gets the batches themselves, so that Apache Kafka can read it.
                 let reader = Reader { tier: Arc::clone(&tier), hosted: Arc::clone(&hosted) };
-                (local.file, local.size) = reader.restore_segment(local.file, local.size).await?;
+                let segment = Restoring::of(reader, Arc::clone(&local.file), local.size).await?;
+                local.size = restoring.insert(segment).size;
             }
             let size = local.size;
-            let result = copy(&tier, &shelf, &hosted, local).await;
+            let result = copy(&tier, &shelf, &hosted, local, restoring).await;
             tier.ledger.count(hosted.topic_id, |counts| {
                 counts.copies += 1;
                 counts.copy_errors += u64::from(result.is_err());
@@ -66,12 +70,14 @@ async fn copy(
     shelf: &Arc<Shelf>,
     hosted: &Arc<HostedPartition>,
     local: SegmentCopy,
+    restoring: Option<Restoring>,
 ) -> Result<(), TierError> {
     let (key, name) = (key_of(hosted), name_of(hosted));
     let mut segment = begin(tier, shelf, hosted, &local).await?;
     let objects = tier.settings.layout.objects(&name, &segment);
     let result = async {
-        let transfer = Transfer { tier, hosted, local: &local, objects: &objects, upload: None };
+        let transfer =
+            Transfer { tier, hosted, local: &local, restoring, objects: &objects, upload: None };
         let stored_bytes = transfer.run(&name, &segment).await?;
         segment.set_custom(tier.settings.layout.custom(&name, &segment, stored_bytes).as_ref());
         tier.write(shelf, &[segment.update(&name, State::CopyFinished, tier.author())]).await
@@ -110,8 +116,7 @@ async fn begin(
         return Ok(failed);
     }
     let refused = |why: &str| TierError::Damaged(format!("segment {}: {why}", local.offsets.start));
-    let mut ids = std::iter::repeat_with(|| Uuid::from_random(random_uuid_bytes(&*tier.node.rng)));
-    let segment = ids.find_map(|id| id).and_then(|id| Segment::of_copy(id, local));
+    let segment = Segment::of_copy(tier.random_id(), local);
     let segment = segment.ok_or_else(|| refused("its records have no leader epoch"))?;
     let largest_note = tier.settings.layout.custom(&name, &segment, u32::MAX.into());
     if largest_note.is_some_and(|note| note.len() > tier.settings.custom_bytes_max) {
@@ -129,9 +134,12 @@ pub(super) async fn upload(
     local: &SegmentCopy,
     segment: &Segment,
 ) -> Result<u64, TierError> {
+    tier.may_write().await?;
     let name = name_of(hosted);
     let objects = &tier.settings.layout.objects(&name, segment);
-    Transfer { tier, hosted, local, objects, upload: None }.run(&name, segment).await
+    Transfer { tier, hosted, local, restoring: None, objects, upload: None }
+        .run(&name, segment)
+        .await
 }
 
 /// The upload of the objects of one segment.
@@ -139,6 +147,8 @@ struct Transfer<'a> {
     tier: &'a Tier,
     hosted: &'a Arc<HostedPartition>,
     local: &'a SegmentCopy,
+    /// The source of the bytes, if the file has placeholders.
+    restoring: Option<Restoring>,
     objects: &'a Objects,
     /// Set from the first part on.
     upload: Option<Box<dyn Upload>>,
@@ -163,6 +173,8 @@ impl Transfer<'_> {
             stored_bytes += content.len() as u64;
             store.request(async |bucket| bucket.put(&key, content).await).await?;
         }
+        // The volume may have been unmounted, or another cluster may own the store by now.
+        self.tier.confirm(Aim::Write).await?;
         Ok(stored_bytes)
     }
 
@@ -208,16 +220,25 @@ impl Transfer<'_> {
 
     /// Reads and checks the next part of the file. The partition learns of damage, so that another
     /// replica leads and copies.
-    async fn pack(&self, mut packer: Packer, position: u64) -> Result<(Packer, Bytes), TierError> {
+    async fn pack(
+        &mut self,
+        mut packer: Packer,
+        position: u64,
+    ) -> Result<(Packer, Bytes), TierError> {
         let SegmentCopy { file, path, size, offsets, .. } = self.local;
         let (file, path, size, end) = (Arc::clone(file), path.clone(), *size, offsets.end);
         // glibc keeps freed memory for the thread that allocated it, and each part has another thread.
         let len = PART_BYTES.min((size - position) as usize);
         let mut bytes = BytesMut::with_capacity(len);
+        if let Some(restoring) = &mut self.restoring {
+            restoring.take(len, &mut bytes).await?;
+        }
         let work = move || {
-            bytes.resize(len, 0);
-            let read = file.read_exact_at(&mut bytes, position);
-            read.map_err(|source| StorageError::Disk { path: path.clone(), source })?;
+            if bytes.is_empty() {
+                bytes.resize(len, 0);
+                let read = file.read_exact_at(&mut bytes, position);
+                read.map_err(|source| StorageError::Disk { path: path.clone(), source })?;
+            }
             let packed = packer.add(bytes.freeze()).map_err(|damaged| StorageError::Records {
                 path,
                 positions: damaged.position..size,

@@ -5,7 +5,9 @@
 
 use std::sync::Arc;
 
+use kalda_model::Offset;
 use kalda_partitions::HostedPartition;
+use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_replication::FetchPosition;
 use kalda_storage::checkpoint::read_epochs;
 use kalda_storage::producers::snapshot;
@@ -53,8 +55,18 @@ async fn continuation(
     };
     let log_start = leader.offset(Position::Earliest, tier.node.id.0).await?;
     let segment = last_segment(tier, &leader).await?;
-    let objects = tier.settings.layout.objects(&name_of(hosted), &segment);
-    let described = tier.store.describe(objects, &segment).await?;
+    state_after(tier, &name_of(hosted), &segment, log_start).await
+}
+
+/// The leader epochs and the producers at the end of a segment.
+pub(super) async fn state_after(
+    tier: &Tier,
+    name: &TopicIdPartition,
+    segment: &Segment,
+    log_start: Offset,
+) -> Result<Continuation, TierError> {
+    let objects = tier.settings.layout.objects(name, segment);
+    let described = tier.store.describe(objects, segment).await?;
     let damaged =
         |what: &str| unreadable(&described.objects, &Unreadable(format!("{what} damaged")));
     let epochs = tier.store.index(&described, IndexKind::LeaderEpoch).await?;

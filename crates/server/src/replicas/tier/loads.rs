@@ -239,8 +239,8 @@ impl Reader {
     /// Logs an error, and returns its code for the consumer.
     pub(super) fn on_failed(&self, error: &TierError) -> ErrorCode {
         self.tier.ledger.count(self.hosted.topic_id, |counts| counts.fetch_errors += 1);
-        if let TierError::Damaged(why) = error {
-            self.tier.on_damage(&format!("{}-{}: {why}", self.hosted.topic, self.hosted.index));
+        if !matches!(error, TierError::Replica(_)) {
+            self.tier.on_read_failed(key_of(&self.hosted), &self.hosted.topic, error);
         }
         error.code()
     }
@@ -399,7 +399,7 @@ impl Reader {
             counts.fetches += 1;
             counts.fetched_bytes += stored.as_ref().map_or(0, |bytes| bytes.len() as u64);
         });
-        stored
+        stored.inspect(|_| tier.on_read(key_of(&self.hosted)))
     }
 
     /// Writes a block to a file without a name. Fetches send it with `sendfile`, like a segment.
@@ -411,10 +411,10 @@ impl Reader {
             Ok(Records::File { file, position: 0, len: bytes.len() })
         };
         self.tier.aside(write).await?.map_err(|error| {
-            let why =
-                format!("tiered records cannot be cached in {}: {error}", directory.display());
-            self.tier.on_damage(&why);
-            TierError::Unavailable(why)
+            let directory = directory.display();
+            TierError::Unavailable(format!(
+                "tiered records cannot be cached in {directory}: {error}"
+            ))
         })
     }
 

@@ -6,11 +6,14 @@
 //! partition.
 
 mod catalogs;
+mod owner;
 mod peers;
 mod store;
+mod trouble;
 mod work;
 
 mod copy;
+mod describe;
 mod erase;
 mod removal;
 mod round;
@@ -21,22 +24,33 @@ mod lookup;
 mod read;
 mod rescue;
 
+mod calls;
+mod check;
+mod recover;
+mod recovered;
+
 pub(crate) mod diskless;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_bucket::BucketError;
 use kalda_env::LogLimit;
-use kalda_metadata::Image;
 use kalda_metadata::config::broker_key;
+use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, TopicImage};
+use kalda_model::TopicId;
 use kalda_partitions::HostedPartition;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_tier::{Author, PartitionKey};
 use tokio::sync::{Notify, Semaphore};
 
+pub(crate) use calls::serve;
 pub(crate) use follow::start_after_tier;
 pub(crate) use lookup::{Search, Sought};
+pub(crate) use recover::recovery_of;
+pub(crate) use recovered::Beginning;
 pub(crate) use round::run;
 pub(crate) use work::{Counts, Usage};
 
@@ -50,6 +64,7 @@ use loads::Loads;
 use store::Store;
 use work::Ledger;
 
+const TIER_ENABLE: &str = "remote.storage.enable";
 /// The number of segments that are copied at a time. Each needs up to 16 MiB of memory.
 const COPIES: usize = 4;
 /// The number of partitions whose objects are deleted at a time.
@@ -64,7 +79,12 @@ pub(crate) struct Tier {
     cluster: Arc<Cluster>,
     settings: TierSettings,
     store: Store,
+    ownership: owner::Ownership,
     catalogs: Catalogs,
+    failed_reads: trouble::FailedReads,
+    described: describe::Written,
+    tasks: calls::Tasks,
+    awaited: recover::Awaited,
     loads: Loads,
     erasures: erase::Erasures,
     pub(crate) ledger: Ledger,
@@ -98,6 +118,19 @@ impl From<ErrorCode> for TierError {
     }
 }
 
+impl From<BucketError> for TierError {
+    fn from(error: BucketError) -> Self {
+        match error {
+            BucketError::Missing(_) | BucketError::Short(_) | BucketError::Exists(_) => {
+                Self::Damaged(error.to_string())
+            }
+            BucketError::Refused(_) | BucketError::Unavailable(_) => {
+                Self::Unavailable(error.to_string())
+            }
+        }
+    }
+}
+
 impl TierError {
     /// The error for a consumer. It repeats its request after KAFKA_STORAGE_ERROR.
     fn code(&self) -> ErrorCode {
@@ -116,7 +149,12 @@ impl Tier {
         let settings = node.config.settings.tier.clone()?;
         Some(Arc::new(Self {
             store: Store::new(node, &settings),
+            ownership: owner::Ownership::default(),
             catalogs: Catalogs::default(),
+            failed_reads: trouble::FailedReads::default(),
+            described: describe::Written::default(),
+            tasks: calls::Tasks::default(),
+            awaited: recover::Awaited::default(),
             loads: Loads::new(node, &settings.cache),
             erasures: erase::Erasures::default(),
             ledger: Ledger::default(),
@@ -141,11 +179,6 @@ impl Tier {
             [rate("remote.log.manager.copy.max.bytes.per.second"), self.settings.upload_rate];
         self.copy_quota.set_rate(copies.into_iter().flatten().min(), now_ms);
         self.fetch_quota.set_rate(rate("remote.log.manager.fetch.max.bytes.per.second"), now_ms);
-    }
-
-    /// Whether the store and the metadata can be used.
-    pub(crate) fn is_up(&self) -> bool {
-        self.store.is_up() && self.catalogs.are_readable()
     }
 
     /// Logs why records cannot be read. Consumers repeat their requests, so the lines are limited.
@@ -203,6 +236,31 @@ impl Tier {
             tokio::time::sleep(QUOTA_STEP).await;
         }
     }
+}
+
+/// Whether the topic has `remote.storage.enable`.
+pub(crate) fn is_tiered(image: &Image, topic: &TopicImage) -> bool {
+    is_on(image, topic, TIER_ENABLE)
+}
+
+fn is_on(image: &Image, topic: &TopicImage, setting: &str) -> bool {
+    let value = image.configs.value(&ConfigResource::topic(&topic.name), setting);
+    value.is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
+}
+
+/// The tiered and the diskless topics.
+fn topics_in_store(image: &Image) -> BTreeMap<TopicId, &TopicImage> {
+    let with = |setting| {
+        image
+            .topics_with(setting)
+            .map(|(topic, _)| &**topic)
+            .filter(move |it| is_on(image, it, setting))
+    };
+    with(TIER_ENABLE).chain(with(DISKLESS_ENABLE)).map(|topic| (topic.id, topic)).collect()
+}
+
+pub(crate) fn tiered_topics(image: &Image) -> impl Iterator<Item = &TopicImage> {
+    image.topics_with(TIER_ENABLE).map(|(topic, _)| &**topic).filter(|it| is_tiered(image, it))
 }
 
 fn key_of(hosted: &HostedPartition) -> PartitionKey {

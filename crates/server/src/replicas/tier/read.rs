@@ -177,10 +177,7 @@ impl Reader {
             {
                 return Ok(());
             }
-            let (topic, index) = (&this.hosted.topic, this.hosted.index);
-            let why = format!("{topic}-{index}: no tiered segment has offset {from}");
-            this.tier.on_damage(&why);
-            Err(TierError::Unavailable(why))
+            Err(TierError::Unavailable(format!("no tiered segment has offset {from}")))
         };
         self.get(want, |()| false, load).map(drop)
     }

@@ -1,12 +1,15 @@
 //! Deletes segments from the store: those that retention has passed, and those of deleted topics.
 //!
-//! The order is: the record DELETE_SEGMENT_STARTED, the objects, DELETE_SEGMENT_FINISHED. The next leader
-//! completes what an interruption leaves.
+//! The order is: the record DELETE_SEGMENT_STARTED, the delay, the objects, DELETE_SEGMENT_FINISHED. The next leader
+//! completes what an interruption leaves. What a user has ordered needs no delay: an erasure, the deletion of a topic, or
+//! the end of its tiering.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_model::{CLUSTER_METADATA_TOPIC, Offset};
+use kalda_metadata::Image;
+use kalda_model::{CLUSTER_METADATA_TOPIC, Offset, WallMs};
 use kalda_partitions::HostedPartition;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_quorum::{
@@ -15,17 +18,65 @@ use kalda_protocol::messages::describe_quorum::{
 use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_replication::Partition;
 use kalda_storage::Log;
-use kalda_tier::{METADATA_TOPIC, PartitionKey, PartitionTier, Segment, State};
+use kalda_tier::{Layout, METADATA_TOPIC, PartitionKey, PartitionTier, Segment, State};
 
 use super::catalogs::Shelf;
+use super::owner::Aim;
 use super::work::Job;
 use super::{Tier, TierError, key_of, name_of, round};
 use crate::cluster::peer::{Link, ask_active};
+use crate::replicas::keys::orders_of;
 
 /// The number of segments whose records are written together.
 const SEGMENTS_PER_STEP: usize = 100;
 /// By then, a controller that was deposed before the creation of a topic has resigned.
 const RESIGNED: Duration = Duration::from_secs(10);
+
+/// How long the objects of a partition stay after the first record of their deletion.
+pub(super) struct Delay {
+    ms: i64,
+    now_ms: WallMs,
+    /// The offsets of the open erasures.
+    erased: Vec<Range<Offset>>,
+}
+
+/// The next segments to work on.
+struct Step {
+    segments: Vec<Segment>,
+    delay: Delay,
+    /// The start of the log, unless all segments go.
+    log_start: Option<Offset>,
+}
+
+impl Delay {
+    /// The caller must not hold the lock of the partition.
+    pub(super) fn of(tier: &Tier, hosted: &HostedPartition) -> Self {
+        let ms = if hosted.deletes_tier() { 0 } else { tier.settings.delete_delay_ms };
+        let erased = hosted.erasures().iter().map(|it| it.selection.offsets()).collect();
+        Self { ms, now_ms: tier.node.clock.wall_ms(), erased }
+    }
+
+    /// Whether a segment that is due needs a record or a deletion now.
+    pub(super) fn has_work(&self, segment: &Segment) -> bool {
+        segment.state != State::DeleteStarted || self.is_over(segment)
+    }
+
+    fn is_over(&self, segment: &Segment) -> bool {
+        let is_erased = |it: &Range<Offset>| segment.start < it.end && segment.end > it.start;
+        self.ms == 0
+            || segment.has_waited(self.ms, self.now_ms)
+            || self.erased.iter().any(is_erased)
+    }
+
+    fn step<'a>(
+        self,
+        due: impl IntoIterator<Item = &'a Segment>,
+        log_start: Option<Offset>,
+    ) -> Step {
+        let segments = due.into_iter().filter(|it| self.has_work(it)).take(SEGMENTS_PER_STEP);
+        Step { segments: segments.cloned().collect(), delay: self, log_start }
+    }
+}
 
 /// Whether this replica leads, as far as it and the catalog know.
 pub(super) fn leads(segments: &PartitionTier, state: &Partition) -> bool {
@@ -55,8 +106,11 @@ pub(super) fn start(tier: &Arc<Tier>, shelf: &Arc<Shelf>, hosted: &Arc<HostedPar
     let (shelf, hosted) = (Arc::clone(shelf), Arc::clone(hosted));
     tier.spawn(Job::Removal(key_of(&hosted)), what, async move |tier| {
         let plan = |segments: &PartitionTier| {
-            let deletes_all = hosted.deletes_tier();
-            Ok(hosted.with_log(|log, state| step(due(segments, log, state, deletes_all)))?)
+            let (deletes_all, delay) = (hosted.deletes_tier(), Delay::of(&tier, &hosted));
+            Ok(hosted.with_log(|log, state| {
+                let start = log.config().tiering.map(|_| log.log_start_offset());
+                delay.step(due(segments, log, state, deletes_all), start)
+            })?)
         };
         remove(&tier, &shelf, &name_of(&hosted), plan).await?;
         round::survey(&tier, &shelf, &hosted).map(drop)
@@ -95,12 +149,25 @@ pub(super) async fn of_deleted_topics(
     Ok(())
 }
 
+/// Whether this broker has still to delete segments of a partition whose topic is gone.
+pub(super) fn is_open(tier: &Tier, image: &Image, key: PartitionKey) -> bool {
+    let known = image
+        .topics
+        .by_name(METADATA_TOPIC)
+        .and_then(|it| it.partitions.get(&tier.shelf_index(key)));
+    let has_segments = |shelf: Arc<Shelf>| shelf.catalog.lock().of(key).segments().len() > 0;
+    let is_seen = tier.ledger.deleted.lock().contains(&key);
+    is_seen
+        || known.is_some_and(|it| it.leader == tier.node.id)
+            && tier.loaded_shelf(key).is_some_and(has_segments)
+}
+
 /// How this broker knows that a topic was deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Proof {
     /// It has replayed the deletion.
     Seen,
-    /// Its metadata lacks the topic, but may be older than the topic.
+    /// Its metadata lacks the topic, but may be older than the topic. The objects wait.
     Needed,
 }
 
@@ -122,7 +189,21 @@ fn remove_all(tier: &Arc<Tier>, shelf: &Arc<Shelf>, key: PartitionKey, proof: Pr
             // The last leader has probably done the work.
             Proof::Needed => tier.current_shelf(tier.shelf_index(key)).await,
         };
-        remove(&tier, &shelf, &name, |segments| Ok(step(segments.segments()))).await?;
+        let plan = |segments: &PartitionTier| {
+            // An erasure also concerns earlier topics with its name.
+            let is_ordered =
+                proof == Proof::Seen || !orders_of(&tier.node.image(), &name.name).is_empty();
+            let ms = if is_ordered { 0 } else { tier.settings.delete_delay_ms };
+            let delay = Delay { ms, now_ms: tier.node.clock.wall_ms(), erased: Vec::new() };
+            Ok(delay.step(segments.segments(), None))
+        };
+        remove(&tier, &shelf, &name, plan).await?;
+        if shelf.catalog.lock().of(key).segments().len() == 0 && tier.ownership.is_own() {
+            tier.store.delete_key(&tier.settings.layout.log_start(key)).await?;
+            if key.1 == 0 {
+                tier.store.delete_key(&tier.settings.layout.description(key.0)).await?;
+            }
+        }
         tier.ledger.deleted.lock().remove(&key);
         Ok(())
     });
@@ -153,41 +234,56 @@ async fn committed_metadata(tier: &Tier) -> Result<Offset, TierError> {
     }
 }
 
-fn step<'a>(segments: impl IntoIterator<Item = &'a Segment>) -> Vec<Segment> {
-    segments.into_iter().take(SEGMENTS_PER_STEP).cloned().collect()
-}
-
-/// Deletes what `plan` returns, until that is nothing.
+/// Works on what `plan` returns, until that is nothing.
 async fn remove(
     tier: &Tier,
     shelf: &Arc<Shelf>,
     name: &TopicIdPartition,
-    plan: impl Fn(&PartitionTier) -> Result<Vec<Segment>, TierError>,
+    plan: impl Fn(&PartitionTier) -> Result<Step, TierError>,
 ) -> Result<(), TierError> {
+    let (key, index, layout) = ((name.id, name.partition), name.partition, &tier.settings.layout);
+    let to = |segments: &[Segment], state| {
+        let changed = segments.iter().filter(|segment| segment.state != state);
+        changed.map(|segment| segment.update(name, state, tier.author())).collect::<Vec<_>>()
+    };
     loop {
         let _turn = tier.removals.acquire().await;
-        let segments = plan(shelf.catalog.lock().of((name.id, name.partition)))?;
+        let Step { mut segments, delay, log_start } = plan(shelf.catalog.lock().of(key))?;
         if segments.is_empty() || tier.node.is_stopping() {
             return Ok(());
         }
-        let to = |state| {
-            let changed = segments.iter().filter(move |segment| segment.state != state);
-            changed.map(|segment| segment.update(name, state, tier.author())).collect::<Vec<_>>()
-        };
-        let started = to(State::DeleteStarted);
+        tier.confirm(Aim::Write).await?;
+        let started = to(&segments, State::DeleteStarted);
         if !started.is_empty() {
+            // A recovery must not bring back the segments that wait.
+            if let Some(start) = log_start.filter(|_| *layout != Layout::Files) {
+                tier.store.put_json(&layout.log_start(key), &start.0).await?;
+            }
             tier.write(shelf, &started).await?;
         }
+        let planned = segments.len();
+        segments.retain(|it| delay.is_over(it));
+        if let waiting @ 1.. = planned - segments.len() {
+            let (topic, ms) = (&name.name, delay.ms);
+            tracing::info!(
+                "{waiting} segments of {topic}-{index} are not needed, and go from the object store in {ms} ms (store.delete.delay.ms)"
+            );
+        }
         for segment in &segments {
-            let result = tier.store.delete(&tier.settings.layout.objects(name, segment)).await;
+            let result = tier.store.delete(&layout.objects(name, segment)).await;
             tier.ledger.count(name.id, |counts| {
                 counts.deletes += 1;
                 counts.delete_errors += u64::from(result.is_err());
             });
             result?;
         }
-        tier.write(shelf, &to(State::DeleteFinished)).await?;
-        let (count, index) = (segments.len(), name.partition);
-        tracing::info!("deleted {count} segments of {}-{index} from the object store", name.name);
+        if !segments.is_empty() {
+            tier.write(shelf, &to(&segments, State::DeleteFinished)).await?;
+            tracing::info!(
+                "deleted {} segments of {}-{index} from the object store",
+                segments.len(),
+                name.name
+            );
+        }
     }
 }

@@ -7,14 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_metadata::{DISKLESS_ENABLE, Image, TopicImage};
 use kalda_partitions::HostedPartition;
 use kalda_replication::Partition;
 use kalda_storage::{Log, StorageError};
-use kalda_tier::{Lineage, Local, METADATA_TOPIC, PartitionTier, Retention};
+use kalda_tier::{Lineage, Local, METADATA_TOPIC, PartitionTier, Retention, Segment};
 
 use super::catalogs::Shelf;
-use super::work::{Job, Usage};
-use super::{Tier, TierError, copy, diskless, key_of, removal};
+use super::work::{Job, Usage, explain_gap};
+use super::{
+    TIER_ENABLE, Tier, TierError, copy, describe, diskless, is_on, key_of, recover, removal,
+};
 use crate::replicas::Replicas;
 
 /// The number of partitions to look at before other tasks get a turn.
@@ -26,6 +29,14 @@ impl Tier {
     /// Called before a leader gets new metadata. One that is elected must not wait a whole interval.
     pub(crate) fn on_led(&self, hosted: &HostedPartition) {
         if hosted.is_tiered() && hosted.with_state(|_, state| state.is_leader()) == Some(false) {
+            self.due.notify_one();
+        }
+    }
+
+    /// Called after the settings of a topic have changed. Its description in the store must follow soon.
+    pub(crate) fn on_topic_changed(&self, image: &Image, topic: &TopicImage) {
+        let is_in_store = [TIER_ENABLE, DISKLESS_ENABLE].iter().any(|it| is_on(image, topic, it));
+        if is_in_store || self.described.lock().contains_key(&topic.id) {
             self.due.notify_one();
         }
     }
@@ -42,18 +53,17 @@ impl Tier {
 pub(crate) async fn run(replicas: Arc<Replicas>) {
     let Some(tier) = &replicas.tier else { return report_unserved(&replicas) };
     tier.on_settings(&tier.node.image());
-    probe(tier);
     loop {
+        probe(&replicas, tier);
         round(&replicas, tier);
+        describe::start(tier);
+        recover::start(tier);
         diskless::start_care(&replicas, tier);
         tokio::select! {
             biased;
             () = tier.node.stopping() => return,
             () = tier.due.notified() => tokio::time::sleep(GATHER.min(tier.settings.interval)).await,
             () = tokio::time::sleep(tier.settings.interval) => {}
-        }
-        if !tier.store.is_up() {
-            probe(tier);
         }
     }
 }
@@ -67,12 +77,20 @@ fn report_unserved(replicas: &Replicas) {
     }
 }
 
-fn probe(tier: &Arc<Tier>) {
+fn probe(replicas: &Replicas, tier: &Arc<Tier>) {
+    if !tier.ownership.is_own() {
+        let needs = |log: &Log, _: &Partition| {
+            log.log_start_offset() < log.local_start_offset()
+                || log.has_placeholders() && log.size_bytes() > 0
+        };
+        let all = replicas.partitions.all();
+        tier.ownership.set_needs_objects(all.iter().any(|it| it.with_state(needs) == Some(true)));
+    }
     tier.spawn(
         Job::Probe,
         || "the probe of the store".to_owned(),
         async |tier| {
-            tier.store.probe().await;
+            tier.watch_owner().await;
             Ok(())
         },
     );
@@ -87,9 +105,10 @@ fn round(replicas: &Replicas, tier: &Arc<Tier>) {
             by_shelf.entry(tier.shelf_index(key_of(&hosted))).or_default().push(hosted);
         }
     }
-    tier.ledger.keep_only(&tiered);
-    // These shelves may have segments of deleted topics.
     let image = tier.node.image();
+    tier.ledger.keep_only(&tiered, &image);
+    tier.ledger.keep_removals(&image, |key| removal::is_open(tier, &image, key));
+    // These shelves may have segments of deleted topics.
     let of_metadata =
         image.topics.by_name(METADATA_TOPIC).into_iter().flat_map(|it| &it.partitions);
     let led = of_metadata.filter(|(_, it)| it.leader == tier.node.id).map(|(index, _)| *index);
@@ -129,6 +148,8 @@ fn start_due(
     }
     if due.has_removals {
         removal::start(tier, shelf, hosted);
+    } else {
+        tier.ledger.forget_error(Job::Removal(key_of(hosted)));
     }
     tier.continue_erasures(shelf, hosted);
     Ok(())
@@ -144,32 +165,60 @@ pub(super) struct Due {
 pub(super) fn survey(
     tier: &Tier,
     shelf: &Shelf,
-    hosted: &HostedPartition,
+    hosted: &Arc<HostedPartition>,
 ) -> Result<Due, TierError> {
     let now_ms = tier.node.clock.wall_ms();
+    let (deletes_all, delay) = (hosted.deletes_tier(), removal::Delay::of(tier, hosted));
+    let (is_own, is_refused) = (tier.ownership.is_own(), tier.ownership.refusal().is_some());
+    let copies_fail = tier.ledger.copy_error(key_of(hosted)).is_some();
     let catalog = shelf.catalog.lock();
     let segments = catalog.of(key_of(hosted));
-    let deletes_all = hosted.deletes_tier();
-    let (usage, has_copy, has_moved) = hosted.try_log(|log, state| {
+    let (usage, due, has_moved) = hosted.try_log(|log, state| {
         let (start, leads) = (log.log_start_offset(), removal::leads(segments, state));
         if log.config().tiering.is_some() {
             // As in Kafka, ListOffsets still has the last tiered offset when retention has passed it.
             let passed = log.tiered_end().filter(|end| *end <= start);
             let end = segments.tiered_end(Lineage::of(log), log.local_start_offset());
             log.set_tiered_end(end.or(passed));
-            if leads {
+            if leads && !is_refused {
                 expire(segments, log, state, now_ms)?;
+                // KAFKA-19952: retention does not wait for a store that takes no copies.
+                if copies_fail && log.log_start_offset() >= log.local_start_offset() {
+                    log.delete_records_before(
+                        log.expired_end(state.high_watermark(), now_ms)?,
+                        now_ms,
+                    )?;
+                }
             }
         }
         let has_copy = leads && log.is_copy_due(state.high_watermark(), now_ms)?;
-        Ok((usage(segments, log, state, deletes_all), has_copy, log.log_start_offset() > start))
+        let removals = removal::due(segments, log, state, deletes_all);
+        let due = Due { has_copy, has_removals: removals.iter().any(|it| delay.has_work(it)) };
+        let mut usage = usage(segments, log, state, &removals);
+        if leads && log.config().tiering.is_some() {
+            usage.gap = segments
+                .gap(Lineage::of(log), log.local_start_offset())
+                .map(|it| (it.start, it.end));
+        }
+        // The copies may be in a store that this broker does not see, so no further segment leaves the disk.
+        if !is_own {
+            log.set_tiered_end(log.tiered_end().map(|end| end.min(log.local_start_offset())));
+        }
+        Ok((usage, due, log.log_start_offset() > start))
     })?;
     drop(catalog);
+    // In page-cache mode, nothing else asks for this flush.
+    if hosted.with_log(|log, _| log.has_unsaved_epochs())? {
+        hosted.queue_flush();
+    }
     if has_moved {
         hosted.directory().note_removal();
     }
-    tier.ledger.usage.lock().insert(key_of(hosted), usage);
-    Ok(Due { has_copy, has_removals: usage.delete_lag_segments > 0 })
+    let before = tier.ledger.usage.lock().insert(key_of(hosted), usage);
+    if let (Some(gap), None) = (usage.gap, before.and_then(|it| it.gap)) {
+        tracing::error!("{}-{}: {}", hosted.topic, hosted.index, explain_gap(gap));
+    }
+    Ok(due)
 }
 
 fn expire(
@@ -199,7 +248,7 @@ fn expire(
     Ok(())
 }
 
-fn usage(segments: &PartitionTier, log: &Log, state: &Partition, deletes_all: bool) -> Usage {
+fn usage(segments: &PartitionTier, log: &Log, state: &Partition, removals: &[&Segment]) -> Usage {
     let bytes = segments.pieces(Lineage::of(log)).map(|piece| piece.size()).sum();
     let (config, untiered) = (log.config(), log.untiered());
     let copying = config.tiering.filter(|tiering| tiering.is_copying);
@@ -207,7 +256,6 @@ fn usage(segments: &PartitionTier, log: &Log, state: &Partition, deletes_all: bo
         Ok(limit @ 1..) => size * 100 / limit,
         _ => 0,
     };
-    let removals = removal::due(segments, log, state, deletes_all);
     Usage {
         is_leader: state.is_leader(),
         bytes,
@@ -219,5 +267,6 @@ fn usage(segments: &PartitionTier, log: &Log, state: &Partition, deletes_all: bo
         retention_percent: percent(bytes + untiered.bytes, config.retention_bytes),
         local_retention_percent: copying
             .map_or(0, |it| percent(log.size_bytes(), it.local_retention_bytes)),
+        gap: None,
     }
 }

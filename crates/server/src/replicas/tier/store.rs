@@ -2,19 +2,17 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use kalda_bucket::{Bucket, BucketError, Location};
+use kalda_bucket::{Bucket, BucketError, Location, Object, Scan};
 use kalda_tier::{IndexKind, Layout, Manifest, Objects, Segment, Unreadable};
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::TierError;
 use crate::config::settings::TierSettings;
 use crate::node::Node;
-
-/// The key that a probe looks for. It need not exist.
-const PROBE: &str = "kalda-probe";
 
 /// The store of the tier. It is opened with its first request.
 #[derive(Debug)]
@@ -23,8 +21,8 @@ pub(super) struct Store {
     location: Location,
     layout: Layout,
     bucket: Mutex<Option<Arc<dyn Bucket>>>,
-    /// Whether a probe has failed, and no request has succeeded since.
-    is_down: AtomicBool,
+    /// Why a probe has failed, if no request has succeeded since.
+    why_down: Mutex<Option<String>>,
 }
 
 /// The objects of one segment.
@@ -35,6 +33,37 @@ pub(super) struct Described {
     pub(super) manifest: Option<Manifest>,
 }
 
+/// The objects whose keys have one beginning, in any order.
+pub(super) struct Pages {
+    beginning: String,
+    scan: Option<Box<dyn Scan>>,
+}
+
+impl Pages {
+    /// Those in a folder.
+    pub(super) fn of(folder: String) -> Self {
+        Self { beginning: folder + "/", scan: None }
+    }
+
+    /// Those with the prefix of the tier, which may end within a name.
+    pub(super) fn of_place(layout: &Layout) -> Self {
+        Self { beginning: layout.prefix().to_owned(), scan: None }
+    }
+
+    pub(super) async fn next(&mut self, store: &Store) -> Result<Option<Vec<Object>>, BucketError> {
+        let scan = match &mut self.scan {
+            Some(scan) => scan,
+            None => {
+                let folder = self.beginning.rsplit_once('/').map_or("", |(folder, _)| folder);
+                self.scan.insert(store.bucket()?.scan(folder).await?)
+            }
+        };
+        let mut page = scan.page().await?;
+        page.iter_mut().for_each(|page| page.retain(|it| it.key.starts_with(&self.beginning)));
+        Ok(page)
+    }
+}
+
 impl Store {
     pub(super) fn new(node: &Arc<Node>, settings: &TierSettings) -> Self {
         Self {
@@ -42,39 +71,46 @@ impl Store {
             location: settings.location.clone(),
             layout: settings.layout.clone(),
             bucket: Mutex::default(),
-            is_down: AtomicBool::new(false),
+            why_down: Mutex::default(),
         }
     }
 
     pub(super) fn is_up(&self) -> bool {
-        !self.is_down.load(Ordering::Relaxed)
+        self.why_down.lock().is_none()
     }
 
-    /// Finds out whether the store responds and accepts the login.
-    pub(super) async fn probe(&self) {
-        let key = match &self.layout {
-            Layout::Plugin(plugin) => format!("{}{PROBE}", plugin.prefix),
-            Layout::Files => PROBE.to_owned(),
-        };
-        match self.attempt(async |bucket| bucket.size(&key).await).await {
-            Err(TierError::Unavailable(why)) if !self.is_down.swap(true, Ordering::Relaxed) => {
-                tracing::warn!(
-                    "tiered storage waits for {}: {why}. Local records are served, and stay until they are copied",
-                    self.location
-                );
+    pub(super) fn why_down(&self) -> Option<String> {
+        self.why_down.lock().clone()
+    }
+
+    /// Finds out whether the store responds and accepts the login. It asks for the mark, because S3 refuses a missing
+    /// object to a login that may not list the bucket.
+    async fn probe(&self) {
+        let key = self.layout.mark();
+        match self.raw(async |bucket| bucket.size(&key).await).await.map_err(TierError::from) {
+            Err(TierError::Unavailable(why)) => {
+                if self.why_down.lock().replace(why.clone()).is_none() {
+                    tracing::warn!(
+                        "tiered storage waits for {}: {why}. Local records are served, and stay until they are copied",
+                        self.location
+                    );
+                }
             }
-            Err(TierError::Unavailable(_)) => {}
             _ => self.on_response(),
         }
     }
 
-    /// Makes requests. Only a probe declares the store down: one that refuses just the writes would
-    /// otherwise fail and recover in every round.
+    /// Makes requests.
     pub(super) async fn request<T>(
         &self,
         requests: impl AsyncFnOnce(&dyn Bucket) -> Result<T, BucketError>,
     ) -> Result<T, TierError> {
-        let result = self.attempt(requests).await;
+        self.observed(self.raw(requests).await.map_err(TierError::from)).await
+    }
+
+    /// Notes the result of requests. Only a probe declares the store down: one that refuses just the writes would
+    /// otherwise fail and recover in every round.
+    pub(super) async fn observed<T>(&self, result: Result<T, TierError>) -> Result<T, TierError> {
         match &result {
             Err(TierError::Unavailable(_)) if self.is_up() => self.probe().await,
             Err(TierError::Unavailable(_)) => {}
@@ -83,28 +119,44 @@ impl Store {
         result
     }
 
-    async fn attempt<T>(
+    /// Makes requests whose failure says nothing about the store.
+    pub(super) async fn raw<T>(
         &self,
         requests: impl AsyncFnOnce(&dyn Bucket) -> Result<T, BucketError>,
-    ) -> Result<T, TierError> {
-        let result = match self.bucket() {
-            Ok(bucket) => requests(&*bucket).await,
-            Err(error) => Err(error),
-        };
-        result.map_err(|error| match error {
-            BucketError::Missing(_) | BucketError::Short(_) | BucketError::Exists(_) => {
-                TierError::Damaged(error.to_string())
-            }
-            BucketError::Refused(_) | BucketError::Unavailable(_) => {
-                TierError::Unavailable(error.to_string())
-            }
-        })
+    ) -> Result<T, BucketError> {
+        requests(&*self.bucket()?).await
     }
 
     fn on_response(&self) {
-        if self.is_down.swap(false, Ordering::Relaxed) {
+        if self.why_down.lock().take().is_some() {
             tracing::info!("{} can be used again", self.location);
         }
+    }
+
+    /// Reads one of Kalda's own small objects. `None` if it does not exist.
+    pub(super) async fn read_json<T: DeserializeOwned>(
+        &self,
+        key: &str,
+    ) -> Result<Option<T>, TierError> {
+        let read = async |bucket: &dyn Bucket| match bucket.read(key).await {
+            Err(BucketError::Missing(_)) => Ok(None),
+            read => read.map(Some),
+        };
+        let parsed =
+            self.request(read).await?.map(|text| serde_json::from_slice(&text)).transpose();
+        parsed.map_err(|why| TierError::Damaged(format!("the object {key} is damaged: {why}")))
+    }
+
+    pub(super) async fn put_json(
+        &self,
+        key: &str,
+        value: &impl Serialize,
+    ) -> Result<(), TierError> {
+        self.request(async |bucket| bucket.put(key, json_of(value)).await).await
+    }
+
+    pub(super) async fn delete_key(&self, key: &str) -> Result<(), TierError> {
+        self.request(async |bucket| bucket.delete(key).await).await
     }
 
     /// Reads the manifest of a segment, if the layout has one.
@@ -144,7 +196,7 @@ impl Store {
 
     pub(super) async fn delete(&self, objects: &Objects) -> Result<(), TierError> {
         for key in objects.all() {
-            self.request(async |bucket| bucket.delete(&key).await).await?;
+            self.delete_key(&key).await?;
         }
         Ok(())
     }
@@ -161,6 +213,10 @@ impl Store {
         }
         Ok(Arc::clone(bucket.insert(self.node.buckets.open(&self.location)?)))
     }
+}
+
+pub(super) fn json_of(value: &impl Serialize) -> Bytes {
+    serde_json::to_vec(value).expect("these types have only texts and numbers as keys").into()
 }
 
 pub(super) fn unreadable(objects: &Objects, why: &Unreadable) -> TierError {

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kalda_model::TopicId;
+use kalda_metadata::Image;
+use kalda_model::{Offset, TopicId};
 use kalda_net::task::spawn_local;
 use kalda_tier::{PartitionKey, Segment};
 use parking_lot::Mutex;
@@ -23,6 +24,12 @@ pub(super) enum Job {
     Tally,
     /// Replaces placeholders by their batches.
     Convert,
+    /// Writes the descriptions of topics.
+    Describe,
+    /// Finds the records with which new replicas begin.
+    Recover,
+    /// A command of `kalda store`.
+    Task(u32),
 }
 
 /// The state of the work. Each lock is held alone.
@@ -57,6 +64,8 @@ pub(crate) struct Usage {
     pub(crate) retention_percent: u64,
     /// The size of the local log against `local.retention.bytes`; 0 without a limit.
     pub(crate) local_retention_percent: u64,
+    /// On the leader: the first offsets that neither a listed segment nor the disk has.
+    pub(super) gap: Option<(Offset, Offset)>,
 }
 
 /// The requests for a topic since the start.
@@ -99,6 +108,36 @@ impl Ledger {
         self.failed.lock().get(&Job::Copy(key)).map(ToString::to_string)
     }
 
+    /// The led partitions that lack tiered segments, each with the way out.
+    pub(super) fn gaps(&self) -> Vec<(PartitionKey, String)> {
+        self.usage
+            .lock()
+            .iter()
+            .filter_map(|(key, it)| Some((*key, explain_gap(it.gap?))))
+            .collect()
+    }
+
+    /// The partitions whose last deletion has failed, and why.
+    pub(super) fn failed_removals(&self) -> Vec<(PartitionKey, String)> {
+        let of = |(job, error): (&Job, &TierError)| match job {
+            Job::Removal(key) => Some((*key, format!("a deletion has failed: {error}"))),
+            _ => None,
+        };
+        self.failed.lock().iter().filter_map(of).collect()
+    }
+
+    /// Why replicas cannot find their records.
+    pub(super) fn recovery_error(&self) -> Option<String> {
+        self.failed.lock().get(&Job::Recover).map(ToString::to_string)
+    }
+
+    /// Forgets the failed deletions of topics that are gone, if another broker has done them or has the duty.
+    pub(super) fn keep_removals(&self, image: &Image, is_open: impl Fn(PartitionKey) -> bool) {
+        let failed = self.failed_removals().into_iter().map(|(key, _)| key);
+        let done = failed.filter(|key| image.topics.by_id(key.0).is_none() && !is_open(*key));
+        done.for_each(|key| self.forget_error(Job::Removal(key)));
+    }
+
     pub(super) fn count(&self, topic: TopicId, change: impl FnOnce(&mut Counts)) {
         change(self.counts.lock().entry(topic).or_default());
     }
@@ -109,16 +148,30 @@ impl Ledger {
     }
 
     /// Forgets the partitions that are not tiered on this broker any more.
-    pub(super) fn keep_only(&self, tiered: &BTreeSet<PartitionKey>) {
+    pub(super) fn keep_only(&self, tiered: &BTreeSet<PartitionKey>, image: &Image) {
         self.usage.lock().retain(|key, _| tiered.contains(key));
         self.attempts.lock().retain(|key, _| tiered.contains(key));
         self.failed.lock().retain(|job, _| match job {
-            Job::Copy(key) | Job::Follow(key) | Job::Removal(key) => tiered.contains(key),
-            Job::Probe | Job::Survey(_) | Job::Tally | Job::Convert => true,
+            Job::Copy(key) | Job::Follow(key) => tiered.contains(key),
+            Job::Removal(key) => tiered.contains(key) || image.topics.by_id(key.0).is_none(),
+            Job::Probe
+            | Job::Survey(_)
+            | Job::Tally
+            | Job::Convert
+            | Job::Describe
+            | Job::Recover
+            | Job::Task(_) => true,
         });
         let has = |topic| tiered.range((topic, 0)..=(topic, i32::MAX)).next().is_some();
         self.counts.lock().retain(|topic, _| has(*topic));
     }
+}
+
+pub(super) fn explain_gap((start, end): (Offset, Offset)) -> String {
+    format!(
+        "__remote_log_metadata lists no segment for the offsets {start} to {}. `kalda store repair` lists them again from the store",
+        end.0 - 1
+    )
 }
 
 impl Tier {
@@ -140,7 +193,7 @@ impl Tier {
                 Ok(Ok(()) | Err(TierError::Replica(_))) => tier.ledger.forget_error(job),
                 Ok(Err(error)) => {
                     // The store has its own warning, which is enough for all partitions.
-                    let is_known = !tier.store.is_up();
+                    let is_known = !tier.store.is_up() || tier.ownership.refusal().is_some();
                     if tier.ledger.failed.lock().insert(job, error.clone()).is_none() && !is_known {
                         tracing::warn!("{what} has failed, and is tried again: {error}");
                     }

@@ -322,8 +322,8 @@ macro_rules! alter_configs {
             fn authorize(&mut self, access: &Access<'_>, image: &Image) -> Refused<Self::Response> {
                 let refused = take_refused(&mut self.resources, |resource| {
                     let (kind, name) = (resource.resource_type, &resource.resource_name);
-                    // A broker writes an order when it has checked the client's right to erase.
-                    let is_order = |name: &str| name.trim() == kalda_extensions::settings::ERASE_ORDERS;
+                    // A broker writes an order when it has checked the client's right to erase, and notes its store.
+                    let is_order = |name: &str| [kalda_extensions::settings::ERASE_ORDERS, kalda_extensions::state::store::NOTE].contains(&name.trim());
                     if resource.configs.iter().any(|it| is_order(&it.name)) {
                         access.cluster(Operation::ClusterAction)?;
                         if resource.configs.len() == 1 && access.is_at_controllers {

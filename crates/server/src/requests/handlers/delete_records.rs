@@ -14,6 +14,7 @@ use kalda_protocol::messages::delete_records::{
 };
 
 use crate::config::settings::InternalTopic;
+use crate::replicas::tier::tiered_topics;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 /// Means the high watermark (`DeleteRecordsRequest.HIGH_WATERMARK`).
@@ -110,7 +111,10 @@ fn delete(cx: &RequestContext, topic: &str, index: i32, offset: i64) -> Result<D
     if InternalTopic::named(&topic.name).is_some() {
         return Err(ErrorCode::InvalidTopicException);
     }
-    if topic.view.is_some() {
+    // Without these records, no broker finds the tiered segments.
+    let is_needed =
+        *topic.name == *kalda_tier::METADATA_TOPIC && tiered_topics(&image).next().is_some();
+    if topic.view.is_some() || is_needed {
         return Err(ErrorCode::PolicyViolation);
     }
     let hosted = cx.broker.replicas.partitions.find(topic.id, index);

@@ -19,8 +19,12 @@ use crate::requests::dispatch::{Handle, RequestContext};
 impl Handle for DescribeLogDirsRequest {
     async fn handle(self, cx: &RequestContext) -> DescribeLogDirsResponse {
         if self.kalda_asks_references {
-            let report = diskless::report(&cx.broker.replicas).await;
-            let kalda_references = report.map(|it| it.encode()).unwrap_or_default().into();
+            let report =
+                diskless::report(&cx.broker.replicas, self.topics.as_deref().unwrap_or_default())
+                    .await;
+            // An earlier release cannot read it, and so deletes nothing without the delay.
+            let kalda_references =
+                report.and_then(|it| serde_json::to_vec(&it).ok()).unwrap_or_default().into();
             return DescribeLogDirsResponse { kalda_references, ..Default::default() };
         }
         let directories = cx.broker.node.directories.iter();

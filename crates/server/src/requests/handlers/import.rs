@@ -4,8 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_metadata::shrink::STAGING_PREFIX;
-use kalda_model::Offset;
+use kalda_model::{LeaderEpoch, Offset};
 use kalda_partitions::hosted::{HostedPartition, Imported, ProduceWaits, Registered};
 use kalda_partitions::topic_settings::Writer;
 use kalda_protocol::ErrorCode;
@@ -15,6 +14,7 @@ use kalda_security::Operation;
 
 use crate::config::settings::InternalTopic;
 use crate::replicas::space;
+use crate::replicas::tier::diskless::Unsettled;
 use crate::requests::broker::Broker;
 use crate::requests::dispatch::RequestContext;
 
@@ -64,10 +64,21 @@ pub(crate) async fn import(
     sender: &impl Sender,
     wanted: &[ImportPartition],
 ) -> Vec<ImportResult> {
+    let mut prepared = Vec::new();
+    for wanted in wanted {
+        prepared
+            .push(async { prepare(broker, check(broker, sender, wanted)?, wanted).await }.await);
+    }
     let waits = ProduceWaits::default();
-    let appended =
-        wanted.iter().enumerate().map(|(slot, it)| append(broker, sender, it, &waits, slot));
-    let mut outcomes: Vec<Outcome> = appended.collect();
+    let mut outcomes: Vec<Outcome> = Vec::new();
+    for (slot, (prepared, wanted)) in prepared.into_iter().zip(wanted).enumerate() {
+        let writer = if wanted.is_mirrored { Writer::Mirror } else { Writer::Clients };
+        outcomes.push(prepared.and_then(|Prepared { hosted, batches, _upload }| {
+            let imported =
+                hosted.import(writer, batches, broker.node.clock.wall_ms(), &waits, slot)?;
+            Ok((hosted, imported))
+        }));
+    }
     await_replicas(waits, &mut outcomes).await;
     if wanted.iter().any(|it| it.log_start_offset > 0) {
         move_log_starts(broker, sender, wanted, &mut outcomes).await;
@@ -83,13 +94,11 @@ pub(crate) async fn import(
     results.collect()
 }
 
-fn append<S: Sender>(
+fn check<S: Sender>(
     broker: &Broker,
     sender: &S,
     wanted: &ImportPartition,
-    waits: &ProduceWaits,
-    slot: usize,
-) -> Outcome {
+) -> Result<(Arc<HostedPartition>, ImportedBatches), Refusal> {
     let (node, index) = (&broker.node, wanted.partition_index);
     let image = node.image();
     let topic = image.topics.by_id(wanted.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
@@ -113,15 +122,41 @@ fn append<S: Sender>(
         let text = format!("the producer id {producer_id} is not reserved in this cluster");
         return Err(Refusal(ErrorCode::UnknownProducerId, Some(text)));
     }
-    let may_wait = wanted.is_mirrored || topic.name.starts_with(STAGING_PREFIX);
-    space::announce(&broker.replicas, records.len());
-    if may_wait && broker.replicas.space.refuses_producers(&hosted) {
-        let text = "the disk is nearly full".to_owned();
-        return Err(Refusal(ErrorCode::KafkaStorageError, Some(text)));
+    Ok((hosted, batches))
+}
+
+/// Batches that can be appended.
+struct Prepared {
+    hosted: Arc<HostedPartition>,
+    batches: ImportedBatches,
+    /// Until their placeholders are in the log, it keeps their object from being deleted.
+    _upload: Option<Unsettled>,
+}
+
+async fn prepare(
+    broker: &Broker,
+    (hosted, mut batches): (Arc<HostedPartition>, ImportedBatches),
+    wanted: &ImportPartition,
+) -> Result<Prepared, Refusal> {
+    let failed = |text: &str| Refusal(ErrorCode::KafkaStorageError, Some(text.to_owned()));
+    space::announce(&broker.replicas, wanted.records.len());
+    if broker.replicas.space.refuses_producers(&hosted) {
+        return Err(failed("the disk is nearly full"));
     }
-    let writer = if wanted.is_mirrored { Writer::Mirror } else { Writer::Clients };
-    let imported = hosted.import(writer, batches, node.clock.wall_ms(), waits, slot)?;
-    Ok((hosted, imported))
+    let mut upload = None;
+    if hosted.is_diskless() && !wanted.is_mirrored {
+        let tier = broker.replicas.tier.as_ref();
+        let tier = tier
+            .ok_or_else(|| failed("the topic is diskless, and its leader has no object store"))?;
+        // An import that will append nothing costs no upload.
+        if hosted.try_leader_log(LeaderEpoch::UNKNOWN, |log, _| Ok(log.log_end_offset()))?
+            == batches.after()
+        {
+            let uploaded = Box::pin(tier.upload_import(&hosted, &mut batches)).await;
+            upload = uploaded.map_err(|text| failed(&text))?;
+        }
+    }
+    Ok(Prepared { hosted, batches, _upload: upload })
 }
 
 async fn move_log_starts(

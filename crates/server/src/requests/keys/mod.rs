@@ -10,7 +10,7 @@ use crate::node::ThreadError;
 use crate::requests::broker::Broker;
 
 /// Runs work that reads a disk on another thread. Few run at the same time.
-async fn aside<T: Send + 'static>(
+pub(super) async fn aside<T: Send + 'static>(
     broker: &Broker,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ErrorCode> {

@@ -54,6 +54,9 @@ pub(super) async fn of(
         Files { replicas: &replicas, topic: &name, topic_id, staging, order: &order }.obstacles()
     };
     places.extend(super::aside(broker, look).await?.into_iter().map(Place::obstacle));
+    if let Some(tier) = &broker.replicas.tier {
+        tier.report_objects(&topic.name, &mut places).await;
+    }
     places.extend(crate::requests::backup::erasure_status(broker, &topic.name, id).await);
     Ok(places)
 }

@@ -11,7 +11,7 @@ use crate::replicas::tier::{Counts, Tier, Usage};
 
 families! { ALL;
     UP: Gauge "kalda_tier_up" [] "boolean",
-        "0 while the object store or __remote_log_metadata cannot be used.";
+        "0 while the object store or __remote_log_metadata cannot be used, or kalda jobs shows a failure of the store.";
     FAILING: Gauge "kalda_tier_copy_failing_partitions" [] "partitions",
         "Led partitions whose last copy to the object store has failed.";
     SIZE: Gauge "kalda_tier_size_bytes" ["topic"] "bytes",
@@ -58,6 +58,8 @@ families! { ALL;
         "Size of these parts.";
     SWEPT: Counter "kalda_diskless_deletes_total" [] "objects",
         "Objects without a reference that this broker has deleted.";
+    UNUSED: Gauge "kalda_diskless_delete_lag_objects" [] "objects",
+        "Objects without a reference that wait for store.delete.delay.ms. One broker reports them.";
 }
 
 families! { COMPAT;
@@ -141,6 +143,7 @@ pub(super) fn write(tier: &Tier, image: &Image, is_like_strimzi: bool, page: &mu
         (&PIECES, &counts.fetches),
         (&PIECE_BYTES, &counts.fetched_bytes),
         (&SWEPT, &counts.deletes),
+        (&UNUSED, &counts.waiting),
     ] {
         page.single(family, count.load(Ordering::Relaxed));
     }

@@ -20,6 +20,7 @@ fn filled(tiering: Tiering) -> Rig {
     for index in 0..END.0 {
         rig.append(&batch(1, 300, 1000 * index));
     }
+    rig.log.flush().unwrap();
     rig
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kalda_partitions::{HostedPartition, TopicSettings};
 use kalda_storage::{Replacement, StorageError};
 
+use super::Restoring;
 use crate::replicas::Replicas;
 use crate::replicas::tier::loads::Reader;
 use crate::replicas::tier::work::Job;
@@ -99,7 +100,8 @@ impl Reader {
 
     /// Returns `false` if the segment has changed meanwhile.
     async fn replace(&self, planned: Replacement) -> Result<bool, TierError> {
-        let (batches, len) = self.restore_segment(Arc::clone(&planned.file), planned.size).await?;
+        let segment = Restoring::of(self.clone(), Arc::clone(&planned.file), planned.size).await?;
+        let (batches, len) = segment.into_file().await?;
         let (hosted, node) = (Arc::clone(&self.hosted), Arc::clone(&self.tier.node));
         let work = move || {
             let _one_at_a_time = hosted.rewrite();

@@ -3,24 +3,32 @@
 //! `kalda_tier::diskless` decides. The store is that of the tier.
 
 mod care;
+mod lists;
 mod read;
+mod segment;
 mod sweep;
 mod write;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use kalda_partitions::HostedPartition;
 use kalda_protocol::ErrorCode;
+use kalda_storage::{ObjectSet, Shelf};
+use kalda_tier::PartitionKey;
 use kalda_tier::diskless::{Keys, Pieces};
-use kalda_tier::{Layout, PartitionKey};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 pub(super) use care::start as start_care;
+pub(super) use lists::{Lists, lists};
 pub(super) use read::Restored;
+pub(super) use segment::Restoring;
 pub(crate) use sweep::report;
+pub(super) use sweep::{explain_loss, is_used, survey};
+pub(crate) use write::Unsettled;
 
 use super::key_of;
 use crate::config::settings::TierSettings;
@@ -35,8 +43,14 @@ const READS: usize = 32;
 /// The state of the diskless topics on one broker. Each lock is held alone.
 #[derive(Debug)]
 pub(crate) struct Diskless {
-    keys: Keys,
+    pub(super) keys: Keys,
     queue: Mutex<write::Queue>,
+    /// The last shelf whose name is in the store. Held while it is written: R2 allows one write per second and key.
+    shelf: tokio::sync::Mutex<Option<Shelf>>,
+    /// What the set-aside directories refer to.
+    set_aside: Mutex<BTreeMap<PathBuf, ObjectSet>>,
+    /// Why no objects are deleted, with the topic that is the cause.
+    sweep_problem: Mutex<Option<(Option<String>, String)>>,
     /// Notified when the queue may be due earlier.
     arrived: Notify,
     pieces: Mutex<Pieces<ErrorCode>>,
@@ -59,17 +73,18 @@ pub(crate) struct Counts {
     pub(crate) fetches: AtomicU64,
     pub(crate) fetched_bytes: AtomicU64,
     pub(crate) deletes: AtomicU64,
+    /// The unused objects now, on the broker that deletes them.
+    pub(crate) waiting: AtomicU64,
 }
 
 impl Diskless {
     pub(super) fn new(node: &Node, settings: &TierSettings) -> Self {
-        let prefix = match &settings.layout {
-            Layout::Plugin(plugin) => &plugin.prefix[..],
-            Layout::Files => "",
-        };
         Self {
-            keys: Keys::new(prefix, &node.cluster_id),
-            queue: Mutex::default(),
+            keys: Keys::new(settings.layout.prefix(), &node.cluster_id),
+            queue: Mutex::new(write::Queue::new(&*node.rng)),
+            shelf: tokio::sync::Mutex::default(),
+            set_aside: Mutex::default(),
+            sweep_problem: Mutex::default(),
             arrived: Notify::new(),
             pieces: Mutex::new(Pieces::new(CACHE_BYTES)),
             reads: Semaphore::new(READS),
@@ -78,6 +93,10 @@ impl Diskless {
             conversion_errors: Mutex::default(),
             counts: Counts::default(),
         }
+    }
+
+    pub(super) fn sweep_problem(&self) -> Option<(Option<String>, String)> {
+        self.sweep_problem.lock().clone()
     }
 
     /// Why the last upload or conversion for a partition has failed.

@@ -2,13 +2,10 @@
 //!
 //! As in the tier, a fetch never waits here. A miss starts requests, and the partition wakes the fetch.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use kalda_env::DiskFile;
 use kalda_net::task::spawn_local;
-use kalda_partitions::Room;
 use kalda_partitions::hosted::Records;
 use kalda_protocol::ErrorCode;
 use kalda_records::placeholder::Reference;
@@ -28,8 +25,6 @@ const AHEAD_FETCHES: usize = 8;
 const AHEAD_BATCHES: usize = 1024;
 /// The number of requests that one fetch starts.
 const REQUESTS_MAX: usize = 32;
-/// The size of a step when a whole segment is restored.
-const STEP_BYTES: usize = 1 << 20;
 
 /// Batches for a consumer.
 pub(in crate::replicas::tier) struct Restored {
@@ -66,38 +61,6 @@ impl Reader {
         let ahead_bytes = max_bytes.saturating_mul(AHEAD_FETCHES).min(AHEAD_BYTES);
         self.request(&local.slice(local_len..local.len()), ahead_bytes);
         Ok((!is_waiting).then(|| Restored { batches: out.into(), local_len }))
-    }
-
-    /// Writes a segment with its stored batches to a file without a name. Returns it with its size.
-    pub(in crate::replicas::tier) async fn restore_segment(
-        &self,
-        file: Arc<dyn DiskFile>,
-        size: u64,
-    ) -> Result<(Arc<dyn DiskFile>, u64), TierError> {
-        let (tier, directory) = (Arc::clone(&self.tier), self.hosted.directory());
-        let no_room = |why: &dyn std::fmt::Display| {
-            TierError::Unavailable(format!("{} has no room: {why}", directory.shown_path()))
-        };
-        let path = directory.path().to_owned();
-        let out = self.tier.aside(move || tier.unnamed_file(&path)).await?;
-        let (out, mut written) = (out.map_err(|why| no_room(&why))?, 0);
-        let mut rest = Records::File { file, position: 0, len: size as usize };
-        while !rest.is_empty() {
-            if directory.room() != Room::Enough {
-                return Err(no_room(&"its disk is nearly full"));
-            }
-            let step = self.until(|| self.restore(&rest, (STEP_BYTES, true))).await;
-            let Restored { batches, local_len } = step.map_err(|code| match code {
-                ErrorCode::CorruptMessage => TierError::Damaged("an object is damaged".to_owned()),
-                _ => TierError::Unavailable("the object store cannot be read".to_owned()),
-            })?;
-            rest = rest.slice(local_len..rest.len());
-            let (file, position) = (Arc::clone(&out), written);
-            written += batches.len() as u64;
-            let wrote = self.tier.aside(move || file.write_all_at(&batches, position)).await?;
-            wrote.map_err(|why| no_room(&why))?;
-        }
-        Ok((out, written))
     }
 
     /// Adds a batch to `out`. Returns `false` if it is not in memory.
@@ -167,6 +130,7 @@ impl Reader {
         drop(turn);
         diskless.counts.fetches.fetch_add(1, Relaxed);
         diskless.counts.fetched_bytes.fetch_add(if loaded.is_ok() { len } else { 0 }, Relaxed);
+        let loaded = loaded.inspect(|_| tier.on_read(key_of(&self.hosted)));
         let loaded = loaded.map_err(|error| self.on_failed(&error));
         diskless.pieces.lock().on_loaded(&piece, loaded, tier.node.clock.monotonic_ms());
         self.on_load_ended();
@@ -174,7 +138,7 @@ impl Reader {
 }
 
 /// Whole batches from `at` on: at least one.
-fn window(local: &Records, at: usize) -> Result<Bytes, ErrorCode> {
+pub(super) fn window(local: &Records, at: usize) -> Result<Bytes, ErrorCode> {
     let read = |len: usize| {
         let part = local.slice(at..local.len().min(at.saturating_add(len)));
         part.read().map_err(|_| ErrorCode::KafkaStorageError)

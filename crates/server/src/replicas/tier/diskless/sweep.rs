@@ -1,42 +1,84 @@
-//! Deletes the objects that no replica refers to. The live broker with the lowest id does it, and only
-//! while every registered broker reports. Two that both do it harm nothing.
+//! Deletes the objects that the inventory finds unused. The live broker with the lowest id does it. Two that both do it
+//! harm nothing.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use kalda_bucket::Object;
-use kalda_metadata::{DISKLESS_ENABLE, Image};
-use kalda_model::BrokerId;
-use kalda_protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
-use kalda_storage::ObjectSet;
-use kalda_tier::diskless::{Report, Round, Sweeper};
+use kalda_bucket::BucketError;
+use kalda_extensions::calls::erase::Place;
+use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_metadata::{BrokerRegistration, DISKLESS_ENABLE, Image};
+use kalda_protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
+use kalda_storage::{ObjectSet, Tally};
+use kalda_tier::diskless::{End, Inventory, LogState, Report, Round};
 
 use crate::node::in_order::in_order;
 use crate::replicas::Replicas;
-use crate::replicas::tier::{Tier, TierError};
+use crate::replicas::keys::orders_of;
+use crate::replicas::tier::owner::{Aim, Standing};
+use crate::replicas::tier::{Tier, TierError, is_on};
 
 /// The number of deletions at a time.
 const DELETES: usize = 16;
+/// The longest pause between two rounds while an erasure waits for them.
+const HASTE: Duration = Duration::from_secs(1);
 
-/// What this broker refers to. `None` while it does not know that of each of its replicas.
-pub(crate) async fn report(replicas: &Arc<Replicas>) -> Option<Report> {
+/// What this broker refers to, with the logs of the `wanted` topics. `None` while it does not know that of each replica.
+pub(crate) async fn report(
+    replicas: &Arc<Replicas>,
+    wanted: &[DescribableLogDirTopic],
+) -> Option<Report> {
     let (tier, replicas) = (replicas.tier.as_ref()?, Arc::clone(replicas));
+    let wanted: BTreeSet<String> = wanted.iter().map(|it| it.topic.clone()).collect();
     // First, so that the logs have all placeholders of these objects.
-    let settled = tier.settled();
+    let writer = tier.writer();
     let look = move || {
-        let (image, mut objects) = (replicas.node.image(), ObjectSet::default());
+        let image = replicas.node.image();
+        let mut report = Report { writer, assignment: assignment(&image), ..Report::default() };
         for topic in image.topics.iter() {
             let own =
                 topic.partitions.iter().filter(|it| it.1.replicas.contains(&replicas.node.id));
             for (index, _) in own {
                 let hosted = replicas.partitions.find(topic.id, *index)?;
-                hosted.with_log(|log, _| log.add_objects(&mut objects)).ok()?.then_some(())?;
+                let is_known = hosted.with_log(|log, state| {
+                    if log.has_placeholders() || wanted.contains(&*topic.name) {
+                        let (name, high_watermark) =
+                            (topic.name.to_string(), state.high_watermark().0);
+                        report.logs.push(LogState {
+                            topic: name,
+                            high_watermark,
+                            ..LogState::of(log, (topic.id, *index))
+                        });
+                    }
+                    log.add_objects(&mut report.objects)
+                });
+                is_known.ok()?.then_some(())?;
             }
         }
-        Some(Report { settled, assignment: assignment(&image), objects })
+        Some(Report { set_aside: of_set_aside(&replicas)?, ..report })
     };
     tier.aside(look).await.ok()?
+}
+
+/// An operator may bring such a directory back. It does not change, so it is read once.
+fn of_set_aside(replicas: &Replicas) -> Option<ObjectSet> {
+    let cache = &replicas.tier.as_ref()?.diskless.set_aside;
+    let (mut before, mut now) = (std::mem::take(&mut *cache.lock()), BTreeMap::<PathBuf, _>::new());
+    let mut all = ObjectSet::default();
+    for directory in replicas.node.directories.iter().filter(|it| !it.storage.is_offline()) {
+        for path in directory.storage.partitions().ok()?.set_aside {
+            let objects = before
+                .remove(&path)
+                .or_else(|| Tally::objects_in(&*replicas.node.disk, &path).ok())?;
+            all.extend(&objects);
+            now.insert(path, objects);
+        }
+    }
+    *cache.lock() = now;
+    Some(all)
 }
 
 fn assignment(image: &Image) -> u64 {
@@ -51,24 +93,38 @@ fn assignment(image: &Image) -> u64 {
 /// Runs until the broker stops.
 pub(super) async fn run(replicas: &Arc<Replicas>, tier: &Arc<Tier>) {
     let interval_ms = tier.node.config.settings.housekeeping.retention_interval_ms;
+    let interval = Duration::from_millis(interval_ms.unsigned_abs());
     let rounds = async {
-        let (mut sweeper, mut has_failed) = (Sweeper::default(), false);
+        let (mut known, mut published) = (None::<Inventory>, tier.node.subscribe());
         loop {
-            tokio::time::sleep(Duration::from_millis(interval_ms.unsigned_abs())).await;
+            tokio::time::sleep(interval.min(HASTE)).await;
+            let awaited = published.wait_for(|_| is_urgent(&tier.node.image(), known.as_ref()));
+            let _due = tokio::time::timeout(interval.saturating_sub(HASTE), awaited).await;
             let image = tier.node.image();
-            if image.brokers.values().find(|it| !it.fenced).map(|it| it.id) != Some(tier.node.id) {
-                sweeper = Sweeper::default();
-                continue;
-            }
-            if !ask_all(replicas, &image).await.is_some_and(|round| sweeper.on_round(round)) {
-                continue;
-            }
-            let swept = sweep(tier, &mut sweeper).await;
+            let is_first =
+                image.brokers.values().find(|it| !it.fenced).map(|it| it.id) == Some(tier.node.id);
+            let error = match is_first && tier.ownership.is_own() {
+                true => sweep(replicas, tier, &mut known).await.err(),
+                false => {
+                    known = None;
+                    None
+                }
+            };
+            let lost = known.iter().flat_map(Inventory::lost).next();
+            let problem = lost.map(|it| (Some(it.topic.clone()), explain_loss(it)));
+            let problem = problem.or(error.map(|it| {
+                (None, format!("unused objects of diskless topics stay in the store: {it}"))
+            }));
+            let before =
+                std::mem::replace(&mut *tier.diskless.sweep_problem.lock(), problem.clone());
             // The store has its own warning.
-            if let (Err(error), false, true) = (&swept, has_failed, tier.store.is_up()) {
-                tracing::warn!("unused objects of diskless topics stay in the store: {error}");
+            if let (Some((_, why)), None, true) = (problem, before, tier.store.is_up()) {
+                tracing::error!("{why}");
             }
-            has_failed = swept.is_err();
+            tier.diskless
+                .counts
+                .waiting
+                .store(known.as_ref().map_or(0, Inventory::waiting), Relaxed);
         }
     };
     tokio::select! {
@@ -78,54 +134,198 @@ pub(super) async fn run(replicas: &Arc<Replicas>, tier: &Arc<Tier>) {
     }
 }
 
-async fn ask_all(replicas: &Arc<Replicas>, image: &Image) -> Option<Round> {
-    if image.brokers.values().any(|broker| broker.fenced || !broker.has_object_store()) {
-        return None;
+/// Whether a topic is diskless, or objects of one are left.
+pub(in crate::replicas::tier) fn is_used(image: &Image, inventory: &Inventory) -> bool {
+    !inventory.is_empty() || image.topics_with(DISKLESS_ENABLE).next().is_some()
+}
+
+pub(in crate::replicas::tier) fn explain_loss(lost: &End) -> String {
+    format!(
+        "{}-{} has had records up to offset {}, and no replica has them now. No object of diskless topics is deleted until its directory is back, the topic is deleted, or `kalda store claim` accepts the loss",
+        lost.topic, lost.partition, lost.end
+    )
+}
+
+/// What the brokers need now, and the inventory in the store.
+pub(in crate::replicas::tier) async fn survey(
+    replicas: &Arc<Replicas>,
+    tier: &Tier,
+) -> Result<(Round, Inventory), TierError> {
+    let inventory = load(tier).await?;
+    Ok((ask_all(replicas, &tier.node.image(), &inventory).await, inventory))
+}
+
+impl Tier {
+    /// Adds to the `places` of an erasure what objects of diskless topics may still have of a topic with this name.
+    pub(crate) async fn report_objects(&self, topic: &str, places: &mut Vec<Place>) {
+        match (load(self).await, places.first_mut()) {
+            (Ok(inventory), _) if inventory.topics().any(|it| it == topic) => {
+                places.push(Place::obstacle(
+                    "objects from its time as a diskless topic wait for their deletion",
+                ));
+            }
+            (Ok(inventory), Some(first)) if inventory.may_share(topic) => {
+                "objects that it shared with other diskless topics, until their records expire"
+                    .clone_into(&mut first.unreached);
+            }
+            (Ok(_), _) => {}
+            (Err(error), _) => places.push(Place::obstacle(error.to_string())),
+        }
     }
+}
+
+/// The names of the topics with `diskless.enable=true`.
+fn diskless_topics(image: &Image) -> BTreeSet<String> {
+    let all = image
+        .topics_with(DISKLESS_ENABLE)
+        .filter(|(topic, _)| is_on(image, topic, DISKLESS_ENABLE));
+    all.map(|(topic, _)| topic.name.to_string()).collect()
+}
+
+/// Whether a round is due at once: an erasure waits for it, or must later know that a topic was diskless.
+fn is_urgent(image: &Image, known: Option<&Inventory>) -> bool {
+    let mut new = diskless_topics(image);
+    known.iter().flat_map(|it| it.topics()).for_each(|topic| _ = new.remove(topic));
+    !new.is_empty() || known.map_or_else(|| has_erasure(image), |it| is_erased(image, it))
+}
+
+fn has_erasure(image: &Image) -> bool {
+    image.topics_with(ERASE_ORDERS).next().is_some()
+}
+
+fn is_erased(image: &Image, inventory: &Inventory) -> bool {
+    inventory.topics().any(|topic| !orders_of(image, topic).is_empty())
+}
+
+async fn load(tier: &Tier) -> Result<Inventory, TierError> {
+    let Standing::Own(tenure) = tier.ownership.standing() else { return Ok(Inventory::default()) };
+    let found = match tier.store.read_json::<Inventory>(tier.diskless.keys.inventory()).await {
+        Err(TierError::Damaged(why)) => {
+            tracing::warn!("{why}. The objects that only it has named become orphans");
+            None
+        }
+        Err(_) if lacks_only_listing(tier).await => None,
+        found => found?,
+    };
+    Ok(found.filter(|it| it.tenure == tenure).unwrap_or_else(|| Inventory::new(tenure)))
+}
+
+/// S3 refuses every missing object to a login that may not list the bucket. Such a login is enough for tiered topics.
+async fn lacks_only_listing(tier: &Tier) -> bool {
+    let folder = tier.diskless.keys.shelves();
+    !is_used(&tier.node.image(), &Inventory::default())
+        && tier.store.is_up()
+        && matches!(
+            tier.store.raw(async |it| it.list(&folder).await).await,
+            Err(BucketError::Refused(_))
+        )
+}
+
+async fn ask_all(replicas: &Arc<Replicas>, image: &Image, inventory: &Inventory) -> Round {
+    let wanted =
+        |topic: &str| DescribableLogDirTopic { topic: topic.to_owned(), partitions: Vec::new() };
+    let topics: Vec<_> = inventory.topics().map(wanted).collect();
     let mut reports = Vec::new();
-    for broker in image.brokers.keys() {
-        reports.push(ask(replicas, *broker).await?);
+    for broker in image.brokers.values() {
+        reports.push(ask(replicas, broker, &topics).await);
     }
-    Round::of(&reports, assignment(image), image.end_offset.0)
+    let mut round = Round::of(reports, assignment(image), image.end_offset.0);
+    round.diskless = diskless_topics(image);
+    round
 }
 
-async fn ask(replicas: &Arc<Replicas>, broker: BrokerId) -> Option<Report> {
-    if broker == replicas.node.id {
-        return report(replicas).await;
+/// The report of an earlier release has no logs, and does not count.
+async fn ask(
+    replicas: &Arc<Replicas>,
+    broker: &BrokerRegistration,
+    topics: &[DescribableLogDirTopic],
+) -> Option<Report> {
+    if broker.fenced || !broker.has_object_store() {
+        return None;
+    } else if broker.id == replicas.node.id {
+        return report(replicas, topics).await;
     }
-    let request = DescribeLogDirsRequest { topics: Some(Vec::new()), kalda_asks_references: true };
+    let request =
+        DescribeLogDirsRequest { topics: Some(topics.to_vec()), kalda_asks_references: true };
     let cluster = &replicas.cluster;
-    let response = cluster.peers.call(cluster, broker, &request).await.ok()?;
-    Report::decode(broker.0, &response.kalda_references)
+    let response = cluster.peers.call(cluster, broker.id, &request).await.ok()?;
+    serde_json::from_slice(&response.kalda_references).ok()
 }
 
-async fn sweep(tier: &Arc<Tier>, sweeper: &mut Sweeper) -> Result<(), TierError> {
-    let keys = &tier.diskless.keys;
-    for named in list(tier, &keys.shelves()).await? {
-        tokio::task::yield_now().await;
-        let Some(shelf) = keys.shelf_at(&named.key).filter(|it| sweeper.is_due(*it)) else {
-            continue;
-        };
-        let mut unused = list(tier, &keys.folder(shelf)).await?;
-        unused.retain(|it| keys.object_at(shelf, &it.key).is_some_and(|id| sweeper.is_unused(id)));
-        for some in unused.chunks(DELETES) {
-            let deleted = in_order(some.to_vec(), |it| delete(Arc::clone(tier), it.key)).await;
-            deleted.into_iter().collect::<Result<(), _>>()?;
-            tier.diskless.counts.deletes.fetch_add(some.len() as u64, Relaxed);
-        }
-        if sweeper.is_over(shelf) {
-            delete(Arc::clone(tier), named.key).await?;
-        }
-        sweeper.on_swept(shelf);
+/// One round. `known` is the inventory as the store has it.
+async fn sweep(
+    replicas: &Arc<Replicas>,
+    tier: &Arc<Tier>,
+    known: &mut Option<Inventory>,
+) -> Result<(), TierError> {
+    let is_current = |it: &Inventory| tier.ownership.standing() == Standing::Own(it.tenure.clone());
+    let stored = match known.take().filter(is_current) {
+        Some(stored) => known.insert(stored),
+        None => known.insert(load(tier).await?),
+    };
+    let image = tier.node.image();
+    if !is_used(&image, stored) {
+        return Ok(());
     }
-    sweeper.on_finished();
-    Ok(())
+    let (round, mut next) = (ask_all(replicas, &image, stored).await, stored.clone());
+    // A broker with newer metadata may have reported a new topic.
+    let image = tier.node.image();
+    let has_topic = |id: &str| id.parse().is_ok_and(|id| image.topics.by_id(id).is_some());
+    let delay_ms = if is_erased(&image, stored) { 0 } else { tier.settings.delete_delay_ms };
+    let due = next.on_round(&round, has_topic, (tier.node.clock.wall_ms(), delay_ms));
+    let empty = next.take_empty_shelf(&round);
+    if next == *stored && due.is_empty() {
+        return Ok(());
+    }
+    // The mark must not be older than the inventory, or a snapshot could take a new topic for a deleted one.
+    tier.confirm(Aim::Renew).await?;
+    if !is_current(&next) {
+        return Ok(());
+    }
+    if let Some(more @ 1..) = next.waiting().checked_sub(stored.waiting()).filter(|_| delay_ms > 0)
+    {
+        tracing::info!(
+            "{more} more objects of diskless topics are unused, and go in {delay_ms} ms (store.delete.delay.ms)"
+        );
+    }
+    let deleted = delete(tier, &due, &mut next).await;
+    for shelf in empty.into_iter().chain(std::iter::from_fn(|| next.take_empty_shelf(&round))) {
+        // A name that stays does no harm, and the inventory must be written.
+        let _stays = tier.store.delete_key(&tier.diskless.keys.shelf(shelf)).await;
+    }
+    // A recovery must not bring back a deleted topic whose objects wait.
+    for id in
+        stored.topic_ids().into_iter().filter(|id| !has_topic(id)).filter_map(|id| id.parse().ok())
+    {
+        tier.store.delete_key(&tier.settings.layout.description(id)).await?;
+    }
+    tier.store.put_json(tier.diskless.keys.inventory(), &next).await?;
+    *stored = next;
+    deleted
 }
 
-async fn list(tier: &Tier, folder: &str) -> Result<Vec<Object>, TierError> {
-    tier.store.request(async |bucket| bucket.list(folder).await).await
-}
-
-async fn delete(tier: Arc<Tier>, key: String) -> Result<(), TierError> {
-    tier.store.request(async |bucket| bucket.delete(&key).await).await
+async fn delete(
+    tier: &Arc<Tier>,
+    due: &ObjectSet,
+    inventory: &mut Inventory,
+) -> Result<(), TierError> {
+    let (mut left, mut gone, mut result) = (due.iter().peekable(), ObjectSet::default(), Ok(()));
+    while left.peek().is_some() && result.is_ok() {
+        let one = |id| {
+            let tier = Arc::clone(tier);
+            async move { tier.store.delete_key(&tier.diskless.keys.object(id)).await.map(|()| id) }
+        };
+        for deleted in in_order(left.by_ref().take(DELETES), one).await {
+            result = result.and(deleted.map(|id| gone.insert(id)));
+        }
+    }
+    if !gone.is_empty() {
+        tracing::info!(
+            "deleted {} unused objects of diskless topics from the object store",
+            gone.len()
+        );
+    }
+    tier.diskless.counts.deletes.fetch_add(gone.len(), Relaxed);
+    inventory.on_deleted(&gone);
+    result
 }

@@ -3,26 +3,32 @@
 //! Uploads overlap, and placeholders are appended in the order in which the batches came. A failed upload
 //! leaves at most an object without a reference.
 
+mod import;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kalda_model::MonotonicMs;
+use kalda_env::Rng;
+use kalda_model::{LeaderEpoch, MonotonicMs, Offset};
 use kalda_net::task::spawn_local;
 use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::{AppendRefused, Appending, Deferred, Gathered, VerificationGuard};
 use kalda_protocol::ErrorCode;
+use kalda_records::BatchHeader;
 use kalda_records::ValidBatch;
 use kalda_records::placeholder::{Keeps, ObjectId, Reference, Unrestorable};
 use kalda_replication::Acks;
 use kalda_storage::Shelf;
 use kalda_tier::PartitionKey;
-use kalda_tier::diskless::ObjectWriter;
+use kalda_tier::diskless::{Expected, LISTED_FROM, ObjectWriter, Writer};
 use tokio::task::JoinHandle;
 
+use crate::replicas::tier::owner::Aim;
 use crate::replicas::tier::{Tier, TierError, key_of};
+pub(crate) use import::Unsettled;
 
 /// Above this size of the batches without a placeholder, producers must pause.
 const BYTES_CROWDED: usize = 64 << 20;
@@ -34,6 +40,8 @@ const BATCH_BYTES: usize = 512;
 const UPLOAD_TIME_MAX: Duration = Duration::from_secs(10);
 /// The number of appends before other tasks get a turn.
 const APPENDS_PER_TURN: usize = 128;
+/// A process chooses its first number among this many. The number needs six bytes in a placeholder.
+const FIRST_NUMBERS: u64 = 1 << 40;
 
 /// The batches that have no placeholder yet.
 #[derive(Debug, Default)]
@@ -44,11 +52,11 @@ pub(super) struct Queue {
     due_ms: MonotonicMs,
     /// The size of all.
     bytes: usize,
+    /// The numbers of the first and of the next object of this process.
+    first_number: i64,
     next_number: i64,
     /// The objects that may still get placeholders.
     unsettled: BTreeSet<ObjectId>,
-    /// The last shelf that the store is known to list.
-    shelf: Option<Shelf>,
     is_closed: bool,
 }
 
@@ -70,7 +78,16 @@ struct Flight {
 /// By the index of the batch in its flight.
 type Placeholders = BTreeMap<usize, Result<(ValidBatch<'static>, Reference), Unrestorable>>;
 /// The batches of one object, with their indexes.
-type Content = (ObjectId, Keeps, Vec<(PartitionKey, usize, Bytes)>);
+type Content = (ObjectId, Keeps, Vec<(Expected, usize, Bytes)>);
+
+impl Queue {
+    /// A broker epoch repeats after a start on an empty disk or on a snapshot. A random first number does not.
+    pub(super) fn new(rng: &dyn Rng) -> Self {
+        let number = LISTED_FROM + rng.below(FIRST_NUMBERS).cast_signed();
+        let Shelf(first) = Shelf::of(ObjectId { number, ..ObjectId::default() });
+        Self { first_number: first.number, next_number: first.number, ..Self::default() }
+    }
+}
 
 impl Waiting {
     fn weight(&self) -> usize {
@@ -112,10 +129,16 @@ impl Tier {
         Ok(if queue.bytes > BYTES_CROWDED { settings.interval_ms.max(1) } else { 0 })
     }
 
-    /// The first object that may still get a placeholder from this broker.
-    pub(super) fn settled(&self) -> ObjectId {
+    /// The objects of this process that get no more placeholders.
+    pub(super) fn writer(&self) -> Writer {
         let queue = self.diskless.queue.lock();
-        queue.unsettled.first().copied().unwrap_or(self.object(queue.next_number))
+        let settled = queue.unsettled.first().map_or(queue.next_number, |it| it.number);
+        Writer {
+            broker: self.node.id.0,
+            epoch: self.node.epoch().0,
+            first: queue.first_number,
+            settled,
+        }
     }
 
     fn object(&self, number: i64) -> ObjectId {
@@ -130,7 +153,7 @@ pub(super) async fn run(tier: &Arc<Tier>) {
         let due_ms = Some(queue.lock()).filter(|it| !it.waiting.is_empty()).map(|it| it.due_ms);
         let left = due_ms.map(|due_ms| due_ms.after(tier.node.clock.monotonic_ms()));
         if left == Some(Duration::ZERO) {
-            flights.push_back(take_off(tier));
+            flights.push_back(begin_upload(tier, &flights));
             continue;
         }
         let is_flying = !flights.is_empty();
@@ -144,7 +167,7 @@ pub(super) async fn run(tier: &Arc<Tier>) {
         match uploaded.unwrap_or_else(|error| Err(TierError::Unavailable(error.to_string()))) {
             Ok(placeholders) => {
                 let Some(flight) = flights.pop_front() else { continue };
-                land(tier, flight, placeholders).await;
+                append_uploaded(tier, flight, placeholders).await;
             }
             Err(error) => {
                 let known = tier.diskless.upload_error.lock().replace(error.to_string());
@@ -165,15 +188,18 @@ pub(super) async fn run(tier: &Arc<Tier>) {
 
 /// Starts the upload of all waiting batches. Those of compacted topics get an object of their own, because
 /// a single record may keep it for years.
-fn take_off(tier: &Arc<Tier>) -> Flight {
+fn begin_upload(tier: &Arc<Tier>, earlier: &VecDeque<Flight>) -> Flight {
     let mut queue = tier.diskless.queue.lock();
     let batches = std::mem::take(&mut queue.waiting);
     queue.waiting_bytes = 0;
+    drop(queue);
+    let expected = expectations(earlier, &batches);
+    let mut queue = tier.diskless.queue.lock();
     let mut contents: Vec<Content> = Vec::new();
     for keeps in [Keeps::Nothing, Keeps::Keys] {
         let all = batches.iter().map(|batch| &batch.gathered).enumerate();
         let own = all.filter(|(_, it)| it.is_for_store && it.keeps == keeps);
-        let own: Vec<_> = own.map(|(at, it)| (key_of(&it.hosted), at, it.batch.clone())).collect();
+        let own: Vec<_> = own.map(|(at, it)| (expected[at], at, it.batch.clone())).collect();
         if !own.is_empty() {
             let id = tier.object(queue.next_number);
             queue.next_number += 1;
@@ -189,18 +215,48 @@ fn take_off(tier: &Arc<Tier>) -> Flight {
     Flight { batches, objects, upload }
 }
 
+/// Where each of the `new` batches will be in its log, after those of the `earlier` uploads.
+fn expectations(earlier: &VecDeque<Flight>, new: &[Waiting]) -> Vec<Expected> {
+    let mut next = BTreeMap::<PartitionKey, Expected>::new();
+    let mut place = |Waiting { gathered, .. }: &Waiting| {
+        let next = next.entry(key_of(&gathered.hosted)).or_insert_with(|| at_end(&gathered.hosted));
+        let count =
+            BatchHeader::peek(&gathered.batch).map_or(0, |it| i64::from(it.last_offset_delta) + 1);
+        std::mem::replace(next, Expected { offset: next.offset.plus(count), ..*next })
+    };
+    let earlier = earlier.iter().flat_map(|flight| &flight.batches);
+    let count = earlier.clone().count();
+    earlier.chain(new).map(&mut place).skip(count).collect()
+}
+
+/// Where the next batch of a partition goes.
+fn at_end(hosted: &HostedPartition) -> Expected {
+    let of_log = hosted.with_state(|log, state| {
+        (log.placeholders_from(), log.log_end_offset(), state.leader_epoch())
+    });
+    let (start, offset, leader_epoch) =
+        of_log.unwrap_or((Offset::ZERO, Offset::ZERO, LeaderEpoch(0)));
+    Expected { partition: key_of(hosted), start, offset, leader_epoch }
+}
+
 async fn upload(tier: &Tier, contents: Vec<Content>) -> Result<Placeholders, TierError> {
     let (diskless, mut all) = (&tier.diskless, Placeholders::new());
     for content in contents {
         let id = content.0;
         let (object, mut placeholders) = tier.aside(move || pack(content)).await?;
         all.append(&mut placeholders);
-        let shelf = Shelf::of(id);
-        if diskless.queue.lock().shelf != Some(shelf) {
+        tier.may_write().await?;
+        let (shelf, mut named) = (Shelf::of(id), diskless.shelf.lock().await);
+        if *named < Some(shelf) {
             put(tier, &diskless.keys.shelf(shelf), Bytes::new()).await?;
-            diskless.queue.lock().shelf = Some(shelf);
+            *named = Some(shelf);
         }
+        drop(named);
         put(tier, &diskless.keys.object(id), object.clone()).await?;
+        // A volume can be unmounted at any time, and a look at it costs little.
+        if tier.settings.location.directory().is_some() {
+            tier.confirm(Aim::Write).await?;
+        }
         diskless.counts.uploads.fetch_add(1, Relaxed);
         diskless.counts.uploaded_bytes.fetch_add(object.len() as u64, Relaxed);
         diskless.pieces.lock().on_written(id, object, tier.node.clock.monotonic_ms());
@@ -215,16 +271,16 @@ async fn put(tier: &Tier, key: &str, content: Bytes) -> Result<(), TierError> {
 
 /// The batches of a partition become neighbours, so that a reader needs one request for them.
 fn pack((id, keeps, mut batches): Content) -> (Bytes, Placeholders) {
-    batches.sort_unstable_by_key(|(partition, at, _)| (*partition, *at));
+    batches.sort_unstable_by_key(|(expected, at, _)| (expected.partition, *at));
     let mut writer = ObjectWriter::new(id, keeps, batches.iter().map(|it| it.2.len()).sum());
     let mut placeholders = Placeholders::new();
-    for (partition, at, batch) in batches {
-        placeholders.insert(at, writer.add(partition, &batch));
+    for (expected, at, batch) in batches {
+        placeholders.insert(at, writer.add(expected, &batch));
     }
     (writer.finish(), placeholders)
 }
 
-async fn land(tier: &Tier, flight: Flight, mut placeholders: Placeholders) {
+async fn append_uploaded(tier: &Tier, flight: Flight, mut placeholders: Placeholders) {
     let bytes: usize = flight.batches.iter().map(Waiting::weight).sum();
     for (at, Waiting { gathered, acks, guard, request }) in flight.batches.into_iter().enumerate() {
         let now_ms = tier.node.clock.wall_ms();

@@ -1,0 +1,109 @@
+//! Asks brokers about the object store of their tiered and diskless topics. Only the brokers read that store.
+
+mod recover;
+
+use std::time::Duration;
+
+use kalda_client::{Admin, BrokerId};
+use kalda_extensions::calls::store::{Finding, Query, Reply, Task};
+
+use crate::error::refuse;
+use crate::{Result, query};
+pub use recover::{Recovery, RecoveryOptions};
+
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Gets the number of objects that a task has seen.
+pub type Seen<'a> = &'a (dyn Fn(u64) + Sync);
+
+/// How one broker sees its store.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Status {
+    /// The broker.
+    pub broker: BrokerId,
+    /// The URL and the prefix, if the broker can read the store.
+    pub place: Option<String>,
+    /// Why it does not write there.
+    pub problem: Option<String>,
+}
+
+/// Makes every running broker read the mark of its store.
+///
+/// # Errors
+/// A broker does not respond, or does not know the call.
+pub async fn status(admin: &Admin) -> Result<Vec<Status>> {
+    let mut all = Vec::new();
+    for broker in admin.nodes().await?.into_iter().map(|it| it.id) {
+        all.push(match ask(admin, broker, &Query::Status).await? {
+            Reply::Status { place, problem } => Status { broker, place: Some(place), problem },
+            other => Status { broker, place: None, problem: Some(failure(broker, other)) },
+        });
+    }
+    Ok(all)
+}
+
+/// Makes this life of the cluster the only owner of the store that `broker` sees. Returns what all brokers see then.
+///
+/// # Errors
+/// That broker cannot write the mark.
+pub async fn claim(admin: &Admin, broker: BrokerId) -> Result<Vec<Status>> {
+    match ask(admin, broker, &Query::Claim).await? {
+        Reply::Status { .. } => {}
+        other => return refuse(failure(broker, other)),
+    }
+    // The other brokers get the id of the store with their metadata.
+    for _ in 0..20 {
+        if status(admin).await?.iter().all(|it| it.problem.is_none()) {
+            break;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    status(admin).await
+}
+
+/// Lets `broker` do a task, and returns its findings.
+///
+/// # Errors
+/// The task has failed, or the broker has stopped.
+pub async fn run(
+    admin: &Admin,
+    broker: BrokerId,
+    task: Task,
+    seen: Seen<'_>,
+) -> Result<Vec<Finding>> {
+    let id = match ask(admin, broker, &Query::Begin(task)).await? {
+        Reply::Begun(id) => id,
+        other => return refuse(failure(broker, other)),
+    };
+    let mut all = Vec::new();
+    loop {
+        let reply = ask(admin, broker, &Query::Progress { id, from: all.len() }).await?;
+        let Reply::Progress { findings, objects, is_done } = reply else {
+            return refuse(failure(broker, reply));
+        };
+        seen(objects);
+        let is_waiting = findings.is_empty();
+        all.extend(findings);
+        if is_done {
+            return Ok(all);
+        } else if is_waiting {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+async fn ask(admin: &Admin, broker: BrokerId, query: &Query) -> Result<Reply> {
+    match query::call(admin, broker, &query.text()).await? {
+        Some(reply) => Ok(reply),
+        None => refuse(format!(
+            "broker {broker} runs Apache Kafka or an earlier release, and lacks this command"
+        )),
+    }
+}
+
+fn failure(broker: BrokerId, reply: Reply) -> String {
+    match reply {
+        Reply::Failed(why) => format!("broker {broker}: {why}"),
+        other => format!("broker {broker} has responded with {other:?}"),
+    }
+}

@@ -1,0 +1,299 @@
+//! Brings the topics of a lost cluster back from its object store.
+//!
+//! The tool creates each topic with its old id and the setting `store.recovery`. The replicas build their logs from
+//! the store. The tool removes the setting when all have done so, so the same command continues after an interruption.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic};
+use kalda_client::{Admin, BrokerId, TopicPartition};
+use kalda_extensions::calls::store::{Finding, StoredPartition, StoredTopic, Task, Wanted};
+use kalda_extensions::jobs::{STORE, State};
+use kalda_extensions::state::store::{self as state, RECOVERY};
+use kalda_model::LeaderEpoch;
+
+use super::Seen;
+use crate::error::{refuse, waiting_for};
+use crate::patience::Patience;
+use crate::query::{self, Query};
+use crate::{Error, Notes, Result, Selection};
+
+const DISKLESS: &str = "diskless.enable";
+const TIERED: &str = "remote.storage.enable";
+/// The number of topics in one request.
+const TOPICS_PER_TASK: usize = 100;
+/// How long the replicas may read the store before the first of them has its log.
+const PATIENCE: Duration = Duration::from_secs(30 * 60);
+
+/// What to recover.
+#[derive(Clone, Debug, Default)]
+pub struct RecoveryOptions {
+    /// The topics, by name or by id.
+    pub selection: Selection,
+    /// Settings that all of them get.
+    pub settings: BTreeMap<String, String>,
+}
+
+/// A recovery that was checked, and has changed nothing yet.
+#[derive(Clone, Debug)]
+pub struct Recovery {
+    broker: BrokerId,
+    /// Why the cluster must first claim the store.
+    pub refusal: Option<String>,
+    /// The topics, as they will be created, each with its id.
+    pub topics: Vec<(NewTopic, String)>,
+    /// What the store has of their partitions.
+    pub partitions: Vec<StoredPartition>,
+    /// Why further records may be missing.
+    pub problems: Vec<String>,
+    /// The names of those that an interrupted recovery has created.
+    begun: BTreeSet<String>,
+}
+
+impl Recovery {
+    /// Lets `broker` read the store.
+    ///
+    /// # Errors
+    /// The store cannot be read, or the cluster cannot take a topic.
+    pub async fn plan(
+        admin: &Admin,
+        broker: BrokerId,
+        options: &RecoveryOptions,
+        seen: Seen<'_>,
+        notes: Notes<'_>,
+    ) -> Result<Self> {
+        let statuses = super::status(admin).await?;
+        if let Some(blind) = statuses.iter().find(|it| it.place.is_none()) {
+            return refuse(blind.problem.clone().unwrap_or_default());
+        }
+        let refusal = statuses.iter().find_map(|it| it.problem.clone());
+        let (topics, partitions, problems, begun) = Default::default();
+        let mut plan = Self { broker, refusal, topics, partitions, problems, begun };
+        let existing: BTreeMap<_, _> = admin
+            .describe_all_topics()
+            .await?
+            .into_iter()
+            .map(|it| (it.name, it.id.to_string()))
+            .collect();
+        let cluster_id = admin.describe_cluster().await?.cluster_id.unwrap_or_default();
+        for finding in super::run(admin, broker, Task::List, seen).await? {
+            match finding {
+                Finding::Topic(stored)
+                    if options.selection.has_either(&stored.name, &stored.id)
+                        && plan.needs(admin, &stored, existing.get(&stored.name)).await? =>
+                {
+                    let new = new_topic(&stored, options, (&cluster_id, statuses.len()), notes)?;
+                    plan.topics.push((new, stored.id));
+                }
+                Finding::Problem(problem) => plan.problems.push(problem),
+                _ => {}
+            }
+        }
+        plan.topics.sort_by(|a, b| a.0.name.cmp(&b.0.name));
+        plan.inspect(admin, seen).await?;
+        for (topic, _) in plan.topics.iter().filter(|it| !plan.begun.contains(&it.0.name)) {
+            admin.create_topic(topic, true).await.map_err(Error::about(&topic.name))?;
+        }
+        Ok(plan)
+    }
+
+    /// Creates the topics, and waits until every replica has its log.
+    ///
+    /// # Errors
+    /// A broker does not see the store, or fails.
+    pub async fn perform(&self, admin: &Admin) -> Result<()> {
+        if self.topics.is_empty() {
+            return Ok(());
+        }
+        if self.refusal.is_some()
+            && let Some(problem) =
+                super::claim(admin, self.broker).await?.into_iter().find_map(|it| it.problem)
+        {
+            return refuse(problem);
+        }
+        // Producers of the lost cluster may still run, so new ones get higher ids.
+        if let Some(highest) = self.partitions.iter().filter_map(|it| it.producer_max).max() {
+            query::ask_any::<Option<i64>>(
+                admin,
+                Query::Reserve { first: None, count: highest + 1 },
+            )
+            .await?;
+        }
+        for (topic, _) in self.topics.iter().filter(|it| !self.begun.contains(&it.0.name)) {
+            admin.create_topic(topic, false).await.map_err(Error::about(&topic.name))?;
+        }
+        self.await_replicas(admin).await?;
+        let end = [ConfigChange { name: RECOVERY.to_owned(), value: None, op: AlterOp::Delete }];
+        for (topic, _) in &self.topics {
+            admin
+                .alter_configs(&ConfigResource::topic(&topic.name), &end)
+                .await
+                .map_err(Error::about(&topic.name))?;
+        }
+        Ok(())
+    }
+
+    /// False if the cluster has the topic. `here` is the id of its topic with that name.
+    async fn needs(
+        &mut self,
+        admin: &Admin,
+        StoredTopic { name, id, .. }: &StoredTopic,
+        here: Option<&String>,
+    ) -> Result<bool> {
+        if let Some((_, other)) = self.topics.iter().find(|it| it.0.name == *name) {
+            return refuse(format!(
+                "the store has two topics {name}: leave one out with --exclude {id} or --exclude {other}"
+            ));
+        }
+        match here {
+            None => Ok(true),
+            Some(here) if here != id => refuse(format!(
+                "this cluster has another topic {name} than the store: delete it, or use --exclude {id}"
+            )),
+            Some(_) => {
+                let settings = admin.describe_configs(&ConfigResource::topic(name)).await?;
+                let is_begun = settings.iter().any(|it| it.name == RECOVERY && it.value.is_some());
+                Ok(is_begun && self.begun.insert(name.clone()))
+            }
+        }
+    }
+
+    /// Finds the records, and with them the first leader epoch of each topic.
+    async fn inspect(&mut self, admin: &Admin, seen: Seen<'_>) -> Result<()> {
+        let wanted = |(topic, id): &(NewTopic, String)| Wanted {
+            name: topic.name.clone(),
+            id: id.clone(),
+            partitions: topic.partitions.unwrap_or(0),
+            is_diskless: is_on(&topic.configs, DISKLESS),
+        };
+        for some in self.topics.chunks(TOPICS_PER_TASK) {
+            for finding in super::run(
+                admin,
+                self.broker,
+                Task::Inspect(some.iter().map(wanted).collect()),
+                seen,
+            )
+            .await?
+            {
+                match finding {
+                    Finding::Partition(partition) => self.partitions.push(partition),
+                    Finding::Problem(problem) if !self.problems.contains(&problem) => {
+                        self.problems.push(problem)
+                    }
+                    _ => {}
+                }
+            }
+        }
+        let mut epochs = BTreeMap::<&str, i32>::new();
+        for it in &self.partitions {
+            epochs
+                .entry(&it.topic)
+                .and_modify(|epoch| *epoch = it.leader_epoch.max(*epoch))
+                .or_insert(it.leader_epoch);
+        }
+        for (topic, id) in &mut self.topics {
+            let Ok(topic_id) = id.parse() else { return refuse(format!("{id} is no topic id")) };
+            let leader_epoch =
+                LeaderEpoch(epochs.get(&*topic.name).map_or(1, |it| it.saturating_add(1)));
+            topic.configs.insert(
+                RECOVERY.to_owned(),
+                state::Recovery { topic_id, leader_epoch }.to_string(),
+            );
+        }
+        Ok(())
+    }
+
+    /// A replica that gets its log after the end of the recovery would begin with an empty one.
+    async fn await_replicas(&self, admin: &Admin) -> Result<()> {
+        let (mut patience, mut fewest) = (Patience::new(PATIENCE), usize::MAX);
+        loop {
+            let (lacking, is_listed) = self.lacking(admin).await?;
+            let Some((name, broker)) = lacking.first() else {
+                if is_listed {
+                    return Ok(());
+                }
+                patience.after(waiting_for("the new topics")).await?;
+                continue;
+            };
+            if lacking.len() < std::mem::replace(&mut fewest, lacking.len()) {
+                patience.on_progress();
+            }
+            let jobs = crate::jobs::list(admin).await?.jobs;
+            if let Some(job) = jobs
+                .iter()
+                .find(|it| it.kind == STORE && it.state == State::Failed && it.id == "recovery")
+            {
+                return refuse(format!(
+                    "{}. The brokers go on trying; run this command again to complete the recovery",
+                    job.detail
+                ));
+            }
+            patience.after(waiting_for(format!("the log of {name} on broker {broker}"))).await?;
+        }
+    }
+
+    /// The replicas without a log, and whether the metadata has all topics with their leaders.
+    async fn lacking(&self, admin: &Admin) -> Result<(BTreeSet<(TopicPartition, i32)>, bool)> {
+        let names: BTreeSet<_> = self.topics.iter().map(|it| &it.0.name).collect();
+        let mut topics = admin.describe_all_topics().await?;
+        topics.retain(|it| names.contains(&it.name));
+        let (mut lacking, mut is_listed) = (BTreeSet::new(), topics.len() == names.len());
+        for (topic, partition) in
+            topics.iter().flat_map(|it| it.partitions.iter().map(move |one| (it, one)))
+        {
+            let name = TopicPartition::new(topic.name.as_str(), partition.index);
+            lacking.extend(partition.replicas.iter().map(|broker| (name.clone(), *broker)));
+            is_listed &= partition.leader.is_some();
+        }
+        let brokers: Vec<_> = admin.nodes().await?.iter().map(|it| it.id).collect();
+        for (broker, directories) in admin.describe_log_dirs(&brokers).await? {
+            for replica in directories.into_iter().flat_map(|it| it.replicas) {
+                lacking.remove(&(replica.partition, broker.0));
+            }
+        }
+        Ok((lacking, is_listed))
+    }
+}
+
+fn new_topic(
+    stored: &StoredTopic,
+    options: &RecoveryOptions,
+    (cluster_id, brokers): (&str, usize),
+    notes: Notes<'_>,
+) -> Result<NewTopic> {
+    let name = &stored.name;
+    let mut configs = stored.settings.clone().unwrap_or_else(|| {
+        notes(format!("The store lacks the settings of {name}. It gets no limit of retention, and may lack its last partitions."));
+        [(TIERED, "true"), ("retention.ms", "-1"), ("retention.bytes", "-1")].map(|(name, value)| (name.to_owned(), value.to_owned())).into()
+    });
+    configs.extend(options.settings.clone());
+    if is_on(&configs, DISKLESS) && !stored.cluster_id.is_empty() && stored.cluster_id != cluster_id
+    {
+        let tiered_part = if is_on(&configs, TIERED) {
+            format!(", or take only its tiered records with --config {DISKLESS}=false")
+        } else {
+            String::new()
+        };
+        return refuse(format!(
+            "{name} is diskless, so only a cluster with the id {0} can read its objects. Start the new cluster with CLUSTER_ID={0}, or use --exclude {name}{tiered_part}",
+            stored.cluster_id
+        ));
+    }
+    if is_on(&configs, DISKLESS)
+        && configs.get("cleanup.policy").is_some_and(|it| it.contains("compact"))
+    {
+        notes(format!(
+            "{name} is compacted. A deleted key comes back if its value shares an object with a current one, and its tombstone is gone."
+        ));
+    }
+    if stored.replicas > brokers {
+        notes(format!("{name} gets {brokers} replicas instead of {}.", stored.replicas));
+    }
+    let replication_factor = i16::try_from(stored.replicas.min(brokers)).ok().filter(|it| *it > 0);
+    Ok(NewTopic { replication_factor, configs, ..NewTopic::new(name, stored.partitions) })
+}
+
+fn is_on(settings: &BTreeMap<String, String>, name: &str) -> bool {
+    settings.get(name).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
+}

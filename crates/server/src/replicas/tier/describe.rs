@@ -1,0 +1,78 @@
+//! Keeps a description of each tiered or diskless topic in the store, for a recovery without the disks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kalda_extensions::settings::Class;
+use kalda_metadata::config::topic_key;
+use kalda_metadata::{ConfigResource, Image, TopicImage};
+use kalda_model::TopicId;
+use kalda_tier::{Description, Layout};
+use parking_lot::Mutex;
+
+use super::owner::Aim;
+use super::work::Job;
+use super::{Tier, topics_in_store};
+
+/// The descriptions that this process has written.
+pub(super) type Written = Mutex<BTreeMap<TopicId, Description>>;
+
+/// The leader of the first partition writes what has changed.
+pub(super) fn start(tier: &Arc<Tier>) {
+    let is_used =
+        !tier.described.lock().is_empty() || !topics_in_store(&tier.node.image()).is_empty();
+    if !is_used || tier.ownership.refusal().is_some() || tier.settings.layout == Layout::Files {
+        return;
+    }
+    let what = || "the description of topics in the object store".to_owned();
+    tier.spawn(Job::Describe, what, async |tier| {
+        let (image, layout) = (tier.node.image(), &tier.settings.layout);
+        let mut outdated = tier.described.lock().clone();
+        for topic in topics_in_store(&image).into_values() {
+            let before = outdated.remove(&topic.id);
+            if topic.partitions.get(&0).is_none_or(|first| first.leader != tier.node.id) {
+                tier.described.lock().remove(&topic.id);
+                continue;
+            }
+            let description = of(&tier, &image, topic);
+            if before.as_ref() != Some(&description) {
+                tier.may_write().await?;
+                tier.store.put_json(&layout.description(topic.id), &description).await?;
+                tier.described.lock().insert(topic.id, description);
+                // Another topic may have come while this task ran.
+                tier.due.notify_one();
+            }
+        }
+        for id in outdated.into_keys() {
+            tier.confirm(Aim::Write).await?;
+            tier.store.delete_key(&layout.description(id)).await?;
+            tier.described.lock().remove(&id);
+        }
+        Ok(())
+    });
+}
+
+/// The retention of a topic that has none of its own.
+pub(super) fn default_retention(tier: &Tier, image: &Image) -> BTreeMap<String, String> {
+    let value = |name| tier.node.config_sources(image).topic(topic_key(name)?, None).value;
+    ["retention.bytes", "retention.ms"]
+        .into_iter()
+        .filter_map(|name| Some((name.to_owned(), value(name)?)))
+        .collect()
+}
+
+fn of(tier: &Tier, image: &Image, topic: &TopicImage) -> Description {
+    let own = image.configs.of(&ConfigResource::topic(&topic.name));
+    let mut settings = own.map(|it| (**it).clone()).unwrap_or_default();
+    settings.retain(|name, _| matches!(Class::of(name), Class::User | Class::Store));
+    let mut inherited = default_retention(tier, image);
+    inherited.retain(|name, _| !settings.contains_key(name));
+    Description {
+        name: topic.name.to_string(),
+        cluster_id: tier.node.cluster_id.to_string(),
+        partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+        replicas: topic.partitions.values().next().map_or(0, |first| first.replication_factor()),
+        settings,
+        inherited,
+    }
+}

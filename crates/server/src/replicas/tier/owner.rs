@@ -1,0 +1,379 @@
+//! Whether this broker may write to its store: the mark there must name this life of the cluster, and the metadata must
+//! name that mark.
+//!
+//! A broker that may not write also deletes nothing, and keeps its local segments. It still reads.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use kalda_bucket::BucketError;
+use kalda_env::random_uuid_bytes;
+use kalda_extensions::state::store::NOTE;
+use kalda_metadata::ResourceType;
+use kalda_model::{BrokerId, Offset, Uuid};
+use kalda_protocol::ErrorCode;
+use kalda_protocol::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use kalda_tier::{Claimant, Mark, Objection};
+use parking_lot::Mutex;
+
+use super::store::{Pages, json_of};
+use super::{Tier, TierError, topics_in_store};
+
+/// How long a broker waits for metadata that the writer of the mark has seen.
+const LAG_MAX: Duration = Duration::from_secs(2);
+/// How much of a place without a mark is searched for objects.
+const PAGES_MAX: usize = 100;
+/// The operations of IncrementalAlterConfigs: the first replaces the note, the second only creates it.
+const SET: i8 = 0;
+const APPEND: i8 = 2;
+
+/// What this broker knows about the owner of its store.
+#[derive(Debug, Default)]
+pub(super) struct Ownership {
+    /// It stays the same while the store does not respond.
+    standing: Mutex<Standing>,
+    /// Whether this broker has written objects since it last renewed the mark.
+    has_written: AtomicBool,
+    /// Whether a replica here has records that only the store has.
+    needs_objects: AtomicBool,
+    /// Held while the mark is read for a change.
+    changing: tokio::sync::Mutex<()>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) enum Standing {
+    #[default]
+    Unknown,
+    /// The place has no mark, and no topic needs it yet.
+    Free,
+    /// The cluster owns it, in this tenure.
+    Own(String),
+    /// The broker may not write, for this reason.
+    Refused(String),
+}
+
+/// Why the mark is read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Aim {
+    Look,
+    /// A free place gets a mark.
+    Write,
+    /// The mark also gets the present offset of the metadata.
+    Renew,
+}
+
+impl Ownership {
+    pub(super) fn standing(&self) -> Standing {
+        self.standing.lock().clone()
+    }
+
+    pub(super) fn is_own(&self) -> bool {
+        matches!(*self.standing.lock(), Standing::Own(_))
+    }
+
+    pub(super) fn refusal(&self) -> Option<String> {
+        match &*self.standing.lock() {
+            Standing::Refused(why) => Some(why.clone()),
+            _ => None,
+        }
+    }
+
+    pub(super) fn set_needs_objects(&self, needs_objects: bool) {
+        self.needs_objects.store(needs_objects, Ordering::Relaxed);
+    }
+}
+
+impl Tier {
+    /// Called before an upload. It reads the mark only if the last look was not a success.
+    pub(super) async fn may_write(&self) -> Result<(), TierError> {
+        self.ownership.has_written.store(true, Ordering::Relaxed);
+        if self.ownership.is_own() { Ok(()) } else { self.confirm(Aim::Write).await }
+    }
+
+    /// Reads the mark. Called before a deletion, and before an upload counts.
+    pub(super) async fn confirm(&self, aim: Aim) -> Result<(), TierError> {
+        match self.look(aim).await? {
+            Standing::Refused(why) => Err(TierError::Unavailable(why)),
+            _ => Ok(()),
+        }
+    }
+
+    /// The look of each round. A store that no topic uses gets no requests.
+    pub(super) async fn watch_owner(&self) {
+        let is_used = !topics_in_store(&self.node.image()).is_empty();
+        let is_settled = matches!(self.ownership.standing(), Standing::Free | Standing::Own(_));
+        let aim = match self.ownership.has_written.swap(false, Ordering::Relaxed) {
+            true => Aim::Renew,
+            false if is_used => Aim::Write,
+            false if is_settled && self.store.is_up() => return,
+            false => Aim::Look,
+        };
+        let _logged = self.look(aim).await;
+    }
+
+    /// Makes this life the only owner of what this broker sees.
+    pub(super) async fn claim(&self) -> Result<(), TierError> {
+        let _alone = self.ownership.changing.lock().await;
+        let (life, key) = (self.node.image().life(), self.settings.layout.mark());
+        let who = Claimant { cluster_id: &self.node.cluster_id, life: life.as_ref() };
+        let found = match self.store.raw(async |bucket| bucket.read(&key).await).await {
+            Err(error @ BucketError::Unavailable(_)) => return Err(error.into()),
+            read => read.ok().and_then(|text| serde_json::from_slice(&text).ok()),
+        };
+        if let Some(Objection::Undone | Objection::Ahead(_)) =
+            found.as_ref().and_then(|it: &Mark| it.objection(who))
+        {
+            self.store.put_json(&self.settings.layout.undone(), &true).await?;
+        }
+        let mark =
+            found.unwrap_or_else(|| Mark::new(self.random_id().to_string(), who)).claimed(who);
+        self.store.put_json(&key, &mark).await?;
+        self.note(&mark.id, SET).await?;
+        tracing::warn!("an operator has made this cluster the only owner of {}", self.place());
+        Ok(())
+    }
+
+    /// The URL and the prefix, for people.
+    pub(super) fn place(&self) -> String {
+        match self.settings.layout.prefix() {
+            "" => self.settings.location.to_string(),
+            prefix => format!("{}/{prefix}", self.settings.location),
+        }
+    }
+
+    pub(super) fn random_id(&self) -> Uuid {
+        loop {
+            if let Some(id) = Uuid::from_random(random_uuid_bytes(&*self.node.rng)) {
+                return id;
+            }
+        }
+    }
+
+    pub(super) async fn look(&self, aim: Aim) -> Result<Standing, TierError> {
+        let found = match self.judge(aim, None).await {
+            Ok(Some(standing)) => Ok(standing),
+            Ok(None) => self.change(aim).await,
+            Err(error) => Err(error),
+        };
+        let standing = self.store.observed(found).await?;
+        let before = std::mem::replace(&mut *self.ownership.standing.lock(), standing.clone());
+        match (&before, &standing) {
+            _ if before == standing => {}
+            (_, Standing::Refused(why)) => tracing::error!("{why}"),
+            (Standing::Refused(_), _) => {
+                tracing::info!("this broker may write to {} now", self.place())
+            }
+            _ => {}
+        }
+        if before != standing && matches!(standing, Standing::Own(_)) {
+            self.due.notify_one();
+        }
+        Ok(standing)
+    }
+
+    async fn change(&self, aim: Aim) -> Result<Standing, TierError> {
+        let alone = self.ownership.changing.lock().await;
+        // Another broker may create the mark between the read and the write.
+        for _ in 0..2 {
+            if let Some(standing) = self.judge(aim, Some(&alone)).await? {
+                return Ok(standing);
+            }
+        }
+        Err(TierError::Unavailable(format!("the mark of {} cannot be read", self.place())))
+    }
+
+    /// `None` if something must be written and the caller lacks the lock, or if another broker was faster.
+    async fn judge(
+        &self,
+        aim: Aim,
+        lock: Option<&tokio::sync::MutexGuard<'_, ()>>,
+    ) -> Result<Option<Standing>, TierError> {
+        // The note is written after the mark, so it is read before it.
+        let (noted, key) =
+            (self.node.image().store_id().map(str::to_owned), self.settings.layout.mark());
+        let mark = match self.store.raw(async |bucket| bucket.read(&key).await).await {
+            Ok(text) => match serde_json::from_slice::<Mark>(&text) {
+                Ok(mark) => mark,
+                Err(_) => {
+                    return Ok(Some(
+                        self.refused("has a damaged mark. `kalda store claim` writes a new one"),
+                    ));
+                }
+            },
+            Err(BucketError::Missing(_)) if noted.is_some() => {
+                return Ok(Some(self.is_another_store()));
+            }
+            // S3 refuses to say that an object is missing unless the login may list the bucket.
+            Err(error @ (BucketError::Missing(_) | BucketError::Refused(_))) if noted.is_none() => {
+                let is_missing = matches!(error, BucketError::Missing(_));
+                if lock.is_none() {
+                    return Ok(None);
+                } else if let Some(why) = self.why_not_adopted().await? {
+                    return Ok(Some(self.refused(why)));
+                } else if aim == Aim::Look && is_missing {
+                    return Ok(Some(Standing::Free));
+                }
+                let Some(mark) = self.create_mark(error).await? else { return Ok(None) };
+                mark
+            }
+            Err(error) => return Err(error.into()),
+        };
+        if noted.as_ref().is_some_and(|id| *id != mark.id) {
+            return Ok(Some(self.is_another_store()));
+        } else if let Some(objection) = self.objection_of(&mark).await {
+            return Ok(Some(self.refused(&explain(&objection))));
+        }
+        let life = self.node.image().life();
+        let who = Claimant { cluster_id: &self.node.cluster_id, life: life.as_ref() };
+        let renewed = mark.clone().renewed(who);
+        let is_due = aim == Aim::Renew && !self.node.is_stopping() || mark.lacks_term_of(who);
+        let (renews, notes) = (is_due && renewed != mark, noted.is_none() && life.is_some());
+        if (renews || notes) && lock.is_none() {
+            return Ok(None);
+        }
+        if notes && !self.note(&mark.id, APPEND).await? {
+            return Ok(Some(self.is_another_store()));
+        } else if renews {
+            self.store.put_json(&key, &renewed).await?;
+        }
+        Ok(Some(Standing::Own(mark.tenure())))
+    }
+
+    async fn objection_of(&self, mark: &Mark) -> Option<Objection> {
+        let now = || {
+            mark.objection(Claimant {
+                cluster_id: &self.node.cluster_id,
+                life: self.node.image().life().as_ref(),
+            })
+        };
+        // A broker that already refuses must not make each producer wait.
+        if let (Some(Objection::Ahead(offset)), None) = (now(), self.ownership.refusal()) {
+            let _behind = tokio::time::timeout(LAG_MAX, self.node.published(Offset(offset))).await;
+        }
+        now()
+    }
+
+    /// `None` if the place has a mark by now. `unread` is why it could not be read.
+    async fn create_mark(&self, unread: BucketError) -> Result<Option<Mark>, TierError> {
+        let (life, key) = (self.node.image().life(), self.settings.layout.mark());
+        let who = Claimant { cluster_id: &self.node.cluster_id, life: life.as_ref() };
+        let mark = Mark::new(self.random_id().to_string(), who);
+        match (
+            self.store.raw(async |bucket| bucket.create(&key, json_of(&mark)).await).await,
+            unread,
+        ) {
+            (Ok(()), _) => {}
+            (Err(BucketError::Exists(_)), _) => return Ok(None),
+            // Not every store has conditional writes.
+            (Err(BucketError::Refused(_)), BucketError::Missing(_)) => {
+                self.store.put_json(&key, &mark).await?
+            }
+            (Err(error), _) => return Err(error.into()),
+        }
+        tracing::info!("{} now has the mark of this cluster", self.place());
+        Ok(Some(mark))
+    }
+
+    /// Writes the id of the mark to the metadata. Returns false if that has another one.
+    async fn note(&self, id: &str, config_operation: i8) -> Result<bool, TierError> {
+        let resource = AlterConfigsResource {
+            resource_type: ResourceType::Broker as i8,
+            resource_name: BrokerId::NONE.to_string(),
+            configs: vec![AlterableConfig {
+                name: NOTE.to_owned(),
+                config_operation,
+                value: Some(id.to_owned()),
+            }],
+        };
+        let request =
+            IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+        let failed = |why: &dyn std::fmt::Display| {
+            TierError::Unavailable(format!("the controller has not noted the object store: {why}"))
+        };
+        let response = self.cluster.controller_channel.call(&self.cluster, &request).await;
+        let code =
+            response.map_err(|error| failed(&error))?.responses.first().map(|it| it.error_code);
+        match code.and_then(ErrorCode::from_code).unwrap_or(ErrorCode::UnknownServerError) {
+            ErrorCode::None => {}
+            // Apache Kafka and earlier releases keep no such note.
+            ErrorCode::BrokerIdNotRegistered
+            | ErrorCode::InvalidRequest
+            | ErrorCode::ClusterAuthorizationFailed => return Ok(true),
+            code => return Err(failed(&code)),
+        }
+        self.node
+            .until_seen(|image| {
+                image.store_id().is_some_and(|it| it == id || config_operation == APPEND)
+            })
+            .await;
+        self.node
+            .image()
+            .store_id()
+            .map(|noted| noted == id)
+            .ok_or_else(|| failed(&"this broker lags"))
+    }
+
+    /// Why a place without a mark is not this cluster's.
+    async fn why_not_adopted(&self) -> Result<Option<&'static str>, TierError> {
+        let life = self.node.image().life();
+        let is_older = Claimant { cluster_id: &self.node.cluster_id, life: life.as_ref() }
+            .is_older_than_marks();
+        let needs_objects = self.ownership.needs_objects.load(Ordering::Relaxed);
+        if is_older && !needs_objects {
+            return Ok(None);
+        }
+        let (mut pages, mut has_others) = (Pages::of_place(&self.settings.layout), false);
+        for _ in 0..PAGES_MAX {
+            let page = match pages.next(&self.store).await {
+                Ok(Some(page)) => page,
+                Ok(None) if needs_objects && !has_others => {
+                    return Ok(Some(
+                        "is empty, though topics have records there. Mount its volume, or correct its URL and key.prefix. If the objects are lost, run `kalda store claim`",
+                    ));
+                }
+                // The login of Aiven's plugin may lack the right to list.
+                Ok(None) | Err(BucketError::Refused(_)) => break,
+                Err(error) => return Err(error.into()),
+            };
+            let named = page.iter().filter_map(|it| self.settings.layout.named(&it.key));
+            let mut topics: Vec<_> = named.map(|it| it.partition.id).collect();
+            if let Some(first) =
+                page.iter().find(|it| self.diskless.keys.object_at(&it.key).is_some())
+            {
+                let owner = self.store.range(&first.key, 0..16).await?;
+                topics.extend(owner.first_chunk().map(|id| Uuid::from_bytes(*id)));
+            }
+            // Brokers of an earlier release write without a mark, also in a new cluster.
+            let image = self.node.image();
+            if topics.iter().any(|id| is_older || image.topics.by_id(*id).is_some()) {
+                return Ok(None);
+            }
+            has_others |= !topics.is_empty();
+        }
+        Ok(has_others.then_some("has objects of topics that this cluster does not know. If its disks are not mounted, stop it and mount them. Otherwise give it another key.prefix, or run `kalda store recover` or `kalda store claim`"))
+    }
+
+    fn is_another_store(&self) -> Standing {
+        self.refused("lacks the mark that this cluster has put into its store. Mount the volume that all brokers share, or correct the URL and key.prefix. If the store is new on purpose, run `kalda store claim`")
+    }
+
+    fn refused(&self, why: &str) -> Standing {
+        Standing::Refused(format!(
+            "broker {} neither writes nor deletes objects, because {} {why}",
+            self.node.id,
+            self.place()
+        ))
+    }
+}
+
+fn explain(objection: &Objection) -> String {
+    match objection {
+        Objection::OtherCluster(id) => format!(
+            "belongs to the cluster {id}. Give this one another key.prefix. If that cluster is gone, run `kalda store recover` or `kalda store claim`"
+        ),
+        Objection::OtherLife => "belongs to another life of this cluster id. If the old disks are not mounted, stop this cluster and mount them. If they are gone, run `kalda store recover` or `kalda store claim`".to_owned(),
+        Objection::Undone | Objection::Ahead(_) => "is newer than this cluster, as after a start from a snapshot or a copy of its disks. Start on the newest disks. If they are gone, run `kalda store claim`".to_owned(),
+    }
+}

@@ -1,0 +1,385 @@
+//! Finds topics and their records in the store alone, from the keys, the manifests, and the lists of diskless objects.
+//!
+//! A recovered topic has its old id and the setting `store.recovery`. Each replica lists the tiered segments in
+//! `__remote_log_metadata`, and creates its log after the last one, with the placeholders that follow. No record is copied.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use kalda_extensions::calls::store::{Finding, StoredPartition, StoredTopic, Wanted};
+use kalda_extensions::state::store::{RECOVERY, Recovery};
+use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, TopicImage};
+use kalda_model::{LeaderEpoch, Offset, TopicId, WallMs};
+use kalda_protocol::stored::remote_log::TopicIdPartition;
+use kalda_tier::{
+    Description, Layout, METADATA_TOPIC, Manifest, Named, PartitionKey, PartitionTier, Segment,
+    State,
+};
+use parking_lot::Mutex;
+
+use super::diskless::{self, Lists};
+use super::owner::Aim;
+use super::peers::{CONSUMER, Position, Replica};
+use super::recovered::Beginning;
+use super::store::{Pages, unreadable};
+use super::work::Job;
+use super::{Tier, TierError, describe, is_on, tiered_topics};
+use crate::node::in_order::in_order;
+
+/// The number of manifests that are read at a time.
+const READS: usize = 32;
+/// The number of partitions that one task inspects.
+const PARTITIONS_MAX: usize = 100_000;
+/// The number of segments whose records are written together.
+const SEGMENTS_PER_WRITE: usize = 200;
+
+/// The replicas that wait for the end of their segments. The lock is held alone.
+#[derive(Debug, Default)]
+pub(super) struct Awaited(Mutex<BTreeMap<PartitionKey, Option<Beginning>>>);
+
+/// A partition whose records are looked for.
+pub(super) struct Sought {
+    name: TopicIdPartition,
+    pub(super) is_diskless: bool,
+    /// Only earlier leader epochs count: the other replicas may already write new objects.
+    pub(super) below: LeaderEpoch,
+}
+
+/// The recovery that a topic is in.
+pub(crate) fn recovery_of(image: &Image, topic: &TopicImage) -> Option<Recovery> {
+    let value = image.configs.value(&ConfigResource::topic(&topic.name), RECOVERY)?;
+    Recovery::parse(value).filter(|it| it.topic_id == topic.id)
+}
+
+impl Tier {
+    /// How a new replica of a recovered partition begins. After `None`, the caller asks again.
+    pub(crate) fn take_beginning(&self, key: PartitionKey) -> Option<Beginning> {
+        let mut awaited = self.awaited.0.lock();
+        if !awaited.contains_key(&key) {
+            self.due.notify_one();
+        }
+        let found = awaited.entry(key).or_default().take()?;
+        awaited.remove(&key);
+        Some(found)
+    }
+
+    /// The offsets between the start of a log and the leader's disk for which no segment is listed.
+    pub(super) async fn lacking(
+        &self,
+        topic: &TopicImage,
+        index: i32,
+    ) -> Result<Vec<Range<Offset>>, TierError> {
+        let Some(partition) = topic.partitions.get(&index) else { return Ok(Vec::new()) };
+        let leader = Replica {
+            cluster: &self.cluster,
+            broker: partition.leader,
+            topic: Arc::clone(&topic.name),
+            topic_id: topic.id,
+            index,
+            leader_epoch: partition.leader_epoch,
+        };
+        // In this order, neither a copy nor a deletion in between looks like a gap.
+        let local_start = leader.offset(Position::EarliestLocal, CONSUMER).await?;
+        let shelf = self.try_current_shelf(self.shelf_index((topic.id, index))).await?;
+        let start = leader.offset(Position::Earliest, CONSUMER).await?;
+        Ok(shelf.catalog.lock().of((topic.id, index)).lacks(start..local_start))
+    }
+}
+
+/// Starts the search for the records of the replicas that wait.
+pub(super) fn start(tier: &Arc<Tier>) {
+    let (image, mut wanted) = (tier.node.image(), Vec::new());
+    tier.awaited.0.lock().retain(|key, found| {
+        let topic = image.topics.by_id(key.0);
+        let Some((topic, recovery)) = topic.and_then(|it| Some((it, recovery_of(&image, it)?)))
+        else {
+            return false;
+        };
+        let name = TopicIdPartition { name: topic.name.to_string(), id: key.0, partition: key.1 };
+        let is_diskless = is_on(&image, topic, DISKLESS_ENABLE);
+        wanted.extend(found.is_none().then_some(Sought {
+            name,
+            is_diskless,
+            below: recovery.leader_epoch,
+        }));
+        true
+    });
+    if wanted.is_empty() {
+        return tier.ledger.forget_error(Job::Recover);
+    }
+    tier.spawn(
+        Job::Recover,
+        || "the recovery of topics".to_owned(),
+        async move |tier| {
+            tier.confirm(Aim::Write).await?;
+            let (mut listed, _) = diskless::lists(&tier, &wanted).await?;
+            for sought in wanted {
+                let (found, beginning) = sought.find(&tier, &mut listed).await?;
+                if found.segments().len() > 0 {
+                    register(&tier, &sought.name, found.segments()).await?;
+                }
+                tier.awaited.0.lock().entry(sought.key()).and_modify(|it| *it = Some(beginning));
+            }
+            tier.due.notify_one();
+            Ok(())
+        },
+    );
+}
+
+impl Sought {
+    pub(super) fn key(&self) -> PartitionKey {
+        (self.name.id, self.name.partition)
+    }
+
+    /// Its tiered segments, and the log that follows them.
+    async fn find(
+        &self,
+        tier: &Arc<Tier>,
+        listed: &mut Lists,
+    ) -> Result<(PartitionTier, Beginning), TierError> {
+        let found = find(tier, &self.name, |it| it.last_epoch() < self.below).await?;
+        let listed = listed.remove(&self.key()).unwrap_or_default();
+        let beginning = Beginning::after(tier, &self.name, &found, listed).await?;
+        Ok((found, beginning))
+    }
+}
+
+/// What a recovery of these topics would bring back.
+pub(super) async fn inspect(
+    tier: &Arc<Tier>,
+    topics: Vec<Wanted>,
+) -> Result<Vec<Finding>, TierError> {
+    let refused = |why: &dyn ToString| TierError::Unavailable(why.to_string());
+    let (image, mut wanted) = (tier.node.image(), Vec::new());
+    for Wanted { name, id, partitions, is_diskless } in topics {
+        kalda_model::validate_topic_name(&name).map_err(|why| refused(&why))?;
+        let id: TopicId = id.parse().map_err(|why| refused(&why))?;
+        if wanted.len() + partitions.max(0) as usize > PARTITIONS_MAX {
+            return Err(refused(&format!("one step has room for {PARTITIONS_MAX} partitions")));
+        }
+        let known = image.topics.by_id(id);
+        let below = known
+            .and_then(|it| recovery_of(&image, it))
+            .map_or(LeaderEpoch(i32::MAX), |it| it.leader_epoch);
+        for partition in 0..partitions {
+            if known.is_none() && image.topics.by_name(METADATA_TOPIC).is_some() {
+                let shelf = tier.try_current_shelf(tier.shelf_index((id, partition))).await?;
+                if shelf.catalog.lock().of((id, partition)).segments().len() > 0 {
+                    return Err(refused(&format!(
+                        "this cluster is deleting the objects of {name}"
+                    )));
+                }
+            }
+            wanted.push(Sought {
+                name: TopicIdPartition { name: name.clone(), id, partition },
+                is_diskless,
+                below,
+            });
+        }
+    }
+    let (mut listed, unlisted) = diskless::lists(tier, &wanted).await?;
+    let mut findings = Vec::new();
+    if unlisted > 0 {
+        findings.push(Finding::Problem(format!(
+            "{unlisted} objects of diskless topics are damaged or from an earlier release, so their records are left out"
+        )));
+    }
+    for sought in wanted {
+        let (found, beginning) = sought.find(tier, &mut listed).await?;
+        tier.tasks.count(found.segments().len());
+        findings.push(Finding::Partition(beginning.summary));
+    }
+    Ok(findings)
+}
+
+/// Whether the store describes a diskless topic of this cluster id that the cluster does not have.
+pub(super) async fn has_unrecovered(tier: &Tier) -> Result<bool, TierError> {
+    let (layout, image) = (&tier.settings.layout, tier.node.image());
+    let mut pages = Pages::of(layout.own("topics"));
+    while let Some(page) = pages.next(&tier.store).await? {
+        let ids = page.iter().filter_map(|it| layout.described_at(&it.key));
+        for id in ids.filter(|id| image.topics.by_id(*id).is_none()) {
+            let found = tier.store.read_json::<Description>(&layout.description(id)).await?;
+            if found.is_some_and(|it| {
+                *it.cluster_id == *tier.node.cluster_id && it.settings.contains_key(DISKLESS_ENABLE)
+            }) {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
+/// The topics in the store.
+pub(super) async fn list(tier: &Arc<Tier>) -> Result<Vec<Finding>, TierError> {
+    let layout = &tier.settings.layout;
+    if *layout == Layout::Files {
+        return Err(no_manifests());
+    }
+    let (mut pages, mut topics) =
+        (Pages::of_place(layout), BTreeMap::<TopicId, StoredTopic>::new());
+    while let Some(page) = pages.next(&tier.store).await? {
+        tier.tasks.count(page.len());
+        for object in page {
+            if let Some(Named { partition, .. }) = layout.named(&object.key) {
+                let topic = topics.entry(partition.id).or_default();
+                topic.name = partition.name;
+                topic.partitions = topic.partitions.max(partition.partition.saturating_add(1));
+            } else if let Some(id) = layout.described_at(&object.key) {
+                topics.entry(id).or_default();
+            }
+        }
+    }
+    let (defaults, mut findings) =
+        (describe::default_retention(tier, &tier.node.image()), Vec::new());
+    if tier.store.read_json(&layout.undone()).await? == Some(true) {
+        let why = "the cluster has gone back to a snapshot, and the records that it gave up may come back among the others";
+        findings.push(Finding::Problem(why.to_owned()));
+    }
+    for (id, mut topic) in topics {
+        topic.id = id.to_string();
+        match tier.store.read_json::<Description>(&layout.description(id)).await {
+            Ok(Some(Description {
+                name,
+                cluster_id,
+                partitions,
+                replicas,
+                mut settings,
+                inherited,
+            })) => {
+                settings.extend(
+                    inherited.into_iter().filter(|(name, value)| defaults.get(name) != Some(value)),
+                );
+                (topic.name, topic.replicas, topic.settings) = (name, replicas, Some(settings));
+                (topic.cluster_id, topic.partitions) =
+                    (cluster_id, topic.partitions.max(partitions));
+            }
+            Ok(None) => {}
+            Err(TierError::Damaged(why)) => findings.push(Finding::Problem(why)),
+            Err(error) => return Err(error),
+        }
+        findings.extend((topic.partitions > 0).then_some(Finding::Topic(topic)));
+    }
+    Ok(findings)
+}
+
+/// Lists the segments again that fill gaps. Returns the partitions that had one.
+pub(super) async fn repair(tier: &Arc<Tier>) -> Result<Vec<Finding>, TierError> {
+    tier.confirm(Aim::Look).await?;
+    let (image, mut findings) = (tier.node.image(), Vec::new());
+    for topic in tiered_topics(&image) {
+        for &partition in topic.partitions.keys() {
+            let name = TopicIdPartition { name: topic.name.to_string(), id: topic.id, partition };
+            match repair_partition(tier, topic, &name).await {
+                Ok(repaired) => findings.extend(repaired.map(Finding::Partition)),
+                Err(error) => findings.push(Finding::Problem(format!(
+                    "{}-{partition} is not repaired: {error}",
+                    name.name
+                ))),
+            }
+        }
+    }
+    Ok(findings)
+}
+
+async fn repair_partition(
+    tier: &Arc<Tier>,
+    topic: &TopicImage,
+    name: &TopicIdPartition,
+) -> Result<Option<StoredPartition>, TierError> {
+    let gaps = tier.lacking(topic, name.partition).await?;
+    let Some((first, last)) = gaps.first().zip(gaps.last()) else { return Ok(None) };
+    // A later segment may be from a future that a snapshot has undone.
+    let found =
+        find(tier, name, |it| gaps.iter().any(|gap| it.start < gap.end && it.end > gap.start))
+            .await?;
+    tier.tasks.count(found.segments().len());
+    register(tier, name, found.segments()).await?;
+    Ok(Some(StoredPartition {
+        topic: name.name.clone(),
+        partition: name.partition,
+        start: first.start.0,
+        end: last.end.0,
+        missing: gaps.iter().map(|gap| count(&found.lacks(gap.clone()))).sum(),
+        ..StoredPartition::default()
+    }))
+}
+
+/// The wanted segments of a partition whose objects are all there.
+async fn find(
+    tier: &Arc<Tier>,
+    name: &TopicIdPartition,
+    is_wanted: impl Fn(&Segment) -> bool,
+) -> Result<PartitionTier, TierError> {
+    let layout = &tier.settings.layout;
+    let (mut pages, mut seen) =
+        (Pages::of(layout.folder(name).ok_or_else(no_manifests)?), BTreeMap::new());
+    let mut found = Vec::new();
+    while let Some(page) = pages.next(&tier.store).await? {
+        let mut complete = Vec::new();
+        for named in page.iter().filter_map(|it| layout.named(&it.key)) {
+            let count: &mut usize = seen.entry(named.id).or_default();
+            *count += 1;
+            complete.extend((*count == named.objects.required().len()).then_some(named));
+        }
+        for some in complete.chunks(READS) {
+            for read in
+                in_order(some.to_vec(), |named| read_manifest(Arc::clone(tier), named)).await
+            {
+                match read {
+                    Ok(segment) => found.extend(Some(segment).filter(|it| is_wanted(&it.0))),
+                    // It becomes a gap.
+                    Err(TierError::Damaged(why)) => tracing::warn!("{why}"),
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+    }
+    Ok(PartitionTier::of_found(found))
+}
+
+async fn read_manifest(tier: Arc<Tier>, named: Named) -> Result<(Segment, WallMs), TierError> {
+    let key = named.objects.manifest().ok_or_else(no_manifests)?;
+    let text = tier.store.request(async |bucket| bucket.read(&key).await).await?;
+    Manifest::segment(&text, &named).map_err(|why| unreadable(&named.objects, &why))
+}
+
+/// Writes the records of the segments that the catalog lacks.
+async fn register(
+    tier: &Tier,
+    name: &TopicIdPartition,
+    segments: impl Iterator<Item = &Segment>,
+) -> Result<(), TierError> {
+    let key = (name.id, name.partition);
+    let shelf = tier.try_current_shelf(tier.shelf_index(key)).await?;
+    for some in segments.collect::<Vec<_>>().chunks(SEGMENTS_PER_WRITE) {
+        let is_listed = |it: &Segment| {
+            shelf
+                .catalog
+                .lock()
+                .of(key)
+                .at(it.start, it.id)
+                .is_some_and(|it| it.state != State::CopyStarted)
+        };
+        let both = |it: &&Segment| {
+            [it.started(name, tier.author()), it.update(name, State::CopyFinished, tier.author())]
+        };
+        let records: Vec<_> = some.iter().filter(|it| !is_listed(it)).flat_map(both).collect();
+        if !records.is_empty() {
+            tier.write(&shelf, &records).await?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn count(ranges: &[Range<Offset>]) -> i64 {
+    ranges.iter().map(|it| it.end.0 - it.start.0).sum()
+}
+
+fn no_manifests() -> TierError {
+    TierError::Unavailable(
+        "LocalTieredStorage keeps no manifests, so its objects do not say what they have"
+            .to_owned(),
+    )
+}

@@ -1,0 +1,247 @@
+//! Puts the log of a partition together from the lists of its objects, when all disks are lost.
+//!
+//! An object is written before its batches are accepted. So the lists also have batches that no producer got an
+//! acknowledgement for, some of them twice, and no transaction marker.
+
+use std::collections::BTreeMap;
+
+use kalda_model::{LeaderEpoch, Offset, WallMs};
+use kalda_records::{BatchHeader, stamp};
+
+use super::object::Listed;
+
+/// Sequence numbers wrap here.
+const SEQUENCES: i64 = 1 << 31;
+
+/// The part of the log that is in the tier.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Tiered {
+    /// The offset after its last record.
+    pub end: Offset,
+    /// The highest timestamp of its last segment.
+    pub newest_ms: WallMs,
+    /// Its last leader epoch.
+    pub leader_epoch: LeaderEpoch,
+}
+
+/// The placeholders that continue a log.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Salvaged {
+    /// The batches, with ascending offsets and leader epochs.
+    pub batches: Vec<u8>,
+    /// From the first offset to the one after the last. `None` without a batch.
+    pub offsets: Option<(Offset, Offset)>,
+    /// The offsets after the tier, or between two batches, that no batch has.
+    pub missing: i64,
+    /// The records of transactions. No object says whether they were committed.
+    pub transactional: i64,
+    /// The highest timestamp.
+    pub newest_ms: Option<WallMs>,
+    /// The last leader epoch.
+    pub leader_epoch: Option<LeaderEpoch>,
+    /// The highest producer id.
+    pub producer_max: Option<i64>,
+}
+
+struct Upload {
+    header: BatchHeader,
+    listed: Listed,
+}
+
+impl Salvaged {
+    /// The log with these batches of one partition, in any order.
+    #[must_use]
+    pub fn of(found: Vec<Listed>, tiered: Option<Tiered>) -> Self {
+        let read = |listed: Listed| {
+            Some(Upload { header: BatchHeader::peek(&listed.placeholder).ok()?, listed })
+        };
+        let mut uploads: Vec<_> = found.into_iter().filter_map(read).collect();
+        uploads.sort_by_key(|Upload { header, listed }| {
+            (header.leader_epoch, listed.reference.object, listed.reference.position)
+        });
+        let start = uploads.last().map_or(Offset::ZERO, |last| last.listed.start);
+        let mut uploads = without_repeats(uploads);
+        uploads.retain(|Upload { header, .. }| {
+            let end = header.base_offset.plus(count(header));
+            // The offset was a guess, so the time must agree.
+            let is_tiered = |it: Tiered| end <= it.end && header.max_timestamp <= it.newest_ms.0;
+            tiered.map_or(end > start, |it| !is_tiered(it) && (end > start || start <= it.end))
+        });
+        let mut log = Self { leader_epoch: tiered.map(|it| it.leader_epoch), ..Self::default() };
+        let mut next = tiered.map(|it| it.end);
+        for (place, batch) in uploads.iter().zip(in_order_of_producers(&uploads)) {
+            let offset = place.header.base_offset.max(next.unwrap_or(Offset::ZERO));
+            log.missing += next.map_or(0, |next| offset.0 - next.0);
+            next = Some(log.push(batch, offset, place.header.leader_epoch));
+        }
+        log
+    }
+
+    /// Returns the next offset.
+    fn push(
+        &mut self,
+        Upload { header, listed }: &Upload,
+        offset: Offset,
+        epoch: LeaderEpoch,
+    ) -> Offset {
+        let (at, end) = (self.batches.len(), offset.plus(count(header)));
+        let epoch = *self.leader_epoch.insert(self.leader_epoch.unwrap_or(epoch).max(epoch));
+        self.batches.extend_from_slice(&listed.placeholder);
+        stamp(&mut self.batches[at..], offset, epoch);
+        self.offsets = Some((self.offsets.map_or(offset, |(first, _)| first), end));
+        self.transactional += if header.is_transactional() { count(header) } else { 0 };
+        self.newest_ms = self.newest_ms.max(Some(WallMs(header.max_timestamp)));
+        self.producer_max =
+            self.producer_max.max(Some(header.producer_id.own().0).filter(|id| *id >= 0));
+        end
+    }
+}
+
+fn count(header: &BatchHeader) -> i64 {
+    i64::from(header.last_offset_delta) + 1
+}
+
+/// The producer of a batch, if it is idempotent.
+fn producer(header: &BatchHeader) -> Option<(i64, i16)> {
+    (header.producer_id.0 >= 0).then_some((header.producer_id.0, header.producer_epoch.0))
+}
+
+/// Of the copies of a batch, the last one with the lowest offset was most likely accepted.
+fn without_repeats(uploads: Vec<Upload>) -> Vec<Upload> {
+    let identity = |it: &BatchHeader| {
+        Some((producer(it)?, it.base_sequence, it.last_offset_delta, it.max_timestamp))
+    };
+    let mut chosen = BTreeMap::new();
+    for (at, Upload { header, .. }) in uploads.iter().enumerate() {
+        let Some(identity) = identity(header) else { continue };
+        let best = chosen.entry(identity).or_insert((header.base_offset, at));
+        if header.base_offset <= best.0 {
+            *best = (header.base_offset, at);
+        }
+    }
+    let is_chosen =
+        |(at, it): &(usize, Upload)| identity(&it.header).is_none_or(|it| chosen[&it].1 == *at);
+    uploads.into_iter().enumerate().filter(is_chosen).map(|(_, it)| it).collect()
+}
+
+/// The batches of each idempotent producer change places among themselves, until their sequences ascend.
+fn in_order_of_producers(uploads: &[Upload]) -> Vec<&Upload> {
+    let mut producers = BTreeMap::<_, Vec<(i64, usize)>>::new();
+    for (at, Upload { header, .. }) in uploads.iter().enumerate() {
+        let Some(producer) = producer(header) else { continue };
+        let (own, sequence) =
+            (producers.entry(producer).or_default(), i64::from(header.base_sequence));
+        let before = own.last().map_or(sequence, |(unwrapped, _)| *unwrapped);
+        let step = (sequence - before + SEQUENCES / 2).rem_euclid(SEQUENCES) - SEQUENCES / 2;
+        own.push((before + step, at));
+    }
+    let mut ordered: Vec<_> = uploads.iter().collect();
+    for places in producers.values() {
+        let mut sorted = places.clone();
+        sorted.sort_unstable();
+        places.iter().zip(sorted).for_each(|((_, place), (_, at))| ordered[*place] = &uploads[at]);
+    }
+    ordered
+}
+
+#[cfg(test)]
+mod tests {
+    use kalda_model::{ProducerEpoch, ProducerId, Uuid};
+    use kalda_records::placeholder::{Keeps, ObjectId};
+    use kalda_records::{BatchBuilder, BatchIter, BatchOptions, Producer};
+
+    use super::super::object::{Expected, ObjectWriter, list};
+    use super::*;
+
+    /// The list of an object with one batch of ten records, which has its sequence as its timestamp.
+    fn upload(
+        number: i64,
+        (epoch, offset): (i32, i64),
+        base_sequence: i32,
+        start: i64,
+    ) -> Vec<Listed> {
+        let producer = Producer { id: ProducerId(7), epoch: ProducerEpoch(0), base_sequence };
+        let mut batch = BatchBuilder::new(BatchOptions { producer, ..BatchOptions::default() });
+        (0..10).for_each(|_| batch.append(base_sequence.into(), None, Some(b"value"), &[]));
+        // The later leader has the lower numbers.
+        let id = ObjectId { broker: 9 - epoch, epoch: 1, number };
+        let (start, offset, leader_epoch) = (Offset(start), Offset(offset), LeaderEpoch(epoch));
+        let mut writer = ObjectWriter::new(id, Keeps::Nothing, 0);
+        writer
+            .add(
+                Expected { partition: (Uuid(5), 0), start, offset, leader_epoch },
+                &batch.build().unwrap(),
+            )
+            .unwrap();
+        let object = writer.finish();
+        for at in 0..object.len() {
+            let mut changed = object.to_vec();
+            changed[at] ^= 1;
+            assert!(list(id, &changed).is_none_or(|it| Some(it) == list(id, &object)));
+        }
+        list(id, &object).unwrap()
+    }
+
+    /// The offset and the sequence of each batch. An upload is the leader epoch, the expected offset and the sequence.
+    fn log(
+        uploads: &[(i32, i64, i32)],
+        start: i64,
+        tiered: Option<Tiered>,
+    ) -> (Vec<(i64, i32)>, i64) {
+        let lists =
+            (0..).zip(uploads).flat_map(|(number, it)| upload(number, (it.0, it.1), it.2, start));
+        let log = Salvaged::of(lists.collect::<Vec<_>>().into_iter().rev().collect(), tiered);
+        (
+            BatchIter::new(&log.batches)
+                .flatten()
+                .map(|it| (it.base_offset().0, it.base_sequence()))
+                .collect(),
+            log.missing,
+        )
+    }
+
+    #[test]
+    fn batches_that_were_sent_again_come_back_once_and_in_order() {
+        let whole = (vec![(100, 0), (110, 10)], 0);
+        assert_eq!(
+            log(&[(0, 110, 10), (0, 100, 0), (0, 110, 10)], 0, None),
+            whole,
+            "the first upload failed"
+        );
+        assert_eq!(
+            log(&[(0, 100, 0), (0, 110, 10), (0, 120, 0)], 0, None),
+            whole,
+            "a response was lost"
+        );
+        assert_eq!(
+            log(&[(0, 100, 10), (1, 100, 0), (1, 110, 10)], 0, None),
+            whole,
+            "the leader changed"
+        );
+        let last = i32::MAX - 9;
+        assert_eq!(
+            log(&[(0, 0, last), (0, 10, 0)], 0, None).0,
+            [(0, last), (10, 0)],
+            "sequences wrap"
+        );
+    }
+
+    #[test]
+    fn deleted_and_tiered_batches_stay_out_and_lost_ones_are_counted() {
+        let uploads = [(0, 0, 0), (0, 10, 10), (0, 30, 30)];
+        assert_eq!(log(&uploads, 10, None), (vec![(10, 10), (30, 30)], 10));
+        let tier = |end, newest_ms| {
+            Some(Tiered {
+                end: Offset(end),
+                newest_ms: WallMs(newest_ms),
+                leader_epoch: LeaderEpoch(0),
+            })
+        };
+        assert_eq!(log(&uploads, 10, tier(20, 10)), (vec![(30, 30)], 10));
+        assert_eq!(
+            log(&uploads, 10, tier(20, 5)),
+            (vec![(20, 10), (30, 30)], 0),
+            "markers have moved a batch"
+        );
+    }
+}

@@ -1,0 +1,329 @@
+//! `store`, which Kafka does not have: checks the object store of tiered and diskless topics, and recovers them from it.
+
+use std::io::IsTerminal as _;
+
+use kalda_client::{Admin, BrokerId};
+use kalda_extensions::calls::store::{Finding, Kind, StoredPartition, Task};
+use kalda_extensions::state::store::RECOVERY;
+use kalda_moves::store::{self, Recovery, RecoveryOptions, Status};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+
+use crate::backup::{EXCLUDE, counted, print, selection, time};
+use crate::call::Call;
+use crate::connect::{admin_client, block_on};
+use crate::failure::{Blame, Failure, Outcome};
+use crate::options::{
+    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar, Parsed, Show,
+};
+use crate::output::{complain, is_agreed};
+use crate::progress::Progress;
+use crate::restore::{INCOMPLETE, pairs};
+use crate::table::render;
+
+const GRAMMAR: Grammar = Grammar {
+    about: "usage: kalda store status|check|recover|repair|claim OPTIONS\n\nWorks on the object store of tiered and diskless topics.\n\n  status   shows whether each broker sees the cluster's store\n  check    compares the store with the cluster\n  recover  brings back the topics that only the store has\n  repair   lists the segments again that __remote_log_metadata has lost\n  claim    makes this cluster the only owner of the store",
+    options: &[
+        BOOTSTRAP_SERVER,
+        COMMAND_CONFIG,
+        (
+            "broker",
+            Arg::Int("id"),
+            "The broker that does the work. The default is the first.",
+            Show::Yes,
+        ),
+        ("remove-orphans", Arg::None, "check: delete the objects that nothing names.", Show::Yes),
+        (
+            "topic",
+            Arg::Text("pattern"),
+            "recover: only these topics, by name or id. Can be repeated.",
+            Show::Yes,
+        ),
+        EXCLUDE,
+        (
+            "config",
+            Arg::Text("name=value"),
+            "recover: a setting for all topics. Can be repeated.",
+            Show::Yes,
+        ),
+        (
+            "dry-run",
+            Arg::None,
+            "recover: list the topics and their records, and change nothing.",
+            Show::Yes,
+        ),
+        ("yes", Arg::None, "Do not ask before the cluster takes the store.", Show::Yes),
+        Format::OPTION,
+        Format::JSON,
+    ],
+};
+
+const COMMANDS: &[&str] = &["status", "check", "recover", "repair", "claim"];
+/// The options of one command.
+const OWN: [(&str, &str); 5] = [
+    ("remove-orphans", "check"),
+    ("topic", "recover"),
+    ("exclude", "recover"),
+    ("config", "recover"),
+    ("dry-run", "recover"),
+];
+
+/// A command with its connection.
+struct Session {
+    admin: Admin,
+    broker: BrokerId,
+    parsed: Parsed,
+    format: Format,
+    bar: Mutex<Progress>,
+}
+
+/// Runs the tool.
+pub fn run(call: &Call) -> Outcome {
+    let mut call = call.clone();
+    let command = GRAMMAR.take_command(COMMANDS, &mut call.args)?;
+    let CommandLine::Run(parsed) = GRAMMAR.parse(&call)? else { return Ok(()) };
+    let command = command.ok_or_else(|| {
+        Failure::usage("Name a command: status, check, recover, repair or claim.")
+    })?;
+    GRAMMAR.require(&parsed, &["bootstrap-server"])?;
+    if let Some((option, _)) = OWN.iter().find(|(option, of)| parsed.has(option) && *of != command)
+    {
+        return Err(Failure::usage(format!("--{option} has no meaning in this command.")));
+    }
+    let format = Format::of(&parsed)?;
+    block_on(async {
+        let admin = admin_client(&parsed, "kalda-store")?.admin();
+        let (wanted, nodes) = (parsed.number("broker")?.map(BrokerId), admin.nodes().await?);
+        let broker = nodes.iter().map(|it| it.id).find(|id| wanted.is_none_or(|it| it == *id));
+        let broker = broker.ok_or_else(|| Failure::usage("--broker names no broker that runs."))?;
+        let session = Session {
+            admin,
+            broker,
+            parsed,
+            format,
+            bar: Mutex::new(Progress::new(None, "objects")),
+        };
+        match &*command {
+            "status" => session.show(&store::status(&session.admin).await?),
+            "check" => session.check().await,
+            "recover" => session.recover().await,
+            "repair" => session.repair().await,
+            _ => {
+                session.confirm_claim()?;
+                session.show(&store::claim(&session.admin, broker).await?)
+            }
+        }
+    })
+}
+
+impl Session {
+    fn show(&self, all: &[Status]) -> Outcome {
+        let line = |it: &Status| match (&it.problem, &it.place) {
+            (Some(problem), _) => format!("Problem: {problem}."),
+            (None, place) => {
+                format!("Broker {} may use {}.", it.broker, place.as_deref().unwrap_or_default())
+            }
+        };
+        let data = all
+            .iter()
+            .map(|it| json!({"broker": it.broker.0, "place": it.place, "problem": it.problem}));
+        print(self.format, &Vec::from_iter(all.iter().map(line)).join("\n"), &data.collect())?;
+        verdict(all.iter().all(|it| it.problem.is_none()))
+    }
+
+    fn confirm_claim(&self) -> Outcome {
+        let question = "Make this cluster the only owner of the store? Any other cluster that uses it stops writing there.";
+        if self.parsed.has("yes") || !std::io::stdin().is_terminal() || is_agreed(question)? {
+            return Ok(());
+        }
+        complain!("Nothing was changed.");
+        Err(Failure::Reported(Blame::Refused))
+    }
+
+    async fn work(&self, task: Task) -> Outcome<Vec<Finding>> {
+        let found =
+            store::run(&self.admin, self.broker, task, &|seen| self.bar.lock().show(seen, None))
+                .await;
+        self.bar.lock().clear();
+        Ok(found?)
+    }
+
+    async fn check(&self) -> Outcome {
+        let mut problems: Vec<_> =
+            store::status(&self.admin).await?.into_iter().filter_map(|it| it.problem).collect();
+        let task =
+            if self.parsed.has("remove-orphans") { Task::RemoveOrphans } else { Task::Check };
+        let (mut rows, mut details, mut objects, mut has_lost) =
+            (Vec::new(), Vec::new(), Vec::new(), false);
+        for finding in self.work(task).await? {
+            match finding {
+                Finding::Objects { kind, count, bytes, examples } => {
+                    let name = json!(kind).as_str().unwrap_or_default().to_owned();
+                    rows.push(vec![
+                        name.clone(),
+                        count.to_string(),
+                        bytes.to_string(),
+                        meaning(kind).to_owned(),
+                    ]);
+                    if !matches!(kind, Kind::Used | Kind::Waiting) {
+                        details.extend(
+                            examples.iter().map(|key| format!("{name}: {}", key.escape_debug())),
+                        );
+                    }
+                    has_lost |= kind == Kind::Lost;
+                    objects.push(
+                        json!({"kind": kind, "count": count, "bytes": bytes, "examples": examples}),
+                    );
+                }
+                Finding::Problem(problem) => problems.push(problem),
+                _ => {}
+            }
+        }
+        let table = match rows.is_empty() {
+            true => "The store has no objects.".to_owned(),
+            false => render(&["KIND", "OBJECTS", "BYTES", "MEANING"], &rows).trim_end().to_owned(),
+        };
+        let lines =
+            [vec![table], details, problems.iter().map(|it| format!("Problem: {it}.")).collect()];
+        print(
+            self.format,
+            &lines.concat().join("\n"),
+            &json!({"objects": objects, "problems": problems}),
+        )?;
+        verdict(problems.is_empty() && !has_lost)
+    }
+
+    async fn repair(&self) -> Outcome {
+        let (mut lines, mut partitions, mut problems) = (Vec::new(), Vec::new(), Vec::new());
+        for finding in self.work(Task::Repair).await? {
+            match finding {
+                Finding::Partition(it) => {
+                    let lost = if it.missing > 0 {
+                        format!(", except {} that the store lacks", it.missing)
+                    } else {
+                        String::new()
+                    };
+                    lines.push(format!(
+                        "{}-{}: the offsets {} to {} are listed again{lost}.",
+                        it.topic,
+                        it.partition,
+                        it.start,
+                        it.end - 1
+                    ));
+                    partitions.push(it);
+                }
+                Finding::Problem(problem) => problems.push(problem),
+                _ => {}
+            }
+        }
+        lines.extend(problems.iter().map(|it| format!("Problem: {it}.")));
+        let text = if lines.is_empty() {
+            "No tiered topic lacks a segment.".to_owned()
+        } else {
+            lines.join("\n")
+        };
+        print(self.format, &text, &json!({"partitions": partitions, "problems": problems}))?;
+        verdict(problems.is_empty() && partitions.iter().all(|it| it.missing == 0))
+    }
+
+    async fn recover(&self) -> Outcome {
+        let options = RecoveryOptions {
+            selection: selection(&self.parsed)?,
+            settings: pairs(&self.parsed, "config")?,
+        };
+        let seen = |seen| self.bar.lock().show(seen, None);
+        let notes = |note: String| {
+            self.bar.lock().clear();
+            complain!("{note}");
+        };
+        let plan = Recovery::plan(&self.admin, self.broker, &options, &seen, &notes).await;
+        self.bar.lock().clear();
+        let (plan, is_dry) = (plan?, self.parsed.has("dry-run"));
+        if plan.topics.is_empty() {
+            return Err(Failure::Message(
+                "The store has no such topic that this cluster lacks.".to_owned(),
+            ));
+        }
+        if !is_dry {
+            plan.refusal.iter().try_for_each(|_| self.confirm_claim())?;
+            plan.perform(&self.admin).await?;
+        }
+        print(
+            self.format,
+            &report(&plan, if is_dry { "Would recover" } else { "Recovered" }),
+            &data(&plan),
+        )?;
+        let is_whole = plan.problems.is_empty()
+            && plan.partitions.iter().all(|it| it.missing == 0 && !it.has_undecided);
+        if is_whole { Ok(()) } else { Err(Failure::Code(INCOMPLETE)) }
+    }
+}
+
+fn verdict(is_fine: bool) -> Outcome {
+    if is_fine { Ok(()) } else { Err(Failure::Code(1)) }
+}
+
+fn meaning(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Used => "the cluster needs them",
+        Kind::Waiting => "the cluster will delete them",
+        Kind::Lost => "the cluster needs them, and the store lacks them",
+        Kind::Orphan => "nothing names them; --remove-orphans deletes them",
+        Kind::Removed => "nothing named them",
+        Kind::Unlisted => "they may be the only copy; see `kalda store repair` and `recover`",
+        Kind::Foreign => "they belong to no topic of this cluster, and stay",
+    }
+}
+
+fn report(plan: &Recovery, verb: &str) -> String {
+    let row = |it: &StoredPartition| {
+        let newest = it.newest_ms.filter(|ms| *ms >= 0).map_or("-".to_owned(), time);
+        vec![
+            it.topic.clone(),
+            it.partition.to_string(),
+            it.start.to_string(),
+            it.end.to_string(),
+            newest,
+            it.missing.to_string(),
+        ]
+    };
+    let header = ["TOPIC", "PARTITION", "START", "END", "NEWEST-RECORD", "MISSING"];
+    let mut lines = vec![
+        render(&header, &Vec::from_iter(plan.partitions.iter().map(row))).trim_end().to_owned(),
+    ];
+    for (topic, _) in &plan.topics {
+        let settings = topic
+            .configs
+            .iter()
+            .filter(|it| it.0 != RECOVERY)
+            .map(|(name, value)| format!("{name}={value}"));
+        lines.push(format!("Settings of {}: {}", topic.name, Vec::from_iter(settings).join(", ")));
+    }
+    let undecided: Vec<_> = plan
+        .partitions
+        .iter()
+        .filter(|it| it.has_undecided)
+        .map(|it| format!("{}-{}", it.topic, it.partition))
+        .collect();
+    if !undecided.is_empty() {
+        lines.push(format!(
+            "Transactions without a marker in the store count as aborted; isolation.level=read_uncommitted shows their records: {}.",
+            undecided.join(", ")
+        ));
+    }
+    lines.extend(plan.problems.iter().map(|it| format!("Problem: {it}.")));
+    lines.push(format!(
+        "{verb} {}. The store has no records from END on.",
+        counted(plan.topics.len() as u64, "topic")
+    ));
+    lines.join("\n")
+}
+
+fn data(plan: &Recovery) -> Value {
+    let topics = plan.topics.iter().map(|(topic, id)| {
+        let mut settings = topic.configs.clone();
+        settings.remove(RECOVERY);
+        json!({"name": topic.name, "id": id, "settings": settings})
+    });
+    json!({"topics": Vec::from_iter(topics), "partitions": plan.partitions, "problems": plan.problems})
+}
