@@ -98,19 +98,22 @@ fn run_here(args: &StartArgs) -> Result<ExitCode, String> {
     if args.file.is_none() {
         config.add_default_http("localhost", nodes::http::own_shift(config.node_id));
     }
-    run_node((config, warnings), args.file.as_deref(), Place::Other, is_daemon)
+    run_node((config, warnings), args.file.as_deref(), Surroundings::Other, is_daemon)
 }
 
 /// Where a node runs, for the lines that it logs when it serves.
 #[derive(Clone, Copy)]
-pub(crate) enum Place {
+pub(crate) enum Surroundings {
     /// In a container with settings in variables. Programs for its image wait for these further lines.
     Image(&'static [&'static str]),
     Other,
 }
 
 /// Runs a node with the configuration that `load` returns until it stops.
-pub(crate) fn run_configured(place: Place, load: impl FnOnce() -> Outcome<Loaded>) -> ExitCode {
+pub(crate) fn run_configured(
+    place: Surroundings,
+    load: impl FnOnce() -> Outcome<Loaded>,
+) -> ExitCode {
     let run = || {
         let is_daemon = daemon::detach().map_err(Failure::Message)?;
         run_node(load()?, None, place, is_daemon).map_err(Failure::Message)
@@ -124,7 +127,7 @@ pub(crate) type Loaded = (BrokerConfig, Vec<Warning>);
 fn run_node(
     loaded: Loaded,
     file: Option<&str>,
-    place: Place,
+    place: Surroundings,
     is_daemon: bool,
 ) -> Result<ExitCode, String> {
     let (config, warnings) = loaded;

@@ -56,7 +56,7 @@ pub struct Settings {
 
 /// How the console connects to the cluster.
 #[derive(Clone, Debug)]
-pub struct Target {
+pub struct ClusterLogin {
     /// The settings of a client, without an account.
     pub properties: Properties,
     /// The SASL mechanisms with a password that the listener accepts. Without any, the console has
@@ -82,7 +82,7 @@ pub struct Console {
 impl Console {
     /// Creates the console. It connects when it is first used.
     #[must_use]
-    pub fn new(settings: Settings, target: Target) -> Self {
+    pub fn new(settings: Settings, target: ClusterLogin) -> Self {
         let registry = settings.registry.as_deref().and_then(|url| Remote::new(url).ok());
         Self {
             settings,

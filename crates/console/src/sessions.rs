@@ -10,7 +10,7 @@ use kalda_env::{OsRng, Rng};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::Target;
+use crate::ClusterLogin;
 
 /// The maximum number of sessions. The least recently used one is dropped.
 const SESSIONS_MAX: usize = 100;
@@ -57,13 +57,13 @@ struct Session {
 /// All sessions of the console.
 #[derive(Debug)]
 pub(crate) struct Sessions {
-    pub(crate) target: Target,
+    pub(crate) target: ClusterLogin,
     by_token: Mutex<BTreeMap<String, Session>>,
     anonymous: Mutex<Option<Account>>,
 }
 
 impl Sessions {
-    pub(crate) fn new(target: Target) -> Self {
+    pub(crate) fn new(target: ClusterLogin) -> Self {
         Self { target, by_token: Mutex::default(), anonymous: Mutex::default() }
     }
 

@@ -27,7 +27,7 @@ const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 type Settings = BTreeMap<String, String>;
 
 /// A topic that passed all checks.
-struct Plan {
+struct TopicPlan {
     id: TopicId,
     partitions: BTreeMap<i32, PartitionRegistration>,
     settings: Settings,
@@ -82,7 +82,7 @@ impl Controller<'_> {
         topic: &CreatableTopic,
         planned: &BTreeSet<&str>,
         partitions_left: &mut usize,
-    ) -> Result<Plan, Refusal> {
+    ) -> Result<TopicPlan, Refusal> {
         validate_topic_name(&topic.name).map_err(|invalid| {
             Refusal::new(ErrorCode::InvalidTopicException, invalid.to_string())
         })?;
@@ -112,7 +112,7 @@ impl Controller<'_> {
             );
         }
         let id = recovery.map_or_else(|| self.id_of_new(&settings), |it| it.topic_id);
-        Ok(Plan { id, partitions, settings })
+        Ok(TopicPlan { id, partitions, settings })
     }
 
     fn check_name_is_free(&self, name: &str, planned: &BTreeSet<&str>) -> Result<(), Refusal> {
@@ -293,7 +293,7 @@ impl Controller<'_> {
         })
     }
 
-    fn accepted(&self, topic: &CreatableTopic, plan: &Plan) -> CreatableTopicResult {
+    fn accepted(&self, topic: &CreatableTopic, plan: &TopicPlan) -> CreatableTopicResult {
         let replicas = plan.partitions.values().next().map_or(0, |first| first.replicas.len());
         let shape = (plan.partitions.len(), replicas);
         self.created(&topic.name, plan.id, shape, Some(&plan.settings))
@@ -356,7 +356,7 @@ impl Controller<'_> {
     }
 }
 
-impl Plan {
+impl TopicPlan {
     fn push_records(self, name: &str, records: &mut Vec<MetadataRecord>) {
         records
             .push(MetadataRecord::Topic(TopicRecord { name: name.to_owned(), topic_id: self.id }));

@@ -19,8 +19,8 @@ use serde::{Deserialize, Serialize};
 use crate::error::{check, refuse};
 use crate::leaders::any_broker;
 use crate::manifest::Settings;
-use crate::patience::Patience;
 use crate::query::{self, Credential, Query};
+use crate::retries::Retries;
 use crate::{Error, Notes, Result};
 
 const QUOTA_PARTS: [QuotaPart; 3] = [QuotaPart::User, QuotaPart::ClientId, QuotaPart::Ip];
@@ -192,7 +192,7 @@ impl ClusterState {
                 kalda_restored: some.to_vec(),
                 ..Default::default()
             };
-            Patience::default().repeat(|| send_credentials(admin, &request)).await?;
+            Retries::default().repeat(|| send_credentials(admin, &request)).await?;
         }
         Ok(())
     }

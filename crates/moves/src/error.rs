@@ -5,10 +5,10 @@ use kalda_bucket::BucketError;
 /// Why a backup or a restore failed. After any error, it can be started again.
 #[derive(Clone, PartialEq, Debug, thiserror::Error)]
 pub enum Error {
-    /// The object store failed for longer than the patience lasts, or refuses.
+    /// The object store failed for longer than the retries last, or refuses.
     #[error(transparent)]
     Store(#[from] BucketError),
-    /// The cluster failed for longer than the patience lasts, or refuses.
+    /// The cluster failed for longer than the retries last, or refuses.
     #[error(transparent)]
     Cluster(#[from] kalda_client::Error),
     /// An object is not what was written.

@@ -16,7 +16,7 @@ use kalda_records::{BatchBuilder, BatchOptions, BatchView, IMPORT_STEP_MAX};
 use crate::batches::{self, FetchLimits, Position};
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::Leaders;
-use crate::patience::Patience;
+use crate::retries::Retries;
 use crate::{Error, Result};
 
 /// The size of a request. The leader validates it on an event loop.
@@ -103,7 +103,7 @@ impl Import {
             if let Some(last) = pending[..there].last().filter(|_| !self.is_own)
                 && view(last).next_offset().0 == self.log_end
             {
-                self.is_own = Patience::default().repeat(|| self.is_in_log(last)).await?;
+                self.is_own = Retries::default().repeat(|| self.is_in_log(last)).await?;
             }
             pending.drain(..there);
             match (self.is_own, self.next < self.log_end) {
@@ -121,7 +121,7 @@ impl Import {
                 log_start_offset,
                 is_mirrored: false,
             };
-            let result = Patience::default().repeat(|| self.send(&import)).await?;
+            let result = Retries::default().repeat(|| self.send(&import)).await?;
             if result.log_end_offset < self.log_end {
                 return refuse(format!(
                     "{} has lost records during the restore; start it again",

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::batches::{self, FetchLimits, Position};
 use crate::error::waiting_for;
-use crate::patience::Patience;
+use crate::retries::Retries;
 use crate::{Error, Result};
 
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
@@ -63,7 +63,7 @@ impl Leaders {
         topics: &[&TopicDescription],
         spec: OffsetSpec,
     ) -> Result<Offsets> {
-        let mut patience = Patience::default();
+        let mut retries = Retries::default();
         loop {
             let existing = topics.iter().filter(|topic| self.exists(topic.id));
             let wanted = existing.flat_map(|topic| {
@@ -72,7 +72,7 @@ impl Leaders {
             });
             match self.list(wanted.collect()).await {
                 Ok(offsets) => return Ok(offsets),
-                Err(error) => patience.after(error).await?,
+                Err(error) => retries.after(error).await?,
             }
             self.refresh().await?;
         }

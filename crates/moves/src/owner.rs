@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{refuse, waiting_for};
 use crate::manifest::OFFSETS_TOPIC;
-use crate::patience::Patience;
 use crate::repository::{from_json, to_json};
+use crate::retries::Retries;
 use crate::{Error, Repository, Result};
 
 const MARK: &str = "owner";
@@ -91,7 +91,7 @@ pub(crate) async fn life(admin: &Admin) -> Result<Option<Life>> {
         }
         Ok::<_, Error>(newest)
     };
-    Patience::default().repeat(ask).await
+    Retries::default().repeat(ask).await
 }
 
 /// Returns the life of the cluster if it has been through all these moments.
@@ -100,7 +100,7 @@ pub(crate) async fn check_life(
     repository: &Repository,
     stamps: &[&Stamp],
 ) -> Result<Option<Life>> {
-    let mut patience = Patience::new(LAG_MAX);
+    let mut retries = Retries::new(LAG_MAX);
     loop {
         let Some(life) = life(admin).await? else { return Ok(None) };
         let has = |relation| stamps.iter().any(|stamp| life.relation_to(stamp) == relation);
@@ -110,7 +110,7 @@ pub(crate) async fn check_life(
         if !has(Relation::Undone) && !has(Relation::Ahead) {
             return Ok(Some(life));
         }
-        if has(Relation::Undone) || patience.after(waiting_for("the metadata")).await.is_err() {
+        if has(Relation::Undone) || retries.after(waiting_for("the metadata")).await.is_err() {
             return Err(refusal(repository, WENT_BACK));
         }
     }

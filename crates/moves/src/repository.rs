@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::refuse;
 use crate::manifest::{Manifest, Piece};
-use crate::patience::{PATIENCE, Patience};
+use crate::retries::{RETRY_TIME, Retries};
 use crate::seal::{self, Key};
 use crate::{Error, Meter, Result, Summary};
 
@@ -41,7 +41,7 @@ const NEEDS_OTHER_KEY: &str = "this is not the key of these backups";
 pub struct Repository {
     bucket: Arc<dyn Bucket>,
     key: Option<Key>,
-    patience: Duration,
+    retry_time: Duration,
     /// For the commands that messages name.
     pub(crate) url: String,
     /// False if the store is known not to refuse an overwrite on request.
@@ -62,7 +62,7 @@ impl Repository {
     #[must_use]
     pub fn new(bucket: Arc<dyn Bucket>, key: Option<Key>) -> Self {
         let (url, meter) = ("URL".to_owned(), Arc::default());
-        Self { bucket, key, patience: PATIENCE, url, is_conditional: true, meter }
+        Self { bucket, key, retry_time: RETRY_TIME, url, is_conditional: true, meter }
     }
 
     /// Reads a URL, and the options of its store from a properties file.
@@ -97,8 +97,8 @@ impl Repository {
 
     /// Sets how long a request to the store is repeated. The default is two minutes.
     #[must_use]
-    pub fn with_patience(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub fn with_retry_time(self, retry_time: Duration) -> Self {
+        Self { retry_time, ..self }
     }
 
     /// The progress of the work on these backups.
@@ -208,7 +208,7 @@ impl Repository {
 
     /// The numbers of all backups, in order.
     pub(crate) async fn numbers(&self) -> Result<Vec<u64>> {
-        let objects = self.patient().repeat(|| self.bucket.list("backups")).await?;
+        let objects = self.retries().repeat(|| self.bucket.list("backups")).await?;
         let number = |object: &Object| {
             let number = object.key.strip_prefix("backups/")?.parse().ok()?;
             (object.key == manifest_key(number)).then_some(number)
@@ -218,7 +218,7 @@ impl Repository {
 
     /// The packs, and the progress of interrupted backups, each with the number of its backup.
     pub(crate) async fn packs(&self) -> Result<Vec<(u64, Object)>> {
-        let objects = self.patient().repeat(|| self.bucket.list("records")).await?;
+        let objects = self.retries().repeat(|| self.bucket.list("records")).await?;
         let numbered = |object: Object| {
             let (number, name) = object.key.strip_prefix("records/")?.split_once('/')?;
             let is_own = name == "progress" || u64::from_str_radix(name, 16).is_ok();
@@ -249,7 +249,7 @@ impl Repository {
         let mut summaries = Vec::new();
         for key in numbers.iter().map(|number| manifest_key(*number)) {
             let read = || self.bucket.read_range(&key, 0..HEAD_BYTES as u64);
-            let head = self.patient().repeat(read).await?;
+            let head = self.retries().repeat(read).await?;
             let length = usize::from(u16::from_be_bytes([head[0], head[1]]));
             let sealed = head[2..].get(..length).unwrap_or_default();
             summaries.push(from_json(&key, &self.unseal(&format!("{key} at 0"), sealed)?)?);
@@ -320,18 +320,18 @@ impl Repository {
     }
 
     pub(crate) async fn put(&self, key: &str, content: Bytes) -> Result<()> {
-        self.patient().repeat(|| self.bucket.put(key, content.clone())).await
+        self.retries().repeat(|| self.bucket.put(key, content.clone())).await
     }
 
     /// The batches of a piece.
     pub(crate) async fn piece(&self, piece: &Piece) -> Result<Bytes> {
         let (key, range) = (piece.pack.key(), piece.at..piece.at.saturating_add(piece.len));
-        let sealed = self.patient().repeat(|| self.bucket.read_range(&key, range.clone())).await?;
+        let sealed = self.retries().repeat(|| self.bucket.read_range(&key, range.clone())).await?;
         Ok(self.unseal(&piece.place(), &sealed)?.into())
     }
 
     pub(crate) async fn read(&self, key: &str) -> Result<Bytes> {
-        self.patient().repeat(|| self.bucket.read(key)).await
+        self.retries().repeat(|| self.bucket.read(key)).await
     }
 
     pub(crate) async fn delete_manifest(&self, number: u64) -> Result<()> {
@@ -339,7 +339,7 @@ impl Repository {
     }
 
     pub(crate) async fn delete(&self, key: &str) -> Result<()> {
-        self.patient().repeat(|| self.bucket.delete(key)).await
+        self.retries().repeat(|| self.bucket.delete(key)).await
     }
 
     pub(crate) fn seal(&self, place: &str, plain: &[u8]) -> Result<Vec<u8>> {
@@ -372,8 +372,8 @@ impl Repository {
         Ok(content.into())
     }
 
-    fn patient(&self) -> Patience {
-        Patience::new(self.patience)
+    fn retries(&self) -> Retries {
+        Retries::new(self.retry_time)
     }
 }
 

@@ -10,7 +10,7 @@ use kalda_protocol::messages::describe_configs::{
 use crate::error::check;
 use crate::leaders::any_broker;
 use crate::manifest::Settings;
-use crate::patience::Patience;
+use crate::retries::Retries;
 use crate::{Error, Result};
 
 /// With other defaults for these, another cluster could delete or change copied records, or refuse new
@@ -133,7 +133,7 @@ pub(crate) async fn read_each(
         let request =
             DescribeConfigsRequest { resources: resources.collect(), ..Default::default() };
         let describe = || async { Ok::<_, Error>(any_broker(admin).await?.call(&request).await?) };
-        for result in Patience::default().repeat(describe).await?.results {
+        for result in Retries::default().repeat(describe).await?.results {
             if result.error_code == ErrorCode::UnknownTopicOrPartition.code() {
                 continue;
             }

@@ -18,7 +18,7 @@ use crate::chance::Chance;
 use crate::clock::SimClock;
 use crate::disk::MachineDisk;
 use crate::network::{Cuts, SimNet};
-use crate::shape::{Place, Shape};
+use crate::shape::{MachineConfig, Shape};
 use crate::store::{self, SimStore};
 use crate::threads::SimThreads;
 use crate::trace::Trace;
@@ -80,7 +80,7 @@ pub(crate) enum Process {
 /// A machine. Its process is the turmoil host with the same name.
 pub(crate) struct Machine {
     pub(crate) name: String,
-    pub(crate) place: Place,
+    pub(crate) place: MachineConfig,
     pub(crate) machine_disk: MachineDisk,
     /// All other hosts of the network.
     others: Vec<String>,
@@ -89,7 +89,7 @@ pub(crate) struct Machine {
 
 struct Shared {
     name: String,
-    place: Place,
+    place: MachineConfig,
     voters: String,
     seed: u64,
     machine_disk: MachineDisk,
@@ -116,7 +116,7 @@ struct Shared {
 impl Machine {
     pub(crate) fn new(
         shape: &Shape,
-        place: &Place,
+        place: &MachineConfig,
         seed: u64,
         (cuts, store): (&Cuts, &SimStore),
         trace: &Trace,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kalda_client::admin::FactorChange;
 use kalda_client::{Admin, OffsetSpec, Producer, Record};
-use kalda_moves::erase::{self, Report, SetAside, Wanted};
+use kalda_moves::erase::{self, ErasureReport, SetAside, Wanted};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -155,7 +155,8 @@ impl Workload {
         order.set_aside = SetAside::Remove;
         let order = self.repeat(async || erase::place(&admin, SECRETS.name, &order).await).await;
         self.trace.log(&format!("{value} is to be erased by {:016x}", order.id));
-        let (mut report, mut faults_end) = (Report::new(SECRETS.name, order), Instant::now());
+        let (mut report, mut faults_end) =
+            (ErasureReport::new(SECRETS.name, order), Instant::now());
         while !report.is_complete() {
             report.ask_all(&admin).await.expect("no broker refuses");
             if self.phase.get() == Phase::Faults {

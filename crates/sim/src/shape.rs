@@ -16,13 +16,13 @@ pub(crate) enum Roles {
 
 /// The configuration of a machine.
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
+pub(crate) struct MachineConfig {
     /// Its `node.id`.
     pub(crate) number: i32,
     pub(crate) roles: Roles,
 }
 
-impl Place {
+impl MachineConfig {
     /// Its host name.
     pub(crate) fn host(&self) -> String {
         format!("n{}", self.number)
@@ -79,7 +79,7 @@ const SYNC_MS: [u64; 5] = [0, 2, 5, 10, 30];
 /// The machines of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Shape {
-    pub(crate) places: Vec<Place>,
+    pub(crate) places: Vec<MachineConfig>,
     /// The average time of a sync in milliseconds.
     pub(crate) sync_ms: u64,
     /// Whether the topics are tiered.
@@ -92,8 +92,9 @@ impl Shape {
     /// Usually three combined nodes; otherwise five, or three controllers and three brokers. The
     /// disks have different speeds.
     pub(crate) fn of(seed: u64) -> Self {
-        let combined = |count| (1..=count).map(|number| Place { number, roles: Roles::Both });
-        let separate = |number| Place {
+        let combined =
+            |count| (1..=count).map(|number| MachineConfig { number, roles: Roles::Both });
+        let separate = |number| MachineConfig {
             number,
             roles: if number <= 3 { Roles::Controller } else { Roles::Broker },
         };
@@ -113,7 +114,8 @@ impl Shape {
 
     /// The source of a mirror.
     pub(crate) fn of_source() -> Self {
-        let places = (SOURCE_NUMBERS..).take(3).map(|number| Place { number, roles: Roles::Both });
+        let places =
+            (SOURCE_NUMBERS..).take(3).map(|number| MachineConfig { number, roles: Roles::Both });
         Self { places: places.collect(), sync_ms: SYNC_MS[1], ..Self::of(0) }
     }
 
@@ -124,14 +126,14 @@ impl Shape {
 
     /// All hosts of the network; the last one runs the clients.
     pub(crate) fn hosts(&self) -> Vec<String> {
-        let machines = self.places.iter().map(Place::host);
+        let machines = self.places.iter().map(MachineConfig::host);
         machines.chain([workload::HOST.to_owned()]).collect()
     }
 
     /// `controller.quorum.voters`.
     pub(crate) fn voters(&self) -> String {
         let controllers = self.places.iter().filter(|place| place.is_controller());
-        let voter = |place: &Place| format!("{}@{}:9093", place.number, place.host());
+        let voter = |place: &MachineConfig| format!("{}@{}:9093", place.number, place.host());
         controllers.map(voter).collect::<Vec<_>>().join(",")
     }
 

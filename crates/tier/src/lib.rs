@@ -33,7 +33,7 @@ pub use layout::{CustomField, IndexKind, Layout, Named, Objects, PluginLayout};
 pub use lineage::{Lineage, Piece};
 pub use manifest::{Manifest, Unreadable};
 pub use mark::{Claimant, Mark, Objection};
-pub use outline::{BLOCK_BYTES, Outline, Place, aborted_entries, offset_before_timestamp};
+pub use outline::{BLOCK_BYTES, BlockRange, Outline, aborted_entries, offset_before_timestamp};
 pub use packer::{Damaged, Ending, Packed, Packer, Packing};
 pub use recovery::Description;
 pub use segment::{Author, Segment, State};

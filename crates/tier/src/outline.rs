@@ -23,7 +23,7 @@ pub struct Outline {
 
 /// The place of a block in the log file.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Place {
+pub struct BlockRange {
     /// The bytes to read.
     pub bytes: Range<u64>,
     /// The position of the next known block. If the index has too few entries, `bytes` ends before it,
@@ -62,11 +62,11 @@ impl Outline {
 
     /// The block at `position`. `None` at the end of the segment.
     #[must_use]
-    pub fn place(&self, position: u64) -> Option<Place> {
+    pub fn place(&self, position: u64) -> Option<BlockRange> {
         let next = self.starts.partition_point(|(start, _)| *start <= position);
         let limit = self.starts.get(next).map_or(self.size, |(start, _)| *start);
         let bytes = position..limit.min(position + 2 * BLOCK_BYTES);
-        (position < self.size).then_some(Place { bytes, limit })
+        (position < self.size).then_some(BlockRange { bytes, limit })
     }
 
     /// Adds a block that the index does not show. No earlier batch has `offset`.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_moves::duration_ms;
-use kalda_moves::mirror::{self, Clusters, Plan, Scope, StartOptions, Status, SwitchOptions};
+use kalda_moves::mirror::{self, Clusters, MirrorPlan, Scope, StartOptions, Status, SwitchOptions};
 use serde_json::json;
 use tokio::net::TcpStream;
 
@@ -119,7 +119,7 @@ fn note(text: String) {
 }
 
 /// The tool never reads a file because a cluster names it.
-async fn source(parsed: &Parsed, plan: &Plan) -> Outcome<Admin> {
+async fn source(parsed: &Parsed, plan: &MirrorPlan) -> Outcome<Admin> {
     if let Some(file) = plan.config_file.as_ref().filter(|_| !parsed.has("source-config")) {
         let text = format!("The source needs --source-config. The brokers use {file}.");
         return Err(Failure::usage(text));
@@ -146,8 +146,8 @@ async fn refuses_connections(servers: &str) -> bool {
     true
 }
 
-async fn running(target: &Admin) -> Outcome<Plan> {
-    let plan = Plan::read(target).await?;
+async fn running(target: &Admin) -> Outcome<MirrorPlan> {
+    let plan = MirrorPlan::read(target).await?;
     plan.ok_or_else(|| Failure::Message("This cluster has no mirror.".to_owned()))
 }
 
@@ -160,13 +160,13 @@ async fn start(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     };
     let skipped = parsed.values("skip").flat_map(|parts| parts.split(',')).map(str::trim);
     let file = parsed.value("source-config")?.map(std::path::absolute).transpose()?;
-    let plan = Plan {
+    let plan = MirrorPlan {
         servers: parsed.value("source")?.unwrap_or_default().trim().to_owned(),
         config_file: file.map(|it| it.display().to_string()),
         topics: pattern("topic"),
         exclude: pattern("exclude"),
         skipped: skipped.map(str::to_owned).collect(),
-        ..Plan::default()
+        ..MirrorPlan::default()
     };
     if let Some(it) = plan.skipped.iter().find(|it| !["groups", "acls", "quotas"].contains(&&***it))
     {

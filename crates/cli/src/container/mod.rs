@@ -24,7 +24,7 @@ use kalda_tools::options::{Chosen, Commands, Grammar};
 use kalda_tools::output::complain;
 use kalda_tools::whole_file::{Readers, WholeFile};
 
-use crate::start::{self, Place};
+use crate::start::{self, Surroundings};
 use node::Node;
 use redpanda::Redpanda;
 
@@ -72,21 +72,23 @@ pub(crate) fn start(args: &[String]) -> Option<ExitCode> {
         }
         ["redpanda" | "rpk", "start", options @ ..]
         | ["rpk", "redpanda", "start", options @ ..] => {
-            Some(start::run_configured(Place::Image(redpanda::READY), || {
+            Some(start::run_configured(Surroundings::Image(redpanda::READY), || {
                 let environment = variables();
                 let node = Node::read(environment.clone()).map_err(Failure::Message)?;
                 let redpanda = Redpanda::read(options, &environment, &node.settings());
                 node.load(Some(redpanda.map_err(Failure::Message)?))
             }))
         }
-        ["strimzi"] => Some(start::run_configured(Place::Other, || strimzi::load(&variables()))),
+        ["strimzi"] => {
+            Some(start::run_configured(Surroundings::Other, || strimzi::load(&variables())))
+        }
         _ => None,
     }
 }
 
 /// Starts the node of the images. The arguments are further environment variables.
 fn start_image(pairs: &[String]) -> ExitCode {
-    start::run_configured(Place::Image(&[]), || {
+    start::run_configured(Surroundings::Image(&[]), || {
         let mut environment = variables();
         for pair in pairs {
             let (name, value) = pair.split_once('=').ok_or_else(|| {

@@ -4,13 +4,13 @@
 use kalda_model::BrokerId;
 use kalda_server::Server;
 
-use super::Place;
+use super::Surroundings;
 
 /// A broker under ZooKeeper has this variable. Programs that set it wait for the line of such a broker.
 const ZOOKEEPER: &str = "KAFKA_ZOOKEEPER_CONNECT";
 
 /// Logs the lines. The node must serve its clients already.
-pub(super) fn announce(server: &Server, node: BrokerId, place: Place) {
+pub(super) fn announce(server: &Server, node: BrokerId, place: Surroundings) {
     if cfg!(debug_assertions) {
         tracing::info!(
             "this build is not optimised; `cargo run --release -- start` is much faster"
@@ -23,7 +23,7 @@ pub(super) fn announce(server: &Server, node: BrokerId, place: Place) {
         tracing::info!("listening on {address} for brokers and other controllers");
     }
     if let Some(address) = server.metrics_address() {
-        let is_hidden = address.ip().is_loopback() && matches!(place, Place::Image(_));
+        let is_hidden = address.ip().is_loopback() && matches!(place, Surroundings::Image(_));
         let hint = |variables: &str| match is_hidden {
             true => format!(" inside this container; for others, publish 9404 and set {variables}"),
             false => String::new(),
@@ -51,7 +51,7 @@ pub(super) fn announce(server: &Server, node: BrokerId, place: Place) {
             "[BrokerLifecycleManager id={node}] The broker has been unfenced. Transitioning from RECOVERY to RUNNING."
         );
     }
-    if let Place::Image(lines) = place {
+    if let Surroundings::Image(lines) = place {
         lines.iter().for_each(|line| tracing::info!("{line}"));
     }
 }

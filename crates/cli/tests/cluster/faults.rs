@@ -13,7 +13,7 @@ use crate::transactions::mover;
 
 /// The affected node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Target {
+pub(crate) enum AffectedNode {
     /// The leader of a partition of the movers' topic.
     Leader(usize),
     /// The active controller.
@@ -24,24 +24,24 @@ pub(crate) enum Target {
 /// The faults. A duration is the length of the fault.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Fault {
-    Kill(Target, Duration),
+    Kill(AffectedNode, Duration),
     /// Killed, started, and killed again after this time.
-    KillAgain(Target, Duration),
+    KillAgain(AffectedNode, Duration),
     KillAll(Duration),
     /// Each node in turn is stopped cleanly and started again.
     Rolling,
     /// Stopped with SIGSTOP.
-    Pause(Target, Duration),
+    Pause(AffectedNode, Duration),
     /// Disconnected from all nodes and clients.
-    CutOff(Target, Duration),
+    CutOff(AffectedNode, Duration),
     /// Disconnected from the other nodes, but not from clients.
-    CutFromPeers(Target, Duration),
+    CutFromPeers(AffectedNode, Duration),
     /// Disconnected from one other node.
-    CutBetween(Target, Duration),
+    CutBetween(AffectedNode, Duration),
     /// No byte is free.
     FullDisk(Duration),
     /// Killed. Its disk is empty at the next start.
-    Wipe(Target),
+    Wipe(AffectedNode),
 }
 
 /// The names of the faults, in the order of the report.
@@ -61,9 +61,9 @@ pub(crate) const KINDS: [&str; 10] = [
 impl Fault {
     pub(crate) fn draw(numbers: &SeededRng, kinds: &[usize]) -> Self {
         let target = match numbers.below(4) {
-            0 => Target::Controller,
-            1 => Target::Node(NODES[numbers.below(3) as usize]),
-            _ => Target::Leader(numbers.below(mover::PARTITIONS as u64) as usize),
+            0 => AffectedNode::Controller,
+            1 => AffectedNode::Node(NODES[numbers.below(3) as usize]),
+            _ => AffectedNode::Leader(numbers.below(mover::PARTITIONS as u64) as usize),
         };
         let shortly = Duration::from_millis(numbers.below(2_000));
         // Some faults are shorter than the timeouts between nodes, and some longer.
@@ -186,10 +186,10 @@ impl Fault {
     }
 }
 
-async fn resolve(target: Target, cluster: &Cluster, client: &Client) -> u8 {
+async fn resolve(target: AffectedNode, cluster: &Cluster, client: &Client) -> u8 {
     match target {
-        Target::Node(node) => node,
-        Target::Leader(index) => leader(client, mover::TOPIC, index).await,
-        Target::Controller => u8::try_from(cluster.quorum().leader_id).unwrap(),
+        AffectedNode::Node(node) => node,
+        AffectedNode::Leader(index) => leader(client, mover::TOPIC, index).await,
+        AffectedNode::Controller => u8::try_from(cluster.quorum().leader_id).unwrap(),
     }
 }

@@ -17,7 +17,7 @@ use kalda_protocol::messages::broker_heartbeat::LoadReport;
 
 pub use layout::{Amounts, Freedom, Goal, Host, Layout, Load, Placed, Usage};
 pub use planner::{Change, plan};
-pub use survey::{Move, Plan};
+pub use survey::{BalancePlan, Move};
 
 use crate::Controller;
 use loads::Loads;
@@ -45,7 +45,7 @@ pub enum Mode {
 #[derive(Debug, Default)]
 pub struct Balancer {
     /// The current plan.
-    pub plan: Plan,
+    pub plan: BalancePlan,
     /// Why no move can begin, for people.
     pub obstacle: Option<String>,
     loads: Loads,
@@ -93,12 +93,13 @@ impl Balancer {
         self.obstacle = self.find_obstacle(controller);
         if self.obstacle.is_some() {
             // The cluster may be another one afterwards.
-            self.plan = Plan::default();
+            self.plan = BalancePlan::default();
             return Vec::new();
         }
         let members = controller.balanced_brokers();
         if members != self.members {
-            (self.members, self.plan, self.resting) = (members, Plan::default(), BTreeMap::new());
+            (self.members, self.plan, self.resting) =
+                (members, BalancePlan::default(), BTreeMap::new());
         }
         let busy = self.busy_brokers(controller);
         self.is_under_way &= mode == Mode::On && !self.plan.moves.is_empty();

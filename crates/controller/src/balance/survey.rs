@@ -13,7 +13,7 @@ use crate::Controller;
 
 /// The moves that are left, and what all of them achieve.
 #[derive(Debug, Default)]
-pub struct Plan {
+pub struct BalancePlan {
     /// The moves that have not begun.
     pub moves: VecDeque<Move>,
     /// What each broker had when the plan was made, and what it has at the end.
@@ -71,7 +71,7 @@ impl Controller<'_> {
         loads: &Loads,
         resting: &BTreeMap<Key, MonotonicMs>,
         wall_ms: WallMs,
-    ) -> Plan {
+    ) -> BalancePlan {
         let ids: Vec<BrokerId> = self.image.brokers.keys().copied().collect();
         let mut layout = Layout { brokers: self.hosts(loads), partitions: Vec::new() };
         let (mut keys, mut held, rate_max) = (Vec::new(), Vec::new(), self.followed_rate_max());
@@ -106,7 +106,11 @@ impl Controller<'_> {
                 parts,
             });
         let effects = before.into_iter().zip(layout.usage()).map(<[Usage; 2]>::from);
-        Plan { moves: moves.collect(), effects: ids.iter().copied().zip(effects).collect(), held }
+        BalancePlan {
+            moves: moves.collect(),
+            effects: ids.iter().copied().zip(effects).collect(),
+            held,
+        }
     }
 
     fn hosts(&self, loads: &Loads) -> Vec<Host> {

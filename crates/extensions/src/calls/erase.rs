@@ -31,7 +31,7 @@ pub enum Reply {
     /// The texts of the open orders.
     Orders(Vec<String>),
     /// The places for which this broker is responsible.
-    Places(Vec<Place>),
+    Places(Vec<ErasurePlace>),
     /// Why the query cannot be done.
     Refused(String),
 }
@@ -52,7 +52,7 @@ pub enum Kind {
 
 /// The state of an erasure in one place.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Place {
+pub struct ErasurePlace {
     /// Its kind.
     pub kind: Kind,
     /// The partition of a replica or a tier.
@@ -74,7 +74,7 @@ pub struct Place {
     pub unreached: String,
 }
 
-impl Place {
+impl ErasurePlace {
     /// Its name in a report. `broker` has reported it, or is negative.
     #[must_use]
     pub fn name(&self, broker: i32) -> String {

@@ -25,7 +25,7 @@ pub struct Order {
     /// The principal of the client, as that broker knew it.
     pub by: String,
     /// The records.
-    pub target: Target,
+    pub target: ErasureTarget,
     /// The partitions, and where their logs ended.
     pub bounds: BTreeMap<i32, Bound>,
     /// What happens to files that a broker has set aside.
@@ -34,7 +34,7 @@ pub struct Order {
 
 /// The records to erase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Target {
+pub enum ErasureTarget {
     /// All with one key.
     Key {
         /// Its [`key_hash`], with which indexes rule out segments.
@@ -67,9 +67,9 @@ pub enum SetAside {
 }
 
 #[derive(Debug)]
-struct Selected(Target, Bound);
+struct Selected(ErasureTarget, Bound);
 
-impl Target {
+impl ErasureTarget {
     /// The records with `key`.
     #[must_use]
     pub fn key(key: &[u8], salt: [u8; 16]) -> Self {
@@ -121,8 +121,8 @@ impl Order {
                 _ => return None,
             },
             target: match target.split('.').collect::<Vec<_>>()[..] {
-                ["offset"] => Target::Offset,
-                ["key", hash, salt, digest] => Target::Key {
+                ["offset"] => ErasureTarget::Offset,
+                ["key", hash, salt, digest] => ErasureTarget::Key {
                     hash: u32::from_str_radix(hash, 16).ok()?,
                     salt: BASE64.decode(salt).ok()?.try_into().ok()?,
                     digest: BASE64.decode(digest).ok()?.try_into().ok()?,
@@ -144,7 +144,8 @@ impl Order {
     #[must_use]
     pub fn selection_of_earlier_topic(&self) -> Option<Arc<dyn Selection>> {
         let everything = Bound { end: i64::MAX, epoch: i32::MAX };
-        (self.target != Target::Offset).then(|| Arc::new(Selected(self.target, everything)) as _)
+        (self.target != ErasureTarget::Offset)
+            .then(|| Arc::new(Selected(self.target, everything)) as _)
     }
 
     /// Whether the order is about the record that had this place and this key.
@@ -161,8 +162,8 @@ impl fmt::Display for Order {
         let by = BASE64.encode(&self.by);
         write!(to, "{VERSION}:{:016x}:{}:{by}:{set_aside}:", self.id, self.time_ms)?;
         match self.target {
-            Target::Offset => write!(to, "offset:")?,
-            Target::Key { hash, salt, digest } => {
+            ErasureTarget::Offset => write!(to, "offset:")?,
+            ErasureTarget::Key { hash, salt, digest } => {
                 write!(to, "key.{hash:08x}.{}.{}:", BASE64.encode(salt), BASE64.encode(digest))?;
             }
         }
@@ -174,13 +175,13 @@ impl fmt::Display for Order {
 impl Selection for Selected {
     fn offsets(&self) -> Range<Offset> {
         let Self(target, Bound { end, .. }) = self;
-        Offset(if *target == Target::Offset { end - 1 } else { 0 })..Offset(*end)
+        Offset(if *target == ErasureTarget::Offset { end - 1 } else { 0 })..Offset(*end)
     }
 
     fn key_hash(&self) -> Option<u32> {
         match self.0 {
-            Target::Key { hash, .. } => Some(hash),
-            Target::Offset => None,
+            ErasureTarget::Key { hash, .. } => Some(hash),
+            ErasureTarget::Offset => None,
         }
     }
 
@@ -203,7 +204,7 @@ mod tests {
 
     use super::*;
 
-    fn order(target: Target) -> Order {
+    fn order(target: ErasureTarget) -> Order {
         Order {
             id: 7,
             time_ms: 1_000,
@@ -226,7 +227,7 @@ mod tests {
 
     #[test]
     fn the_text_is_one_item_of_a_list_and_lacks_the_key() {
-        for order in [order(Target::Offset), order(Target::key(b"secret", [1; 16]))] {
+        for order in [order(ErasureTarget::Offset), order(ErasureTarget::key(b"secret", [1; 16]))] {
             let text = order.to_string();
             assert!(!text.contains([',', ' ']) && !text.contains("secret"), "{text}");
             assert_eq!(Order::list(&format!("2:later,{text},{text}")), [order]);
@@ -236,14 +237,17 @@ mod tests {
 
     #[test]
     fn later_offsets_and_epochs_are_not_selected() {
-        let of_key = order(Target::key(b"a", [1; 16]));
+        let of_key = order(ErasureTarget::key(b"a", [1; 16]));
         assert_eq!((erased(&of_key, 5), erased(&of_key, 6)), (vec![0, 2], vec![]));
-        assert_eq!(erased(&order(Target::Offset), 4), [2]);
+        assert_eq!(erased(&order(ErasureTarget::Offset), 4), [2]);
     }
 
     #[test]
     fn a_key_with_the_same_short_hash_stays() {
         let (salt, digest) = ([1; 16], digest_of(&[1; 16], b"other"));
-        assert_eq!(erased(&order(Target::Key { hash: key_hash(b"a"), salt, digest }), 0), [0; 0]);
+        assert_eq!(
+            erased(&order(ErasureTarget::Key { hash: key_hash(b"a"), salt, digest }), 0),
+            [0; 0]
+        );
     }
 }

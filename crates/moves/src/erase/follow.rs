@@ -6,7 +6,7 @@ use std::time::Duration;
 use kalda_client::{Admin, BrokerId, OffsetSpec, TopicPartition};
 use kalda_env::Rng;
 
-use super::{Bound, Kind, Order, Place, Query, Reply, SetAside, Target};
+use super::{Bound, ErasurePlace, ErasureTarget, Kind, Order, Query, Reply, SetAside};
 use crate::error::{refuse, waiting_for};
 use crate::{Error, Result};
 
@@ -34,15 +34,15 @@ pub enum Wanted<'a> {
 
 /// What the brokers have reported about an order.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub struct ErasureReport {
     /// The topic.
     pub topic: String,
     /// The order.
     pub order: Order,
     /// The places of the last round, each with the broker that has reported it.
-    pub places: Vec<(i32, Place)>,
+    pub places: Vec<(i32, ErasurePlace)>,
     /// The most that a broker has reported as removed. It forgets some of it at a restart.
-    removed: BTreeMap<(Kind, Option<i32>, i32), Place>,
+    removed: BTreeMap<(Kind, Option<i32>, i32), ErasurePlace>,
     clean_rounds: u32,
 }
 
@@ -105,8 +105,8 @@ pub async fn prepare(
         bounds.extend((end > 0).then_some((at.partition, Bound { end, epoch })));
     }
     let target = match wanted {
-        Wanted::Key(key, _) => Target::key(key, kalda_env::random_uuid_bytes(rng)),
-        Wanted::Record { .. } => Target::Offset,
+        Wanted::Key(key, _) => ErasureTarget::key(key, kalda_env::random_uuid_bytes(rng)),
+        Wanted::Record { .. } => ErasureTarget::Offset,
     };
     let (id, by) = (rng.below(u64::MAX), String::new());
     Ok(Order { id, time_ms: 0, by, target, bounds, set_aside: SetAside::Await })
@@ -157,7 +157,7 @@ async fn ask_any(admin: &Admin, topic: &str, query: &Query) -> Result<Reply> {
     reply
 }
 
-impl Report {
+impl ErasureReport {
     /// The report before the first round.
     #[must_use]
     pub fn new(topic: &str, order: Order) -> Self {
@@ -172,7 +172,7 @@ impl Report {
     }
 
     /// The places that are not done.
-    pub fn open(&self) -> impl Iterator<Item = &(i32, Place)> {
+    pub fn open(&self) -> impl Iterator<Item = &(i32, ErasurePlace)> {
         self.places.iter().filter(|(_, place)| place.done_ms.is_none())
     }
 
@@ -191,12 +191,14 @@ impl Report {
         let brokers = async { admin.nodes().await.and(admin.endpoints(true).await) };
         match brokers.await.map_err(Error::from) {
             Err(error) if !error.is_retriable() => return Err(error),
-            Err(error) => places.push((-1, Place::obstacle(error.to_string()))),
+            Err(error) => places.push((-1, ErasurePlace::obstacle(error.to_string()))),
             Ok(brokers) => {
                 for broker in brokers.nodes {
                     let id = broker.node.id;
                     let own = match broker.is_fenced {
-                        true => vec![Place::obstacle("it is down; start it, or unregister it")],
+                        true => {
+                            vec![ErasurePlace::obstacle("it is down; start it, or unregister it")]
+                        }
                         false => self.ask(admin, id, &query).await?,
                     };
                     places.extend(own.into_iter().map(|place| (id.0, place)));
@@ -207,16 +209,21 @@ impl Report {
         Ok(())
     }
 
-    async fn ask(&self, admin: &Admin, broker: BrokerId, query: &Query) -> Result<Vec<Place>> {
+    async fn ask(
+        &self,
+        admin: &Admin,
+        broker: BrokerId,
+        query: &Query,
+    ) -> Result<Vec<ErasurePlace>> {
         match ask(admin, broker, &self.topic, query).await {
             Ok(Reply::Places(places)) => Ok(places),
             Err(error) if !error.is_retriable() => Err(error),
-            _ => Ok(vec![Place::obstacle("it does not respond")]),
+            _ => Ok(vec![ErasurePlace::obstacle("it does not respond")]),
         }
     }
 
-    fn on_round(&mut self, mut places: Vec<(i32, Place)>) {
-        let of = |is: fn(&Place) -> bool| -> BTreeSet<i32> {
+    fn on_round(&mut self, mut places: Vec<(i32, ErasurePlace)>) {
+        let of = |is: fn(&ErasurePlace) -> bool| -> BTreeSet<i32> {
             places.iter().filter(|(_, it)| is(it)).filter_map(|(_, it)| it.partition).collect()
         };
         let (tiered, led) =
@@ -227,7 +234,7 @@ impl Report {
         };
         let unknown = self.order.bounds.keys().filter(|partition| !is_known(partition));
         places.extend(
-            unknown.map(|it| (-1, Place::obstacle(format!("partition {it} has no leader")))),
+            unknown.map(|it| (-1, ErasurePlace::obstacle(format!("partition {it} has no leader")))),
         );
         for (broker, place) in &mut places {
             let most = self.removed.entry((place.kind, place.partition, *broker)).or_default();
@@ -247,20 +254,31 @@ impl Report {
 mod tests {
     use super::*;
 
-    fn done(kind: Kind, count: u64) -> (i32, Place) {
+    fn done(kind: Kind, count: u64) -> (i32, ErasurePlace) {
         let (partition, is_tiered) = (Some(0), kind == Kind::Replica);
-        (1, Place { kind, partition, is_tiered, count, done_ms: Some(1), ..Place::default() })
+        (
+            1,
+            ErasurePlace {
+                kind,
+                partition,
+                is_tiered,
+                count,
+                done_ms: Some(1),
+                ..ErasurePlace::default()
+            },
+        )
     }
 
     #[test]
     fn it_takes_two_clean_rounds_with_a_leader_of_the_tier() {
-        let mut report = Report::new("t", Order::parse("1:7:0::await:offset:0/1/0;").unwrap());
+        let mut report =
+            ErasureReport::new("t", Order::parse("1:7:0::await:offset:0/1/0;").unwrap());
         let (replica, tier) = (|| done(Kind::Replica, 1), |count| done(Kind::Tier, count));
         let rounds = [
             (vec![], false),
             (vec![], false),
             (vec![replica(), tier(1)], false),
-            (vec![replica(), (1, Place { is_earlier: true, ..tier(1).1 })], false),
+            (vec![replica(), (1, ErasurePlace { is_earlier: true, ..tier(1).1 })], false),
             (vec![replica(), tier(0)], false),
             (vec![replica(), tier(0)], true),
         ];

@@ -5,6 +5,6 @@ mod backups;
 mod follow;
 
 pub use backups::{ErasedInBackups, ErasedTopic};
-pub use follow::{Report, Wanted, close, open_orders, place, prepare};
-pub use kalda_extensions::calls::erase::{Kind, Place, Query, Reply};
-pub use kalda_extensions::state::erasure::{Bound, Order, SetAside, Target};
+pub use follow::{ErasureReport, Wanted, close, open_orders, place, prepare};
+pub use kalda_extensions::calls::erase::{ErasurePlace, Kind, Query, Reply};
+pub use kalda_extensions::state::erasure::{Bound, ErasureTarget, Order, SetAside};

@@ -13,7 +13,7 @@ use kalda_protocol::messages::incremental_alter_configs::{
 
 use super::{ALLOWED_FILE, Allowed, Use};
 use crate::error::refuse;
-use crate::patience::Patience;
+use crate::retries::Retries;
 use crate::{Error, Notes, Result};
 
 /// `ConfigResource.Type.BROKER`, and two operations of IncrementalAlterConfigs.
@@ -87,7 +87,7 @@ async fn refusal(
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: true };
     let ask = || async { Ok::<_, Error>(admin.connection(broker).await?.call(&request).await?) };
-    let mut responses = Patience::default().repeat(ask).await?.responses.into_iter();
+    let mut responses = Retries::default().repeat(ask).await?.responses.into_iter();
     let refused = responses.find(|it| it.error_code == ErrorCode::PolicyViolation.code());
     Ok(refused.map(|it| it.error_message.unwrap_or_default()))
 }

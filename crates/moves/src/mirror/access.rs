@@ -9,9 +9,9 @@ use kalda_client::admin::{Acl, ConfigResource, ResourceType};
 
 use super::reach::Reach;
 use super::rights::by_text;
-use super::topics::{self, Target};
+use super::topics::{self, TargetTopics};
 use super::views::Views;
-use super::{Clusters, Plan};
+use super::{Clusters, MirrorPlan};
 use crate::cluster_state::{self, ClusterState};
 use crate::error::refuse;
 use crate::manifest::Settings;
@@ -30,7 +30,7 @@ impl Access {
     /// Changes nothing, and notes what cannot be copied.
     pub(super) async fn read(
         clusters: Clusters<'_>,
-        plan: &Plan,
+        plan: &MirrorPlan,
         notes: Notes<'_>,
     ) -> Result<Self> {
         let (source, mut access) = (clusters.source, Self::default());
@@ -95,13 +95,13 @@ impl Access {
 /// The ACLs of the source as the target gets them. One that it has already stays as it is.
 async fn narrowed(
     clusters: Clusters<'_>,
-    plan: &Plan,
+    plan: &MirrorPlan,
     acls: Vec<Acl>,
     here: &[Acl],
     notes: Notes<'_>,
 ) -> Result<Vec<Acl>> {
     let selected = topics::selected(clusters.source, plan, &plan.filter()?).await?;
-    let target = Target::read(clusters.target).await?;
+    let target = TargetTopics::read(clusters.target).await?;
     let views = Views::in_both(clusters.source, &target).await?;
     let reach = Reach::new(plan, &selected, &target, &views);
     let (wide, mut all): (Vec<_>, Vec<_>) =

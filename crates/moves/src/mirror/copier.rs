@@ -18,7 +18,7 @@ use super::compare::batches;
 use super::cursor::{Cursor, Fetched};
 use super::plan::Filter;
 use super::requests::{self, Topics, Wait};
-use super::{Host, Led, Plan, Problem, ProducerIds};
+use super::{Host, Led, MirrorPlan, Problem, ProducerIds};
 use crate::batches::Position;
 use crate::error::{check, waiting_for};
 use crate::{Error, Result};
@@ -57,7 +57,7 @@ struct Link {
 
 struct Copier<'a> {
     host: &'a dyn Host,
-    plan: &'a Plan,
+    plan: &'a MirrorPlan,
     filter: &'a Filter,
     link: Link,
     /// The selected topics of the source, and when they must be read again.
@@ -71,7 +71,7 @@ struct Copier<'a> {
     step_count: u64,
 }
 
-pub(super) async fn run(shared: &Arc<dyn Host>, plan: &Plan, filter: &Filter) -> Result<()> {
+pub(super) async fn run(shared: &Arc<dyn Host>, plan: &MirrorPlan, filter: &Filter) -> Result<()> {
     let host = &**shared;
     let (source, target) = (plan.connect(host)?, host.client()?);
     let link = Link { source, target, host: Arc::clone(shared), ids: plan.producer_ids };

@@ -14,9 +14,9 @@ use super::plan::{Filter, STATE, switched_groups};
 use super::reach::Reach;
 use super::requests::{self, Topics, partitions};
 use super::rights::Rights;
-use super::topics::{self, Planner, Target};
+use super::topics::{self, Planner, TargetTopics};
 use super::views::Views;
-use super::{Clusters, Host, Plan, Problem, Survey, TopicStatus, bounds, groups};
+use super::{Clusters, Host, MirrorPlan, Problem, Survey, TopicStatus, bounds, groups};
 use crate::Result;
 use crate::leaders::Offsets;
 
@@ -35,7 +35,7 @@ struct Memory {
     rare: Option<(Instant, Vec<Problem>)>,
 }
 
-pub(super) async fn run(host: &dyn Host, plan: &Plan, filter: &Filter) -> Result<()> {
+pub(super) async fn run(host: &dyn Host, plan: &MirrorPlan, filter: &Filter) -> Result<()> {
     let (mut source, target, mut memory) = (plan.connect(host)?, host.client()?, Memory::default());
     loop {
         let (began, mut is_refused) = (Instant::now(), false);
@@ -70,15 +70,15 @@ pub(super) async fn run(host: &dyn Host, plan: &Plan, filter: &Filter) -> Result
 async fn round(
     host: &dyn Host,
     clusters: Clusters<'_>,
-    (plan, filter): (&Plan, &Filter),
+    (plan, filter): (&MirrorPlan, &Filter),
     memory: &mut Memory,
 ) -> Result<Survey> {
     let source = topics::selected(clusters.source, plan, filter).await?;
-    let mut target = Target::read(clusters.target).await?;
+    let mut target = TargetTopics::read(clusters.target).await?;
     let mut changes = memory.planner.changes(clusters, plan, &source, &target).await?;
     if !changes.pending().is_empty() {
         changes.apply(clusters.target).await;
-        target = Target::read(clusters.target).await?;
+        target = TargetTopics::read(clusters.target).await?;
     }
     let views = Views::in_both(clusters.source, &target).await?;
     let has_new = !(changes.new.is_empty() && changes.partitions.is_empty());
@@ -116,9 +116,9 @@ async fn round(
 /// Adds the topics with their lags. Returns the end offsets in the target of those that are copied.
 async fn measure(
     clusters: Clusters<'_>,
-    plan: &Plan,
+    plan: &MirrorPlan,
     source: &Topics,
-    target: &Target,
+    target: &TargetTopics,
     survey: &mut Survey,
 ) -> Result<Offsets> {
     let original = |name: &str| {
@@ -160,7 +160,7 @@ async fn copy_offsets(
     }
     // After a switch, the offsets differ because consumers commit here. So the states must be newer
     // than the offsets.
-    let target = Target::read(clusters.target).await?;
+    let target = TargetTopics::read(clusters.target).await?;
     let switched = switched_groups(clusters.target).await?;
     for mut group in groups.into_iter().filter(|it| !switched.contains(&it.listing.group_id)) {
         group.missing.retain(|name, _| target.is_following(views.shown_by(&name.topic)));

@@ -12,12 +12,12 @@ use kalda_protocol::messages::alter_configs::{
 use kalda_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 
 use super::plan::{STATE, SWITCHING};
-use super::topics::Target;
+use super::topics::TargetTopics;
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::any_broker;
 use crate::manifest::Settings;
-use crate::patience::Patience;
 use crate::query::{self, Facts, Query};
+use crate::retries::Retries;
 use crate::{Error, Notes, Result, topic_settings};
 
 const BATCH_BYTES: &str = "max.message.bytes";
@@ -79,7 +79,7 @@ impl<'a> Fence<'a> {
     /// Changes nothing, and fails if the user may not fence one of the topics.
     pub(super) async fn prepare(
         source: &'a Admin,
-        here: &Target,
+        here: &TargetTopics,
         names: &[String],
     ) -> Result<Self> {
         let is_kalda =
@@ -141,7 +141,7 @@ impl<'a> Fence<'a> {
         for (name, own) in &self.topics {
             self.write((name, own), Some(value), Mode::Change).await?;
         }
-        Patience::default().repeat(|| self.is_applied(value)).await
+        Retries::default().repeat(|| self.is_applied(value)).await
     }
 
     async fn check(&self) -> Result<()> {

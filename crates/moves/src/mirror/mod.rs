@@ -34,8 +34,8 @@ use kalda_protocol::messages::write_txn_markers::{ImportPartition, ImportResult}
 use parking_lot::Mutex;
 
 use crate::Result;
-pub use plan::{Plan, ProducerIds, followed_origin};
-pub use report::{Problem, Report, Status, Survey, TopicStatus, status};
+pub use plan::{MirrorPlan, ProducerIds, followed_origin};
+pub use report::{MirrorReport, Problem, Status, Survey, TopicStatus, status};
 pub use start::{StartOptions, start};
 pub use switch::{Scope, SwitchOptions, Switched, switch};
 pub use verify::{Compared, verify};
@@ -58,7 +58,7 @@ pub trait Host: Send + Sync {
     /// The partitions of following topics that it leads.
     fn led(&self) -> Vec<Led>;
     /// What it tells the tool.
-    fn report(&self) -> &Mutex<Report>;
+    fn report(&self) -> &Mutex<MirrorReport>;
     /// Logs a warning.
     fn warn(&self, text: &str);
 }
@@ -90,9 +90,9 @@ pub struct Clusters<'a> {
 ///
 /// # Errors
 /// The plan or the file with the login cannot be used.
-pub async fn run(host: &Arc<dyn Host>, plan: &Plan) -> Result<()> {
+pub async fn run(host: &Arc<dyn Host>, plan: &MirrorPlan) -> Result<()> {
     let filter = plan.filter()?;
-    *host.report().lock() = Report { plan: Some(plan.clone()), ..Report::default() };
+    *host.report().lock() = MirrorReport { plan: Some(plan.clone()), ..MirrorReport::default() };
     // A fetch that waits holds up its connection, so each part has its own clients.
     let copying = copier::run(host, plan, &filter);
     tokio::try_join!(copying, duty::run(&**host, plan, &filter)).map(drop)

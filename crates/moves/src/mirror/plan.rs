@@ -31,7 +31,7 @@ const SOURCE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What a cluster mirrors. It has no secret.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Plan {
+pub struct MirrorPlan {
     /// The bootstrap servers of the source.
     pub servers: String,
     /// The id of the source.
@@ -63,7 +63,7 @@ pub(super) struct Filter {
     exclude: Option<Regex>,
 }
 
-impl Plan {
+impl MirrorPlan {
     /// The plan in the dynamic defaults of all brokers.
     #[must_use]
     pub fn of(settings: &Settings) -> Option<Self> {

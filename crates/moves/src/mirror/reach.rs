@@ -2,10 +2,10 @@
 
 use kalda_client::admin::{Acl, Operation, PatternKind, Permission, ResourceKind};
 
-use super::Plan;
+use super::MirrorPlan;
 use super::plan::STATE;
 use super::requests::Topics;
-use super::topics::Target;
+use super::topics::TargetTopics;
 use super::views::Views;
 
 /// The right to erase records of a topic is that to delete the resource with this prefix.
@@ -20,7 +20,12 @@ pub(super) struct Reach {
 }
 
 impl Reach {
-    pub(super) fn new(plan: &Plan, selected: &Topics, here: &Target, views: &Views) -> Self {
+    pub(super) fn new(
+        plan: &MirrorPlan,
+        selected: &Topics,
+        here: &TargetTopics,
+        views: &Views,
+    ) -> Self {
         let is_mirrored = |name: &String| here.own(name, STATE).is_some() || views.has(name);
         let (mut mirrored, own): (Vec<_>, _) = here.topics.keys().cloned().partition(is_mirrored);
         mirrored.extend(selected.keys().filter(|name| !here.topics.contains_key(*name)).cloned());

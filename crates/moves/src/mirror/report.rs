@@ -3,17 +3,17 @@
 use kalda_client::Admin;
 use serde::{Deserialize, Serialize};
 
-use super::Plan;
+use super::MirrorPlan;
 use super::plan::STATE;
-use super::topics::Target;
+use super::topics::TargetTopics;
 use crate::Result;
 use crate::query::{self, Query};
 
 /// What one broker knows.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Report {
+pub struct MirrorReport {
     /// The plan that it works on.
-    pub plan: Option<Plan>,
+    pub plan: Option<MirrorPlan>,
     /// Whether it has tried to reach the source.
     pub has_begun: bool,
     /// Why it cannot copy partitions.
@@ -65,17 +65,17 @@ pub struct TopicStatus {
 #[derive(Clone, Debug, Default)]
 pub struct Status {
     /// `None` without a mirror.
-    pub plan: Option<Plan>,
+    pub plan: Option<MirrorPlan>,
     /// Whether every broker has tried to reach the source.
     pub has_begun: bool,
     /// The newest survey, with the problems of all brokers.
     pub survey: Survey,
 }
 
-impl Report {
+impl MirrorReport {
     /// The report of a broker that cannot begin.
     #[must_use]
-    pub fn failed(plan: &Plan, error: &str) -> Self {
+    pub fn failed(plan: &MirrorPlan, error: &str) -> Self {
         let (plan, problems) = (Some(plan.clone()), vec![Problem::general(error)]);
         Self { plan, has_begun: true, problems, ..Self::default() }
     }
@@ -96,12 +96,12 @@ impl Problem {
 /// # Errors
 /// The cluster refuses, or cannot be reached.
 pub async fn status(target: &Admin) -> Result<Status> {
-    let Some(plan) = Plan::read(target).await? else { return left_over(target).await };
+    let Some(plan) = MirrorPlan::read(target).await? else { return left_over(target).await };
     let (mut has_begun, mut surveys) = (true, Vec::new());
     let (mut problems, mut losses) = (Vec::new(), Vec::new());
     for node in target.nodes().await? {
         let at_broker = |text: &str| Problem::general(format!("broker {}: {text}", node.id));
-        match query::ask::<Report>(target, node.id, Query::Mirror).await {
+        match query::ask::<MirrorReport>(target, node.id, Query::Mirror).await {
             Ok(Some(report)) if report.plan.as_ref() == Some(&plan) => {
                 has_begun &= report.has_begun;
                 let named = |it: Problem| if it.topic.is_some() { it } else { at_broker(&it.text) };
@@ -118,7 +118,7 @@ pub async fn status(target: &Admin) -> Result<Status> {
     has_begun &= !surveys.is_empty() || !problems.is_empty();
     let mut survey = surveys.into_iter().max_by_key(|it| it.time_ms).unwrap_or_default();
     // A switch may have ended since the survey.
-    let here = Target::read(target).await?;
+    let here = TargetTopics::read(target).await?;
     for topic in survey.topics.iter_mut().filter(|it| !here.is_following(&it.name)) {
         if let Some(state) = here.own(&topic.name, STATE) {
             (topic.state, topic.lag) = (state.to_owned(), None);
@@ -140,7 +140,7 @@ pub async fn status(target: &Admin) -> Result<Status> {
 /// Topics stay read-only if someone removes the settings of the brokers.
 async fn left_over(target: &Admin) -> Result<Status> {
     let text = "it is read-only without a mirror; `kalda mirror switch --all --force` opens it";
-    let topics = Target::read(target).await?;
+    let topics = TargetTopics::read(target).await?;
     let problems = topics.unswitched().map(|topic| Problem::of(&topic.name, text)).collect();
     Ok(Status { survey: Survey { problems, ..Survey::default() }, ..Status::default() })
 }

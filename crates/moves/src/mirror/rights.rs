@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use kalda_client::admin::{Acl, AclFilter, PatternFilter, QuotaEntity, Quotas, ResourceKind};
 
 use super::reach::Reach;
-use super::{Clusters, Plan};
+use super::{Clusters, MirrorPlan};
 use crate::cluster_state::{self, ClusterState};
 use crate::error::refuse;
 use crate::{Error, Result};
@@ -25,7 +25,7 @@ impl Rights {
     pub(super) async fn follow(
         &mut self,
         clusters: Clusters<'_>,
-        plan: &Plan,
+        plan: &MirrorPlan,
         reach: &Reach,
     ) -> Result<()> {
         if plan.has("quotas")

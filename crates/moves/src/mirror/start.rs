@@ -8,8 +8,8 @@ use kalda_protocol::messages::init_producer_id::InitProducerIdRequest;
 use super::access::Access;
 use super::plan::cluster_id;
 use super::requests::{self, Topics, Wait};
-use super::topics::{self, Planner, Target};
-use super::{Clusters, Plan, Problem, ProducerIds, Report};
+use super::topics::{self, Planner, TargetTopics};
+use super::{Clusters, MirrorPlan, MirrorReport, Problem, ProducerIds};
 use crate::batches::Position;
 use crate::error::refuse;
 use crate::leaders::any_broker;
@@ -24,7 +24,7 @@ const SPARE_IDS: i64 = 1 << 36;
 #[derive(Clone, Debug, Default)]
 pub struct StartOptions {
     /// The plan, without the id of the cluster and the producer ids.
-    pub plan: Plan,
+    pub plan: MirrorPlan,
     /// Whether it only checks, and changes nothing in the target.
     pub is_dry_run: bool,
 }
@@ -39,7 +39,7 @@ pub async fn start(
     notes: Notes<'_>,
 ) -> Result<Vec<String>> {
     let Clusters { source, target } = clusters;
-    let (mut plan, running) = (options.plan, Plan::read(target).await?);
+    let (mut plan, running) = (options.plan, MirrorPlan::read(target).await?);
     let filter = plan.filter()?;
     check_brokers(target).await?;
     plan.cluster_id = cluster_id(source).await.map_err(|error| match error {
@@ -56,7 +56,7 @@ pub async fn start(
         ));
     }
     let (selected, here) =
-        (topics::selected(source, &plan, &filter).await?, Target::read(target).await?);
+        (topics::selected(source, &plan, &filter).await?, TargetTopics::read(target).await?);
     if selected.is_empty() && plan.topics.is_some() {
         return refuse("no topic that this user may describe in the source matches --topic");
     }
@@ -93,7 +93,7 @@ pub async fn start(
 /// Any other broker would let producers write to a mirrored topic.
 async fn check_brokers(target: &Admin) -> Result<()> {
     for node in target.nodes().await? {
-        if query::ask::<Report>(target, node.id, Query::Mirror).await?.is_none() {
+        if query::ask::<MirrorReport>(target, node.id, Query::Mirror).await?.is_none() {
             return refuse(format!(
                 "broker {} cannot run a mirror: it runs Apache Kafka or an earlier release",
                 node.id

@@ -17,13 +17,13 @@ use super::epochs::{self, Above};
 use super::fence::{self, Fence};
 use super::plan::{self, FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING, alter};
 use super::requests::{self, partitions};
-use super::topics::{self, Planner, Target};
+use super::topics::{self, Planner, TargetTopics};
 use super::transactions::{Transactions, open_transactions};
 use super::views::Views;
-use super::{Clusters, Plan, Problem, bounds, groups, status};
+use super::{Clusters, MirrorPlan, Problem, bounds, groups, status};
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::Offsets;
-use crate::patience::Patience;
+use crate::retries::Retries;
 use crate::{Error, Notes, Result};
 
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
@@ -81,7 +81,7 @@ pub async fn switch(
     notes: Notes<'_>,
 ) -> Result<Switched> {
     let (scope, plan, here) =
-        (&options.scope, Plan::read(target).await?, Target::read(target).await?);
+        (&options.scope, MirrorPlan::read(target).await?, TargetTopics::read(target).await?);
     if let Scope::Topics(names) = scope
         && let Some(name) = names.iter().find(|name| here.own(name, STATE).is_none())
     {
@@ -121,7 +121,7 @@ pub async fn switch(
         }
     }
     let names = Vec::from_iter(topics.iter().map(|it| it.name.as_str()));
-    match Patience::default().repeat(|| epochs::raise(source, target, &names, Above::Both)).await {
+    match Retries::default().repeat(|| epochs::raise(source, target, &names, Above::Both)).await {
         Err(Error::Refused(why)) => notes(format!("Clients must start again, because {why}.")),
         raised => raised?,
     }
@@ -136,17 +136,17 @@ pub async fn switch(
 type Closed = (Vec<TopicDescription>, Offsets);
 
 async fn close(target: &Admin, scope: &Scope) -> Result<Closed> {
-    let here = Target::read(target).await?;
+    let here = TargetTopics::read(target).await?;
     let topics = chosen(&here, scope);
     set_state(target, &topics, SWITCHING).await?;
-    let ends = Patience::default().repeat(|| final_ends(target, &topics)).await?;
+    let ends = Retries::default().repeat(|| final_ends(target, &topics)).await?;
     Ok((topics.into_iter().cloned().collect(), ends))
 }
 
 /// Closes the topics when they have all of the source. Otherwise the source accepts records again.
 async fn close_checked(
     clusters: Clusters<'_>,
-    plan: &Plan,
+    plan: &MirrorPlan,
     options: &SwitchOptions,
     notes: Notes<'_>,
 ) -> Result<Option<Closed>> {
@@ -186,7 +186,7 @@ async fn close_checked(
 /// Waits until the target has the topics and what the source had, so that the fence is short.
 async fn prepare_fence<'a>(
     clusters: Clusters<'a>,
-    plan: &Plan,
+    plan: &MirrorPlan,
     options: &SwitchOptions,
 ) -> Result<Fence<'a>> {
     let (wanted, began) = (fenced(clusters, plan, &options.scope).await?, Instant::now());
@@ -196,8 +196,12 @@ async fn prepare_fence<'a>(
     loop {
         let ends = requests::offsets(clusters.target, all.clone(), Latest).await?;
         let Some((name, _)) = there.iter().find(|(name, end)| ends.get(name) < Some(end)) else {
-            return Fence::prepare(clusters.source, &Target::read(clusters.target).await?, &names)
-                .await;
+            return Fence::prepare(
+                clusters.source,
+                &TargetTopics::read(clusters.target).await?,
+                &names,
+            )
+            .await;
         };
         if began.elapsed() >= options.timeout {
             return refuse(format!("nothing was switched, because {name} is behind the source"));
@@ -209,16 +213,16 @@ async fn prepare_fence<'a>(
 /// The topics of the source that get a fence.
 async fn fenced(
     clusters: Clusters<'_>,
-    plan: &Plan,
+    plan: &MirrorPlan,
     scope: &Scope,
 ) -> Result<Vec<TopicDescription>> {
     let source = topics::selected(clusters.source, plan, &plan.filter()?).await?;
-    let here = Target::read(clusters.target).await?;
+    let here = TargetTopics::read(clusters.target).await?;
     let is_open = |name: &String| here.own(name, STATE) != Some(SWITCHED);
     Ok(source.into_values().filter(|it| scope.has_topic(&it.name) && is_open(&it.name)).collect())
 }
 
-fn chosen<'a>(here: &'a Target, scope: &Scope) -> Vec<&'a TopicDescription> {
+fn chosen<'a>(here: &'a TargetTopics, scope: &Scope) -> Vec<&'a TopicDescription> {
     here.unswitched().filter(|it| scope.has_topic(&it.name)).collect()
 }
 
@@ -234,7 +238,7 @@ impl Scope {
 
 async fn await_still(
     clusters: Clusters<'_>,
-    plan: &Plan,
+    plan: &MirrorPlan,
     options: &SwitchOptions,
     fence: Option<&Fence<'_>>,
     notes: Notes<'_>,
@@ -280,13 +284,13 @@ async fn await_still(
 /// Returns also what prevents the switch.
 async fn look(
     clusters: Clusters<'_>,
-    plan: &Plan,
+    plan: &MirrorPlan,
     options: &SwitchOptions,
     planner: &mut Planner,
 ) -> Result<(Still, Vec<Problem>)> {
     let scope = &options.scope;
     let source = topics::selected(clusters.source, plan, &plan.filter()?).await?;
-    let here = Target::read(clusters.target).await?;
+    let here = TargetTopics::read(clusters.target).await?;
     let changes = planner.changes(clusters, plan, &source, &here).await?;
     let mut obstacles = [changes.pending(), changes.problems].concat();
     obstacles.extend(status(clusters.target).await?.survey.problems);
@@ -410,8 +414,8 @@ async fn final_ends(target: &Admin, topics: &[&TopicDescription]) -> Result<Offs
 
 /// Leaves no setting that Apache Kafka does not know.
 async fn end(target: &Admin, notes: Notes<'_>) -> Result<()> {
-    Plan::remove(target).await?;
-    let here = Target::read(target).await?;
+    MirrorPlan::remove(target).await?;
+    let here = TargetTopics::read(target).await?;
     for name in here.topics.keys() {
         match here.own(name, STATE) {
             // A broker may not have seen the last state yet.

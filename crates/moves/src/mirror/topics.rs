@@ -10,7 +10,7 @@ use kalda_extensions::settings::Class;
 use super::fence::is_fence;
 use super::plan::{FOLLOWING, Filter, ORIGIN, STATE, SWITCHED, alter, followed_origin};
 use super::requests::{self, Topics};
-use super::{Clusters, Plan, Problem};
+use super::{Clusters, MirrorPlan, Problem};
 use crate::manifest::{Settings, VIEW_SOURCE};
 use crate::topic_settings::{self, EFFECTIVE, TopicSettings, is_same};
 use crate::{Error, Result};
@@ -21,7 +21,7 @@ const TAKEN: &str = "this cluster has such a topic of its own; delete it, or use
 const VIEW: &str = "it is a view; use --exclude, and create it in this cluster";
 
 /// The topics of the target with their settings.
-pub(super) struct Target {
+pub(super) struct TargetTopics {
     pub(super) topics: Topics,
     pub(super) settings: BTreeMap<String, TopicSettings>,
 }
@@ -40,7 +40,7 @@ pub(super) struct Changes {
 #[derive(Default)]
 pub(super) struct Planner(BTreeMap<(String, String), bool>);
 
-impl Target {
+impl TargetTopics {
     pub(super) async fn read(admin: &Admin) -> Result<Self> {
         let mut topics = requests::topics(admin).await?;
         topics.retain(|_, topic| !topic.is_internal);
@@ -64,7 +64,7 @@ impl Target {
 }
 
 /// The selected topics of the source.
-pub(super) async fn selected(source: &Admin, plan: &Plan, filter: &Filter) -> Result<Topics> {
+pub(super) async fn selected(source: &Admin, plan: &MirrorPlan, filter: &Filter) -> Result<Topics> {
     plan.check_source(source).await?;
     let mut topics = requests::topics(source).await?;
     topics.retain(|_, topic| filter.selects(topic));
@@ -76,9 +76,9 @@ impl Planner {
     pub(super) async fn changes(
         &mut self,
         clusters: Clusters<'_>,
-        plan: &Plan,
+        plan: &MirrorPlan,
         source: &Topics,
-        target: &Target,
+        target: &TargetTopics,
     ) -> Result<Changes> {
         let mut changes = Changes::default();
         let (names, brokers) = (Vec::from_iter(source.keys().cloned()), clusters.target.nodes());
@@ -170,7 +170,7 @@ impl Planner {
 impl Changes {
     fn add_topic(
         &mut self,
-        plan: &Plan,
+        plan: &MirrorPlan,
         topic: &TopicDescription,
         it: TopicSettings,
         brokers: usize,

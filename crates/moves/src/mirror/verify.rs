@@ -14,17 +14,17 @@ use super::compacted::Removed;
 use super::compare::{Likeness, batches, likeness};
 use super::plan::{ORIGIN, switched_groups};
 use super::requests::{self, partitions};
-use super::topics::{self, Planner, Target};
+use super::topics::{self, Planner, TargetTopics};
 use super::views::Views;
-use super::{Clusters, Plan, Problem, ProducerIds, bounds, groups};
+use super::{Clusters, MirrorPlan, Problem, ProducerIds, bounds, groups};
 use crate::error::{refuse, waiting_for};
 use crate::import::view;
 use crate::leaders::Offsets;
-use crate::patience::Patience;
+use crate::retries::Retries;
 use crate::{Error, Notes, Result};
 
 /// How long a leader may take to return the next batch.
-const PATIENCE: Duration = Duration::from_secs(20);
+const RETRY_TIME: Duration = Duration::from_secs(20);
 const ATTEMPTS_MAX: usize = 5;
 
 /// The result of a comparison.
@@ -58,9 +58,13 @@ struct Reader<'a> {
 ///
 /// # Errors
 /// A cluster refuses, or cannot be reached.
-pub async fn verify(clusters: Clusters<'_>, plan: &Plan, notes: Notes<'_>) -> Result<Compared> {
+pub async fn verify(
+    clusters: Clusters<'_>,
+    plan: &MirrorPlan,
+    notes: Notes<'_>,
+) -> Result<Compared> {
     let source = topics::selected(clusters.source, plan, &plan.filter()?).await?;
-    let here = Target::read(clusters.target).await?;
+    let here = TargetTopics::read(clusters.target).await?;
     let changes = Planner::default().changes(clusters, plan, &source, &here).await?;
     let mut problems = [changes.pending(), changes.problems].concat();
     changes.notes.into_iter().for_each(|note| notes(format!("{note}.")));
@@ -217,7 +221,7 @@ impl Pair<'_> {
 impl Reader<'_> {
     async fn peek(&mut self) -> Result<Option<Bytes>> {
         while self.read.is_empty() && !self.unread.is_empty() {
-            for batch in Patience::new(PATIENCE).repeat(|| self.fetch()).await? {
+            for batch in Retries::new(RETRY_TIME).repeat(|| self.fetch()).await? {
                 let header = view(&batch);
                 self.unread.start = header.next_offset().0;
                 if header.base_offset().0 < self.unread.end && header.count() > 0 {

@@ -7,7 +7,7 @@ use kalda_client::{Admin, TopicPartition};
 
 use super::plan::STATE;
 use super::requests;
-use super::topics::Target;
+use super::topics::TargetTopics;
 use crate::leaders::Offsets;
 use crate::manifest::VIEW_SOURCE;
 use crate::{Notes, Result, topic_settings};
@@ -17,7 +17,7 @@ pub(super) struct Views(BTreeMap<String, String>);
 
 impl Views {
     /// The views that show the same mirrored topic in both clusters.
-    pub(super) async fn in_both(source: &Admin, here: &Target) -> Result<Self> {
+    pub(super) async fn in_both(source: &Admin, here: &TargetTopics) -> Result<Self> {
         let names = here.topics.keys().filter(|name| here.own(name, VIEW_SOURCE).is_some());
         let Self(mut views) = Self::among(source, here, &Vec::from_iter(names.cloned())).await?;
         views.retain(|view, shown| here.own(view, VIEW_SOURCE) == Some(shown));
@@ -27,7 +27,7 @@ impl Views {
     /// Names the views of the source that the target lacks.
     pub(super) async fn note_missing(
         source: &Admin,
-        here: &Target,
+        here: &TargetTopics,
         notes: Notes<'_>,
     ) -> Result<()> {
         let mut names = Vec::from_iter(requests::topics(source).await?.into_keys());
@@ -63,7 +63,7 @@ impl Views {
     }
 
     /// Leaves out topics whose settings the source hides.
-    async fn among(source: &Admin, here: &Target, names: &[String]) -> Result<Self> {
+    async fn among(source: &Admin, here: &TargetTopics, names: &[String]) -> Result<Self> {
         let all = topic_settings::read_each(source, names).await?.into_iter();
         let views = all.filter_map(|(name, it)| Some((name, it.ok()?.own.remove(VIEW_SOURCE)?)));
         Ok(Self(views.filter(|(_, shown)| here.own(shown, STATE).is_some()).collect()))

@@ -24,7 +24,7 @@ impl Repository {
             Some(json) => found.slice_ref(json),
             None => [&found[..], b"\n"].concat().into(),
         };
-        let probe = self.patient().repeat(|| self.bucket.create(DESCRIPTOR, other.clone())).await;
+        let probe = self.retries().repeat(|| self.bucket.create(DESCRIPTOR, other.clone())).await;
         let is_conditional = match probe {
             Ok(()) => false,
             Err(Error::Store(BucketError::Exists(_))) => true,
@@ -40,7 +40,7 @@ impl Repository {
     /// Returns false if another object has this key.
     pub(crate) async fn create(&self, key: &str, content: Bytes) -> Result<bool> {
         if self.is_conditional {
-            match self.patient().repeat(|| self.bucket.create(key, content.clone())).await {
+            match self.retries().repeat(|| self.bucket.create(key, content.clone())).await {
                 // The response to an earlier attempt may have been lost.
                 Err(Error::Store(BucketError::Exists(_))) => {
                     return Ok(self.read(key).await? == content);
@@ -68,7 +68,7 @@ impl Repository {
         let own = format!("{rivals}{:016x}", OsRng.below(u64::MAX));
         self.put(&own, Bytes::new()).await?;
         let attempt = async {
-            let all = self.patient().repeat(|| self.bucket.list(WRITERS)).await?;
+            let all = self.retries().repeat(|| self.bucket.list(WRITERS)).await?;
             let Some(now_ms) = all.iter().find(|it| it.key == own).map(|it| it.modified_ms) else {
                 return refuse(
                     "this store supports no If-None-Match and lists new objects late: use another one",

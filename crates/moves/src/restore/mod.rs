@@ -102,7 +102,7 @@ struct Filling {
 }
 
 /// What a restore has checked, and will do.
-struct Plan {
+struct RestorePlan {
     snapshot: Snapshot,
     /// The name in the target for each topic.
     names: BTreeMap<String, String>,
@@ -123,9 +123,10 @@ pub async fn restore(
     notes: Notes<'_>,
 ) -> Result<Restored> {
     let (source, numbers) = (repository.cluster_id().await?, repository.numbers().await?);
-    let mut plan = Plan::choose(admin, repository, (&source, &numbers), options, notes).await?;
+    let mut plan =
+        RestorePlan::choose(admin, repository, (&source, &numbers), options, notes).await?;
     let mut shortfalls = plan.absent(repository, &numbers, options, notes).await?;
-    let Plan { snapshot, names, views, marks } = &mut plan;
+    let RestorePlan { snapshot, names, views, marks } = &mut plan;
     let of_groups = options.has(Part::Groups).then_some(OFFSETS_TOPIC);
     let chosen: Vec<_> = names.keys().map(String::as_str).chain(of_groups).collect();
     room::check_packs(repository, snapshot, &chosen).await?;
@@ -168,7 +169,7 @@ pub async fn restore(
     Ok(Restored { backups, time_ms, topics, groups: group_count, settings, shortfalls })
 }
 
-impl Plan {
+impl RestorePlan {
     /// Finds the backups. A restore of the newest one continues an interrupted one, also if that backup is older by now.
     async fn choose(
         admin: &Admin,
@@ -232,7 +233,7 @@ impl Plan {
 async fn fill_topics(
     leaders: &Arc<Leaders>,
     repository: &Repository,
-    Plan { snapshot, names, views, marks }: &mut Plan,
+    RestorePlan { snapshot, names, views, marks }: &mut RestorePlan,
     planned: &[Planned],
     notes: Notes<'_>,
 ) -> Result<Offsets> {

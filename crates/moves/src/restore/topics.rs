@@ -11,7 +11,7 @@ use super::marks::Marks;
 use crate::error::{refuse, waiting_for};
 use crate::leaders::{Leaders, any_broker};
 use crate::manifest::{Settings, Topic, VIEW_SOURCE};
-use crate::patience::Patience;
+use crate::retries::Retries;
 use crate::{Error, Notes, Result, cluster_state, topic_settings};
 
 /// A topic in the target.
@@ -117,7 +117,7 @@ pub(super) async fn settings(
         planned.iter().filter(|it| it.exists).map(|it| it.new.name.clone()).collect();
     let existing = topic_settings::read(admin, &existing).await?;
     let defaults = match planned.iter().find(|it| !it.exists) {
-        Some(topic) => Patience::default().repeat(|| defaults(admin, topic.name())).await?,
+        Some(topic) => Retries::default().repeat(|| defaults(admin, topic.name())).await?,
         None => Settings::new(),
     };
     let of_topic = |topic: &Planned| {
@@ -173,7 +173,7 @@ pub(super) async fn create(
             None => Ok((ids, effective)),
         }
     };
-    let (ids, effective) = Patience::default().repeat(look).await?;
+    let (ids, effective) = Retries::default().repeat(look).await?;
     for topic in planned {
         let (mut differing, here) = (topic.effective.clone(), &effective[&topic.new.name]);
         differing.retain(|name, value| !topic_settings::is_same(value, here.effective.get(name)));

@@ -19,7 +19,7 @@ use crate::batches::{self, FetchLimits, Position};
 use crate::error::{check, waiting_for};
 use crate::leaders::{Leaders, Offsets};
 use crate::manifest::{Manifest, PRODUCER_BLOCK, Pack, Partition, Piece};
-use crate::patience::Patience;
+use crate::retries::Retries;
 use crate::{Error, Notes, Repository, Result};
 
 const PARTITION_BYTES: i32 = 4 * 1024 * 1024;
@@ -40,7 +40,7 @@ pub(super) struct Copier {
     packs: Packs,
     sent: u64,
     /// How long it waits for the last partitions before it gives them up.
-    patience: Duration,
+    retry_time: Duration,
 }
 
 /// A partition that is being copied.
@@ -79,13 +79,21 @@ impl Copier {
     ) -> Self {
         let packs = Packs::new(repository, manifest.summary.number);
         let (leaders, repository) = (Arc::clone(&readable.leaders), repository.clone());
-        Self { leaders, repository, manifest, options, packs, sent: 0, patience: readable.patience }
+        Self {
+            leaders,
+            repository,
+            manifest,
+            options,
+            packs,
+            sent: 0,
+            retry_time: readable.retry_time,
+        }
     }
 
     /// Copies partitions up to these offsets. Gives up those that their leaders do not send.
     pub(super) async fn copy(&mut self, targets: &Offsets, notes: Notes<'_>) -> Result<()> {
         let mut jobs = self.jobs(targets);
-        let mut patience = Patience::new(self.patience);
+        let mut retries = Retries::new(self.retry_time);
         while !jobs.is_empty() {
             let (mut has_progress, mut is_stale) = (false, false);
             for (at, fetched) in self.fetch(&jobs).await {
@@ -102,8 +110,8 @@ impl Copier {
                 }
             }
             if has_progress {
-                patience.on_progress();
-            } else if patience.after(waiting_for("records")).await.is_ok() {
+                retries.on_progress();
+            } else if retries.after(waiting_for("records")).await.is_ok() {
                 // A request has room for few partitions, so those that fail must not stay in front.
                 let step = PARTITIONS_PER_REQUEST.min(jobs.len() - 1);
                 jobs.rotate_left(step);

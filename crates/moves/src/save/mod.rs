@@ -26,9 +26,9 @@ use crate::error::{refuse, waiting_for};
 use crate::leaders::{Leaders, Offsets};
 use crate::manifest::{Lack, Manifest, OFFSETS_TOPIC, Partition, Topic};
 use crate::owner::Owner;
-use crate::patience::Patience;
 use crate::query::{self, Creations, Credential, Query};
 use crate::restore::marks;
+use crate::retries::Retries;
 use crate::{Notes, Repository, Result, Selection, Summary, topic_settings};
 pub(crate) use continuity::is_dense;
 use copy::Copier;
@@ -42,7 +42,7 @@ pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// A compacted partition is read from its start again when its backup has doubled, plus this.
 const GROWTH_BYTES: u64 = 16 * 1024 * 1024;
 /// Longer than the session of a broker and an election.
-const PARTITION_PATIENCE: Duration = Duration::from_secs(30);
+const PARTITION_RETRY_TIME: Duration = Duration::from_secs(30);
 
 /// How a backup is made.
 #[derive(Clone, Copy, Debug)]
@@ -63,7 +63,7 @@ pub struct Scope {
     /// A broker passes the keys of the SCRAM users, because it may show them to no client.
     pub keys: Option<Vec<Credential>>,
     /// How long it waits for a partition before it goes on without it.
-    pub patience: Duration,
+    pub retry_time: Duration,
 }
 
 /// A new backup.
@@ -83,7 +83,7 @@ impl Default for SaveOptions {
 
 impl Default for Scope {
     fn default() -> Self {
-        Self { selection: Selection::default(), keys: None, patience: PARTITION_PATIENCE }
+        Self { selection: Selection::default(), keys: None, retry_time: PARTITION_RETRY_TIME }
     }
 }
 
@@ -112,7 +112,7 @@ pub async fn save_with(
     scope: &Scope,
     notes: Notes<'_>,
 ) -> Result<Saved> {
-    let mut readable = Readable::new(admin, scope.patience);
+    let mut readable = Readable::new(admin, scope.retry_time);
     let outset = Outset::read(repository, &mut readable, notes).await?;
     repository.describe(&outset.cluster_id).await?;
     let repository = &repository.probed(notes).await?;
@@ -131,7 +131,7 @@ pub async fn save_with(
     let (of_groups, others): (Vec<_>, Vec<_>) =
         described.iter().partition(|it| it.name == OFFSETS_TOPIC);
     copier.copy(&readable.offsets(&of_groups, OffsetSpec::Latest).await?, notes).await?;
-    let restoring = Patience::default().repeat(|| marks::unfinished_topics(admin)).await?;
+    let restoring = Retries::default().repeat(|| marks::unfinished_topics(admin)).await?;
     let mut targets = readable.offsets(&others, OffsetSpec::Latest).await?;
     for name in targets.keys().filter(|name| restoring.contains(&*name.topic)) {
         readable.given_up.insert(name.clone(), "its restore has not ended".to_owned());
@@ -209,12 +209,12 @@ async fn begin(
     let leaders = std::sync::Arc::clone(&readable.leaders);
     let (admin, keys) = (&leaders.admin, scope.keys.as_deref());
     let time_ms = moment::choose(readable, notes).await?;
-    let state = Patience::default().repeat(|| ClusterState::read(admin, keys, notes)).await?;
+    let state = Retries::default().repeat(|| ClusterState::read(admin, keys, notes)).await?;
     let mut described = leaders.refresh().await?;
     described.retain(|topic| !LEFT_OUT.contains(&topic.name.as_str()));
     described.retain(|topic| !topic.name.starts_with(STAGING_PREFIX));
     let left_out = select(&mut described, &scope.selection, outset.previous.as_ref())?;
-    let mut topics = Patience::default().repeat(|| describe(&leaders, &described)).await?;
+    let mut topics = Retries::default().repeat(|| describe(&leaders, &described)).await?;
     let views: BTreeSet<_> =
         topics.iter().filter(|it| it.source().is_some()).map(|it| &it.name).collect();
     described.retain(|topic| !views.contains(&topic.name));

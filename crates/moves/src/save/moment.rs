@@ -11,8 +11,8 @@ use kalda_env::{Clock as _, SystemClock};
 
 use super::readable::Readable;
 use crate::error::{refuse, waiting_for};
-use crate::patience::Patience;
 use crate::query::{self, Facts, Query};
+use crate::retries::Retries;
 use crate::{Notes, Result};
 
 /// The most that the clocks of brokers may differ. The backup waits as long.
@@ -20,7 +20,7 @@ const SKEW_MS_MAX: i64 = 60_000;
 
 pub(super) async fn choose(readable: &Readable, notes: Notes<'_>) -> Result<i64> {
     let admin = &readable.leaders.admin;
-    let (clocks, is_complete) = Patience::default().repeat(|| clocks(admin)).await?;
+    let (clocks, is_complete) = Retries::default().repeat(|| clocks(admin)).await?;
     let (earliest, time_ms) = (clocks[0], clocks[clocks.len() - 1]);
     if time_ms - earliest > SKEW_MS_MAX {
         return refuse(format!(
@@ -31,7 +31,7 @@ pub(super) async fn choose(readable: &Readable, notes: Notes<'_>) -> Result<i64>
     tokio::time::sleep(Duration::from_millis((time_ms - earliest + 2).unsigned_abs())).await;
 
     let all = TransactionFilter::default();
-    let listed = Patience::default().repeat(|| admin.list_transactions(&all)).await?;
+    let listed = Retries::default().repeat(|| admin.list_transactions(&all)).await?;
     if !is_complete && !listed.is_empty() {
         notes(
             "Not all brokers run this release of Kalda. A transaction that ends just now may be saved in part."
@@ -39,11 +39,10 @@ pub(super) async fn choose(readable: &Readable, notes: Notes<'_>) -> Result<i64>
         );
     }
     let is_whole = readable.given_up.is_empty();
-    let mut patience =
-        if is_whole { Patience::default() } else { Patience::new(readable.patience) };
+    let mut retries = if is_whole { Retries::default() } else { Retries::new(readable.retry_time) };
     for ending in listed.iter().filter(|listed| listed.state.starts_with("Prepare")) {
-        match await_end(admin, &ending.transactional_id, &mut patience).await {
-            Ok(()) => patience.on_progress(),
+        match await_end(admin, &ending.transactional_id, &mut retries).await {
+            Ok(()) => retries.on_progress(),
             // Its last marker is for a partition without a leader, which the backup names as lacking.
             Err(error) if error.is_retriable() && !is_whole => {}
             Err(error) => return Err(error),
@@ -67,7 +66,7 @@ async fn clocks(admin: &Admin) -> Result<(Vec<i64>, bool)> {
     if clocks.is_empty() { Err(waiting_for("a broker")) } else { Ok((clocks, is_complete)) }
 }
 
-async fn await_end(admin: &Admin, id: &str, patience: &mut Patience) -> Result<()> {
+async fn await_end(admin: &Admin, id: &str, retries: &mut Retries) -> Result<()> {
     let ending = |it: TransactionDescription| {
         it.state.starts_with("Prepare").then_some((
             it.producer_id,
@@ -81,7 +80,7 @@ async fn await_end(admin: &Admin, id: &str, patience: &mut Patience) -> Result<(
         if *first.get_or_insert(now) != now {
             break;
         }
-        patience.after(waiting_for(format!("the markers of the transaction {id}"))).await?;
+        retries.after(waiting_for(format!("the markers of the transaction {id}"))).await?;
     }
     Ok(())
 }

@@ -10,19 +10,19 @@ use kalda_client::{Admin, OffsetSpec, TopicPartition};
 use crate::Result;
 use crate::error::waiting_for;
 use crate::leaders::{Leaders, Offsets};
-use crate::patience::Patience;
+use crate::retries::Retries;
 
 pub(super) struct Readable {
     pub(super) leaders: Arc<Leaders>,
     /// How long the backup waits for a partition.
-    pub(super) patience: Duration,
+    pub(super) retry_time: Duration,
     /// The partitions that it has given up, with the cause.
     pub(super) given_up: BTreeMap<TopicPartition, String>,
 }
 
 impl Readable {
-    pub(super) fn new(admin: &Admin, patience: Duration) -> Self {
-        Self { leaders: Arc::new(Leaders::new(admin)), patience, given_up: BTreeMap::new() }
+    pub(super) fn new(admin: &Admin, retry_time: Duration) -> Self {
+        Self { leaders: Arc::new(Leaders::new(admin)), retry_time, given_up: BTreeMap::new() }
     }
 
     /// An offset of each partition that has a leader, or gets one soon.
@@ -32,7 +32,7 @@ impl Readable {
         spec: OffsetSpec,
     ) -> Result<Offsets> {
         let (mut for_leaders, mut for_responses) =
-            (Patience::new(self.patience), Patience::default());
+            (Retries::new(self.retry_time), Retries::default());
         loop {
             let (mut wanted, mut leaderless) = (BTreeMap::new(), Vec::new());
             for topic in topics.iter().filter(|topic| self.leaders.exists(topic.id)) {

@@ -13,7 +13,7 @@ use super::route::{Checkpoint, Positions};
 use super::topic::Topic;
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::any_broker;
-use crate::patience::Patience;
+use crate::retries::Retries;
 use crate::{Error, Result};
 
 /// The controller ends a pause after ten seconds without a word.
@@ -57,7 +57,7 @@ impl Lease {
                 topic.leaders.refresh().await?.into_iter().find(|it| it.name == self.staging());
             found.ok_or_else(|| waiting_for("the staging topic, which this user must see"))
         };
-        self.step.staging_id = Patience::default().repeat(find).await?.id;
+        self.step.staging_id = Retries::default().repeat(find).await?.id;
         Ok(self.step.staging_id)
     }
 
@@ -101,7 +101,7 @@ impl Lease {
     }
 
     async fn send(&self, step: ShrinkStep) -> Result<State> {
-        Patience::default().repeat(|| self.send_once(&step)).await
+        Retries::default().repeat(|| self.send_once(&step)).await
     }
 
     async fn send_once(&self, step: &ShrinkStep) -> Result<State> {

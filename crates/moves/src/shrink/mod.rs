@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{refuse, waiting_for};
 use crate::import::Import;
-use crate::patience::Patience;
+use crate::retries::Retries;
 use crate::{Error, Notes, Result};
 use copy::{Counts, Merge, Watch};
 use keys::{Disorder, KEYS_MAX, Keys};
@@ -418,7 +418,7 @@ async fn await_served(old: &Topic, shrunk: &Shrunk) -> Result<()> {
             Ok(new)
         }
     };
-    Patience::default().repeat(find).await?.offsets(Latest).await?;
+    Retries::default().repeat(find).await?.offsets(Latest).await?;
     for group in &shrunk.groups {
         old.admin().list_group_offsets(&group.id).await?;
     }

@@ -12,7 +12,7 @@ use super::topic::{Group, Topic};
 use crate::Result;
 use crate::error::{check, waiting_for};
 use crate::manifest::Settings;
-use crate::patience::Patience;
+use crate::retries::Retries;
 
 const PARTITION_MAX: &str = "retention.bytes";
 const DIRECTORY_MAX: &str = "log.retention.total.bytes";
@@ -33,7 +33,7 @@ impl Room {
     /// `bytes` has the size of each new partition.
     pub(super) async fn in_partitions(topic: &Topic, bytes: &[u64]) -> Result<Self> {
         let mut room = Self::default();
-        let Some(limit) = Patience::default().repeat(|| partition_limit(topic)).await? else {
+        let Some(limit) = Retries::default().repeat(|| partition_limit(topic)).await? else {
             return Ok(room);
         };
         let (largest, name) = (bytes.iter().copied().max().unwrap_or(0), &topic.described.name);

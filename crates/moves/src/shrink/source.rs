@@ -17,8 +17,8 @@ use crate::batches::{FetchLimits, Position};
 use crate::error::{check, refuse, waiting_for};
 use crate::import::view;
 use crate::leaders::Leaders;
-use crate::patience::Patience;
 use crate::restore::each_record;
+use crate::retries::Retries;
 use crate::{Error, Result};
 
 /// How many batches of a producer a leader remembers to find duplicates.
@@ -99,12 +99,12 @@ impl Source {
                 self.split_next().map_err(Error::Refused)?;
                 continue;
             }
-            let mut patience = Patience::default();
+            let mut retries = Retries::default();
             loop {
                 match self.fetch().await {
                     Ok(true) => break,
                     Ok(false) => return Ok(None),
-                    Err(error) => patience.after(error).await?,
+                    Err(error) => retries.after(error).await?,
                 }
                 self.leaders.refresh().await?;
             }

@@ -17,8 +17,8 @@ use super::source::{Grain, Source};
 use crate::error::{check, refuse, waiting_for};
 use crate::import::empty_batch;
 use crate::leaders::Leaders;
-use crate::patience::Patience;
 use crate::query::{self, Query};
+use crate::retries::Retries;
 use crate::{Error, Result, topic_settings};
 
 /// The records that are fetched and not copied yet, of all partitions together.
@@ -192,20 +192,20 @@ impl Topic {
     pub(super) async fn leave_offset_zero(&self, ends: &Positions) -> Result<()> {
         for (at, _) in ends.iter().enumerate().filter(|(_, end)| **end == 0) {
             let import = ImportPartition { records: empty_batch(0), ..self.import_of(at) };
-            Patience::default().repeat(|| self.import(&import)).await?;
+            Retries::default().repeat(|| self.import(&import)).await?;
         }
         Ok(())
     }
 
     /// The committed ends of the logs, once all brokers have seen the pause.
     pub(super) async fn final_ends(&self, staging: &str) -> Result<Positions> {
-        Patience::default().repeat(|| self.is_paused_everywhere(staging)).await?;
+        Retries::default().repeat(|| self.is_paused_everywhere(staging)).await?;
         let mut ends = Positions::new();
         for at in 0..self.count() {
             // A leader refuses this while producers may write.
             let look =
                 ImportPartition { log_end_offset: -1, is_mirrored: true, ..self.import_of(at) };
-            ends.push(Patience::default().repeat(|| self.import(&look)).await?.log_end_offset);
+            ends.push(Retries::default().repeat(|| self.import(&look)).await?.log_end_offset);
         }
         Ok(ends)
     }

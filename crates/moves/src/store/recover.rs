@@ -15,8 +15,8 @@ use kalda_model::LeaderEpoch;
 
 use super::Seen;
 use crate::error::{refuse, waiting_for};
-use crate::patience::Patience;
 use crate::query::{self, Query};
+use crate::retries::Retries;
 use crate::{Error, Notes, Result, Selection};
 
 const DISKLESS: &str = "diskless.enable";
@@ -24,7 +24,7 @@ const TIERED: &str = "remote.storage.enable";
 /// The number of topics in one request.
 const TOPICS_PER_TASK: usize = 100;
 /// How long the replicas may read the store before the first of them has its log.
-const PATIENCE: Duration = Duration::from_secs(30 * 60);
+const RETRY_TIME: Duration = Duration::from_secs(30 * 60);
 
 /// What to recover.
 #[derive(Clone, Debug, Default)]
@@ -206,18 +206,18 @@ impl Recovery {
 
     /// A replica that gets its log after the end of the recovery would begin with an empty one.
     async fn await_replicas(&self, admin: &Admin) -> Result<()> {
-        let (mut patience, mut fewest) = (Patience::new(PATIENCE), usize::MAX);
+        let (mut retries, mut fewest) = (Retries::new(RETRY_TIME), usize::MAX);
         loop {
             let (lacking, is_listed) = self.lacking(admin).await?;
             let Some((name, broker)) = lacking.first() else {
                 if is_listed {
                     return Ok(());
                 }
-                patience.after(waiting_for("the new topics")).await?;
+                retries.after(waiting_for("the new topics")).await?;
                 continue;
             };
             if lacking.len() < std::mem::replace(&mut fewest, lacking.len()) {
-                patience.on_progress();
+                retries.on_progress();
             }
             let jobs = crate::jobs::list(admin).await?.jobs;
             if let Some(job) = jobs
@@ -229,7 +229,7 @@ impl Recovery {
                     job.detail
                 ));
             }
-            patience.after(waiting_for(format!("the log of {name} on broker {broker}"))).await?;
+            retries.after(waiting_for(format!("the log of {name} on broker {broker}"))).await?;
         }
     }
 

@@ -1,7 +1,7 @@
 //! Erasures in backups, and what a replica serves while it erases.
 
 use kalda_bucket::{Bucket as _, Fault};
-use kalda_moves::erase::{self, Order, Report, Wanted};
+use kalda_moves::erase::{self, ErasureReport, Order, Wanted};
 use kalda_moves::verify;
 
 use super::*;
@@ -104,7 +104,7 @@ async fn no_fetch_after_the_order_returns_the_record_and_later_ones_stay() {
     assert_eq!(erase::place(admin, "t", &order).await.unwrap(), order);
     assert_eq!(erase::open_orders(admin, "t").await.unwrap(), std::slice::from_ref(&order));
 
-    let mut report = Report::new("t", order);
+    let mut report = ErasureReport::new("t", order);
     while !report.is_complete() {
         report.ask_all(admin).await.unwrap();
     }
@@ -142,7 +142,8 @@ fn files_with(home: &std::path::Path, bytes: &[u8]) -> Vec<std::path::PathBuf> {
 }
 
 async fn complete(cluster: &Cluster, order: &Order) {
-    let mut report = Report::new("t", erase::place(&cluster.admin, "t", order).await.unwrap());
+    let mut report =
+        ErasureReport::new("t", erase::place(&cluster.admin, "t", order).await.unwrap());
     while !report.is_complete() {
         report.ask_all(&cluster.admin).await.unwrap();
     }
@@ -177,7 +178,7 @@ async fn an_erasure_by_key_reaches_the_topic_before_its_shrink_or_deletion() {
             "{is_shrunk}"
         );
 
-        let by_offset = Order { target: erase::Target::Offset, ..order.clone() };
+        let by_offset = Order { target: erase::ErasureTarget::Offset, ..order.clone() };
         let erased = repository(&bucket).erase(topic_of(&ids), &by_offset).await.unwrap();
         assert_eq!((erased.count, erased.unreached), (0, [1].into()));
         let erased = repository(&bucket).erase(topic_of(&ids), &order).await.unwrap();
@@ -212,7 +213,8 @@ async fn an_erasure_waits_for_a_stray_of_another_partition_and_never_removes_it(
         log.unwrap().parent().unwrap().with_file_name(format!("t-3.{}-stray", "0".repeat(32)));
     std::fs::create_dir(&stray).unwrap();
     let order = Order { set_aside: erase::SetAside::Remove, ..order(&cluster, "secret").await };
-    let mut report = Report::new("t", erase::place(&cluster.admin, "t", &order).await.unwrap());
+    let mut report =
+        ErasureReport::new("t", erase::place(&cluster.admin, "t", &order).await.unwrap());
     report.ask_all(&cluster.admin).await.unwrap();
     assert!(
         report.open().any(|(_, place)| place.waits_for.contains("-stray was set aside")),

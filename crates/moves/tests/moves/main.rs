@@ -165,7 +165,7 @@ impl Cluster {
 
 fn repository(bucket: &MemoryBucket) -> Repository {
     let key = Key::new(&[b'k'; 32]).unwrap();
-    Repository::new(Arc::new(bucket.clone()), Some(key)).with_patience(Duration::ZERO)
+    Repository::new(Arc::new(bucket.clone()), Some(key)).with_retry_time(Duration::ZERO)
 }
 
 /// Repeats a look at the broker, which has no event for its background work.

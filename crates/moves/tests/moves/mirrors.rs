@@ -2,7 +2,9 @@
 
 use kalda_client::ErrorCode;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
-use kalda_moves::mirror::{self, Clusters, Plan, Scope, StartOptions, SwitchOptions, Switched};
+use kalda_moves::mirror::{
+    self, Clusters, MirrorPlan, Scope, StartOptions, SwitchOptions, Switched,
+};
 
 use super::*;
 
@@ -25,11 +27,11 @@ impl Pair {
     }
 
     async fn start(&self) -> Result<Vec<String>, Error> {
-        self.start_with(Plan::default()).await
+        self.start_with(MirrorPlan::default()).await
     }
 
-    async fn start_with(&self, plan: Plan) -> Result<Vec<String>, Error> {
-        let plan = Plan { servers: self.source.broker.bootstrap_servers(), ..plan };
+    async fn start_with(&self, plan: MirrorPlan) -> Result<Vec<String>, Error> {
+        let plan = MirrorPlan { servers: self.source.broker.bootstrap_servers(), ..plan };
         mirror::start(self.clusters(), StartOptions { plan, is_dry_run: false }, &drop).await
     }
 
@@ -51,7 +53,7 @@ impl Pair {
     }
 
     async fn differences(&self) -> Vec<String> {
-        let plan = Plan::read(&self.target.admin).await.unwrap().unwrap();
+        let plan = MirrorPlan::read(&self.target.admin).await.unwrap().unwrap();
         mirror::verify(self.clusters(), &plan, &drop).await.unwrap().differences
     }
 }
@@ -208,7 +210,7 @@ async fn a_second_source_is_refused_and_a_backup_restores_no_mirror() {
     let bucket = MemoryBucket::default();
     second.target.save(&bucket).await.unwrap();
     second.source.restore(&bucket, &RestoreOptions::default()).await.unwrap();
-    assert_eq!(Plan::read(&second.source.admin).await.unwrap(), None);
+    assert_eq!(MirrorPlan::read(&second.source.admin).await.unwrap(), None);
     write(&second.source.producer(), "t", "b").await;
 }
 
@@ -396,7 +398,7 @@ async fn retention_in_the_target_waits_for_the_source() {
 
 #[tokio::test]
 async fn compaction_explains_only_a_missing_record_that_is_old_and_replaced() {
-    use kalda_moves::erase::{self, Report, Wanted};
+    use kalda_moves::erase::{self, ErasureReport, Wanted};
 
     let pair = Pair::new("a").await;
     let settings = [("cleanup.policy", "compact"), ("min.compaction.lag.ms", "86400000")];
@@ -417,7 +419,8 @@ async fn compaction_explains_only_a_missing_record_that_is_old_and_replaced() {
         pair.reaches(topic, 3).await;
         let (admin, wanted) = (&pair.target.admin, Wanted::Record { partition: 0, offset });
         let order = erase::prepare(admin, topic, wanted, &kalda_env::OsRng).await.unwrap();
-        let mut report = Report::new(topic, erase::place(admin, topic, &order).await.unwrap());
+        let mut report =
+            ErasureReport::new(topic, erase::place(admin, topic, &order).await.unwrap());
         while !report.is_complete() {
             report.ask_all(admin).await.unwrap();
         }
@@ -438,7 +441,7 @@ async fn the_groups_of_a_view_are_copied_or_named() {
         pair.source.create(view, 1, &[("view.source", "t")]).await;
         pair.source.commit("g", view, 2).await;
     }
-    pair.start_with(Plan { exclude: Some("both|missing".into()), ..Plan::default() })
+    pair.start_with(MirrorPlan { exclude: Some("both|missing".into()), ..MirrorPlan::default() })
         .await
         .unwrap();
     pair.reaches("t", 3).await;
@@ -520,7 +523,9 @@ async fn records_that_came_through_an_alias_are_restored_and_mirrored() {
             pair.target.create("own", 1, &[]).await;
             write(&pair.target.producer(), "own", "x").await;
         }
-        pair.start_with(Plan { exclude: Some("alias".into()), ..Plan::default() }).await.unwrap();
+        pair.start_with(MirrorPlan { exclude: Some("alias".into()), ..MirrorPlan::default() })
+            .await
+            .unwrap();
         pair.reaches("t", 8).await;
         assert_eq!(pair.differences().await, [""; 0]);
         let (quiet, timeout) = (Duration::ZERO, Duration::ZERO);

@@ -3,8 +3,8 @@
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
-use kalda_moves::erase::{self, Report, Wanted};
-use kalda_moves::mirror::{self, Clusters, Plan, StartOptions};
+use kalda_moves::erase::{self, ErasureReport, Wanted};
+use kalda_moves::mirror::{self, Clusters, MirrorPlan, StartOptions};
 use kalda_moves::shrink::{Shrink, ShrinkOptions};
 use tempfile::TempDir;
 
@@ -16,7 +16,7 @@ struct Scene {
     clusters: Vec<Cluster>,
     stores: Vec<TempDir>,
     words: Vec<String>,
-    erasure: Option<Report>,
+    erasure: Option<ErasureReport>,
     has_view: bool,
 }
 
@@ -103,16 +103,16 @@ impl Scene {
                 let wanted = Wanted::Key(key.as_bytes(), None);
                 let order = erase::prepare(admin, "t", wanted, &kalda_env::OsRng).await.unwrap();
                 self.erasure =
-                    Some(Report::new("t", erase::place(admin, "t", &order).await.unwrap()));
+                    Some(ErasureReport::new("t", erase::place(admin, "t", &order).await.unwrap()));
             }
             Feature::Shrink => drop(self.prepare_shrink().await.run(&drop).await.unwrap()),
             Feature::Mirror => {
                 self.add_cluster().await;
                 let [source, target] = &self.clusters[..] else { unreachable!() };
-                let plan = Plan {
+                let plan = MirrorPlan {
                     servers: source.broker.bootstrap_servers(),
                     exclude: Some("v".to_owned()),
-                    ..Plan::default()
+                    ..MirrorPlan::default()
                 };
                 let clusters = Clusters { source: &source.admin, target: &target.admin };
                 mirror::start(clusters, StartOptions { plan, is_dry_run: false }, &drop)

@@ -32,7 +32,7 @@ async fn save(
     patterns: [Option<&str>; 2],
 ) -> Result<Saved, Error> {
     let selection = Selection::new(patterns[0], patterns[1]).unwrap();
-    let scope = Scope { selection, patience: Duration::from_millis(300), ..Scope::default() };
+    let scope = Scope { selection, retry_time: Duration::from_millis(300), ..Scope::default() };
     kalda_moves::save_with(&cluster.admin, &repository(bucket), SMALL, &scope, &drop).await
 }
 

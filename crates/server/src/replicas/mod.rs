@@ -9,12 +9,12 @@ pub(crate) mod handovers;
 pub(crate) mod housekeeping;
 pub(crate) mod keys;
 pub(crate) mod load_report;
+pub(crate) mod pending;
 pub(crate) mod replica_fetcher;
 pub(crate) mod replication_quotas;
 mod scrub;
 pub(crate) mod space;
 pub(crate) mod tier;
-pub(crate) mod unmade;
 pub(crate) mod wished_directories;
 
 use std::sync::Arc;
@@ -31,11 +31,11 @@ use directory_move::Moves;
 use handovers::Handovers;
 use housekeeping::Housekeeper;
 use keys::Keys;
+use pending::PendingLogs;
 use replica_fetcher::Fetchers;
 use replication_quotas::ReplicationQuotas;
 use space::Space;
 use tier::Tier;
-use unmade::Unmade;
 use wished_directories::WishedDirectories;
 
 /// The replicas on this broker, and the tasks that work on them.
@@ -46,7 +46,7 @@ pub(crate) struct Replicas {
     pub(crate) partitions: PartitionTable,
     pub(crate) open_files: Arc<OpenFiles>,
     /// Partitions whose logs could not be created or deleted yet.
-    pub(crate) unmade: Unmade,
+    pub(crate) pending_logs: PendingLogs,
     pub(crate) fetchers: Fetchers,
     pub(crate) handovers: Handovers,
     pub(crate) replication_quotas: ReplicationQuotas,
@@ -70,7 +70,7 @@ impl Replicas {
         Arc::new(Self {
             partitions: PartitionTable::default(),
             open_files: OpenFiles::new(Arc::clone(&node.disk)),
-            unmade: Unmade::default(),
+            pending_logs: PendingLogs::default(),
             fetchers: Fetchers::new(settings.fetcher.per_leader, event_loops(&node.config)),
             handovers: Handovers::default(),
             replication_quotas: ReplicationQuotas::new(&settings.quotas),

@@ -13,7 +13,7 @@ use kalda_storage::PARTITION_METADATA;
 use serde_json::json;
 
 use crate::requests::dispatch::RequestContext;
-pub(crate) use schedule::{Plan, Scheduled, erasure_status, has_duty};
+pub(crate) use schedule::{BackupSettings, Scheduled, erasure_status, has_duty};
 
 pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, ErrorCode> {
     let (broker, image) = (&cx.broker, cx.broker.node.image());

@@ -55,7 +55,7 @@ pub(crate) struct Broker {
     pub(crate) watch: Arc<Watch>,
     pub(crate) backups: Scheduled,
     pub(crate) erasures: super::jobs::Followed,
-    pub(crate) mirror: parking_lot::Mutex<kalda_moves::mirror::Report>,
+    pub(crate) mirror: parking_lot::Mutex<kalda_moves::mirror::MirrorReport>,
     pub(crate) registry: SchemaRegistry,
     warned_of_localhost: AtomicBool,
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kalda_client::Properties;
-use kalda_console::{Console, Surroundings, Target, Watch, Webhook};
+use kalda_console::{ClusterLogin, Console, Surroundings, Watch, Webhook};
 use kalda_security::SecurityProtocol;
 
 use crate::cluster::BoundListener;
@@ -51,7 +51,7 @@ pub(crate) fn watch(node: &Node) -> Arc<Watch> {
     }))
 }
 
-fn target(node: &Node, bound: &BoundListener) -> Target {
+fn target(node: &Node, bound: &BoundListener) -> ClusterLogin {
     let listener = &bound.listener;
     let settings = ListenerSettings { config: &node.config, listener: &listener.name };
     let mut properties = Properties::default();
@@ -67,7 +67,7 @@ fn target(node: &Node, bound: &BoundListener) -> Target {
         true => mechanisms.collect(),
         false => Vec::new(),
     };
-    Target { properties, mechanisms, bootstrap: address(bound) }
+    ClusterLogin { properties, mechanisms, bootstrap: address(bound) }
 }
 
 /// The address for clients on this machine.

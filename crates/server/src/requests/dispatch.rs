@@ -20,7 +20,7 @@ use kalda_security::SecurityProtocol;
 
 use crate::cluster::Cluster;
 use crate::cluster::security::{Access, Login};
-use crate::cluster::security::{Caller, Place};
+use crate::cluster::security::{Caller, ListenerKind};
 use crate::requests::authorization::{Authorize, Refused};
 use crate::requests::broker::Broker;
 use crate::requests::connection::{EncodedResponse, Frame, Peer};
@@ -37,7 +37,7 @@ pub(crate) struct RequestContext {
     pub(crate) api: ApiKey,
     pub(crate) version: i16,
     pub(crate) caller: Arc<Caller>,
-    pub(crate) place: Place,
+    pub(crate) place: ListenerKind,
 }
 
 impl RequestContext {
@@ -113,11 +113,11 @@ impl Api {
     }
 
     /// Whether the API is served at this place.
-    pub(crate) fn is_served(&self, place: Place) -> bool {
+    pub(crate) fn is_served(&self, place: ListenerKind) -> bool {
         match place {
-            Place::Clients => self.scope != Scope::Controllers,
-            Place::Controllers => self.scope != Scope::Clients,
-            Place::Envelopes => self.scope == Scope::Both,
+            ListenerKind::Clients => self.scope != Scope::Controllers,
+            ListenerKind::Controllers => self.scope != Scope::Clients,
+            ListenerKind::Envelopes => self.scope == Scope::Both,
         }
     }
 
@@ -284,7 +284,7 @@ pub(crate) enum InPlace {
 }
 
 /// Finds the API that is served at this place.
-pub(crate) fn find(key: i16, place: Place) -> Option<&'static Api> {
+pub(crate) fn find(key: i16, place: ListenerKind) -> Option<&'static Api> {
     let key = ApiKey::from_i16(key)?;
     APIS.iter().find(|api| api.key == key && api.is_served(place))
 }
@@ -432,7 +432,7 @@ async fn handle_allowed<R: Handle>(mut request: R, cx: &RequestContext) -> R::Re
 fn throttle(response: &mut impl Message, cx: &RequestContext, thread_us: i64) -> i32 {
     // The client of a forwarded request waits at the broker that it is connected to. Other nodes
     // have no quotas.
-    if cx.place != Place::Clients || cx.api == ApiKey::WriteTxnMarkers {
+    if cx.place != ListenerKind::Clients || cx.api == ApiKey::WriteTxnMarkers {
         return 0;
     }
     let usage = Usage { thread_us, bytes: None };

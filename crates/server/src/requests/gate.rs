@@ -18,7 +18,7 @@ use kalda_metrics::TraceParent;
 use kalda_protocol::{ApiKey, ErrorCode, RequestHeader, RequestPrefix, ResponseHeader};
 use kalda_security::quota::QuotaKind;
 
-use crate::cluster::security::{Caller, Place};
+use crate::cluster::security::{Caller, ListenerKind};
 use crate::requests::broker::Broker;
 use crate::requests::connection::Peer;
 use crate::requests::dispatch::{Api, Refusal, find};
@@ -41,7 +41,7 @@ pub(crate) struct Admitted {
     pub(crate) version: i16,
     pub(crate) correlation_id: i32,
     pub(crate) caller: Arc<Caller>,
-    pub(crate) place: Place,
+    pub(crate) place: ListenerKind,
     /// The position of the request after its header.
     pub(crate) body_at: usize,
     /// The length of the request with its header.
@@ -81,9 +81,11 @@ pub(crate) fn admit(
     let RequestPrefix { api_key, api_version: version, correlation_id } =
         RequestPrefix::peek(frame)?;
     let place = match origin {
-        Origin::Connection(peer) if broker.is_controller_listener(peer) => Place::Controllers,
-        Origin::Connection(_) => Place::Clients,
-        Origin::Envelope(_) => Place::Envelopes,
+        Origin::Connection(peer) if broker.is_controller_listener(peer) => {
+            ListenerKind::Controllers
+        }
+        Origin::Connection(_) => ListenerKind::Clients,
+        Origin::Envelope(_) => ListenerKind::Envelopes,
     };
     let unsupported = Refusal::Unsupported(api_key, version);
     let Some(api) = find(api_key, place) else { return Err(unsupported) };
@@ -240,7 +242,7 @@ impl Drop for Admitted {
         };
         self.metrics.on_end(&ended, self.len);
         // The broker that the client is connected to counts a forwarded request.
-        if self.place != Place::Envelopes {
+        if self.place != ListenerKind::Envelopes {
             self.metrics.activities.on_end(&self.caller, self.len, spent.throttle_ms);
         }
         tracing::trace!(

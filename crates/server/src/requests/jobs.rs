@@ -12,7 +12,7 @@ use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
 use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
 use parking_lot::Mutex;
 
-use super::backup::Plan;
+use super::backup::BackupSettings;
 use super::broker::Broker;
 use super::dispatch::RequestContext;
 use crate::node::Node;
@@ -45,7 +45,7 @@ pub(super) fn shown(cx: &RequestContext) -> Vec<JobStatus> {
 
 /// Only the broker that makes the backups has a state.
 fn backup(broker: &Broker) -> Option<JobStatus> {
-    let (plan, schedule) = (Plan::of(&broker.node)?, broker.backups.state());
+    let (plan, schedule) = (BackupSettings::of(&broker.node)?, broker.backups.state());
     let job = |state, detail| Some(JobStatus::new(jobs::BACKUP, state, detail));
     if let Some(error) = schedule.error {
         return job(State::Failed, error);

@@ -12,13 +12,13 @@ use kalda_moves::{Error, Keep, SaveOptions, Saved, Scope, Selection, Summary};
 use tokio::time::sleep;
 
 use super::duty::{self, client, on_thread};
-use crate::requests::backup::{Plan, credentials, has_duty};
+use crate::requests::backup::{BackupSettings, credentials, has_duty};
 use crate::requests::broker::Broker;
 
 /// The longest time until a broker looks again whether the duty is its own, or repeats a failure.
 const CHECK_MS_MAX: i64 = 60_000;
 /// How long an erasure repeats a request to the store before it reports the error, and then pauses.
-const ERASE_PATIENCE: Duration = Duration::from_secs(5);
+const ERASE_RETRY_TIME: Duration = Duration::from_secs(5);
 
 /// Follows the settings until the node stops.
 pub(crate) async fn run(broker: Arc<Broker>) {
@@ -26,10 +26,11 @@ pub(crate) async fn run(broker: Arc<Broker>) {
         *broker.backups.state.lock() = Schedule::default();
         broker.backups.erasures.clear();
     };
-    duty::follow(&broker.node, Plan::of, reset, async |plan| follow(&broker, plan).await).await;
+    duty::follow(&broker.node, BackupSettings::of, reset, async |plan| follow(&broker, plan).await)
+        .await;
 }
 
-async fn follow(broker: &Arc<Broker>, plan: &Plan) {
+async fn follow(broker: &Arc<Broker>, plan: &BackupSettings) {
     let (clock, state) = (&broker.node.clock, &broker.backups.state);
     let check_ms = plan.interval_ms.min(CHECK_MS_MAX);
     loop {
@@ -67,13 +68,13 @@ async fn follow(broker: &Arc<Broker>, plan: &Plan) {
 }
 
 /// Does the erasures that clients wait for.
-async fn erase(broker: &Arc<Broker>, plan: &Plan) {
+async fn erase(broker: &Arc<Broker>, plan: &BackupSettings) {
     if !broker.backups.erasures.are_due(&broker.node) || !has_duty(broker).await {
         return;
     }
     let (own, plan) = (Arc::clone(broker), plan.clone());
     let work = async move || {
-        let repository = plan.open(&own.node).map(|(_, it)| it.with_patience(ERASE_PATIENCE));
+        let repository = plan.open(&own.node).map(|(_, it)| it.with_retry_time(ERASE_RETRY_TIME));
         own.backups.erasures.perform(&own.node, repository).await;
         Ok(())
     };
@@ -81,16 +82,16 @@ async fn erase(broker: &Arc<Broker>, plan: &Plan) {
         tracing::error!("the erasure in the backups failed: {error}");
     }
     if broker.backups.erasures.are_due(&broker.node) {
-        sleep(ERASE_PATIENCE).await;
+        sleep(ERASE_RETRY_TIME).await;
     }
 }
 
-async fn back_up(broker: &Broker, plan: &Plan) -> Result<(), Error> {
+async fn back_up(broker: &Broker, plan: &BackupSettings) -> Result<(), Error> {
     let keep = plan.keep.as_deref().map(str::parse::<Keep>).transpose().map_err(Error::Refused)?;
     let selection = Selection::new(plan.topics.as_deref(), plan.excluded.as_deref())?;
     let (location, repository) = plan.open(&broker.node)?;
     // A store that is not there is reported at once.
-    let newest = match repository.clone().with_patience(Duration::ZERO).newest().await {
+    let newest = match repository.clone().with_retry_time(Duration::ZERO).newest().await {
         // The next backup does without it.
         Err(Error::Damaged { .. }) => None,
         newest => newest?,

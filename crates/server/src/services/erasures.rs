@@ -11,7 +11,7 @@ use kalda_client::Admin;
 use kalda_extensions::calls::erase::Kind;
 use kalda_extensions::jobs::{self, State};
 use kalda_moves::Error;
-use kalda_moves::erase::Report;
+use kalda_moves::erase::ErasureReport;
 use tokio::time::sleep;
 
 use super::duty::client;
@@ -29,7 +29,7 @@ const LATE_MS: i64 = 3_600_000;
 const REPORT_MS: i64 = 24 * 3_600_000;
 
 struct Followed {
-    report: Report,
+    report: ErasureReport,
     /// When this broker saw that it is complete.
     done_ms: Option<i64>,
 }
@@ -61,7 +61,7 @@ async fn follow(broker: &Broker) {
         all.retain(|key, _| orders.contains_key(key));
         broker.erasures.lock().retain(|key, _| orders.contains_key(key));
         for (key, order) in orders {
-            let new = || Followed { report: Report::new(&key.0, order), done_ms: None };
+            let new = || Followed { report: ErasureReport::new(&key.0, order), done_ms: None };
             let followed = all.entry(key.clone()).or_insert_with(new);
             let admin =
                 admin.get_or_insert_with(|| client(broker, "kalda-erasures").map(|it| it.admin()));
@@ -87,7 +87,7 @@ impl Followed {
         let is_due = self.done_ms.is_some_and(|done_ms| now_ms - done_ms >= REPORT_MS);
         if is_due {
             // A broker may have returned with an old disk, or the backups may have moved.
-            *report = Report::new(&report.topic, report.order.clone());
+            *report = ErasureReport::new(&report.topic, report.order.clone());
         }
         for _ in 0..ROUNDS_MAX {
             if report.is_complete() {

@@ -9,7 +9,7 @@ use kalda_client::{Admin, BrokerId, Environment, TopicPartition};
 use kalda_metadata::ConfigResource;
 use kalda_moves::Error;
 use kalda_moves::locations::Use;
-use kalda_moves::mirror::{self, Host, Importing, Led, Plan, Report};
+use kalda_moves::mirror::{self, Host, Importing, Led, MirrorPlan, MirrorReport};
 use kalda_protocol::messages::write_txn_markers::ImportPartition;
 use parking_lot::Mutex;
 
@@ -27,11 +27,11 @@ struct MirrorHost(Arc<Broker>);
 
 /// Follows the settings until the node stops.
 pub(crate) async fn run(broker: Arc<Broker>) {
-    let reset = || *broker.mirror.lock() = Report::default();
+    let reset = || *broker.mirror.lock() = MirrorReport::default();
     duty::follow(&broker.node, plan, reset, async |plan| follow(&broker, plan).await).await;
 }
 
-async fn follow(broker: &Arc<Broker>, plan: &Plan) {
+async fn follow(broker: &Arc<Broker>, plan: &MirrorPlan) {
     let uses = Use::of_mirror(|name| plan.locations().into_iter().find(|it| it.0 == name)?.1);
     loop {
         let (host, own) = (Arc::new(MirrorHost(Arc::clone(broker))) as Arc<dyn Host>, plan.clone());
@@ -41,7 +41,7 @@ async fn follow(broker: &Arc<Broker>, plan: &Plan) {
             Ok(()) => on_thread(&broker.node, "kalda-mirror", work).await,
         };
         if let Err(error) = ended {
-            let report = Report::failed(plan, &error);
+            let report = MirrorReport::failed(plan, &error);
             if std::mem::replace(&mut *broker.mirror.lock(), report.clone()) != report {
                 tracing::warn!("mirror: {error}");
             }
@@ -50,8 +50,8 @@ async fn follow(broker: &Arc<Broker>, plan: &Plan) {
     }
 }
 
-fn plan(node: &Node) -> Option<Plan> {
-    Plan::of(node.image().configs.of(&ConfigResource::broker_default())?)
+fn plan(node: &Node) -> Option<MirrorPlan> {
+    MirrorPlan::of(node.image().configs.of(&ConfigResource::broker_default())?)
 }
 
 impl Host for MirrorHost {
@@ -94,7 +94,7 @@ impl Host for MirrorHost {
         led
     }
 
-    fn report(&self) -> &Mutex<Report> {
+    fn report(&self) -> &Mutex<MirrorReport> {
         &self.0.mirror
     }
 

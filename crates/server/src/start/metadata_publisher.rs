@@ -53,8 +53,8 @@ pub(crate) async fn run(
     loop {
         let publication = tokio::select! {
             biased;
-            () = sleep_until(make_at), if !broker.replicas.unmade.is_empty() => {
-                let changes = broker.replicas.unmade.take();
+            () = sleep_until(make_at), if !broker.replicas.pending_logs.is_empty() => {
+                let changes = broker.replicas.pending_logs.take();
                 apply(&broker, &broker.node.image(), &changes, broker.node.published_end()).await;
                 make_at = Instant::now() + MAKE_AGAIN;
                 continue;
@@ -232,7 +232,7 @@ pub(crate) fn apply_partition(
                 change_role(broker, &hosted, registration, succession);
             }
             if hosted.is_in_handover() {
-                return broker.replicas.unmade.add(topic.id, index);
+                return broker.replicas.pending_logs.add(topic.id, index);
             }
             broker.replicas.partitions.remove(topic.id, index);
             return delete_partition(broker, &hosted, ErrorCode::NotLeaderOrFollower);
@@ -246,7 +246,7 @@ pub(crate) fn apply_partition(
         beginning =
             broker.replicas.tier.as_ref().and_then(|it| it.take_beginning((topic.id, index)));
         if beginning.is_none() {
-            return broker.replicas.unmade.add(topic.id, index);
+            return broker.replicas.pending_logs.add(topic.id, index);
         }
     }
     let wish = broker.replicas.wished_directories.take(&topic.name, index);
@@ -262,7 +262,7 @@ pub(crate) fn apply_partition(
         Err(error) => {
             directory.fail(&error);
             if error.is_passing() {
-                broker.replicas.unmade.add(topic.id, index);
+                broker.replicas.pending_logs.add(topic.id, index);
             }
         }
     }

@@ -59,11 +59,11 @@ pub(super) fn rename_hosted(
             report_directory(broker, &new, &topic.partitions[&old.index]);
             broker.replicas.fetchers.on_partitions_changed(&[new]);
         }
-        Ok(None) => broker.replicas.unmade.add(topic.id, old.index),
+        Ok(None) => broker.replicas.pending_logs.add(topic.id, old.index),
         Err(error) => {
             directory.fail(&error);
             if error.is_passing() {
-                broker.replicas.unmade.add(topic.id, old.index);
+                broker.replicas.pending_logs.add(topic.id, old.index);
             }
         }
     }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kalda_client::{Admin, CommittedOffset, Record, TopicPartition};
-use kalda_moves::mirror::{self, Clusters, Plan, Scope, StartOptions, SwitchOptions};
+use kalda_moves::mirror::{self, Clusters, MirrorPlan, Scope, StartOptions, SwitchOptions};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Moves, create, number, read_all, run_clusters, soon};
@@ -64,7 +64,10 @@ impl Mirror {
         create(&here, "own", 1).await;
         let (source, target) = (&there.admin(), &here.admin());
         let start = async || {
-            let plan = Plan { servers: Shape::of_source().open_bootstrap(), ..Plan::default() };
+            let plan = MirrorPlan {
+                servers: Shape::of_source().open_bootstrap(),
+                ..MirrorPlan::default()
+            };
             mirror::start(
                 Clusters { source, target },
                 StartOptions { plan, is_dry_run: false },

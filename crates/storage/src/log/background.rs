@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use kalda_env::{Disk, DiskFile};
 
 use super::resume::RESUME_BYTES_MIN;
-use super::unsynced::Place;
+use super::unsynced::SyncedIn;
 use super::{Flushed, Health, Log};
 use crate::error::{Blame, StorageError};
 
@@ -78,7 +78,7 @@ impl Log {
         Ok(Some(BackgroundSync {
             files: (!is_whole).then_some(files),
             dir: self.home.dir.clone(),
-            done: self.plan_flush(Place::Segment),
+            done: self.plan_flush(SyncedIn::Segment),
             resume,
             is_gone: Arc::clone(&self.is_gone),
         }))

@@ -19,7 +19,7 @@ use crate::journal::Journal;
 use crate::names::LEADER_EPOCH_CHECKPOINT;
 
 use super::resume::RESUME_BYTES_MIN;
-use super::unsynced::Place;
+use super::unsynced::SyncedIn;
 use super::{Flushed, Health, Log};
 
 /// The syncs of one flush. They run without the partition's lock.
@@ -185,7 +185,7 @@ impl Log {
             dirs,
             dir: self.home.dir.clone(),
             journal: attachment.map(|it| Arc::clone(&it.journal)),
-            done: self.plan_flush(Place::Files),
+            done: self.plan_flush(SyncedIn::Files),
             is_gone: Arc::clone(&self.is_gone),
         };
         if is_whole {
@@ -195,7 +195,7 @@ impl Log {
     }
 
     /// What will be durable after a flush that begins now.
-    pub(super) fn plan_flush(&self, place: Place) -> Flushed {
+    pub(super) fn plan_flush(&self, place: SyncedIn) -> Flushed {
         self.unsynced.plan(place, self.log_end, self.unchecked_bytes())
     }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use kalda_model::{LeaderEpoch, Offset, WallMs};
 use kalda_records::BatchIter;
 
-use super::unsynced::Place;
+use super::unsynced::SyncedIn;
 use super::{Flushed, Health, Log};
 use crate::error::{AppendError, StorageError};
 use crate::flusher::{Flushable, Route};
@@ -93,7 +93,7 @@ impl Log {
             return Taken::Refused;
         }
         self.unsynced.journaled_end = self.log_end;
-        Taken::Copied(self.plan_flush(Place::Journal))
+        Taken::Copied(self.plan_flush(SyncedIn::Journal))
     }
 
     /// Voids the journal's batches from `offset` on. Call it before the files change.

@@ -20,7 +20,7 @@ use crate::names::{CUT_SUFFIX, INDEX, LOG, QUARANTINE_SUFFIX, TIME_INDEX, TXN_IN
 use crate::segment::Segment;
 use crate::walk::next_intact;
 
-use super::torn::Place;
+use super::torn::DamagePosition;
 use super::{Log, OpenOptions};
 
 /// What recovery found. Empty after a clean shutdown.
@@ -87,7 +87,7 @@ impl Log {
             if let Some((position, damage)) = damage {
                 if !self.cut_preallocated(index, position, recovery_point)? {
                     let good_at = self.batch_after(index, position, self.log_end)?;
-                    let place = Place { index, position, damage, good_at };
+                    let place = DamagePosition { index, position, damage, good_at };
                     self.set_aside(place, recovery_point, saved, &mut report)?;
                 }
                 break;
@@ -206,12 +206,12 @@ impl Log {
 
     fn set_aside(
         &mut self,
-        place: Place,
+        place: DamagePosition,
         recovery_point: i64,
         saved: Option<Saved<'_>>,
         report: &mut RecoveryReport,
     ) -> Result<(), StorageError> {
-        let Place { index, position, damage, good_at } = place;
+        let DamagePosition { index, position, damage, good_at } = place;
         let from_offset = Offset(self.log_end);
         let path = self.home.path(self.segments[index].base, LOG);
         let bytes = self.segments[index].size - position;

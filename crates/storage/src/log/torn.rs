@@ -26,7 +26,7 @@ const BASE_OFFSET_BYTES: usize = 8;
 
 /// The position of damage.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct DamagePosition {
     /// The index of the segment.
     pub(super) index: usize,
     /// The position in the file, in bytes.
@@ -39,7 +39,7 @@ pub(super) struct Place {
 
 impl Log {
     /// Whether the batch at the end of the log was not written completely.
-    pub(super) fn is_torn(&self, place: Place) -> Result<bool, StorageError> {
+    pub(super) fn is_torn(&self, place: DamagePosition) -> Result<bool, StorageError> {
         let is_cut_short =
             matches!(place.damage, Damage::Malformed(MalformedBatch::Incomplete { .. }));
         if is_cut_short && place.good_at.is_none() {
@@ -50,7 +50,7 @@ impl Log {
     }
 
     /// Whether the batch is intact except for its length field, and ends with the file.
-    fn is_whole_but_for_its_length(&self, place: Place) -> Result<bool, StorageError> {
+    fn is_whole_but_for_its_length(&self, place: DamagePosition) -> Result<bool, StorageError> {
         let segment = &self.segments[place.index];
         let mut batch = vec![0; (segment.size - place.position) as usize];
         if batch.len() < BATCH_OVERHEAD {
@@ -64,7 +64,7 @@ impl Log {
     }
 
     /// The end of the damaged batch, or the last possible end.
-    fn damaged_end(&self, place: Place) -> Result<u64, StorageError> {
+    fn damaged_end(&self, place: DamagePosition) -> Result<u64, StorageError> {
         let segment = &self.segments[place.index];
         let most = place.good_at.unwrap_or(segment.size);
         let mut head = [0; BATCH_OVERHEAD];

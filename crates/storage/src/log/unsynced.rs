@@ -59,14 +59,14 @@ pub struct Flushed {
     generation: u64,
     changes: u64,
     cuts: u64,
-    place: Place,
+    place: SyncedIn,
     /// The number of bytes behind the log's resume point.
     pub(crate) unchecked_bytes: u64,
 }
 
 /// Where a flush puts the records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Place {
+pub(super) enum SyncedIn {
     Journal,
     /// The active segment. Other changes stay unsynced.
     Segment,
@@ -176,8 +176,8 @@ impl Unsynced {
     }
 
     /// What will be durable after a flush to `place` that begins now.
-    pub(super) fn plan(&self, place: Place, log_end: i64, unchecked_bytes: u64) -> Flushed {
-        let is_all = place == Place::Files;
+    pub(super) fn plan(&self, place: SyncedIn, log_end: i64, unchecked_bytes: u64) -> Flushed {
+        let is_all = place == SyncedIn::Files;
         // New records may be in a segment whose name is not durable yet.
         let mark = match is_all || self.has_only_records() {
             true => Mark { offset: log_end, bytes: self.bytes },
@@ -204,7 +204,7 @@ impl Unsynced {
             (mark.offset, mark.bytes) = (mark.offset.max(done.upto.0), mark.bytes.max(done.bytes));
         };
         advance(&mut self.durable);
-        if done.place == Place::Journal {
+        if done.place == SyncedIn::Journal {
             return true;
         }
         advance(&mut self.synced);
@@ -212,7 +212,7 @@ impl Unsynced {
         self.small_files.retain(|(_, changes)| *changes > done.changes);
         self.closed_at.take_if(|(end, changes)| *end <= done.upto.0 && *changes <= done.changes);
         self.changes_saved = self.changes_saved.max(done.changes);
-        self.is_new &= done.place != Place::Files;
+        self.is_new &= done.place != SyncedIn::Files;
         true
     }
 

@@ -18,5 +18,5 @@ pub use object::{
     Expected, LISTED_FROM, Listed, ObjectWriter, joined, list, list_len, restore, stored_len,
 };
 pub use pieces::{Piece, Pieces};
-pub use report::{LogState, Report, Round, Writer};
+pub use report::{LogState, ObjectReport, Round, Writer};
 pub use salvage::{Salvaged, Tiered};

@@ -14,7 +14,7 @@ const AHEAD_MAX: i64 = 1 << 24;
 
 /// What one broker knows.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Report {
+pub struct ObjectReport {
     /// The objects of its process.
     pub writer: Writer,
     /// A digest of the partition epochs of diskless topics. If all brokers have the same, no replica has
@@ -112,9 +112,9 @@ pub struct Round {
 impl Round {
     /// `reports` has an entry for each registered broker.
     #[must_use]
-    pub fn of(reports: Vec<Option<Report>>, assignment: u64, metadata_end: i64) -> Self {
+    pub fn of(reports: Vec<Option<ObjectReport>>, assignment: u64, metadata_end: i64) -> Self {
         let agrees =
-            |it: &Option<Report>| it.as_ref().is_some_and(|it| it.assignment == assignment);
+            |it: &Option<ObjectReport>| it.as_ref().is_some_and(|it| it.assignment == assignment);
         let mut round =
             Self { is_complete: reports.iter().all(agrees), metadata_end, ..Self::default() };
         for report in reports.into_iter().flatten() {

@@ -22,7 +22,7 @@ fn set(numbers: &[i64]) -> ObjectSet {
 }
 
 /// The process with `epoch` has written five objects. Its log ends at `end`, and has one leader epoch.
-fn report(epoch: i64, used: &[i64], (leader_epoch, end): (i32, i64)) -> Report {
+fn report(epoch: i64, used: &[i64], (leader_epoch, end): (i32, i64)) -> ObjectReport {
     let log = LogState {
         topic: "t".into(),
         topic_id: "id".into(),
@@ -33,11 +33,17 @@ fn report(epoch: i64, used: &[i64], (leader_epoch, end): (i32, i64)) -> Report {
         partition: 0,
     };
     let writer = Writer { broker: 1, epoch, first: 0, settled: if epoch == 10 { 5 } else { 0 } };
-    Report { writer, assignment: 7, objects: set(used), logs: vec![log], ..Report::default() }
+    ObjectReport {
+        writer,
+        assignment: 7,
+        objects: set(used),
+        logs: vec![log],
+        ..ObjectReport::default()
+    }
 }
 
 /// The numbers of the objects that are deleted. The inventory goes through its text.
-fn sweep(inventory: &mut Inventory, reports: &[Option<Report>], now_ms: i64) -> Vec<i64> {
+fn sweep(inventory: &mut Inventory, reports: &[Option<ObjectReport>], now_ms: i64) -> Vec<i64> {
     let due =
         inventory.on_round(&Round::of(reports.to_vec(), 7, 100), |_| true, (WallMs(now_ms), DAY));
     inventory.on_deleted(&due);
@@ -52,10 +58,10 @@ fn an_unused_object_waits_for_the_delay_and_for_every_broker() {
     assert_eq!(sweep(&mut inventory, &[own(&[3, 4])], 0), [0; 0]);
     assert_eq!((sweep(&mut inventory, &[own(&[3, 4])], DAY - 1), inventory.waiting()), (vec![], 3));
     assert_eq!(sweep(&mut inventory, &[own(&[3, 4]), None], DAY), [0; 0]);
-    let moved = Report { assignment: 8, ..report(10, &[4], (0, 5)) };
+    let moved = ObjectReport { assignment: 8, ..report(10, &[4], (0, 5)) };
     assert_eq!(sweep(&mut inventory, &[Some(moved)], DAY), [0; 0], "a replica may have moved");
     assert_eq!(sweep(&mut inventory, &[own(&[2, 4])], DAY), [0, 1], "2 is needed again");
-    let stray = Report { set_aside: set(&[2]), ..report(20, &[], (0, 5)) };
+    let stray = ObjectReport { set_aside: set(&[2]), ..report(20, &[], (0, 5)) };
     assert_eq!(sweep(&mut inventory, &[Some(stray.clone())], 2 * DAY), [3]);
     assert_eq!(sweep(&mut inventory, &[Some(stray)], 9 * DAY), [4]);
 }

@@ -156,7 +156,7 @@ fn blocks_begin_at_batches_with_or_without_an_index_15511() {
     for (index, requests) in [(&index[..], 5), (&[0xff; 80], 3)] {
         let mut outline = Outline::new(&segment, index);
         let (mut position, mut next, mut count) = (0, segment.start, 0);
-        while let Some(Place { bytes, limit }) = outline.place(position) {
+        while let Some(BlockRange { bytes, limit }) = outline.place(position) {
             let bytes = &log[bytes.start as usize..bytes.end as usize];
             let block =
                 Block::check(bytes, &(segment.start..segment.end), (limit - position) as usize);

@@ -12,7 +12,7 @@ use kalda_model::{BrokerId, TopicPartition};
 use kalda_protocol::ErrorCode;
 use tokio::time::sleep;
 
-use super::plan::{Orders, Placed, Target, led_by, placed, without_replicas};
+use super::plan::{Orders, Placed, Receiver, led_by, placed, without_replicas};
 use crate::failure::{Failure, Outcome};
 use crate::output::print_line;
 
@@ -110,10 +110,10 @@ impl Work {
     pub(super) async fn decommission(&self) -> Outcome {
         let id = self.broker;
         let brokers = self.registered().await?;
-        let targets: Vec<Target> = brokers
+        let targets: Vec<Receiver> = brokers
             .iter()
             .filter(|it| it.node.id != id && !it.is_fenced)
-            .map(|it| Target { id: it.node.id.0, rack: it.node.rack.clone() })
+            .map(|it| Receiver { id: it.node.id.0, rack: it.node.rack.clone() })
             .collect();
         if targets.is_empty() {
             return Err(Failure::Message(format!(
@@ -185,7 +185,7 @@ impl Work {
     }
 
     /// The orders for the replicas that the partitions have when their current moves are complete.
-    async fn first_orders(&self, targets: &[Target]) -> Outcome<Orders> {
+    async fn first_orders(&self, targets: &[Receiver]) -> Outcome<Orders> {
         const ATTEMPTS: u32 = 8;
         let mut attempt = 1;
         loop {
@@ -203,7 +203,7 @@ impl Work {
         }
     }
 
-    fn away(&self, all: &[Placed], targets: &[Target]) -> Outcome<Orders> {
+    fn away(&self, all: &[Placed], targets: &[Receiver]) -> Outcome<Orders> {
         without_replicas(all, self.broker, targets).map_err(|needed| {
             Failure::Message(format!(
                 "Broker {} cannot be removed: there are partitions with {needed} replicas, and only {} other brokers are up; add a broker or give topics fewer replicas",
@@ -278,7 +278,7 @@ impl Work {
         Ok(())
     }
 
-    async fn move_replicas(&self, targets: &[Target]) -> Outcome {
+    async fn move_replicas(&self, targets: &[Receiver]) -> Outcome {
         let id = self.broker;
         let mut before = None;
         let mut looks: u32 = 0;

@@ -7,7 +7,7 @@ use kalda_model::{BrokerId, TopicPartition};
 
 /// A broker that can take replicas.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Target {
+pub(super) struct Receiver {
     pub(super) id: i32,
     pub(super) rack: Option<String>,
 }
@@ -57,7 +57,7 @@ pub(super) fn led_by(
 pub(super) fn without_replicas(
     all: &[Placed],
     broker: BrokerId,
-    targets: &[Target],
+    targets: &[Receiver],
 ) -> Result<Orders, usize> {
     let mut holds = count(all.iter().flat_map(|it| it.replicas.iter().copied()));
     let mut orders = Orders::new();
@@ -68,7 +68,7 @@ pub(super) fn without_replicas(
         let kept = it.replicas.iter().copied().filter(|id| *id != broker.0);
         let racks: Vec<Option<String>> = kept.map(rack_of).collect();
         let free = targets.iter().filter(|target| !it.replicas.contains(&target.id));
-        let rank = |target: &&Target| {
+        let rank = |target: &&Receiver| {
             let shares_rack = target.rack.is_some() && racks.contains(&target.rack);
             (shares_rack, holds.get(&target.id).copied().unwrap_or(0), target.id)
         };
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn replicas_move_to_another_rack_and_the_broker_with_the_fewest_replicas() {
-        let target = |id, rack: &str| Target { id, rack: Some(rack.to_owned()) };
+        let target = |id, rack: &str| Receiver { id, rack: Some(rack.to_owned()) };
         let targets = [target(2, "a"), target(3, "a"), target(4, "b"), target(5, "b")];
         let all = [
             placed(0, 1, &[1, 2], &[1, 2]),
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn too_few_brokers_are_an_error() {
-        let targets = [Target { id: 2, rack: None }];
+        let targets = [Receiver { id: 2, rack: None }];
         let all = [placed(0, 1, &[1, 2], &[1, 2])];
         assert_eq!(without_replicas(&all, BrokerId(1), &targets), Err(2));
     }

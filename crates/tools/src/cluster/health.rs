@@ -86,7 +86,7 @@ pub(super) fn run(parsed: &Parsed) -> Outcome {
     let silence = tracing::subscriber::set_default(NoSubscriber::default());
     let state = block_on(async {
         let state = fetch_state(&admin).await?;
-        if Report::of(&state).health != Health::Healthy {
+        if HealthReport::of(&state).health != Health::Healthy {
             return Ok(state);
         }
         Ok(ClusterState { silent: voters::silent(&admin).await?, ..state })
@@ -97,7 +97,7 @@ pub(super) fn run(parsed: &Parsed) -> Outcome {
         Err(Failure::Client(error)) => return unreachable(format, &error),
         Err(failure) => return Err(failure),
     };
-    let report = Report::of(&state);
+    let report = HealthReport::of(&state);
     match format {
         Format::Text => print_line(&report.text(&state))?,
         Format::Data(encoding) => encoding.print(&report.json(&state))?,
@@ -174,7 +174,7 @@ pub(crate) async fn fetch_state(admin: &Admin) -> Outcome<ClusterState> {
 
 /// The health and its reasons.
 #[derive(Debug)]
-struct Report {
+struct HealthReport {
     health: Health,
     /// Why the cluster is not healthy.
     reasons: Vec<(Health, String)>,
@@ -186,7 +186,7 @@ struct Report {
     at_min_isr: Vec<String>,
 }
 
-impl Report {
+impl HealthReport {
     fn of(state: &ClusterState) -> Self {
         let mut report = Self {
             health: Health::Healthy,
@@ -469,7 +469,7 @@ mod tests {
     #[test]
     fn a_complete_cluster_is_healthy() {
         let state = state();
-        let report = Report::of(&state);
+        let report = HealthReport::of(&state);
         assert_eq!(report.health, Health::Healthy, "{report:?}");
         assert_eq!(
             report.text(&state),
@@ -493,7 +493,7 @@ alert: group a has stopped"
         state.brokers[1].is_fenced = true;
         state.min_insync.insert("foo".to_owned(), 2);
         state.topics[0].partitions[1].isr = vec![1];
-        let report = Report::of(&state);
+        let report = HealthReport::of(&state);
         assert_eq!(report.health, Health::Degraded);
         assert_eq!(report.under_min_isr, ["foo-1"]);
         assert_eq!(report.under_replicated, ["foo-1"]);
@@ -506,11 +506,11 @@ alert: group a has stopped"
     fn a_missing_leader_means_unavailable() {
         let mut state = state();
         state.topics[0].partitions[0].leader = None;
-        assert_eq!(Report::of(&state).health, Health::Unavailable);
+        assert_eq!(HealthReport::of(&state).health, Health::Unavailable);
         let mut state = self::state();
         state.quorum = Err("no leader".to_owned());
         state.alerts = vec![json!({ "rule": "UnreachableBroker", "subject": "2", "text": "a" })];
-        let report = Report::of(&state);
+        let report = HealthReport::of(&state);
         assert_eq!(report.health.code(), 2);
         let text = report.text(&state);
         assert!(text.contains("Controllers:                 no active controller\n"), "{text}");
@@ -522,7 +522,7 @@ alert: group a has stopped"
         let mut state = state();
         let quorum = state.quorum.as_mut().unwrap();
         quorum.voters[1].last_caught_up_ms = Some(80_000);
-        let report = Report::of(&state);
+        let report = HealthReport::of(&state);
         assert_eq!(report.health, Health::Degraded);
         assert_eq!(report.reasons[0].1, "controller 2 lags: it last caught up 20 s ago");
     }
@@ -540,7 +540,7 @@ alert: group a has stopped"
         for (change, words) in cases {
             let mut state = state();
             change(&mut state);
-            let report = Report::of(&state);
+            let report = HealthReport::of(&state);
             assert!(
                 matches!(&report.reasons[..], [(Health::Degraded, why)] if why.contains(words)),
                 "{report:?}"
@@ -556,16 +556,16 @@ alert: group a has stopped"
         for partition in &mut state.topics[0].partitions {
             (partition.replicas, partition.isr) = (vec![1], vec![1]);
         }
-        assert_eq!(Report::of(&state).health, Health::Healthy);
+        assert_eq!(HealthReport::of(&state).health, Health::Healthy);
     }
 
     #[test]
     fn replicas_being_added_are_not_missing() {
         let mut state = state();
         state.topics[0].partitions[0].replicas = vec![1, 2, 3];
-        assert_eq!(Report::of(&state).under_replicated, ["foo-0"]);
+        assert_eq!(HealthReport::of(&state).under_replicated, ["foo-0"]);
         let moving = Reassignment { replicas: vec![1, 2, 3], adding: vec![3], removing: vec![1] };
         state.moving.insert(TopicPartition::new("foo", 0), moving);
-        assert_eq!(Report::of(&state).health, Health::Healthy);
+        assert_eq!(HealthReport::of(&state).health, Health::Healthy);
     }
 }

@@ -20,18 +20,18 @@ const COPIED_BYTES_MAX: usize = 256 << 20;
 
 /// A line of a file.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct SourceLine {
     pub(super) file: Rc<str>,
     line: usize,
 }
 
-impl Display for Place {
+impl Display for SourceLine {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}:{}", self.file, self.line)
     }
 }
 
-impl Place {
+impl SourceLine {
     pub(super) fn error(&self, text: impl Display) -> Failure {
         Failure::Message(format!("{self}: {}", visible(&text.to_string())))
     }
@@ -45,7 +45,7 @@ impl Place {
 /// A value. Within a mapping, it has the line of its key.
 #[derive(Clone, Debug)]
 pub(super) struct Node {
-    pub(super) place: Place,
+    pub(super) place: SourceLine,
     value: Value,
 }
 
@@ -71,7 +71,7 @@ pub(super) fn load<'a>(paths: impl IntoIterator<Item = &'a str>) -> Outcome<Vec<
 pub(super) fn parse(file: &str, text: &str) -> Outcome<Vec<Node>> {
     // The parser would take it for the end of the file.
     if let Some((before, _)) = text.split_once('\0') {
-        let place = Place { file: file.into(), line: before.split('\n').count() };
+        let place = SourceLine { file: file.into(), line: before.split('\n').count() };
         return Err(place.error("the file contains a zero byte: save it as UTF-8"));
     }
     let parser = Parser::new_from_str(text);
@@ -95,8 +95,8 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn place(&self, line: usize) -> Place {
-        Place { file: Rc::clone(&self.file), line }
+    fn place(&self, line: usize) -> SourceLine {
+        SourceLine { file: Rc::clone(&self.file), line }
     }
 
     /// The next value, or `None` at the end of a list, a mapping or the file.
@@ -161,7 +161,7 @@ impl Reader<'_> {
         Ok(Value::Map(entries))
     }
 
-    fn copy(&mut self, anchor: usize, place: &Place, depth: usize) -> Outcome<Value> {
+    fn copy(&mut self, anchor: usize, place: &SourceLine, depth: usize) -> Outcome<Value> {
         let node = self.anchors.get(&anchor).cloned();
         let node = node.ok_or_else(|| place.error("the alias is a part of its own anchor"))?;
         self.count(&node, depth, place)?;
@@ -169,7 +169,7 @@ impl Reader<'_> {
     }
 
     /// Counts a copy against the limits.
-    fn count(&mut self, node: &Node, depth: usize, place: &Place) -> Outcome {
+    fn count(&mut self, node: &Node, depth: usize, place: &SourceLine) -> Outcome {
         self.copied += size_of::<(String, Node)>();
         if depth > DEPTH_MAX || self.copied > COPIED_BYTES_MAX {
             return Err(place.error("the aliases make the file too large"));

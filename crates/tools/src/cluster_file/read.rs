@@ -8,14 +8,14 @@ use kalda_inspect::users::{ITERATIONS, MECHANISMS, Role, principal};
 use kalda_security::quota::{QuotaKind, check_alteration};
 use kalda_security::{CLUSTER_NAME, Host, Operation, PatternKind, Permission, ResourceKind};
 
-use super::document::{Node, Place, unknown};
+use super::document::{Node, SourceLine, unknown};
 use super::state::{
     DEFAULT, PARTITIONS, Password, REPLICAS, RESOURCES, Rule, SECTIONS, Settings, Subject, Wanted,
 };
 use crate::failure::Outcome;
 
 /// A setting with its line.
-type Setting = (String, String, Place);
+type Setting = (String, String, SourceLine);
 
 const QUOTA_PARTS: [QuotaPart; 3] = [QuotaPart::User, QuotaPart::ClientId, QuotaPart::Ip];
 const IGNORED: &str = "ignore-topics";

@@ -7,7 +7,7 @@ use kalda_client::admin::{ConfigResource, QuotaEntity, ResourceType};
 use kalda_extensions::settings::is_topic_state;
 use kalda_security::{Acl, Host, Operation, PatternKind, Permission, Principal, ResourceKind};
 
-use super::document::Place;
+use super::document::SourceLine;
 use crate::acls::text::operation;
 
 /// The number of partitions, as a setting of a topic.
@@ -71,7 +71,7 @@ pub(super) struct Wanted {
     pub(super) ignored: BTreeSet<String>,
     pub(super) passwords: BTreeMap<String, Password>,
     /// The line of each subject, and those of its settings.
-    pub(super) places: BTreeMap<Subject, (Place, BTreeMap<String, Place>)>,
+    pub(super) places: BTreeMap<Subject, (SourceLine, BTreeMap<String, SourceLine>)>,
 }
 
 /// Where the password of a user is.

@@ -26,7 +26,7 @@ use crate::output::{Output, complain, stdout};
 use crate::topic_filter::TopicFilter;
 
 use formatter::Formatter;
-use options::{GRAMMAR, Plan, Topics};
+use options::{ConsumerCall, GRAMMAR, Topics};
 
 /// The timeout of a poll without `--timeout-ms`. Polling continues afterwards.
 const POLL_WAIT: Duration = Duration::from_secs(3600);
@@ -36,7 +36,7 @@ pub(crate) const SIGNAL_CODE: u8 = 128;
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
     let CommandLine::Run(parsed) = GRAMMAR.parse(call)? else { return Ok(()) };
-    let plan = Plan::from_options(&parsed)?;
+    let plan = ConsumerCall::from_options(&parsed)?;
     let formatter = Formatter::from_options(&parsed)?;
     let client =
         client(&parsed, options::consumer_properties(&parsed, &plan)?, "console-consumer")?;
@@ -50,7 +50,7 @@ pub fn run(call: &Call) -> Outcome {
 }
 
 struct Run {
-    plan: Plan,
+    plan: ConsumerCall,
     formatter: Formatter,
     output: Output,
     count: u64,

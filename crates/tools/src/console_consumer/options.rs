@@ -131,7 +131,7 @@ pub(super) enum Topics {
 
 /// A validated call.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Plan {
+pub(super) struct ConsumerCall {
     pub(super) topics: Topics,
     pub(super) seek: Seek,
     /// Whether to join a group.
@@ -141,7 +141,7 @@ pub(super) struct Plan {
     pub(super) skips_errors: bool,
 }
 
-impl Plan {
+impl ConsumerCall {
     /// Validates the options, in Kafka's order and with Kafka's error texts.
     pub(super) fn from_options(parsed: &Parsed) -> Outcome<Self> {
         let include = if parsed.has("whitelist") { "whitelist" } else { "include" };
@@ -199,7 +199,7 @@ fn seek(parsed: &Parsed) -> Outcome<Seek> {
 }
 
 /// The consumer settings.
-pub(super) fn consumer_properties(parsed: &Parsed, plan: &Plan) -> Outcome<Properties> {
+pub(super) fn consumer_properties(parsed: &Parsed, plan: &ConsumerCall) -> Outcome<Properties> {
     let files = ["consumer.config", "command-config"];
     let mut properties = gather(parsed, &files, &["consumer-property", "command-property"])?;
     if parsed.has("from-beginning") {
@@ -238,11 +238,11 @@ mod tests {
     use crate::call::Call;
     use crate::options::CommandLine;
 
-    fn plan(line: &str) -> Result<Plan, String> {
+    fn plan(line: &str) -> Result<ConsumerCall, String> {
         let args = line.split_whitespace().map(str::to_owned).collect();
         let call = Call { name: "kafka-console-consumer".to_owned(), args };
         let Ok(CommandLine::Run(parsed)) = GRAMMAR.parse(&call) else { panic!("{line} parses") };
-        Plan::from_options(&parsed).map_err(|failure| match failure {
+        ConsumerCall::from_options(&parsed).map_err(|failure| match failure {
             Failure::Usage { message, .. } => message,
             other => panic!("{other:?}"),
         })

@@ -21,7 +21,7 @@ pub(super) struct Assignment {
 
 /// The content of a reassignment file.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Plan {
+pub(super) struct ReassignmentFile {
     pub(super) assignments: Vec<Assignment>,
 }
 
@@ -62,7 +62,7 @@ fn number(value: &Value) -> Option<i32> {
     value.as_i64().and_then(|number| i32::try_from(number).ok())
 }
 
-impl Plan {
+impl ReassignmentFile {
     /// Parses
     /// `{"partitions":[{"topic":…,"partition":…,"replicas":[…],"log_dirs":[…]}],"version":1}`.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_plan_is_read_and_written() {
-        let plan = Plan::parse(ONE).unwrap();
+        let plan = ReassignmentFile::parse(ONE).unwrap();
         plan.check().unwrap();
         let foo = TopicPartition::new("foo", 1);
         let replica = Replica { broker: 3, partition: foo.clone() };
@@ -219,7 +219,8 @@ mod tests {
 
     #[test]
     fn invalid_plans_have_kafkas_errors() {
-        let error = |text: &str| Plan::parse(text).and_then(|plan| plan.check()).unwrap_err();
+        let error =
+            |text: &str| ReassignmentFile::parse(text).and_then(|plan| plan.check()).unwrap_err();
         let part = |index: i32, replicas: &str| {
             format!(r#"{{"topic":"foo","partition":{index},"replicas":{replicas}}}"#)
         };

@@ -24,7 +24,7 @@ use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{CommandLine, Format, Parsed};
 use crate::output::print_line;
 use crate::text_file;
-use file::{Assignment, Plan};
+use file::{Assignment, ReassignmentFile};
 use options::GRAMMAR;
 
 /// The replicas of each partition.
@@ -143,7 +143,8 @@ pub(crate) async fn replicas_of(admin: &Admin, topics: &BTreeSet<String>) -> Out
 }
 
 async fn execute(admin: &Admin, parsed: &Parsed) -> Outcome {
-    let plan = Plan::parse(&read_file(parsed, "reassignment-json-file")?).map_err(error)?;
+    let plan =
+        ReassignmentFile::parse(&read_file(parsed, "reassignment-json-file")?).map_err(error)?;
     plan.check().map_err(error)?;
     let moving = admin.reassignments().await?;
     if !parsed.has("additional") && !moving.is_empty() {
@@ -192,7 +193,7 @@ fn failures(outcomes: &BTreeMap<TopicPartition, kalda_client::Result<()>>) -> St
     joined(failed, "\n")
 }
 
-async fn check_brokers(admin: &Admin, plan: &Plan) -> Outcome {
+async fn check_brokers(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
     let known: BTreeSet<i32> = admin.nodes().await?.iter().map(|node| node.id.0).collect();
     let mut wanted = plan.assignments.iter().flat_map(|assignment| &assignment.replicas);
     match wanted.find(|broker| !known.contains(broker)) {
@@ -201,7 +202,7 @@ async fn check_brokers(admin: &Admin, plan: &Plan) -> Outcome {
     }
 }
 
-async fn current_of(admin: &Admin, plan: &Plan) -> Outcome<Replicas> {
+async fn current_of(admin: &Admin, plan: &ReassignmentFile) -> Outcome<Replicas> {
     let wanted: BTreeSet<TopicPartition> =
         plan.assignments.iter().map(|assignment| assignment.partition.clone()).collect();
     let mut current = replicas_of(admin, &plan.topics()).await?;
@@ -215,7 +216,7 @@ async fn current_of(admin: &Admin, plan: &Plan) -> Outcome<Replicas> {
 }
 
 /// The replicas of the plan's topics. Deleted topics are skipped.
-async fn existing_replicas(admin: &Admin, plan: &Plan) -> Outcome<Replicas> {
+async fn existing_replicas(admin: &Admin, plan: &ReassignmentFile) -> Outcome<Replicas> {
     let mut current = Replicas::new();
     for topic in plan.topics() {
         match replicas_of(admin, &BTreeSet::from([topic])).await {
@@ -227,7 +228,8 @@ async fn existing_replicas(admin: &Admin, plan: &Plan) -> Outcome<Replicas> {
 }
 
 async fn verify(admin: &Admin, parsed: &Parsed) -> Outcome {
-    let plan = Plan::parse(&read_file(parsed, "reassignment-json-file")?).map_err(error)?;
+    let plan =
+        ReassignmentFile::parse(&read_file(parsed, "reassignment-json-file")?).map_err(error)?;
     if parsed.has("wait") {
         waiting::until_moved(admin, &plan).await?;
     }
@@ -280,7 +282,8 @@ fn states(
 }
 
 async fn cancel(admin: &Admin, parsed: &Parsed) -> Outcome {
-    let plan = Plan::parse(&read_file(parsed, "reassignment-json-file")?).map_err(error)?;
+    let plan =
+        ReassignmentFile::parse(&read_file(parsed, "reassignment-json-file")?).map_err(error)?;
     let moving = admin.reassignments().await?;
     let ended: BTreeMap<TopicPartition, Option<Vec<i32>>> = plan
         .replicas()

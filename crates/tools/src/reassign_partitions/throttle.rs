@@ -7,7 +7,7 @@ use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, Reassignment, ResourceType};
 use kalda_model::TopicPartition;
 
-use super::file::Plan;
+use super::file::ReassignmentFile;
 use super::{Replicas, error, joined, s};
 use crate::failure::Outcome;
 use crate::options::Parsed;
@@ -22,7 +22,7 @@ const FOLLOWERS: &str = "follower.replication.throttled.replicas";
 /// The new moves and those that are already active.
 pub(super) struct Moves<'a> {
     pub(super) moving: &'a BTreeMap<TopicPartition, Reassignment>,
-    pub(super) plan: &'a Plan,
+    pub(super) plan: &'a ReassignmentFile,
     pub(super) current: &'a Replicas,
 }
 
@@ -116,7 +116,7 @@ pub(super) async fn set(admin: &Admin, parsed: &Parsed, moves: &Moves<'_>) -> Ou
 }
 
 /// Removes the throttles of the plan's topics and of all brokers.
-pub(super) async fn clear(admin: &Admin, plan: &Plan) -> Outcome {
+pub(super) async fn clear(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
     let end = |name: &str| ConfigChange { name: name.to_owned(), value: None, op: AlterOp::Delete };
     let mut brokers: BTreeSet<i32> = admin.nodes().await?.iter().map(|node| node.id.0).collect();
     let live = brokers.clone();
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn only_copied_replicas_are_throttled() {
         let foo = |index| TopicPartition::new("foo", index);
-        let plan = Plan::parse(
+        let plan = ReassignmentFile::parse(
             r#"{"partitions":[{"topic":"foo","partition":0,"replicas":[2,3]},{"topic":"foo","partition":1,"replicas":[4]}]}"#,
         )
         .unwrap();

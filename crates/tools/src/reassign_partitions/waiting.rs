@@ -9,7 +9,7 @@ use kalda_model::{BrokerId, TopicPartition};
 use tokio::time::sleep;
 
 use super::directories;
-use super::file::Plan;
+use super::file::ReassignmentFile;
 use crate::failure::Outcome;
 use crate::progress::Progress;
 
@@ -19,7 +19,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 type Sizes = BTreeMap<(i32, TopicPartition), u64>;
 
 /// Waits until none of the planned replicas moves.
-pub(super) async fn until_moved(admin: &Admin, plan: &Plan) -> Outcome {
+pub(super) async fn until_moved(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
     let mut progress = Progress::new(None, "bytes");
     loop {
         let mut moving = admin.reassignments().await?;

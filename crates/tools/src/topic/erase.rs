@@ -6,7 +6,9 @@ use std::time::Duration;
 use kalda_client::{Admin, Client};
 use kalda_env::OsRng;
 use kalda_inspect::find::CONSUMER;
-use kalda_moves::erase::{self, Kind, Order, Place, Report, SetAside, Target, Wanted};
+use kalda_moves::erase::{
+    self, ErasurePlace, ErasureReport, ErasureTarget, Kind, Order, SetAside, Wanted,
+};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -114,7 +116,7 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
     }
     let deadline = limit.map(|limit| Instant::now() + limit);
     for order in orders {
-        let mut report = Report::new(topic, order);
+        let mut report = ErasureReport::new(topic, order);
         follow(admin, &mut report, deadline).await?;
         let letters = dead_letters::find(client, topic, &report.order).await?;
         // The order goes last, so that an interruption loses no report.
@@ -127,7 +129,7 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
     Ok(())
 }
 
-async fn follow(admin: &Admin, report: &mut Report, deadline: Option<Instant>) -> Outcome {
+async fn follow(admin: &Admin, report: &mut ErasureReport, deadline: Option<Instant>) -> Outcome {
     let (id, mut note_at) = (report.order.id, Instant::now() + NOTE_EVERY);
     loop {
         report.ask_all(admin).await?;
@@ -157,10 +159,10 @@ async fn follow(admin: &Admin, report: &mut Report, deadline: Option<Instant>) -
 /// The records, without the key: a report is kept for longer than the data may be.
 fn subject(order: &Order) -> String {
     match (order.target, order.bounds.first_key_value()) {
-        (Target::Offset, Some((partition, bound))) => {
+        (ErasureTarget::Offset, Some((partition, bound))) => {
             format!("offset {} of partition {partition}", bound.end - 1)
         }
-        (Target::Key { salt, digest, .. }, _) => {
+        (ErasureTarget::Key { salt, digest, .. }, _) => {
             format!("one key; SHA-256 of the salt {} and the key: {}", hex(&salt), hex(&digest))
         }
         _ => "none".to_owned(),
@@ -171,11 +173,11 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn completed_ms(report: &Report) -> i64 {
+fn completed_ms(report: &ErasureReport) -> i64 {
     report.places.iter().filter_map(|(_, place)| place.done_ms).fold(report.order.time_ms, i64::max)
 }
 
-fn text(report: &Report) -> String {
+fn text(report: &ErasureReport) -> String {
     let order = &report.order;
     let mut lines = vec![
         format!("Erasure:    {:016x}", order.id),
@@ -189,7 +191,8 @@ fn text(report: &Report) -> String {
     for (broker, place) in &report.places {
         if place.count == 0 {
             // An earlier leader may have done all of a tier.
-            let is_same = |it: &Place| (it.kind, it.partition) == (Kind::Tier, place.partition);
+            let is_same =
+                |it: &ErasurePlace| (it.kind, it.partition) == (Kind::Tier, place.partition);
             let mut others = report.places.iter().filter(|(_, it)| it.count > 0 && is_same(it));
             if place.kind != Kind::Tier || others.next().is_none() {
                 *unchanged.entry(place.kind).or_default() += 1;
@@ -219,7 +222,7 @@ fn text(report: &Report) -> String {
 }
 
 /// What may still have the records, and what no broker can change.
-fn unreached(report: &Report) -> Vec<String> {
+fn unreached(report: &ErasureReport) -> Vec<String> {
     let places = || report.places.iter().map(|(_, place)| place);
     let mut all: Vec<_> =
         places().map(|it| it.unreached.clone()).filter(|it| !it.is_empty()).collect();
@@ -250,14 +253,14 @@ fn letters_text(Letters { topic, found }: &Letters) -> String {
     }
 }
 
-fn to_json(report: &Report, letters: &[Letters]) -> Value {
+fn to_json(report: &ErasureReport, letters: &[Letters]) -> Value {
     let of_topic = |Letters { topic, found }: &Letters| match found {
         Err(error) => vec![json!({"topic": topic, "error": error})],
         Ok(places) => Vec::from_iter(places.iter().map(
             |(partition, offset)| json!({"topic": topic, "partition": partition, "offset": offset}),
         )),
     };
-    let place = |(broker, place): &(i32, Place)| {
+    let place = |(broker, place): &(i32, ErasurePlace)| {
         json!({
             "place": format!("{:?}", place.kind).to_lowercase(),
             "broker": broker,

@@ -36,7 +36,7 @@ use file::Export;
 use line::{Count, Entry, Shape};
 use replica::Replica;
 pub(crate) use settings::VIEW_SOURCE;
-use target::{Placement, Target};
+use target::{Destination, Placement};
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
@@ -320,7 +320,7 @@ async fn open(client: &Client, parsed: &Parsed) -> Outcome<(OffsetRange, Shape)>
     Ok((range, shape))
 }
 
-async fn open_target(client: &Client, mut shape: Shape, parsed: &Parsed) -> Outcome<Target> {
+async fn open_target(client: &Client, mut shape: Shape, parsed: &Parsed) -> Outcome<Destination> {
     TOOL.grammar.forbid(parsed, "keep-offsets", &["by-key"])?;
     let placement = match (parsed.has("keep-offsets"), parsed.has("by-key")) {
         (true, _) => Placement::Offset,
@@ -330,7 +330,7 @@ async fn open_target(client: &Client, mut shape: Shape, parsed: &Parsed) -> Outc
     if let Some(name) = parsed.value("to-topic")? {
         shape.topic = name.to_owned();
     }
-    Target::open(client, shape, placement).await
+    Destination::open(client, shape, placement).await
 }
 
 fn finish(progress: &Progress, what: &str) {

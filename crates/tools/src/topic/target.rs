@@ -26,7 +26,7 @@ pub(super) enum Placement {
 }
 
 /// The topic, and the producer for it.
-pub(super) struct Target {
+pub(super) struct Destination {
     admin: Admin,
     outbox: Outbox,
     topic: String,
@@ -37,7 +37,7 @@ pub(super) struct Target {
     timestamp_type: Option<String>,
 }
 
-impl Target {
+impl Destination {
     /// Creates the topic if it does not exist.
     pub(super) async fn open(client: &Client, shape: Shape, placement: Placement) -> Outcome<Self> {
         let Shape { topic, partitions, mut configs, .. } = shape;

@@ -11,7 +11,7 @@ use crate::options::Parsed;
 
 /// Which lines to print.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Report {
+pub(super) enum ShownLines {
     /// All lines.
     Everything,
     /// Topic lines of topics with config overrides.
@@ -29,7 +29,7 @@ pub(super) enum Filter {
     AtMinIsr,
 }
 
-impl Report {
+impl ShownLines {
     pub(super) fn from_options(parsed: &Parsed) -> Self {
         let filters = [
             ("under-replicated-partitions", Filter::UnderReplicated),
@@ -58,11 +58,13 @@ pub(super) struct View<'a> {
 
 impl View<'_> {
     /// The output in Kafka's format.
-    pub(super) fn text(&self, report: Report) -> String {
+    pub(super) fn text(&self, report: ShownLines) -> String {
         let mut text = String::new();
         for topic in self.topics {
             let configs = self.configs(topic);
-            if report == Report::Everything || report == Report::Overrides && !configs.is_empty() {
+            if report == ShownLines::Everything
+                || report == ShownLines::Overrides && !configs.is_empty()
+            {
                 self.topic_line(&mut text, topic, configs);
             }
             for partition in self.partitions(topic, report) {
@@ -73,7 +75,7 @@ impl View<'_> {
     }
 
     /// The same data as a JSON array.
-    pub(super) fn json(&self, report: Report) -> Value {
+    pub(super) fn json(&self, report: ShownLines) -> Value {
         let topics = self.topics.iter().filter_map(|topic| {
             let partitions: Vec<Value> = self
                 .partitions(topic, report)
@@ -81,9 +83,9 @@ impl View<'_> {
                 .collect();
             let configs = self.configs(topic);
             let is_wanted = match report {
-                Report::Everything => true,
-                Report::Overrides => !configs.is_empty(),
-                Report::Partitions(_) => !partitions.is_empty(),
+                ShownLines::Everything => true,
+                ShownLines::Overrides => !configs.is_empty(),
+                ShownLines::Partitions(_) => !partitions.is_empty(),
             };
             let configs: serde_json::Map<String, Value> =
                 configs.iter().map(|(key, value)| (key.clone(), json!(value))).collect();
@@ -118,12 +120,12 @@ impl View<'_> {
     fn partitions<'t>(
         &self,
         topic: &'t TopicDescription,
-        report: Report,
+        report: ShownLines,
     ) -> impl Iterator<Item = &'t PartitionDescription> {
         topic.partitions.iter().filter(move |partition| match report {
-            Report::Everything => true,
-            Report::Overrides => false,
-            Report::Partitions(filters) => {
+            ShownLines::Everything => true,
+            ShownLines::Overrides => false,
+            ShownLines::Partitions(filters) => {
                 filters.into_iter().flatten().any(|filter| self.passes(topic, partition, filter))
             }
         })
@@ -248,7 +250,7 @@ mod tests {
         }
     }
 
-    fn text(report: Report) -> String {
+    fn text(report: ShownLines) -> String {
         let configs = [("min.insync.replicas", "1"), ("segment.bytes", "1073741824")];
         let configs = configs.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let overrides = BTreeMap::from([("web_log".to_owned(), configs.to_vec())]);
@@ -262,19 +264,19 @@ mod tests {
 
     #[test]
     fn output_matches_kafka() {
-        assert_eq!(text(Report::Everything), [TOPIC, FIRST, SECOND].concat());
-        assert_eq!(text(Report::Overrides), TOPIC);
+        assert_eq!(text(ShownLines::Everything), [TOPIC, FIRST, SECOND].concat());
+        assert_eq!(text(ShownLines::Overrides), TOPIC);
     }
 
     #[test]
     fn reports_print_partition_lines_only() {
-        let only = |filter| text(Report::Partitions([Some(filter), None, None, None]));
+        let only = |filter| text(ShownLines::Partitions([Some(filter), None, None, None]));
         assert_eq!(only(Filter::UnderReplicated), SECOND);
         assert_eq!(only(Filter::Unavailable), SECOND);
         assert_eq!(only(Filter::AtMinIsr), SECOND);
         assert_eq!(only(Filter::UnderMinIsr), "");
         let two = [Some(Filter::UnderMinIsr), Some(Filter::Unavailable), None, None];
-        assert_eq!(text(Report::Partitions(two)), SECOND);
+        assert_eq!(text(ShownLines::Partitions(two)), SECOND);
     }
 
     #[test]
@@ -287,10 +289,13 @@ mod tests {
         let moving = BTreeMap::from([(TopicPartition::new("web_log", 0), moving)]);
         let overrides = BTreeMap::new();
         let view = View { topics: &[topic], overrides: &overrides, moving: &moving };
-        let text = view.text(Report::Everything);
+        let text = view.text(ShownLines::Everything);
         assert!(text.ends_with(
             "Isr: 1,2\tAdding Replicas: 3\tRemoving Replicas: 1\tElr: N/A\tLastKnownElr: N/A\n"
         ));
-        assert_eq!(view.json(Report::Everything)[0]["partitions"][0]["addingReplicas"], json!([3]));
+        assert_eq!(
+            view.json(ShownLines::Everything)[0]["partitions"][0]["addingReplicas"],
+            json!([3])
+        );
     }
 }

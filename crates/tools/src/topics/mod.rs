@@ -202,7 +202,7 @@ async fn describe(parsed: &Parsed, admin: &Admin) -> Outcome {
         }
     };
     let view = describe::View { topics: &topics, overrides: &overrides, moving: &moving };
-    let report = describe::Report::from_options(parsed);
+    let report = describe::ShownLines::from_options(parsed);
     let mut output = stdout();
     match Format::of(parsed)? {
         Format::Data(encoding) => write!(output, "{}", encoding.text(&view.json(report)))?,

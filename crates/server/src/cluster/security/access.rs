@@ -13,7 +13,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::audit::{AuditLog, Decided};
 use crate::cluster::security::Caller;
-use crate::cluster::security::Place;
+use crate::cluster::security::ListenerKind;
 use crate::config::BrokerConfig;
 
 /// The authorizer with the access control entries of the published metadata. `None` if
@@ -128,9 +128,14 @@ impl AccessControl {
 
     /// The rights of a client for one request.
     #[inline]
-    pub(crate) fn of<'a>(&'a self, caller: &'a Caller, api: ApiKey, place: Place) -> Access<'a> {
+    pub(crate) fn of<'a>(
+        &'a self,
+        caller: &'a Caller,
+        api: ApiKey,
+        place: ListenerKind,
+    ) -> Access<'a> {
         let rules = self.authorizer.as_ref().map(|rules| rules.read().clone());
-        let is_at_controllers = place == Place::Controllers;
+        let is_at_controllers = place == ListenerKind::Controllers;
         Access { rules, audit: &self.audit, caller, api, call: None, is_at_controllers }
     }
 

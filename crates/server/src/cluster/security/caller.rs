@@ -24,7 +24,7 @@ pub(crate) struct Caller {
 
 /// Where a request arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Place {
+pub(crate) enum ListenerKind {
     /// At a client listener.
     Clients,
     /// At a controller listener.

@@ -21,7 +21,7 @@ mod warnings;
 pub(crate) use access::{Access, AccessControl, LastAllowed};
 pub(crate) use acting::ActingFor;
 pub(crate) use activity::{Activities, Done, OwnRow, Who};
-pub(crate) use caller::{Caller, Place};
+pub(crate) use caller::{Caller, ListenerKind};
 pub(crate) use http_login::{HttpLogins, LoggedIn};
 pub(crate) use listener::ListenerSecurity;
 pub(crate) use login::{Login, Reply as LoginReply};

@@ -33,7 +33,7 @@ const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 /// The catalogs, by the id of the topic and the index of the partition.
 #[derive(Debug, Default)]
 pub(super) struct Catalogs {
-    shelves: Mutex<BTreeMap<(TopicId, i32), Arc<Shelf>>>,
+    metadata_partitions: Mutex<BTreeMap<(TopicId, i32), Arc<MetadataPartition>>>,
     creating: tokio::sync::Mutex<()>,
     /// The partitions that have not been readable for seconds.
     failing: Mutex<BTreeSet<i32>>,
@@ -47,7 +47,7 @@ impl Catalogs {
 
 /// One partition of the topic, as far as this broker has read it.
 #[derive(Debug)]
-pub(super) struct Shelf {
+pub(super) struct MetadataPartition {
     topic_id: TopicId,
     index: i32,
     pub(super) catalog: Mutex<Catalog>,
@@ -59,22 +59,22 @@ pub(super) struct Shelf {
 
 impl Tier {
     /// The partition of the topic that describes `key`.
-    pub(super) fn shelf_index(&self, key: PartitionKey) -> i32 {
+    pub(super) fn catalog_index(&self, key: PartitionKey) -> i32 {
         (murmur2(&partition_hash(key)) & i32::MAX) % self.settings.topic.partitions
     }
 
-    /// The shelf of a partition, unless it is not loaded yet. It may lack the newest records.
-    pub(super) fn loaded_shelf(&self, key: PartitionKey) -> Option<Arc<Shelf>> {
-        let shelf = self.shelf(self.shelf_index(key)).ok()?;
-        shelf.is_loaded.load(Ordering::Acquire).then_some(shelf)
+    /// The metadata partition of a partition, unless it is not loaded yet. It may lack the newest records.
+    pub(super) fn loaded_catalog(&self, key: PartitionKey) -> Option<Arc<MetadataPartition>> {
+        let metadata = self.metadata(self.catalog_index(key)).ok()?;
+        metadata.is_loaded.load(Ordering::Acquire).then_some(metadata)
     }
 
-    /// A shelf with all records that were committed before the call. Tries until it has them.
-    pub(super) async fn current_shelf(&self, index: i32) -> Arc<Shelf> {
+    /// A metadata partition with all records that were committed before the call. Tries until it has them.
+    pub(super) async fn current_catalog(&self, index: i32) -> Arc<MetadataPartition> {
         let mut pause = PAUSE_MIN;
         loop {
-            let error = match self.try_current_shelf(index).await {
-                Ok(shelf) => return shelf,
+            let error = match self.try_current_catalog(index).await {
+                Ok(metadata) => return metadata,
                 Err(error) => error,
             };
             // Elections are no reason for a warning.
@@ -92,7 +92,7 @@ impl Tier {
     /// Appends records, and replays them. Another broker's records may come first and make them invalid.
     pub(super) async fn write(
         &self,
-        shelf: &Arc<Shelf>,
+        metadata: &Arc<MetadataPartition>,
         records: &[RemoteLogRecord],
     ) -> Result<(), TierError> {
         let unwritable = |error: &dyn std::error::Error| TierError::Unavailable(error.to_string());
@@ -101,22 +101,27 @@ impl Tier {
             let value = record.encode_value().map_err(|error| unwritable(&error))?;
             batch.append(self.node.clock.wall_ms().0, None, Some(&value), &[]);
         }
-        self.leader_of(shelf).produce(batch.build().map_err(|error| unwritable(&error))?).await?;
-        self.catch_up(shelf).await
+        self.leader_of(metadata)
+            .produce(batch.build().map_err(|error| unwritable(&error))?)
+            .await?;
+        self.catch_up(metadata).await
     }
 
-    pub(super) async fn try_current_shelf(&self, index: i32) -> Result<Arc<Shelf>, TierError> {
+    pub(super) async fn try_current_catalog(
+        &self,
+        index: i32,
+    ) -> Result<Arc<MetadataPartition>, TierError> {
         self.create_topic().await?;
-        let shelf = self.shelf(index)?;
-        self.catch_up(&shelf).await?;
+        let metadata = self.metadata(index)?;
+        self.catch_up(&metadata).await?;
         let mut failing = self.catalogs.failing.lock();
         if failing.remove(&index) && failing.is_empty() {
             tracing::info!("tiered storage can read its metadata again");
         }
-        Ok(shelf)
+        Ok(metadata)
     }
 
-    fn shelf(&self, index: i32) -> Result<Arc<Shelf>, TierError> {
+    fn metadata(&self, index: i32) -> Result<Arc<MetadataPartition>, TierError> {
         let image = self.node.image();
         let missing = || TierError::Unavailable(format!("{METADATA_TOPIC} does not exist"));
         let topic = image.topics.by_name(METADATA_TOPIC).ok_or_else(missing)?;
@@ -127,39 +132,42 @@ impl Tier {
                 "{METADATA_TOPIC} has {count} partitions, and rlmm.config.remote.log.metadata.topic.num.partitions says {wanted}"
             )));
         }
-        let new = || Shelf {
+        let new = || MetadataPartition {
             topic_id: topic.id,
             index,
             catalog: Mutex::default(),
             is_loaded: AtomicBool::new(false),
             next: tokio::sync::Mutex::default(),
         };
-        let mut shelves = self.catalogs.shelves.lock();
-        Ok(Arc::clone(shelves.entry((topic.id, index)).or_insert_with(|| Arc::new(new()))))
+        let mut metadata_partitions = self.catalogs.metadata_partitions.lock();
+        Ok(Arc::clone(
+            metadata_partitions.entry((topic.id, index)).or_insert_with(|| Arc::new(new())),
+        ))
     }
 
-    fn leader_of(&self, shelf: &Shelf) -> Replica<'_> {
+    fn leader_of(&self, metadata: &MetadataPartition) -> Replica<'_> {
         let image = self.node.image();
         let known =
-            image.topics.by_id(shelf.topic_id).and_then(|it| it.partitions.get(&shelf.index));
+            image.topics.by_id(metadata.topic_id).and_then(|it| it.partitions.get(&metadata.index));
         Replica {
             cluster: &self.cluster,
             broker: known.map_or(BrokerId::NONE, |it| it.leader),
             topic: METADATA_TOPIC.into(),
-            topic_id: shelf.topic_id,
-            index: shelf.index,
+            topic_id: metadata.topic_id,
+            index: metadata.index,
             leader_epoch: known.map_or(LeaderEpoch::UNKNOWN, |it| it.leader_epoch),
         }
     }
 
-    async fn catch_up(&self, shelf: &Arc<Shelf>) -> Result<(), TierError> {
-        let mut next = shelf.next.lock().await;
-        let leader = self.leader_of(shelf);
+    async fn catch_up(&self, metadata: &Arc<MetadataPartition>) -> Result<(), TierError> {
+        let mut next = metadata.next.lock().await;
+        let leader = self.leader_of(metadata);
         let end = leader.offset(Position::Latest, CONSUMER).await?;
-        let unusable =
-            |why: &str| TierError::Unavailable(format!("{METADATA_TOPIC}-{}: {why}", shelf.index));
+        let unusable = |why: &str| {
+            TierError::Unavailable(format!("{METADATA_TOPIC}-{}: {why}", metadata.index))
+        };
         if end < *next {
-            self.catalogs.shelves.lock().remove(&(shelf.topic_id, shelf.index));
+            self.catalogs.metadata_partitions.lock().remove(&(metadata.topic_id, metadata.index));
             return Err(unusable("it has lost records, and is read again"));
         }
         if *next == Offset::ZERO && end > *next {
@@ -167,14 +175,14 @@ impl Tier {
         }
         while *next < end {
             let batches = leader.fetch(*next, 0).await?.records.unwrap_or_default();
-            let (own, from) = (Arc::clone(shelf), *next);
+            let (own, from) = (Arc::clone(metadata), *next);
             let replayed = self.aside(move || own.replay(&batches, from)).await?;
             *next = replayed.map_err(|why| unusable(&why))?;
             if *next == from {
                 return Err(unusable("its leader returns no records"));
             }
         }
-        shelf.is_loaded.store(true, Ordering::Release);
+        metadata.is_loaded.store(true, Ordering::Release);
         Ok(())
     }
 
@@ -228,7 +236,7 @@ impl Tier {
     }
 }
 
-impl Shelf {
+impl MetadataPartition {
     /// Applies the records from `next` on, all or none. Returns the offset after them.
     fn replay(&self, batches: &Bytes, mut next: Offset) -> Result<Offset, String> {
         let mut records = Vec::new();

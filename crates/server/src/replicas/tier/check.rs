@@ -18,7 +18,7 @@ use kalda_storage::ObjectSet;
 use kalda_tier::diskless::{Inventory, Round};
 use kalda_tier::{METADATA_TOPIC, Named, PartitionKey, Segment, State};
 
-use super::catalogs::Shelf;
+use super::catalogs::MetadataPartition;
 use super::owner::{Aim, Standing};
 use super::store::Pages;
 use super::{Tier, TierError, diskless, is_tiered, recover, recovery_of};
@@ -45,8 +45,8 @@ struct Check<'a> {
     tier: &'a Arc<Tier>,
     begun_ms: i64,
     /// Empty without `__remote_log_metadata`.
-    shelves: BTreeMap<i32, Arc<Shelf>>,
-    /// The shelves that were read again since the page was listed.
+    metadata_partitions: BTreeMap<i32, Arc<MetadataPartition>>,
+    /// The metadata partitions that were read again since the page was listed.
     current: BTreeSet<i32>,
     /// The segments that were complete before the listing, by id, with a bit for each object that it has shown.
     expected: Vec<(Uuid, u8)>,
@@ -107,17 +107,17 @@ pub(super) async fn run(
 impl<'a> Check<'a> {
     async fn begin(replicas: &Arc<Replicas>, tier: &'a Arc<Tier>) -> Result<Self, TierError> {
         let (image, begun_ms) = (tier.node.image(), tier.node.clock.wall_ms().0);
-        let (mut shelves, mut expected) = (BTreeMap::new(), Vec::new());
+        let (mut metadata_partitions, mut expected) = (BTreeMap::new(), Vec::new());
         for index in
             image.topics.by_name(METADATA_TOPIC).into_iter().flat_map(|it| it.partitions.keys())
         {
-            let shelf = tier.try_current_shelf(*index).await?;
-            let catalog = shelf.catalog.lock();
+            let metadata = tier.try_current_catalog(*index).await?;
+            let catalog = metadata.catalog.lock();
             let segments = catalog.partitions().flat_map(|key| catalog.of(key).segments());
             expected
                 .extend(segments.filter(|it| it.state == State::CopyFinished).map(|it| (it.id, 0)));
             drop(catalog);
-            shelves.insert(*index, shelf);
+            metadata_partitions.insert(*index, metadata);
         }
         expected.sort_unstable();
         let (round, inventory) = diskless::survey(replicas, tier).await?;
@@ -139,7 +139,7 @@ impl<'a> Check<'a> {
         Ok(Self {
             tier,
             begun_ms,
-            shelves,
+            metadata_partitions,
             current,
             expected,
             whole,
@@ -224,22 +224,32 @@ impl<'a> Check<'a> {
 
     async fn of_segment(&mut self, named: &Named, object: &Object) -> Result<Kind, TierError> {
         let (tier, key) = (self.tier, (named.partition.id, named.partition.partition));
-        let index = tier.shelf_index(key);
-        let state = |shelves: &BTreeMap<i32, Arc<Shelf>>| {
-            Some(shelves.get(&index)?.catalog.lock().of(key).at(named.start, named.id)?.state)
+        let index = tier.catalog_index(key);
+        let state = |metadata_partitions: &BTreeMap<i32, Arc<MetadataPartition>>| {
+            Some(
+                metadata_partitions
+                    .get(&index)?
+                    .catalog
+                    .lock()
+                    .of(key)
+                    .at(named.start, named.id)?
+                    .state,
+            )
         };
         // The record of an upload is written before its objects.
         let has_catalogs = tier.node.image().topics.by_name(METADATA_TOPIC).is_some();
-        if state(&self.shelves).is_none() && has_catalogs && self.current.insert(index) {
-            self.shelves.insert(index, tier.try_current_shelf(index).await?);
+        if state(&self.metadata_partitions).is_none() && has_catalogs && self.current.insert(index)
+        {
+            self.metadata_partitions.insert(index, tier.try_current_catalog(index).await?);
         }
         if let Ok(at) = self.expected.binary_search_by_key(&named.id, |it| it.0) {
             let place = named.objects.required().iter().position(|it| *it == object.key);
             self.expected[at].1 |= place.map_or(0, |place| 1 << place);
         }
-        let has_had = self.shelves.get(&index).is_some_and(|it| it.catalog.lock().has_had(key));
+        let has_had =
+            self.metadata_partitions.get(&index).is_some_and(|it| it.catalog.lock().has_had(key));
         let image = tier.node.image();
-        Ok(match (state(&self.shelves), image.topics.by_id(key.0)) {
+        Ok(match (state(&self.metadata_partitions), image.topics.by_id(key.0)) {
             (Some(State::CopyFinished), Some(_)) => {
                 self.sample(key, object);
                 Kind::Used
@@ -267,14 +277,14 @@ impl<'a> Check<'a> {
             let lacking = self.tier.lacking(topic, key.1).await.ok();
             unknown.insert(lacking.is_some_and(|gaps| gaps.is_empty()));
         }
-        let is_covered = |shelf: &Arc<Shelf>| {
-            let catalog = shelf.catalog.lock();
+        let is_covered = |metadata: &Arc<MetadataPartition>| {
+            let catalog = metadata.catalog.lock();
             let segments = catalog.of(key);
             segments.lacks(named.start..named.start.plus(1)).is_empty()
                 || segments.has_deleted(named.start)
         };
-        let shelf = self.shelves.get(&self.tier.shelf_index(key));
-        if self.whole[&key] && (self.has_undone || shelf.is_some_and(is_covered)) {
+        let metadata = self.metadata_partitions.get(&self.tier.catalog_index(key));
+        if self.whole[&key] && (self.has_undone || metadata.is_some_and(is_covered)) {
             Kind::Orphan
         } else {
             Kind::Unlisted
@@ -284,9 +294,9 @@ impl<'a> Check<'a> {
     /// What was needed before the listing and still is, and was not in it.
     async fn find_lost(&mut self, replicas: &Arc<Replicas>) -> Result<(), TierError> {
         let tier = self.tier;
-        for index in self.shelves.keys().copied().collect::<Vec<_>>() {
-            let shelf = tier.try_current_shelf(index).await?;
-            let keys: Vec<_> = shelf.catalog.lock().partitions().collect();
+        for index in self.metadata_partitions.keys().copied().collect::<Vec<_>>() {
+            let metadata = tier.try_current_catalog(index).await?;
+            let keys: Vec<_> = metadata.catalog.lock().partitions().collect();
             for key in keys {
                 let Some(name) =
                     tier.node.image().topics.by_id(key.0).map(|it| it.name.to_string())
@@ -294,7 +304,8 @@ impl<'a> Check<'a> {
                     continue;
                 };
                 let name = TopicIdPartition { name, id: key.0, partition: key.1 };
-                let segments: Vec<_> = shelf.catalog.lock().of(key).segments().cloned().collect();
+                let segments: Vec<_> =
+                    metadata.catalog.lock().of(key).segments().cloned().collect();
                 for segment in segments.iter().filter(|it| it.state == State::CopyFinished) {
                     self.find_lost_of(&name, segment).await?;
                 }

@@ -13,7 +13,7 @@ use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_storage::{SegmentCopy, StorageError};
 use kalda_tier::{Ending, Objects, Packer, Segment, State};
 
-use super::catalogs::Shelf;
+use super::catalogs::MetadataPartition;
 use super::diskless::Restoring;
 use super::loads::Reader;
 use super::owner::Aim;
@@ -24,16 +24,20 @@ use super::{Tier, TierError, key_of, name_of, round};
 const PART_BYTES: usize = 8 << 20;
 
 /// Starts a task that copies until nothing is due.
-pub(super) fn start(tier: &Arc<Tier>, shelf: &Arc<Shelf>, hosted: &Arc<HostedPartition>) {
+pub(super) fn start(
+    tier: &Arc<Tier>,
+    metadata: &Arc<MetadataPartition>,
+    hosted: &Arc<HostedPartition>,
+) {
     let what = || format!("the copy of {}-{} to the object store", hosted.topic, hosted.index);
-    let (shelf, hosted) = (Arc::clone(shelf), Arc::clone(hosted));
+    let (metadata, hosted) = (Arc::clone(metadata), Arc::clone(hosted));
     tier.spawn(Job::Copy(key_of(&hosted)), what, async move |tier| {
         let mut copied_upto = None;
         loop {
             // The permit is for one segment, so that partitions take turns.
             let _turn = tier.copies.acquire().await;
             tier.may_write().await?;
-            if tier.node.is_stopping() || !round::survey(&tier, &shelf, &hosted)?.has_copy {
+            if tier.node.is_stopping() || !round::survey(&tier, &metadata, &hosted)?.has_copy {
                 return Ok(());
             }
             let now_ms = tier.node.clock.wall_ms();
@@ -53,7 +57,7 @@ pub(super) fn start(tier: &Arc<Tier>, shelf: &Arc<Shelf>, hosted: &Arc<HostedPar
                 local.size = restoring.insert(segment).size;
             }
             let size = local.size;
-            let result = copy(&tier, &shelf, &hosted, local, restoring).await;
+            let result = copy(&tier, &metadata, &hosted, local, restoring).await;
             tier.ledger.count(hosted.topic_id, |counts| {
                 counts.copies += 1;
                 counts.copy_errors += u64::from(result.is_err());
@@ -67,23 +71,23 @@ pub(super) fn start(tier: &Arc<Tier>, shelf: &Arc<Shelf>, hosted: &Arc<HostedPar
 
 async fn copy(
     tier: &Tier,
-    shelf: &Arc<Shelf>,
+    metadata: &Arc<MetadataPartition>,
     hosted: &Arc<HostedPartition>,
     local: SegmentCopy,
     restoring: Option<Restoring>,
 ) -> Result<(), TierError> {
     let (key, name) = (key_of(hosted), name_of(hosted));
-    let mut segment = begin(tier, shelf, hosted, &local).await?;
+    let mut segment = begin(tier, metadata, hosted, &local).await?;
     let objects = tier.settings.layout.objects(&name, &segment);
     let result = async {
         let transfer =
             Transfer { tier, hosted, local: &local, restoring, objects: &objects, upload: None };
         let stored_bytes = transfer.run(&name, &segment).await?;
         segment.set_custom(tier.settings.layout.custom(&name, &segment, stored_bytes).as_ref());
-        tier.write(shelf, &[segment.update(&name, State::CopyFinished, tier.author())]).await
+        tier.write(metadata, &[segment.update(&name, State::CopyFinished, tier.author())]).await
     };
     let result = result.await;
-    let state = shelf.catalog.lock().of(key).state_of(segment.id);
+    let state = metadata.catalog.lock().of(key).state_of(segment.id);
     match state {
         Some(State::CopyStarted) => return result,
         Some(State::CopyFinished) => tracing::info!(
@@ -103,7 +107,7 @@ async fn copy(
 /// Returns an attempt whose first record is committed: the last one if it has failed, or a new one.
 async fn begin(
     tier: &Tier,
-    shelf: &Arc<Shelf>,
+    metadata: &Arc<MetadataPartition>,
     hosted: &HostedPartition,
     local: &SegmentCopy,
 ) -> Result<Segment, TierError> {
@@ -111,7 +115,7 @@ async fn begin(
     let failed = tier.ledger.attempts.lock().get(&key).cloned();
     if let Some(failed) = failed
         && Segment::of_copy(failed.id, local).as_ref() == Some(&failed)
-        && shelf.catalog.lock().of(key).state_of(failed.id) == Some(State::CopyStarted)
+        && metadata.catalog.lock().of(key).state_of(failed.id) == Some(State::CopyStarted)
     {
         return Ok(failed);
     }
@@ -123,7 +127,7 @@ async fn begin(
         return Err(refused("increase remote.log.metadata.custom.metadata.max.bytes"));
     }
     tier.ledger.attempts.lock().insert(key, segment.clone());
-    tier.write(shelf, &[segment.started(&name, tier.author())]).await?;
+    tier.write(metadata, &[segment.started(&name, tier.author())]).await?;
     Ok(segment)
 }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_env::{DiskFile, OpenMode};
-use kalda_extensions::calls::erase::{Kind, Place};
+use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_model::{MonotonicMs, Uuid, WallMs};
 use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::Erasure;
@@ -21,7 +21,7 @@ use kalda_tier::{
 };
 use parking_lot::Mutex;
 
-use super::catalogs::Shelf;
+use super::catalogs::MetadataPartition;
 use super::store::{Described, unreadable};
 use super::work::Job;
 use super::{Tier, TierError, copy, key_of, name_of, removal};
@@ -57,16 +57,18 @@ impl Tier {
         self: &Arc<Self>,
         hosted: &Arc<HostedPartition>,
         erasure: &Erasure,
-    ) -> Option<Place> {
-        let shelf = match self.try_current_shelf(self.shelf_index(key_of(hosted))).await {
-            Ok(shelf) => shelf,
-            Err(error) => return Some(Place::obstacle(error.to_string())),
+    ) -> Option<ErasurePlace> {
+        let metadata = match self.try_current_catalog(self.catalog_index(key_of(hosted))).await {
+            Ok(metadata) => metadata,
+            Err(error) => return Some(ErasurePlace::obstacle(error.to_string())),
         };
-        let is_done = self.continue_erasure(&shelf, hosted, erasure);
-        let is_leader = leads(&shelf, hosted);
+        let is_done = self.continue_erasure(&metadata, hosted, erasure);
+        let is_leader = leads(&metadata, hosted);
         let Erased { count, offsets, .. } = self.erased(hosted, erasure.id).await;
         match (is_leader, is_done, count) {
-            (false, false, _) => return Some(Place::obstacle("an upload to the store is running")),
+            (false, false, _) => {
+                return Some(ErasurePlace::obstacle("an upload to the store is running"));
+            }
             (false, true, 0) => return None,
             _ => {}
         }
@@ -75,9 +77,9 @@ impl Tier {
             progress.done_ms = is_done.then(|| progress.done_ms.unwrap_or(now_ms));
             progress.clone()
         });
-        let left = concerned(&shelf, hosted, erasure).len().saturating_sub(progress.clean.len());
+        let left = concerned(&metadata, hosted, erasure).len().saturating_sub(progress.clean.len());
         let problem = self.ledger.copy_error(key_of(hosted));
-        Some(Place {
+        Some(ErasurePlace {
             kind: Kind::Tier,
             partition: Some(hosted.index),
             is_earlier: !is_leader,
@@ -85,7 +87,7 @@ impl Tier {
             offsets,
             done_ms: progress.done_ms.map(|ms| ms.0),
             waits_for: problem.unwrap_or_else(|| format!("{left} segments are left")),
-            ..Place::default()
+            ..ErasurePlace::default()
         })
     }
 
@@ -102,25 +104,25 @@ impl Tier {
     /// Continues the erasures of a partition without a client's request.
     pub(super) fn continue_erasures(
         self: &Arc<Self>,
-        shelf: &Arc<Shelf>,
+        metadata: &Arc<MetadataPartition>,
         of: &Arc<HostedPartition>,
     ) {
         let (open, key) = (of.erasures(), key_of(of));
         let is_open = |id: u64| open.iter().any(|it| it.id == id);
         self.erasures.0.lock().retain(|(other, id), _| *other != key || is_open(*id));
         for erasure in open.iter().filter(|it| it.done_ms.is_some()) {
-            self.continue_erasure(shelf, of, erasure);
+            self.continue_erasure(metadata, of, erasure);
         }
     }
 
     /// Starts what is left after the replica's own log is erased. Returns whether that is nothing.
     fn continue_erasure(
         self: &Arc<Self>,
-        shelf: &Arc<Shelf>,
+        metadata: &Arc<MetadataPartition>,
         hosted: &Arc<HostedPartition>,
         erasure: &Erasure,
     ) -> bool {
-        let segments = concerned(shelf, hosted, erasure);
+        let segments = concerned(metadata, hosted, erasure);
         let ids: Vec<Uuid> = segments.iter().map(|it| it.id).collect();
         let (is_settled, is_clean, has_changed) = self.erasures.with(hosted, erasure.id, |it| {
             it.clean.retain(|id| ids.contains(id));
@@ -130,7 +132,7 @@ impl Tier {
         if has_changed {
             self.loads.expire(MonotonicMs::NEVER);
         }
-        if is_settled && (is_clean || !leads(shelf, hosted)) {
+        if is_settled && (is_clean || !leads(metadata, hosted)) {
             return true;
         }
         if segments.iter().any(|it| it.state != State::CopyFinished) || hosted.deletes_tier() {
@@ -138,12 +140,12 @@ impl Tier {
             self.due.notify_one();
         }
         let what = || format!("the erasure in the objects of {}-{}", hosted.topic, hosted.index);
-        let (shelf, hosted) = (Arc::clone(shelf), Arc::clone(hosted));
+        let (metadata, hosted) = (Arc::clone(metadata), Arc::clone(hosted));
         // As the job that copies, it never runs together with an upload of this partition.
         self.spawn(Job::Copy(key_of(&hosted)), what, async move |tier| {
             for erasure in hosted.erasures().iter().filter(|it| it.done_ms.is_some()) {
                 tier.erasures.with(&hosted, erasure.id, |it| it.is_settled = true);
-                Pass { tier: &tier, shelf: &shelf, hosted: &hosted, erasure }.run().await?;
+                Pass { tier: &tier, metadata: &metadata, hosted: &hosted, erasure }.run().await?;
             }
             Ok(())
         });
@@ -151,36 +153,40 @@ impl Tier {
     }
 }
 
-fn leads(shelf: &Shelf, hosted: &HostedPartition) -> bool {
-    let catalog = shelf.catalog.lock();
+fn leads(metadata: &MetadataPartition, hosted: &HostedPartition) -> bool {
+    let catalog = metadata.catalog.lock();
     hosted.with_state(|_, state| removal::leads(catalog.of(key_of(hosted)), state)) == Some(true)
 }
 
 /// The segments in any state with offsets of an erasure, also those that are not part of the log.
-fn concerned(shelf: &Shelf, hosted: &HostedPartition, erasure: &Erasure) -> Vec<Segment> {
+fn concerned(
+    metadata: &MetadataPartition,
+    hosted: &HostedPartition,
+    erasure: &Erasure,
+) -> Vec<Segment> {
     let offsets = erasure.selection.offsets();
     let overlaps = |it: &&Segment| it.start < offsets.end && it.end > offsets.start;
-    shelf.catalog.lock().of(key_of(hosted)).segments().filter(overlaps).cloned().collect()
+    metadata.catalog.lock().of(key_of(hosted)).segments().filter(overlaps).cloned().collect()
 }
 
 /// One pass of a leader over the segments of one erasure.
 struct Pass<'a> {
     tier: &'a Arc<Tier>,
-    shelf: &'a Arc<Shelf>,
+    metadata: &'a Arc<MetadataPartition>,
     hosted: &'a Arc<HostedPartition>,
     erasure: &'a Erasure,
 }
 
 impl Pass<'_> {
     async fn run(&self) -> Result<(), TierError> {
-        let Self { tier, shelf, hosted, erasure } = self;
-        for old in concerned(shelf, hosted, erasure) {
+        let Self { tier, metadata, hosted, erasure } = self;
+        for old in concerned(metadata, hosted, erasure) {
             let is_clean = tier.erasures.with(hosted, erasure.id, |it| it.clean.contains(&old.id));
             if is_clean || !self.is_readable(&old) {
                 continue;
             }
             let _turn = tier.copies.acquire().await;
-            if tier.node.is_stopping() || !leads(shelf, hosted) || !hosted.is_tiered() {
+            if tier.node.is_stopping() || !leads(metadata, hosted) || !hosted.is_tiered() {
                 break;
             }
             let objects = tier.settings.layout.objects(&name_of(hosted), &old);
@@ -189,14 +195,14 @@ impl Pass<'_> {
             if found.count == 0 {
                 tier.erasures.with(hosted, erasure.id, |it| it.clean.insert(old.id));
             } else if self.replace(&old, &described).await? {
-                removal::start(tier, shelf, hosted);
+                removal::start(tier, metadata, hosted);
             }
         }
         Ok(())
     }
 
     fn is_readable(&self, segment: &Segment) -> bool {
-        let state = self.shelf.catalog.lock().of(key_of(self.hosted)).state_of(segment.id);
+        let state = self.metadata.catalog.lock().of(key_of(self.hosted)).state_of(segment.id);
         state == Some(State::CopyFinished)
     }
 
@@ -249,9 +255,9 @@ impl Pass<'_> {
         new.set_custom(None);
         let stored_bytes = copy::upload(tier, self.hosted, &local, &new).await?;
         new.set_custom(tier.settings.layout.custom(&name, &new, stored_bytes).as_ref());
-        tier.try_current_shelf(tier.shelf_index(key_of(self.hosted))).await?;
+        tier.try_current_catalog(tier.catalog_index(key_of(self.hosted))).await?;
         if !self.is_readable(old) {
-            if self.shelf.catalog.lock().of(key_of(self.hosted)).state_of(new.id).is_none() {
+            if self.metadata.catalog.lock().of(key_of(self.hosted)).state_of(new.id).is_none() {
                 tier.store.delete(&tier.settings.layout.objects(&name, &new)).await?;
             }
             return Ok(false);
@@ -261,7 +267,7 @@ impl Pass<'_> {
             new.update(&name, State::CopyFinished, tier.author()),
             old.update(&name, State::DeleteStarted, tier.author()),
         ];
-        tier.write(self.shelf, &records).await?;
+        tier.write(self.metadata, &records).await?;
         tracing::info!(
             "the erasure {:016x} has replaced segment {} of {}-{} in the object store",
             self.erasure.id,

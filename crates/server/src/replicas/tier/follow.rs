@@ -87,10 +87,10 @@ pub(super) async fn state_after(
 async fn last_segment(tier: &Tier, leader: &Replica<'_>) -> Result<Segment, TierError> {
     let local_start = leader.offset(Position::EarliestLocal, tier.node.id.0).await?;
     let key = (leader.topic_id, leader.index);
-    let shelf = tier.current_shelf(tier.shelf_index(key)).await;
+    let metadata = tier.current_catalog(tier.catalog_index(key)).await;
     let reaches = |it: &&Segment| it.state == State::CopyFinished && it.end >= local_start;
     let mut found: Vec<Segment> =
-        shelf.catalog.lock().of(key).segments().filter(reaches).cloned().collect();
+        metadata.catalog.lock().of(key).segments().filter(reaches).cloned().collect();
     found.sort_by_key(|segment| segment.end);
     let skips = tier.setting(&tier.node.image(), "follower.fetch.last.tiered.offset.enable");
     if skips.is_some_and(|it| it.trim().eq_ignore_ascii_case("true")) {

@@ -19,8 +19,8 @@ use kalda_partitions::{HostedPartition, Room};
 use kalda_protocol::ErrorCode;
 use kalda_storage::AbortedTxn;
 use kalda_tier::{
-    BLOCK_BYTES, Block, Cache, Cached, IndexKind, Lineage, Outline, PartitionKey, Place, Segment,
-    Urgency, Weight, aborted_entries,
+    BLOCK_BYTES, Block, BlockRange, Cache, Cached, IndexKind, Lineage, Outline, PartitionKey,
+    Segment, Urgency, Weight, aborted_entries,
 };
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -268,7 +268,7 @@ impl Reader {
     pub(super) fn block(
         &self,
         (segment, opened): (&Segment, &Arc<Opened>),
-        place: Place,
+        place: BlockRange,
         urgency: Urgency,
     ) -> Result<Option<Arc<Loaded>>, ErrorCode> {
         let len = place.bytes.end - place.bytes.start;
@@ -351,7 +351,7 @@ impl Reader {
         self,
         opened: Arc<Opened>,
         offsets: Range<Offset>,
-        mut place: Place,
+        mut place: BlockRange,
         directory: Option<PathBuf>,
     ) -> Result<Arc<Loaded>, TierError> {
         let (tier, position) = (&self.tier, place.bytes.start);
@@ -422,9 +422,9 @@ impl Reader {
     /// tiered or local (KAFKA-17801). Only segments with such markers cost a request (KAFKA-16780).
     async fn decide(self, offsets: Range<Offset>) -> Result<Arc<Decided>, TierError> {
         let key = key_of(&self.hosted);
-        let shelf = self.tier.current_shelf(self.tier.shelf_index(key)).await;
+        let metadata = self.tier.current_catalog(self.tier.catalog_index(key)).await;
         let (mut decided, later) = {
-            let catalog = shelf.catalog.lock();
+            let catalog = metadata.catalog.lock();
             self.hosted.try_log(|log, state| {
                 let pieces = catalog.of(key).pieces(Lineage::of(log));
                 let pieces = pieces.take_while(|it| it.offsets.start < log.local_start_offset());

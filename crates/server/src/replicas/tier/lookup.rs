@@ -163,10 +163,10 @@ impl Reader {
         local: Option<FoundTimestamp>,
     ) -> Result<Option<FoundTimestamp>, TierError> {
         let key = key_of(&self.hosted);
-        let shelf = self.tier.current_shelf(self.tier.shelf_index(key)).await;
+        let metadata = self.tier.current_catalog(self.tier.catalog_index(key)).await;
         // The first piece from `from` on for which `rank` has its largest value.
         let best = |from: Offset, rank: &dyn Fn(&Piece<'_>) -> i64| {
-            let catalog = shelf.catalog.lock();
+            let catalog = metadata.catalog.lock();
             self.hosted.with_log(|log, _| {
                 let pieces = catalog.of(key).pieces(Lineage::of(log));
                 let pieces =

@@ -154,8 +154,8 @@ impl Reader {
 
     fn locate(&self, offset: Offset) -> Option<Located> {
         let key = key_of(&self.hosted);
-        let shelf = self.tier.loaded_shelf(key)?;
-        let catalog = shelf.catalog.lock();
+        let metadata = self.tier.loaded_catalog(key)?;
+        let catalog = metadata.catalog.lock();
         self.hosted.with_state(|log, state| {
             let piece = catalog.of(key).find(Lineage::of(log), offset)?;
             let (segment, end) = (piece.segment.clone(), piece.offsets.end);
@@ -169,9 +169,9 @@ impl Reader {
         let want =
             Want { cache: |it| &it.misses, key, weight: Weight::Kept(0), urgency: Urgency::Now };
         let load = async move |this: Self| {
-            let shelf = this.tier.current_shelf(this.tier.shelf_index(key)).await;
+            let metadata = this.tier.current_catalog(this.tier.catalog_index(key)).await;
             // A leader that has restarted may have an old log start offset.
-            super::round::survey(&this.tier, &shelf, &this.hosted)?;
+            super::round::survey(&this.tier, &metadata, &this.hosted)?;
             if this.locate(from).is_some()
                 || this.hosted.with_log(|log, _| log.log_start_offset())? > from
             {

@@ -81,9 +81,9 @@ impl Tier {
         };
         // In this order, neither a copy nor a deletion in between looks like a gap.
         let local_start = leader.offset(Position::EarliestLocal, CONSUMER).await?;
-        let shelf = self.try_current_shelf(self.shelf_index((topic.id, index))).await?;
+        let metadata = self.try_current_catalog(self.catalog_index((topic.id, index))).await?;
         let start = leader.offset(Position::Earliest, CONSUMER).await?;
-        Ok(shelf.catalog.lock().of((topic.id, index)).lacks(start..local_start))
+        Ok(metadata.catalog.lock().of((topic.id, index)).lacks(start..local_start))
     }
 }
 
@@ -164,8 +164,9 @@ pub(super) async fn inspect(
             .map_or(LeaderEpoch(i32::MAX), |it| it.leader_epoch);
         for partition in 0..partitions {
             if known.is_none() && image.topics.by_name(METADATA_TOPIC).is_some() {
-                let shelf = tier.try_current_shelf(tier.shelf_index((id, partition))).await?;
-                if shelf.catalog.lock().of((id, partition)).segments().len() > 0 {
+                let metadata =
+                    tier.try_current_catalog(tier.catalog_index((id, partition))).await?;
+                if metadata.catalog.lock().of((id, partition)).segments().len() > 0 {
                     return Err(refused(&format!(
                         "this cluster is deleting the objects of {name}"
                     )));
@@ -352,10 +353,10 @@ async fn register(
     segments: impl Iterator<Item = &Segment>,
 ) -> Result<(), TierError> {
     let key = (name.id, name.partition);
-    let shelf = tier.try_current_shelf(tier.shelf_index(key)).await?;
+    let metadata = tier.try_current_catalog(tier.catalog_index(key)).await?;
     for some in segments.collect::<Vec<_>>().chunks(SEGMENTS_PER_WRITE) {
         let is_listed = |it: &Segment| {
-            shelf
+            metadata
                 .catalog
                 .lock()
                 .of(key)
@@ -367,7 +368,7 @@ async fn register(
         };
         let records: Vec<_> = some.iter().filter(|it| !is_listed(it)).flat_map(both).collect();
         if !records.is_empty() {
-            tier.write(&shelf, &records).await?;
+            tier.write(&metadata, &records).await?;
         }
     }
     Ok(())

@@ -20,7 +20,7 @@ use kalda_replication::Partition;
 use kalda_storage::Log;
 use kalda_tier::{Layout, METADATA_TOPIC, PartitionKey, PartitionTier, Segment, State};
 
-use super::catalogs::Shelf;
+use super::catalogs::MetadataPartition;
 use super::owner::Aim;
 use super::work::Job;
 use super::{Tier, TierError, key_of, name_of, round};
@@ -101,9 +101,13 @@ pub(super) fn due<'a>(
 }
 
 /// Starts a task that deletes until nothing is due.
-pub(super) fn start(tier: &Arc<Tier>, shelf: &Arc<Shelf>, hosted: &Arc<HostedPartition>) {
+pub(super) fn start(
+    tier: &Arc<Tier>,
+    metadata: &Arc<MetadataPartition>,
+    hosted: &Arc<HostedPartition>,
+) {
     let what = || format!("the deletion of tiered segments of {}-{}", hosted.topic, hosted.index);
-    let (shelf, hosted) = (Arc::clone(shelf), Arc::clone(hosted));
+    let (metadata, hosted) = (Arc::clone(metadata), Arc::clone(hosted));
     tier.spawn(Job::Removal(key_of(&hosted)), what, async move |tier| {
         let plan = |segments: &PartitionTier| {
             let (deletes_all, delay) = (hosted.deletes_tier(), Delay::of(&tier, &hosted));
@@ -112,8 +116,8 @@ pub(super) fn start(tier: &Arc<Tier>, shelf: &Arc<Shelf>, hosted: &Arc<HostedPar
                 delay.step(due(segments, log, state, deletes_all), start)
             })?)
         };
-        remove(&tier, &shelf, &name_of(&hosted), plan).await?;
-        round::survey(&tier, &shelf, &hosted).map(drop)
+        remove(&tier, &metadata, &name_of(&hosted), plan).await?;
+        round::survey(&tier, &metadata, &hosted).map(drop)
     });
 }
 
@@ -132,19 +136,19 @@ impl Tier {
 /// be down, so the leader of the partition of `__remote_log_metadata` does it too.
 pub(super) async fn of_deleted_topics(
     tier: &Arc<Tier>,
-    shelf: &Arc<Shelf>,
+    metadata: &Arc<MetadataPartition>,
     index: i32,
 ) -> Result<(), TierError> {
     let seen: Vec<_> = tier.ledger.deleted.lock().iter().copied().collect();
-    for key in seen.into_iter().filter(|key| tier.shelf_index(*key) == index) {
-        remove_all(tier, shelf, key, Proof::Seen);
+    for key in seen.into_iter().filter(|key| tier.catalog_index(*key) == index) {
+        remove_all(tier, metadata, key, Proof::Seen);
     }
     let image = tier.node.image();
     let known = image.topics.by_name(METADATA_TOPIC).and_then(|it| it.partitions.get(&index));
     if known.is_some_and(|it| it.leader == tier.node.id) {
         let is_gone = |key: &PartitionKey| image.topics.by_id(key.0).is_none();
-        let gone: Vec<_> = shelf.catalog.lock().partitions().filter(is_gone).collect();
-        gone.into_iter().for_each(|key| remove_all(tier, shelf, key, Proof::Needed));
+        let gone: Vec<_> = metadata.catalog.lock().partitions().filter(is_gone).collect();
+        gone.into_iter().for_each(|key| remove_all(tier, metadata, key, Proof::Needed));
     }
     Ok(())
 }
@@ -154,12 +158,13 @@ pub(super) fn is_open(tier: &Tier, image: &Image, key: PartitionKey) -> bool {
     let known = image
         .topics
         .by_name(METADATA_TOPIC)
-        .and_then(|it| it.partitions.get(&tier.shelf_index(key)));
-    let has_segments = |shelf: Arc<Shelf>| shelf.catalog.lock().of(key).segments().len() > 0;
+        .and_then(|it| it.partitions.get(&tier.catalog_index(key)));
+    let has_segments =
+        |metadata: Arc<MetadataPartition>| metadata.catalog.lock().of(key).segments().len() > 0;
     let is_seen = tier.ledger.deleted.lock().contains(&key);
     is_seen
         || known.is_some_and(|it| it.leader == tier.node.id)
-            && tier.loaded_shelf(key).is_some_and(has_segments)
+            && tier.loaded_catalog(key).is_some_and(has_segments)
 }
 
 /// How this broker knows that a topic was deleted.
@@ -171,11 +176,16 @@ enum Proof {
     Needed,
 }
 
-fn remove_all(tier: &Arc<Tier>, shelf: &Arc<Shelf>, key: PartitionKey, proof: Proof) {
-    let topic = shelf.catalog.lock().of(key).topic.clone();
+fn remove_all(
+    tier: &Arc<Tier>,
+    metadata: &Arc<MetadataPartition>,
+    key: PartitionKey,
+    proof: Proof,
+) {
+    let topic = metadata.catalog.lock().of(key).topic.clone();
     let what = || format!("the deletion of the tiered segments of {topic}-{}", key.1);
     let name = TopicIdPartition { name: topic.clone(), id: key.0, partition: key.1 };
-    let shelf = Arc::clone(shelf);
+    let metadata = Arc::clone(metadata);
     tier.spawn(Job::Removal(key), what, async move |tier| {
         if proof == Proof::Needed {
             tokio::time::sleep(RESIGNED).await;
@@ -184,10 +194,10 @@ fn remove_all(tier: &Arc<Tier>, shelf: &Arc<Shelf>, key: PartitionKey, proof: Pr
                 return Ok(());
             }
         }
-        let shelf = match proof {
-            Proof::Seen => shelf,
+        let metadata = match proof {
+            Proof::Seen => metadata,
             // The last leader has probably done the work.
-            Proof::Needed => tier.current_shelf(tier.shelf_index(key)).await,
+            Proof::Needed => tier.current_catalog(tier.catalog_index(key)).await,
         };
         let plan = |segments: &PartitionTier| {
             // An erasure also concerns earlier topics with its name.
@@ -197,8 +207,8 @@ fn remove_all(tier: &Arc<Tier>, shelf: &Arc<Shelf>, key: PartitionKey, proof: Pr
             let delay = Delay { ms, now_ms: tier.node.clock.wall_ms(), erased: Vec::new() };
             Ok(delay.step(segments.segments(), None))
         };
-        remove(&tier, &shelf, &name, plan).await?;
-        if shelf.catalog.lock().of(key).segments().len() == 0 && tier.ownership.is_own() {
+        remove(&tier, &metadata, &name, plan).await?;
+        if metadata.catalog.lock().of(key).segments().len() == 0 && tier.ownership.is_own() {
             tier.store.delete_key(&tier.settings.layout.log_start(key)).await?;
             if key.1 == 0 {
                 tier.store.delete_key(&tier.settings.layout.description(key.0)).await?;
@@ -237,7 +247,7 @@ async fn committed_metadata(tier: &Tier) -> Result<Offset, TierError> {
 /// Works on what `plan` returns, until that is nothing.
 async fn remove(
     tier: &Tier,
-    shelf: &Arc<Shelf>,
+    metadata: &Arc<MetadataPartition>,
     name: &TopicIdPartition,
     plan: impl Fn(&PartitionTier) -> Result<Step, TierError>,
 ) -> Result<(), TierError> {
@@ -248,7 +258,7 @@ async fn remove(
     };
     loop {
         let _turn = tier.removals.acquire().await;
-        let Step { mut segments, delay, log_start } = plan(shelf.catalog.lock().of(key))?;
+        let Step { mut segments, delay, log_start } = plan(metadata.catalog.lock().of(key))?;
         if segments.is_empty() || tier.node.is_stopping() {
             return Ok(());
         }
@@ -259,7 +269,7 @@ async fn remove(
             if let Some(start) = log_start.filter(|_| *layout != Layout::Files) {
                 tier.store.put_json(&layout.log_start(key), &start.0).await?;
             }
-            tier.write(shelf, &started).await?;
+            tier.write(metadata, &started).await?;
         }
         let planned = segments.len();
         segments.retain(|it| delay.is_over(it));
@@ -278,7 +288,7 @@ async fn remove(
             result?;
         }
         if !segments.is_empty() {
-            tier.write(shelf, &to(&segments, State::DeleteFinished)).await?;
+            tier.write(metadata, &to(&segments, State::DeleteFinished)).await?;
             tracing::info!(
                 "deleted {} segments of {}-{index} from the object store",
                 segments.len(),

@@ -13,7 +13,7 @@ use kalda_replication::Partition;
 use kalda_storage::{Log, StorageError};
 use kalda_tier::{Lineage, Local, METADATA_TOPIC, PartitionTier, Retention, Segment};
 
-use super::catalogs::Shelf;
+use super::catalogs::MetadataPartition;
 use super::work::{Job, Usage, explain_gap};
 use super::{
     TIER_ENABLE, Tier, TierError, copy, describe, diskless, is_on, key_of, recover, removal,
@@ -97,38 +97,38 @@ fn probe(replicas: &Replicas, tier: &Arc<Tier>) {
 }
 
 fn round(replicas: &Replicas, tier: &Arc<Tier>) {
-    let mut by_shelf: BTreeMap<i32, Vec<Arc<HostedPartition>>> = BTreeMap::new();
+    let mut by_index: BTreeMap<i32, Vec<Arc<HostedPartition>>> = BTreeMap::new();
     let mut tiered = BTreeSet::new();
     for hosted in replicas.partitions.all() {
         if hosted.is_tiered() || hosted.deletes_tier() {
             tiered.insert(key_of(&hosted));
-            by_shelf.entry(tier.shelf_index(key_of(&hosted))).or_default().push(hosted);
+            by_index.entry(tier.catalog_index(key_of(&hosted))).or_default().push(hosted);
         }
     }
     let image = tier.node.image();
     tier.ledger.keep_only(&tiered, &image);
     tier.ledger.keep_removals(&image, |key| removal::is_open(tier, &image, key));
-    // These shelves may have segments of deleted topics.
+    // These metadata partitions may have segments of deleted topics.
     let of_metadata =
         image.topics.by_name(METADATA_TOPIC).into_iter().flat_map(|it| &it.partitions);
     let led = of_metadata.filter(|(_, it)| it.leader == tier.node.id).map(|(index, _)| *index);
     let deleted: Vec<_> = tier.ledger.deleted.lock().iter().copied().collect();
-    for index in led.chain(deleted.into_iter().map(|key| tier.shelf_index(key))) {
-        by_shelf.entry(index).or_default();
+    for index in led.chain(deleted.into_iter().map(|key| tier.catalog_index(key))) {
+        by_index.entry(index).or_default();
     }
-    for (index, mut partitions) in by_shelf {
+    for (index, mut partitions) in by_index {
         partitions.sort_unstable_by_key(|hosted| key_of(hosted));
         tier.spawn(
             Job::Survey(index),
             || "the look at tiered topics".to_owned(),
             async move |tier| {
-                let shelf = tier.current_shelf(index).await;
+                let metadata = tier.current_catalog(index).await;
                 for part in partitions.chunks(PARTITIONS_PER_TURN) {
                     // A partition that is gone needs nothing.
-                    part.iter().for_each(|hosted| drop(start_due(&tier, &shelf, hosted)));
+                    part.iter().for_each(|hosted| drop(start_due(&tier, &metadata, hosted)));
                     tokio::task::yield_now().await;
                 }
-                removal::of_deleted_topics(&tier, &shelf, index).await
+                removal::of_deleted_topics(&tier, &metadata, index).await
             },
         );
     }
@@ -137,21 +137,21 @@ fn round(replicas: &Replicas, tier: &Arc<Tier>) {
 
 fn start_due(
     tier: &Arc<Tier>,
-    shelf: &Arc<Shelf>,
+    metadata: &Arc<MetadataPartition>,
     hosted: &Arc<HostedPartition>,
 ) -> Result<(), TierError> {
-    let due = survey(tier, shelf, hosted)?;
+    let due = survey(tier, metadata, hosted)?;
     if due.has_copy {
-        copy::start(tier, shelf, hosted);
+        copy::start(tier, metadata, hosted);
     } else {
         tier.ledger.forget_error(Job::Copy(key_of(hosted)));
     }
     if due.has_removals {
-        removal::start(tier, shelf, hosted);
+        removal::start(tier, metadata, hosted);
     } else {
         tier.ledger.forget_error(Job::Removal(key_of(hosted)));
     }
-    tier.continue_erasures(shelf, hosted);
+    tier.continue_erasures(metadata, hosted);
     Ok(())
 }
 
@@ -164,14 +164,14 @@ pub(super) struct Due {
 /// Compares a log with its catalog, and moves its start.
 pub(super) fn survey(
     tier: &Tier,
-    shelf: &Shelf,
+    metadata: &MetadataPartition,
     hosted: &Arc<HostedPartition>,
 ) -> Result<Due, TierError> {
     let now_ms = tier.node.clock.wall_ms();
     let (deletes_all, delay) = (hosted.deletes_tier(), removal::Delay::of(tier, hosted));
     let (is_own, is_refused) = (tier.ownership.is_own(), tier.ownership.refusal().is_some());
     let copies_fail = tier.ledger.copy_error(key_of(hosted)).is_some();
-    let catalog = shelf.catalog.lock();
+    let catalog = metadata.catalog.lock();
     let segments = catalog.of(key_of(hosted));
     let (usage, due, has_moved) = hosted.try_log(|log, state| {
         let (start, leads) = (log.log_start_offset(), removal::leads(segments, state));

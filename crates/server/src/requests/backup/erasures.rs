@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_extensions::calls::erase::{Kind, Place};
+use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_moves::erase::{ErasedInBackups, ErasedTopic};
 use kalda_moves::{Error, Repository};
 use parking_lot::Mutex;
@@ -15,22 +15,28 @@ use crate::replicas::keys::orders_of;
 /// The requested erasures, by topic and id.
 #[derive(Debug, Default)]
 pub(crate) struct Erasures {
-    places: Mutex<BTreeMap<(String, u64), Place>>,
+    places: Mutex<BTreeMap<(String, u64), ErasurePlace>>,
     pub(crate) requested: Notify,
 }
 
 impl Erasures {
     pub(crate) fn request(&self, topic: &str, id: u64) {
         let mut places = self.places.lock();
-        let new = || Place { kind: Kind::Backups, ..Place::obstacle("they are being rewritten") };
+        let new = || ErasurePlace {
+            kind: Kind::Backups,
+            ..ErasurePlace::obstacle("they are being rewritten")
+        };
         if places.entry((topic.to_owned(), id)).or_insert_with(new).done_ms.is_none() {
             self.requested.notify_one();
         }
     }
 
-    pub(super) fn status(&self, topic: &str, id: u64) -> Place {
+    pub(super) fn status(&self, topic: &str, id: u64) -> ErasurePlace {
         let known = self.places.lock().get(&(topic.to_owned(), id)).cloned();
-        known.unwrap_or(Place { kind: Kind::Backups, ..Place::obstacle("they come last") })
+        known.unwrap_or(ErasurePlace {
+            kind: Kind::Backups,
+            ..ErasurePlace::obstacle("they come last")
+        })
     }
 
     /// Forgets all, because the backups are somewhere else now.

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use kalda_bucket::Location;
-use kalda_extensions::calls::erase::Place;
+use kalda_extensions::calls::erase::ErasurePlace;
 use kalda_metadata::config::broker_key;
 use kalda_moves::locations::Use;
 use kalda_moves::query::{Query, Schedule};
@@ -24,7 +24,7 @@ pub(crate) struct Scheduled {
 
 /// The settings `backup.*`.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Plan {
+pub(crate) struct BackupSettings {
     url: String,
     pub(crate) interval_ms: i64,
     pub(crate) keep: Option<String>,
@@ -42,12 +42,12 @@ impl Scheduled {
 }
 
 /// The state of an erasure in the backups, if this broker has a part in them.
-pub(crate) async fn erasure_status(broker: &Broker, topic: &str, id: u64) -> Option<Place> {
-    Plan::of(&broker.node)?;
+pub(crate) async fn erasure_status(broker: &Broker, topic: &str, id: u64) -> Option<ErasurePlace> {
+    BackupSettings::of(&broker.node)?;
     if has_duty(broker).await {
         return Some(broker.backups.erasures.status(topic, id));
     }
-    broker.backups.state().is_running.then(|| Place::obstacle("it is making a backup"))
+    broker.backups.state().is_running.then(|| ErasurePlace::obstacle("it is making a backup"))
 }
 
 /// Whether no broker with a lower id runs and can make backups.
@@ -55,7 +55,7 @@ pub(crate) async fn has_duty(broker: &Broker) -> bool {
     is_first_with(broker, &Query::Facts.text()).await
 }
 
-impl Plan {
+impl BackupSettings {
     pub(crate) fn open(&self, node: &Node) -> Result<(Location, Repository), Error> {
         locations::check(node, &self.uses).map_err(Error::Refused)?;
         let location = Repository::locate(&self.url, self.options_file.as_deref())?;

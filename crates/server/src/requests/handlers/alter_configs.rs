@@ -9,7 +9,7 @@ use kalda_protocol::messages::alter_configs::{
 };
 
 use crate::cluster::quorum::{ControllerRequest, Deciding};
-use crate::cluster::security::Place;
+use crate::cluster::security::ListenerKind;
 use crate::node::locations;
 use crate::requests::controlled::{Controlled, OwnPart};
 use crate::requests::dispatch::RequestContext;
@@ -72,6 +72,7 @@ pub(super) fn forbidden_location<'a>(
     name: &str,
     changes: impl Iterator<Item = (&'a str, Option<&'a str>)> + Clone,
 ) -> Option<String> {
-    let is_checked = resource_type == ResourceType::Broker as i8 && cx.place == Place::Clients;
+    let is_checked =
+        resource_type == ResourceType::Broker as i8 && cx.place == ListenerKind::Clients;
     is_checked.then(|| locations::check_change(&cx.broker.node, name, changes).err())?
 }

@@ -9,7 +9,7 @@ use kalda_protocol::messages::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
 
-use crate::cluster::security::Place;
+use crate::cluster::security::ListenerKind;
 use crate::requests::dispatch::{APIS, Handle, RequestContext};
 use crate::requests::metrics::Software;
 use kalda_controller::KRAFT_VERSION;
@@ -36,7 +36,7 @@ impl Handle for ApiVersionsRequest {
         }
         let image = cx.broker.node.image();
         let is_controllers = cx.broker.is_controller_listener(&cx.peer);
-        let place = if is_controllers { Place::Controllers } else { Place::Clients };
+        let place = if is_controllers { ListenerKind::Controllers } else { ListenerKind::Clients };
         let served = APIS.iter().filter(|api| api.is_served(place));
         // Clients before v4 cannot read a feature with minimum level 0 (KAFKA-17011).
         let shown = SUPPORTED_FEATURES.iter().filter(|(_, min, _)| cx.version >= 4 || *min > 0);

@@ -12,7 +12,7 @@ use kalda_protocol::messages::incremental_alter_configs::{
 
 use super::alter_configs::forbidden_location;
 use crate::cluster::quorum::{ControllerRequest, Deciding};
-use crate::cluster::security::Place;
+use crate::cluster::security::ListenerKind;
 use crate::cluster::security::reload;
 use crate::config::cordoned;
 use crate::node::Node;
@@ -68,7 +68,7 @@ impl Controlled for IncrementalAlterConfigsRequest {
                     .and_then(|()| log_levels::alter(&resource.configs, self.validate_only)),
                 // The controller does not know the log directories of a broker.
                 Some(ResourceType::Broker)
-                    if cx.place == Place::Controllers && adds_cordoned(cx, &resource) =>
+                    if cx.place == ListenerKind::Controllers && adds_cordoned(cx, &resource) =>
                 {
                     let text = format!("{} can only be set through the broker", cordoned::KEY);
                     Err((ErrorCode::InvalidConfig, text))

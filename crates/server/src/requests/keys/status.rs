@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kalda_extensions::calls::erase::{Kind, Place};
-use kalda_extensions::state::erasure::{Bound, Order, SetAside, Target};
+use kalda_extensions::calls::erase::{ErasurePlace, Kind};
+use kalda_extensions::state::erasure::{Bound, ErasureTarget, Order, SetAside};
 use kalda_metadata::shrink::STAGING_PREFIX;
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{LeaderEpoch, Offset, TopicId};
@@ -27,9 +27,9 @@ pub(super) async fn of(
     image: &Image,
     topic: &TopicImage,
     id: u64,
-) -> Result<Vec<Place>, ErrorCode> {
+) -> Result<Vec<ErasurePlace>, ErrorCode> {
     let Some(order) = orders_of(image, &topic.name).into_iter().find(|it| it.id == id) else {
-        return Ok(vec![Place::obstacle("its metadata lacks the order")]);
+        return Ok(vec![ErasurePlace::obstacle("its metadata lacks the order")]);
     };
     let mut places = Vec::new();
     for index in order.bounds.keys() {
@@ -38,12 +38,16 @@ pub(super) async fn of(
             Some(hosted) => {
                 let is_in_sync = known.is_some_and(|it| it.isr.contains(&broker.node.id));
                 if !is_in_sync && may_diverge(&hosted, &order) {
-                    places.push(Place::obstacle(format!("partition {index} is not in sync yet")));
+                    places.push(ErasurePlace::obstacle(format!(
+                        "partition {index} is not in sync yet"
+                    )));
                 }
                 places.extend(of_partition(&broker.replicas, &hosted, id).await);
             }
             None if known.is_some_and(|it| it.replicas.contains(&broker.node.id)) => {
-                places.push(Place::obstacle(format!("the log of partition {index} is not open")));
+                places.push(ErasurePlace::obstacle(format!(
+                    "the log of partition {index} is not open"
+                )));
             }
             None => {}
         }
@@ -53,7 +57,7 @@ pub(super) async fn of(
     let look = move || {
         Files { replicas: &replicas, topic: &name, topic_id, staging, order: &order }.obstacles()
     };
-    places.extend(super::aside(broker, look).await?.into_iter().map(Place::obstacle));
+    places.extend(super::aside(broker, look).await?.into_iter().map(ErasurePlace::obstacle));
     if let Some(tier) = &broker.replicas.tier {
         tier.report_objects(&topic.name, &mut places).await;
     }
@@ -70,16 +74,20 @@ fn may_diverge(hosted: &HostedPartition, order: &Order) -> bool {
         log.log_end_offset().0 > bound.end
             && log.epochs().epoch_at(Offset(bound.end)).is_some_and(is_earlier)
     };
-    order.target != Target::Offset && hosted.with_state(|log, _| has_more(log)) == Some(true)
+    order.target != ErasureTarget::Offset && hosted.with_state(|log, _| has_more(log)) == Some(true)
 }
 
-async fn of_partition(replicas: &Replicas, hosted: &Arc<HostedPartition>, id: u64) -> Vec<Place> {
+async fn of_partition(
+    replicas: &Replicas,
+    hosted: &Arc<HostedPartition>,
+    id: u64,
+) -> Vec<ErasurePlace> {
     let Some(erasure) = hosted.erasures().into_iter().find(|it| it.id == id) else {
-        return vec![Place::obstacle(format!("partition {} lacks the order", hosted.index))];
+        return vec![ErasurePlace::obstacle(format!("partition {} lacks the order", hosted.index))];
     };
     let is_tiered = hosted.is_tiered() || hosted.deletes_tier() && replicas.tier.is_some();
     let progress = format!("it is at offset {} of {}", erasure.left.start, erasure.left.end);
-    let mut places = vec![Place {
+    let mut places = vec![ErasurePlace {
         kind: Kind::Replica,
         partition: Some(hosted.index),
         is_tiered,
@@ -92,16 +100,16 @@ async fn of_partition(replicas: &Replicas, hosted: &Arc<HostedPartition>, id: u6
     }];
     match &replicas.tier {
         _ if !is_tiered => {}
-        None => places.push(Place::obstacle("it lacks remote.log.storage.system.enable")),
+        None => places.push(ErasurePlace::obstacle("it lacks remote.log.storage.system.enable")),
         Some(tier) if erasure.done_ms.is_some() => {
             places.extend(tier.erasure_status(hosted, &erasure).await);
         }
         Some(_) if hosted.with_state(|_, state| state.is_leader()) == Some(true) => {
             let (kind, partition) = (Kind::Tier, Some(hosted.index));
-            places.push(Place {
+            places.push(ErasurePlace {
                 kind,
                 partition,
-                ..Place::obstacle("the leader's log comes first")
+                ..ErasurePlace::obstacle("the leader's log comes first")
             });
         }
         Some(_) => {}

@@ -39,12 +39,12 @@ const ENDS_PAUSE_MS: i64 = 5_000;
 const LATEST: i64 = -1;
 
 /// A partition.
-type Place = (TopicId, i32);
+type PartitionKey = (TopicId, i32);
 
 /// A group's position in a partition.
 pub(super) struct Position {
     pub(super) labels: Labels,
-    pub(super) place: Place,
+    pub(super) place: PartitionKey,
     pub(super) offset: Offset,
     /// The records after the offset, if the end of the partition is known.
     pub(super) lag: Option<i64>,
@@ -62,7 +62,7 @@ pub(super) struct Lags {
 /// The partitions of the last page, sorted. A page compares them with its own in one pass, because
 /// lookups would cost more than the rest for thousands of partitions.
 #[derive(Default)]
-struct Remembered(Vec<(Place, Earlier)>);
+struct Remembered(Vec<(PartitionKey, Earlier)>);
 
 /// What earlier pages found for a partition.
 #[derive(Default)]
@@ -74,7 +74,7 @@ struct Earlier {
 
 /// A partition in which groups have positions.
 struct Partition {
-    place: Place,
+    place: PartitionKey,
     /// The replica on this broker.
     hosted: Option<Arc<HostedPartition>>,
     /// Where the partition ends, if that is known.
@@ -124,7 +124,7 @@ impl Lags {
             .map(|of| Partition::new(&broker.replicas, of[0].place))
             .collect();
         let elsewhere = partitions.iter().filter(|it| it.end.is_none()).map(|it| it.place);
-        let elsewhere: Vec<Place> = elsewhere.collect();
+        let elsewhere: Vec<PartitionKey> = elsewhere.collect();
         if !elsewhere.is_empty() {
             for (place, end) in self.ends_elsewhere(broker, image, elsewhere).await {
                 if let Ok(at) = partitions.binary_search_by_key(&place, |it| it.place) {
@@ -150,8 +150,8 @@ impl Lags {
         &self,
         broker: &Arc<Broker>,
         image: &Image,
-        places: Vec<Place>,
-    ) -> Vec<(Place, i64)> {
+        places: Vec<PartitionKey>,
+    ) -> Vec<(PartitionKey, i64)> {
         let mut asked = JoinSet::new();
         for (leader, places) in by_leader(image, places.into_iter().map(|place| (place, ()))) {
             let mut by_name = BTreeMap::<String, (TopicId, Vec<ListOffsetsPartition>)>::new();
@@ -199,8 +199,8 @@ impl Lags {
         &self,
         broker: &Arc<Broker>,
         image: &Image,
-        records: Vec<(Place, Offset)>,
-    ) -> Vec<((Place, Offset), i64)> {
+        records: Vec<(PartitionKey, Offset)>,
+    ) -> Vec<((PartitionKey, Offset), i64)> {
         let mut asked = JoinSet::new();
         for (leader, records) in by_leader(image, records.into_iter().take(FETCHES_MAX)) {
             let requests = records.into_iter().filter_map(|((topic, index), offset)| {
@@ -232,7 +232,7 @@ impl Lags {
 }
 
 impl Partition {
-    fn new(replicas: &Replicas, place: Place) -> Self {
+    fn new(replicas: &Replicas, place: PartitionKey) -> Self {
         let hosted = replicas.partitions.find(place.0, place.1);
         let end = hosted.as_ref().and_then(|it| it.with_log(|_, it| it.high_watermark()).ok());
         Self { place, hosted: hosted.filter(|_| end.is_some()), end: end.map(|end| end.0) }
@@ -246,7 +246,7 @@ impl Remembered {
         &mut self,
         now_ms: i64,
         partitions: impl Iterator<Item = (&'a Partition, &'a mut [&'p mut Position])>,
-    ) -> Vec<(Place, Offset)> {
+    ) -> Vec<(PartitionKey, Offset)> {
         let mut before = std::mem::take(&mut self.0).into_iter().peekable();
         let mut missing = Vec::new();
         let mut reads_left = READS_MAX;
@@ -294,7 +294,7 @@ impl Remembered {
     }
 
     /// Adds the timestamps of records.
-    fn learn(&mut self, found: BTreeMap<(Place, Offset), i64>) {
+    fn learn(&mut self, found: BTreeMap<(PartitionKey, Offset), i64>) {
         for ((place, offset), timestamp) in found {
             let Ok(at) = self.0.binary_search_by_key(&place, |(place, _)| *place) else { continue };
             let known = &mut self.0[at].1.timestamps;
@@ -308,9 +308,9 @@ impl Remembered {
 /// Groups partitions by their current leader. Skips those without one.
 fn by_leader<T>(
     image: &Image,
-    places: impl Iterator<Item = (Place, T)>,
-) -> BTreeMap<BrokerId, Vec<(Place, T)>> {
-    let mut by_leader = BTreeMap::<BrokerId, Vec<(Place, T)>>::new();
+    places: impl Iterator<Item = (PartitionKey, T)>,
+) -> BTreeMap<BrokerId, Vec<(PartitionKey, T)>> {
+    let mut by_leader = BTreeMap::<BrokerId, Vec<(PartitionKey, T)>>::new();
     for (place, with) in places {
         let topic = image.topics.by_id(place.0);
         let leader = topic.and_then(|topic| topic.partitions.get(&place.1)).map(|it| it.leader);

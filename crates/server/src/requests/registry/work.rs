@@ -8,7 +8,7 @@ use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
 
 use super::Decided;
 use super::copy::Snapshot;
-use crate::cluster::security::{Access, Caller, Place};
+use crate::cluster::security::{Access, Caller, ListenerKind};
 use crate::requests::broker::Broker;
 
 /// Without a `caller`, the node that received the request has checked the rights.
@@ -23,7 +23,7 @@ pub(super) async fn decide(
     let decide = move || {
         let access = caller
             .as_ref()
-            .map(|it| cluster.access_control.of(it, ApiKey::DescribeCluster, Place::Clients))
+            .map(|it| cluster.access_control.of(it, ApiKey::DescribeCluster, ListenerKind::Clients))
             .map(|it| it.in_call(kalda_extensions::calls::REGISTRY));
         let rights: &dyn Rights = access.as_ref().map_or(&AllRights, |it| it);
         let decision = snapshot.registry.decide(&own, rights, &cluster.node.cluster_id);

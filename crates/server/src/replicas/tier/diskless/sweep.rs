@@ -8,12 +8,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use kalda_bucket::BucketError;
-use kalda_extensions::calls::erase::Place;
+use kalda_extensions::calls::erase::ErasurePlace;
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_metadata::{BrokerRegistration, DISKLESS_ENABLE, Image};
 use kalda_protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
 use kalda_storage::{ObjectSet, Tally};
-use kalda_tier::diskless::{End, Inventory, LogState, Report, Round};
+use kalda_tier::diskless::{End, Inventory, LogState, ObjectReport, Round};
 
 use crate::node::in_order::in_order;
 use crate::replicas::Replicas;
@@ -30,14 +30,15 @@ const HASTE: Duration = Duration::from_secs(1);
 pub(crate) async fn report(
     replicas: &Arc<Replicas>,
     wanted: &[DescribableLogDirTopic],
-) -> Option<Report> {
+) -> Option<ObjectReport> {
     let (tier, replicas) = (replicas.tier.as_ref()?, Arc::clone(replicas));
     let wanted: BTreeSet<String> = wanted.iter().map(|it| it.topic.clone()).collect();
     // First, so that the logs have all placeholders of these objects.
     let writer = tier.writer();
     let look = move || {
         let image = replicas.node.image();
-        let mut report = Report { writer, assignment: assignment(&image), ..Report::default() };
+        let mut report =
+            ObjectReport { writer, assignment: assignment(&image), ..ObjectReport::default() };
         for topic in image.topics.iter() {
             let own =
                 topic.partitions.iter().filter(|it| it.1.replicas.contains(&replicas.node.id));
@@ -58,7 +59,7 @@ pub(crate) async fn report(
                 is_known.ok()?.then_some(())?;
             }
         }
-        Some(Report { set_aside: of_set_aside(&replicas)?, ..report })
+        Some(ObjectReport { set_aside: of_set_aside(&replicas)?, ..report })
     };
     tier.aside(look).await.ok()?
 }
@@ -157,10 +158,10 @@ pub(in crate::replicas::tier) async fn survey(
 
 impl Tier {
     /// Adds to the `places` of an erasure what objects of diskless topics may still have of a topic with this name.
-    pub(crate) async fn report_objects(&self, topic: &str, places: &mut Vec<Place>) {
+    pub(crate) async fn report_objects(&self, topic: &str, places: &mut Vec<ErasurePlace>) {
         match (load(self).await, places.first_mut()) {
             (Ok(inventory), _) if inventory.topics().any(|it| it == topic) => {
-                places.push(Place::obstacle(
+                places.push(ErasurePlace::obstacle(
                     "objects from its time as a diskless topic wait for their deletion",
                 ));
             }
@@ -169,7 +170,7 @@ impl Tier {
                     .clone_into(&mut first.unreached);
             }
             (Ok(_), _) => {}
-            (Err(error), _) => places.push(Place::obstacle(error.to_string())),
+            (Err(error), _) => places.push(ErasurePlace::obstacle(error.to_string())),
         }
     }
 }
@@ -239,7 +240,7 @@ async fn ask(
     replicas: &Arc<Replicas>,
     broker: &BrokerRegistration,
     topics: &[DescribableLogDirTopic],
-) -> Option<Report> {
+) -> Option<ObjectReport> {
     if broker.fenced || !broker.has_object_store() {
         return None;
     } else if broker.id == replicas.node.id {

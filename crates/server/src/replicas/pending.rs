@@ -10,9 +10,9 @@ use parking_lot::Mutex;
 /// space. Clients get KAFKA_STORAGE_ERROR and retry until a later attempt succeeds. Also former replicas
 /// whose log a successor still copies.
 #[derive(Debug, Default)]
-pub(crate) struct Unmade(Mutex<BTreeMap<TopicId, TopicChange>>);
+pub(crate) struct PendingLogs(Mutex<BTreeMap<TopicId, TopicChange>>);
 
-impl Unmade {
+impl PendingLogs {
     pub(crate) fn add(&self, topic: TopicId, index: i32) {
         let more = BTreeMap::from([(topic, TopicChange::Changed([index].into()))]);
         let mut changes =

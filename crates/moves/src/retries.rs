@@ -7,17 +7,17 @@ use tokio::time::{Instant, sleep};
 use crate::{Error, Result};
 
 /// How long work may make no progress.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const RETRY_TIME: Duration = Duration::from_secs(120);
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
-pub(crate) struct Patience {
+pub(crate) struct Retries {
     limit: Duration,
     first_failure: Option<Instant>,
 }
 
-impl Patience {
+impl Retries {
     pub(crate) fn new(limit: Duration) -> Self {
         Self { limit, first_failure: None }
     }
@@ -52,8 +52,8 @@ impl Patience {
     }
 }
 
-impl Default for Patience {
+impl Default for Retries {
     fn default() -> Self {
-        Self::new(PATIENCE)
+        Self::new(RETRY_TIME)
     }
 }
