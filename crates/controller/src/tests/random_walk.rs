@@ -258,7 +258,9 @@ fn check_step(
     let has_arrived = old.is_reassigning() && !now.is_reassigning();
     let was_trusted = old.isr.contains(&now.leader) || old.elr.contains(&now.leader);
     let is_new = old.leader != now.leader && now.leader != BrokerId::NONE;
-    if is_new && !was_trusted && !has_arrived {
+    // No other log could have more than that of an only replica, in the directory that it always had.
+    let is_alone = old.replicas == [now.leader] && old.directories == now.directories;
+    if is_new && !was_trusted && !has_arrived && !is_alone {
         return Err("a leader was elected that may lack records");
     }
     Ok(())

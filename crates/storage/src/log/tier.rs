@@ -99,7 +99,7 @@ impl Log {
         }
     }
 
-    /// The offset after the sealed segments that `retention.ms` or `retention.bytes` has passed.
+    /// The offset after the sealed segments that `retention.ms` has passed.
     ///
     /// # Errors
     /// The disk failed.
@@ -109,16 +109,10 @@ impl Log {
         now_ms: WallMs,
     ) -> Result<Offset, StorageError> {
         let (config, mut end) = (&self.config, self.local_start_offset());
-        let mut rest: u64 = self.segments.iter().map(Segment::weight).sum();
         for (segment, next) in self.segments.iter().zip(&self.segments[1..]) {
-            rest -= segment.weight();
-            let is_large = u64::try_from(config.retention_bytes).is_ok_and(|kept| rest >= kept);
             let is_old =
                 config.retention_ms >= 0 && now_ms - self.newest_ms(segment)? > config.retention_ms;
-            if !config.cleanup_policy.delete
-                || next.base > high_watermark.0
-                || !(is_large || is_old)
-            {
+            if !config.cleanup_policy.delete || next.base > high_watermark.0 || !is_old {
                 break;
             }
             end = end.max(Offset(next.base));

@@ -107,6 +107,24 @@ impl Inventory {
         self.waiting.iter().map(|it| it.objects.len()).sum()
     }
 
+    /// The first object that no round has reported, of each process that has ended since the last round.
+    #[must_use]
+    pub fn unreported(&self, round: &Round) -> Vec<ObjectId> {
+        let ended = round.writers.iter().filter_map(|now| {
+            self.writers
+                .get(&now.broker)
+                .filter(|it| (it.epoch, it.first) != (now.epoch, now.first))
+        });
+        ended
+            .map(|it| ObjectId { broker: it.broker, epoch: it.epoch, number: it.settled })
+            .collect()
+    }
+
+    /// The store has this object of such a process.
+    pub fn on_listed(&mut self, id: ObjectId) {
+        self.known.insert(id);
+    }
+
     /// Takes in a round. `has_topic` says whether the metadata has a topic id. Returns the objects to delete now.
     pub fn on_round(
         &mut self,

@@ -166,6 +166,7 @@ fn indexes_go_with_their_segments_unless_those_are_in_the_tier() {
     let mut rig = Rig::new(config);
     put(&mut rig, "a b c d e");
     index(&rig.log, Keyless::Skip);
+    rig.log.flush().unwrap();
     rig.log.set_tiered_end(Some(Offset(4)));
     rig.log.retain(WallMs(0), Offset(5)).unwrap();
     rig.log.key_indexes().remove_stale().unwrap();

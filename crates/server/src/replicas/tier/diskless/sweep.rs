@@ -11,8 +11,10 @@ use kalda_bucket::BucketError;
 use kalda_extensions::calls::erase::ErasurePlace;
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_metadata::{BrokerRegistration, DISKLESS_ENABLE, Image};
+use kalda_model::BrokerId;
 use kalda_protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
-use kalda_storage::{ObjectSet, Tally};
+use kalda_records::placeholder::ObjectId;
+use kalda_storage::{ObjectSet, Shelf, Tally};
 use kalda_tier::diskless::{End, Inventory, LogState, ObjectReport, Round};
 
 use crate::node::in_order::in_order;
@@ -97,11 +99,17 @@ pub(super) async fn run(replicas: &Arc<Replicas>, tier: &Arc<Tier>) {
     let interval = Duration::from_millis(interval_ms.unsigned_abs());
     let rounds = async {
         let (mut known, mut published) = (None::<Inventory>, tier.node.subscribe());
+        let mut asked = Vec::new();
         loop {
             tokio::time::sleep(interval.min(HASTE)).await;
-            let awaited = published.wait_for(|_| is_urgent(&tier.node.image(), known.as_ref()));
+            let awaited = published.wait_for(|_| {
+                let image = tier.node.image();
+                // The inventory must know a new process before that can end.
+                running(&image) != asked || is_urgent(&image, known.as_ref())
+            });
             let _due = tokio::time::timeout(interval.saturating_sub(HASTE), awaited).await;
             let image = tier.node.image();
+            asked = running(&image);
             let is_first =
                 image.brokers.values().find(|it| !it.fenced).map(|it| it.id) == Some(tier.node.id);
             let error = match is_first && tier.ownership.is_own() {
@@ -269,6 +277,9 @@ async fn sweep(
         return Ok(());
     }
     let (round, mut next) = (ask_all(replicas, &image, stored).await, stored.clone());
+    for first in stored.unreported(&round) {
+        list_from(tier, first, &mut next).await?;
+    }
     // A broker with newer metadata may have reported a new topic.
     let image = tier.node.image();
     let has_topic = |id: &str| id.parse().is_ok_and(|id| image.topics.by_id(id).is_some());
@@ -303,6 +314,35 @@ async fn sweep(
     tier.store.put_json(tier.diskless.keys.inventory(), &next).await?;
     *stored = next;
     deleted
+}
+
+/// Finds the last objects of a process. Their numbers have no gap as large as a shelf.
+async fn list_from(
+    tier: &Tier,
+    first: ObjectId,
+    inventory: &mut Inventory,
+) -> Result<(), TierError> {
+    let (keys, mut shelf) = (&tier.diskless.keys, Shelf::of(first));
+    loop {
+        let listed =
+            tier.store.request(async |bucket| bucket.list(&keys.folder(shelf)).await).await?;
+        let Some(last) =
+            shelf.objects().last().filter(|_| !listed.is_empty() || shelf == Shelf::of(first))
+        else {
+            return Ok(());
+        };
+        listed
+            .iter()
+            .filter_map(|it| keys.object_at(&it.key))
+            .filter(|id| *id >= first)
+            .for_each(|id| inventory.on_listed(id));
+        shelf = Shelf::of(ObjectId { number: last.number + 1, ..last });
+    }
+}
+
+/// The brokers that can report, with their epochs.
+fn running(image: &Image) -> Vec<(BrokerId, i64)> {
+    image.brokers.values().filter(|it| !it.fenced).map(|it| (it.id, it.epoch.0)).collect()
 }
 
 async fn delete(
