@@ -76,7 +76,8 @@ class Drills:
 
     def run(self, line: str, servers: str = "") -> subprocess.CompletedProcess[str]:
         """Runs a command as the manual shows it."""
-        real = {"kalda": self.cluster.binary, "localhost:9092": servers or self.cluster.bootstrap(), "s3://backups/kalda": self.backups}
+        servers = servers or self.cluster.bootstrap()
+        real = {"kalda": self.cluster.binary, "localhost:9092": servers, "s3://backups/kalda": self.backups}
         words = [real.get(word, word) for word in shlex.split(line)]
         return subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=mixed.TOOL_SECONDS_MAX)
 
@@ -125,11 +126,13 @@ class Drills:
         """Returns when the sealed segments of the tiered topic have left the disks."""
         for topic in TOPICS:
             for index in range(PARTITIONS):
-                lines = "".join(f"k{number}:{topic} {index} {number:>500}\n" for number in range(self.written, self.written + 100))
+                numbers = range(self.written, self.written + 100)
+                lines = "".join(f"k{number}:{topic} {index} {number:>500}\n" for number in numbers)
                 options = ["-P", "-p", str(index), "-K", ":", "-X", "enable.idempotence=true", "-X", "batch.size=10000"]
                 self.call_kcat(topic, options, lines)
         self.written += 100
-        eventually(lambda: all(end - local < 45 for local, end in zip(self.offsets("earliest-local"), self.offsets("latest"))), "the tier")
+        ends = self.offsets("latest")
+        eventually(lambda: all(local > ends[at] - 45 for at, local in enumerate(self.offsets("earliest-local"))), "the tier")
 
     def call_kcat(self, topic: str, options: list[str], lines: str = "") -> str:
         command = [self.kcat, "-q", "-b", self.cluster.bootstrap(), "-t", topic, *options]
@@ -162,7 +165,8 @@ class Drills:
         self.start()
         for topic, settings in TOPICS.items():
             options = "".join(f" --config {it}" for it in settings)
-            expect_contains(self.tool(f"topics --create --topic {topic} --partitions {PARTITIONS} --replication-factor 3{options}").stdout, "Created")
+            done = self.tool(f"topics --create --topic {topic} --partitions {PARTITIONS} --replication-factor 3{options}")
+            expect_contains(done.stdout, "Created")
         self.write()
         self.back_up()
         expect(all(len(lines) == 100 for lines in self.read().values()), "records are missing")
@@ -200,7 +204,8 @@ class Drills:
     def start_second_cluster(self) -> None:
         records, objects, (port,) = self.read(), self.objects(), free_ports(1)
         other = mixed.Cluster(self.cluster.jars, self.cluster.binary)
-        mixed.kalda(other, other.binary, 9, self.directory, port, [f"listeners=PLAINTEXT://127.0.0.1:{port}", self.store, *SETTINGS]).start()
+        settings = [f"listeners=PLAINTEXT://127.0.0.1:{port}", self.store, *SETTINGS]
+        mixed.kalda(other, other.binary, 9, self.directory, port, settings).start()
         try:
             self.expect_refusal("Two clusters use one place", f"belongs to the cluster {mixed.CLUSTER_ID}", other.bootstrap())
         finally:
@@ -253,7 +258,8 @@ class Drills:
         self.start()
         self.follow("All disks are lost")
         ends = self.offsets("latest")
-        expect(all(end >= local for end, local in zip(ends, tiered)), f"the tier had {tiered} records, and the topic has {ends}")
+        is_whole = all(end >= local for end, local in zip(ends, tiered, strict=True))
+        expect(is_whole, f"the tier had {tiered} records, and the topic has {ends}")
         self.expect_records(records | {("clicks", index): records["clicks", index][:end] for index, end in enumerate(ends)})
         self.write()
         self.back_up()
@@ -270,7 +276,10 @@ def main() -> int:
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     started = time.monotonic()
     cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    with tempfile.TemporaryDirectory(prefix="kalda-disasters-") as home, object_stores.seaweedfs(cache, home, "anonymous") as store:
+    with (
+        tempfile.TemporaryDirectory(prefix="kalda-disasters-") as home,
+        object_stores.seaweedfs(cache, home, "anonymous") as store,
+    ):
         def make(cluster: Any, directory: pathlib.Path) -> Drills:
             return Drills(cluster, directory, cache.program("kcat"), store.options["endpoint"])
         passed, failed = mixed.run("disasters", "disasters", make, cache, binary, pathlib.Path(home))
