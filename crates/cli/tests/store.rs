@@ -19,6 +19,7 @@ use crate::released;
 /// Each batch is a segment, which leaves the disk as soon as it may.
 const TIERED: &str = "--config remote.storage.enable=true --config internal.segment.bytes=100 --config local.retention.bytes=1";
 const DISKLESS: &str = "--config diskless.enable=true";
+const SLOW_UPLOADS: (&str, &str) = ("diskless.append.commit.interval.ms", "300");
 const NO_DELAY: (&str, &str) = ("store.delete.delay.ms", "0");
 
 /// A broker and the directory of its store.
@@ -416,24 +417,6 @@ async fn an_erasure_waits_for_the_objects_of_a_converted_topic_and_no_delay_appl
     rig.ok("diskless convert --all");
     rig.expect("topic erase --topic t --key anna", 0, "omplete");
     assert!(!rig.files("").values().any(|bytes| bytes.windows(6).any(|it| it == b"secret")));
-
-    // One upload has records of both topics.
-    let home = tempfile::tempdir().unwrap();
-    let rig = Rig::start(&home, &[("diskless.append.commit.interval.ms", "500")]).await;
-    let producer = rig.broker.client().build().unwrap().producer().unwrap();
-    for topic in ["t", "other"] {
-        rig.ok(&format!("topics --create --topic {topic} {DISKLESS}"));
-    }
-    for topic in ["t", "other"] {
-        drop(producer.send(Record::to(topic).key("anna")).await.unwrap());
-    }
-    producer.flush().await;
-    rig.ok("diskless convert --topic t");
-    rig.expect(
-        "topic erase --topic t --key anna",
-        0,
-        "objects that it shared with other diskless topics",
-    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -477,4 +460,90 @@ async fn a_log_directory_that_was_not_mounted_for_one_start_leads_again() {
     rig.broker.restart().await;
     rig.write("t", "b").await;
     assert_eq!(rig.read("t"), "0a,1b,");
+}
+
+/// Creates diskless topics, and gives each a record with the key `anna` in one object.
+async fn share_an_object(rig: &Rig, topics: [&str; 2]) {
+    let producer =
+        rig.broker.client().set("linger.ms", "10000").build().unwrap().producer().unwrap();
+    for topic in topics {
+        rig.ok(&format!("topics --create --topic {topic} {DISKLESS}"));
+    }
+    for topic in topics {
+        drop(producer.send(Record::to(topic).key("anna").value("v")).await.unwrap());
+    }
+    producer.flush().await;
+    until("the descriptions", || rig.files("kalda/topics/").len() == 2);
+    assert_eq!(rig.files(".batches").len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovered_topic_frees_no_object_that_an_unrecovered_one_needs() {
+    let home = tempfile::tempdir().unwrap();
+    let mut rig = Rig::start(&home, &[NO_DELAY, SLOW_UPLOADS]).await;
+    share_an_object(&rig, ["a", "b"]).await;
+    rig.lose_disk().await;
+    rig.ok("store recover --topic a");
+    until("the inventory", || {
+        rig.check("").contains_key("used")
+            && rig
+                .files("kalda/diskless/")
+                .values()
+                .any(|it| String::from_utf8_lossy(it).contains(r#""topics":{"a":null}"#))
+    });
+    rig.ok("configs --alter --topic a --add-config retention.ms=1");
+    rig.until("jobs", "they may have records of b");
+    rig.ok("store recover");
+    assert_eq!(rig.read("b"), "0v,");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erasure_names_the_objects_that_stay_and_no_recovery_undoes_it() {
+    let home = tempfile::tempdir().unwrap();
+    let mut rig = Rig::start(&home, &[SLOW_UPLOADS]).await;
+    share_an_object(&rig, ["t", "other"]).await;
+    rig.ok("diskless convert --topic t");
+    rig.expect(
+        "topic erase --topic t --key anna",
+        0,
+        "objects that it shared with other diskless topics",
+    );
+    rig.ok("configs --alter --topic t --add-config diskless.enable=true");
+    rig.ok("topics --alter --topic t --partitions 2");
+    until("the description", || {
+        rig.files("kalda/topics/")
+            .values()
+            .any(|it| String::from_utf8_lossy(it).contains(r#""partitions":2"#))
+    });
+    rig.lose_disk().await;
+    rig.ok("store recover");
+    assert_eq!([rig.read("t"), rig.read("other")], ["", "0v,"]);
+    rig.ok("diskless convert --topic other");
+    rig.expect(
+        "topic erase --topic other --key anna",
+        0,
+        "objects from before this cluster took the store",
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_whose_conversion_lacks_room_is_recovered_and_gets_its_view_from_a_backup() {
+    let home = tempfile::tempdir().unwrap();
+    let mut rig = Rig::filled(&home, &[]).await;
+    let url = format!("file://{}/backups", home.path().display());
+    rig.ok("topics --create --topic view --config view.source=diskless");
+    rig.ok(&format!("backup --to {url}"));
+    rig.ok("configs --alter --entity-type brokers --entity-default --add-config log.dir.free.bytes.min=1000TB");
+    rig.until("cluster health", "takes no records from producers");
+    rig.ok("configs --alter --topic diskless --add-config diskless.enable=false");
+    rig.until("diskless list", "has no room");
+    // The next round has seen both changes.
+    rig.ok("configs --alter --topic tiered --add-config retention.bytes=12345");
+    until("the description", || {
+        rig.files("kalda/topics/").values().any(|it| String::from_utf8_lossy(it).contains("12345"))
+    });
+    rig.lose_disk().await;
+    rig.ok("store recover");
+    rig.expect(&format!("restore --from {url} --topic view"), 0, "1 topic");
+    assert_eq!([rig.read("diskless"), rig.read("view")], ["0a,1b,2c,3d,"; 2]);
 }

@@ -137,6 +137,12 @@ impl Layout {
         self.own(&format!("starts/{topic}/{index}"))
     }
 
+    /// The key of the offset up to which a conversion has brought a diskless partition to the disks.
+    #[must_use]
+    pub fn converted_end(&self, (topic, index): (TopicId, i32)) -> String {
+        self.own(&format!("converted/{topic}/{index}"))
+    }
+
     /// The key of an object that Kafka's plug-ins do not have.
     #[must_use]
     pub fn own(&self, name: &str) -> String {

@@ -108,6 +108,12 @@ impl Mark {
         Self { id: self.id, claims, is_shared: false, owners: BTreeMap::new() }.renewed(owner)
     }
 
+    /// Whether an operator has ever given the place to a cluster. It may have objects that the owner does not know.
+    #[must_use]
+    pub fn was_claimed(&self) -> bool {
+        self.claims > 0
+    }
+
     /// Changes with each claim. What a cluster has noted in the store counts only for the same tenure.
     #[must_use]
     pub fn tenure(&self) -> String {

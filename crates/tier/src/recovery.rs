@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::PartitionTier;
 use crate::segment::Segment;
 
-/// What the leader of the first partition writes about a topic.
+/// What a broker writes about a topic.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Description {
     /// The name.
@@ -24,6 +24,16 @@ pub struct Description {
     pub settings: BTreeMap<String, String>,
     /// The retention that it has from the brokers. The default of another cluster could delete its records.
     pub inherited: BTreeMap<String, String>,
+}
+
+impl Description {
+    /// Whether the topic has records in the objects of diskless topics.
+    #[must_use]
+    pub fn is_diskless(&self) -> bool {
+        self.settings
+            .get("diskless.enable")
+            .is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
+    }
 }
 
 impl PartitionTier {

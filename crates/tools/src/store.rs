@@ -180,7 +180,7 @@ impl Session {
             }
         }
         let table = match rows.is_empty() {
-            true => "The store has no objects.".to_owned(),
+            true => "No object was found.".to_owned(),
             false => render(&["KIND", "OBJECTS", "BYTES", "MEANING"], &rows).trim_end().to_owned(),
         };
         let lines =
@@ -240,6 +240,7 @@ impl Session {
         self.bar.lock().clear();
         let (plan, is_dry) = (plan?, self.parsed.has("dry-run"));
         if plan.topics.is_empty() {
+            plan.problems.iter().for_each(|problem| complain!("Problem: {problem}."));
             return Err(Failure::Message(
                 "The store has no such topic that this cluster lacks.".to_owned(),
             ));

@@ -139,7 +139,11 @@ impl<'a> Call<'a> {
             | Self::Jobs
             | Self::Life
             | Self::Node(
-                NodeQuery::Alerts | NodeQuery::Clients | NodeQuery::Activity | NodeQuery::Node(_),
+                NodeQuery::Alerts
+                | NodeQuery::ShortDisks
+                | NodeQuery::Clients
+                | NodeQuery::Activity
+                | NodeQuery::Node(_),
             ) => Right::DescribeCluster,
             Self::Node(NodeQuery::TopicBytes) => Right::OfEachItem,
             Self::Node(NodeQuery::Topic(topic, _)) => Right::DescribeTopic(topic),

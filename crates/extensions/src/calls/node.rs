@@ -23,6 +23,8 @@ pub enum NodeQuery {
     Activity,
     /// The name of each topic with the bytes that producers have written and consumers have read.
     TopicBytes,
+    /// The log directories that take no records from producers now. The alerts need the metrics, and come later.
+    ShortDisks,
     /// The history of the node in the last hours.
     Node(i64),
     /// That of a topic.

@@ -16,8 +16,8 @@ mod topics;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kalda_client::admin::{ConfigResource, NewTopic, ResourceType};
-use kalda_client::{Admin, TopicPartition, Uuid};
+use kalda_client::admin::{ConfigResource, NewTopic, ResourceType, TopicDescription};
+use kalda_client::{Admin, OffsetSpec, TopicPartition, Uuid};
 use kalda_env::{Clock as _, SystemClock};
 use tokio::task::JoinSet;
 
@@ -181,7 +181,7 @@ impl RestorePlan {
         let of = async |point, notes: Notes<'_>| {
             let snapshot = point::snapshot(repository, numbers, point, notes).await?;
             let mut names = names(&snapshot, options, notes)?;
-            let views = views(&snapshot, &mut names, notes);
+            let views = views(&snapshot, &admin.describe_all_topics().await?, &mut names, notes);
             let identity = (source, &snapshot.numbers, snapshot.times.at_ms, &names);
             let marks = Marks::read(admin, &identity).await?;
             Ok(Self { snapshot, names, views, marks })
@@ -260,6 +260,11 @@ async fn fill_topics(
         backup: snapshot.numbers.first().copied(),
     });
     let mut ends = fill_all(&filling, partitions, &ids, marks).await?;
+    let mut kept = leaders.refresh().await?;
+    kept.retain(|topic| {
+        !ids.contains_key(&topic.name) && views.values().any(|it| *it == topic.name)
+    });
+    ends.extend(leaders.offsets(&Vec::from_iter(&kept), OffsetSpec::Latest).await?);
     for (view, source) in &*views {
         for index in 0.. {
             let Some(&end) = ends.get(&TopicPartition::new(source.as_str(), index)) else { break };
@@ -327,13 +332,17 @@ fn names(
 /// The source of each view, with the names in the target. Takes views without a source from `names`.
 fn views(
     snapshot: &Snapshot,
+    here: &[TopicDescription],
     names: &mut BTreeMap<String, String>,
     notes: Notes<'_>,
 ) -> BTreeMap<String, String> {
     let mut views = BTreeMap::new();
     for (saved, (topic, _)) in &snapshot.topics {
         let Some((source, name)) = topic.source().zip(names.get(saved)) else { continue };
-        if let Some(source) = names.get(source) {
+        // A topic that was recovered from the store has its id and its offsets.
+        let id = snapshot.topics.get(source).map(|it| it.0.id.clone());
+        let recovered = here.iter().find(|it| it.name == *source && Some(it.id.to_string()) == id);
+        if let Some(source) = names.get(source).or(recovered.map(|it| &it.name)) {
             views.insert(name.clone(), source.clone());
         } else {
             notes(format!("The view {saved} is left out, because its source {source} is."));

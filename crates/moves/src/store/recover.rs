@@ -84,6 +84,14 @@ impl Recovery {
                         && plan.needs(admin, &stored, existing.get(&stored.name)).await? =>
                 {
                     let new = new_topic(&stored, options, (&cluster_id, statuses.len()), notes)?;
+                    if stored.settings.as_ref().is_some_and(|it| is_on(it, DISKLESS))
+                        && !is_on(&new.configs, DISKLESS)
+                    {
+                        plan.problems.push(format!(
+                            "{} may have later records in diskless objects, which become orphans",
+                            stored.name
+                        ));
+                    }
                     plan.topics.push((new, stored.id));
                 }
                 Finding::Problem(problem) => plan.problems.push(problem),
@@ -143,7 +151,7 @@ impl Recovery {
     ) -> Result<bool> {
         if let Some((_, other)) = self.topics.iter().find(|it| it.0.name == *name) {
             return refuse(format!(
-                "the store has two topics {name}: leave one out with --exclude {id} or --exclude {other}"
+                "the store has two topics {name}: compare them with --dry-run and --topic {id} or --topic {other}, and --exclude one"
             ));
         }
         match here {
@@ -185,6 +193,17 @@ impl Recovery {
                 }
             }
         }
+        // Compaction leaves gaps.
+        let compacted: BTreeSet<_> = self
+            .topics
+            .iter()
+            .filter(|it| is_compacted(&it.0.configs))
+            .map(|it| &it.0.name)
+            .collect();
+        self.partitions
+            .iter_mut()
+            .filter(|it| compacted.contains(&it.topic))
+            .for_each(|it| it.missing = 0);
         let mut epochs = BTreeMap::<&str, i32>::new();
         for it in &self.partitions {
             epochs
@@ -280,9 +299,7 @@ fn new_topic(
             stored.cluster_id
         ));
     }
-    if is_on(&configs, DISKLESS)
-        && configs.get("cleanup.policy").is_some_and(|it| it.contains("compact"))
-    {
+    if is_on(&configs, DISKLESS) && is_compacted(&configs) {
         notes(format!(
             "{name} is compacted. A deleted key comes back if its value shares an object with a current one, and its tombstone is gone."
         ));
@@ -296,4 +313,8 @@ fn new_topic(
 
 fn is_on(settings: &BTreeMap<String, String>, name: &str) -> bool {
     settings.get(name).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
+}
+
+fn is_compacted(settings: &BTreeMap<String, String>) -> bool {
+    settings.get("cleanup.policy").is_some_and(|it| it.contains("compact"))
 }

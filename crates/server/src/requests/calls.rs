@@ -2,6 +2,7 @@
 
 use kalda_extensions::calls::Call;
 use kalda_extensions::calls::node::NodeQuery;
+use kalda_partitions::Room;
 use kalda_protocol::ErrorCode;
 
 use super::dispatch::RequestContext;
@@ -26,6 +27,7 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Controllers => Ok(controllers(&broker.node)),
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),
         Call::Node(NodeQuery::Activity) => Ok(clients::json(&broker.clients.metrics.activities)),
+        Call::Node(NodeQuery::ShortDisks) => Ok(short_disks(&broker.node)),
         Call::Node(query) => Ok(broker.watch.select(query).await),
     }
 }
@@ -37,4 +39,10 @@ fn controllers(node: &Node) -> String {
     let ids: Vec<_> =
         others.chain(node.config.roles.controller.then_some(&node.id)).map(|id| id.0).collect();
     format!("{ids:?}")
+}
+
+fn short_disks(node: &Node) -> String {
+    let short =
+        node.directories.iter().filter(|it| !it.storage.is_offline() && it.room() != Room::Enough);
+    serde_json::json!(Vec::from_iter(short.map(|it| it.shown_path()))).to_string()
 }

@@ -134,6 +134,7 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
         let TopicChange::Changed(indexes) = change else { continue };
         let Some(topic) = image.topics.by_id(*id) else { continue };
         let settings = settings(&broker.node, image, &topic.name);
+        broker.replicas.tier.iter().for_each(|tier| tier.on_partitions_changed(topic));
         for index in indexes {
             let succession = handovers::succession(&before, image, topic, *index);
             apply_partition(broker, image, topic, *index, &settings, succession);

@@ -24,6 +24,9 @@ pub struct Inventory {
     /// The objects that a log has referred to, or whose writer has reported them.
     #[serde(with = "as_text")]
     known: ObjectSet,
+    /// Those that no reporting process has written. They may have records of topics that wait for their recovery.
+    #[serde(with = "as_text")]
+    pub inherited: ObjectSet,
     /// The unused objects, oldest first.
     waiting: Vec<Waiting>,
     /// The last report of each broker.
@@ -76,6 +79,16 @@ impl Inventory {
     /// The topics about which brokers must report.
     pub fn topics(&self) -> impl Iterator<Item = &str> {
         self.topics.keys().map(String::as_str)
+    }
+
+    /// The topics that had placeholders, or could get some, in the last complete round.
+    #[must_use]
+    pub fn topics_in_use(&self) -> BTreeSet<String> {
+        self.topics
+            .iter()
+            .filter(|(_, since)| since.is_none())
+            .map(|(topic, _)| topic.clone())
+            .collect()
     }
 
     /// Whether objects that other topics still need may have records of this former diskless topic.
@@ -153,6 +166,7 @@ impl Inventory {
 
     /// These objects are gone.
     pub fn on_deleted(&mut self, objects: &ObjectSet) {
+        self.inherited.subtract(objects);
         self.waiting.iter_mut().for_each(|it| it.objects.subtract(objects));
         self.waiting.retain(|it| !it.objects.is_empty());
         let oldest_ms = self.waiting.iter().map(|it| it.since_ms).min();
@@ -175,7 +189,10 @@ impl Inventory {
     }
 
     fn learn(&mut self, round: &Round) {
-        self.known.extend(&round.objects);
+        let mut new = round.objects.clone();
+        new.subtract(&self.known);
+        new.iter().filter(|id| !round.is_of_running(*id)).for_each(|id| self.inherited.insert(id));
+        self.known.extend(&new);
         for writer in &round.writers {
             let is_same = |it: &Writer| (it.epoch, it.first) == (writer.epoch, writer.first);
             let before = self.writers.insert(writer.broker, *writer).filter(is_same);

@@ -12,13 +12,17 @@ use super::object::Listed;
 
 /// Sequence numbers wrap here.
 const SEQUENCES: i64 = 1 << 31;
+/// The number of batches that an idempotent producer can have in flight.
+const IN_FLIGHT_MAX: usize = 5;
+/// More markers than a partition gets during one upload.
+const MARKERS_MAX: i64 = 1000;
 
 /// The part of the log that is in the tier.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Tiered {
     /// The offset after its last record.
     pub end: Offset,
-    /// The highest timestamp of its last segment.
+    /// The highest timestamp of its segments.
     pub newest_ms: WallMs,
     /// Its last leader epoch.
     pub leader_epoch: LeaderEpoch,
@@ -49,9 +53,9 @@ struct Upload {
 }
 
 impl Salvaged {
-    /// The log with these batches of one partition, in any order.
+    /// The log with these batches of one partition, in any order. Those below `start` were deleted or converted.
     #[must_use]
-    pub fn of(found: Vec<Listed>, tiered: Option<Tiered>) -> Self {
+    pub fn of(found: Vec<Listed>, start: Offset, tiered: Option<Tiered>) -> Self {
         let read = |listed: Listed| {
             Some(Upload { header: BatchHeader::peek(&listed.placeholder).ok()?, listed })
         };
@@ -59,13 +63,19 @@ impl Salvaged {
         uploads.sort_by_key(|Upload { header, listed }| {
             (header.leader_epoch, listed.reference.object, listed.reference.position)
         });
-        let start = uploads.last().map_or(Offset::ZERO, |last| last.listed.start);
+        let start = uploads.last().map_or(start, |last| last.listed.start.max(start));
+        let has_markers = uploads.iter().any(|it| it.header.is_transactional());
         let mut uploads = without_repeats(uploads);
         uploads.retain(|Upload { header, .. }| {
             let end = header.base_offset.plus(count(header));
-            // The offset was a guess, so the time must agree.
-            let is_tiered = |it: Tiered| end <= it.end && header.max_timestamp <= it.newest_ms.0;
-            tiered.map_or(end > start, |it| !is_tiered(it) && (end > start || start <= it.end))
+            // A marker during its upload may have moved a batch beyond the tier. Then it is newer than all of that.
+            let has_moved = |it: Tiered| {
+                has_markers
+                    && end.0 > it.end.0 - MARKERS_MAX
+                    && header.max_timestamp > it.newest_ms.0
+            };
+            end > start.max(tiered.map_or(start, |it| it.end))
+                || tiered.is_some_and(|it| start <= it.end && has_moved(it))
         });
         let mut log = Self { leader_epoch: tiered.map(|it| it.leader_epoch), ..Self::default() };
         let mut next = tiered.map(|it| it.end);
@@ -126,17 +136,24 @@ fn without_repeats(uploads: Vec<Upload>) -> Vec<Upload> {
 
 /// The batches of each idempotent producer change places among themselves, until their sequences ascend.
 fn in_order_of_producers(uploads: &[Upload]) -> Vec<&Upload> {
-    let mut producers = BTreeMap::<_, Vec<(i64, usize)>>::new();
+    let (mut producers, mut ended) = (BTreeMap::<_, Vec<(i64, usize)>>::new(), Vec::new());
     for (at, Upload { header, .. }) in uploads.iter().enumerate() {
         let Some(producer) = producer(header) else { continue };
         let (own, sequence) =
             (producers.entry(producer).or_default(), i64::from(header.base_sequence));
         let before = own.last().map_or(sequence, |(unwrapped, _)| *unwrapped);
         let step = (sequence - before + SEQUENCES / 2).rem_euclid(SEQUENCES) - SEQUENCES / 2;
+        // No retry repeats a sequence or goes back further. Another life of the cluster has given out the id again.
+        let recent = &own[own.len().saturating_sub(IN_FLIGHT_MAX)..];
+        let is_behind_all =
+            recent.len() == IN_FLIGHT_MAX && recent.iter().all(|it| it.0 > before + step);
+        if is_behind_all || recent.iter().any(|it| it.0 == before + step) {
+            ended.push(std::mem::take(own));
+        }
         own.push((before + step, at));
     }
     let mut ordered: Vec<_> = uploads.iter().collect();
-    for places in producers.values() {
+    for places in producers.values().chain(&ended) {
         let mut sorted = places.clone();
         sorted.sort_unstable();
         places.iter().zip(sorted).for_each(|((_, place), (_, at))| ordered[*place] = &uploads[at]);
@@ -153,16 +170,16 @@ mod tests {
     use super::super::object::{Expected, ObjectWriter, list};
     use super::*;
 
-    /// The list of an object with one batch of ten records, which has its sequence as its timestamp.
+    /// The list of an object with one batch of ten records.
     fn upload(
         number: i64,
         (epoch, offset): (i32, i64),
-        base_sequence: i32,
+        (base_sequence, time_ms): (i32, i64),
         start: i64,
     ) -> Vec<Listed> {
         let producer = Producer { id: ProducerId(7), epoch: ProducerEpoch(0), base_sequence };
         let mut batch = BatchBuilder::new(BatchOptions { producer, ..BatchOptions::default() });
-        (0..10).for_each(|_| batch.append(base_sequence.into(), None, Some(b"value"), &[]));
+        (0..10).for_each(|_| batch.append(time_ms, None, Some(b"value"), &[]));
         // The later leader has the lower numbers.
         let id = ObjectId { broker: 9 - epoch, epoch: 1, number };
         let (start, offset, leader_epoch) = (Offset(start), Offset(offset), LeaderEpoch(epoch));
@@ -182,15 +199,21 @@ mod tests {
         list(id, &object).unwrap()
     }
 
-    /// The offset and the sequence of each batch. An upload is the leader epoch, the expected offset and the sequence.
+    /// The offset and the sequence of each batch. An upload is the leader epoch, the expected offset, and the
+    /// sequence, which is also its timestamp.
     fn log(
         uploads: &[(i32, i64, i32)],
         start: i64,
         tiered: Option<Tiered>,
     ) -> (Vec<(i64, i32)>, i64) {
-        let lists =
-            (0..).zip(uploads).flat_map(|(number, it)| upload(number, (it.0, it.1), it.2, start));
-        let log = Salvaged::of(lists.collect::<Vec<_>>().into_iter().rev().collect(), tiered);
+        let lists = (0..)
+            .zip(uploads)
+            .flat_map(|(number, it)| upload(number, (it.0, it.1), (it.2, it.2.into()), start));
+        let log = Salvaged::of(
+            lists.collect::<Vec<_>>().into_iter().rev().collect(),
+            Offset::ZERO,
+            tiered,
+        );
         (
             BatchIter::new(&log.batches)
                 .flatten()
@@ -240,8 +263,23 @@ mod tests {
         assert_eq!(log(&uploads, 10, tier(20, 10)), (vec![(30, 30)], 10));
         assert_eq!(
             log(&uploads, 10, tier(20, 5)),
-            (vec![(20, 10), (30, 30)], 0),
-            "markers have moved a batch"
+            (vec![(30, 30)], 10),
+            "the tier ends with older timestamps"
+        );
+    }
+
+    #[test]
+    fn two_producers_with_one_id_keep_their_order() {
+        let lists = [(0, 0, 0), (0, 10, 10), (1, 20, 0), (1, 30, 10)]
+            .into_iter()
+            .zip(0..)
+            .flat_map(|((epoch, offset, sequence), number)| {
+                upload(number, (epoch, offset), (sequence, offset), 0)
+            });
+        let log = Salvaged::of(lists.collect(), Offset::ZERO, None);
+        assert_eq!(
+            Vec::from_iter(BatchIter::new(&log.batches).flatten().map(|it| it.max_timestamp())),
+            [0, 10, 20, 30]
         );
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::BrokerEndpoint;
 use kalda_client::{Admin, Error};
-use kalda_extensions::calls::node::NodeQuery;
+use kalda_extensions::calls::node::{DISK_IS_SHORT, NodeQuery};
 use kalda_model::BrokerId;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -17,6 +17,8 @@ use crate::failure::cause;
 const CURRENT: &[&str] = &["LeaderlessPartitions", "UnderMinIsr"];
 /// The rule of a broker that does not respond to this client.
 const UNREACHABLE: &str = "UnreachableBroker";
+/// The rule of a disk with little free space.
+const DISK_FULL: &str = "DiskFull";
 /// The rule of certificates that expire soon or have expired.
 const CERTIFICATE: &str = "CertificateExpiry";
 
@@ -41,13 +43,17 @@ where
 pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Value> {
     let results = from_each(brokers, |id| {
         let admin = admin.clone();
-        async move { admin.query_kalda(id, &NodeQuery::Alerts.to_string()).await }
+        async move {
+            let alerts = admin.query_kalda(id, &NodeQuery::Alerts.to_string()).await?;
+            let short = admin.query_kalda(id, &NodeQuery::ShortDisks.to_string()).await?;
+            Ok(with_short_disks(parse(&alerts), &short))
+        }
     });
     let results = results.await;
     let mut alerts = Vec::new();
     for broker in brokers {
         match results.get(&broker.node.id) {
-            Some(Ok(result)) => alerts.extend(parse(result)),
+            Some(Ok(found)) => alerts.extend_from_slice(found),
             Some(Err(error)) => alerts.push(unreachable(broker, error)),
             None => {}
         }
@@ -60,6 +66,21 @@ fn parse(result: &str) -> Vec<Value> {
     let all: Vec<Value> = serde_json::from_str(result).unwrap_or_default();
     let is_past = |alert: &Value| alert["rule"].as_str().is_some_and(|it| !CURRENT.contains(&it));
     all.into_iter().filter(is_past).collect()
+}
+
+/// Marks the alert of each disk that refuses producers. Adds it if the broker has not raised it yet.
+fn with_short_disks(mut alerts: Vec<Value>, short: &str) -> Vec<Value> {
+    for path in serde_json::from_str::<Vec<String>>(short).unwrap_or_default() {
+        let known = alerts.iter().position(|it| it["rule"] == DISK_FULL && it["subject"] == *path);
+        let mut alert = known.map_or_else(
+            || json!({"rule": DISK_FULL, "subject": path, "command": "doctor"}),
+            |at| alerts.remove(at),
+        );
+        alert["text"] = format!("the disk of {path} {DISK_IS_SHORT}").into();
+        (alert["isCritical"], alert["refusesProducers"]) = (true.into(), true.into());
+        alerts.push(alert);
+    }
+    alerts
 }
 
 fn unreachable(broker: &BrokerEndpoint, error: &Error) -> Value {
@@ -86,9 +107,7 @@ pub(super) fn is_unreachable(alerts: &[Value], broker: BrokerId) -> bool {
 pub(super) fn refused_clients(alerts: &[Value]) -> impl Iterator<Item = &str> {
     let is_refused = |alert: &&Value| {
         let is_of = |rule| alert["rule"].as_str() == Some(rule);
-        let is_short = alert["text"]
-            .as_str()
-            .is_some_and(|it| it.ends_with(kalda_extensions::calls::node::DISK_IS_SHORT));
+        let is_short = alert["refusesProducers"] == true;
         is_short || is_of(UNREACHABLE) || (is_of(CERTIFICATE) && alert["isCritical"] == true)
     };
     alerts.iter().filter(is_refused).filter_map(|alert| alert["text"].as_str())

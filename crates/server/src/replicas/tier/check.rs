@@ -15,7 +15,7 @@ use kalda_model::Uuid;
 use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_records::placeholder::ObjectId;
 use kalda_storage::ObjectSet;
-use kalda_tier::diskless::{Inventory, Round};
+use kalda_tier::diskless::{Inventory, LISTED_FROM, Round};
 use kalda_tier::{METADATA_TOPIC, Named, PartitionKey, Segment, State};
 
 use super::catalogs::MetadataPartition;
@@ -129,7 +129,7 @@ impl<'a> Check<'a> {
         }
         // The listing reports a store that refuses it.
         let lacks_logs = inventory.lost().next().is_some()
-            || recover::has_unrecovered(tier).await.unwrap_or(true);
+            || !matches!(recover::unrecovered(tier).await, Ok(None));
         let has_undone = tier
             .store
             .read_json(&tier.settings.layout.undone())
@@ -209,13 +209,16 @@ impl<'a> Check<'a> {
         // An earlier life may have had larger broker epochs, so only the time shows a broker that has just started.
         let margin_ms = CLOCKS_MS.min(self.tier.settings.delete_delay_ms);
         let is_new = round.is_of_later(id) && object.modified_ms >= self.begun_ms - margin_ms;
+        // No recovery takes an object of an earlier release.
+        let is_left_out =
+            id.number < LISTED_FROM && self.tier.ownership.was_claimed() && !self.has_undone;
         if round.set_aside.contains(id) || is_new || !round.is_complete {
             Kind::Used
         } else if self.inventory.has(id) {
             Kind::Waiting
         } else if round.is_of_running(id) {
             Kind::Used
-        } else if self.lacks_logs {
+        } else if self.lacks_logs || is_left_out {
             Kind::Unlisted
         } else {
             Kind::Orphan

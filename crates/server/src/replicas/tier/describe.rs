@@ -5,36 +5,51 @@ use std::sync::Arc;
 
 use kalda_extensions::settings::Class;
 use kalda_metadata::config::topic_key;
-use kalda_metadata::{ConfigResource, Image, TopicImage};
+use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, TopicImage};
 use kalda_model::TopicId;
 use kalda_tier::{Description, Layout};
 use parking_lot::Mutex;
 
 use super::owner::Aim;
 use super::work::Job;
-use super::{Tier, topics_in_store};
+use super::{Tier, diskless, topics_in_store};
 
 /// The descriptions that this process has written.
 pub(super) type Written = Mutex<BTreeMap<TopicId, Description>>;
 
-/// The leader of the first partition writes what has changed.
+/// One broker writes what has changed.
 pub(super) fn start(tier: &Arc<Tier>) {
-    let is_used =
-        !tier.described.lock().is_empty() || !topics_in_store(&tier.node.image()).is_empty();
+    let image = tier.node.image();
+    if !tier.is_first(&image) {
+        return tier.described.lock().clear();
+    }
+    let is_used = !tier.described.lock().is_empty() || !topics_in_store(&image).is_empty();
     if !is_used || tier.ownership.refusal().is_some() || tier.settings.layout == Layout::Files {
         return;
     }
     let what = || "the description of topics in the object store".to_owned();
     tier.spawn(Job::Describe, what, async |tier| {
+        if !tier.ownership.is_own() {
+            tier.confirm(Aim::Write).await?;
+        }
+        // The records of a topic that is being converted are still in the store.
+        let in_use = diskless::topics_in_use(&tier).await?;
         let (image, layout) = (tier.node.image(), &tier.settings.layout);
-        let mut outdated = tier.described.lock().clone();
-        for topic in topics_in_store(&image).into_values() {
-            let before = outdated.remove(&topic.id);
-            if topic.partitions.get(&0).is_none_or(|first| first.leader != tier.node.id) {
-                tier.described.lock().remove(&topic.id);
-                continue;
+        let (mut outdated, mut topics) = (tier.described.lock().clone(), topics_in_store(&image));
+        let was_described = |topic: &&Arc<TopicImage>| outdated.contains_key(&topic.id);
+        topics.extend(
+            in_use
+                .iter()
+                .filter_map(|name| image.topics.by_name(name))
+                .filter(was_described)
+                .map(|it| (it.id, &**it)),
+        );
+        for topic in topics.into_values() {
+            let (before, mut description) = (outdated.remove(&topic.id), of(&tier, &image, topic));
+            if in_use.contains(&*topic.name) && before.as_ref().is_none_or(Description::is_diskless)
+            {
+                description.settings.insert(DISKLESS_ENABLE.to_owned(), "true".to_owned());
             }
-            let description = of(&tier, &image, topic);
             if before.as_ref() != Some(&description) {
                 tier.may_write().await?;
                 tier.store.put_json(&layout.description(topic.id), &description).await?;

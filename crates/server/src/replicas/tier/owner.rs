@@ -9,7 +9,7 @@ use std::time::Duration;
 use kalda_bucket::BucketError;
 use kalda_env::random_uuid_bytes;
 use kalda_extensions::state::store::NOTE;
-use kalda_metadata::ResourceType;
+use kalda_metadata::{Image, ResourceType};
 use kalda_model::{BrokerId, Offset, Uuid};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::incremental_alter_configs::{
@@ -38,6 +38,8 @@ pub(super) struct Ownership {
     has_written: AtomicBool,
     /// Whether a replica here has records that only the store has.
     needs_objects: AtomicBool,
+    /// [`Mark::was_claimed`].
+    was_claimed: AtomicBool,
     /// Held while the mark is read for a change.
     changing: tokio::sync::Mutex<()>,
 }
@@ -71,6 +73,10 @@ impl Ownership {
 
     pub(super) fn is_own(&self) -> bool {
         matches!(*self.standing.lock(), Standing::Own(_))
+    }
+
+    pub(super) fn was_claimed(&self) -> bool {
+        self.was_claimed.load(Ordering::Relaxed)
     }
 
     pub(super) fn refusal(&self) -> Option<String> {
@@ -133,6 +139,11 @@ impl Tier {
         self.note(&mark.id, SET).await?;
         tracing::warn!("an operator has made this cluster the only owner of {}", self.place());
         Ok(())
+    }
+
+    /// Whether this is the live broker with the lowest id, which keeps the descriptions and the inventory.
+    pub(super) fn is_first(&self, image: &Image) -> bool {
+        image.brokers.values().find(|it| !it.fenced).map(|it| it.id) == Some(self.node.id)
     }
 
     /// The URL and the prefix, for people.
@@ -238,6 +249,7 @@ impl Tier {
         } else if renews {
             self.store.put_json(&key, &renewed).await?;
         }
+        self.ownership.was_claimed.store(mark.was_claimed(), Ordering::Relaxed);
         Ok(Some(Standing::Own(mark.tenure())))
     }
 

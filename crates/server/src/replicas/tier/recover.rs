@@ -194,22 +194,23 @@ pub(super) async fn inspect(
     Ok(findings)
 }
 
-/// Whether the store describes a diskless topic of this cluster id that the cluster does not have.
-pub(super) async fn has_unrecovered(tier: &Tier) -> Result<bool, TierError> {
+/// The name and the key of a diskless topic of this cluster id that the store describes, and the cluster does not have.
+pub(super) async fn unrecovered(tier: &Tier) -> Result<Option<(String, String)>, TierError> {
     let (layout, image) = (&tier.settings.layout, tier.node.image());
     let mut pages = Pages::of(layout.own("topics"));
     while let Some(page) = pages.next(&tier.store).await? {
         let ids = page.iter().filter_map(|it| layout.described_at(&it.key));
         for id in ids.filter(|id| image.topics.by_id(*id).is_none()) {
-            let found = tier.store.read_json::<Description>(&layout.description(id)).await?;
-            if found.is_some_and(|it| {
-                *it.cluster_id == *tier.node.cluster_id && it.settings.contains_key(DISKLESS_ENABLE)
-            }) {
-                return Ok(true);
+            let key = layout.description(id);
+            let found = tier.store.read_json::<Description>(&key).await?;
+            if let Some(found) =
+                found.filter(|it| *it.cluster_id == *tier.node.cluster_id && it.is_diskless())
+            {
+                return Ok(Some((found.name, key)));
             }
         }
     }
-    Ok(false)
+    Ok(None)
 }
 
 /// The topics in the store.

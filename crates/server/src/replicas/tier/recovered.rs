@@ -56,10 +56,19 @@ impl Beginning {
         }
         let end = newest.map(|it| Tiered {
             end: it.end,
-            newest_ms: it.newest_ms,
+            newest_ms: found.segments().map(|it| it.newest_ms).fold(it.newest_ms, WallMs::max),
             leader_epoch: it.last_epoch(),
         });
-        let salvaged = tier.aside(move || Salvaged::of(listed, end)).await?;
+        let converted = match listed.is_empty() {
+            true => None,
+            false => {
+                tier.store
+                    .read_json(&tier.settings.layout.converted_end((name.id, name.partition)))
+                    .await?
+            }
+        };
+        let start = noted.max(Offset(converted.unwrap_or(0)));
+        let salvaged = tier.aside(move || Salvaged::of(listed, start, end)).await?;
         if let Some((first, end)) = salvaged.offsets {
             (summary.start, summary.end) =
                 (if tiered.is_some() { summary.start } else { first.0 }, end.0);

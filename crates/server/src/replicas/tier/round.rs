@@ -41,6 +41,14 @@ impl Tier {
         }
     }
 
+    /// Called when partitions of a topic have changed. The description must have their number.
+    pub(crate) fn on_partitions_changed(&self, topic: &TopicImage) {
+        let described = self.described.lock().get(&topic.id).map(|it| it.partitions);
+        if described.is_some_and(|count| usize::try_from(count) != Ok(topic.partitions.len())) {
+            self.due.notify_one();
+        }
+    }
+
     /// Called when a replica begins to lead some time after its election.
     pub(crate) fn on_taken_over(&self, hosted: &HostedPartition) {
         if hosted.is_tiered() {

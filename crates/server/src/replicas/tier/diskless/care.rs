@@ -86,6 +86,7 @@ impl Reader {
                 None => Ok(None),
             });
             let Some(planned) = next? else {
+                self.note_converted().await?;
                 if hosted.try_log(|log, _| log.forget_placeholders())? {
                     tracing::info!("{}-{} has all its records on disk", hosted.topic, hosted.index);
                 }
@@ -94,6 +95,18 @@ impl Reader {
             if !self.replace(planned).await? {
                 break;
             }
+        }
+        Ok(())
+    }
+
+    /// An erasure may now remove records that shared objects still have. No recovery may bring those back.
+    async fn note_converted(&self) -> Result<(), TierError> {
+        let (tier, key) =
+            (&self.tier, self.tier.settings.layout.converted_end(key_of(&self.hosted)));
+        let end = self.hosted.with_log(|_, state| state.high_watermark().0)?;
+        if tier.store.read_json(&key).await? < Some(end) {
+            tier.may_write().await?;
+            tier.store.put_json(&key, &end).await?;
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ mod segment;
 mod sweep;
 mod write;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -27,7 +27,7 @@ pub(super) use lists::{Lists, lists};
 pub(super) use read::Restored;
 pub(super) use segment::Restoring;
 pub(crate) use sweep::report;
-pub(super) use sweep::{explain_loss, is_used, survey};
+pub(super) use sweep::{explain_loss, is_used, survey, topics_in_use};
 pub(crate) use write::Unsettled;
 
 use super::key_of;
@@ -49,6 +49,8 @@ pub(crate) struct Diskless {
     shelf: tokio::sync::Mutex<Option<Shelf>>,
     /// What the set-aside directories refer to.
     set_aside: Mutex<BTreeMap<PathBuf, ObjectSet>>,
+    /// The topics with placeholders, on the broker that has the inventory.
+    in_use: Mutex<Option<BTreeSet<String>>>,
     /// Why no objects are deleted, with the topic that is the cause.
     sweep_problem: Mutex<Option<(Option<String>, String)>>,
     /// Notified when the queue may be due earlier.
@@ -84,6 +86,7 @@ impl Diskless {
             queue: Mutex::new(write::Queue::new(&*node.rng)),
             shelf: tokio::sync::Mutex::default(),
             set_aside: Mutex::default(),
+            in_use: Mutex::default(),
             sweep_problem: Mutex::default(),
             arrived: Notify::new(),
             pieces: Mutex::new(Pieces::new(CACHE_BYTES)),

@@ -21,7 +21,7 @@ use crate::node::in_order::in_order;
 use crate::replicas::Replicas;
 use crate::replicas::keys::orders_of;
 use crate::replicas::tier::owner::{Aim, Standing};
-use crate::replicas::tier::{Tier, TierError, is_on};
+use crate::replicas::tier::{Tier, TierError, is_on, recover, topics_in_store};
 
 /// The number of deletions at a time.
 const DELETES: usize = 16;
@@ -110,15 +110,14 @@ pub(super) async fn run(replicas: &Arc<Replicas>, tier: &Arc<Tier>) {
             let _due = tokio::time::timeout(interval.saturating_sub(HASTE), awaited).await;
             let image = tier.node.image();
             asked = running(&image);
-            let is_first =
-                image.brokers.values().find(|it| !it.fenced).map(|it| it.id) == Some(tier.node.id);
-            let error = match is_first && tier.ownership.is_own() {
+            let error = match tier.is_first(&image) && tier.ownership.is_own() {
                 true => sweep(replicas, tier, &mut known).await.err(),
                 false => {
                     known = None;
                     None
                 }
             };
+            *tier.diskless.in_use.lock() = known.as_ref().map(Inventory::topics_in_use);
             let lost = known.iter().flat_map(Inventory::lost).next();
             let problem = lost.map(|it| (Some(it.topic.clone()), explain_loss(it)));
             let problem = problem.or(error.map(|it| {
@@ -167,18 +166,28 @@ pub(in crate::replicas::tier) async fn survey(
 impl Tier {
     /// Adds to the `places` of an erasure what objects of diskless topics may still have of a topic with this name.
     pub(crate) async fn report_objects(&self, topic: &str, places: &mut Vec<ErasurePlace>) {
-        match (load(self).await, places.first_mut()) {
-            (Ok(inventory), _) if inventory.topics().any(|it| it == topic) => {
-                places.push(ErasurePlace::obstacle(
-                    "objects from its time as a diskless topic wait for their deletion",
-                ));
-            }
-            (Ok(inventory), Some(first)) if inventory.may_share(topic) => {
-                "objects that it shared with other diskless topics, until their records expire"
-                    .clone_into(&mut first.unreached);
-            }
-            (Ok(_), _) => {}
-            (Err(error), _) => places.push(ErasurePlace::obstacle(error.to_string())),
+        let inventory = match load(self).await {
+            Ok(inventory) => inventory,
+            Err(error) => return places.push(ErasurePlace::obstacle(error.to_string())),
+        };
+        if inventory.topics().any(|it| it == topic) {
+            return places.push(ErasurePlace::obstacle(
+                "objects from its time as a diskless topic wait for their deletion",
+            ));
+        }
+        let copies = [
+            (
+                inventory.may_share(topic),
+                "objects that it shared with other diskless topics, until their records expire",
+            ),
+            (
+                self.ownership.was_claimed(),
+                "objects from before this cluster took the store, which `kalda store check` lists as foreign, unlisted or orphans",
+            ),
+        ];
+        if let Some(first) = places.first_mut() {
+            first.unreached =
+                Vec::from_iter(copies.into_iter().filter(|it| it.0).map(|it| it.1)).join("; ");
         }
     }
 }
@@ -284,10 +293,11 @@ async fn sweep(
     let image = tier.node.image();
     let has_topic = |id: &str| id.parse().is_ok_and(|id| image.topics.by_id(id).is_some());
     let delay_ms = if is_erased(&image, stored) { 0 } else { tier.settings.delete_delay_ms };
-    let due = next.on_round(&round, has_topic, (tier.node.clock.wall_ms(), delay_ms));
+    let mut due = next.on_round(&round, has_topic, (tier.node.clock.wall_ms(), delay_ms));
+    let held = hold_for_recovery(tier, &next, &mut due).await;
     let empty = next.take_empty_shelf(&round);
     if next == *stored && due.is_empty() {
-        return Ok(());
+        return held;
     }
     // The mark must not be older than the inventory, or a snapshot could take a new topic for a deleted one.
     tier.confirm(Aim::Renew).await?;
@@ -305,15 +315,49 @@ async fn sweep(
         // A name that stays does no harm, and the inventory must be written.
         let _stays = tier.store.delete_key(&tier.diskless.keys.shelf(shelf)).await;
     }
-    // A recovery must not bring back a deleted topic whose objects wait.
-    for id in
-        stored.topic_ids().into_iter().filter(|id| !has_topic(id)).filter_map(|id| id.parse().ok())
-    {
-        tier.store.delete_key(&tier.settings.layout.description(id)).await?;
+    // A recovery must not bring back a deleted or converted topic whose objects wait.
+    let (left, in_store) = (next.topic_ids(), topics_in_store(&image));
+    for id in stored.topic_ids().difference(&left).filter_map(|id| id.parse().ok()) {
+        if !in_store.contains_key(&id) {
+            tier.store.delete_key(&tier.settings.layout.description(id)).await?;
+        }
     }
     tier.store.put_json(tier.diskless.keys.inventory(), &next).await?;
     *stored = next;
-    deleted
+    deleted.and(held)
+}
+
+/// Takes from `due` the objects that a topic may need which is not recovered yet. Returns why they stay.
+async fn hold_for_recovery(
+    tier: &Tier,
+    inventory: &Inventory,
+    due: &mut ObjectSet,
+) -> Result<(), TierError> {
+    let mut own = due.clone();
+    own.subtract(&inventory.inherited);
+    if own == *due {
+        return Ok(());
+    }
+    let why = match recover::unrecovered(tier).await {
+        Ok(None) => return Ok(()),
+        Ok(Some((name, key))) => TierError::Unavailable(format!(
+            "they may have records of {name}. Run `kalda store recover`, or delete the object {key} to give that topic up"
+        )),
+        Err(error) => error,
+    };
+    *due = own;
+    Err(why)
+}
+
+/// The topics that still have placeholders, also after their setting is gone.
+pub(in crate::replicas::tier) async fn topics_in_use(
+    tier: &Tier,
+) -> Result<BTreeSet<String>, TierError> {
+    let known = tier.diskless.in_use.lock().clone();
+    match known {
+        Some(topics) => Ok(topics),
+        None => Ok(load(tier).await?.topics_in_use()),
+    }
 }
 
 /// Finds the last objects of a process. Their numbers have no gap as large as a shelf.
