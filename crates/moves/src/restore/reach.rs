@@ -3,7 +3,7 @@
 //! A partition that lacks records may lack a part of any transaction since. So the transactions of all partitions
 //! end where the shortest one does.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_records::{BatchIter, BatchView, EndTxnMarker, TimestampType};
 
@@ -90,28 +90,7 @@ pub(super) async fn survey(
                 .max(markers.filter_map(|it| it.last_marker_ms.or(it.marker_ms)).max());
         }
     }
-    if let Some(shortest) = holed.iter().min_by_key(|it| it.reach_ms).cloned() {
-        if shortest.reach_ms.is_none() || shortest.reach_ms < snapshot.base_ms {
-            if last_marker_ms > shortest.reach_ms {
-                return refuse(cut_transactions(&shortest));
-            }
-        } else if let Some(reach_ms) = shortest.reach_ms.filter(|_| !committing.is_empty()) {
-            snapshot.times.decided_ms = reach_ms;
-            let cause = format!(
-                "later transactions are left out, because {shortest} may lack a part of them"
-            );
-            committing.retain(|it| {
-                !holed
-                    .iter()
-                    .any(|holed| (&holed.topic, holed.partition) == (&it.topic, it.partition))
-            });
-            others.extend(committing.into_iter().map(|it| Shortfall {
-                reach_ms: Some(reach_ms),
-                cause: cause.clone(),
-                ..it
-            }));
-        }
-    }
+    others.extend(keep_transactions_whole(snapshot, &holed, committing, last_marker_ms)?);
     if snapshot.lacks_coordinator && last_marker_ms.is_some() {
         let cause =
             "a coordinator was down, and a transaction that it was completing may lack a part"
@@ -124,6 +103,35 @@ pub(super) async fn survey(
         });
     }
     Ok([holed, others].concat())
+}
+
+/// Ends all transactions where the shortest of the `holed` partitions ends. Returns the others of the `committing` ones,
+/// which lose transactions by that.
+fn keep_transactions_whole(
+    snapshot: &mut Snapshot,
+    holed: &[Shortfall],
+    mut committing: Vec<Shortfall>,
+    last_marker_ms: Option<i64>,
+) -> Result<Vec<Shortfall>> {
+    let Some(shortest) = holed.iter().min_by_key(|it| it.reach_ms) else { return Ok(Vec::new()) };
+    let Some(reach_ms) = shortest.reach_ms.filter(|ms| Some(*ms) >= snapshot.base_ms) else {
+        return if last_marker_ms > shortest.reach_ms {
+            refuse(cut_transactions(shortest))
+        } else {
+            Ok(Vec::new())
+        };
+    };
+    if !committing.is_empty() {
+        snapshot.times.decided_ms = reach_ms;
+    }
+    let cause =
+        format!("later transactions are left out, because {shortest} may lack a part of them");
+    let names: BTreeSet<_> = holed.iter().map(|it| (it.topic.clone(), it.partition)).collect();
+    committing.retain(|it| !names.contains(&(it.topic.clone(), it.partition)));
+    Ok(committing
+        .into_iter()
+        .map(|it| Shortfall { reach_ms: Some(reach_ms), cause: cause.clone(), ..it })
+        .collect())
 }
 
 /// The topics that the backup has left out, and that one of the backups with these `numbers` has.

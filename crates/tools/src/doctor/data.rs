@@ -13,38 +13,15 @@ use crate::cluster::{ClusterState, some_of};
 /// The free part of a disk below which the tool warns, in percent.
 const FREE_PERCENT_MIN: i64 = 15;
 
-/// Whether all partitions are available, and stay available if one broker fails.
-pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    let mut leaderless = Vec::new();
-    let mut unelected = Vec::new();
-    let mut refusing = Vec::new();
-    let mut lacking = Vec::new();
-    let mut single = Vec::new();
-    let mut strict = Vec::new();
+/// Whether all partitions have a leader.
+fn leaders(state: &ClusterState, target: &Target) -> Vec<Finding> {
+    let (mut findings, mut leaderless, mut unelected) = (Vec::new(), Vec::new(), Vec::new());
+    let runs = |id: &i32| state.brokers.iter().any(|it| it.node.id.0 == *id && !it.is_fenced);
     for topic in &state.topics {
-        let min_insync = state.min_insync.get(&topic.name).copied().unwrap_or(1);
-        for partition in &topic.partitions {
-            let name = TopicPartition::new(topic.name.as_str(), partition.index);
-            let runs =
-                |id: &i32| state.brokers.iter().any(|it| it.node.id.0 == *id && !it.is_fenced);
-            if partition.leader.is_none() && partition.replicas.iter().all(runs) {
-                unelected.push(name.to_string());
-            } else if partition.leader.is_none() {
-                leaderless.push(name.to_string());
-            } else if partition.isr.len() < min_insync.min(partition.replicas.len()) {
-                refusing.push(name.to_string());
-            } else if partition.isr.len() < partition.replicas.len()
-                && !state.moving.contains_key(&name)
-            {
-                lacking.push(name.to_string());
-            }
-        }
-        let replicas = topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(0);
-        if replicas == 1 {
-            single.push(topic.name.clone());
-        } else if min_insync >= replicas {
-            strict.push(topic.name.clone());
+        for partition in topic.partitions.iter().filter(|it| it.leader.is_none()) {
+            let list =
+                if partition.replicas.iter().all(runs) { &mut unelected } else { &mut leaderless };
+            list.push(format!("{}-{}", topic.name, partition.index));
         }
     }
     if !leaderless.is_empty() {
@@ -64,6 +41,38 @@ pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding>
                 target.command("leader-election", "--election-type unclean --all-topic-partitions")
             ),
         ));
+    }
+    findings
+}
+
+/// Whether all partitions are available, and stay available if one broker fails.
+pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding> {
+    let mut findings = leaders(state, target);
+    let mut refusing = Vec::new();
+    let mut lacking = Vec::new();
+    let mut single = Vec::new();
+    let mut strict = Vec::new();
+    for topic in &state.topics {
+        let min_insync = state.min_insync.get(&topic.name).copied().unwrap_or(1);
+        for partition in &topic.partitions {
+            let name = TopicPartition::new(topic.name.as_str(), partition.index);
+            if partition.leader.is_none() {
+                continue;
+            }
+            if partition.isr.len() < min_insync.min(partition.replicas.len()) {
+                refusing.push(name.to_string());
+            } else if partition.isr.len() < partition.replicas.len()
+                && !state.moving.contains_key(&name)
+            {
+                lacking.push(name.to_string());
+            }
+        }
+        let replicas = topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(0);
+        if replicas == 1 {
+            single.push(topic.name.clone());
+        } else if min_insync >= replicas {
+            strict.push(topic.name.clone());
+        }
     }
     if !refusing.is_empty() {
         findings.push(Finding::new(
