@@ -39,7 +39,9 @@ fn a_new_replica_starts_after_the_tier_and_can_lead_15695_16105_19523() {
     move_to(&cluster, "t", &[3]);
     until("the move", || in_sync(&cluster, 0, "t") == [3]);
     let mut leader = cluster.client(await_leader(&cluster, 0, "t", 1));
-    assert_eq!((leader.list_offset("t", 0, EARLIEST).offset, local_start(&mut leader)), (0, 20));
+    // The new leader may learn of its election after the broker that has named it.
+    await_offset(&mut leader, EARLIEST, 0);
+    assert_eq!(local_start(&mut leader), 20);
     assert_eq!(
         produce(&mut leader, "t", -1, first()),
         (ErrorCode::None, 0),

@@ -16,6 +16,8 @@ use crate::PartitionKey;
 
 const OWNER_LEN: usize = 16 + 4;
 const FOOTER_LEN: usize = 4 + 4;
+/// No log reaches this offset, and sums below it do not overflow.
+const OFFSET_MAX: i64 = 1 << 62;
 /// Objects from this number on have a list. Earlier releases count from 0, and their objects end with bytes of a client.
 pub const LISTED_FROM: i64 = 1 << 32;
 
@@ -118,6 +120,9 @@ pub fn list(id: ObjectId, tail: &[u8]) -> Option<Vec<Listed>> {
         let (index, after) = after.split_first_chunk()?;
         let (start, after) = after.split_first_chunk()?;
         let view = BatchView::new(after).ok().filter(BatchView::is_intact)?;
+        if !(0..OFFSET_MAX).contains(&view.base_offset().0) || view.last_offset_delta() < 0 {
+            return None;
+        }
         all.push(Listed {
             partition: (TopicId::from_bytes(*topic), i32::from_be_bytes(*index)),
             start: Offset(i64::from_be_bytes(*start)),

@@ -167,6 +167,8 @@ mod tests {
     use kalda_records::placeholder::{Keeps, ObjectId};
     use kalda_records::{BatchBuilder, BatchIter, BatchOptions, Producer};
 
+    use proptest::prelude::*;
+
     use super::super::object::{Expected, ObjectWriter, list};
     use super::*;
 
@@ -190,13 +192,7 @@ mod tests {
                 &batch.build().unwrap(),
             )
             .unwrap();
-        let object = writer.finish();
-        for at in 0..object.len() {
-            let mut changed = object.to_vec();
-            changed[at] ^= 1;
-            assert!(list(id, &changed).is_none_or(|it| Some(it) == list(id, &object)));
-        }
-        list(id, &object).unwrap()
+        list(id, &writer.finish()).unwrap()
     }
 
     /// The offset and the sequence of each batch. An upload is the leader epoch, the expected offset, and the
@@ -281,5 +277,29 @@ mod tests {
             Vec::from_iter(BatchIter::new(&log.batches).flatten().map(|it| it.max_timestamp())),
             [0, 10, 20, 30]
         );
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 500, failure_persistence: None, ..ProptestConfig::default() })]
+
+        /// In each round, a producer sends up to five batches from its first unacknowledged one on. Some uploads arrive,
+        /// the leader accepts some of those, the producer gets some of the responses, and another broker may lead.
+        #[test]
+        fn every_accepted_batch_comes_back_once_and_in_order(
+            rounds in prop::collection::vec((prop::collection::vec(any::<bool>(), 1..=5), 0..=5i32, 0..=5i32, any::<bool>()), 1..9),
+        ) {
+            let (mut uploads, mut accepted, mut acknowledged, mut epoch) = (Vec::new(), 0, 0, 0);
+            for (arrives, taken, told, is_last_of_leader) in rounds {
+                let arrived = (0..).zip(&arrives).filter(|(_, has_arrived)| **has_arrived);
+                uploads.extend(arrived.map(|(at, _)| (epoch, i64::from(accepted + at) * 10, (acknowledged + at) * 10)));
+                let taken = taken.min(arrives.iter().take_while(|it| **it).count() as i32);
+                accepted = accepted.max(acknowledged + taken);
+                acknowledged += told.min(taken);
+                epoch += i32::from(is_last_of_leader);
+            }
+            let (log, _) = log(&uploads, 0, None);
+            prop_assert!(log.is_sorted_by(|a, b| a.0 + 10 <= b.0 && a.1 < b.1), "{log:?}");
+            prop_assert!(log.iter().map(|it| it.1).take(accepted as usize).eq((0..accepted).map(|it| it * 10)), "{log:?}");
+        }
     }
 }

@@ -5,6 +5,7 @@ use kalda_model::{LeaderEpoch, MonotonicMs, Offset, Uuid, WallMs};
 use kalda_records::placeholder::{Keeps, ObjectId, Reference};
 use kalda_records::{BatchBuilder, BatchOptions, BatchView};
 use kalda_storage::{ObjectSet, Shelf};
+use proptest::prelude::*;
 
 use super::*;
 use crate::Cached;
@@ -155,4 +156,39 @@ fn pieces_are_bounded_and_errors_pass() {
     assert_eq!([at(3, 991), at(1, 0)].map(|it| pieces.find(&it, now)), [None, None]);
     pieces.expire(MonotonicMs(1));
     assert_eq!(pieces.find(&at(3, 0), now), None);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..ProptestConfig::default() })]
+
+    /// A change is noticed. With a matching checksum it may pass, and then a log can be made of it.
+    #[test]
+    fn a_changed_list_is_refused_or_harmless(changes in prop::collection::vec((any::<prop::sample::Index>(), 1..=255u8), 1..4), cut in 0..40usize) {
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        batch.append(1, Some(b"k"), Some(b"v"), &[]);
+        let (batch, id) = (batch.build().unwrap(), id(1, 1, LISTED_FROM));
+        let mut writer = ObjectWriter::new(id, Keeps::Keys, 0);
+        for offset in [Offset(7), Offset(8)] {
+            writer.add(Expected { partition: (Uuid::ONE, 0), start: Offset(7), offset, leader_epoch: LeaderEpoch(0) }, &batch).unwrap();
+        }
+        let whole = writer.finish();
+        let intact = &whole[whole.len() - list_len(&whole).unwrap() as usize..];
+        prop_assert_eq!(list(id, intact).map(|it| it.len()), Some(2));
+        prop_assert!(list(id, &intact[cut + 1..]).is_none());
+        let mut tail = intact.to_vec();
+        changes.iter().for_each(|(at, bits)| *at.get_mut(&mut tail) ^= bits);
+        prop_assert!(tail == intact || list(id, &tail).is_none());
+        let end = tail.len() - 8;
+        let checksum = kalda_records::crc32c(&tail[..end]);
+        tail[end + 4..].copy_from_slice(&checksum.to_be_bytes());
+        let log = Salvaged::of(list(id, &tail).unwrap_or_default(), Offset::ZERO, None);
+        prop_assert!(log.offsets.is_none_or(|(first, end)| Offset::ZERO <= first && first < end));
+    }
+
+    #[test]
+    fn a_key_of_another_program_names_no_object(key in "(diskless/c/|kalda/topics/|t-)?[-_/.0-9a-zA-Zé]{0,70}(.batches|.log|.json)?") {
+        let (keys, layout) = (Keys::new("", "c"), crate::Layout::Plugin(crate::PluginLayout::default()));
+        prop_assert!(keys.object_at(&key).is_none_or(|id| keys.object(id) == key));
+        prop_assert!(layout.named(&key).is_none_or(|it| it.objects.all().contains(&key)));
+    }
 }
