@@ -107,7 +107,7 @@ impl Rig {
         self.read_with(topic, "committed")
     }
 
-    /// A consumer repeats a failed fetch for ever, so it gets a limit.
+    /// A consumer retries a failed fetch without end, so it runs under a timeout.
     fn read_with(&self, topic: &str, level: &str) -> String {
         let line = format!(
             "consume -t {topic} -e -f %o%s, -X isolation.level=read_{level} -b {}",

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::{Tier, TierError};
 
-/// A failed read counts for this long, because nobody may repeat it.
+/// A failed read counts for this long, because a consumer may not try it again.
 const READ_MS: i64 = 3_600_000;
 
 /// The last failed read of each partition, with its time.
