@@ -15,6 +15,8 @@ import subprocess
 import sys
 import tempfile
 
+from . import command_reference
+
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 DOCUMENTS = ["README.md", "docs/tutorial.md", "docs/security.md"]
 SECONDS_MAX = 120
@@ -92,8 +94,12 @@ def check(name, binary):
 def main():
     parser = argparse.ArgumentParser(prog="conformance/documents", description=__doc__.splitlines()[0])
     parser.add_argument("--kalda", metavar="BINARY", required=True, type=lambda path: pathlib.Path(path).resolve())
+    parser.add_argument("--rewrite", action="store_true", help=f"only write {command_reference.NAME} from the help")
     options = parser.parse_args()
-    outcomes = [check(name, options.kalda) for name in DOCUMENTS]
+    if options.rewrite:
+        command_reference.rewrite(options.kalda)
+        return 0
+    outcomes = [check(name, options.kalda) for name in DOCUMENTS] + [command_reference.check(options.kalda)]
     return 0 if all(outcomes) else 1
 
 
