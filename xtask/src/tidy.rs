@@ -2,6 +2,7 @@
 //!
 //! Each check has its own file. It gets the sources and returns complaints.
 
+mod anchors;
 mod apis;
 mod dependencies;
 mod directions;
@@ -35,6 +36,7 @@ pub(crate) fn check(root: &Path) -> Result<Report, String> {
     failures.extend(directions::check(&packages));
     failures.extend(shape::check(&sources));
     failures.extend(paths::check(root, &sources));
+    failures.extend(anchors::check(&sources));
     failures.extend(apis::check(&sources));
     failures.extend(rooms::check(&sources));
     failures.extend(settings::check(&sources));

@@ -54,7 +54,7 @@ fn quoted(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The lines outside of code blocks.
-fn prose(text: &str) -> impl Iterator<Item = &str> {
+pub(super) fn prose(text: &str) -> impl Iterator<Item = &str> {
     let mut in_block = false;
     text.lines().filter(move |line| {
         let is_fence = line.trim_start().starts_with("```");
@@ -63,13 +63,15 @@ fn prose(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The targets of links within the repository.
+/// The targets of links within the repository, with their anchors.
+pub(super) fn targets(text: &str) -> impl Iterator<Item = &str> {
+    let links = prose(text).flat_map(|line| line.split("](").skip(1));
+    links.filter_map(|rest| rest.split(')').next()).filter(|target| !target.contains("://"))
+}
+
+/// The files that these links name.
 fn links(text: &str) -> impl Iterator<Item = &str> {
-    let targets = prose(text).flat_map(|line| line.split("](").skip(1));
-    targets
-        .filter_map(|rest| rest.split(')').next())
-        .map(|target| target.split('#').next().unwrap_or_default())
-        .filter(|target| !target.is_empty() && !target.contains("://"))
+    targets(text).filter_map(|target| target.split('#').next()).filter(|file| !file.is_empty())
 }
 
 /// Links whose text is the name of an item, as in ``[`module::item`](crates/x/src/module.rs)``.
