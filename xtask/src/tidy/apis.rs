@@ -33,6 +33,27 @@ As in Kafka, some requests depend on the configuration:
 |---|---|---|---|---|
 ";
 
+const TAIL: &str = "
+## Fields that only Kalda has
+
+Kalda adds no API key. Its own features use tagged fields, with tags from 10000 on, which Apache Kafka and its clients skip.
+Their names begin with `kalda_` in `crates/protocol/src/messages/`.
+
+| API | Request | Response |
+|---|---|---|
+| AllocateProducerIds | 10000, 10001: a range of producer ids to reserve | 10000: the number of reserved ids |
+| AlterUserScramCredentials | 10000: SCRAM credentials from a backup | |
+| BrokerHeartbeat | 10000, 10001: log directories that are short of space; 10002: loads for the balancer | |
+| CreatePartitions | 10000: a step of a shrink | |
+| DescribeCluster | 10000: a [call](../crates/extensions/src/calls/mod.rs) to one of Kalda's own features | 10000: its result |
+| DescribeLogDirs | 10000: asks which diskless objects are in use | 10000: these objects. For each partition, 10000 to 10002: tiered size, lag and error; 10010, 10011: diskless size and error |
+| ElectLeaders | 10000: leader epochs that a mirror raises | |
+| Envelope | | 10000: the end of the metadata log |
+| Fetch | 10000: a search, so that the leader leaves out batches without a match | |
+| ListPartitionReassignments | 10000: asks for the state of the balancer | 10000: that state |
+| WriteTxnMarkers | 10000: batches to import with their offsets. For each marker, 10000: the time of the decision | 10000: the results of the imports |
+";
+
 /// The APIs of Kafka 4.4: key, first and last stable version (`validVersions` of its messages).
 #[rustfmt::skip]
 const KAFKA: &[(i16, i16, i16)] = &[
@@ -77,6 +98,7 @@ pub(crate) fn page(dispatch: &str) -> Result<String, String> {
         let listeners = listeners.name();
         let _ = writeln!(page, "| {number} | {key} | {first}–{last} | {in_kafka} | {listeners} |");
     }
+    page.push_str(TAIL);
     Ok(page)
 }
 
@@ -163,7 +185,8 @@ mod tests {
     Api::hot::<api::produce::ProduceRequest>(Handler::Produce),
 ";
         let page = page(dispatch).expect("the rows are known");
-        let rows: Vec<&str> = page.lines().skip_while(|line| !line.starts_with("|---")).collect();
+        let table = page.strip_suffix(TAIL).expect("the fields of Kalda follow the table");
+        let rows: Vec<&str> = table.lines().skip_while(|line| !line.starts_with("|---")).collect();
         let expected =
             ["| 0 | Produce | 0–13 | 3–13 | clients |", "| 3 | Metadata | 0–13 | 0–13 | both |"];
         assert_eq!(rows[1..], expected);

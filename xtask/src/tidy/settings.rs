@@ -35,6 +35,29 @@ const TABLES: [&str; 3] = [
 ];
 const LINE_LEN: usize = 118;
 
+const NODES: &str = "Brokers and controllers";
+const OTHER: &str = "Other settings";
+/// The headings for the settings of nodes, each with the prefixes of its names. The empty prefix
+/// matches the rest, so a new setting needs no entry.
+#[rustfmt::skip]
+const SUBJECTS: &[(&str, &str)] = &[
+    ("Nodes and the quorum", "node. process. broker. controller. controlled. metadata. initial."),
+    ("Listeners and requests", "listener advertised. inter. connection socket. max. queued. request. fetch. num.io."),
+    ("Logs and topics", "log. cordoned. compression. message. auto.create. default. delete. num.partitions num.recovery."),
+    ("Replication", "replica alter.log. follower. leader. min.insync. num.replica. unclean."),
+    ("Balancing", "balance auto.leader. leader.imbalance."),
+    ("Consumer groups", "group. offset"),
+    ("Share groups", "group.share. share. errors."),
+    ("Streams groups", "group.streams."),
+    ("Transactions and producers", "transaction add.partitions. producer."),
+    ("Security", "ssl. sasl. security. scram. delegation. audit. allowed. org.apache.kafka.sasl."),
+    ("Tiered and diskless topics", "remote. diskless. store. log.local. log.remote."),
+    ("Backups and the mirror", "backup. mirror."),
+    ("HTTP API and schema registry", "http. schema."),
+    ("Console and monitoring", "console. alerts. metrics. telemetry. traces. server.log. slow."),
+    (OTHER, ""),
+];
+
 const HEAD: &str = "\
 # Configuration
 
@@ -143,7 +166,7 @@ fn product(text: &str) -> &str {
 /// The page for the current tables.
 pub(crate) fn page() -> String {
     let kinds = [
-        ("Brokers and controllers", [broker_keys(), throttle_keys()].concat()),
+        (NODES, [broker_keys(), throttle_keys()].concat()),
         ("Topics", topic_keys().to_vec()),
         ("Groups", group_keys().to_vec()),
         ("Client metrics", client_metrics_keys().to_vec()),
@@ -176,16 +199,37 @@ pub(crate) fn page() -> String {
     for (title, keys) in &kinds {
         let applied: Vec<_> =
             keys.iter().filter(|key| effect(key.name) == Effect::Applied).collect();
-        let _ = write!(page, "\n### {title}\n\n");
-        for key in applied {
-            let default = key.default.map_or("none".to_owned(), |default| match default {
-                "" => "empty".to_owned(),
-                default => format!("`{default}`"),
-            });
-            item(&mut page, &format!("`{}` ({default}): {}", key.name, key.doc));
+        let _ = write!(page, "\n### {title}\n");
+        if *title != NODES {
+            list(&mut page, applied);
+            continue;
+        }
+        for (subject, _) in SUBJECTS {
+            let _ = write!(page, "\n#### {subject}\n");
+            list(&mut page, applied.iter().copied().filter(|key| subject_of(key.name) == *subject));
         }
     }
     page
+}
+
+/// The subject with the longest prefix of this name.
+fn subject_of(name: &str) -> &'static str {
+    let prefixes = SUBJECTS
+        .iter()
+        .flat_map(|(subject, prefixes)| prefixes.split(' ').map(move |prefix| (*subject, prefix)));
+    let matching = prefixes.filter(|(_, prefix)| name.starts_with(prefix));
+    matching.max_by_key(|(_, prefix)| prefix.len()).map_or(OTHER, |(subject, _)| subject)
+}
+
+fn list<'a>(page: &mut String, keys: impl IntoIterator<Item = &'a ConfigKey>) {
+    page.push('\n');
+    for key in keys {
+        let default = key.default.map_or("none".to_owned(), |default| match default {
+            "" => "empty".to_owned(),
+            default => format!("`{default}`"),
+        });
+        item(page, &format!("`{}` ({default}): {}", key.name, key.doc));
+    }
 }
 
 fn item(page: &mut String, text: &str) {
@@ -228,6 +272,13 @@ mod tests {
         assert!(!about("metric.reporters"));
         let complaints = check(&reader("\"retention.ms\""));
         assert!(!complaints.iter().any(|line| line.starts_with("log.retention.hours")));
+    }
+
+    #[test]
+    fn the_longest_prefix_decides_the_subject() {
+        assert_eq!(subject_of("group.max.size"), "Consumer groups");
+        assert_eq!(subject_of("group.share.max.size"), "Share groups");
+        assert_eq!(subject_of("brand.new"), OTHER);
     }
 
     #[test]
