@@ -27,38 +27,10 @@ COMMANDS = ROOM / "commands"
 DIFFERENCES = "differences.txt"
 SECONDS_MAX = 60
 
-PAGE = """# Tools
+PAGE = """# The tools, compared with Apache Kafka {version}
 
-`kalda TOOL` and `kafka-TOOL.sh` take the options of Apache Kafka's tool and print its output. `kalda links --dir bin`
-creates Kafka's names. `kalda help` lists all tools, also those that Kafka does not have.
-
-Every tool has more than Kafka's:
-
-- `--format json` or `--format yaml` for tools that print state, and `--json`.
-- `--watch 5` repeats the tool every five seconds.
-- `--strict-exit` gives exit code 1 for wrong arguments, 2 if the cluster refuses, and 3 if no broker responds.
-- `kalda man TOOL` prints a manual page. `source <(kalda completions bash)` completes tools, options, topics and groups;
-  zsh and fish have their own scripts.
-
-These tools are Kalda's own:
-
-| Command | What it does |
-|---|---|
-| `kalda consume -b HOST:PORT -t TOPIC -f '%o %k %s\n' -e` | Prints records as kcat does. `kalda produce` sends them |
-| `kalda topic copy --topic TOPIC --to-server HOST:PORT` | Copies a topic, with `--keep-offsets` also its offsets. `export` and `import` use a file of JSON lines |
-| `kalda apply -f cluster.yaml`, `kalda export-config` | Keep [the cluster as a file](cluster-file.md) |
-| `kalda users list`, `add` and `remove` | Manage [users with their rights](security.md#users-and-their-rights) |
-| `kalda consumer-groups --describe … --totals`, `--short` | Shows [the lag of whole groups](console.md#in-a-terminal), or a group in 80 columns |
-| `kalda doctor`, `kalda cluster health`, `kalda top` | [Find problems](operations.md#check-the-cluster) and busy topics |
-| `kalda balance` | [See what the cluster moves, and why](balancing.md) |
-| `kalda broker drain`, `undrain` and `decommission` | [Take a broker out](operations.md#take-a-broker-out-for-maintenance) |
-| `kalda reassign-partitions --execute … --wait` | Waits until the partitions are moved, with a progress bar |
-| `kalda secure` | [Creates certificates, settings and an administrator](security.md#several-machines) |
-
-## Compared with Apache Kafka {version}
-
-`conformance/tools --page docs/tools.md` runs both tools with the same arguments and compares output and exit code. It
-wrote this table. The commands are in [`conformance/commands`](../conformance/commands).
+`conformance/tools --page conformance/results/tools.md` runs both tools with the same arguments and compares output and exit
+code. It wrote this page. The commands are in [`conformance/commands`](../commands).
 
 | Tool | Commands | With differences |
 |---|---|---|
