@@ -251,7 +251,10 @@ impl Test {
             assert_eq!((topic.error_code, topic.partitions.len()), (0, 2), "{name}");
         }
         drop(client);
-        let time = Duration::from_millis(30 + self.numbers.below(400));
+        // A journal opens only under load, and on a slow disk that takes longer than a short round.
+        let awaits_journal = self.disk.is_some() && self.replays == 0;
+        let factor = if awaits_journal { 1 << (round / 2).min(4) } else { 1 };
+        let time = Duration::from_millis(factor * (30 + self.numbers.below(400)));
         let address = broker.address;
         let (loads, made) = (&mut self.loads, &mut self.made);
         let killed = std::thread::scope(|scope| {
