@@ -158,6 +158,16 @@ impl Filter {
 }
 
 impl Shown {
+    /// Removes a first batch that was cut to end below the offset of the fetch. Kafka never sends one, and Sarama
+    /// skips an offset for it (`parseRecords` in <https://github.com/IBM/sarama/blob/main/consumer.go>).
+    pub fn begin_at(&mut self, offset: Offset) {
+        if let Some(first) =
+            BatchView::new(&self.batches).ok().filter(|it| it.next_offset() <= offset)
+        {
+            self.batches.drain(..first.size());
+        }
+    }
+
     fn add(&mut self, batch: &[u8], end: Offset) {
         self.batches.extend_from_slice(batch);
         self.end = Some(end);
@@ -220,6 +230,18 @@ mod tests {
         assert_eq!(ended(&all, Ending::Marker), Ok(vec![(1, 3, 1), (4, 5, 1), (7, 8, 1)]));
         assert_eq!(ended(&all[..3], Ending::Marker), Ok(vec![(1, 3, 1), (4, 5, 1)]));
         assert_eq!(ended(&all[..2], Ending::Marker), Ok(vec![(1, 3, 1), (3, 4, 1)]));
+    }
+
+    #[test]
+    fn no_batch_ends_below_the_offset_of_the_fetch() {
+        let (filter, batch) =
+            (Filter::parse("key=a").unwrap(), batch(0, Compression::None, &["a", "b"]));
+        for (offset, bases) in [(0, vec![0, 1]), (1, vec![1])] {
+            let mut shown = filter.apply(&batch, Tombstones::Tested, 99, Ending::Marker).unwrap();
+            shown.begin_at(Offset(offset));
+            let sent = BatchIter::new(&shown.batches).map(|it| it.unwrap().base_offset().0);
+            assert_eq!(Vec::from_iter(sent), bases);
+        }
     }
 
     #[test]

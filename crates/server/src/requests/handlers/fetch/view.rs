@@ -64,7 +64,8 @@ pub(super) async fn filter(
     for (at, view) in places {
         let (want, Fetched { records, error, .. }) = (&mut wanted[at], &mut fetched[at]);
         match results.next().unwrap_or(Err(ErrorCode::UnknownServerError)) {
-            Ok(shown) => {
+            Ok(mut shown) => {
+                shown.begin_at(kalda_model::Offset(want.fetch_offset));
                 let has_match =
                     shown.offsets.last().is_some_and(|last| last.0 >= want.fetch_offset);
                 match shown.read_end.filter(|_| ending == Ending::Nothing && !has_match) {
