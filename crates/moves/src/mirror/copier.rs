@@ -65,6 +65,8 @@ struct Copier<'a> {
     read_by: Instant,
     /// All partitions, each with its last problem. Its job is in `idle` or in `steps`.
     led: BTreeMap<Led, Option<String>>,
+    /// The partitions that the broker led at the last tick.
+    wanted: BTreeSet<Led>,
     idle: Vec<Job>,
     steps: JoinSet<(BrokerId, Vec<Job>)>,
     busy: BTreeSet<BrokerId>,
@@ -83,6 +85,7 @@ pub(super) async fn run(shared: &Arc<dyn Host>, plan: &MirrorPlan, filter: &Filt
         topics: Topics::new(),
         read_by: Instant::now(),
         led: BTreeMap::new(),
+        wanted: BTreeSet::new(),
         idle: Vec::new(),
         steps: JoinSet::new(),
         busy: BTreeSet::new(),
@@ -120,12 +123,10 @@ pub(super) async fn run(shared: &Arc<dyn Host>, plan: &MirrorPlan, filter: &Filt
 
 impl Copier<'_> {
     async fn tick(&mut self) -> Result<()> {
-        let led: BTreeSet<Led> = self.host.led().into_iter().collect();
-        for job in self.idle.extract_if(.., |job| !led.contains(&job.led)) {
-            self.led.remove(&job.led);
-        }
-        for led in led {
-            self.led.entry(led).or_insert_with_key(|led| {
+        self.wanted = self.host.led().into_iter().collect();
+        self.drop_unwanted();
+        for led in &self.wanted {
+            self.led.entry(led.clone()).or_insert_with_key(|led| {
                 self.idle.push(Job::new(led.clone()));
                 self.read_by = Instant::now();
                 None
@@ -141,6 +142,13 @@ impl Copier<'_> {
         }
         self.idle.iter_mut().for_each(|job| job.is_paused = false);
         Ok(())
+    }
+
+    /// The job of a deleted topic must not share a fetch with that of its successor: one would get the other's records.
+    fn drop_unwanted(&mut self) {
+        for job in self.idle.extract_if(.., |job| !self.wanted.contains(&job.led)) {
+            self.led.remove(&job.led);
+        }
     }
 
     fn begin_steps(&mut self) {
@@ -216,6 +224,8 @@ impl Copier<'_> {
             }
             self.idle.push(job);
         }
+        // A job without a problem is in a step at every tick.
+        self.drop_unwanted();
     }
 
     fn report(&self, failure: Option<&Error>) {

@@ -22,6 +22,8 @@ pub(super) struct Cursor {
     start_given: i64,
     /// The leader epoch that the last batch of the target has in the source.
     epoch: Option<i32>,
+    /// The leader epoch of a batch that was seen after the last one, and waits for a comparison of that one.
+    next_epoch: Option<i32>,
     /// The source has contradicted the target. Only an equal batch ends the doubt.
     is_in_doubt: bool,
 }
@@ -86,7 +88,7 @@ impl Cursor {
         ids: ProducerIds,
     ) -> Result<Option<Append>, String> {
         let mut new = batches(&fetched.records, Some(ids))?;
-        let newest_epoch = new.last().map(|batch| view(batch).leader_epoch().0);
+        let mut newest_epoch = new.last().map(|batch| view(batch).leader_epoch().0);
         match new.first() {
             None if fetched.high_watermark < self.end => {
                 // A new leader may only be late with its high watermark.
@@ -97,9 +99,11 @@ impl Cursor {
             Some(first) if self.compares() && view(first).base_offset().0 < self.end => {
                 self.compare(first, last)?;
                 new.remove(0);
+                // A response ends with its segment, so the next batch may never come together with the last one.
+                newest_epoch = self.next_epoch.take().filter(|_| new.is_empty()).or(newest_epoch);
             }
             Some(first) if self.end > self.start && self.is_new_history(first) => {
-                self.epoch = None;
+                (self.epoch, self.next_epoch) = (None, Some(view(first).leader_epoch().0));
                 return Ok(None);
             }
             Some(first) => self.is_in_doubt |= view(first).base_offset().0 < self.end,

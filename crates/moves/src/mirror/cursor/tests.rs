@@ -25,6 +25,8 @@ struct Pair {
     target: Vec<Bytes>,
     start: i64,
     losses: Vec<[i64; 2]>,
+    /// Whether each batch of the source is in a segment of its own.
+    has_small_segments: bool,
 }
 
 impl Pair {
@@ -55,6 +57,7 @@ impl Pair {
             return Ok(());
         }
         let rest = &source[source.partition_point(|it| view(it).next_offset().0 <= at)..];
+        let rest = if self.has_small_segments { &rest[..rest.len().min(1)] } else { rest };
         let fetched =
             Fetched { records: rest.concat().into(), log_start_offset: start, high_watermark };
         if let Some(append) = self.cursor.on_fetched(&fetched, self.target.last(), IDS)? {
@@ -139,4 +142,14 @@ fn damage_gets_no_new_checksum() {
     assert_eq!(pair.bases(), [0]);
     let few = ProducerIds { first: 0, count: 7 };
     assert!(batches(&batch(0, 0, "a"), Some(few)).unwrap_err().contains("producer id 7"));
+}
+
+#[test]
+fn a_new_leader_epoch_can_begin_with_a_segment() {
+    let mut pair = Pair { has_small_segments: true, ..Pair::default() };
+    pair.follow(0, &[batch(0, 0, "ab"), batch(2, 1, "c")]).unwrap();
+    assert_eq!(pair.end(), 3);
+    // The comparison still finds another history.
+    let other = [batch(0, 0, "ab"), batch(2, 2, "x"), batch(3, 2, "y")];
+    assert!(pair.follow(0, &other).unwrap_err().contains("other records"));
 }
