@@ -40,6 +40,8 @@ pub struct DataDirectory {
     deleted: Mutex<Vec<(MonotonicMs, PathBuf)>>,
     /// Whether a partition has files to remove later.
     has_removals: AtomicBool,
+    /// Whether a follower has moved its log start offset since the last checkpoint.
+    has_unsaved_start: AtomicBool,
     /// Whether the checkpoints may name deleted partitions.
     has_outdated_names: AtomicBool,
     is_cordoned: AtomicBool,
@@ -143,6 +145,7 @@ impl DataDirectory {
             relaxed: Mutex::default(),
             deleted: Mutex::default(),
             has_removals: AtomicBool::new(false),
+            has_unsaved_start: AtomicBool::new(false),
             // The previous run may have left some.
             has_outdated_names: AtomicBool::new(true),
             is_cordoned: AtomicBool::new(false),
@@ -288,6 +291,16 @@ impl DataDirectory {
     /// Notes that a partition has files to remove later.
     pub fn note_removal(&self) {
         self.has_removals.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn note_unsaved_start(&self) {
+        self.has_unsaved_start.store(true, Ordering::Release);
+    }
+
+    /// Whether a follower waits for the checkpoint of log start offsets. Clears the note.
+    pub fn take_unsaved_start(&self) -> bool {
+        self.has_unsaved_start.load(Ordering::Relaxed)
+            && self.has_unsaved_start.swap(false, Ordering::AcqRel)
     }
 
     /// Whether a partition has files to remove. Clears the note.

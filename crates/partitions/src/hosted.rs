@@ -147,6 +147,8 @@ struct State {
     replica_watches: Vec<Arc<Watch>>,
     /// Requests that wait until the log start offset has moved on all replicas.
     start_waits: Vec<ProduceWait>,
+    /// The log start offset in the checkpoint, while this follower has a later one.
+    saved_start: Option<Offset>,
     /// The fetcher that copies from the leader. Weak, because its inbox may hold this partition.
     fetcher: Weak<Inbox>,
     /// The last stable offset at the last notification, and whether it was equal to the high
@@ -192,6 +194,7 @@ impl HostedPartition {
             replica_waits: Vec::new(),
             replica_watches: Vec::new(),
             start_waits: Vec::new(),
+            saved_start: None,
             fetcher: Weak::new(),
             stable_seen: Offset::ZERO,
             is_settled: true,

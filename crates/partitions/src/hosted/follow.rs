@@ -17,7 +17,7 @@ use crate::fetcher_inbox::Inbox;
 pub struct ToFetch {
     /// The fetch offset, with the epochs that belong to it.
     pub position: FetchPosition,
-    /// The first offset of this replica.
+    /// The first offset that this replica would have after a crash.
     pub log_start: Offset,
     /// Whether there is space for records. Without, the fetch still gets the leader's log start offset, so
     /// that deleted records free space here, too.
@@ -113,6 +113,7 @@ impl HostedPartition {
             _ if state.damage.is_cut() => NextFetch::Nothing,
             Some(position) if is_settled => {
                 let log_start = state.log.log_start_offset();
+                let log_start = state.saved_start.map_or(log_start, |saved| saved.min(log_start));
                 NextFetch::Ask(ToFetch { position, log_start, has_room: true })
             }
             None if is_settled || !state.partition.is_following() => NextFetch::Nothing,
@@ -255,10 +256,21 @@ impl HostedPartition {
         if start <= state.log.log_start_offset() {
             return Ok(());
         }
+        state.saved_start.get_or_insert(state.log.log_start_offset());
+        self.directory().note_unsaved_start();
         let moved = state.log.delete_records_before(start, copied.now_ms);
         moved.map_err(|error| self.not_written(state, &error))?;
         self.directory().note_removal();
         Ok(())
+    }
+
+    /// The checkpoint has this log start offset, so the next fetch confirms it.
+    pub fn on_start_saved(&self, start: Offset) {
+        let mut state = self.state.lock();
+        if state.saved_start.is_some() {
+            state.saved_start = Some(start).filter(|it| *it < state.log.log_start_offset());
+            state.notify_fetcher(self);
+        }
     }
 
     fn not_appended(&self, state: &mut State, error: AppendError) -> FollowError {

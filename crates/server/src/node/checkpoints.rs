@@ -37,6 +37,7 @@ pub(crate) fn write_checkpoint(
     // Locked so that older offsets do not overwrite newer ones.
     let mut high_watermarks = directory.checkpoints.lock();
     let mut offsets = directory.previous_checkpoint(which)?;
+    let mut starts = Vec::new();
     for partition in directory.hosted() {
         let offset = partition.with_state(|log, state| match which {
             Checkpoint::RecoveryPoint => Some(log.recovery_point()),
@@ -48,8 +49,11 @@ pub(crate) fn write_checkpoint(
             Checkpoint::LogStart => {
                 let first = log.segments().next().map(|first| first.base_offset);
                 let start = log.log_start_offset();
-                // The segments of a tiered log do not show its start (KAFKA-16146).
-                (Some(start) > first || log.config().tiering.is_some()).then_some(start)
+                starts.push((Arc::clone(&partition), start));
+                // The segments of a tiered log do not show its start (KAFKA-16146). Segments that were just
+                // renamed can come back after a power failure.
+                let is_hidden = log.config().tiering.is_some() || log.next_removal_ms().is_some();
+                (Some(start) > first || is_hidden).then_some(start)
             }
         });
         let name = TopicPartition::new(Arc::clone(&partition.topic), partition.index);
@@ -69,6 +73,7 @@ pub(crate) fn write_checkpoint(
         return Ok(());
     }
     directory.storage.store_checkpoint(which, &offsets)?;
+    starts.iter().for_each(|(partition, start)| partition.on_start_saved(*start));
     if which == Checkpoint::HighWatermark {
         *high_watermarks = offsets;
     }

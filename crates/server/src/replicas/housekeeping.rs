@@ -45,11 +45,7 @@ impl Housekeeper {
     /// Returns when the current log start offsets are on disk, or their directory has failed.
     /// Concurrent callers share the next write.
     pub(crate) async fn write_log_starts(&self, node: &Node) {
-        let (sender, written) = oneshot::channel();
-        self.waiting.lock().push(sender);
-        if let Some(worker) = &*self.worker.lock() {
-            worker.waker().wake();
-        }
+        let written = self.request_log_starts();
         let is_written = tokio::select! {
             biased;
             written = written => written.is_ok(),
@@ -59,6 +55,22 @@ impl Housekeeper {
             // The thread may have ended.
             write_everywhere(node, Checkpoint::LogStart);
         }
+    }
+
+    /// Starts the same write for followers that have moved their start, and does not wait.
+    pub(crate) fn save_followed_starts(&self, node: &Node) {
+        if node.directories.iter().filter(|it| it.take_unsaved_start()).count() > 0 {
+            drop(self.request_log_starts());
+        }
+    }
+
+    fn request_log_starts(&self) -> oneshot::Receiver<()> {
+        let (sender, written) = oneshot::channel();
+        self.waiting.lock().push(sender);
+        if let Some(worker) = &*self.worker.lock() {
+            worker.waker().wake();
+        }
+        written
     }
 
     fn serve_waiting(&self, node: &Node) {

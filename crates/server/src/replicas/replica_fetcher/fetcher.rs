@@ -419,6 +419,7 @@ impl Fetcher {
             self.on_followed(key, asked, followed, &mut round);
         }
         round.write_recovery_points();
+        self.replicas.housekeeper.save_followed_starts(&self.replicas.node);
         let until = Instant::now() + FULL_PAUSE;
         for key in std::mem::take(&mut self.full) {
             self.paused.insert(key, until);
