@@ -218,9 +218,12 @@ fn continues(later: &Topic, old: &Topic, time_ms: i64) -> bool {
     if shrunk.is_some() && shrunk != old.settings.get(shrink::OFFSETS) {
         return later.partitions.iter().all(|it| it.lack.is_none());
     }
-    // A restored topic has another id, and the same batches.
-    let first = |it: &Partition| it.pieces.first().map(|piece| (piece.first, piece.first_ms));
-    each(&|later, old| later.end >= old.end && first(later) == first(old))
+    // A restored topic has another id, and the same batches. One that has grown may be from an older backup.
+    let span = |it: &Partition| {
+        let newest_ms = it.pieces.iter().filter_map(|piece| piece.newest_ms).max();
+        (it.pieces.first().map(|piece| (piece.first, piece.first_ms)), it.end, newest_ms)
+    };
+    each(&|later, old| span(later) == span(old))
 }
 
 impl std::fmt::Display for Held {

@@ -7,6 +7,7 @@
 
 mod batches;
 mod cluster_state;
+mod convert;
 pub mod erase;
 mod error;
 mod import;
@@ -30,6 +31,7 @@ pub mod store;
 mod topic_settings;
 mod verify;
 
+pub use convert::convert;
 pub use error::Error;
 pub use keep::{Held, Keep, Pruned, duration_ms};
 pub use manifest::Summary;

@@ -15,7 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kalda_bucket::{Bucket, BucketError, Buckets, Location, Object};
 use kalda_client::Properties;
-use kalda_env::{OsRng, Rng as _};
+use kalda_env::{OsRng, Rng};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -47,6 +47,8 @@ pub struct Repository {
     /// False if the store is known not to refuse an overwrite on request.
     is_conditional: bool,
     meter: Arc<Meter>,
+    /// For the names of new objects.
+    pub(crate) rng: Arc<dyn Rng>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -61,8 +63,8 @@ impl Repository {
     /// Backups in a bucket, encrypted if there is a key.
     #[must_use]
     pub fn new(bucket: Arc<dyn Bucket>, key: Option<Key>) -> Self {
-        let (url, meter) = ("URL".to_owned(), Arc::default());
-        Self { bucket, key, retry_time: RETRY_TIME, url, is_conditional: true, meter }
+        let (url, meter, rng) = ("URL".to_owned(), Arc::default(), Arc::new(OsRng));
+        Self { bucket, key, retry_time: RETRY_TIME, url, is_conditional: true, meter, rng }
     }
 
     /// Reads a URL, and the options of its store from a properties file.
@@ -99,6 +101,12 @@ impl Repository {
     #[must_use]
     pub fn with_retry_time(self, retry_time: Duration) -> Self {
         Self { retry_time, ..self }
+    }
+
+    /// Sets the source of the random names of objects. The default is the system's.
+    #[must_use]
+    pub fn with_rng(self, rng: Arc<dyn Rng>) -> Self {
+        Self { rng, ..self }
     }
 
     /// The progress of the work on these backups.
@@ -307,7 +315,7 @@ impl Repository {
 
     /// Tells running backups that the pieces of earlier ones may move.
     pub(crate) async fn note_erasure(&self) -> Result<()> {
-        self.put(ERASURE, OsRng.below(u64::MAX).to_string().into()).await
+        self.put(ERASURE, self.rng.below(u64::MAX).to_string().into()).await
     }
 
     /// Something that differs after each step of an erasure.

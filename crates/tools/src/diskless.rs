@@ -2,10 +2,9 @@
 //! brings these records to the disks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use kalda_client::Admin;
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, DisklessReplica};
+use kalda_client::admin::DisklessReplica;
 use serde_json::json;
 
 use crate::backup::{counted, print};
@@ -29,9 +28,6 @@ const GRAMMAR: Grammar = Grammar {
     ],
 };
 
-const SETTING: &str = "diskless.enable";
-const PAUSE: Duration = Duration::from_millis(500);
-
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
     let mut call = call.clone();
@@ -50,11 +46,11 @@ pub fn run(call: &Call) -> Outcome {
         if command == "list" {
             return list(&replicas, format);
         }
-        let topics = match parsed.has("all") {
+        let topics: BTreeSet<_> = match parsed.has("all") {
             true => replicas.iter().map(|it| it.partition.topic.to_string()).collect(),
             false => parsed.values("topic").map(str::to_owned).collect(),
         };
-        convert(&admin, &topics).await?;
+        kalda_moves::convert(&admin, &topics, &|note| complain!("{note}")).await?;
         let text = format!("Converted {}.", counted(topics.len() as u64, "topic"));
         print(format, &text, &json!({ "converted": topics }))
     })
@@ -90,54 +86,4 @@ fn list(replicas: &[DisklessReplica], format: Format) -> Outcome {
         false => render(&["TOPIC", "BYTES-IN-STORE", "BYTES-ON-DISKS", "ERROR"], &rows),
     };
     print(format, text.trim_end(), &json!({ "topics": data }))
-}
-
-/// The brokers do the work, and go on if the tool ends.
-async fn convert(admin: &Admin, topics: &BTreeSet<String>) -> Outcome {
-    let set = async |value: Option<&str>| -> Outcome {
-        let op = if value.is_some() { AlterOp::Set } else { AlterOp::Delete };
-        let change =
-            [ConfigChange { name: SETTING.to_owned(), value: value.map(str::to_owned), op }];
-        for topic in topics {
-            admin.alter_configs(&ConfigResource::topic(topic), &change).await?;
-        }
-        Ok(())
-    };
-    set(Some("false")).await?;
-    let mut said = String::new();
-    loop {
-        let awaited = match awaited(admin, topics).await {
-            Ok(None) => return set(None).await,
-            Ok(Some(awaited)) => awaited,
-            // A broker that has just died is fenced in the next turn.
-            Err(Failure::Client(error)) if error.is_retriable() => format!("a broker: {error}"),
-            Err(failure) => return Err(failure),
-        };
-        if awaited != said {
-            complain!("Waiting for {awaited}");
-            said = awaited;
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-}
-
-/// What keeps the conversion from being complete.
-async fn awaited(admin: &Admin, topics: &BTreeSet<String>) -> Outcome<Option<String>> {
-    let state = fetch_state(admin).await?;
-    let mut left = replicas(admin, &state).await?;
-    left.retain(|it| topics.contains(&*it.partition.topic));
-    if let Some((it, error)) = left.iter().find_map(|it| Some((it, it.error.as_ref()?))) {
-        return Ok(Some(format!("{} on broker {}: {error}", it.partition, it.broker)));
-    }
-    if !left.is_empty() {
-        let bytes: i64 = left.iter().map(|it| it.stored_size).sum();
-        return Ok(Some(format!("{}, {} MiB", counted(left.len() as u64, "replica"), bytes >> 20)));
-    }
-    // A replica that is down may have placeholders, and one that lags may still get some.
-    let own = state.topics.iter().filter(|topic| topics.contains(&topic.name));
-    let mut partitions = own.flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
-    let lagging =
-        partitions.find(|(_, it)| it.leader.is_none() || it.isr.len() < it.replicas.len());
-    Ok(lagging
-        .map(|(topic, it)| format!("all replicas of {}-{} to be in sync", topic.name, it.index)))
 }

@@ -131,6 +131,12 @@ impl Admin {
         Self { cluster }
     }
 
+    /// The clock, randomness and network of the client.
+    #[must_use]
+    pub fn environment(&self) -> &crate::Environment {
+        &self.cluster.environment
+    }
+
     /// A connection to a broker, for requests that have no method here.
     ///
     /// # Errors

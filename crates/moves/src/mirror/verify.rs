@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
-use kalda_env::{Clock as _, SystemClock};
 
 use super::access::Access;
 use super::compacted::Removed;
@@ -181,7 +180,7 @@ impl Pair<'_> {
                 }
                 Likeness::Compacted if self.compaction_lag_ms.is_some() => {
                     compared.compacted += 1;
-                    let now_ms = SystemClock::new().wall_ms().0;
+                    let now_ms = self.clusters.target.environment().clock.wall_ms().0;
                     removed.on_difference([one.as_ref(), other.as_ref()], now_ms)
                 }
                 _ => return refuse(format!("the records at offset {at} differ")),

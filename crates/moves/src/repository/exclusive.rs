@@ -5,7 +5,6 @@
 
 use bytes::Bytes;
 use kalda_bucket::BucketError;
-use kalda_env::{OsRng, Rng as _};
 
 use super::{DESCRIPTOR, Repository};
 use crate::error::refuse;
@@ -65,7 +64,7 @@ impl Repository {
             return write.await;
         }
         let rivals = format!("{WRITERS}/{number:010}-");
-        let own = format!("{rivals}{:016x}", OsRng.below(u64::MAX));
+        let own = format!("{rivals}{:016x}", self.rng.below(u64::MAX));
         self.put(&own, Bytes::new()).await?;
         let attempt = async {
             let all = self.retries().repeat(|| self.bucket.list(WRITERS)).await?;

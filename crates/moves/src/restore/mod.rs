@@ -9,7 +9,7 @@ pub(crate) mod marks;
 mod point;
 mod producers;
 mod reach;
-mod room;
+pub(crate) mod room;
 mod shrunk;
 mod topics;
 
@@ -18,7 +18,6 @@ use std::sync::Arc;
 
 use kalda_client::admin::{ConfigResource, NewTopic, ResourceType, TopicDescription};
 use kalda_client::{Admin, OffsetSpec, TopicPartition, Uuid};
-use kalda_env::{Clock as _, SystemClock};
 use tokio::task::JoinSet;
 
 use crate::cluster_state::{self, ClusterState};
@@ -137,8 +136,8 @@ pub async fn restore(
         false => Groups::default(),
     };
     let leaders = Arc::new(Leaders::new(admin));
-    let mut planned =
-        plan_topics(snapshot, names, views, options, admin.nodes().await?.len(), notes);
+    let target = (admin.nodes().await?.len(), admin.environment().clock.wall_ms().0);
+    let mut planned = plan_topics(snapshot, names, views, options, target, notes);
     topics::check(&leaders, &mut planned, marks).await?;
     room::check_disks(admin, repository, snapshot, &planned, notes).await?;
     groups.check_unused(admin).await?;
@@ -358,10 +357,9 @@ fn plan_topics(
     names: &BTreeMap<String, String>,
     views: &BTreeMap<String, String>,
     options: &RestoreOptions<'_>,
-    brokers: usize,
+    (brokers, now_ms): (usize, i64),
     notes: Notes<'_>,
 ) -> Vec<Planned> {
-    let now_ms = SystemClock::new().wall_ms().0;
     let plan = |(saved, histories): &(Topic, Vec<History>), name: &String| {
         let new = NewTopic::new(name, histories.len() as i32);
         if let Some(source) = views.get(name) {

@@ -12,8 +12,8 @@ use crate::error::refuse;
 use crate::manifest::{OFFSETS_TOPIC, Piece};
 use crate::{Notes, Repository, Result};
 
-const DIRECTORY_MAX: &str = "log.retention.total.bytes";
-const FREE_MIN: &str = "log.dir.free.bytes.min";
+pub(crate) const DIRECTORY_MAX: &str = "log.retention.total.bytes";
+pub(crate) const FREE_MIN: &str = "log.dir.free.bytes.min";
 
 /// Refuses the `chosen` topics if a pack of theirs is lost or cut.
 pub(super) async fn check_packs(
@@ -110,7 +110,11 @@ async fn sizes(
 }
 
 /// The bytes that a broker can have of the `restored` topics. `None` if it does not tell the size of its disks.
-async fn room(admin: &Admin, broker: BrokerId, restored: &BTreeSet<&str>) -> Result<Option<u64>> {
+pub(crate) async fn room(
+    admin: &Admin,
+    broker: BrokerId,
+    restored: &BTreeSet<&str>,
+) -> Result<Option<u64>> {
     let resource = ConfigResource { kind: ResourceType::Broker, name: broker.to_string() };
     let settings = admin.describe_configs(&resource).await?;
     let [limit, free_min] = [DIRECTORY_MAX, FREE_MIN]

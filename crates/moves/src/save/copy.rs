@@ -409,6 +409,13 @@ fn inspect(records: &[u8], position: i64, job: &Job) -> std::result::Result<Fetc
     for batch in BatchIter::new(records) {
         let (at, piece) = (found.piece.end.max(position), &mut found.piece);
         let view = match batch {
+            // The checksum does not cover the base offset, and no leader would import these two batches.
+            Ok(view) if found.len > 0 && view.base_offset().0 < at => {
+                return Err(format!(
+                    "its leader has two batches with the offset {}",
+                    view.base_offset()
+                ));
+            }
             Ok(view) if view.is_intact() && view.next_offset().0 > at => view,
             Err(MalformedBatch::Incomplete { .. }) => break,
             // The next request begins with this batch.

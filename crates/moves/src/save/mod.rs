@@ -325,6 +325,9 @@ async fn date(admin: &Admin, topics: &mut [Topic], outset: &Outset, time_ms: i64
     let mut undated = BTreeMap::new();
     for topic in topics {
         let old = previous.get(&topic.identity()).map_or(&[][..], |it| &it.partitions);
+        // Nobody has compared its logs since the last backup that has it.
+        let was_left_out =
+            outset.previous.as_ref().and_then(|it| *it.left_out.get(&topic.name)?).is_some();
         for (index, partition) in (0..).zip(&mut topic.partitions) {
             if let Some(old) = old.get(index as usize) {
                 let is_rewound =
@@ -332,6 +335,7 @@ async fn date(admin: &Admin, topics: &mut [Topic], outset: &Outset, time_ms: i64
                 partition.rewound_ms = is_rewound.then_some(time_ms).or(old.rewound_ms);
                 partition.created_ms = old.created_ms;
             } else {
+                partition.rewound_ms = partition.rewound_ms.or(was_left_out.then_some(time_ms));
                 undated.insert((topic.id.clone(), index), &mut partition.created_ms);
             }
         }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_client::admin::{TransactionDescription, TransactionFilter};
-use kalda_env::{Clock as _, SystemClock};
 
 use super::readable::Readable;
 use crate::error::{refuse, waiting_for};
@@ -60,7 +59,7 @@ async fn clocks(admin: &Admin) -> Result<(Vec<i64>, bool)> {
             return refuse(format!("this user may not describe {hidden} of the topics"));
         }
         is_complete &= facts.is_some();
-        clocks.push(facts.map_or_else(|| SystemClock::new().wall_ms().0, |facts| facts.now_ms));
+        clocks.push(facts.map_or_else(|| admin.environment().clock.wall_ms().0, |it| it.now_ms));
     }
     clocks.sort_unstable();
     if clocks.is_empty() { Err(waiting_for("a broker")) } else { Ok((clocks, is_complete)) }

@@ -1,6 +1,5 @@
 //! Collects pieces of any partitions into large objects, because stores charge for each request.
 
-use kalda_env::{OsRng, Rng as _};
 use tokio::task::JoinSet;
 
 use crate::error::refuse;
@@ -19,7 +18,7 @@ pub(super) struct Packs {
 
 impl Packs {
     pub(super) fn new(repository: &Repository, number: u64) -> Self {
-        let (repository, pack) = (repository.clone(), new_pack(number));
+        let (repository, pack) = (repository.clone(), new_pack(repository, number));
         Self { repository, pack, content: Vec::new(), uploads: JoinSet::new() }
     }
 
@@ -45,7 +44,7 @@ impl Packs {
         let (repository, key) = (self.repository.clone(), self.pack.key());
         let content = std::mem::take(&mut self.content).into();
         self.uploads.spawn(async move { repository.create(&key, content).await });
-        self.pack = new_pack(self.pack.0);
+        self.pack = new_pack(&self.repository, self.pack.0);
         Ok(())
     }
 
@@ -67,6 +66,6 @@ impl Packs {
     }
 }
 
-fn new_pack(number: u64) -> Pack {
-    Pack(number, OsRng.below(u64::MAX))
+fn new_pack(repository: &Repository, number: u64) -> Pack {
+    Pack(number, repository.rng.below(u64::MAX))
 }

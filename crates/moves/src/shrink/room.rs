@@ -2,7 +2,6 @@
 //! brokers would delete records because of the shrink.
 
 use kalda_client::{BrokerId, ErrorCode, OffsetSpec};
-use kalda_env::{Clock as _, SystemClock};
 use kalda_model::Capacity;
 use kalda_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use kalda_protocol::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
@@ -60,7 +59,8 @@ impl Room {
         groups: &[Group],
     ) -> Result<Self> {
         let Some(retention_ms) = topic.retention_ms else { return Ok(self) };
-        let oldest_ms = SystemClock::new().wall_ms().0.saturating_sub(retention_ms).max(0);
+        let now_ms = topic.leaders.admin.environment().clock.wall_ms().0;
+        let oldest_ms = now_ms.saturating_sub(retention_ms).max(0);
         // 0 in a partition without a newer record, which loses all its records anyway.
         let first_kept = topic.offsets(OffsetSpec::Timestamp(oldest_ms)).await?;
         let expired: i64 =

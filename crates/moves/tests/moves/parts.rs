@@ -117,3 +117,18 @@ async fn a_backup_during_a_restore_names_its_topics_and_the_restore_continues() 
     assert_eq!(cluster.restore_as(&bucket, Point::Newest, "half").await.unwrap().backups, [1]);
     assert_eq!(cluster.save(&bucket).await.unwrap().lacking, 0);
 }
+
+#[tokio::test]
+async fn a_topic_that_has_grown_from_an_older_backup_does_not_replace_the_later_one() {
+    let (cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    for word in ["a", "b"] {
+        write(&cluster.producer(), "t", word).await;
+        cluster.save(&bucket).await.unwrap();
+    }
+    cluster.admin.delete_topic("t").await.unwrap();
+    cluster.restore_as(&bucket, Point::Backup(1), "t").await.unwrap();
+    write(&cluster.producer(), "t", "x y").await;
+    cluster.save(&bucket).await.unwrap();
+    repository(&bucket).prune(Some(Keep::Count(1))).await.unwrap();
+    assert_eq!(numbers(&bucket).await, [2, 3]);
+}

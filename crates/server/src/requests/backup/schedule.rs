@@ -60,7 +60,7 @@ impl BackupSettings {
         locations::check(node, &self.uses).map_err(Error::Refused)?;
         let location = Repository::locate(&self.url, self.options_file.as_deref())?;
         let repository = Repository::open(&*node.buckets, &location, self.key_file.as_deref())?;
-        Ok((location, repository))
+        Ok((location, repository.with_rng(std::sync::Arc::clone(&node.rng))))
     }
 
     pub(crate) fn of(node: &Node) -> Option<Self> {
