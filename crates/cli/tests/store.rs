@@ -2,6 +2,8 @@
 //!
 //! `released/store-31fc2ae7` has a log directory and a store that this commit wrote (`make_store.sh`). They must not change.
 
+mod accidents;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -320,8 +322,14 @@ async fn the_list_of_segments_is_protected_and_its_loss_is_repaired() {
     rig.until("jobs", "lists no segment for the offsets 0 to 2");
     assert_eq!(rig.ok("get-offsets --topic tiered --time earliest"), "tiered:0:0\n");
     assert_eq!(rig.check(" --remove-orphans").get("unlisted"), Some(&9));
+    rig.expect(
+        "topic erase --topic tiered --partition 0 --offset 1 --timeout 2",
+        1,
+        "kalda store repair",
+    );
     rig.expect("store repair", 0, "the offsets 0 to 2 are listed again.");
-    assert_eq!(rig.read("tiered"), "0a,1b,2c,3d,");
+    rig.expect("topic erase --topic tiered --resume", 0, "omplete");
+    assert_eq!(rig.read("tiered"), "0a,2c,3d,");
     rig.until("jobs", "No job is open");
 }
 
@@ -340,7 +348,12 @@ async fn a_check_names_lost_objects_and_removes_only_orphans() {
     };
     rig.expect("store check", 1, segment.file_name().unwrap().to_str().unwrap());
     assert_eq!((counts(rig.check("")), orphan.exists()), ([2, 1, 0, 1], true));
-    assert_eq!((counts(rig.check(" --remove-orphans")), orphan.exists()), ([2, 0, 1, 1], false));
+    rig.expect(
+        "store check --remove-orphans",
+        1,
+        "nothing was removed, because 2 objects are lost",
+    );
+    assert!(orphan.exists(), "it has the only copy");
     let mut consumer = rig
         .broker
         .client()
@@ -353,6 +366,10 @@ async fn a_check_names_lost_objects_and_removes_only_orphans() {
     let reading = tokio::spawn(async move { consumer.next().await });
     rig.until("jobs", "a read has failed");
     reading.abort();
+    fs::copy(&orphan, &segment).unwrap();
+    rig.ok("topics --delete --topic diskless");
+    until("a store that lacks nothing", || !rig.check("").contains_key("lost"));
+    assert_eq!((counts(rig.check(" --remove-orphans")), orphan.exists()), ([0, 0, 1, 1], false));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -460,6 +477,14 @@ async fn a_log_directory_that_was_not_mounted_for_one_start_leads_again() {
     rig.broker.restart().await;
     rig.write("t", "b").await;
     assert_eq!(rig.read("t"), "0a,1b,");
+
+    // Now it is lost for good.
+    rig.ok("configs --alter --topic t --add-config unclean.leader.election.enable=true");
+    rig.broker.stop().await;
+    fs::remove_dir_all(rig.data()).unwrap();
+    rig.broker.restart().await;
+    rig.write("t", "c").await;
+    assert_eq!(rig.read("t"), "0c,");
 }
 
 /// Creates diskless topics, and gives each a record with the key `anna` in one object.

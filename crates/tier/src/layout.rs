@@ -113,6 +113,14 @@ impl Layout {
         self.own("owner.json")
     }
 
+    /// If this is the key of the mark of a longer prefix: what that prefix adds to this one.
+    #[must_use]
+    pub fn neighbour_at<'a>(&self, key: &'a str) -> Option<&'a str> {
+        let mark = self.mark();
+        let rest = key.strip_prefix(self.prefix())?.strip_suffix(&mark[self.prefix().len()..])?;
+        (!rest.is_empty()).then_some(rest)
+    }
+
     /// The key of an object that exists while the store has records that a start from a snapshot has undone.
     #[must_use]
     pub fn undone(&self) -> String {

@@ -69,10 +69,17 @@ impl HostedPartition {
                 return None;
             }
         };
-        let (first, mut damage) = (next, None);
+        let (first, mut before, mut damage) = (next, next, None);
         for batch in BatchIter::new(&bytes) {
             match batch {
-                Ok(batch) if batch.is_intact() => next = next.max(batch.next_offset()),
+                // The checksum does not cover the base offset. Either batch may have the wrong one.
+                Ok(batch) if next > first && batch.base_offset() < next => {
+                    (next, damage) = (before, Some("two batches have the same offset".to_owned()));
+                    break;
+                }
+                Ok(batch) if batch.is_intact() => {
+                    (before, next) = (next, next.max(batch.next_offset()))
+                }
                 // Kafka wrote these before 0.11, and every replica has the same.
                 Err(MalformedBatch::Magic(0 | 1)) => return None,
                 Err(MalformedBatch::Incomplete { .. }) if next > first => break,

@@ -194,8 +194,18 @@ pub(super) fn trim(replicas: &Replicas) {
             wanted.saturating_sub(space.usable)
         };
         let freed = free(node, directory, Expendable::Copies, excess.max(lack));
-        free(node, directory, Expendable::Records, excess.saturating_sub(freed));
+        let leaving: u64 = partitions.iter().map(|it| awaiting_copy(it)).sum();
+        free(node, directory, Expendable::Records, excess.saturating_sub(freed + leaving));
     }
+}
+
+/// The bytes that leave the disk once the tier has them. No other topic loses records for them.
+fn awaiting_copy(partition: &HostedPartition) -> u64 {
+    let sealed = partition.with_state(|log, _| {
+        let segments = log.segments().take(log.segments().len() - 1);
+        log.config().tiering.is_some().then(|| segments.map(|it| it.size).sum())
+    });
+    sealed.flatten().unwrap_or(0)
 }
 
 /// Removes the oldest segments of a kind until `bytes` are free. Returns their size.

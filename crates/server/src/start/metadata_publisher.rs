@@ -251,7 +251,7 @@ pub(crate) fn apply_partition(
         }
     }
     let wish = broker.replicas.wished_directories.take(&topic.name, index);
-    let Some(directory) = home_of(broker, registration, wish) else { return };
+    let Some(directory) = home_of(broker, registration, settings, wish) else { return };
     match make(broker, directory, topic, index, settings, beginning) {
         Ok(hosted) => {
             // Flushing makes the new directory durable and closes its files.
@@ -293,6 +293,7 @@ fn change_role(
 fn home_of<'a>(
     broker: &'a Broker,
     registration: &PartitionRegistration,
+    settings: &TopicSettings,
     wish: Option<DirectoryId>,
 ) -> Option<&'a Arc<DataDirectory>> {
     let with_id = |id| broker.node.directories.iter().find(|directory| directory.id == id);
@@ -307,7 +308,11 @@ fn home_of<'a>(
     // The id of a directory that failed before it was read is unknown. It may be the assigned one.
     let are_all_known =
         !broker.node.directories.iter().any(|directory| directory.storage.is_offline());
-    if are_all_known && can_be_copied_again(&broker.node, registration) {
+    // An only replica has no other to copy from, so the operator must accept the loss.
+    let is_given_up = settings.replication.unclean_leader_election
+        && registration.leader == BrokerId::NONE
+        && registration.replicas.len() == 1;
+    if are_all_known && (is_given_up || can_be_copied_again(&broker.node, registration)) {
         emptiest(&broker.node.directories)
     } else {
         None

@@ -37,7 +37,7 @@ fn leaders(state: &ClusterState, target: &Target) -> Vec<Finding> {
         findings.push(Finding::new(
             format!("Partitions without a leader, whose brokers run but may lack their records: {}.", some_of(&unelected)),
             format!(
-                "Mount the missing log directory and restart its broker. Or let a replica lead with the records that it has: {}",
+                "Mount the missing log directory and restart its broker. Or let a replica lead with the records that it has: {}. An only replica whose directory is lost starts empty if you set unclean.leader.election.enable=true for the topic and restart its broker.",
                 target.command("leader-election", "--election-type unclean --all-topic-partitions")
             ),
         ));

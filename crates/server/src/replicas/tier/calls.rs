@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::owner::{Aim, Standing};
 use super::work::Job;
-use super::{Tier, TierError, check, recover};
+use super::{Tier, TierError, check, recover, repair};
 use crate::replicas::Replicas;
 
 /// A result is a string of Kafka's protocol, which has at most 32 KiB.
@@ -108,7 +108,7 @@ fn begin(replicas: &Arc<Replicas>, tier: &Arc<Tier>, task: Task) -> Reply {
                 Task::RemoveOrphans => check::run(&replicas, &tier, check::Orphans::Remove).await,
                 Task::List => recover::list(&tier).await,
                 Task::Inspect(topics) => recover::inspect(&tier, topics).await,
-                Task::Repair => recover::repair(&tier).await,
+                Task::Repair => repair::repair(&tier).await,
             };
             if let Some(begun) = tier.tasks.0.lock().as_mut() {
                 begun.outcome = Some(outcome);

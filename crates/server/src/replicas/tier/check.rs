@@ -70,13 +70,29 @@ pub(super) async fn run(
     tier: &Arc<Tier>,
     orphans: Orphans,
 ) -> Result<Vec<Finding>, TierError> {
-    let standing = tier.look(Aim::Look).await?;
-    let mut check = Check::begin(replicas, tier).await?;
     if orphans == Orphans::Remove {
         tier.confirm(Aim::Look).await?;
-        if let Some(problem) = check.problems.first() {
-            return Err(TierError::Unavailable(format!("nothing was removed, because {problem}")));
+        for finding in compare(replicas, tier, Orphans::Keep).await? {
+            if let Finding::Objects { kind: Kind::Lost, count, examples, .. } = finding {
+                return Err(TierError::Unavailable(format!(
+                    "nothing was removed, because {count} objects are lost, such as {}. An orphan may have the only copy of their records. To give these up, delete the records first",
+                    examples[0]
+                )));
+            }
         }
+    }
+    compare(replicas, tier, orphans).await
+}
+
+async fn compare(
+    replicas: &Arc<Replicas>,
+    tier: &Arc<Tier>,
+    orphans: Orphans,
+) -> Result<Vec<Finding>, TierError> {
+    let standing = tier.look(Aim::Look).await?;
+    let mut check = Check::begin(replicas, tier).await?;
+    if let Some(problem) = check.problems.first().filter(|_| orphans == Orphans::Remove) {
+        return Err(TierError::Unavailable(format!("nothing was removed, because {problem}")));
     }
     let mut pages = Pages::of_place(&tier.settings.layout);
     loop {

@@ -10,12 +10,12 @@ use kalda_model::TopicId;
 use kalda_tier::{Description, Layout};
 use parking_lot::Mutex;
 
-use super::owner::Aim;
+use super::owner::{Aim, Standing};
 use super::work::Job;
 use super::{Tier, diskless, topics_in_store};
 
-/// The descriptions that this process has written.
-pub(super) type Written = Mutex<BTreeMap<TopicId, Description>>;
+/// The descriptions that this process has written, each with the tenure. A claimed store may have lost them.
+pub(super) type Written = Mutex<BTreeMap<TopicId, (Description, Standing)>>;
 
 /// One broker writes what has changed.
 pub(super) fn start(tier: &Arc<Tier>) {
@@ -44,16 +44,17 @@ pub(super) fn start(tier: &Arc<Tier>) {
                 .filter(was_described)
                 .map(|it| (it.id, &**it)),
         );
+        let standing = tier.ownership.standing();
         for topic in topics.into_values() {
             let (before, mut description) = (outdated.remove(&topic.id), of(&tier, &image, topic));
-            if in_use.contains(&*topic.name) && before.as_ref().is_none_or(Description::is_diskless)
+            if in_use.contains(&*topic.name) && before.as_ref().is_none_or(|it| it.0.is_diskless())
             {
                 description.settings.insert(DISKLESS_ENABLE.to_owned(), "true".to_owned());
             }
-            if before.as_ref() != Some(&description) {
+            if before.as_ref().is_none_or(|it| (&it.0, &it.1) != (&description, &standing)) {
                 tier.may_write().await?;
                 tier.store.put_json(&layout.description(topic.id), &description).await?;
-                tier.described.lock().insert(topic.id, description);
+                tier.described.lock().insert(topic.id, (description, standing.clone()));
                 // Another topic may have come while this task ran.
                 tier.due.notify_one();
             }

@@ -6,18 +6,20 @@
 //! delete, and the old objects go only after that batch is committed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use kalda_env::{DiskFile, OpenMode};
 use kalda_extensions::calls::erase::{ErasurePlace, Kind};
-use kalda_model::{MonotonicMs, Uuid, WallMs};
+use kalda_model::{MonotonicMs, Offset, Uuid, WallMs};
 use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::Erasure;
 use kalda_records::erase::{self, Erased};
 use kalda_storage::SegmentCopy;
 use kalda_storage::checkpoint::read_epochs;
 use kalda_tier::{
-    BLOCK_BYTES, IndexKind, PartitionKey, Segment, State, Unreadable, aborted_entries,
+    BLOCK_BYTES, IndexKind, METADATA_TOPIC, PartitionKey, Segment, State, Unreadable,
+    aborted_entries,
 };
 use parking_lot::Mutex;
 
@@ -71,6 +73,14 @@ impl Tier {
             }
             (false, true, 0) => return None,
             _ => {}
+        }
+        if let Some(gap) = unlisted(&metadata, hosted, erasure).filter(|_| is_leader) {
+            return Some(ErasurePlace::obstacle(format!(
+                "{METADATA_TOPIC} lists no segment for the offsets {} to {} of partition {}; run `kalda store repair`, or delete these records if their objects are lost",
+                gap.start,
+                gap.end.plus(-1),
+                hosted.index
+            )));
         }
         let now_ms = self.node.clock.wall_ms();
         let progress = self.erasures.with(hosted, erasure.id, |progress| {
@@ -167,6 +177,19 @@ fn concerned(
     let offsets = erasure.selection.offsets();
     let overlaps = |it: &&Segment| it.start < offsets.end && it.end > offsets.start;
     metadata.catalog.lock().of(key_of(hosted)).segments().filter(overlaps).cloned().collect()
+}
+
+/// Offsets of an erasure that are neither on the disk nor in a listed segment. The store may still have them.
+fn unlisted(
+    metadata: &MetadataPartition,
+    hosted: &HostedPartition,
+    erasure: &Erasure,
+) -> Option<Range<Offset>> {
+    let tiered = hosted.with_state(|log, _| log.log_start_offset()..log.local_start_offset())?;
+    let offsets = erasure.selection.offsets();
+    let both = tiered.start.max(offsets.start)..tiered.end.min(offsets.end);
+    let catalog = metadata.catalog.lock();
+    catalog.of(key_of(hosted)).lacks(both).into_iter().find(|gap| !gap.is_empty())
 }
 
 /// One pass of a leader over the segments of one erasure.

@@ -16,6 +16,7 @@ mod copy;
 mod describe;
 mod erase;
 mod removal;
+mod repair;
 mod round;
 
 mod follow;

@@ -133,6 +133,9 @@ impl Tier {
         {
             self.store.put_json(&self.settings.layout.undone(), &true).await?;
         }
+        if found.as_ref().map(|it| &*it.id) != self.node.image().store_id() {
+            self.forget_lost_copies().await?;
+        }
         let mark =
             found.unwrap_or_else(|| Mark::new(self.random_id().to_string(), who)).claimed(who);
         self.store.put_json(&key, &mark).await?;

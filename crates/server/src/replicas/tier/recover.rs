@@ -3,11 +3,12 @@
 //! A recovered topic has its old id and the setting `store.recovery`. Each replica lists the tiered segments in
 //! `__remote_log_metadata`, and creates its log after the last one, with the placeholders that follow. No record is copied.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use kalda_extensions::calls::store::{Finding, StoredPartition, StoredTopic, Wanted};
+use kalda_extensions::calls::store::{Finding, StoredTopic, Wanted};
 use kalda_extensions::state::store::{RECOVERY, Recovery};
 use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, TopicImage};
 use kalda_model::{LeaderEpoch, Offset, TopicId, WallMs};
@@ -20,11 +21,10 @@ use parking_lot::Mutex;
 
 use super::diskless::{self, Lists};
 use super::owner::Aim;
-use super::peers::{CONSUMER, Position, Replica};
 use super::recovered::Beginning;
 use super::store::{Pages, unreadable};
 use super::work::Job;
-use super::{Tier, TierError, describe, is_on, tiered_topics};
+use super::{Tier, TierError, describe, is_on};
 use crate::node::in_order::in_order;
 
 /// The number of manifests that are read at a time.
@@ -62,28 +62,6 @@ impl Tier {
         let found = awaited.entry(key).or_default().take()?;
         awaited.remove(&key);
         Some(found)
-    }
-
-    /// The offsets between the start of a log and the leader's disk for which no segment is listed.
-    pub(super) async fn lacking(
-        &self,
-        topic: &TopicImage,
-        index: i32,
-    ) -> Result<Vec<Range<Offset>>, TierError> {
-        let Some(partition) = topic.partitions.get(&index) else { return Ok(Vec::new()) };
-        let leader = Replica {
-            cluster: &self.cluster,
-            broker: partition.leader,
-            topic: Arc::clone(&topic.name),
-            topic_id: topic.id,
-            index,
-            leader_epoch: partition.leader_epoch,
-        };
-        // In this order, neither a copy nor a deletion in between looks like a gap.
-        let local_start = leader.offset(Position::EarliestLocal, CONSUMER).await?;
-        let metadata = self.try_current_catalog(self.catalog_index((topic.id, index))).await?;
-        let start = leader.offset(Position::Earliest, CONSUMER).await?;
-        Ok(metadata.catalog.lock().of((topic.id, index)).lacks(start..local_start))
     }
 }
 
@@ -221,9 +199,12 @@ pub(super) async fn list(tier: &Arc<Tier>) -> Result<Vec<Finding>, TierError> {
     }
     let (mut pages, mut topics) =
         (Pages::of_place(layout), BTreeMap::<TopicId, StoredTopic>::new());
+    // With the prefix `prod`, the topic `t` of the prefix `prod2` looks like a topic `2t`.
+    let mut neighbours = Vec::new();
     while let Some(page) = pages.next(&tier.store).await? {
         tier.tasks.count(page.len());
         for object in page {
+            neighbours.extend(layout.neighbour_at(&object.key).map(str::to_owned));
             if let Some(Named { partition, .. }) = layout.named(&object.key) {
                 let topic = topics.entry(partition.id).or_default();
                 topic.name = partition.name;
@@ -257,6 +238,7 @@ pub(super) async fn list(tier: &Arc<Tier>) -> Result<Vec<Finding>, TierError> {
                 (topic.cluster_id, topic.partitions) =
                     (cluster_id, topic.partitions.max(partitions));
             }
+            Ok(None) if neighbours.iter().any(|it| topic.name.starts_with(it)) => continue,
             Ok(None) => {}
             Err(TierError::Damaged(why)) => findings.push(Finding::Problem(why)),
             Err(error) => return Err(error),
@@ -266,50 +248,8 @@ pub(super) async fn list(tier: &Arc<Tier>) -> Result<Vec<Finding>, TierError> {
     Ok(findings)
 }
 
-/// Lists the segments again that fill gaps. Returns the partitions that had one.
-pub(super) async fn repair(tier: &Arc<Tier>) -> Result<Vec<Finding>, TierError> {
-    tier.confirm(Aim::Look).await?;
-    let (image, mut findings) = (tier.node.image(), Vec::new());
-    for topic in tiered_topics(&image) {
-        for &partition in topic.partitions.keys() {
-            let name = TopicIdPartition { name: topic.name.to_string(), id: topic.id, partition };
-            match repair_partition(tier, topic, &name).await {
-                Ok(repaired) => findings.extend(repaired.map(Finding::Partition)),
-                Err(error) => findings.push(Finding::Problem(format!(
-                    "{}-{partition} is not repaired: {error}",
-                    name.name
-                ))),
-            }
-        }
-    }
-    Ok(findings)
-}
-
-async fn repair_partition(
-    tier: &Arc<Tier>,
-    topic: &TopicImage,
-    name: &TopicIdPartition,
-) -> Result<Option<StoredPartition>, TierError> {
-    let gaps = tier.lacking(topic, name.partition).await?;
-    let Some((first, last)) = gaps.first().zip(gaps.last()) else { return Ok(None) };
-    // A later segment may be from a future that a snapshot has undone.
-    let found =
-        find(tier, name, |it| gaps.iter().any(|gap| it.start < gap.end && it.end > gap.start))
-            .await?;
-    tier.tasks.count(found.segments().len());
-    register(tier, name, found.segments()).await?;
-    Ok(Some(StoredPartition {
-        topic: name.name.clone(),
-        partition: name.partition,
-        start: first.start.0,
-        end: last.end.0,
-        missing: gaps.iter().map(|gap| count(&found.lacks(gap.clone()))).sum(),
-        ..StoredPartition::default()
-    }))
-}
-
 /// The wanted segments of a partition whose objects are all there.
-async fn find(
+pub(super) async fn find(
     tier: &Arc<Tier>,
     name: &TopicIdPartition,
     is_wanted: impl Fn(&Segment) -> bool,
@@ -338,7 +278,22 @@ async fn find(
             }
         }
     }
+    if tier.store.read_json(&layout.undone()).await? == Some(true) {
+        found = without_undone(found);
+    }
     Ok(PartitionTier::of_found(found))
+}
+
+/// After a start from a snapshot, the cluster has given the same offsets to other records. Those were written later.
+fn without_undone(mut found: Vec<(Segment, WallMs)>) -> Vec<(Segment, WallMs)> {
+    found.sort_by_key(|(_, written_ms)| Reverse(*written_ms));
+    let mut taken = BTreeMap::new();
+    found.retain(|(it, _)| {
+        let is_free = taken.range(..it.end).next_back().is_none_or(|(_, end)| *end <= it.start);
+        taken.extend(is_free.then_some((it.start, it.end)));
+        is_free
+    });
+    found
 }
 
 async fn read_manifest(tier: Arc<Tier>, named: Named) -> Result<(Segment, WallMs), TierError> {
@@ -348,7 +303,7 @@ async fn read_manifest(tier: Arc<Tier>, named: Named) -> Result<(Segment, WallMs
 }
 
 /// Writes the records of the segments that the catalog lacks.
-async fn register(
+pub(super) async fn register(
     tier: &Tier,
     name: &TopicIdPartition,
     segments: impl Iterator<Item = &Segment>,

@@ -11,10 +11,10 @@ use kalda_metadata::{DISKLESS_ENABLE, Image, TopicImage};
 use kalda_partitions::HostedPartition;
 use kalda_replication::Partition;
 use kalda_storage::{Log, StorageError};
-use kalda_tier::{Lineage, Local, METADATA_TOPIC, PartitionTier, Retention, Segment};
+use kalda_tier::{Lineage, Local, METADATA_TOPIC, PartitionTier, Retention, Segment, State};
 
 use super::catalogs::MetadataPartition;
-use super::work::{Job, Usage, explain_gap};
+use super::work::{Job, Usage, explain_gap, explain_loss};
 use super::{
     TIER_ENABLE, Tier, TierError, copy, describe, diskless, is_on, key_of, recover, removal,
 };
@@ -43,7 +43,7 @@ impl Tier {
 
     /// Called when partitions of a topic have changed. The description must have their number.
     pub(crate) fn on_partitions_changed(&self, topic: &TopicImage) {
-        let described = self.described.lock().get(&topic.id).map(|it| it.partitions);
+        let described = self.described.lock().get(&topic.id).map(|it| it.0.partitions);
         if described.is_some_and(|count| usize::try_from(count) != Ok(topic.partitions.len())) {
             self.due.notify_one();
         }
@@ -207,6 +207,9 @@ pub(super) fn survey(
             usage.gap = segments
                 .gap(Lineage::of(log), log.local_start_offset())
                 .map(|it| (it.start, it.end));
+            let copied = segments.segments().filter(|it| it.state == State::CopyFinished);
+            let ends = copied.map(|it| (log.log_end_offset(), it.end)).max();
+            usage.lost = ends.filter(|(end, tiered_end)| end < tiered_end);
         }
         // The copies may be in a store that this broker does not see, so no further segment leaves the disk.
         if !is_own {
@@ -225,6 +228,9 @@ pub(super) fn survey(
     let before = tier.ledger.usage.lock().insert(key_of(hosted), usage);
     if let (Some(gap), None) = (usage.gap, before.and_then(|it| it.gap)) {
         tracing::error!("{}-{}: {}", hosted.topic, hosted.index, explain_gap(gap));
+    }
+    if let (Some(lost), None) = (usage.lost, before.and_then(|it| it.lost)) {
+        tracing::error!("{}-{}: {}", hosted.topic, hosted.index, explain_loss(lost));
     }
     Ok(due)
 }
@@ -276,5 +282,6 @@ fn usage(segments: &PartitionTier, log: &Log, state: &Partition, removals: &[&Se
         local_retention_percent: copying
             .map_or(0, |it| percent(log.size_bytes(), it.local_retention_bytes)),
         gap: None,
+        lost: None,
     }
 }

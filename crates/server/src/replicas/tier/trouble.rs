@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kalda_extensions::jobs::{JobStatus, STORE, State};
 use kalda_metadata::Image;
 use kalda_model::MonotonicMs;
-use kalda_tier::PartitionKey;
+use kalda_tier::{METADATA_TOPIC, PartitionKey};
 use parking_lot::Mutex;
 
 use super::{Tier, TierError};
@@ -35,7 +35,7 @@ impl Tier {
 
     /// Whether the store and the metadata can be used.
     pub(crate) fn is_up(&self) -> bool {
-        self.catalogs.are_readable() && self.failed_jobs(&self.node.image()).is_empty()
+        self.failed_jobs(&self.node.image()).is_empty()
     }
 
     /// One job for each kind of failure, with its first partition.
@@ -66,6 +66,15 @@ impl Tier {
         let found = [
             self.ownership.refusal().map(|why| job("owner", why)),
             down.map(|why| job("connection", why)),
+            (!self.catalogs.are_readable()).then(|| {
+                job(
+                    "metadata",
+                    format!(
+                        "broker {} cannot read {METADATA_TOPIC}; its log says why",
+                        self.node.id
+                    ),
+                )
+            }),
             of_partitions("reads", failed_reads),
             of_partitions("gap", self.ledger.gaps()),
             of_partitions("deletions", self.ledger.failed_removals()),

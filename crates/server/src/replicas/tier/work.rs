@@ -66,6 +66,8 @@ pub(crate) struct Usage {
     pub(crate) local_retention_percent: u64,
     /// On the leader: the first offsets that neither a listed segment nor the disk has.
     pub(super) gap: Option<(Offset, Offset)>,
+    /// On the leader: the end of its log, and the later one of the listed segments.
+    pub(super) lost: Option<(Offset, Offset)>,
 }
 
 /// The requests for a topic since the start.
@@ -108,12 +110,14 @@ impl Ledger {
         self.failed.lock().get(&Job::Copy(key)).map(ToString::to_string)
     }
 
-    /// The led partitions that lack tiered segments, each with the way out.
+    /// The led partitions that lack tiered segments or records, each with the way out.
     pub(super) fn gaps(&self) -> Vec<(PartitionKey, String)> {
         self.usage
             .lock()
             .iter()
-            .filter_map(|(key, it)| Some((*key, explain_gap(it.gap?))))
+            .filter_map(|(key, it)| {
+                Some((*key, it.gap.map(explain_gap).or(it.lost.map(explain_loss))?))
+            })
             .collect()
     }
 
@@ -165,6 +169,12 @@ impl Ledger {
         let has = |topic| tiered.range((topic, 0)..=(topic, i32::MAX)).next().is_some();
         self.counts.lock().retain(|topic, _| has(*topic));
     }
+}
+
+pub(super) fn explain_loss((end, tiered_end): (Offset, Offset)) -> String {
+    format!(
+        "the log ends at offset {end}, but the store has records up to {tiered_end}, so the log has lost them. If its directory is missing, stop the producers and put it back"
+    )
 }
 
 pub(super) fn explain_gap((start, end): (Offset, Offset)) -> String {

@@ -319,7 +319,10 @@ async fn sweep(
     let (left, in_store) = (next.topic_ids(), topics_in_store(&image));
     for id in stored.topic_ids().difference(&left).filter_map(|id| id.parse().ok()) {
         if !in_store.contains_key(&id) {
-            tier.store.delete_key(&tier.settings.layout.description(id)).await?;
+            let deleted = tier.store.delete_key(&tier.settings.layout.description(id)).await;
+            // The topic may be diskless again, and then needs a new one.
+            tier.described.lock().remove(&id);
+            deleted?;
         }
     }
     tier.store.put_json(tier.diskless.keys.inventory(), &next).await?;
