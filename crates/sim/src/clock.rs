@@ -7,7 +7,7 @@ use kalda_env::Clock;
 use kalda_model::WallMs;
 
 /// The wall clock time at the beginning of the simulation.
-const BEGIN_MS: i64 = 1_800_000_000_000;
+pub(crate) const BEGIN_MS: i64 = 1_800_000_000_000;
 
 /// The clock of a machine.
 #[derive(Debug, Default)]

@@ -6,6 +6,7 @@
 //! tasks can no longer use the disk.
 
 mod content;
+mod snapshot;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,6 +21,7 @@ use kalda_env::{Disk, DiskFile, OpenMode};
 use parking_lot::Mutex;
 
 use content::Content;
+pub(crate) use snapshot::Snapshot;
 
 use crate::chance::Chance;
 use crate::trace::Trace;
@@ -121,6 +123,15 @@ impl MachineDisk {
         *self.shared.lost.lock() = std::mem::take(&mut *self.shared.root.lock());
         *self.shared.faults.lock() = Faults::default();
         self.shared.wipes.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Removes a file or a directory for good, as an operator would.
+    pub(crate) fn remove(&self, path: &str) {
+        if let Ok((dir, name)) = self.place(path.as_ref()) {
+            let mut entries = dir.0.lock();
+            entries.now.remove(name);
+            entries.durable.remove(name);
+        }
     }
 
     /// How often the disk was replaced.
@@ -421,6 +432,11 @@ impl Disk for SimDisk {
         }
     }
 
+    fn modified_ms(&self, path: &Path) -> Option<i64> {
+        let Node::File(content) = self.machine_disk.find(path)? else { return None };
+        Some(content.lock().modified_ms)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.check_write()?;
         let (dir, name) = self.machine_disk.place(from)?;
@@ -492,6 +508,7 @@ impl DiskFile for SimFile {
             taken = &bytes[..bytes.len() / 2];
         }
         content.write(taken, position);
+        content.modified_ms = self.disk.machine_disk.shared.trace.wall_ms();
         self.disk.note("write", taken);
         if taken.len() < bytes.len() {
             return Err(io::ErrorKind::StorageFull.into());

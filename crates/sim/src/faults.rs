@@ -98,6 +98,8 @@ pub(crate) struct FaultInjector {
     /// When to start which machine again.
     starts: Vec<(u64, usize)>,
     next_ms: u64,
+    /// The longest time between two faults.
+    pause_ms_max: u64,
     /// Until then a replaced disk catches up.
     calm_until_ms: u64,
     /// Since when all nodes have served and all links have worked.
@@ -133,12 +135,21 @@ impl FaultInjector {
             held: BTreeSet::new(),
             starts: Vec::new(),
             next_ms: now_ms + 1000,
+            pause_ms_max: 4000,
             calm_until_ms: 0,
             healthy_since_ms: now_ms,
             flips_bits: options.flips_bits,
             flipped: None,
             counts: Counts::default(),
         }
+    }
+
+    /// The same faults for a short piece of work: they begin at once, and come faster. No disk is replaced.
+    pub(crate) fn for_one_step(mut self, now_ms: u64) -> Self {
+        self.distribution.weighted.retain(|fault| *fault != Fault::EmptyDisk);
+        let pause_ms_max = [300, 1000, 3000][self.chance.index(3)];
+        let next_ms = now_ms + self.chance.between(0, pause_ms_max / 2);
+        Self { next_ms, pause_ms_max, empties_disk_at_ms: None, ..self }
     }
 
     /// Injects the faults that are due.
@@ -167,7 +178,7 @@ impl FaultInjector {
             self.healthy_since_ms = now_ms;
         }
         if now_ms >= self.next_ms {
-            self.next_ms = now_ms + self.chance.between(100, 4000);
+            self.next_ms = now_ms + self.chance.between(100, self.pause_ms_max);
             let index = self.chance.index(machines.len());
             if self.empties_disk_at_ms.is_some_and(|at| at <= now_ms) {
                 self.end_link_and_disk_faults(sim, machines);

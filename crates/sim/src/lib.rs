@@ -18,6 +18,7 @@ mod guest;
 mod journal;
 mod lines;
 mod machine;
+pub mod model;
 mod movers;
 mod moves;
 mod network;
@@ -108,7 +109,7 @@ pub fn run(options: Options) -> Outcome {
     let cuts = Cuts::default();
     let mut sim = network_of(seed);
     let shape = Shape { is_tiered: options.is_tiered, erases: options.erases, ..Shape::of(seed) };
-    let store = SimStore::new(seed);
+    let store = SimStore::new(seed, &trace);
     trace.log(&shape.description());
     let machine = |place| Machine::new(&shape, place, seed, (&cuts, &store), &trace);
     let machines: Vec<Machine> = shape.places.iter().map(machine).collect();

@@ -25,6 +25,8 @@ use crate::trace::Trace;
 
 /// The data directory on every machine.
 pub(crate) const DATA: &str = "/data";
+/// Stands for the id of the node in [`Shape::settings`].
+pub(crate) const NODE: &str = "{node}";
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 const SOURCE_CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
@@ -96,6 +98,7 @@ struct Shared {
     cuts: Cuts,
     store: SimStore,
     is_tiered: bool,
+    settings: Vec<(&'static str, String)>,
     journal_bytes: u64,
     trace: Trace,
     skew_ms: Arc<AtomicI64>,
@@ -107,6 +110,8 @@ struct Shared {
     /// Why the last process ended, if it ended by itself.
     ended: RefCell<Option<String>>,
     is_serving: Cell<bool>,
+    /// Whether the process has been asked to stop.
+    is_leaving: Cell<bool>,
     /// Reads the state of the current process.
     observer: RefCell<Option<Observer>>,
     /// The last metadata image of a process that ended by itself.
@@ -133,6 +138,7 @@ impl Machine {
             cuts: Arc::clone(cuts),
             store: store.clone(),
             is_tiered: shape.is_tiered,
+            settings: shape.settings.clone(),
             // The smallest journal changes its file after one or two groups, and has frequent checkpoints. It
             // would overwrite a record before its erasure.
             journal_bytes: if shape.erases { 4 << 20 } else { 128 << 10 },
@@ -144,6 +150,7 @@ impl Machine {
             terminate: Notify::new(),
             ended: RefCell::default(),
             is_serving: Cell::new(false),
+            is_leaving: Cell::new(false),
             observer: RefCell::default(),
             last_image: RefCell::default(),
         });
@@ -164,6 +171,11 @@ impl Machine {
     /// Whether the node serves clients.
     pub(crate) fn is_serving(&self) -> bool {
         self.is_up() && self.shared.is_serving.get()
+    }
+
+    /// Whether the node serves clients, and is not about to stop.
+    pub(crate) fn is_steady(&self) -> bool {
+        self.is_serving() && !self.shared.is_leaving.get()
     }
 
     /// The observer of the process, if there is one.
@@ -237,6 +249,7 @@ impl Machine {
         self.shared.has_ended.borrow().store(true, Ordering::Relaxed);
         self.shared.desired.set(Process::Down);
         self.shared.is_serving.set(false);
+        self.shared.is_leaving.set(false);
         self.shared.observer.take();
         self.shared.last_image.take();
         self.shared.ended.take();
@@ -317,7 +330,10 @@ impl Shared {
         tokio::select! {
             biased;
             () = node.stopping() => {}
-            () = self.terminate.notified() => node.stop().await,
+            () = self.terminate.notified() => {
+                self.is_leaving.set(true);
+                node.stop().await;
+            }
         }
         match node.wait().await {
             Ok(()) => "clean shutdown".to_owned(),
@@ -343,6 +359,10 @@ impl Shared {
         let of_tier = store::BROKER_SETTINGS.iter().filter(|_| self.is_tiered);
         settings.extend(of_tier.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
         settings.extend(own.map(|(key, value)| (key.to_owned(), value)));
+        let number = self.place.number.to_string();
+        let replaced =
+            |(key, value): &(&str, String)| ((*key).into(), value.replace(NODE, &number));
+        settings.extend(self.settings.iter().map(replaced));
         let id = if self.place.is_of_source() { SOURCE_CLUSTER_ID } else { CLUSTER_ID };
         let environment = [("CLUSTER_ID".to_owned(), id.to_owned())];
         let (config, _) =

@@ -54,8 +54,8 @@ fn run_clusters<F: Future<Output = ()> + 'static>(
     let _one_at_a_time = ONE_AT_A_TIME.lock();
     panics::watch();
     align_task_ids();
-    let (seed, trace, store) =
-        (options.seed, Trace::new(options.is_verbose), SimStore::new(options.seed));
+    let (seed, trace) = (options.seed, Trace::new(options.is_verbose));
+    let store = SimStore::new(seed, &trace);
     let mut sim = network_of(seed);
     let cuts: Vec<Cuts> = shapes.iter().map(|_| Cuts::default()).collect();
     let mut clusters = Vec::from_iter(shapes.iter().zip(&cuts).map(|(shape, cuts)| {

@@ -38,10 +38,15 @@ pub(crate) fn watch() {
     PANICKED.set(None);
 }
 
+/// The first panic since [`watch`].
+pub(crate) fn take_first() -> Option<String> {
+    PANICKED.take()
+}
+
 /// # Panics
 /// A task has panicked since [`watch`].
 pub(crate) fn assert_none() {
-    if let Some(first) = PANICKED.take() {
+    if let Some(first) = take_first() {
         panic!("a task panicked: {first}");
     }
 }

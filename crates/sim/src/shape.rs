@@ -4,7 +4,7 @@ use crate::chance::Chance;
 use crate::workload;
 
 /// The machines of the source of a mirror have this number and higher ones.
-const SOURCE_NUMBERS: i32 = 11;
+pub(crate) const SOURCE_NUMBERS: i32 = 11;
 
 /// The roles of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -86,6 +86,8 @@ pub(crate) struct Shape {
     pub(crate) is_tiered: bool,
     /// Whether a client erases records.
     pub(crate) erases: bool,
+    /// Settings of all nodes that replace the usual ones.
+    pub(crate) settings: Vec<(&'static str, String)>,
 }
 
 impl Shape {
@@ -109,6 +111,7 @@ impl Shape {
             sync_ms: SYNC_MS[chance.index(SYNC_MS.len())],
             is_tiered: false,
             erases: false,
+            settings: Vec::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! The object store of a run with tiered topics. Each request takes its time, and while faults are
 //! injected it may be throttled, lose its response, or tear an upload.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,15 +9,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kalda_bucket::{Bucket, BucketError, Buckets, Location, MemoryBucket, Object, Pending, Upload};
+use parking_lot::Mutex;
 
 use crate::chance::Chance;
+use crate::trace::Trace;
 
+const URL: &str = "file:///store";
 /// The settings of the brokers. A segment is copied and leaves the disk within about a second.
 pub(crate) const BROKER_SETTINGS: [(&str, &str); 9] = [
     ("store.delete.delay.ms", "1000"),
     ("diskless.append.commit.interval.ms", "20"),
     ("remote.log.storage.system.enable", "true"),
-    ("rsm.config.storage.url", "file:///store"),
+    ("rsm.config.storage.url", URL),
     ("rlmm.config.remote.log.metadata.topic.num.partitions", "2"),
     ("rlmm.config.remote.log.metadata.topic.replication.factor", "3"),
     ("remote.log.manager.task.interval.ms", "500"),
@@ -42,10 +46,15 @@ pub(crate) fn topic_settings(seed: u64, topic: &str) -> Vec<(&'static str, &'sta
     TOPIC_SETTINGS.into_iter().skip(skipped).chain(diskless).collect()
 }
 
-/// One store for all machines. It outlives their processes.
+/// One store for all machines. It outlives their processes. Each URL has objects of its own.
 #[derive(Clone, Debug)]
 pub(crate) struct SimStore {
+    /// The objects at the URL that this value was opened with.
     objects: MemoryBucket,
+    places: Arc<Mutex<BTreeMap<String, MemoryBucket>>>,
+    /// The key of an object that requests do not find, until it is back.
+    lost: Arc<Mutex<Option<String>>>,
+    trace: Trace,
     chance: Arc<Chance>,
     has_faults: Arc<AtomicBool>,
 }
@@ -57,16 +66,29 @@ struct SimUpload {
 }
 
 impl SimStore {
-    pub(crate) fn new(seed: u64) -> Self {
-        let chance = Chance::of(seed, 12_000_000);
-        Self { objects: MemoryBucket::new(), chance, has_faults: Arc::default() }
+    /// The store at the URL of [`BROKER_SETTINGS`].
+    pub(crate) fn new(seed: u64, trace: &Trace) -> Self {
+        let (chance, trace) = (Chance::of(seed, 12_000_000), trace.clone());
+        let (objects, places, lost, has_faults) = Default::default();
+        Self { objects, places, lost, trace, chance, has_faults }.at(URL)
+    }
+
+    /// The same store at another URL.
+    pub(crate) fn at(&self, url: &str) -> Self {
+        let objects = self.places.lock().entry(url.to_owned()).or_default().clone();
+        Self { objects, ..self.clone() }
+    }
+
+    /// Loses one object, or gives it back.
+    pub(crate) fn set_lost(&self, key: Option<String>) {
+        *self.lost.lock() = key;
     }
 
     pub(crate) fn set_faults(&self, has_faults: bool) {
         self.has_faults.store(has_faults, Ordering::Relaxed);
     }
 
-    pub(crate) fn objects(&self) -> std::collections::BTreeMap<String, Bytes> {
+    pub(crate) fn objects(&self) -> BTreeMap<String, Bytes> {
         self.objects.objects()
     }
 
@@ -84,10 +106,19 @@ impl SimStore {
     fn serve<'a, T: Send + 'a>(&'a self, request: Pending<'a, T>) -> Pending<'a, T> {
         Box::pin(async move {
             self.pass().await.map_err(|()| BucketError::Unavailable("503 Slow Down".to_owned()))?;
+            self.objects.set_now_ms(self.trace.wall_ms());
             let result = request.await;
             self.pass().await.map_err(|()| BucketError::Unavailable("no response".to_owned()))?;
             result
         })
+    }
+
+    /// Serves a request that reads an object.
+    fn find<'a, T: Send + 'a>(&'a self, key: &'a str, request: Pending<'a, T>) -> Pending<'a, T> {
+        self.serve(Box::pin(async move {
+            let is_lost = self.lost.lock().as_deref() == Some(key);
+            if is_lost { Err(BucketError::Missing(key.to_owned())) } else { request.await }
+        }))
     }
 
     /// The way to the store, or back.
@@ -101,22 +132,22 @@ impl SimStore {
 }
 
 impl Buckets for SimStore {
-    fn open(&self, _: &Location) -> Result<Arc<dyn Bucket>, BucketError> {
-        Ok(Arc::new(self.clone()))
+    fn open(&self, location: &Location) -> Result<Arc<dyn Bucket>, BucketError> {
+        Ok(Arc::new(self.at(&location.to_string())))
     }
 }
 
 impl Bucket for SimStore {
     fn read<'a>(&'a self, key: &'a str) -> Pending<'a, Bytes> {
-        self.serve(self.objects.read(key))
+        self.find(key, self.objects.read(key))
     }
 
     fn read_range<'a>(&'a self, key: &'a str, range: Range<u64>) -> Pending<'a, Bytes> {
-        self.serve(self.objects.read_range(key, range))
+        self.find(key, self.objects.read_range(key, range))
     }
 
     fn size<'a>(&'a self, key: &'a str) -> Pending<'a, u64> {
-        self.serve(self.objects.size(key))
+        self.find(key, self.objects.size(key))
     }
 
     fn put<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, ()> {
@@ -135,7 +166,11 @@ impl Bucket for SimStore {
     }
 
     fn list<'a>(&'a self, prefix: &'a str) -> Pending<'a, Vec<Object>> {
-        self.serve(self.objects.list(prefix))
+        Box::pin(async move {
+            let mut objects = self.serve(self.objects.list(prefix)).await?;
+            objects.retain(|it| self.lost.lock().as_ref() != Some(&it.key));
+            Ok(objects)
+        })
     }
 
     fn delete<'a>(&'a self, key: &'a str) -> Pending<'a, ()> {

@@ -31,6 +31,11 @@ impl Trace {
         self.state.lock().now_ms = now_ms;
     }
 
+    /// The true time at the beginning of this tick, in milliseconds since 1970.
+    pub(crate) fn wall_ms(&self) -> i64 {
+        crate::clock::BEGIN_MS + self.state.lock().now_ms as i64
+    }
+
     /// Records an event, and prints it if the run is verbose.
     pub(crate) fn log(&self, text: &str) {
         let mut state = self.state.lock();

@@ -2,5 +2,20 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod model;
 mod moves;
 mod seeds;
+
+/// The value of an environment variable.
+fn number(name: &str) -> Option<u64> {
+    let text = std::env::var(name).ok()?;
+    Some(text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
+}
+
+/// Prints the logs of the nodes if `KALDA_SIM_LOG` has a level.
+fn log_nodes() {
+    if let Ok(level) = std::env::var("KALDA_SIM_LOG") {
+        let filter = tracing_subscriber::EnvFilter::new(level);
+        let _set_once = tracing_subscriber::fmt().with_env_filter(filter).without_time().try_init();
+    }
+}

@@ -2,18 +2,11 @@
 
 use kalda_sim::{Moves, Options, run_mirror, run_shrinks};
 
-fn number(name: &str) -> Option<u64> {
-    let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
-}
+use crate::{log_nodes, number};
 
 /// Returns the sum of all runs.
 fn run_seeds(run: fn(Options) -> Moves) -> Moves {
-    if let Ok(level) = std::env::var("KALDA_SIM_LOG") {
-        let filter = tracing_subscriber::EnvFilter::new(level);
-        let _is_second =
-            tracing_subscriber::fmt().with_env_filter(filter).without_time().try_init();
-    }
+    log_nodes();
     let (one, first) = (number("KALDA_SIM_SEED"), number("KALDA_SIM_FIRST_SEED").unwrap_or(0));
     let seeds = one.map_or(first..first + number("KALDA_SIM_SEEDS").unwrap_or(4), |it| it..it + 1);
     let (seconds, mut sum) = (number("KALDA_SIM_SECONDS").unwrap_or(30), Moves::default());

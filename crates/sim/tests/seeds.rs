@@ -9,6 +9,8 @@
 use kalda_env::{Clock as _, SystemClock};
 use kalda_sim::{Counts, Options, Outcome, SEEDS_FOR_MOST, run};
 
+use crate::{log_nodes, number};
+
 const SEEDS: u64 = SEEDS_FOR_MOST;
 const SECONDS: u64 = 30;
 const REPLAY: &str = "cargo test --release -p kalda-sim --test all seeds::seeds -- --nocapture";
@@ -29,11 +31,6 @@ impl Drop for Replay {
     }
 }
 
-fn number(name: &str) -> Option<u64> {
-    let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
-}
-
 fn watched(options: Options) -> Outcome {
     let _replay = Replay(options);
     run(options)
@@ -41,10 +38,7 @@ fn watched(options: Options) -> Outcome {
 
 #[test]
 fn seeds() {
-    if let Ok(level) = std::env::var("KALDA_SIM_LOG") {
-        let filter = tracing_subscriber::EnvFilter::new(level);
-        let _set_once = tracing_subscriber::fmt().with_env_filter(filter).without_time().try_init();
-    }
+    log_nodes();
     let seconds = number("KALDA_SIM_SECONDS").unwrap_or(SECONDS);
     let flips_bits = number("KALDA_SIM_FLIPS").is_some_and(|flips| flips > 0);
     let is_tiered = number("KALDA_SIM_TIERED").is_some_and(|tiered| tiered > 0);

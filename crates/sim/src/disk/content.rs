@@ -14,6 +14,8 @@ pub(super) struct Content {
     pub(super) durable: Vec<u8>,
     /// The changes since the last sync.
     pub(super) changes: Vec<Change>,
+    /// The time of the last write, in milliseconds since 1970.
+    pub(super) modified_ms: i64,
 }
 
 #[derive(Debug)]
@@ -28,6 +30,12 @@ impl Content {
             View::Now => &self.now,
             View::Durable => &self.durable,
         }
+    }
+
+    /// What a snapshot of the disk has of the file.
+    pub(super) fn synced(&self) -> Self {
+        let (now, durable) = (self.durable.clone(), self.durable.clone());
+        Self { now, durable, changes: Vec::new(), modified_ms: self.modified_ms }
     }
 
     pub(super) fn write(&mut self, bytes: &[u8], position: usize) {

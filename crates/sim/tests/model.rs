@@ -1,0 +1,87 @@
+//! Plays scripts with all features against the promises.
+//!
+//! `KALDA_SIM_SEEDS` seeds run from `KALDA_SIM_FIRST_SEED` on, and each script that fails is reduced and printed.
+//! `KALDA_SIM_SEED` or `KALDA_SIM_SCRIPT=FILE` plays one script with its events, and `KALDA_SIM_LOG=info` adds the
+//! logs of the nodes.
+
+use std::path::Path;
+
+use kalda_sim::model::{Coverage, Script, play, reduce};
+
+use crate::{log_nodes, number};
+
+/// Together they have a success of every verb.
+const SEEDS: [u64; 1] = [0];
+
+fn read(path: &Path) -> Script {
+    std::fs::read_to_string(path).unwrap().parse().unwrap()
+}
+
+#[test]
+fn seeds_keep_all_promises() {
+    log_nodes();
+    let file = std::env::var_os("KALDA_SIM_SCRIPT").map(|path| read(path.as_ref()));
+    if let Some(script) = file.or(number("KALDA_SIM_SEED").map(Script::of)) {
+        return drop(play(&script, true).unwrap_or_else(|violation| panic!("{violation}")));
+    }
+    let first = number("KALDA_SIM_FIRST_SEED").unwrap_or(0);
+    let seeds =
+        number("KALDA_SIM_SEEDS").map_or(SEEDS.to_vec(), |count| (first..first + count).collect());
+    let (mut sum, mut failed) = (Coverage::default(), Vec::new());
+    for seed in seeds {
+        let script = Script::of(seed);
+        match play(&script, false) {
+            Ok(coverage) => {
+                println!(
+                    "seed {seed}: {:.0?} simulated, lacks {}",
+                    coverage.elapsed,
+                    coverage.missing_verbs().join(" ")
+                );
+                sum.add(&coverage);
+            }
+            Err(violation) => {
+                println!("seed {seed} FAILS with {violation}");
+                if number("KALDA_SIM_REDUCES") != Some(0) {
+                    let (script, violation) = reduce(&script, &violation);
+                    println!("# {violation}\n{script}");
+                }
+                failed.push(seed);
+            }
+        }
+    }
+    println!(
+        "done and refused: {:?}\npairs that have not met: {:?}",
+        sum.verbs,
+        sum.missing_pairs()
+    );
+    assert_eq!(failed, [0; 0], "these seeds fail");
+    assert!(
+        number("KALDA_SIM_SEEDS").is_some() || sum.missing_verbs().is_empty(),
+        "{:?}",
+        sum.missing_verbs()
+    );
+}
+
+/// Each script in `scripts/` has once found the fault that its first line describes.
+macro_rules! scripts {
+    ($($name:ident)*) => {$(
+        #[test]
+        fn $name() {
+            let script = include_str!(concat!("scripts/", stringify!($name), ".txt")).parse().unwrap();
+            play(&script, false).unwrap_or_else(|violation| panic!("{violation}"));
+        }
+    )*};
+}
+
+scripts! {
+    a_mirror_copies_a_topic_again_that_was_deleted_in_the_target
+    a_mirror_passes_a_new_leader_epoch_at_the_start_of_a_segment
+    deleted_records_stay_deleted_after_a_blackout
+}
+
+#[test]
+fn the_same_script_gives_the_same_run() {
+    let script = "seed 1\nnodes 1\ncreate a 2\ndiskless a 0\nwrite a 9 faults=5\nshare a\nbackup\nrestore a 0";
+    let [first, second] = [(); 2].map(|()| play(&script.parse().unwrap(), false).unwrap());
+    assert_eq!(first, second);
+}
