@@ -5,7 +5,7 @@
 //! a fuzzer cannot guess.
 #![no_main]
 
-use kalda_model::{LeaderEpoch, Offset};
+use kalda_model::{LeaderEpoch, Offset, WallMs};
 use kalda_records::compression::{compress, decompress};
 use kalda_records::{
     BATCH_OVERHEAD, BatchIter, BatchRules, BatchView, Compression, CompressionType, ControlType,
@@ -107,7 +107,7 @@ fuzz_target!(|data: &[u8]| {
     let Ok(mut batch) = ValidBatch::validate(&bytes, &rules) else { return };
     batch.stamp(Offset(42), LeaderEpoch(7));
     if rules.timestamp_type == TimestampType::LogAppendTime {
-        batch.stamp_append_time(1);
+        batch.stamp_append_time(WallMs(1));
     }
     check_valid(&batch, &rules);
 });
