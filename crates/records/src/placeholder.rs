@@ -194,8 +194,13 @@ fn compacted(placeholder: &BatchView<'_>, batch: &BatchView<'_>) -> Result<Bytes
     let (keys, payload, mut header) = (plain(placeholder)?, plain(batch)?, batch.header());
     header.base_offset = placeholder.base_offset();
     let mut records = RecordIter::new(&payload, &header).map_while(Result::ok);
+    let mut room = placeholder.base_offset()..placeholder.next_offset();
     for kept in RecordIter::new(&keys, &placeholder.header()) {
         let kept = kept.map_err(failed)?;
+        if !room.contains(&kept.offset) {
+            return Err(failed("the offsets of its records are out of order"));
+        }
+        room.start = kept.offset.plus(1);
         let record = records.find(|it| it.offset == kept.offset).filter(|it| it.key == kept.key);
         let mut record = record.ok_or_else(|| failed("the object has other records"))?;
         record.timestamp = kept.timestamp;
@@ -304,6 +309,19 @@ mod tests {
         {
             assert!(restored(&local, other).is_err());
         }
+    }
+
+    #[test]
+    fn a_record_before_its_batch_is_refused() {
+        let options = BatchOptions { delete_horizon_ms: Some(0), ..BatchOptions::default() };
+        let mut builder = BatchBuilder::new(options);
+        builder.append(0, Some(b"k"), None, &[]);
+        let mut batch = builder.build().unwrap().to_vec();
+        // The offset delta, as a varint of -1.
+        batch[crate::BATCH_OVERHEAD + 3] = 1;
+        let crc = crc32c(&batch[ATTRIBUTES_AT..]);
+        batch[CRC_AT..][..4].copy_from_slice(&crc.to_be_bytes());
+        assert!(restored(&batch, &batch).is_err());
     }
 
     #[test]

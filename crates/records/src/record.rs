@@ -126,9 +126,10 @@ impl<'a> RecordIter<'a> {
         }
         Ok(RecordView {
             offset: Offset(self.base_offset.0.saturating_add(i64::from(offset_delta))),
+            // The sum wraps, as in the leader's validation and in Kafka's `DefaultRecord.readFrom`.
             timestamp: self
                 .append_time
-                .unwrap_or_else(|| self.base_timestamp.saturating_add(timestamp_delta)),
+                .unwrap_or_else(|| self.base_timestamp.wrapping_add(timestamp_delta)),
             key,
             value,
             header_count,
@@ -184,4 +185,20 @@ fn take_i32(rest: &mut &[u8]) -> Result<i32, MalformedRecord> {
 
 fn take_i64(rest: &mut &[u8]) -> Result<i64, MalformedRecord> {
     varint::read_i64(|| take_byte(rest))?.ok_or(MalformedRecord)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{BatchBuilder, BatchOptions, BatchView};
+
+    #[test]
+    fn timestamps_are_read_as_they_were_written_however_far_apart() {
+        for times in [[i64::MAX, -2], [i64::MIN, 5]] {
+            let mut batch = BatchBuilder::new(BatchOptions::default());
+            times.iter().for_each(|time| batch.append(*time, None, None, &[]));
+            let batch = batch.build().unwrap();
+            let records = BatchView::new(&batch).unwrap().records();
+            assert_eq!(Vec::from_iter(records.map(|it| it.unwrap().timestamp)), times);
+        }
+    }
 }
