@@ -179,6 +179,10 @@ fn marker_at_end_of(batch: &BatchView<'_>) -> BatchBuilder {
 
 #[cfg(test)]
 mod tests {
+    use kalda_records::{BATCH_OVERHEAD, NewHeader, crc32c};
+    use proptest::prelude::*;
+    use proptest::test_runner::{Config, RngSeed};
+
     use super::*;
 
     fn batch(base: i64, compression: Compression, keys: &[&str]) -> Vec<u8> {
@@ -240,6 +244,36 @@ mod tests {
         for bad in [damaged, batch(1, Compression::Gzip, &["b"; 50])] {
             assert_eq!(apply(std::slice::from_ref(&bad)), Err(Undecodable));
             assert_eq!(apply(&[batch(0, Compression::None, &["b"]), bad]), Ok(vec![(0, 1, 0)]));
+        }
+    }
+
+    proptest! {
+        #![proptest_config(Config { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Config::with_cases(500) })]
+
+        /// The checksum is right, so the changed bytes are read.
+        #[test]
+        fn a_view_shows_the_records_that_match_one_by_one(
+            text in r"-?(key=a|key\^=|header:h=1|time>=5|\$\.n[=<>~][1a]|\$\.\*\[0\])",
+            records in prop::collection::vec((any::<i64>(), "[ab]", r#"\{"n":(1|2|"a"|\[1\])\}"#), 1..5),
+            changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..3),
+        ) {
+            let mut batch = BatchBuilder::new(BatchOptions::default());
+            for (time, key, value) in &records {
+                let header = [NewHeader { key: "h", value: Some(&value.as_bytes()[5..6]) }];
+                batch.append(*time, Some(key.as_bytes()), Some(value.as_bytes()), &header);
+            }
+            let mut batch = batch.build().unwrap().to_vec();
+            changes.iter().for_each(|(at, byte)| *at.get_mut(&mut batch[BATCH_OVERHEAD..]) = *byte);
+            let crc = crc32c(&batch[21..]);
+            batch[17..21].copy_from_slice(&crc.to_be_bytes());
+            let filter = Filter::parse(&text).unwrap();
+            let Ok(shown) = filter.apply(&batch, Tombstones::Tested, 99, Ending::Header) else {
+                prop_assert!(!changes.is_empty());
+                return Ok(());
+            };
+            let records = |bytes| BatchView::new(bytes).unwrap().records().map(Result::unwrap);
+            let matching = records(&batch).filter(|it| filter.matches(it, Tombstones::Tested));
+            prop_assert_eq!(Vec::from_iter(records(&shown.batches)), Vec::from_iter(matching));
         }
     }
 }
