@@ -39,7 +39,8 @@ impl LeaderSearch {
     }
 
     fn may_match(&self, batch: &BatchView<'_>) -> bool {
-        if batch.is_control() {
+        // A new checksum would hide the damage.
+        if batch.is_control() || !batch.is_intact() {
             return true;
         }
         let payload = match batch.compression() {
@@ -95,6 +96,14 @@ mod tests {
         builder.append(1, None, Some(b"\x02"), &[header]);
         let batch = builder.build().unwrap().to_vec();
         assert_eq!(LeaderSearch::parse("paid").unwrap().reduce(&batch), batch);
+    }
+
+    #[test]
+    fn a_damaged_batch_reaches_the_consumer() {
+        let mut damaged = batch(0, Compression::None, [b"open", b"paid"]);
+        let last_letter = damaged.len() - 2;
+        damaged[last_letter] ^= 1;
+        assert_eq!(LeaderSearch::parse("paid").unwrap().reduce(&damaged), damaged);
     }
 
     #[test]
