@@ -76,8 +76,7 @@ impl Block {
             };
             let place = block.len..block.len + batch.size();
             block.len = place.end;
-            let last_base = offsets.end.plus(-i64::from(batch.last_offset_delta()));
-            if !batch.is_intact() || !(offsets.start..last_base).contains(&batch.base_offset()) {
+            if !batch.is_intact() || !is_within(&batch, offsets) {
                 block.add(unconfirmed.take());
                 block.ends_damaged = true;
             } else if batch.base_offset() < next {
@@ -169,4 +168,10 @@ impl Block {
             _ => self.stretches.push(batch),
         }
     }
+}
+
+/// Whether a batch has offsets, and all of them are among these.
+pub(crate) fn is_within(batch: &BatchView<'_>, offsets: &Range<Offset>) -> bool {
+    offsets.start <= batch.base_offset()
+        && (batch.base_offset()..offsets.end).contains(&batch.last_offset())
 }

@@ -20,6 +20,8 @@ use crate::segment::{Author, Segment, State};
 
 /// The largest compressed chunk that a reader unpacks.
 pub(crate) const CHUNK_BYTES_MAX: u64 = 64 << 20;
+/// More than a Zstandard frame adds to a small chunk. To a large one it adds less than its size.
+const FRAME_BYTES_MAX: u64 = 1024;
 /// The plugin's limit for the list of chunk sizes.
 const SIZES_BYTES_MAX: usize = 10 << 20;
 
@@ -98,9 +100,10 @@ impl Manifest {
         let packed_ends = match json["compression"].as_bool()? {
             false => None,
             true => {
-                let ends = decode_ends(chunks["transformedChunks"].as_str()?)?;
-                let fits = ends.len() as u64 == size.div_ceil(chunk_bytes);
-                (fits && chunk_bytes.min(size) <= CHUNK_BYTES_MAX).then_some(Some(ends))?
+                let plain = Some(chunk_bytes.min(size)).filter(|it| *it <= CHUNK_BYTES_MAX)?;
+                let text = chunks["transformedChunks"].as_str()?;
+                let ends = decode_ends(text, 2 * plain + FRAME_BYTES_MAX)?;
+                (ends.len() as u64 == size.div_ceil(chunk_bytes)).then_some(Some(ends))?
             }
         };
         let place = |kind: IndexKind| {
@@ -211,7 +214,7 @@ fn start_of(ends: &[u64], chunk: usize) -> u64 {
 
 /// The sizes are a count, a base, a width, each size but the last as its distance from the base, and the
 /// last size. A single size has no base and no width.
-fn decode_ends(text: &str) -> Option<Vec<u64>> {
+fn decode_ends(text: &str, packed_max: u64) -> Option<Vec<u64>> {
     let bytes = zstd::bulk::decompress(&BASE64.decode(text).ok()?, SIZES_BYTES_MAX).ok()?;
     let mut rest = &bytes[..];
     let count = rest.try_get_u32().ok()?;
@@ -227,8 +230,7 @@ fn decode_ends(text: &str) -> Option<Vec<u64>> {
     if count > 0 {
         ends.push(end + u64::from(rest.try_get_u32().ok()?));
     }
-    let is_possible =
-        |chunk| (1..=2 * CHUNK_BYTES_MAX).contains(&(ends[chunk] - start_of(&ends, chunk)));
+    let is_possible = |chunk| (1..=packed_max).contains(&(ends[chunk] - start_of(&ends, chunk)));
     (0..ends.len()).all(is_possible).then_some(ends)
 }
 

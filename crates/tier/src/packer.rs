@@ -12,6 +12,7 @@ use kalda_records::{BatchView, MalformedBatch, NO_TIMESTAMP};
 use kalda_storage::checkpoint::write_epochs;
 use kalda_storage::{AbortedTxn, OffsetEntry, TimeEntry};
 
+use crate::block::is_within;
 use crate::layout::{IndexKind, Objects};
 use crate::manifest::{CHUNK_BYTES_MAX, Manifest, compress};
 use crate::segment::{Author, Segment};
@@ -212,8 +213,7 @@ impl Packer {
             return Err(self.damaged("the checksum does not match"));
         }
         // The checksum does not cover the base offset.
-        let room = self.next..self.segment.end.plus(-i64::from(batch.last_offset_delta()));
-        if !room.contains(&batch.base_offset()) {
+        if !is_within(batch, &(self.next..self.segment.end)) {
             return Err(self.damaged("its offsets are out of order"));
         }
         let relative_offset = (batch.last_offset().0 - self.segment.start.0) as i32;

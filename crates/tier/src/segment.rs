@@ -10,6 +10,9 @@ use kalda_protocol::stored::remote_log::{
 };
 use kalda_storage::SegmentCopy;
 
+/// An import ends near 2^62, and no log gets from there to this offset. Sums below it do not overflow.
+const OFFSET_MAX: i64 = 3 << 61;
+
 /// The state of a segment (`RemoteLogSegmentState`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum State {
@@ -106,12 +109,23 @@ impl Segment {
         let mut epochs: Vec<_> =
             epochs.map(|it| (LeaderEpoch(it.leader_epoch), Offset(it.offset))).collect();
         epochs.sort_unstable();
-        let (&(first_epoch, _), later) = epochs.split_first()?;
-        let is_possible = (0..=record.end_offset).contains(&record.start_offset);
-        is_possible.then_some(Self {
+        let (&mut (first_epoch, _), later) = epochs.split_first_mut()?;
+        if !(0..=record.end_offset).contains(&record.start_offset)
+            || record.end_offset >= OFFSET_MAX
+        {
+            return None;
+        }
+        let (start, end) = (Offset(record.start_offset), Offset(record.end_offset + 1));
+        // An epoch outside of the segment would make it stand for records that it does not have.
+        let mut lowest = start;
+        for (_, offset) in &mut *later {
+            lowest = (*offset).clamp(lowest, end);
+            *offset = lowest;
+        }
+        Some(Self {
             id: record.remote_log_segment_id.id,
-            start: Offset(record.start_offset),
-            end: Offset(record.end_offset.checked_add(1)?),
+            start,
+            end,
             newest_ms: WallMs(record.max_timestamp_ms),
             size: u32::try_from(record.segment_size_in_bytes).ok()?,
             state: State::from_id(record.remote_log_segment_state)?,

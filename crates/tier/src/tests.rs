@@ -10,6 +10,7 @@ use kalda_protocol::stored::remote_log::{
 use super::*;
 
 mod cache;
+mod damage;
 mod decisions;
 mod objects;
 
@@ -60,4 +61,17 @@ fn finished(segments: &[Segment]) -> Catalog {
 
 fn history(epochs: &[(i32, i64)]) -> Vec<(LeaderEpoch, Offset)> {
     epochs.iter().map(|(epoch, start)| (LeaderEpoch(*epoch), Offset(*start))).collect()
+}
+
+/// The text with each of its numbers replaced by each extreme one.
+pub(crate) fn with_extremes(text: &str) -> impl Iterator<Item = String> {
+    let is_digit = |it: char| it.is_ascii_digit();
+    let starts =
+        text.match_indices(is_digit).filter(move |(at, _)| !text[..*at].ends_with(is_digit));
+    starts.flat_map(move |(at, _)| {
+        let (before, after) = (&text[..at], text[at..].trim_start_matches(is_digit));
+        let extremes =
+            [0, -1, i32::MAX.into(), i64::MIN.into(), (i64::MAX - 1).into(), u64::MAX.into()];
+        extremes.map(|number: i128| format!("{before}{number}{after}"))
+    })
 }

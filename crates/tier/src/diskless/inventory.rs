@@ -155,7 +155,7 @@ impl Inventory {
         }
         let mut due = ObjectSet::default();
         if round.is_complete && self.lost().next().is_none() {
-            let is_due = |it: &&Waiting| delay_ms == 0 || now_ms.0 - it.since_ms >= delay_ms;
+            let is_due = |it: &&Waiting| delay_ms == 0 || now_ms - WallMs(it.since_ms) >= delay_ms;
             self.waiting.iter().filter(is_due).for_each(|it| due.extend(&it.objects));
             let step_ms = (delay_ms / GROUPS).max(1);
             self.release(round, &used, (now_ms.0 + step_ms - 1) / step_ms * step_ms);
@@ -197,7 +197,7 @@ impl Inventory {
             let is_same = |it: &Writer| (it.epoch, it.first) == (writer.epoch, writer.first);
             let before = self.writers.insert(writer.broker, *writer).filter(is_same);
             let Writer { broker, epoch, first, settled } = *writer;
-            let numbers = before.map_or(first, |it| it.settled)..settled;
+            let numbers = before.map_or(first, |it| it.settled.max(first))..settled;
             numbers.for_each(|number| self.known.insert(ObjectId { broker, epoch, number }));
         }
         self.shelves.extend(self.known.shelves().map(|Shelf(it)| (it.broker, it.epoch, it.number)));

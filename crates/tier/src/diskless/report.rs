@@ -66,7 +66,7 @@ impl Writer {
     /// Whether the object has a number of this process. Another life may have had the same broker epoch.
     fn may_write(&self, id: ObjectId) -> bool {
         (self.broker, self.epoch) == (id.broker, id.epoch)
-            && (self.first..self.settled + AHEAD_MAX).contains(&id.number)
+            && (self.first..self.settled.saturating_add(AHEAD_MAX)).contains(&id.number)
     }
 }
 

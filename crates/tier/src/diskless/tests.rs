@@ -106,6 +106,34 @@ fn a_topic_and_a_shelf_are_forgotten_with_their_last_object() {
 }
 
 #[test]
+fn a_wrong_count_in_the_inventory_adds_no_objects() {
+    let (mut inventory, reports) = (Inventory::default(), [Some(report(10, &[4], (0, 5)))]);
+    sweep(&mut inventory, &reports, 0);
+    let text =
+        serde_json::to_string(&inventory).unwrap().replace(r#""settled":5"#, r#""settled":-9"#);
+    let mut inventory: Inventory = serde_json::from_str(&text).unwrap();
+    sweep(&mut inventory, &reports, 1);
+    assert!(!inventory.has(id(1, 10, -1)));
+}
+
+#[test]
+fn no_number_in_the_inventory_frees_a_used_object() {
+    let (mut inventory, reports) = (Inventory::default(), [Some(report(10, &[4], (0, 5)))]);
+    sweep(&mut inventory, &reports, 0);
+    let text = serde_json::to_string(&inventory).unwrap();
+    let changed = crate::tests::with_extremes(&text).flat_map(|it| serde_json::from_str(&it));
+    let deleted = Vec::from_iter(changed.flat_map(|mut it| sweep(&mut it, &reports, DAY)));
+    assert!(deleted.contains(&3) && !deleted.contains(&4));
+}
+
+#[test]
+fn the_last_number_of_a_writer_is_running() {
+    let writer = Writer { broker: 1, epoch: 10, first: i64::MAX - 1, settled: i64::MAX - 1 };
+    let round = Round::of(vec![Some(ObjectReport { writer, ..ObjectReport::default() })], 0, 100);
+    assert!(round.is_of_running(id(1, 10, i64::MAX - 1)));
+}
+
+#[test]
 fn only_own_keys_are_recognised() {
     let (keys, object) = (Keys::new("eu/", "a-b"), id(1, 10, 4097));
     let shelf = Shelf::of(object);
