@@ -8,3 +8,6 @@ pub mod conflicts;
 pub mod jobs;
 pub mod settings;
 pub mod state;
+
+#[cfg(test)]
+mod tests;

@@ -64,10 +64,15 @@ pub type Series = BTreeMap<String, Points>;
 pub const CLOCK: &str = "clock";
 /// Below this difference, the points of nodes belong to the same steps anyway.
 const CLOCK_MS_MAX: i64 = 10_000;
+/// No clock shows this time, and sums below it do not overflow.
+const TIME_MS_MAX: i64 = 1 << 56;
 
 /// Moves the points of nodes with a wrong clock to where those of the others are. The clock in the middle
 /// counts as right.
 fn align(nodes: &mut [Series]) {
+    for points in nodes.iter_mut().flat_map(Series::values_mut) {
+        points.retain(|(at, _)| (-TIME_MS_MAX..TIME_MS_MAX).contains(at));
+    }
     let clock = |node: &Series| Some(node.get(CLOCK)?.first()?.0);
     let mut clocks: Vec<i64> = nodes.iter().filter_map(clock).collect();
     clocks.sort_unstable();
