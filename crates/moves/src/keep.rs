@@ -195,7 +195,7 @@ impl Staying {
         // The cluster would have deleted these records by now in any case.
         let same = later.iter().filter(|it| it.id == old.id);
         let retention_ms = same.chain([old]).filter_map(Topic::retention_ms).min();
-        retention_ms.is_some_and(|it| self.newest_ms - newest_ms > it)
+        retention_ms.is_some_and(|it| self.newest_ms.saturating_sub(newest_ms) > it)
             || later.iter().any(|later| continues(later, old, of.time_ms))
     }
 }

@@ -190,6 +190,12 @@ impl Pack {
 }
 
 impl Piece {
+    /// Whether a backup can have written it. Sums of such sizes and differences of such offsets do not overflow.
+    pub(crate) fn is_possible(&self) -> bool {
+        let sizes = [self.len, self.plain_len.unwrap_or(0)];
+        self.first.min(self.end) >= 0 && sizes.iter().all(|size| u32::try_from(*size).is_ok())
+    }
+
     /// Whether the store has its bytes. `sizes` are those of the packs, by key.
     pub(crate) fn is_in(&self, sizes: &BTreeMap<String, u64>) -> bool {
         sizes.get(&self.pack.key()).is_some_and(|size| self.at.saturating_add(self.len) <= *size)

@@ -4,6 +4,8 @@
 //! free. Only an erasure changes packs and manifests.
 
 mod exclusive;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -247,12 +249,15 @@ impl Repository {
 
     pub(crate) async fn summaries(&self, numbers: &[u64]) -> Result<Vec<Summary>> {
         let mut summaries = Vec::new();
-        for key in numbers.iter().map(|number| manifest_key(*number)) {
+        for &number in numbers {
+            let key = manifest_key(number);
             let read = || self.bucket.read_range(&key, 0..HEAD_BYTES as u64);
             let head = self.retries().repeat(read).await?;
             let length = usize::from(u16::from_be_bytes([head[0], head[1]]));
             let sealed = head[2..].get(..length).unwrap_or_default();
-            summaries.push(from_json(&key, &self.unseal(&format!("{key} at 0"), sealed)?)?);
+            let summary = from_json(&key, &self.unseal(&format!("{key} at 0"), sealed)?)?;
+            check_number(&key, &summary, number)?;
+            summaries.push(summary);
         }
         Ok(summaries)
     }
@@ -263,7 +268,7 @@ impl Repository {
     }
 
     pub(crate) async fn find_manifest(&self, number: u64) -> Result<Option<Manifest>> {
-        match self.read_manifest(&manifest_key(number)).await {
+        match self.read_manifest(&manifest_key(number), number).await {
             Err(Error::Store(BucketError::Missing(_))) => Ok(None),
             read => read.map(Some),
         }
@@ -271,7 +276,7 @@ impl Repository {
 
     /// What an interrupted backup with this number has saved.
     pub(crate) async fn progress(&self, number: u64) -> Result<Option<Manifest>> {
-        match self.read_manifest(&progress_key(number)).await {
+        match self.read_manifest(&progress_key(number), number).await {
             Err(Error::Store(BucketError::Missing(_)) | Error::Damaged { .. }) => Ok(None),
             read => read.map(Some),
         }
@@ -358,9 +363,15 @@ impl Repository {
         }
     }
 
-    async fn read_manifest(&self, key: &str) -> Result<Manifest> {
+    async fn read_manifest(&self, key: &str, number: u64) -> Result<Manifest> {
         let content = self.read(key).await?;
-        from_json(key, &self.unseal(key, content.get(HEAD_BYTES..).unwrap_or_default())?)
+        let json = self.unseal(key, content.get(HEAD_BYTES..).unwrap_or_default())?;
+        let manifest: Manifest = from_json(key, &json)?;
+        check_number(key, &manifest.summary, number)?;
+        if !manifest.pieces().all(Piece::is_possible) {
+            return Err(Error::damaged(key, "a piece has an impossible offset or size"));
+        }
+        Ok(manifest)
     }
 
     fn encode(&self, key: &str, manifest: &Manifest) -> Result<Bytes> {
@@ -375,6 +386,14 @@ impl Repository {
     fn retries(&self) -> Retries {
         Retries::new(self.retry_time)
     }
+}
+
+/// An erasure writes a manifest back under the number in its summary.
+fn check_number(key: &str, summary: &Summary, number: u64) -> Result<()> {
+    if summary.number == number {
+        return Ok(());
+    }
+    Err(Error::damaged(key, format!("it describes backup {}", summary.number)))
 }
 
 fn manifest_key(number: u64) -> String {
