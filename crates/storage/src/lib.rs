@@ -46,3 +46,6 @@ pub use names::PARTITION_METADATA;
 pub use objects::{ObjectSet, Shelf};
 pub use producers::{CompletedTxn, ProducerEntry, Producers, RememberedBatch};
 pub use segment::Placed;
+
+/// An import ends near 2^62, and no log gets from there to this offset. Sums below it do not overflow.
+pub const OFFSET_MAX: i64 = 3 << 61;

@@ -8,10 +8,7 @@ use kalda_protocol::stored::remote_log::{
     RemoteLogRecord, RemoteLogSegmentId, RemoteLogSegmentMetadataRecord,
     RemoteLogSegmentMetadataUpdateRecord, SegmentLeaderEpoch, TopicIdPartition,
 };
-use kalda_storage::SegmentCopy;
-
-/// An import ends near 2^62, and no log gets from there to this offset. Sums below it do not overflow.
-const OFFSET_MAX: i64 = 3 << 61;
+use kalda_storage::{OFFSET_MAX, SegmentCopy};
 
 /// The state of a segment (`RemoteLogSegmentState`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -131,7 +131,9 @@ impl Log {
                 let (stored, computed) = (view.crc(), view.computed_crc());
                 return Err(BatchError::CorruptMessage { stored, computed }.into());
             }
-            if view.base_offset().0 < expected || view.last_offset_delta() < 0 {
+            // The checksum does not cover the base offset.
+            let room = expected..crate::OFFSET_MAX - i64::from(view.last_offset_delta());
+            if !room.contains(&view.base_offset().0) || view.last_offset_delta() < 0 {
                 return Err(AppendError::UnexpectedOffset {
                     base_offset: view.base_offset(),
                     expected: Offset(expected),
@@ -412,8 +414,10 @@ impl Log {
         self.closed_at = None;
         self.settle_cut()?;
         let home = self.home.clone();
-        let is_empty = self.active().size == 0;
-        if !is_empty {
+        // The only segment stays before a gap, even without records, because it has the log start offset.
+        let has_start = self.segments.len() == 1 && base > self.log_end;
+        let is_replaced = self.active().size == 0 && !has_start;
+        if !is_replaced {
             let is_cut = self.active().is_preallocated();
             let files = self.active_mut().seal(&home)?;
             self.sync_before_roll(&files, is_cut)?;
@@ -421,7 +425,7 @@ impl Log {
             self.take_snapshot()?;
         }
         let segment = Segment::create(&home, base, now_ms)?;
-        let empty = is_empty.then(|| self.segments.pop()).flatten();
+        let empty = is_replaced.then(|| self.segments.pop()).flatten();
         self.segments.push(segment);
         self.unsynced.on_names_changed();
         self.tail.clear();

@@ -174,7 +174,7 @@ impl Log {
                 epoch = Some(batch.header().leader_epoch).filter(|it| *it >= LeaderEpoch(0));
             }
         }
-        let own = self.epochs.epoch_at(Offset(after - 1));
+        let own = self.epochs.epoch_at(Offset(self.log_end - 1));
         let is_same = own.zip(epoch).is_none_or(|(own, epoch)| own == epoch);
         (after == self.log_end && is_same).then_some(&bytes[start..end])
     }

@@ -273,6 +273,20 @@ fn a_file_of_a_later_release_stops_the_start() {
     assert!(refused.to_string().contains("a later release"), "{refused}");
 }
 
+#[test]
+fn a_piece_with_any_offsets_leaves_the_log_as_it_is() {
+    for (after, end) in [(i64::MIN, 5), (-1, i64::MAX), (i64::MAX, i64::MAX)] {
+        let (rig, mut group) = (rig(1), vec![0; GROUP_HEAD]);
+        let piece = Piece { key: key(1), after, after_epoch: None, end, position: 0, len: 0 };
+        format::push_records(&mut group, &piece);
+        format::seal(&mut group, 5, 0);
+        rig.disk.replace(&rig.journal.path(0), &[format::header(5), group].concat()).unwrap();
+        rig.create(1, Arc::default());
+        let (batches, report) = open(&rig.disk, &Journal::open(parts(&rig.disk)).unwrap().1, 1);
+        assert_eq!((batches, report.missing), (vec![], Some((Offset(0), Offset(end)))));
+    }
+}
+
 proptest! {
     /// The checksum is right, so the entries are read.
     #[test]

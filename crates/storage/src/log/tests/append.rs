@@ -131,11 +131,40 @@ fn segments_roll_before_a_relative_offset_overflows() {
     assert_eq!(read(&rig.log, 5, 100, i64::MAX).unwrap().base_offset, Offset(base));
 }
 
+/// Compaction leaves such a gap after the log start, and a new replica fetches across it.
+#[test]
+fn an_empty_follower_takes_a_first_batch_beyond_the_reach_of_its_index() {
+    let mut rig = Rig::new(LogConfig::default());
+    let (mut far, base) = (batch(1, 10, 1).to_vec(), i64::from(i32::MAX) + 5);
+    kalda_records::stamp(&mut far, Offset(base), LeaderEpoch(0));
+    rig.log.append_fetched(&far, LeaderEpoch(0), WallMs(0)).unwrap();
+    rig.log.flush().unwrap();
+    for recovery_point in [0, base + 1] {
+        assert_eq!(
+            (rig.log.log_start_offset(), rig.log.log_end_offset()),
+            (Offset(0), Offset(base + 1))
+        );
+        assert_eq!(read(&rig.log, 0, 100, i64::MAX).unwrap().base_offset, Offset(base));
+        assert_eq!(rig.reopen(Cut::Forget, after_crash(recovery_point)).missing, None);
+    }
+    assert_eq!(read_all(&rig.log, 0), far);
+}
+
 #[test]
 fn a_batch_larger_than_a_segment_is_an_error() {
     let mut rig = Rig::new(small_segments());
     let error = refused(&mut rig, &batch(1, 1000, 0));
     assert!(matches!(error, AppendError::LargerThanSegment { max: 1000, .. }));
+}
+
+#[test]
+fn a_follower_refuses_offsets_that_no_log_reaches() {
+    let mut follower = Rig::new(LogConfig::default());
+    for (base, is_accepted) in [(i64::MAX, false), (i64::MAX - 5, false), (1 << 62, true)] {
+        let mut bytes = batch(2, 30, 0).to_vec();
+        kalda_records::stamp(&mut bytes, Offset(base), LeaderEpoch(0));
+        assert_eq!(follower.log.append_as_follower(&bytes, WallMs(0)).is_ok(), is_accepted);
+    }
 }
 
 #[test]
