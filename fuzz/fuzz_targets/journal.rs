@@ -37,7 +37,9 @@ fn samples() -> Vec<Vec<u8>> {
     let whole = [records(0, 3, &first), records(3, 6, &second), group(4), records(6, 7, &marker)];
     let whole = [&whole[..], &[group(5)]].concat();
     let cut = [&whole[..], &[vec![0], start(3, 2, 6), group(6), vec![4, 32, 30, 1]]].concat();
-    vec![mutation::join(0, &whole), mutation::join(1, &whole), mutation::join(1, &cut)]
+    let open_ended = [records(3, i64::MAX, &second), group(0)];
+    let samples = [(0, &whole[..]), (1, &whole), (1, &cut), (1, &open_ended)];
+    samples.map(|(choice, parts)| mutation::join(choice, parts)).into()
 }
 
 fn with_header(version: u8) -> Vec<u8> {

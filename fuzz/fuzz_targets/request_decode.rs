@@ -46,7 +46,8 @@ fuzz_target!(|data: &[u8]| {
     let Ok((header, body)) = RequestHeader::decode(data) else { return };
     let prefix = prefix.expect("a header contains the prefix");
     assert_eq!(prefix.correlation_id, header.correlation_id);
-    if header.api_key == ApiKey::Produce {
+    // Earlier versions have message sets, which only the generated decoder reads.
+    if header.api_key == ApiKey::Produce && header.api_version >= 3 {
         compare_produce_decoders(header.api_version, body);
     }
     decode_request(header.api_key, header.api_version, Bytes::copy_from_slice(body));
