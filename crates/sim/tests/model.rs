@@ -11,7 +11,7 @@ use kalda_sim::model::{Coverage, Script, play, reduce};
 use crate::{log_nodes, number};
 
 /// Together they have a success of every verb.
-const SEEDS: [u64; 1] = [0];
+const SEEDS: [u64; 8] = [1001, 1007, 1051, 1056, 1058, 1059, 1062, 1071];
 
 fn read(path: &Path) -> Script {
     std::fs::read_to_string(path).unwrap().parse().unwrap()

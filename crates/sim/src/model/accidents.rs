@@ -193,6 +193,7 @@ impl Player {
         self.replace_disks(self.empty_disks()).await?;
         drop((self.promises.take(), self.moment.take(), self.snapshots.take()));
         self.history.borrow_mut().is_scheduled = false;
+        self.history.borrow_mut().has_lost_disks = true;
         if has_backups && self.back_up_by_habit().await {
             return broken("an empty cluster adds to the backups", "");
         }

@@ -128,7 +128,7 @@ impl Player {
         self.stop_followers("").await;
         self.here.set(1);
         drop((self.producers.take(), self.moment.take(), self.snapshots.take()));
-        self.history.replace_with(|old| History {
+        let source = self.history.replace_with(|old| History {
             copied: std::mem::take(&mut old.copied),
             ..History::default()
         });
@@ -137,6 +137,9 @@ impl Player {
             topic.records.values_mut().for_each(|record| record.is_diskless = false);
             topic.allow(&[Due::Erased, Due::ErasedInBackups]);
             topic.repeat(|group| group == QUEUE);
+            if source.has_lost_disks {
+                topic.forget_positions();
+            }
         }
     }
 }

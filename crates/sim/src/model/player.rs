@@ -53,6 +53,8 @@ pub(super) struct Player {
 #[derive(Debug, Default)]
 pub(super) struct History {
     pub(super) is_mirrored: bool,
+    /// The target of a mirror may then know offsets of groups that the source has lost.
+    pub(super) has_lost_disks: bool,
     pub(super) is_scheduled: bool,
     /// Whether its store may have objects that it does not know.
     pub(super) has_claimed: bool,

@@ -330,6 +330,13 @@ impl Topic {
         groups.flat_map(|(_, it)| it.values_mut()).for_each(|it| *it = Progress::Unsure);
     }
 
+    /// Lets the groups continue anywhere.
+    pub(super) fn forget_positions(&mut self) {
+        for progress in self.groups.values_mut() {
+            progress.extend(self.records.keys().map(|id| (*id, Progress::Unsure)));
+        }
+    }
+
     /// Gives the chosen records a new state, in which a tombstone no longer guards its key.
     pub(super) fn erase(&mut self, due: Due, is_chosen: impl Fn(Id, &Record) -> bool) {
         for (_, record) in self.records.iter_mut().filter(|(id, it)| is_chosen(**id, it)) {

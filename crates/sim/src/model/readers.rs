@@ -209,9 +209,9 @@ impl Player {
 
     /// Stops the followers of the names that begin so.
     pub(super) async fn stop_followers(&self, prefix: &str) {
-        let stopped = Vec::from_iter(
-            self.followers.borrow_mut().extract_if(.., |name, _| name.starts_with(prefix)),
-        );
+        let (stopped, others): (BTreeMap<_, _>, _) =
+            self.followers.take().into_iter().partition(|(name, _)| name.starts_with(prefix));
+        self.followers.replace(others);
         for (_, follower) in stopped {
             follower.is_stopped.set(true);
             follower.task.await.expect("a follower does not panic");
