@@ -9,3 +9,13 @@ mod tier_rig;
 
 mod broker;
 mod cluster;
+
+/// Waits until no thread of an earlier node locks the directories. A backup that was cancelled by the stop ends a
+/// moment after it, and here the process lives on.
+fn await_release(config: &kalda_server::BrokerConfig) {
+    for directory in &config.log_dirs {
+        if let Ok(file) = std::fs::File::open(directory.join(".lock")) {
+            file.lock().unwrap();
+        }
+    }
+}

@@ -54,6 +54,7 @@ impl Rig {
         }
         let (config, warnings) = BrokerConfig::load(None, [], &all).unwrap();
         assert_eq!(warnings, []);
+        crate::await_release(&config);
         let server = Server::start(config).unwrap();
         Self { server: Some(server), home: Some(home), settings }
     }

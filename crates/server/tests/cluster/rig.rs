@@ -114,6 +114,7 @@ impl Cluster {
         let all: Vec<_> = all.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
         let (config, warnings) = BrokerConfig::load(None, [], &all).unwrap();
         assert_eq!(warnings, []);
+        crate::await_release(&config);
         let started = Server::start(config);
         node.server = Some(started.unwrap_or_else(|error| panic!("node {}: {error}", index + 1)));
     }
