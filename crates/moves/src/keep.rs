@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use kalda_extensions::state::shrink;
+use kalda_records::BatchIter;
 
 use crate::error::refuse;
 use crate::manifest::{Manifest, OFFSETS_TOPIC, Pack, Partition, Topic};
@@ -47,7 +48,7 @@ pub struct Held {
 #[derive(Default)]
 struct Staying {
     packs: BTreeSet<Pack>,
-    /// By name. Each partition has only its first piece.
+    /// By name.
     topics: BTreeMap<String, Vec<Topic>>,
     newest_ms: i64,
 }
@@ -117,9 +118,14 @@ impl Repository {
                 Err(Error::Damaged { .. }) => Manifest::default(),
                 read => read?.unwrap_or_default(),
             };
-            let only_here =
-                manifest.topics.iter().filter(|it| !staying.replaces(it, &manifest.summary));
-            let topics: Vec<_> = only_here.map(|it| it.name.clone()).collect();
+            let mut topics = Vec::new();
+            for topic in &manifest.topics {
+                if !staying.replaces(topic, &manifest.summary)
+                    && !self.is_restored(topic, &staying).await
+                {
+                    topics.push(topic.name.clone());
+                }
+            }
             if topics.is_empty() {
                 removed.push(backup);
             } else {
@@ -155,6 +161,37 @@ impl Repository {
         self.delete_packs(|it| before < it && it <= number, &used).await
     }
 
+    /// Whether a backup that stays has the batches of `old` under another topic id. The end offsets do not show it,
+    /// because a topic that was restored from an older backup may have grown since.
+    async fn is_restored(&self, old: &Topic, staying: &Staying) -> bool {
+        let first = |it: &Partition| it.pieces.first().map(|piece| (piece.first, piece.first_ms));
+        'topics: for later in staying.named(&old.name).iter().filter(|it| it.id != old.id) {
+            for (at, old) in old.partitions.iter().enumerate() {
+                let Some(last) = old.pieces.last() else { continue };
+                let Some(later) = later.partitions.get(at).filter(|it| first(it) == first(old))
+                else {
+                    continue 'topics;
+                };
+                let batch = self.batch_before(old, last.end).await;
+                if batch.is_none() || batch != self.batch_before(later, last.end).await {
+                    continue 'topics;
+                }
+            }
+            return true;
+        }
+        false
+    }
+
+    /// The time and the records of the batch that ends at an offset. A restore can change the rest.
+    async fn batch_before(&self, partition: &Partition, end: i64) -> Option<(i64, Vec<u8>)> {
+        let piece = partition.pieces.iter().find(|it| it.first < end && end <= it.end)?;
+        let batches = self.piece(piece).await.ok()?;
+        let batch = BatchIter::new(&batches)
+            .map_while(std::result::Result::ok)
+            .find(|it| it.next_offset().0 == end)?;
+        Some((batch.max_timestamp(), batch.payload().to_vec()))
+    }
+
     async fn delete_packs(
         &self,
         is_in_question: impl Fn(u64) -> bool,
@@ -174,18 +211,18 @@ impl Staying {
     fn add(&mut self, manifest: Manifest) {
         self.packs.extend(manifest.pieces().map(|piece| piece.pack));
         self.newest_ms = self.newest_ms.max(manifest.summary.time_ms);
-        for mut topic in manifest.topics {
-            topic
-                .partitions
-                .iter_mut()
-                .for_each(|it| it.pieces = it.pieces.first().cloned().into_iter().collect());
+        for topic in manifest.topics {
             self.topics.entry(topic.name.clone()).or_default().push(topic);
         }
     }
 
+    fn named(&self, name: &str) -> &[Topic] {
+        self.topics.get(name).map_or(&[], |it| it)
+    }
+
     /// Whether they make the topic in the backup `of` unnecessary.
     fn replaces(&self, old: &Topic, of: &Summary) -> bool {
-        let later = self.topics.get(&old.name).map_or(&[][..], |it| it);
+        let later = self.named(&old.name);
         let pieces = old.partitions.iter().flat_map(|it| &it.pieces);
         let times = pieces
             .map(|it| it.newest_ms.filter(|ms| (0..of.time_ms).contains(ms)).unwrap_or(of.time_ms));
@@ -215,15 +252,9 @@ fn continues(later: &Topic, old: &Topic, time_ms: i64) -> bool {
         });
     }
     let shrunk = later.settings.get(shrink::OFFSETS);
-    if shrunk.is_some() && shrunk != old.settings.get(shrink::OFFSETS) {
-        return later.partitions.iter().all(|it| it.lack.is_none());
-    }
-    // A restored topic has another id, and the same batches. One that has grown may be from an older backup.
-    let span = |it: &Partition| {
-        let newest_ms = it.pieces.iter().filter_map(|piece| piece.newest_ms).max();
-        (it.pieces.first().map(|piece| (piece.first, piece.first_ms)), it.end, newest_ms)
-    };
-    each(&|later, old| span(later) == span(old))
+    shrunk.is_some()
+        && shrunk != old.settings.get(shrink::OFFSETS)
+        && later.partitions.iter().all(|it| it.lack.is_none())
 }
 
 impl std::fmt::Display for Held {
