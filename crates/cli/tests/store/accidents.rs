@@ -62,10 +62,10 @@ async fn a_tiered_log_that_has_started_again_is_a_failed_job() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_topic_loses_records_to_the_total_limit_for_a_conversion() {
     let home = tempfile::tempdir().unwrap();
-    let rig = Rig::start(&home, &[("log.retention.total.bytes", "50000")]).await;
+    let rig = Rig::start(&home, &[("log.retention.total.bytes", "1048576")]).await;
     rig.ok(&format!("topics --create --topic t {DISKLESS}"));
-    rig.write("t", &"x".repeat(60_000)).await;
-    rig.until("diskless list --json", "\"storedSize\":60");
+    rig.write("t", &["x".repeat(600_000), "y".repeat(600_000)].join(" ")).await;
+    rig.until("diskless list --json", "\"storedSize\":1200");
     rig.expect("diskless convert --topic t", 1, "log.retention.total.bytes");
     rig.expect("configs --describe --topic t", 0, "diskless.enable=true");
 }

@@ -118,6 +118,13 @@ fn deleted_records_are_gone_on_the_leader_at_once_and_then_on_its_follower() {
     assert_eq!(follower.offsets(), (2, 3, 3));
     assert_eq!(leader.hosted.low_watermark(&Registered(&image)), Ok(Offset(0)));
     follower.copy_from(&leader).unwrap();
+    assert_eq!(
+        leader.hosted.low_watermark(&Registered(&image)),
+        Ok(Offset(0)),
+        "a crash would undo it"
+    );
+    follower.hosted.on_start_saved(Offset(2));
+    follower.copy_from(&leader).unwrap();
     assert_eq!(leader.hosted.low_watermark(&Registered(&image)), Ok(Offset(2)));
     assert!(is_ready(waiting.done()));
 }
