@@ -14,8 +14,8 @@ use super::backups::SMALL;
 use super::checks::{offsets, topics};
 use super::commands::{PATIENCE, soon};
 use super::player::{Ended, Player};
-use super::promises::Promises;
-use super::script::{Step, Verb};
+use super::promises::{Due, Promises};
+use super::script::{Step, Trouble, Verb};
 use super::world::Order;
 use super::{Checked, broken};
 use crate::disk::Snapshot;
@@ -235,6 +235,10 @@ impl Player {
         };
         if let Ended::Refused(why) = self.command(step, recover).await? {
             return broken("a recovery is refused", why);
+        }
+        if step.trouble == Some(Trouble::LostObject) {
+            // The object was the only copy of its records.
+            stored.topics.values_mut().for_each(|it| it.allow(&[Due::Readable]));
         }
         sleep(Duration::from_millis(300)).await;
         let found = self
