@@ -13,6 +13,7 @@ mod json_schema;
 mod limits;
 pub mod percent;
 mod protobuf;
+mod time;
 mod varint;
 
 pub use comparison::{Change, Incompatibility, Policy};

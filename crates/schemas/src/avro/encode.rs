@@ -7,7 +7,7 @@ use kalda_json::{Decimal, Map, Number, Value};
 
 use super::{Avro, Field, Kind, Type};
 use crate::limits::{self, OUTPUT_BYTES_MAX, Steps};
-use crate::{Style, json, varint};
+use crate::{Style, json, time, varint};
 
 impl Avro {
     pub(crate) fn encode(
@@ -16,9 +16,16 @@ impl Avro {
         style: Style,
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
-        let steps = &mut Steps::default();
-        Writer { types: &self.types, style, is_default: false, steps, out }
-            .value(self.root, value, 0)
+        let (start, mut steps) = (out.len(), Steps::default());
+        let mut write = |is_lenient| {
+            out.truncate(start);
+            let (types, steps) = (&self.types, &mut steps);
+            Writer { types, style, is_default: false, is_lenient, steps, out }
+                .value(self.root, value, 0)
+        };
+        // Only as a second try, so that no value leaves the branch of a union that takes it as it is.
+        write(false)
+            .or_else(|error| if style == Style::Readable { write(true) } else { Err(error) })
     }
 
     /// The position of the branch that takes a value as it is in the readable style.
@@ -30,7 +37,8 @@ impl Avro {
     ) -> Option<usize> {
         steps.add(json.len() / 16).ok()?;
         let (types, out) = (&self.types, &mut Vec::new());
-        let mut writer = Writer { types, style: Style::Readable, is_default: false, steps, out };
+        let style = Style::Readable;
+        let mut writer = Writer { types, style, is_default: false, is_lenient: false, steps, out };
         writer.union(branches, &json::parse(json).ok()?, 0).ok()?
     }
 }
@@ -40,6 +48,8 @@ struct Writer<'a> {
     style: Style,
     /// Whether the value comes from the schema.
     is_default: bool,
+    /// Whether an integer can be `"7"` or `7.0`, and a time or a date can be its text.
+    is_lenient: bool,
     steps: &'a mut Steps,
     out: &'a mut Vec<u8>,
 }
@@ -55,9 +65,9 @@ impl Writer<'_> {
             (Kind::Null, Value::Null) => {}
             (Kind::Boolean, Value::Bool(flag)) => self.out.push((*flag).into()),
             (Kind::Int, _) => self.integer(
-                value.to::<i64>().filter(|it| i32::try_from(*it).is_ok()).ok_or_else(wrong)?,
+                self.whole(it, value).filter(|it| i32::try_from(*it).is_ok()).ok_or_else(wrong)?,
             ),
-            (Kind::Long, _) => self.integer(value.to::<i64>().ok_or_else(wrong)?),
+            (Kind::Long, _) => self.integer(self.whole(it, value).ok_or_else(wrong)?),
             (Kind::Float, _) => {
                 self.out.extend(self.float::<f32>(value).ok_or_else(wrong)?.to_le_bytes())
             }
@@ -207,6 +217,15 @@ impl Writer<'_> {
         self.value(branches[at], value, depth).inspect_err(|_| self.out.truncate(start))
     }
 
+    fn whole(&self, it: &Type, value: &Value) -> Option<i64> {
+        let plain = value.to::<i64>();
+        if plain.is_some() || !self.is_lenient {
+            return plain;
+        }
+        let number = json::to_exact(value).and_then(|it| it.scaled(0));
+        number.or_else(|| in_units(it, value.as_str()?))?.try_into().ok()
+    }
+
     fn float<T: FromStr + Into<f64> + Copy>(&self, value: &Value) -> Option<T> {
         let text = value.as_str().filter(|_| self.is_default);
         text.map_or_else(|| json::to_float(value), json::parse_float)
@@ -250,6 +269,8 @@ enum Fit {
     Converted,
     RoundedToDouble,
     RoundedToFloat,
+    /// Another spelling of an integer.
+    Respelled,
     Refused,
 }
 
@@ -260,6 +281,7 @@ fn fit(kind: &Kind, value: &Value) -> Fit {
     match (kind, value) {
         (Kind::Null, Value::Null) => Fit::Own,
         (Kind::Null, _) => Fit::Refused,
+        (Kind::Int | Kind::Long, _) if value.to::<i128>().is_none() => Fit::Respelled,
         (Kind::Float, _) if !keeps(value.to::<f32>().map(|it| format!("{it:e}"))) => {
             Fit::RoundedToFloat
         }
@@ -272,6 +294,20 @@ fn fit(kind: &Kind, value: &Value) -> Fit {
         }
         _ => Fit::Own,
     }
+}
+
+/// A date or a time of RFC 3339 in the unit of its type. Never rounds.
+fn in_units(it: &Type, text: &str) -> Option<i128> {
+    let (unit_nanos, rest) = match it.notes.properties.get("logicalType")?.as_str()? {
+        "date" => (86_400_000_000_000, "T00:00:00Z"),
+        "timestamp-millis" => (1_000_000, ""),
+        "timestamp-micros" => (1_000, ""),
+        "timestamp-nanos" => (1, ""),
+        _ => return None,
+    };
+    let [seconds, nanos] = time::parse_timestamp(&format!("{text}{rest}"))?.map(i128::from);
+    let nanos = seconds * 1_000_000_000 + nanos;
+    (nanos % unit_nanos == 0).then(|| nanos / unit_nanos)
 }
 
 /// Never rounds.

@@ -1,4 +1,5 @@
-//! Reads the JSON of an Avro schema. The JSON parser has limited the nesting.
+//! Reads the JSON of an Avro schema. Like Java's library, it accepts comments, a type that is used before its
+//! definition, and a definition that is repeated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,30 +25,93 @@ const OF_FIELDS: &[&str] = &["aliases", "default", "doc", "name", "order", "type
 
 impl Avro {
     pub(crate) fn parse(text: &str, imports: &[Import<'_>]) -> Result<Self, String> {
-        let mut parser = Parser::default();
-        for import in imports {
-            parser.add(&json::parse(import.text)?, "").map_err(json::at(import.name))?;
+        let imported: Vec<_> = imports.iter().map(|it| read(it.text)).collect::<Result<_, _>>()?;
+        let (own, mut parser) = (read(text)?, Parser::default());
+        for (import, schema) in imports.iter().zip(&imported) {
+            parser.file(schema).map_err(json::at(import.name))?;
         }
-        (parser.first_own, parser.flaw) = (parser.types.len(), None);
-        let root = parser.add(&json::parse(text)?, "")?;
+        let root = parser.file(&own)?;
         let Parser { types, first_own, flaw, .. } = parser;
         let flaw = flaw.or_else(|| defaults::first_flaw(&types, first_own));
         Ok(Self { types, root, first_own, flaw })
     }
 }
 
+fn read(text: &str) -> Result<Value, String> {
+    json::parse(text).or_else(|error| json::parse(&without_comments(text).ok_or(error)?))
+}
+
+/// `None` if the text has no comment, or one without an end.
+fn without_comments(text: &str) -> Option<String> {
+    let (mut kept, mut rest, mut is_in_string) = (String::new(), text, false);
+    while let Some(next) = rest.chars().next() {
+        let mut len = next.len_utf8();
+        match (next, is_in_string) {
+            ('"', _) => is_in_string = !is_in_string,
+            ('\\', true) => len += rest[1..].chars().next()?.len_utf8(),
+            ('/', false) => {
+                rest = match rest.split_at_checked(2)? {
+                    ("/*", comment) => comment.split_once("*/")?.1,
+                    ("//", comment) => comment.split_once(['\n', '\r']).map_or("", |it| it.1),
+                    _ => return None,
+                };
+                kept.push(' ');
+                continue;
+            }
+            _ => {}
+        }
+        kept.push_str(&rest[..len]);
+        rest = &rest[len..];
+    }
+    (kept.len() < text.len()).then_some(kept)
+}
+
 #[derive(Default)]
-struct Parser {
+struct Parser<'a> {
     types: Vec<Type>,
+    /// The first definition of each name in the current file, with the namespace around it.
+    definitions: BTreeMap<String, (&'a Value, String)>,
+    /// How many types are being read. Types that are used before their definition nest deeper than their JSON.
+    depth: usize,
     /// Records, enums and fixed types by their full names.
     names: BTreeMap<String, usize>,
+    /// The first type of the current file.
     first_own: usize,
     /// The number of types, their uses and their aliases.
     parts: usize,
     flaw: Option<String>,
 }
 
-impl Parser {
+impl<'a> Parser<'a> {
+    fn file(&mut self, schema: &'a Value) -> Result<usize, String> {
+        (self.first_own, self.flaw) = (self.types.len(), None);
+        self.definitions.clear();
+        self.find_definitions(schema, "")?;
+        self.add(schema, "")
+    }
+
+    fn find_definitions(&mut self, schema: &'a Value, outer: &str) -> Result<(), String> {
+        let name = match schema["type"].as_str() {
+            Some("record" | "error" | "enum" | "fixed") => defined_name(schema, outer).ok(),
+            _ => None,
+        };
+        if let Some(name) = &name {
+            limits::check_parts(self.definitions.len())?;
+            self.definitions.entry(name.clone()).or_insert_with(|| (schema, outer.to_owned()));
+        }
+        let namespace = name.as_deref().map_or(outer, |name| split(name).0);
+        let inner: Vec<_> = match (schema, schema["type"].as_str()) {
+            (Value::Array(branches), _) => branches.iter().collect(),
+            (_, Some("record" | "error")) => {
+                schema["fields"].as_array().into_iter().flatten().map(|it| &it["type"]).collect()
+            }
+            (_, Some("array")) => vec![&schema["items"]],
+            (_, Some("map")) => vec![&schema["values"]],
+            _ => Vec::new(),
+        };
+        inner.into_iter().try_for_each(|it| self.find_definitions(it, namespace))
+    }
+
     fn push(&mut self, kind: Kind, notes: Notes) -> usize {
         self.types.push(Type { kind, full_name: None, is_error: false, notes });
         self.types.len() - 1
@@ -60,6 +124,14 @@ impl Parser {
 
     fn add(&mut self, schema: &Value, namespace: &str) -> Result<usize, String> {
         self.count(1)?;
+        self.depth += 1;
+        limits::check_depth(self.depth)?;
+        let index = self.add_kind(schema, namespace);
+        self.depth -= 1;
+        index
+    }
+
+    fn add_kind(&mut self, schema: &Value, namespace: &str) -> Result<usize, String> {
         let word = match (schema, &schema["type"]) {
             (Value::Array(branches), _) => return self.union(branches, namespace),
             (Value::String(word), _) | (_, Value::String(word)) => word.as_str(),
@@ -86,9 +158,19 @@ impl Parser {
         Ok(self.push(kind, Notes { properties, ..Notes::default() }))
     }
 
-    fn named(&self, name: &str, namespace: &str) -> Result<usize, String> {
-        let found = self.names.get(&full(name, namespace)).or_else(|| self.names.get(name));
-        found.copied().ok_or_else(|| format!("the type {} is unknown", json::shortened(name)))
+    fn named(&mut self, name: &str, namespace: &str) -> Result<usize, String> {
+        let meanings = [&*full(name, namespace), name];
+        if let Some(index) = meanings.iter().find_map(|it| self.names.get(*it)) {
+            return Ok(*index);
+        }
+        match meanings.iter().find_map(|it| self.definitions.get(*it)).cloned() {
+            Some((later, outer)) => self.define(later, &outer),
+            None if name == "object" => {
+                Err("the type object is unknown; a JSON Schema needs the schemaType JSON"
+                    .to_owned())
+            }
+            None => Err(format!("the type {} is unknown", json::shortened(name))),
+        }
     }
 
     fn union(&mut self, branches: &[Value], namespace: &str) -> Result<usize, String> {
@@ -107,9 +189,12 @@ impl Parser {
     }
 
     fn define(&mut self, schema: &Value, outer: &str) -> Result<usize, String> {
-        let name = schema["name"].as_str().ok_or("a type has no name")?;
-        let name = full(name, schema["namespace"].as_str().unwrap_or(outer));
-        limits::check_name(&name)?;
+        let name = defined_name(schema, outer)?;
+        if let Some(&index) = self.names.get(&name).filter(|it| **it >= self.first_own)
+            && self.definitions.get(&name).is_some_and(|first| first.0 == schema)
+        {
+            return Ok(index);
+        }
         // Java's library did not check namespaces before 1.12, and many have a hyphen.
         let (namespace, simple) = split(&name);
         self.check_names(&mut [simple].into_iter())?;
@@ -184,6 +269,12 @@ impl Parser {
         }
         Ok(())
     }
+}
+
+fn defined_name(schema: &Value, outer: &str) -> Result<String, String> {
+    let name = schema["name"].as_str().ok_or("a type has no name")?;
+    let name = full(name, schema["namespace"].as_str().unwrap_or(outer));
+    limits::check_name(&name).map(|()| name)
 }
 
 fn notes(object: &Value, reserved: &[&str]) -> Result<Notes, String> {

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::Protobuf;
 use super::special::{self, Special};
 use super::syntax::Label;
 use super::types::{Field, Kind, Message, Scalar, Types};
+use super::{Protobuf, camel_case};
 use crate::limits::{DEPTH_MAX, OUTPUT_BYTES_MAX, VALUES_MAX};
 use crate::varint::{from_zigzag as zigzag, read as varint};
-use crate::{Style, json};
+use crate::{Style, json, time};
 
 impl Protobuf {
     /// The data as JSON; `None` if it does not fit the schema. `position` is that of the message within
@@ -96,9 +96,9 @@ impl<'a> Reader<'a> {
                 };
             }
             Some(Special::Timestamp) => {
-                return special::timestamp(number(0), number(1), self.style?);
+                return time::timestamp(number(0), number(1), self.style?);
             }
-            Some(Special::Duration) => return Some(special::duration(number(0), number(1))),
+            Some(Special::Duration) => return Some(time::duration(number(0), number(1))),
             Some(Special::Value) if values.keys().all(|at| *at == 0) => {
                 return Some("null".to_owned());
             }
@@ -106,6 +106,17 @@ impl<'a> Reader<'a> {
                 return values
                     .last_key_value()
                     .map(|(at, values)| self.joined(&message.fields[*at], values));
+            }
+            Some(Special::FieldMask) => {
+                // Each value is a string of JSON.
+                let paths =
+                    values.values().flatten().map(|it| Some(camel_case(it.get(1..it.len() - 1)?)));
+                return Some(format!("\"{}\"", paths.collect::<Option<Vec<_>>>()?.join(",")));
+            }
+            Some(Special::Any) => {
+                if let Some(json) = self.any(data, depth) {
+                    return Some(json);
+                }
             }
             None => {}
         }
@@ -116,6 +127,20 @@ impl<'a> Reader<'a> {
             fields.push(format!("{name}:{}", self.joined(field, values)));
         }
         Some(format!("{{{}}}", fields.join(",")))
+    }
+
+    /// `None` if the schema lacks the message within, or the data is no such message.
+    fn any(&mut self, data: &[u8], depth: usize) -> Option<String> {
+        let (url, data) = (str::from_utf8(bytes_of(data, 1)?).ok()?, bytes_of(data, 2)?);
+        // Each level has printed its bytes already.
+        self.left = self.left.checked_sub(1 + data.len() / (OUTPUT_BYTES_MAX / VALUES_MAX))?;
+        let (index, has_value) = special::packed(self.schema, url).filter(|_| depth < DEPTH_MAX)?;
+        let (url, inner) = (json::text(url.as_bytes()), self.message(index, data, depth + 1)?);
+        Some(match (has_value, &*inner) {
+            (true, _) => format!("{{\"@type\":{url},\"value\":{inner}}}"),
+            (false, "{}") => format!("{{\"@type\":{url}}}"),
+            (false, _) => format!("{{\"@type\":{url},{}", inner.strip_prefix('{')?),
+        })
     }
 
     /// A long name counts as several values, which limits the size of the JSON.

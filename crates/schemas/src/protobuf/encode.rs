@@ -14,7 +14,7 @@ use super::special::{self, Special};
 use super::syntax::Label;
 use super::types::{Field, Kind, Message, Scalar, Types};
 use crate::limits::{self, Steps};
-use crate::{Style, json, varint};
+use crate::{Style, json, time, varint};
 
 impl Protobuf {
     pub(crate) fn encode(
@@ -60,10 +60,26 @@ impl Writer<'_> {
         limits::check_depth(depth)?;
         let message = &*self.types.messages[index];
         let wrong = || json::expected(&message.name, value);
-        // What is no object can only be the standard form.
-        let standard =
-            || Special::of(&message.name, Style::Standard).filter(|_| !value.is_object());
+        // What is no object of the message's fields can only be the standard form.
+        let has_fields = |all: &Map| all.iter().all(|(name, _)| message.named(name).is_some());
+        let standard = || {
+            Special::of(&message.name, Style::Standard)
+                .filter(|_| !value.as_object().is_some_and(has_fields))
+        };
         let special = self.special(Kind::Message(index)).or_else(standard);
+        if let (Some(Special::Any), Some(url)) = (special, value["@type"].as_str()) {
+            return self.any(message, url, value, depth);
+        }
+        if self.style == Some(Style::Readable)
+            && value.is_object()
+            && matches!(special, Some(Special::Wrapper | Special::Value))
+        {
+            // The objects within are standard too, whatever their keys are.
+            self.style = Some(Style::Standard);
+            let written = self.message(index, value, depth);
+            self.style = Some(Style::Readable);
+            return written;
+        }
         let mut set = |number, value: &Value| {
             self.field(message.numbered(number).ok_or_else(wrong)?, value, depth)
         };
@@ -76,19 +92,49 @@ impl Writer<'_> {
             (Some(Special::Value), Value::Object(_)) => return set(5, value),
             (Some(Special::Value), Value::Array(_)) => return set(6, value),
             (_, Value::Object(all)) => return self.fields(message, all, depth),
+            (Some(Special::FieldMask), Value::String(paths)) => {
+                let paths =
+                    paths.split_terminator(',').map(|it| special::snake_case(it).as_str().into());
+                return set(1, &Value::Array(paths.collect()));
+            }
             (Some(Special::Decimal), _) => {
                 let (digits, scale) = json::to_decimal(value)?;
                 set(1, &json::parse(&json::bytes(&json::twos_complement(digits)))?)?;
                 return set(3, &i64::from(scale).into());
             }
-            (Some(Special::Timestamp), Value::String(text)) => special::parse_timestamp(text),
-            (Some(Special::Duration), Value::String(text)) => special::parse_duration(text),
+            (Some(Special::Timestamp), Value::String(text)) => time::parse_timestamp(text),
+            (Some(Special::Duration), Value::String(text)) => time::parse_duration(text),
             _ => None,
         };
         (1..).zip(time.ok_or_else(wrong)?).try_for_each(|(number, part)| set(number, &part.into()))
     }
 
-    fn fields(&mut self, message: &Message, all: &Map, depth: usize) -> Result<(), String> {
+    fn any(&mut self, any: &Message, url: &str, value: &Value, depth: usize) -> Result<(), String> {
+        let unknown = || format!("@type: the schema lacks the message {}", json::shortened(url));
+        let (index, has_value) = special::packed(self.types, url).ok_or_else(unknown)?;
+        let [url_field, data_field] = &any.fields[..] else { return Err(unknown()) };
+        self.single(url_field, &value["@type"], depth)?;
+        let (before, start) = (self.out.len(), self.tag(data_field, 2));
+        if has_value {
+            self.message(index, &value["value"], depth + 1)?;
+        } else {
+            let all = value.as_object().into_iter().flatten().filter(|(name, _)| *name != "@type");
+            limits::check_depth(depth + 1)?;
+            self.fields(&self.types.messages[index], all, depth + 1)?;
+        }
+        match self.out.len() == start {
+            true => self.out.truncate(before),
+            false => self.insert_size(start),
+        }
+        Ok(())
+    }
+
+    fn fields<'v>(
+        &mut self,
+        message: &Message,
+        all: impl IntoIterator<Item = (&'v String, &'v Value)>,
+        depth: usize,
+    ) -> Result<(), String> {
         self.steps.add(1 + message.fields.len() / 32)?;
         let (mut given, mut oneofs) = (BTreeMap::new(), BTreeSet::new());
         for (name, value) in all {

@@ -1,12 +1,16 @@
 //! Adds the types of a file to those of its imports, and finds the flaws that a compiler would report.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::syntax::{self, File, Label, NUMBER_MAX, Reserved, option};
 use super::types::{Enum, Field, Kind, Message, Scalar, Types};
 use super::{camel_case, parse, within};
 use crate::limits::{self, Steps};
+
+/// <https://protobuf.dev/programming-guides/proto3/#assigning>
+const OWN_NUMBERS: RangeInclusive<i32> = 19_000..=19_999;
 
 impl Types {
     /// Returns the messages at the top of the file.
@@ -60,6 +64,9 @@ impl Linker<'_> {
                 if linked.numbers.insert(name.clone(), *number).is_some() {
                     self.flaw(format_args!("{} has the name {name} twice", linked.name));
                 }
+            }
+            if self.file.syntax == "proto3" && !linked.names.contains_key(&0) {
+                self.flaw(format_args!("{} lacks the value 0, which proto3 requires", linked.name));
             }
             self.types.enums.push(linked.into());
         }
@@ -151,6 +158,17 @@ impl Linker<'_> {
             self.flaw(format_args!(
                 "the number of {scope}.{name} is not between 1 and {NUMBER_MAX}"
             ));
+        }
+        if OWN_NUMBERS.contains(&field.number) {
+            self.flaw(format_args!("the number of {scope}.{name} is reserved for Protobuf itself"));
+        }
+        if field.oneof.is_some() && label == Label::Repeated {
+            self.flaw(format_args!("{scope}.{name} is repeated, which a oneof does not allow"));
+        }
+        if let Some(key) = &field.key
+            && !matches!(self.types.resolve(scope, key), Kind::Scalar(it) if !matches!(it, Scalar::Double | Scalar::Float | Scalar::Bytes))
+        {
+            self.flaw(format_args!("the keys of {scope}.{name} are no integers, flags or strings"));
         }
         if is_proto3 && label == Label::Required {
             self.flaw(format_args!("{scope}.{name} is required, which proto3 does not allow"));

@@ -34,7 +34,7 @@ fn avro_loses_nothing() {
     for (json, words) in [
         (r#"{"n":1,"d":0.001}"#, "d: expected a decimal(4, 2)"),
         (r#"{"n":1,"d":100}"#, "d: expected a decimal(4, 2)"),
-        (r#"{"n":"1","d":1}"#, "n: expected long"),
+        (r#"{"n":"one","d":1}"#, "n: expected"),
         (r#"{"n":1}"#, "d: the field is missing"),
         (r#"{"n":1,"d":1,"B":""}"#, "B: the schema has no such field"),
     ] {

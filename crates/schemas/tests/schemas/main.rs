@@ -9,6 +9,7 @@ mod forms;
 mod itself;
 mod limits;
 mod numbers;
+mod spellings;
 mod unions;
 
 use kalda_schemas::{Format, Schema, Style};
