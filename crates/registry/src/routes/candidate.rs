@@ -23,6 +23,16 @@ pub(super) struct Candidate<'a> {
 
 impl<'a> Candidate<'a> {
     pub(super) fn read(call: &'a Call<'a>, subject: &'a str, body: &Value) -> Result<Self> {
+        Self::read_as(call, subject, body, false)
+    }
+
+    /// An import is never normalized: its id belongs to the schema as the other registry has it.
+    pub(super) fn read_as(
+        call: &'a Call<'a>,
+        subject: &'a str,
+        body: &Value,
+        is_import: bool,
+    ) -> Result<Self> {
         let mut content = Content::read(body).map_err(Error::invalid_schema)?;
         contract::check_rules(&content.rule_set)?;
         for reference in &mut content.references {
@@ -38,7 +48,14 @@ impl<'a> Candidate<'a> {
             // A client can send only new metadata or rules.
             let has_contract = !(content.metadata.is_null() && content.rule_set.is_null());
             let latest = call.registry.live(subject).next_back().filter(|_| has_contract);
-            let latest = latest.ok_or_else(|| Code::InvalidSchema.with("Empty schema"))?;
+            let is_bare = body["schema"].is_null() && !body["type"].is_null();
+            let hint = if is_bare {
+                ". Send the schema as a string in the attribute `schema`."
+            } else {
+                ""
+            };
+            let latest =
+                latest.ok_or_else(|| Code::InvalidSchema.with(format!("Empty schema{hint}")))?;
             content = Content {
                 metadata: content.metadata,
                 rule_set: content.rule_set,
@@ -46,7 +63,8 @@ impl<'a> Candidate<'a> {
             };
         }
         let (config, schema) = (call.registry.config(subject), call.parse(subject, &content)?);
-        let normalizes = call.request.flag("normalize") || config["normalize"] == true;
+        let normalizes =
+            !is_import && (call.request.flag("normalize") || config["normalize"] == true);
         content.text = schema
             .print(if normalizes { Form::Normal } else { Form::Canonical })
             .map_err(Error::invalid_schema)?;

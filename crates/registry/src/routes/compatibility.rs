@@ -24,12 +24,18 @@ pub(super) fn test(call: &Call<'_>, subject: &str, at: Option<&str>) -> Result<V
             vec![live.find(|it| it.key.version == at).ok_or_else(|| Error::no_version(at))?]
         }
     };
-    let mut candidate = Candidate::read(call, subject, &call.body()?)?;
-    candidate.check()?;
-    candidate.inherit();
-    let messages = problems(call, &candidate, versions)?;
+    let is_verbose = call.request.flag("verbose");
+    let read = Candidate::read(call, subject, &call.body()?);
+    let messages = match read.and_then(|it| it.check().map(|()| it)) {
+        Ok(mut candidate) => {
+            candidate.inherit();
+            problems(call, &candidate, versions)?
+        }
+        Err(Error { code: Code::InvalidSchema, message }) if is_verbose => vec![message],
+        Err(error) => return Err(error),
+    };
     let mut out = json!({ "is_compatible": messages.is_empty() });
-    if call.request.flag("verbose") {
+    if is_verbose {
         out["messages"] = messages.into();
     }
     Ok(out)

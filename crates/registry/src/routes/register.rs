@@ -29,7 +29,7 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Decision> {
         id: integer(&body["id"]).filter(|id| *id > 0 || (*id == 0 && imports)),
         version: integer(&body["version"]).filter(|it| *it > 0 || *it == -1),
     };
-    let mut candidate = Candidate::read(call, subject, &body)?;
+    let mut candidate = Candidate::read_as(call, subject, &body, imports && given.id.is_some())?;
     // Before the mode is checked, so that producers keep working with a read-only registry.
     if let Some(known) = known(call, &mut candidate, given) {
         return Ok(call.describe(known)?.into());

@@ -201,3 +201,32 @@ fn a_wrong_default_is_refused_unless_the_check_is_off() {
         assert_eq!(rig.register("s", body.clone())["id"], 1);
     }
 }
+
+#[test]
+fn a_verbose_test_reports_an_invalid_schema_as_incompatible() {
+    let (mut rig, path) = (Rig::default(), "POST /compatibility/subjects/s/versions");
+    assert_eq!(rig.send(path, avro("nothing"))["error_code"], 42201);
+    let reason = "Invalid schema: the type nothing is unknown";
+    assert_eq!(
+        rig.send(&format!("{path}?verbose=true"), avro("nothing")),
+        json!({"is_compatible": false, "messages": [reason]})
+    );
+}
+
+#[test]
+fn an_import_is_not_normalized() {
+    let (mut rig, schema) = (Rig::default(), r#"{"type":"int","z":1,"a":2}"#);
+    rig.send("PUT /mode", json!({"mode": "IMPORT"}));
+    rig.send("POST /subjects/s/versions?normalize=true", json!({"id": 7, "schema": schema}));
+    assert_eq!(rig.ask("GET /schemas/ids/7")["schema"], schema);
+}
+
+#[test]
+fn an_error_names_the_missing_attribute() {
+    for (body, attribute) in [
+        (json!({"type": "int"}), "`schema`"),
+        (json!({"schema": r#"{"type":"object"}"#}), "schemaType"),
+    ] {
+        assert!(Rig::default().register("s", body)["message"].to_string().contains(attribute));
+    }
+}
