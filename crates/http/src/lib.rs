@@ -124,6 +124,12 @@ impl RestApi {
             handler(Call::new(self, &head, names, upload, sender)?).await
         };
         let mut response = served.await.unwrap_or_else(|failure| failure.response());
+        // https://www.rfc-editor.org/rfc/rfc9110#section-15.5.6
+        if response.status() == hyper::StatusCode::METHOD_NOT_ALLOWED
+            && let Ok(methods) = routes::methods(head.uri.path()).try_into()
+        {
+            response.headers_mut().insert(hyper::header::ALLOW, methods);
+        }
         let is_v2 = call::accepted(&head).any(|kind| kind.ends_with(".v2+json"));
         if is_v2 && response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == json::TYPE) {
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(v2::TYPE));

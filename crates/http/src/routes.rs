@@ -125,22 +125,24 @@ const ROUTES: &[(&str, &str, Handler)] = routes! {
 };
 
 pub(crate) fn find(method: &Method, path: &str) -> Result<(Handler, Names), Failure> {
+    let method = if method == Method::HEAD { "GET" } else { method.as_str() };
+    let found = of_path(path).find(|(allowed, ..)| *allowed == method);
+    found.map(|(_, handler, names)| (handler, names)).ok_or_else(|| match &*methods(path) {
+        "" => Failure::new(code::NOT_FOUND, "There is no such path; see /openapi.json."),
+        others => Failure::new(code::WRONG_METHOD, format!("This path takes {others}.")),
+    })
+}
+
+/// The methods of a path, as in the header `Allow`.
+pub(crate) fn methods(path: &str) -> String {
+    Vec::from_iter(of_path(path).map(|(method, ..)| method)).join(", ")
+}
+
+fn of_path(path: &str) -> impl Iterator<Item = (&'static str, Handler, Names)> {
     // Confluent Server has v3 below this prefix.
     let path = path.strip_prefix("/kafka").filter(|rest| rest.starts_with("/v3/")).unwrap_or(path);
-    let method = if method == Method::HEAD { "GET" } else { method.as_str() };
-    let mut others = Vec::new();
-    for (allowed, pattern, handler) in ROUTES {
-        match names(pattern, path) {
-            Some(names) if *allowed == method => return Ok((*handler, names)),
-            Some(_) => others.push(*allowed),
-            None => {}
-        }
-    }
-    Err(match others.is_empty() {
-        true => Failure::new(code::NOT_FOUND, "There is no such path; see /openapi.json."),
-        false => {
-            Failure::new(code::WRONG_METHOD, format!("This path takes {}.", others.join(", ")))
-        }
+    ROUTES.iter().filter_map(move |(method, pattern, handler)| {
+        Some((*method, *handler, names(pattern, path)?))
     })
 }
 

@@ -70,13 +70,21 @@ impl Splitter {
     /// The next piece, if it is complete. The end of the body completes the last one.
     ///
     /// # Errors
-    /// The body is UTF-16, or something else stands between its objects.
+    /// The body is UTF-16 or gzip, or something else stands between its objects.
     pub fn take(&mut self) -> Result<Option<Bytes>, Failure> {
         if self.state == State::Start {
             match self.buffer[..] {
-                [] | [0xef | 0xfe | 0xff] | [0xef, 0xbb] if !self.has_ended => return Ok(None),
+                [] | [0x1f | 0xef | 0xfe | 0xff] | [0xef, 0xbb] if !self.has_ended => {
+                    return Ok(None);
+                }
                 [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
                     return Err(Failure::new(code::WRONG_TYPE, "The body is UTF-16; send UTF-8."));
+                }
+                [0x1f, 0x8b, ..] => {
+                    return Err(Failure::new(
+                        code::WRONG_TYPE,
+                        "The body is gzip; unpack it first.",
+                    ));
                 }
                 [0xef, 0xbb, 0xbf, ..] => self.buffer.advance(BYTE_ORDER_MARK.len()),
                 _ => {}
@@ -171,6 +179,7 @@ mod tests {
         let lines = pieces(Unit::Line, b"\xef\xbb\xbfa\r\n\nb\rc\nd").unwrap();
         assert_eq!(lines, ["a", "", "b", "c", "d"]);
         assert_eq!(pieces(Unit::Line, b"\xff\xfea\0").unwrap_err().code, 415);
+        assert_eq!(pieces(Unit::Line, b"\x1f\x8b\x08\n").unwrap_err().code, 415);
     }
 
     #[test]

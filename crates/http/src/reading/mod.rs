@@ -63,14 +63,22 @@ pub(crate) async fn respond(call: Call<'_>) -> Reply {
     let limit = call.parsed("limit")?.map(NonZeroUsize::get);
     let start =
         Start::of(&call)?.unwrap_or(if follows { Start::BeforeEnd(0) } else { Start::Offset(0) });
-    let mut reader = Reader::open(&call, start, format).await?;
-    if follows {
-        reader.follow()?;
-    }
+    let open = async || {
+        let mut reader = Reader::open(&call, start, format).await?;
+        if follows {
+            reader.follow()?;
+        }
+        Ok::<_, Failure>(reader)
+    };
     if let Some(framing) = framing.or(follows.then_some(Framing::Lines)) {
         let (left, login_ends) = (limit.unwrap_or(usize::MAX), call.sender.login_ends);
-        return Stream { reader, framing, left, login_ends }.respond().await;
+        let stream = open().await.map(|reader| Stream { reader, framing, left, login_ends });
+        return match framing == Framing::Events && call.header("last-event-id").is_some() {
+            true => Stream::resume(stream).await,
+            false => stream?.respond().await,
+        };
     }
+    let mut reader = open().await?;
     let mut page = Page::of(&call)?;
     page.left = limit.unwrap_or(PAGE_RECORDS_DEFAULT);
     let wait = Duration::from_millis(call.parsed("timeout")?.unwrap_or(0)).min(PAGE_TIME_MAX);

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::reader::Reader;
 use crate::call::Reply;
-use crate::failure::Failure;
+use crate::failure::{Failure, code};
 use crate::json;
 
 /// How often a stream looks for new partitions. Events also get a sign of life, for proxies.
@@ -21,6 +21,8 @@ const FIRST_WAIT: Duration = Duration::from_millis(100);
 /// With more partitions, only the last event of a poll has an id. It would be larger than most records.
 const PARTITIONS_WITH_IDS_MAX: usize = 256;
 const PART_BYTES: usize = 64 << 10;
+const EVENTS: &str = "text/event-stream";
+const FAILURE: &str = "event: failure\ndata: ";
 
 /// What surrounds a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,12 +40,29 @@ pub(super) struct Stream {
 }
 
 impl Stream {
+    /// Responds to a browser that connects again. It does so after each end of a stream, and never after another
+    /// status than 200: <https://html.spec.whatwg.org/multipage/server-sent-events.html#fail-the-connection>.
+    pub(super) async fn resume(opened: Result<Self, Failure>) -> Reply {
+        let reply = match opened {
+            Ok(stream) if stream.reader.is_complete() => return json::no_content(),
+            Ok(stream) => stream.respond().await,
+            Err(failure) => Err(failure),
+        };
+        match reply {
+            Err(failure) if matches!(failure.code, code::TOO_MANY | code::TRY_AGAIN) => {
+                let event = format!("{FAILURE}{}\n\n", failure.json());
+                Ok(json::typed(EVENTS, event.into_bytes().into()))
+            }
+            other => other,
+        }
+    }
+
     pub(super) async fn respond(mut self) -> Reply {
         let first = self.reader.poll(FIRST_WAIT).await?;
         let (parts, body) = mpsc::channel(2);
         let (kind, before, after) = match self.framing {
             Framing::Lines => ("application/x-ndjson", "", "\n"),
-            Framing::Events => ("text/event-stream", "event: failure\ndata: ", "\n\n"),
+            Framing::Events => (EVENTS, FAILURE, "\n\n"),
         };
         tokio::task::spawn_local(async move {
             let mut out = Vec::new();

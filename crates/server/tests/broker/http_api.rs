@@ -338,6 +338,34 @@ fn bad_requests_get_a_status_and_store_nothing() {
         );
     }
     assert!(api.stored().is_empty());
+    assert_eq!(api.call("PUT /topics", JSON, "").header("allow"), "GET");
+}
+
+#[test]
+fn a_browser_that_connects_again_goes_on_after_a_shortage_and_stops_at_the_end() {
+    let events = |api: &Api, id: &[(&str, &str)]| {
+        let headers = [&[("Accept", "text/event-stream")], id].concat();
+        api.send(HttpPort::Api, "GET /topics/t/records?follow=false", &headers, "")
+    };
+    let api = Api::start(1, &[]);
+    let first = events(&api, &[]);
+    let id =
+        [("Last-Event-ID", first.body.lines().find_map(|it| it.strip_prefix("id: ")).unwrap())];
+    assert_eq!((first.status, events(&api, &id).status), (200, 204));
+    let full = Api::start(1, &[("http.max.readers", "0")]);
+    let again = events(&full, &id);
+    assert_eq!((events(&full, &[]).status, again.status), (429, 200));
+    assert!(again.body.starts_with("event: failure\n"), "{}", again.body);
+}
+
+#[test]
+fn an_idle_connection_is_closed_after_the_time_of_the_operator() {
+    let api = Api::start(1, &[("http.connections.max.idle.ms", "50")]);
+    let (_, url) = &api.rig.server().http_urls()[0];
+    let mut stream = TcpStream::connect(url.trim_start_matches("http://")).unwrap();
+    // Below the default.
+    stream.set_read_timeout(Some(std::time::Duration::from_secs(60))).unwrap();
+    stream.read_to_end(&mut Vec::new()).unwrap();
 }
 
 #[test]

@@ -24,6 +24,8 @@ pub(crate) struct HttpSettings {
     pub(crate) request_bytes_max: usize,
     /// `http.max.connections`.
     pub(crate) connections_max: usize,
+    /// `http.connections.max.idle.ms`.
+    pub(crate) connection_idle_max: Duration,
     /// `http.max.consumers`.
     pub(crate) sessions_max: usize,
     /// `http.consumer.idle.ms`.
@@ -120,6 +122,7 @@ impl HttpSettings {
             origins,
             request_bytes_max: from.number("http.request.max.bytes")?,
             connections_max: from.number("http.max.connections")?,
+            connection_idle_max: from.ms("http.connections.max.idle.ms")?,
             sessions_max: from.number("http.max.consumers")?,
             session_idle_max: from.ms("http.consumer.idle.ms")?,
             readers_max: from.number("http.max.readers")?,

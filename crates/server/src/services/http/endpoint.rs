@@ -140,7 +140,8 @@ async fn serve_connection(
         // Otherwise the connection ends.
         connections.hold(response, connection).ok_or("too many responses wait for their clients")
     });
-    server::converse(stream, CONNECTION_TIME, respond).await;
+    let lifetime = server::Lifetime { total: CONNECTION_TIME, idle: server::SILENCE_MAX };
+    server::converse(stream, lifetime, respond).await;
 }
 
 /// The browser then never sends the session without TLS.

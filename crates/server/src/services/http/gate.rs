@@ -45,7 +45,7 @@ pub(super) struct Visitor {
 /// What all HTTP connections share.
 pub(super) struct Gate {
     pub(super) security: Arc<ListenerSecurity>,
-    broker: Arc<Broker>,
+    pub(super) broker: Arc<Broker>,
     sites: Sites,
     logins: HttpLogins,
     memory: Rc<UploadMemory>,

@@ -194,7 +194,9 @@ async fn serve_connection(gate: &Gate, port: Port, stream: Stream, address: IpAd
         Ok((stream, visitor)) => {
             let respond =
                 async |request| Ok::<_, Infallible>(gate.respond(request, &visitor).await);
-            server::converse(stream, Duration::MAX, service_fn(respond)).await;
+            let idle = gate.broker.node.config.settings.http.connection_idle_max;
+            let lifetime = server::Lifetime { total: Duration::MAX, idle };
+            server::converse(stream, lifetime, service_fn(respond)).await;
         }
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             gate.report(

@@ -22,9 +22,8 @@ use crate::node::start_error::StartError;
 
 /// The largest head of a request, and the largest buffer of a connection.
 const BUFFER_BYTES_MAX: usize = 128 << 10;
-/// How long a client may take for the TLS handshake, for the head of its next request, or to take more of
-/// a response.
-const SILENCE_MAX: Duration = Duration::from_secs(75);
+/// How long a client may take for the TLS handshake, or to take more of a response.
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(75);
 /// How long the last response may take on a connection whose lifetime has ended.
 const LAST_RESPONSE: Duration = Duration::from_secs(30);
 /// How long a client may go on sending after the last response.
@@ -84,8 +83,17 @@ pub(super) async fn begin(
     Ok(stream)
 }
 
-/// Serves the requests of a connection. After its `lifetime`, a client that continues must connect again.
-pub(super) async fn converse<S>(stream: Stream, lifetime: Duration, service: S)
+/// How long a connection lasts.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Lifetime {
+    /// A client that continues after this time must connect again.
+    pub(super) total: Duration,
+    /// Until the head of the next request is complete.
+    pub(super) idle: Duration,
+}
+
+/// Serves the requests of a connection.
+pub(super) async fn converse<S>(stream: Stream, lifetime: Lifetime, service: S)
 where
     S: HttpService<Incoming, ResBody: 'static>,
     <S::ResBody as Body>::Error: Into<Box<dyn Error + Send + Sync>>,
@@ -93,12 +101,12 @@ where
     let (reader, writer) = stream.into_split();
     let mut both = tokio::io::join(reader, writer);
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(SILENCE_MAX).max_buf_size(BUFFER_BYTES_MAX);
+    http.timer(TokioTimer::new()).header_read_timeout(lifetime.idle).max_buf_size(BUFFER_BYTES_MAX);
     {
         let mut connection =
             std::pin::pin!(http.serve_connection(TokioIo::new(&mut both), service));
         // A client that misbehaves harms only its own connection.
-        if timeout(lifetime, connection.as_mut()).await.is_err() {
+        if timeout(lifetime.total, connection.as_mut()).await.is_err() {
             connection.as_mut().graceful_shutdown();
             let _closed = timeout(LAST_RESPONSE, connection).await;
         }
