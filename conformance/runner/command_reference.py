@@ -64,15 +64,16 @@ def section(level: str, command: str, text: str) -> Iterator[str]:
 
 
 def page(binary: pathlib.Path) -> str:
-    tools = sorted(re.findall(r"^  ([a-z][a-z0-9-]*) {2,}(.+)$", help_of(binary, ""), re.MULTILINE))
+    tools = sorted(re.findall(r"^  ([a-z][a-z0-9-]*) {2,}(.+)$", help_of(binary, "help all"), re.MULTILINE))
     index = "".join(f"| [`{tool}`](#kalda-{tool}) | {cell(summary)} |\n" for tool, summary in tools)
     parts = [HEAD, f"| Command | Purpose |\n|---|---|\n{index}"]
     for tool, summary in tools:
         text = f"{summary}." if tool in WITHOUT_HELP else help_of(binary, tool)
         parts.extend(section("##", tool, text))
-        # The help of a tool names the subcommands that have their own.
-        for command in re.findall(rf"kalda ({tool} [a-z-]+) --help", text):
-            parts.extend(section("###", command, help_of(binary, command)))
+        verbs = re.search(r"{(.+)}", text) if f"kalda {tool} VERB --help" in text else None
+        for command in (f"{tool} {verb}" for verb in (verbs[1].split(",") if verbs else [])):
+            if (own := help_of(binary, command)) != text:
+                parts.extend(section("###", command, own))
     return "\n".join(parts)
 
 

@@ -6,9 +6,7 @@ use std::process::Command;
 use kalda_tools::call::Call;
 use kalda_tools::connect::{block_on, client, gather};
 use kalda_tools::failure::Outcome;
-use kalda_tools::options::{
-    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Commands, Grammar, Show,
-};
+use kalda_tools::options::{Arg, BROKERS, CommandLine, Commands, Grammar, PROFILE, SETTINGS, Show};
 use kalda_tools::output::print_line;
 
 use crate::tool::Tool;
@@ -23,9 +21,10 @@ const TOOL: Commands = Commands {
 };
 
 /// The options that select the cluster on the line.
-const CONNECTION: Grammar = Grammar { about: "", options: &[BOOTSTRAP_SERVER, COMMAND_CONFIG] };
+const CONNECTION: Grammar = Grammar { about: "", options: &[BROKERS, SETTINGS, PROFILE] };
+/// The tools whose verbs have their own help.
+const NOUNS: [&str; 6] = ["topic", "group", "schema", "user", "acl", "profile"];
 
-const DEFAULT_SERVER: &str = "localhost:9092";
 const TIMEOUT_MS: &str = "2000";
 
 const BASH: &str = r#"_kalda() {
@@ -61,16 +60,17 @@ fn candidates(line: &str) -> Outcome<Vec<String>> {
     let current = if is_new { "" } else { words.pop().unwrap_or_default() };
     let mut all = match words[..] {
         [] | [_] => Tool::names().map(str::to_owned).collect(),
-        [_, tool, ..] => after(tool, &words[2..])?,
+        [_, tool, ..] => after(tool, &words[2..], current)?,
     };
     all.retain(|word| word.starts_with(current));
     Ok(all)
 }
 
 /// The words that can follow a tool and its arguments.
-fn after(tool: &str, arguments: &[&str]) -> Outcome<Vec<String>> {
+fn after(tool: &str, arguments: &[&str], current: &str) -> Outcome<Vec<String>> {
     let program = std::env::current_exe()?;
-    let help = Command::new(program).args([tool, "--help"]).output()?.stdout;
+    let verb = arguments.first().filter(|it| NOUNS.contains(&tool) && !it.starts_with('-'));
+    let help = Command::new(program).arg(tool).args(verb).arg("--help").output()?.stdout;
     let help = String::from_utf8_lossy(&help);
     let arguments: Vec<&str> = arguments.iter().map(|word| long(word, &help)).collect();
     if let Some(option) = arguments.last().filter(|word| word.starts_with("--")) {
@@ -87,7 +87,16 @@ fn after(tool: &str, arguments: &[&str]) -> Outcome<Vec<String>> {
     let commands = usage.and_then(|line| Some(line.split_once('{')?.1.split_once('}')?.0));
     let commands = commands.into_iter().flat_map(|names| names.split(','));
     let commands = commands.filter(|name| !arguments.contains(name));
-    Ok(commands.chain(options).map(str::to_owned).collect())
+    let names = match (tool, &arguments[..]) {
+        _ if current.starts_with('-') => Vec::new(),
+        ("topic", ["create" | "list" | "import", ..]) | ("group", ["list", ..]) => Vec::new(),
+        ("topic", [_, ..]) | ("produce" | "consume", _) => {
+            values("--topic", &arguments).unwrap_or_default()
+        }
+        ("group", [_, ..]) => values("--group", &arguments).unwrap_or_default(),
+        _ => Vec::new(),
+    };
+    Ok(if names.is_empty() { commands.chain(options).map(str::to_owned).collect() } else { names })
 }
 
 /// The long name of an option of one letter, which begins the description in the help.
@@ -110,10 +119,7 @@ fn values(option: &str, arguments: &[&str]) -> Outcome<Vec<String>> {
         CONNECTION.options.iter().any(|(name, ..)| pair[0].strip_prefix("--") == Some(name))
     };
     let given = arguments.windows(2).filter(of_connection).flatten();
-    let mut args: Vec<String> = given.map(|&word| word.to_owned()).collect();
-    if !args.iter().any(|arg| arg == "--bootstrap-server") {
-        args.extend(["--bootstrap-server", DEFAULT_SERVER].map(str::to_owned));
-    }
+    let args = given.map(|&word| word.to_owned()).collect();
     let CommandLine::Run(parsed) = CONNECTION.parse(&Call { name: String::new(), args })? else {
         return Ok(Vec::new());
     };

@@ -32,12 +32,16 @@ fn main() -> ExitCode {
         return run(tool, program, args);
     }
     let Some(name) = (!args.is_empty()).then(|| args.remove(0)) else {
-        complain!("{}", tool::overview().trim_end());
+        complain!("{}", tool::first_screen());
         return ExitCode::FAILURE;
     };
     match name.as_str() {
         "help" | "--help" | "-h" => {
-            finish(output::print_line(tool::overview().trim_end()).map_err(Into::into), false)
+            let text = match args.first().map(String::as_str) {
+                Some("all") => tool::overview(),
+                _ => tool::first_screen(),
+            };
+            finish(output::print_line(text.trim_end()).map_err(Into::into), false)
         }
         "--version" | "-V" | "version" => {
             let line = concat!("kalda ", env!("CARGO_PKG_VERSION"));

@@ -6,9 +6,9 @@ use kalda_tools::{
     acls, backup, balance, broker, broker_api_versions, client_metrics, cluster, cluster_file,
     configs, console_consumer, console_producer, console_share_consumer, consume, consumer_groups,
     delegation_tokens, delete_records, diskless, doctor, dump_log, features, get_offsets, groups,
-    jobs, leader_election, log_dirs, metadata_quorum, mirror, perf, produce, reassign_partitions,
-    replica_verification, restore, secure, share_groups, stop, store, streams_groups, top, topic,
-    topics, transactions, users, verifiable,
+    jobs, leader_election, log_dirs, metadata_quorum, mirror, nouns, perf, produce,
+    reassign_partitions, replica_verification, restore, secure, share_groups, stop, store,
+    streams_groups, top, topics, transactions, users, verifiable,
 };
 
 use crate::{completions, container, controller_file, links, man, node_file, storage};
@@ -21,6 +21,11 @@ pub(crate) enum Tool {
     Stop,
     Topics,
     Topic,
+    Group,
+    Schema,
+    User,
+    Acl,
+    Profile,
     Produce,
     Consume,
     ConsoleProducer,
@@ -82,7 +87,12 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     (Tool::Start, "start", &["kafka-server-start"], "Start a node"),
     (Tool::Stop, "stop", &["kafka-server-stop"], "Stop the nodes on this machine"),
     (Tool::Topics, "topics", &["kafka-topics"], "Create, list, describe, alter, delete topics"),
-    (Tool::Topic, "topic", &[], "Copy a topic, also to another cluster or a file"),
+    (Tool::Topic, "topic", &[], "Create, list, describe, alter, delete and copy topics"),
+    (Tool::Group, "group", &[], "List, describe, seek and delete groups of all kinds"),
+    (Tool::Schema, "schema", &[], "Register, list, print and delete schemas"),
+    (Tool::User, "user", &[], "Create, list and delete users"),
+    (Tool::Acl, "acl", &[], "Allow and deny operations"),
+    (Tool::Profile, "profile", &[], "Save the address and the login of a cluster"),
     (Tool::Produce, "produce", &[], "Send records, with the options of kcat"),
     (Tool::Consume, "consume", &[], "Print records, with the options and formats of kcat"),
     (
@@ -344,9 +354,14 @@ impl Tool {
     pub(crate) fn run(self, call: &Call) -> Outcome {
         match self {
             Self::Topics => topics::run(call),
-            Self::Topic => topic::run(call),
-            Self::Produce => produce::run(call),
-            Self::Consume => consume::run(call),
+            Self::Topic => nouns::topic::run(call),
+            Self::Group => nouns::group::run(call),
+            Self::Schema => nouns::schema::run(call),
+            Self::User => nouns::user::run(call),
+            Self::Acl => nouns::acl::run(call),
+            Self::Profile => nouns::profile::run(call),
+            Self::Produce => produce::run(call).map_err(Failure::in_plain_words),
+            Self::Consume => consume::run(call).map_err(Failure::in_plain_words),
             Self::ConsoleProducer => console_producer::run(call),
             Self::ConsoleConsumer => console_consumer::run(call),
             Self::ConsumerGroups => consumer_groups::run(call),
@@ -414,12 +429,38 @@ fn run_class(call: &Call) -> Outcome {
     match Tool::by_class(class) {
         Some(tool) => tool.run(&Call { name: call.name.clone(), args: args.to_vec() }),
         None => Err(Failure::usage(format!(
-            "{class} is a Java class without a Kalda tool; `kalda help` lists the tools"
+            "{class} is a Java class without a Kalda tool; `kalda help all` lists the tools"
         ))),
     }
 }
 
+/// The tools that fit on the first screen.
+const EVERYDAY: [(&str, &[Tool]); 3] = {
+    use Tool::{
+        Acl, Apply, Backup, Broker, Cluster, Consume, Doctor, Group, Jobs, Mirror, Produce,
+        Profile, Restore, Schema, Start, Stop, Top, Topic, User,
+    };
+    [
+        ("Records", &[Topic, Produce, Consume, Group, Schema]),
+        ("Cluster", &[Start, Stop, Profile, User, Acl, Apply, Broker, Cluster]),
+        ("Operations", &[Doctor, Top, Backup, Restore, Mirror, Jobs]),
+    ]
+};
+
 /// The output of `kalda` without arguments.
+pub(crate) fn first_screen() -> String {
+    let mut text =
+        String::from("Usage: kalda COMMAND [OPTIONS], such as: kalda topic create orders -p 3\n");
+    for (heading, tools) in EVERYDAY {
+        text.push_str(&format!("{heading}:\n"));
+        for (name, what) in tools.iter().map(|tool| tool.description()) {
+            text.push_str(&format!("  {name:<8}  {what}\n"));
+        }
+    }
+    text + "`kalda help all` also lists Kafka's tools, such as topics and console-consumer."
+}
+
+/// The output of `kalda help all`.
 pub(crate) fn overview() -> String {
     let mut text = String::from("Usage: kalda <tool> [options]\n\nTools:\n");
     let width = Tool::names().map(str::len).max().unwrap_or(0);
@@ -438,7 +479,7 @@ pub(crate) fn unknown(name: &str) -> String {
     let names = TOOLS.iter().map(|(_, name, ..)| *name);
     match kalda_tools::options::nearest(name, names) {
         Some(near) => format!("`{name}` is not a tool of kalda; did you mean `{near}`?"),
-        None => format!("`{name}` is not a tool of kalda; `kalda help` lists them"),
+        None => format!("`{name}` is not a tool of kalda; `kalda help all` lists them"),
     }
 }
 
@@ -455,6 +496,12 @@ mod tests {
         assert_eq!(Tool::by_name("topics"), Some(Tool::Topics));
         assert_eq!(Tool::by_name("kafka-topics"), Some(Tool::Topics));
         assert_eq!(Tool::by_class("kafka.tools.GetOffsetShell"), Some(Tool::GetOffsets));
+    }
+
+    #[test]
+    fn the_first_help_fits_a_terminal() {
+        let text = first_screen();
+        assert!(text.lines().count() <= 24 && text.lines().all(|it| it.len() <= 80), "{text}");
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod faults;
 mod full_disk;
 mod groups;
 mod kill;
+mod nouns;
 mod records;
 mod released;
 mod secured_cluster;

@@ -59,7 +59,7 @@ async fn records_are_sent_and_printed_as_with_kcat() {
     assert_eq!(printed("-G g -c 2"), "v\nplain\n");
     assert_eq!(printed("-G g -c 1 -K="), "x=\n", "the group continues");
     let absent = run(&broker, "consume -t nope -e", "").unwrap_err();
-    assert!(absent.contains("UnknownTopicOrPartitionException"), "{absent}");
+    assert!(absent.contains("nope") && !absent.contains("Exception"), "{absent}");
 }
 
 #[tokio::test]

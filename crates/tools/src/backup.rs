@@ -20,7 +20,7 @@ use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{
-    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar, Opt, Parsed, Show,
+    Arg, BROKERS, CommandLine, Format, Grammar, Opt, PROFILE, Parsed, SETTINGS, Show,
 };
 use crate::output::{complain, print_line};
 use crate::table::render;
@@ -43,10 +43,11 @@ pub(crate) const EXCLUDE: Opt =
     ("exclude", Arg::Text("pattern"), "Leave out these topics. Can be repeated.", Show::Yes);
 
 const GRAMMAR: Grammar = Grammar {
-    about: "usage: kalda backup [list|verify|status|take-over|remove] OPTIONS\n\nSaves records, topics, settings, group offsets, ACLs, users and quotas at --to. It copies only new records.\n\n  list       shows the backups at --from\n  verify     reads the backups at --from back and checks them\n  status     shows the schedule of the brokers, and its last result\n  take-over  lets a cluster that has lost its disks, or has gone back to a snapshot, make backups at --to again\n  remove     removes the --backup at --from",
+    about: "usage: kalda backup [list|verify|status|take-over|remove] OPTIONS\n\nSaves records, topics, settings, group offsets, ACLs, users and quotas at --to. It copies only new records.\n\n  list       shows the backups at --from\n  verify     reads the backups at --from back and checks them\n  status     shows the schedule of the brokers, and its last result\n  take-over  lets a cluster that has lost its disks, or has gone back to a snapshot, make backups at --to again\n  remove     removes the --backup at --from\n\nExample: kalda backup --to s3://backups/kalda --keep 7\n",
     options: &[
-        BOOTSTRAP_SERVER,
-        COMMAND_CONFIG,
+        BROKERS,
+        SETTINGS,
+        PROFILE,
         (
             "to",
             Arg::Text("URL"),

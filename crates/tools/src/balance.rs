@@ -6,15 +6,16 @@ use serde_json::Value;
 use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
-use crate::options::{Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar, Show};
+use crate::options::{Arg, BROKERS, CommandLine, Format, Grammar, PROFILE, SETTINGS, Show};
 use crate::output::print_line;
 use crate::table::render;
 
 const GRAMMAR: Grammar = Grammar {
     about: "Shows which partitions the cluster moves to give every broker its share, why, and with what effect.",
     options: &[
-        BOOTSTRAP_SERVER,
-        COMMAND_CONFIG,
+        BROKERS,
+        SETTINGS,
+        PROFILE,
         Format::OPTION,
         Format::JSON,
         (

@@ -12,15 +12,16 @@ use crate::call::Call;
 use crate::cluster::{ClusterState, fetch_state};
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
-use crate::options::{Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar, Show};
+use crate::options::{Arg, BROKERS, CommandLine, Format, Grammar, PROFILE, SETTINGS, Show};
 use crate::output::complain;
 use crate::table::render;
 
 const GRAMMAR: Grammar = Grammar {
     about: "usage: kalda diskless list|convert OPTIONS\n\nApache Kafka cannot read a topic with diskless.enable=true.\n\n  list     shows these topics, and those whose conversion is not complete\n  convert  makes topics ordinary ones, and waits until every replica has all records on its disk",
     options: &[
-        BOOTSTRAP_SERVER,
-        COMMAND_CONFIG,
+        BROKERS,
+        SETTINGS,
+        PROFILE,
         ("topic", Arg::Text("topic"), "convert: this topic. Can be repeated.", Show::Yes),
         ("all", Arg::None, "convert: all diskless topics.", Show::Yes),
         Format::OPTION,

@@ -86,6 +86,14 @@ impl Failure {
         Self::Usage { message: message.into(), table: String::new() }
     }
 
+    /// The same failure without the name of a Java exception, which only scripts for Kafka's tools need.
+    #[must_use]
+    pub fn in_plain_words(self) -> Self {
+        let Self::Client(error) = self else { return self };
+        complain!("{error}");
+        Self::Reported(Blame::of(&error))
+    }
+
     /// Prints the error and returns the exit code: 1, or 1 to 3 with `--strict-exit`.
     pub fn report(self, is_strict: bool) -> ExitCode {
         let blame = match self {

@@ -8,13 +8,13 @@ use crate::backup::{print, time};
 use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
-use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar};
+use crate::options::{BROKERS, CommandLine, Format, Grammar, PROFILE, SETTINGS};
 use crate::output::complain;
 use crate::table::render;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "This tool lists scheduled backups, erasures, the mirror, restores and shrinks. The exit code is 1 if one of them has failed.",
-    options: &[BOOTSTRAP_SERVER, COMMAND_CONFIG, Format::OPTION, Format::JSON],
+    about: "This tool lists scheduled backups, erasures, the mirror, restores and shrinks. The exit code is 1 if one of them has failed.\n\nExample: kalda jobs --json\n",
+    options: &[BROKERS, SETTINGS, PROFILE, Format::OPTION, Format::JSON],
 };
 
 /// Runs the tool.

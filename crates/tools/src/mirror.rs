@@ -14,17 +14,16 @@ use crate::backup::{counted, print, time};
 use crate::call::Call;
 use crate::connect::{admin_client, block_on, client_of, gather};
 use crate::failure::{Blame, Failure, Outcome};
-use crate::options::{
-    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar, Parsed, Show,
-};
+use crate::options::{Arg, BROKERS, CommandLine, Format, Grammar, PROFILE, Parsed, SETTINGS, Show};
 use crate::output::complain;
 use crate::table::render;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "usage: kalda mirror start|status|verify|switch OPTIONS\n\nThe cluster at --bootstrap-server copies another one, and keeps the offsets of records and groups.\n\n  start   checks both clusters, and lets the brokers follow --source\n  status  shows the lag of each topic, and what is not copied\n  verify  reads both clusters and compares them\n  switch  waits for the last records and offsets, and lets clients continue here",
+    about: "usage: kalda mirror start|status|verify|switch OPTIONS\n\nThe cluster at --bootstrap-server copies another one, and keeps the offsets of records and groups.\n\n  start   checks both clusters, and lets the brokers follow --source\n  status  shows the lag of each topic, and what is not copied\n  verify  reads both clusters and compares them\n  switch  waits for the last records and offsets, and lets clients continue here\n\nExample: kalda mirror start --source old1:9092\n",
     options: &[
-        BOOTSTRAP_SERVER,
-        COMMAND_CONFIG,
+        BROKERS,
+        SETTINGS,
+        PROFILE,
         ("source", Arg::Text("host:port"), "start: brokers of the cluster to follow.", Show::Yes),
         (
             "source-config",

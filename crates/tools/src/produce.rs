@@ -11,16 +11,17 @@ use crate::console_consumer::{SIGNAL_CODE, Signals};
 use crate::consume::unescape;
 use crate::failure::{Failure, Outcome};
 use crate::input::{Input, unreadable};
-use crate::options::{Arg, BROKERS, Grammar, Parsed, SETTINGS, Shorts, Show};
+use crate::options::{Arg, BROKERS, Grammar, PROFILE, Parsed, SETTINGS, Shorts, Show};
 use crate::outbox::Outbox;
 use crate::output::stdout;
 use crate::with_schema::Encoder;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "usage: kalda produce -b localhost:9092 -t TOPIC [-K:] [FILE ...]\nSends the lines of the standard input, or each file as one record. The options are those of kcat, and have long names too.",
+    about: "usage: kalda produce TOPIC [-K:] [FILE ...]\nSends the lines of the standard input, or each file as one record. The options are those of kcat, and have long names too.\n\nExample: echo hello | kalda produce orders\n",
     options: &[
         BROKERS,
         SETTINGS,
+        PROFILE,
         ("compression", Arg::Text("codec"), "-z: gzip, snappy, lz4 or zstd.", Show::Yes),
         ("count", Arg::Long("count"), "-c: End after this many records.", Show::Yes),
         ("delimiter", Arg::Text("text"), "-D: What ends a record. (default: \\n)", Show::Yes),
@@ -74,8 +75,11 @@ const SHORTS: Shorts = &[
 
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
-    let Some((parsed, files)) = GRAMMAR.parse_short(SHORTS, call)? else { return Ok(()) };
-    GRAMMAR.require(&parsed, &["bootstrap-server", "topic"])?;
+    let Some((mut parsed, mut files)) = GRAMMAR.parse_short(SHORTS, call)? else { return Ok(()) };
+    if !parsed.has("topic") && !files.is_empty() {
+        parsed.set_default("topic", &files.remove(0));
+    }
+    GRAMMAR.require(&parsed, &["topic"])?;
     if parsed.has("lines") && files.len() != 1 {
         return Err(Failure::usage("-l takes one file"));
     }

@@ -11,11 +11,8 @@ use crate::backup::{
 };
 use crate::call::Call;
 use crate::connect::{admin_client, block_on};
-use crate::consumer_groups::reset::moment::datetime_ms;
 use crate::failure::{Failure, Outcome};
-use crate::options::{
-    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar, Parsed, Show,
-};
+use crate::options::{Arg, BROKERS, CommandLine, Format, Grammar, PROFILE, Parsed, SETTINGS, Show};
 use crate::output::complain;
 use crate::topic_filter::TopicFilter;
 
@@ -23,10 +20,11 @@ use crate::topic_filter::TopicFilter;
 pub(crate) const INCOMPLETE: u8 = 4;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "Restores a backup into this cluster. Records keep their offsets, and groups continue where they were. The same command continues an interrupted restore. The exit code is 4 if a partition does not reach the wanted time.",
+    about: "Restores a backup into this cluster. Records keep their offsets, and groups continue where they were. The same command continues an interrupted restore. The exit code is 4 if a partition does not reach the wanted time.\n\nExample: kalda restore --from s3://backups/kalda --topic orders\n",
     options: &[
-        BOOTSTRAP_SERVER,
-        COMMAND_CONFIG,
+        BROKERS,
+        SETTINGS,
+        PROFILE,
         FROM,
         KEY_FILE,
         STORE_CONFIG,
@@ -161,8 +159,7 @@ fn time_ms(text: &str) -> Option<i64> {
     if let Ok(ms) = text.parse() {
         return (text.len() >= 12).then_some(ms);
     }
-    let (seconds, rest) = text.split_at_checked("2026-03-01T12:00:00".len())?;
-    datetime_ms(&format!("{seconds}{}{rest}", if rest.starts_with('.') { "" } else { ".000" })).ok()
+    crate::units::moment_ms(text)
 }
 
 pub(crate) fn pairs(parsed: &Parsed, option: &str) -> Outcome<BTreeMap<String, String>> {

@@ -12,16 +12,17 @@ use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{
-    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, Chosen, Commands, Format, Grammar, Parsed, Show,
+    Arg, BROKERS, Chosen, Commands, Format, Grammar, PROFILE, Parsed, SETTINGS, Show,
 };
 use crate::output::{complain, print_line};
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda topic shrink --bootstrap-server HOST:PORT --topic T --partitions N [--plan]\n\nReplaces a topic by one of the same name with fewer partitions. Records keep their order by key, and groups continue where they were.",
+        about: "usage: kalda topic shrink --topic T --partitions N [--plan]\n\nReplaces a topic by one of the same name with fewer partitions. Records keep their order by key, and groups continue where they were.\n\nExample: kalda topic shrink orders --partitions 3 --plan",
         options: &[
-            BOOTSTRAP_SERVER,
-            COMMAND_CONFIG,
+            BROKERS,
+            SETTINGS,
+            PROFILE,
             ("topic", Arg::Text("topic"), "The topic.", Show::Yes),
             ("partitions", Arg::Text("count"), "Its new number of partitions.", Show::Yes),
             ("plan", Arg::None, "Print what would happen, and change nothing.", Show::Yes),

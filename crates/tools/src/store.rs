@@ -13,9 +13,7 @@ use crate::backup::{EXCLUDE, counted, print, selection, time};
 use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Blame, Failure, Outcome};
-use crate::options::{
-    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar, Parsed, Show,
-};
+use crate::options::{Arg, BROKERS, CommandLine, Format, Grammar, PROFILE, Parsed, SETTINGS, Show};
 use crate::output::{complain, is_agreed};
 use crate::progress::Progress;
 use crate::restore::{INCOMPLETE, pairs};
@@ -24,8 +22,9 @@ use crate::table::render;
 const GRAMMAR: Grammar = Grammar {
     about: "usage: kalda store status|check|recover|repair|claim OPTIONS\n\nWorks on the object store of tiered and diskless topics.\n\n  status   shows whether each broker sees the cluster's store\n  check    compares the store with the cluster\n  recover  brings back the topics that only the store has\n  repair   lists the segments again that __remote_log_metadata has lost\n  claim    makes this cluster the only owner of the store",
     options: &[
-        BOOTSTRAP_SERVER,
-        COMMAND_CONFIG,
+        BROKERS,
+        SETTINGS,
+        PROFILE,
         (
             "broker",
             Arg::Int("id"),

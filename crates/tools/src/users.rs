@@ -11,7 +11,7 @@ use crate::call::Call;
 use crate::connect::{admin_client, block_on, gather};
 use crate::failure::{Failure, Outcome};
 use crate::options::{
-    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, Chosen, Commands, Format, Grammar, Parsed, Show,
+    Arg, BROKERS, Chosen, Commands, Format, Grammar, PROFILE, Parsed, SETTINGS, Show,
 };
 use crate::output::print_line;
 use crate::table::print_table;
@@ -19,10 +19,11 @@ use crate::text_file;
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda users {list,add,remove} [NAME] --bootstrap-server HOST:PORT\n\n  list    shows the users that have a password or ACLs\n  add     creates a user with a password for SCRAM, and gives it a role\n  remove  removes the password, ACLs and quotas of a user, and closes its connections",
+        about: "usage: kalda users {list,add,remove} [NAME]\n\n  list    shows the users that have a password or ACLs\n  add     creates a user with a password for SCRAM, and gives it a role\n  remove  removes the password, ACLs and quotas of a user, and closes its connections",
         options: &[
-            BOOTSTRAP_SERVER,
-            COMMAND_CONFIG,
+            BROKERS,
+            SETTINGS,
+            PROFILE,
             Format::OPTION,
             Format::JSON,
             (

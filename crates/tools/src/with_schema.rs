@@ -71,7 +71,7 @@ impl Encoder {
     }
 }
 
-fn read_schema(path: &str) -> Outcome<(Format, String)> {
+pub(crate) fn read_schema(path: &str) -> Outcome<(Format, String)> {
     let text = text_file::read(path)?;
     // Avro schemas end with `.json` too, and JSON Schema has no such type.
     let is_record =

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_client::{Client, ConsumedRecord};
-use kalda_schemas::{Framed, Schema, SchemaId, percent};
+use kalda_schemas::{Framed, Schema, SchemaId};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use crate::remote::Remote;
-pub use kalda_schemas::{Format, Side, Style};
+pub use kalda_schemas::{Format, Side, Style, percent};
 pub use source::SchemaError;
 use source::Source;
 pub use writer::{Wanted, Writer, record_name};
@@ -121,6 +121,20 @@ impl Schemas {
         body: Option<String>,
     ) -> Result<serde_json::Value, SchemaError> {
         self.source.call(path, body).await
+    }
+
+    /// Sends a request with any method to the registry of a cluster. The request may be repeated.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn send(
+        client: &Client,
+        method: &str,
+        path: &str,
+        body: Option<&serde_json::Value>,
+    ) -> Result<serde_json::Value, SchemaError> {
+        let body = body.map(ToString::to_string).unwrap_or_default();
+        source::value_of(&source::ask(client, &Mutex::default(), [method, path, &body]).await?)
     }
 
     /// The registry at a URL.

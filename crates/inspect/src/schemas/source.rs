@@ -92,20 +92,12 @@ impl Source {
                     message: error.to_string(),
                 })?
             }
-            (Self::Cluster(client, last), None) => {
-                ask(client, last, &format!("registry client GET {path} ")).await?
-            }
+            (Self::Cluster(client, last), None) => ask(client, last, ["GET", path, ""]).await?,
             (Self::Cluster(client, last), Some(body)) => {
-                ask(client, last, &format!("registry client POST {path} {body}")).await?
+                ask(client, last, ["POST", path, &body]).await?
             }
         };
-        let mut value: Value = serde_json::from_str(&text).map_err(SchemaError::unavailable)?;
-        match value["error_code"].as_u64() {
-            Some(code) => {
-                Err(SchemaError { code: code as u32, message: take_text(&mut value, "message") })
-            }
-            None => Ok(value),
-        }
+        value_of(&text)
     }
 
     /// Parses a response with a schema, and gets its references. Also returns the size of all texts.
@@ -162,11 +154,12 @@ impl Source {
 }
 
 /// Returns the body from the first live broker that has the registry turned on.
-async fn ask(
+pub(super) async fn ask(
     client: &Client,
     last: &Mutex<Option<BrokerId>>,
-    query: &str,
+    [method, path, body]: [&str; 3],
 ) -> Result<String, SchemaError> {
+    let query = &format!("registry client {method} {path} {body}");
     let admin = client.admin();
     let brokers = admin.nodes().await.map_err(SchemaError::unavailable)?;
     let (brokers, known) = (brokers.iter().map(|it| it.id), *last.lock());
@@ -185,6 +178,16 @@ async fn ask(
         }
     }
     Err(SchemaError::unavailable(why))
+}
+
+pub(super) fn value_of(response: &str) -> Result<Value, SchemaError> {
+    let mut value: Value = serde_json::from_str(response).map_err(SchemaError::unavailable)?;
+    match value["error_code"].as_u64() {
+        Some(code) => {
+            Err(SchemaError { code: code as u32, message: take_text(&mut value, "message") })
+        }
+        None => Ok(value),
+    }
 }
 
 fn take_text(object: &mut Value, name: &str) -> String {

@@ -13,14 +13,15 @@ use kalda_model::BrokerId;
 use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
-use crate::options::{Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, Chosen, Commands, Grammar, Show};
+use crate::options::{Arg, BROKERS, Chosen, Commands, Grammar, PROFILE, SETTINGS, Show};
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda broker {drain,undrain,decommission} ID --bootstrap-server HOST:PORT\n\n  drain         moves every leader away from the broker and keeps them away; it keeps its replicas\n  undrain       gives the broker its leaders back\n  decommission  moves every replica away from the broker, and ends its registration",
+        about: "usage: kalda broker {drain,undrain,decommission} ID\n\n  drain         moves every leader away from the broker and keeps them away; it keeps its replicas\n  undrain       gives the broker its leaders back\n  decommission  moves every replica away from the broker, and ends its registration\n\nExample: kalda broker drain 2",
         options: &[
-            BOOTSTRAP_SERVER,
-            COMMAND_CONFIG,
+            BROKERS,
+            SETTINGS,
+            PROFILE,
             (
                 "batch",
                 Arg::Int("count"),

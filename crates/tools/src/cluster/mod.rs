@@ -19,7 +19,7 @@ use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
 use crate::options::{
     Arg, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, Chosen, Commands, Format, Grammar,
-    Parsed, Show,
+    PROFILE, Parsed, Show,
 };
 use crate::output::print_line;
 
@@ -30,6 +30,7 @@ const TOOL: Commands = Commands {
             BOOTSTRAP_SERVER,
             BOOTSTRAP_CONTROLLER,
             COMMAND_CONFIG,
+            PROFILE,
             Format::OPTION,
             Format::JSON,
             (
@@ -65,7 +66,11 @@ const TOOL: Commands = Commands {
 
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
-    let Some(Chosen { command, parsed, .. }) = TOOL.parse(call)? else { return Ok(()) };
+    let Some(Chosen { command, mut parsed, .. }) = TOOL.parse(call)? else { return Ok(()) };
+    // The other commands are Kafka's, which have no default address.
+    if !parsed.has("bootstrap-controller") && (command == "health" || parsed.has("profile")) {
+        crate::profile::apply(&mut parsed)?;
+    }
     TOOL.check_servers(&call.name, &parsed)?;
     match command {
         "cluster-id" => cluster_id(&parsed),

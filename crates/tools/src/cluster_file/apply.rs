@@ -17,15 +17,16 @@ use crate::call::Call;
 use crate::columns::visible;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Blame, Failure, Outcome};
-use crate::options::{Arg, BROKERS, Format, Grammar, Parsed, SETTINGS, Shorts, Show};
+use crate::options::{Arg, BROKERS, Format, Grammar, PROFILE, Parsed, SETTINGS, Shorts, Show};
 use crate::output::{complain, print_line};
 use crate::users::{own_user, password_in};
 
 const GRAMMAR: Grammar = Grammar {
-    about: "Creates and changes topics, settings, users, quotas and ACLs as a YAML file says. `kalda export-config` writes such a file.",
+    about: "Creates and changes topics, settings, users, quotas and ACLs as a YAML file says. `kalda export-config` writes such a file.\n\nExample: kalda apply -f cluster.yaml --plan\n",
     options: &[
         BROKERS,
         SETTINGS,
+        PROFILE,
         Format::OPTION,
         Format::JSON,
         (

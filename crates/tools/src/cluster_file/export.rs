@@ -13,7 +13,7 @@ use crate::call::Call;
 use crate::columns::visible;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
-use crate::options::{Arg, BROKERS, Encoding, Grammar, Parsed, SETTINGS, Shorts, Show};
+use crate::options::{Arg, BROKERS, Encoding, Grammar, PROFILE, Parsed, SETTINGS, Shorts, Show};
 use crate::output::complain;
 use crate::topic::VIEW_SOURCE;
 
@@ -22,6 +22,7 @@ const GRAMMAR: Grammar = Grammar {
     options: &[
         BROKERS,
         SETTINGS,
+        PROFILE,
         (
             "only",
             Arg::Text("sections"),
@@ -41,7 +42,9 @@ const SHORTS: Shorts = &[('b', "bootstrap-server"), ('F', "command-config")];
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
     let Some((parsed, files)) = GRAMMAR.parse_short(SHORTS, call)? else { return Ok(()) };
-    GRAMMAR.require_one(&parsed, &["bootstrap-server", "from"])?;
+    if parsed.is_typed("bootstrap-server") {
+        GRAMMAR.require_one(&parsed, &["bootstrap-server", "from"])?;
+    }
     if parsed.has("from") == files.is_empty() {
         return Err(Failure::usage("Files belong to --from, as in: --from julie descriptor.yaml"));
     }

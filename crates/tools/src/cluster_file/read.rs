@@ -101,6 +101,9 @@ impl Wanted {
     ) -> Outcome {
         kalda_model::validate_topic_name(name).map_err(|invalid| node.error(invalid))?;
         let mut all = settings(configs)?;
+        for (key, value, _) in &mut all {
+            *value = crate::units::plain(key, value);
+        }
         let sizes = [(PARTITIONS, partitions, i32::MAX), (REPLICAS, replicas, i16::MAX.into())];
         for (key, size, max) in sizes {
             all.extend(size.map(|size| number(key, size, 1..=max)).transpose()?);

@@ -13,7 +13,7 @@ use crate::connect::{block_on, client, gather};
 use crate::console_consumer::{SIGNAL_CODE, Signals};
 use crate::failure::{Failure, Outcome};
 use crate::offset_range::{OffsetRange, Selection, Start};
-use crate::options::{Arg, BROKERS, Grammar, Parsed, SETTINGS, Shorts, Show};
+use crate::options::{Arg, BROKERS, Grammar, PROFILE, Parsed, SETTINGS, Shorts, Show};
 use crate::output::{Output, stdout};
 use crate::with_schema;
 
@@ -22,10 +22,11 @@ use template::Template;
 pub(crate) use template::unescape;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "usage: kalda consume -b localhost:9092 -t TOPIC [-f '%t %p %o %k %s\\n'] [-o OFFSET] [-e]\nPrints records. The options are those of kcat, and have long names too.",
+    about: "usage: kalda consume TOPIC [-f '%t %p %o %k %s\\n'] [-o OFFSET] [-e]\nPrints records. The options are those of kcat, and have long names too.\n\nExample: kalda consume orders -o 1h-ago -e\n",
     options: &[
         BROKERS,
         SETTINGS,
+        PROFILE,
         ("count", Arg::Long("count"), "-c: End after this many records.", Show::Yes),
         ("delimiter", Arg::Text("text"), "-D: What follows each record. (default: \\n)", Show::Yes),
         ("exit", Arg::None, "-e: End at the last record that exists now.", Show::Yes),
@@ -148,6 +149,10 @@ fn range(parsed: &Parsed) -> Outcome<(Start, Option<OffsetSpec>)> {
             }
             Some(("e", time)) => end = Some(OffsetSpec::Timestamp(time.parse().map_err(invalid)?)),
             _ => {
+                if let Some(ms) = crate::units::moment_ms(text) {
+                    start = Start::At(OffsetSpec::Timestamp(ms));
+                    continue;
+                }
                 start = match text {
                     "beginning" => Start::At(OffsetSpec::Earliest),
                     "end" => Start::At(OffsetSpec::Latest),

@@ -19,15 +19,14 @@ use crate::call::Call;
 use crate::cluster::{fetch_state, is_forbidden};
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome, cause};
-use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Format, Grammar, Parsed};
+use crate::options::{BROKERS, CommandLine, Format, Grammar, PROFILE, Parsed, SETTINGS};
 use crate::output::print_line;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "This tool looks for common problems of a cluster. The exit code is 1 if it finds one.",
-    options: &[BOOTSTRAP_SERVER, COMMAND_CONFIG, Format::OPTION, Format::JSON],
+    about: "This tool looks for common problems of a cluster. The exit code is 1 if it finds one.\n\nExample: kalda doctor -b kafka1:9092\n",
+    options: &[BROKERS, SETTINGS, PROFILE, Format::OPTION, Format::JSON],
 };
 
-const BOOTSTRAP_DEFAULT: &str = "localhost:9092";
 /// The timeout for requests, unless a settings file has another one.
 const TIMEOUT_MS: &str = "5000";
 
@@ -52,7 +51,7 @@ struct Target {
 
 impl Target {
     fn of(parsed: &Parsed) -> Outcome<Self> {
-        let bootstrap = parsed.value("bootstrap-server")?.unwrap_or(BOOTSTRAP_DEFAULT).to_owned();
+        let bootstrap = parsed.value("bootstrap-server")?.unwrap_or_default().to_owned();
         let mut options = format!("--bootstrap-server {bootstrap}");
         if let Some(file) = parsed.value("command-config")? {
             options = format!("{options} --command-config {file}");
@@ -75,12 +74,7 @@ type Checked = (&'static str, Vec<Finding>);
 
 /// Runs the tool.
 pub fn run(call: &Call, read: ReadLogDirs) -> Outcome {
-    let parsed = if call.args.is_empty() {
-        Parsed::default()
-    } else {
-        let CommandLine::Run(parsed) = GRAMMAR.parse(call)? else { return Ok(()) };
-        parsed
-    };
+    let CommandLine::Run(parsed) = GRAMMAR.parse(call)? else { return Ok(()) };
     let format = Format::of(&parsed)?;
     let target = Target::of(&parsed)?;
     let mut properties = gather(&parsed, &["command-config"], &[])?;

@@ -48,7 +48,7 @@ impl Commands {
         let has_operand = args.get(at).is_some_and(|next| !next.starts_with('-'));
         let operand = has_operand.then(|| args.remove(at));
         let command = self.names[index];
-        if args.is_empty() {
+        if args.is_empty() && !self.grammar.finds_cluster() {
             return Ok(Some(Chosen { command, operand, parsed: Parsed::default() }));
         }
         match self.grammar.parse(&Call { name: call.name.clone(), args })? {
@@ -146,7 +146,7 @@ impl Grammar {
         let takes_value = |arg: &str| {
             let name = arg.trim_start_matches('-');
             let is_it = |(option, takes, ..): &Opt| option.starts_with(name) && *takes != Arg::None;
-            arg.starts_with('-') && self.options.iter().any(is_it)
+            arg == "-F" || arg.starts_with('-') && self.options.iter().any(is_it)
         };
         let is_word =
             |at: &usize| !args[*at].starts_with('-') && (*at == 0 || !takes_value(&args[at - 1]));

@@ -18,7 +18,7 @@ use crate::output::complain;
 pub use commands::{Chosen, Commands};
 pub use format::{Encoding, Format};
 pub use manual::{description, escape};
-pub use shorts::{BROKERS, SETTINGS, Shorts};
+pub use shorts::{BROKERS, PROFILE, SETTINGS, Shorts};
 
 /// The argument of an option.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -138,17 +138,22 @@ impl Grammar {
         Failure::Usage { message: message.into(), table: self.table() }
     }
 
-    /// Parses a call. Without arguments it returns the help as an error. `--help` prints to the
+    /// Whether the tool has a default for its brokers.
+    fn finds_cluster(&self) -> bool {
+        self.options.contains(&BROKERS)
+    }
+
+    /// Parses a call. Without arguments, a tool of Kafka returns the help as an error. `--help` prints to the
     /// standard output and is not an error.
     pub fn parse(&self, call: &Call) -> Outcome<CommandLine> {
-        if call.args.is_empty() {
+        if call.args.is_empty() && !self.finds_cluster() {
             return Err(self.usage(self.about));
         }
         let is_zookeeper = |arg: &String| name_of(arg) == Some("zookeeper");
         if self.find("bootstrap-server").is_some() && call.args.iter().any(is_zookeeper) {
             return Err(Failure::usage(without_zookeeper(call)));
         }
-        let parsed = self.parse_args(call)?;
+        let mut parsed = self.parse_args(call)?;
         if parsed.has("help") {
             crate::output::print_line(&format!("{}\n{}", self.about, self.table().trim_end()))?;
             return Ok(CommandLine::Printed);
@@ -160,6 +165,9 @@ impl Grammar {
         if parsed.has("version") {
             crate::output::print_line(KAFKA_VERSION)?;
             return Ok(CommandLine::Printed);
+        }
+        if self.finds_cluster() {
+            crate::profile::apply(&mut parsed)?;
         }
         Ok(CommandLine::Run(parsed))
     }
@@ -207,8 +215,14 @@ impl Grammar {
         self.find(name_of(word)?)
     }
 
-    /// Translates the old name of `--bootstrap-server`, which every tool accepts.
+    /// Translates the old name of `--bootstrap-server`, which every tool accepts, and the letters of Kalda's own.
     fn alias<'a>(&self, name: &'a str) -> &'a str {
+        match name {
+            "b" if self.finds_cluster() => return BROKERS.0,
+            "h" if self.finds_cluster() => return "help",
+            "F" if self.finds_cluster() => return SETTINGS.0,
+            _ => {}
+        }
         let is_old = name == "broker-list" && self.find(name).is_none();
         if !is_old || self.find("bootstrap-server").is_none() {
             return name;
@@ -316,6 +330,16 @@ impl Parsed {
     /// Whether the option is present.
     pub fn has(&self, name: &str) -> bool {
         self.values.contains_key(name)
+    }
+
+    /// Whether the option is on the command line, and not a default.
+    pub(crate) fn is_typed(&self, name: &str) -> bool {
+        self.order.contains(&name)
+    }
+
+    /// Gives an option a value, unless it has one.
+    pub(crate) fn set_default(&mut self, name: &'static str, value: &str) {
+        self.values.entry(name).or_insert_with(|| vec![Some(value.to_owned())]);
     }
 
     /// The value of an option that may occur only once.

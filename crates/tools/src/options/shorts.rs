@@ -9,9 +9,17 @@ use crate::failure::{Failure, Outcome};
 /// Letters, and the names of their options.
 pub type Shorts = &'static [(char, &'static str)];
 
-/// The brokers. Completions find the letter of an option at the beginning of its description.
-pub const BROKERS: Opt =
-    ("bootstrap-server", Arg::Text("HOST:PORT,..."), "-b: The brokers to connect to.", Show::Yes);
+/// The brokers of a tool of Kalda's own, which [finds its cluster](crate::profile) without them. Completions find
+/// the letter of an option at the beginning of its description.
+pub const BROKERS: Opt = (
+    "bootstrap-server",
+    Arg::Text("HOST:PORT,..."),
+    "-b: The brokers to connect to. (default: the profile, or localhost:9092)",
+    Show::Yes,
+);
+/// The profile with the brokers and the client settings.
+pub const PROFILE: Opt =
+    ("profile", Arg::Text("name"), "Use the address and the login of this profile.", Show::Yes);
 /// The client settings.
 pub const SETTINGS: Opt =
     ("command-config", Arg::Text("file"), "-F: A file with client settings.", Show::Yes);
@@ -28,6 +36,20 @@ impl Grammar {
         match self.parse(&Call { name: call.name.clone(), args })? {
             CommandLine::Run(parsed) => Ok(Some((parsed, words))),
             CommandLine::Printed => Ok(None),
+        }
+    }
+
+    /// Like [`Grammar::parse_short`], for a command that needs no option.
+    pub(crate) fn parse_words(
+        &self,
+        shorts: Shorts,
+        call: &Call,
+    ) -> Outcome<Option<(Parsed, Vec<String>)>> {
+        match self.expand(shorts, &call.args)? {
+            (options, words) if options.is_empty() && !self.finds_cluster() => {
+                Ok(Some((Parsed::default(), words)))
+            }
+            _ => self.parse_short(shorts, call),
         }
     }
 

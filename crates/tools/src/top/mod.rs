@@ -20,7 +20,7 @@ use crate::connect::{admin_client, block_on};
 use crate::console_consumer::{SIGNAL_CODE, Signals};
 use crate::failure::{Failure, Outcome};
 use crate::options::{
-    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, CommandLine, Encoding, Format, Grammar, Parsed, Show,
+    Arg, BROKERS, CommandLine, Encoding, Format, Grammar, PROFILE, Parsed, SETTINGS, Show,
 };
 use crate::output::CLEAR;
 use crate::output::stdout;
@@ -29,10 +29,11 @@ use terminal::Keys;
 use view::{Choice, ORDERS, Table};
 
 const GRAMMAR: Grammar = Grammar {
-    about: "This tool shows the busiest topics, groups, consumers and clients until you press q.",
+    about: "This tool shows the busiest topics, groups, consumers and clients until you press q.\n\nExample: kalda top --sort lag\n",
     options: &[
-        BOOTSTRAP_SERVER,
-        COMMAND_CONFIG,
+        BROKERS,
+        SETTINGS,
+        PROFILE,
         Format::OPTION,
         Format::JSON,
         (

@@ -19,15 +19,16 @@ use crate::call::Call;
 use crate::connect::{block_on, client, gather};
 use crate::consume::{KEY_HEX, key_of};
 use crate::failure::{Failure, Outcome};
-use crate::options::{Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, Commands, Grammar, Parsed, Show};
+use crate::options::{Arg, BROKERS, Commands, Grammar, PROFILE, Parsed, SETTINGS, Show};
 use crate::output::{complain, print_line};
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda topic erase --bootstrap-server HOST:PORT --topic T {--key K | --partition P --offset O | --resume}\nRemoves records from every replica, tiered object and scheduled backup. All other records keep their offsets. It cannot be undone.",
+        about: "usage: kalda topic erase --topic T {--key K | --partition P --offset O | --resume}\nRemoves records from every replica, tiered object and scheduled backup. All other records keep their offsets. It cannot be undone.\n\nExample: kalda topic erase orders --key customer-17 --dry-run",
         options: &[
-            BOOTSTRAP_SERVER,
-            COMMAND_CONFIG,
+            BROKERS,
+            SETTINGS,
+            PROFILE,
             ("dry-run", Arg::None, "Count the records that match, and erase nothing.", Show::Yes),
             ("json", Arg::None, "Print the report as JSON.", Show::Yes),
             ("key", Arg::Text("key"), "Erase all records that have this key now.", Show::Yes),

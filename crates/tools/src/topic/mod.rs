@@ -25,9 +25,7 @@ use crate::call::Call;
 use crate::connect::{block_on, client, client_of, gather};
 use crate::failure::{Failure, Outcome};
 use crate::offset_range::{OffsetRange, Selection, Start};
-use crate::options::{
-    Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, Chosen, Commands, Grammar, Parsed, Show,
-};
+use crate::options::{Arg, BROKERS, Chosen, Commands, Grammar, PROFILE, Parsed, SETTINGS, Show};
 use crate::output::{complain, stdout};
 use crate::progress::Progress;
 use crate::whole_file::{Readers, WholeFile};
@@ -40,16 +38,17 @@ use target::{Destination, Placement};
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda topic {copy,export,import,erase,resend,shrink} --bootstrap-server HOST:PORT ...\n\n  copy    writes the records of --topic to --to-topic, or to the cluster of --to-server\n  export  writes the records of --topic to --file\n  import  writes the records of --file to the topic that the file names, or to --to-topic\n  erase   removes records everywhere; see kalda topic erase --help\n  resend  sends records again; see kalda topic resend --help\n  shrink  gives --topic fewer partitions; see kalda topic shrink --help",
+        about: "usage: kalda topic {create,list,describe,alter,empty,delete,copy,export,import,erase,resend,shrink} [TOPIC] [OPTIONS]\n\n  create    creates topics\n  list      lists the topics\n  describe  shows the partitions and settings of a topic\n  alter     changes settings, or adds partitions\n  empty     deletes all records of a topic\n  delete    deletes topics\n  copy      writes the records to --to-topic, or to the cluster of --to-server\n  export    writes the records to --file\n  import    writes the records of --file to the topic that the file names, or to --to-topic\n  erase     removes single records everywhere\n  resend    sends records again\n  shrink    gives a topic fewer partitions\n\nExample: kalda topic create orders -p 3\n`kalda topic VERB --help` lists the options of a verb. These are the options of copy, export and import:",
         options: &[
-            BOOTSTRAP_SERVER,
+            BROKERS,
             (
                 "by-key",
                 Arg::None,
                 "Copy or import: choose partitions by key, not as in the source.",
                 Show::Yes,
             ),
-            COMMAND_CONFIG,
+            SETTINGS,
+            PROFILE,
             (
                 "file",
                 Arg::Text("file"),

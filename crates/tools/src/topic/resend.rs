@@ -17,16 +17,17 @@ use crate::connect::{block_on, client, gather};
 use crate::consume::{KEY_HEX, key_of, last_of};
 use crate::failure::{Failure, Outcome};
 use crate::offset_range::{OffsetRange, Selection, Start, refusal};
-use crate::options::{Arg, BOOTSTRAP_SERVER, COMMAND_CONFIG, Commands, Grammar, Parsed, Show};
+use crate::options::{Arg, BROKERS, Commands, Grammar, PROFILE, Parsed, SETTINGS, Show};
 use crate::outbox::Outbox;
 use crate::output::{complain, print_line};
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda topic resend --bootstrap-server HOST:PORT --topic T {--key K | --partition P --offset O | --match TERMS} [--to-topic T]\nSends records again, with their headers and a header kalda.origin.",
+        about: "usage: kalda topic resend --topic T {--key K | --partition P --offset O | --match TERMS} [--to-topic T]\nSends records again, with their headers and a header kalda.origin.\n\nExample: kalda topic resend orders --key order-17",
         options: &[
-            BOOTSTRAP_SERVER,
-            COMMAND_CONFIG,
+            BROKERS,
+            SETTINGS,
+            PROFILE,
             ("dry-run", Arg::None, "Print the copies as JSON, and send nothing.", Show::Yes),
             ("key", Arg::Text("key"), "Select the records with this key.", Show::Yes),
             KEY_HEX,

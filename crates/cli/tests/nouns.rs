@@ -1,0 +1,190 @@
+//! `kalda NOUN VERB`, as a new user types it: without an address.
+
+use std::fs;
+use std::io::Write as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::{Command, Stdio};
+
+use kalda_testing::Broker;
+use tempfile::TempDir;
+
+/// A user with an empty home directory.
+struct Shell {
+    broker: Broker,
+    home: TempDir,
+}
+
+impl Shell {
+    /// The profile in use names the broker.
+    async fn start(more: &[(&str, &str)]) -> Self {
+        let own = [("offsets.topic.num.partitions", "1"), ("auto.create.topics.enable", "false")];
+        let shell = Self {
+            broker: Broker::start_with(&[&own, more].concat()).await,
+            home: tempfile::tempdir().unwrap(),
+        };
+        shell.ok(&format!("profile create own -b {}", shell.broker.bootstrap_servers()));
+        shell.ok("profile use own");
+        shell
+    }
+
+    /// Words in front such as `A=b` are variables. Returns the exit code and both outputs.
+    fn call(&self, line: &str, input: &str) -> (i32, String) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
+        command.env_clear().env("HOME", self.home.path()).current_dir(self.home.path());
+        command.envs(line.split(' ').map_while(|it| it.split_once('=')));
+        command.args(line.split(' ').skip_while(|it| it.contains('=')));
+        let mut child = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+        let output = child.wait_with_output().unwrap();
+        (
+            output.status.code().unwrap(),
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+        )
+    }
+
+    #[track_caller]
+    fn ok(&self, line: &str) -> String {
+        let (code, text) = self.call(line, "");
+        assert_eq!(code, 0, "{line}: {text}");
+        text.trim().to_owned()
+    }
+
+    #[track_caller]
+    fn shows(&self, line: &str, words: &str) {
+        let text = self.ok(line);
+        assert!(text.contains(words), "{line}: {text}");
+    }
+
+    #[track_caller]
+    fn refuses(&self, line: &str, words: &str) {
+        let (code, text) = self.call(line, "");
+        assert!(
+            code == 1 && text.contains(words) && !text.contains("Exception"),
+            "{line}: {code} {text}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn topics_are_created_changed_emptied_and_deleted() {
+    let shell = Shell::start(&[]).await;
+    assert_eq!(shell.ok("topic create a.b --dry-run"), "Would create topic a.b.");
+    shell.ok("topic create a.b axb -p 2 -c retention.ms=7d");
+    shell.refuses("topic create new axb", "already exists");
+    shell.shows("topic describe a.b", "retention.ms=604800000");
+    shell.refuses("topic alter axb -p 3 -c retention.ms=soon", "soon");
+    shell.refuses("topic alter axb -p 1", "kalda topic shrink axb");
+    shell.ok("topic alter a.b -p 3 -c retention.bytes=1GB --unset retention.ms");
+    shell.shows("topic describe a.b", "retention.bytes=1000000000,retention.ms=-1\n");
+    assert_eq!(shell.call("produce axb", "one\n").0, 0);
+    shell.ok("topic copy axb --to-topic copy");
+    shell.ok("topic empty axb --dry-run");
+    assert_eq!(shell.ok("consume axb -e -o 1h-ago"), "one");
+    shell.ok("topic empty axb");
+    assert_eq!([shell.ok("consume axb -e"), shell.ok("consume copy -e")], ["", "one"]);
+    shell.refuses("topic delete copy a.*", "There is no topic a.*");
+    shell.ok("topic delete axb --dry-run");
+    shell.ok("topic delete a.b");
+    let row = |name| format!(r#"{{"topic":"{name}","partitions":2,"replicas":1}}"#);
+    assert_eq!(shell.ok("topic list --json"), format!("[{},{}]", row("axb"), row("copy")));
+    shell.refuses("topic craete a", "did you mean create?");
+    shell.refuses("topic describe", "A name is missing");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_is_moved_and_deleted() {
+    let shell = Shell::start(&[]).await;
+    shell.ok("topic create t");
+    assert_eq!(shell.call("produce t", "a\nb\nc\n").0, 0);
+    shell.refuses("group seek g --to end", "There is no group g");
+    for (place, offset) in [("end -t t", 3), ("1h-ago", 0), ("2", 2), ("start --dry-run", 2)] {
+        shell.ok(&format!("group seek g --to {place}"));
+        shell.shows("group describe g --json", &format!("\"currentOffset\":{offset},"));
+    }
+    shell.refuses("group seek g --to yesterday", "1h-ago");
+    shell.ok("group delete g --dry-run");
+    shell.shows("group list", "Empty");
+    shell.ok("group delete g");
+    assert_eq!(shell.ok("group list --json"), "[]");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn schemas_are_registered_checked_and_deleted() {
+    let shell = Shell::start(&[("schema.registry.listener", "127.0.0.1:0")]).await;
+    for kind in ["int", "string"] {
+        fs::write(
+            shell.home.path().join(format!("{kind}.avsc")),
+            format!("\u{feff}\"{kind}\"\r\n"),
+        )
+        .unwrap();
+    }
+    shell.shows("schema register a/b int.avsc", "version 1 of a/b with the id 1");
+    shell.refuses("schema register a/b string.avsc --dry-run", "TYPE_MISMATCH");
+    assert_eq!(shell.ok("schema compatibility a/b"), "BACKWARD");
+    shell.ok("schema compatibility a/b none");
+    shell.ok("schema register a/b string.avsc --dry-run");
+    assert_eq!(shell.ok("schema get a/b"), "\"int\"");
+    shell.ok("schema register a/b string.avsc");
+    shell.ok("schema delete a/b 1");
+    assert_eq!(shell.ok("schema list a/b"), "2");
+    shell.ok("schema delete a/b");
+    assert_eq!(shell.ok("schema list --json"), "[]");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn users_get_and_lose_rights() {
+    let shell = Shell::start(&[
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS"),
+    ])
+    .await;
+    shell.shows("user create alice", "Password: ");
+    shell.ok("acl allow alice read write -t orders --prefixed");
+    shell.ok("acl deny alice write -t audit");
+    shell.ok("acl delete alice write -t orders --prefixed");
+    let acls = shell.ok("acl list alice");
+    assert_eq!(
+        Vec::from_iter(["READ", "WRITE", "PREFIXED", "DENY"].map(|it| acls.matches(it).count())),
+        [1; 4],
+        "{acls}"
+    );
+    shell.ok("user delete alice --dry-run");
+    shell.shows("user list", "alice");
+    shell.ok("user delete alice");
+    assert_eq!(shell.ok("user list --json"), "[]");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_settings_of_a_profile_go_only_to_its_own_address() {
+    let shell = Shell::start(&[]).await;
+    let address = shell.broker.bootstrap_servers();
+    // No client starts with this setting, so a command that succeeds has not used the profile.
+    shell.ok(&format!("profile create bad -b {address} -X security.protocol=NONSENSE"));
+    shell.ok("profile use bad");
+    for line in
+        ["topic list", "jobs", "cluster health", &format!("topic list -b {address} --profile bad")]
+    {
+        let (code, text) = shell.call(line, "");
+        assert!(code == 1 && text.contains("NONSENSE"), "{line}: {text}");
+    }
+    for line in [
+        &*format!("jobs -b {address}"),
+        &format!("KALDA_BROKERS={address} jobs"),
+        "KALDA_PROFILE=own jobs",
+        "jobs --profile own",
+    ] {
+        shell.shows(line, "No job");
+    }
+    shell.refuses("topics --list", "bootstrap-server");
+    shell.refuses("profile delete bad", "in use");
+    shell.refuses("profile create ../x -b a:1", "The name of a profile");
+    let file = shell.home.path().join(".config/kalda/profiles/own.properties");
+    assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
+    shell.refuses("jobs --profile own", "chmod 600");
+}

@@ -1,0 +1,148 @@
+//! `kalda group`: finds out what kind a group is, and calls Kafka's tool for that kind.
+
+use kalda_client::admin::GroupListing;
+use kalda_model::WallMs;
+use serde_json::json;
+
+use super::request::unknown;
+use super::{DRY_RUN, JSON, Request, Verb, YES};
+use crate::call::Call;
+use crate::failure::{Failure, Outcome};
+use crate::options::{Arg, Format, Opt, Show};
+use crate::table::print_table;
+use crate::{consumer_groups, share_groups, streams_groups, units};
+
+const MEMBERS: Opt = ("members", Arg::None, "Show the members instead of the offsets.", Show::Yes);
+const TO: Opt = (
+    "to",
+    Arg::Text("place"),
+    "start, end, an offset, an age such as 1h-ago, or a time such as 2026-03-01T12:00:00Z.",
+    Show::Yes,
+);
+const TOPIC: Opt = (
+    "topic",
+    Arg::Text("topic"),
+    "-t: Only this topic, or some partitions as in orders:0,1. Can be repeated. (default: all topics of the group)",
+    Show::Yes,
+);
+
+const VERBS: &[Verb] = &[
+    cluster_verb!("group" "describe" " GROUP", "Shows the offsets and the lag of a group.", " billing", [MEMBERS, JSON], describe),
+    cluster_verb!("group" "list" "", "Lists the groups of all kinds.", " --json", [JSON], list),
+    cluster_verb!("group" "seek" " GROUP", "Moves the offsets of a group that has no members.",
+        " billing --to 1h-ago", [TO, TOPIC, DRY_RUN, YES, JSON], seek),
+    cluster_verb!("group" "delete" " GROUP", "Deletes a group that has no members, with its offsets.",
+        " billing", [DRY_RUN, YES], delete),
+];
+
+/// Kafka's tool for a kind of group, and its options for one topic and for all.
+struct Tool {
+    run: fn(&Call) -> Outcome,
+    topic: &'static str,
+    all_topics: &'static str,
+}
+
+impl Tool {
+    fn of(group: Option<&GroupListing>) -> Self {
+        let (topic, all_topics) = ("--topic", "--all-topics");
+        match group.map(|it| it.group_type.to_lowercase()).as_deref() {
+            Some("share") => Self { run: share_groups::run, topic, all_topics },
+            Some("streams") => Self {
+                run: streams_groups::run,
+                topic: "--input-topic",
+                all_topics: "--all-input-topics",
+            },
+            _ => Self { run: consumer_groups::run, topic, all_topics },
+        }
+    }
+}
+
+/// Runs the tool.
+pub fn run(call: &Call) -> Outcome {
+    super::run("group", VERBS, call)
+}
+
+fn groups(request: &Request) -> Outcome<Vec<GroupListing>> {
+    request.connected(async |client| Ok(client.admin().list_groups().await?))
+}
+
+fn find<'a>(request: &Request, all: &'a [GroupListing]) -> Outcome<&'a GroupListing> {
+    let found = all.iter().find(|it| it.group_id == request.name());
+    found.ok_or_else(|| unknown("group", request.name(), all.iter().map(|it| &*it.group_id)))
+}
+
+fn require_idle(group: &GroupListing) -> Outcome {
+    // Brokers before Kafka 2.6 list no state.
+    match ["", "empty", "dead"].contains(&&*group.state.to_lowercase()) {
+        true => Ok(()),
+        false => Err(Failure::Message(format!(
+            "The group {} has members. Stop them first.",
+            group.group_id
+        ))),
+    }
+}
+
+fn list(request: &Request) -> Outcome {
+    let rows = groups(request)?.into_iter().map(|it| vec![it.group_id, it.group_type, it.state]);
+    let mut rows = Vec::from_iter(rows);
+    rows.sort();
+    print_table(Format::of(&request.parsed)?, &["GROUP", "TYPE", "STATE"], &rows)
+}
+
+fn describe(request: &Request) -> Outcome {
+    let tool = Tool::of(Some(find(request, &groups(request)?)?));
+    let group = format!("--group={}", request.name());
+    request.hand_over(tool.run, &["--describe", &group], &[MEMBERS.0, JSON.0])
+}
+
+fn seek(request: &Request) -> Outcome {
+    let place = place(request.parsed.value(TO.0)?.unwrap_or_default())?;
+    let all = groups(request)?;
+    // With a topic, the group may be a new one.
+    let found = match find(request, &all) {
+        Err(_) if request.parsed.has(TOPIC.0) => None,
+        found => Some(found?),
+    };
+    found.map_or(Ok(()), require_idle)?;
+    let (tool, group) = (Tool::of(found), format!("--group={}", request.name()));
+    let topics =
+        Vec::from_iter(request.parsed.values(TOPIC.0).map(|it| format!("{}={it}", tool.topic)));
+    let mut args = vec!["--reset-offsets", &group, &place];
+    args.extend(
+        topics.iter().map(String::as_str).chain(topics.is_empty().then_some(tool.all_topics)),
+    );
+    let reset = |mode| request.hand_over(tool.run, &[&args[..], &[mode]].concat(), &[JSON.0]);
+    if request.is_dry_run() || request.will_ask() {
+        reset("--dry-run")?;
+    }
+    request.confirm(&format!("Move the group {} to these offsets", request.name()))?;
+    if request.is_dry_run() { Ok(()) } else { reset("--execute") }
+}
+
+/// The option of Kafka's tools for a place.
+fn place(text: &str) -> Outcome<String> {
+    Ok(match (text, units::moment_ms(text)) {
+        ("start" | "earliest" | "beginning", _) => "--to-earliest".to_owned(),
+        ("end" | "latest", _) => "--to-latest".to_owned(),
+        (_, Some(ms)) => {
+            format!("--to-datetime={}Z", WallMs(ms).as_text().replace(' ', "T").replace(',', "."))
+        }
+        _ if text.parse::<u64>().is_ok() => format!("--to-offset={text}"),
+        _ => return Err(Failure::usage(format!("--to takes {}", TO.2))),
+    })
+}
+
+fn delete(request: &Request) -> Outcome {
+    let (all, name) = (groups(request)?, request.name());
+    let group = find(request, &all)?;
+    require_idle(group)?;
+    if request.is_dry_run() {
+        return request.report(
+            ["Deleted", "delete"],
+            &format!("group {name}"),
+            json!({ "group": name }),
+        );
+    }
+    request.confirm(&format!("Delete the group {name} with its offsets"))?;
+    request.hand_over(Tool::of(Some(group)).run, &["--delete", &format!("--group={name}")], &[])
+}

@@ -1,0 +1,109 @@
+//! What all verbs do alike: connect, ask before they destroy, report, and hand over to another tool.
+
+use std::io::IsTerminal as _;
+
+use kalda_client::{Client, Error};
+use serde_json::Value;
+
+use crate::call::Call;
+use crate::connect::{block_on, client, gather};
+use crate::failure::{Blame, Failure, Outcome, cause};
+use crate::options::{BROKERS, Format, Parsed, SETTINGS};
+use crate::output::{complain, is_agreed};
+
+/// How long the first contact may take. A person who has mistyped an address should not wait for a minute.
+const CONTACT_MS: &str = "5000";
+
+pub(super) struct Request {
+    pub(super) parsed: Parsed,
+    /// The names after the verb, as many as it takes.
+    pub(super) words: Vec<String>,
+}
+
+impl Request {
+    pub(super) fn name(&self) -> &str {
+        self.words.first().map_or("", |it| it)
+    }
+
+    pub(super) fn is_dry_run(&self) -> bool {
+        self.parsed.has("dry-run")
+    }
+
+    /// Runs work with a client whose cluster has responded.
+    pub(super) fn connected<T>(&self, work: impl AsyncFnOnce(&Client) -> Outcome<T>) -> Outcome<T> {
+        block_on(async { work(&self.connect().await?).await })
+    }
+
+    async fn connect(&self) -> Outcome<Client> {
+        let settings = gather(&self.parsed, &[SETTINGS.0], &[])?;
+        let mut impatient = settings.clone();
+        for name in ["default.api.timeout.ms", "request.timeout.ms"] {
+            impatient.set(name, settings.get(name).unwrap_or(CONTACT_MS));
+        }
+        match client(&self.parsed, impatient, "kalda")?.admin().nodes().await {
+            Ok(_) => client(&self.parsed, settings, "kalda"),
+            Err(Error::Timeout(why)) => {
+                let servers = self.servers();
+                complain!("No broker responds at {servers}: {}", cause(&why, servers));
+                complain!("Start one with `kalda start`, or name a cluster with -b or --profile.");
+                Err(Failure::Reported(Blame::Unreachable))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn servers(&self) -> &str {
+        self.parsed.values(BROKERS.0).next().unwrap_or_default()
+    }
+
+    pub(super) fn will_ask(&self) -> bool {
+        !self.is_dry_run() && !self.parsed.has("yes") && std::io::stdin().is_terminal()
+    }
+
+    /// Asks a person before something is destroyed. The question names the cluster, which a profile may have chosen.
+    pub(super) fn confirm(&self, what: &str) -> Outcome {
+        if self.will_ask() && !is_agreed(&format!("{what} at {}?", self.servers()))? {
+            return Err(Failure::Message("Nothing has changed.".to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Reports a change, or the one that a dry run has left out. `verbs` is like `["Created", "create"]`.
+    pub(super) fn report(
+        &self,
+        [done, planned]: [&str; 2],
+        what: &str,
+        mut data: Value,
+    ) -> Outcome {
+        data["dryRun"] = self.is_dry_run().into();
+        let text = match self.is_dry_run() {
+            true => format!("Would {planned} {what}."),
+            false => format!("{done} {what}."),
+        };
+        crate::backup::print(Format::of(&self.parsed)?, &text, &data)
+    }
+
+    /// Runs another tool on the same cluster. `passed` are the options that mean the same to it.
+    pub(super) fn hand_over(
+        &self,
+        tool: fn(&Call) -> Outcome,
+        args: &[&str],
+        passed: &[&str],
+    ) -> Outcome {
+        let mut args = Vec::from_iter(args.iter().map(|it| (*it).to_owned()));
+        for name in [BROKERS.0, SETTINGS.0].iter().chain(passed).filter(|it| self.parsed.has(it)) {
+            let values =
+                Vec::from_iter(self.parsed.values(name).map(|it| format!("--{name}={it}")));
+            args.extend(if values.is_empty() { vec![format!("--{name}")] } else { values });
+        }
+        tool(&Call { name: "kalda".to_owned(), args })
+    }
+}
+
+/// The error for a name that is not among the known ones.
+pub(super) fn unknown<'a>(kind: &str, name: &str, known: impl Iterator<Item = &'a str>) -> Failure {
+    Failure::Message(match crate::options::nearest(name, known) {
+        Some(near) => format!("There is no {kind} {name}; did you mean {near}?"),
+        None => format!("There is no {kind} {name}. `kalda {kind} list` shows them."),
+    })
+}

@@ -1,0 +1,124 @@
+//! `kalda schema`: the built-in registry, through Kafka's port and with its login.
+
+use kalda_inspect::schemas::{SchemaError, Schemas, percent};
+use serde_json::{Value, json};
+
+use super::{DRY_RUN, JSON, Request, Verb, YES};
+use crate::backup::print;
+use crate::call::Call;
+use crate::failure::{Failure, Outcome};
+use crate::options::Format;
+use crate::with_schema::read_schema;
+
+const VERBS: &[Verb] = &[
+    cluster_verb!("schema" "register" " SUBJECT FILE", "Adds an .avsc, .proto or .json file as the next version of a subject.",
+        " orders-value order.avsc", [DRY_RUN, JSON], register),
+    cluster_verb!("schema" "list" " [SUBJECT]", "Lists the subjects, or the versions of one.", " orders-value", [JSON], list),
+    cluster_verb!("schema" "get" " SUBJECT [VERSION]", "Prints a version of a subject, or the latest.", " orders-value 2", [JSON], get),
+    cluster_verb!("schema" "compatibility" " SUBJECT [LEVEL]",
+        "Shows or sets which changes a subject accepts.\nThe levels are NONE, BACKWARD, FORWARD and FULL, the last three also with _TRANSITIVE.",
+        " orders-value FULL", [DRY_RUN, JSON], compatibility),
+    cluster_verb!("schema" "delete" " SUBJECT [VERSION]", "Deletes a subject, or one version. Records with its ids stay readable.",
+        " orders-value", [DRY_RUN, YES, JSON], delete),
+];
+
+/// Runs the tool.
+pub fn run(call: &Call) -> Outcome {
+    super::run("schema", VERBS, call)
+}
+
+fn send(request: &Request, method: &str, path: &str, body: Option<&Value>) -> Outcome<Value> {
+    request.connected(async |client| {
+        let response = Schemas::send(client, method, path, body).await;
+        response.map_err(|SchemaError { message, .. }| Failure::Message(message))
+    })
+}
+
+fn subject(request: &Request) -> String {
+    percent::encode(request.name()).to_string()
+}
+
+fn version_path(request: &Request) -> String {
+    let version = request.words.get(1).map_or("latest", |it| it);
+    format!("/subjects/{}/versions/{}", subject(request), percent::encode(version))
+}
+
+fn text_of(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+fn lines(list: &Value) -> String {
+    Vec::from_iter(list.as_array().into_iter().flatten().map(text_of)).join("\n")
+}
+
+fn register(request: &Request) -> Outcome {
+    let ((format, text), name) = (read_schema(&request.words[1])?, request.name());
+    let body = json!({ "schemaType": format.name(), "schema": text });
+    let path = format!("/subjects/{}/versions", subject(request));
+    if request.is_dry_run() {
+        let verdict =
+            send(request, "POST", &format!("/compatibility{path}?verbose=true"), Some(&body))?;
+        if verdict["is_compatible"] != true {
+            return Err(Failure::Message(lines(&verdict["messages"])));
+        }
+        return request.report(
+            ["Registered", "register"],
+            &format!("the schema in {name}"),
+            json!({ "subject": name }),
+        );
+    }
+    let added = send(request, "POST", &path, Some(&body))?;
+    let (id, version) = (&added["id"], &added["version"]);
+    let data = json!({ "subject": name, "id": id, "version": version });
+    request.report(
+        ["Registered", "register"],
+        &format!("version {version} of {name} with the id {id}"),
+        data,
+    )
+}
+
+fn list(request: &Request) -> Outcome {
+    let path = match request.words.is_empty() {
+        true => "/subjects".to_owned(),
+        false => format!("/subjects/{}/versions", subject(request)),
+    };
+    let all = send(request, "GET", &path, None)?;
+    print(Format::of(&request.parsed)?, &lines(&all), &all)
+}
+
+fn get(request: &Request) -> Outcome {
+    let found = send(request, "GET", &version_path(request), None)?;
+    print(Format::of(&request.parsed)?, text_of(&found["schema"]).trim_end(), &found)
+}
+
+fn compatibility(request: &Request) -> Outcome {
+    let (path, name) = (format!("/config/{}", subject(request)), request.name());
+    let Some(level) = request.words.get(1).map(|it| it.to_uppercase()) else {
+        let config = send(request, "GET", &format!("{path}?defaultToGlobal=true"), None)?;
+        return print(
+            Format::of(&request.parsed)?,
+            &text_of(&config["compatibilityLevel"]),
+            &config,
+        );
+    };
+    if !request.is_dry_run() {
+        send(request, "PUT", &path, Some(&json!({ "compatibility": level })))?;
+    }
+    let data = json!({ "subject": name, "compatibility": level });
+    request.report(["Set", "set"], &format!("the compatibility of {name} to {level}"), data)
+}
+
+fn delete(request: &Request) -> Outcome {
+    let (found, name) = (send(request, "GET", &version_path(request), None)?, request.name());
+    // `latest` may be another version by the time that a person has answered.
+    let version = request.words.get(1).map(|_| &found["version"]);
+    let (what, rest) = match version {
+        Some(version) => (format!("version {version} of {name}"), format!("/versions/{version}")),
+        None => (format!("all versions of {name}"), String::new()),
+    };
+    request.confirm(&format!("Delete {what}"))?;
+    if !request.is_dry_run() {
+        send(request, "DELETE", &format!("/subjects/{}{rest}", subject(request)), None)?;
+    }
+    request.report(["Deleted", "delete"], &what, json!({ "subject": name, "version": version }))
+}

@@ -1,0 +1,255 @@
+//! `kalda topic`. A name is always a name, and never a pattern as in Kafka's tool.
+
+use std::collections::BTreeMap;
+
+use kalda_client::admin::{
+    AlterOp, ConfigChange, ConfigResource, NewTopic, TopicListing, TopicRef,
+};
+use kalda_client::{Admin, Error, ErrorCode, TopicPartition};
+use serde_json::json;
+
+use super::request::unknown;
+use super::{DRY_RUN, JSON, Request, Verb, YES};
+use crate::call::Call;
+use crate::failure::{Failure, Outcome};
+use crate::options::{Arg, Format, Opt, Show, name_of};
+use crate::output::complain;
+use crate::table::print_table;
+use crate::units;
+
+const PARTITIONS: Opt =
+    ("partitions", Arg::Int("count"), "-p: The number of partitions.", Show::Yes);
+const REPLICAS: Opt =
+    ("replicas", Arg::Int("count"), "-r: The number of replicas of each partition.", Show::Yes);
+const CONFIG: Opt = (
+    "config",
+    Arg::Text("name=value"),
+    "-c: A setting, such as retention.ms=7d or retention.bytes=1GB. Can be repeated.",
+    Show::Yes,
+);
+const UNSET: Opt = (
+    "unset",
+    Arg::Text("name"),
+    "A setting that gets its default again. Can be repeated.",
+    Show::Yes,
+);
+const IF_NOT_EXISTS: Opt =
+    ("if-not-exists", Arg::None, "Leave a topic that exists as it is.", Show::Yes);
+const INTERNAL: Opt = ("internal", Arg::None, "Also list internal topics.", Show::Yes);
+
+const VERBS: &[Verb] = &[
+    cluster_verb!("topic" "create" " TOPIC...", "Creates topics. What you leave out has the default of the cluster.",
+        " orders -p 3 -c retention.ms=7d", [PARTITIONS, REPLICAS, CONFIG, IF_NOT_EXISTS, DRY_RUN, JSON], create),
+    cluster_verb!("topic" "list" "", "Lists the topics with their partitions and replicas.",
+        " --json", [INTERNAL, JSON], list),
+    cluster_verb!("topic" "describe" " TOPIC", "Shows the partitions of a topic, and the settings that are not the default.",
+        " orders", [JSON], describe),
+    cluster_verb!("topic" "alter" " TOPIC", "Changes settings, or adds partitions. New partitions change where keys go.",
+        " orders -c retention.ms=30d", [PARTITIONS, CONFIG, UNSET, DRY_RUN, JSON], alter),
+    cluster_verb!("topic" "empty" " TOPIC", "Deletes all records of a topic. The topic and its offsets stay.",
+        " orders", [DRY_RUN, YES, JSON], empty),
+    cluster_verb!("topic" "delete" " TOPIC...", "Deletes topics with all their records.",
+        " orders", [DRY_RUN, YES, JSON], delete),
+];
+
+/// The verbs of [`crate::topic`] that take `--topic`.
+const OF_RECORDS: [&str; 5] = ["copy", "export", "erase", "resend", "shrink"];
+
+/// Runs the tool.
+pub fn run(call: &Call) -> Outcome {
+    if let Some(verb) = super::named(VERBS, call) {
+        return verb.call(call);
+    }
+    let mut call = call.clone();
+    let has_topic = call.args.iter().any(|it| matches!(name_of(it), Some("topic" | "t")));
+    let is_known =
+        |word: &str| word.starts_with('-') || word == "import" || OF_RECORDS.contains(&word);
+    match &call.args[..] {
+        [verb, name, ..]
+            if OF_RECORDS.contains(&&**verb) && !has_topic && !name.starts_with('-') =>
+        {
+            call.args[1].insert_str(0, "--topic=");
+        }
+        [] => call.args.push("--help".to_owned()),
+        [word, rest @ ..]
+            if !is_known(word)
+                && !rest.iter().any(|it| it == "import" || OF_RECORDS.contains(&&**it)) =>
+        {
+            let verbs = VERBS.iter().map(|it| it.name).chain(OF_RECORDS).chain(["import"]);
+            return Err(Failure::usage(match crate::options::nearest(word, verbs) {
+                Some(near) => format!("{word} is not a verb of topic; did you mean {near}?"),
+                None => format!("{word} is not a verb of topic. `kalda topic --help` lists them."),
+            }));
+        }
+        _ => {}
+    }
+    crate::topic::run(&call)
+}
+
+fn settings(request: &Request) -> Outcome<BTreeMap<String, String>> {
+    let mut all = crate::restore::pairs(&request.parsed, CONFIG.0)?;
+    for (name, value) in &mut all {
+        *value = units::plain(name, value);
+    }
+    Ok(all)
+}
+
+/// The topics of the request. All must exist before anything changes.
+async fn existing(request: &Request, admin: &Admin) -> Outcome<Vec<TopicListing>> {
+    let all = admin.list_topics().await?;
+    let find = |name: &String| {
+        let found = all.iter().find(|it| it.name == *name).cloned();
+        found.ok_or_else(|| unknown("topic", name, all.iter().map(|it| &*it.name)))
+    };
+    request.words.iter().map(find).collect()
+}
+
+fn create(request: &Request) -> Outcome {
+    let (parsed, configs) = (&request.parsed, settings(request)?);
+    let (partitions, replication_factor) =
+        (parsed.number(PARTITIONS.0)?, parsed.number(REPLICAS.0)?);
+    let model = NewTopic { partitions, replication_factor, configs, ..NewTopic::default() };
+    request.connected(async |client| {
+        let (admin, mut wanted) = (client.admin(), Vec::new());
+        for name in &request.words {
+            let topic = NewTopic { name: name.clone(), ..model.clone() };
+            match admin.create_topic(&topic, true).await {
+                Err(Error::Api { code: ErrorCode::TopicAlreadyExists, .. })
+                    if parsed.has(IF_NOT_EXISTS.0) =>
+                {
+                    complain!("The topic {name} exists.");
+                }
+                checked => wanted.push(checked.map(|()| topic)?),
+            }
+        }
+        for topic in wanted {
+            if !request.is_dry_run() {
+                admin.create_topic(&topic, false).await?;
+            }
+            request.report(
+                ["Created", "create"],
+                &format!("topic {}", topic.name),
+                json!({ "topic": topic.name }),
+            )?;
+        }
+        Ok(())
+    })
+}
+
+fn list(request: &Request) -> Outcome {
+    let mut topics =
+        request.connected(async |client| Ok(client.admin().describe_all_topics().await?))?;
+    topics.retain(|it| !it.is_internal || request.parsed.has(INTERNAL.0));
+    topics.sort_by(|a, b| a.name.cmp(&b.name));
+    let rows = topics.into_iter().map(|it| {
+        let replicas = it.partitions.first().map_or(0, |first| first.replicas.len());
+        vec![it.name, it.partitions.len().to_string(), replicas.to_string()]
+    });
+    print_table(
+        Format::of(&request.parsed)?,
+        &["TOPIC", "PARTITIONS", "REPLICAS"],
+        &Vec::from_iter(rows),
+    )
+}
+
+fn describe(request: &Request) -> Outcome {
+    request.connected(async |client| existing(request, &client.admin()).await)?;
+    let format = if request.parsed.has(JSON.0) { "--format=json" } else { "--format=table" };
+    let topic = format!("--topic={}", regex_lite::escape(request.name()));
+    request.hand_over(crate::topics::run, &["--describe", &topic, format], &[])
+}
+
+fn alter(request: &Request) -> Outcome {
+    let (name, count) = (request.name(), request.parsed.number::<i32>(PARTITIONS.0)?);
+    let set = settings(request)?.into_iter().map(|(name, value)| ConfigChange {
+        name,
+        value: Some(value),
+        op: AlterOp::Set,
+    });
+    let unset = request.parsed.values(UNSET.0).map(|name| ConfigChange {
+        name: name.to_owned(),
+        value: None,
+        op: AlterOp::Delete,
+    });
+    let changes = Vec::from_iter(set.chain(unset));
+    if changes.is_empty() && count.is_none() {
+        return Err(Failure::usage("Name a change with -c, --unset or -p."));
+    }
+    request.connected(async |client| {
+        let (admin, resource) = (client.admin(), ConfigResource::topic(name));
+        existing(request, &admin).await?;
+        let present = admin.partition_counts(&request.words).await?.into_values().next();
+        if let Some(count) = count.filter(|it| Some(*it) < present) {
+            return Err(Failure::Message(format!(
+                "For fewer partitions, run: kalda topic shrink {name} --partitions {count}"
+            )));
+        }
+        // Partitions cannot be taken back, so both changes are checked first.
+        let count = count.filter(|it| Some(*it) != present);
+        if let Some(count) = count {
+            admin.check_partitions(name, count, &[]).await?;
+        }
+        if !changes.is_empty() {
+            admin.check_configs(&resource, &changes).await?;
+            if !request.is_dry_run() {
+                admin.alter_configs(&resource, &changes).await?;
+            }
+        }
+        match count.filter(|_| !request.is_dry_run()) {
+            Some(count) => Ok(admin.create_partitions(name, count, &[]).await?),
+            None => Ok(()),
+        }
+    })?;
+    let parts = changes
+        .iter()
+        .map(|it| format!("{}={}", it.name, it.value.as_deref().unwrap_or("default")));
+    let parts = Vec::from_iter(count.map(|it| format!("{it} partitions")).into_iter().chain(parts));
+    let configs = BTreeMap::from_iter(changes.iter().map(|it| (&it.name, &it.value)));
+    let data = json!({ "topic": name, "partitions": count, "configs": configs });
+    request.report(["Changed", "change"], &format!("topic {name} to {}", parts.join(", ")), data)
+}
+
+fn empty(request: &Request) -> Outcome {
+    let name = request.name();
+    request.connected(async |client| {
+        let admin = client.admin();
+        existing(request, &admin).await?;
+        let count = admin.partition_counts(&request.words).await?.into_values().next().unwrap_or(0);
+        request.confirm(&format!("Delete all records of the topic {name}"))?;
+        for index in (0..count).filter(|_| !request.is_dry_run()) {
+            if let Err(error) = admin.delete_records(&TopicPartition::new(name, index), -1).await {
+                complain!(
+                    "Partition {index} of {name} is not emptied; {index} of {count} partitions are."
+                );
+                return Err(error.into());
+            }
+        }
+        request.report(["Emptied", "empty"], &format!("topic {name}"), json!({ "topic": name }))
+    })
+}
+
+fn delete(request: &Request) -> Outcome {
+    request.connected(async |client| {
+        let admin = client.admin();
+        let topics = existing(request, &admin).await?;
+        request.confirm(&format!("Delete {} with all records", request.words.join(", ")))?;
+        for TopicListing { name, id, .. } in topics {
+            if !request.is_dry_run() {
+                // The name may belong to another topic by the time that a person has answered.
+                admin
+                    .delete_topic(if id.is_zero() {
+                        TopicRef::Name(name.clone())
+                    } else {
+                        TopicRef::Id(id)
+                    })
+                    .await?;
+            }
+            request.report(
+                ["Deleted", "delete"],
+                &format!("topic {name}"),
+                json!({ "topic": name }),
+            )?;
+        }
+        Ok(())
+    })
+}

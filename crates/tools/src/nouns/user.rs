@@ -1,0 +1,60 @@
+//! `kalda user`: the tool `users`, with a question before a user is deleted.
+
+use serde_json::json;
+
+use super::{DRY_RUN, JSON, Request, Verb, YES};
+use crate::call::Call;
+use crate::failure::Outcome;
+use crate::options::{Arg, Opt, Show};
+use crate::users;
+
+const ROLE: Opt = (
+    "role",
+    Arg::Text("role"),
+    "reader, writer or admin of --prefix, or cluster-admin.",
+    Show::Yes,
+);
+const PREFIX: Opt =
+    ("prefix", Arg::Text("prefix"), "The beginning of the names that the role is for.", Show::Yes);
+const PASSWORD: Opt = (
+    "password-file",
+    Arg::Text("file"),
+    "The file with the password. (default: a random password is printed)",
+    Show::Yes,
+);
+
+const VERBS: &[Verb] = &[
+    cluster_verb!("user" "create" " USER", "Creates a user with a password for SCRAM, and gives it a role.",
+        " alice --role writer --prefix orders", [ROLE, PREFIX, PASSWORD, DRY_RUN, JSON], create),
+    cluster_verb!("user" "list" "", "Lists the users that have a password or ACLs.", " --json", [JSON], list),
+    cluster_verb!("user" "delete" " USER", "Deletes the password, ACLs and quotas of a user, and closes its connections.",
+        " alice", [DRY_RUN, YES], delete),
+];
+
+/// Runs the tool.
+pub fn run(call: &Call) -> Outcome {
+    super::run("user", VERBS, call)
+}
+
+fn create(request: &Request) -> Outcome {
+    change(request, "add", ["Created", "create"])
+}
+
+fn list(request: &Request) -> Outcome {
+    request.connected(async |_| Ok(()))?;
+    request.hand_over(users::run, &["list"], &[JSON.0])
+}
+
+fn delete(request: &Request) -> Outcome {
+    request.confirm(&format!("Delete the user {} with its ACLs and quotas", request.name()))?;
+    change(request, "remove", ["Deleted", "delete"])
+}
+
+fn change(request: &Request, command: &str, verbs: [&str; 2]) -> Outcome {
+    let name = request.name();
+    request.connected(async |_| Ok(()))?;
+    if request.is_dry_run() {
+        return request.report(verbs, &format!("user {name}"), json!({ "name": name }));
+    }
+    request.hand_over(users::run, &[command, name], &[ROLE.0, PREFIX.0, PASSWORD.0, JSON.0])
+}
