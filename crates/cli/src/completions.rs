@@ -93,6 +93,7 @@ fn after(tool: &str, arguments: &[&str], current: &str) -> Outcome<Vec<String>> 
         ("topic", [_, ..]) | ("produce" | "consume", _) => {
             values("--topic", &arguments).unwrap_or_default()
         }
+        ("profile", ["use" | "delete"]) => kalda_tools::profile::names(),
         ("group", [_, ..]) => values("--group", &arguments).unwrap_or_default(),
         _ => Vec::new(),
     };

@@ -92,6 +92,12 @@ async fn topics_are_created_changed_emptied_and_deleted() {
     shell.ok("topic delete a.b");
     let row = |name| format!(r#"{{"topic":"{name}","partitions":2,"replicas":1}}"#);
     assert_eq!(shell.ok("topic list --json"), format!("[{},{}]", row("axb"), row("copy")));
+    shell.refuses("topic alter axb --unset retention.mss", "is not a setting");
+    shell.ok("topic alter axb -c cleanup.policy=compact");
+    shell.refuses("topic empty axb --dry-run", "it is compacted");
+    shell.refuses("topic delete _schemas", "state of the cluster");
+    shell.refuses("topic create d d", "twice");
+    shell.refuses("acl allow bob read -t axb --dry-run", "no authorizer");
     shell.refuses("topic craete a", "did you mean create?");
     shell.refuses("topic describe", "A name is missing");
 }
@@ -101,8 +107,9 @@ async fn a_group_is_moved_and_deleted() {
     let shell = Shell::start(&[]).await;
     shell.ok("topic create t");
     assert_eq!(shell.call("produce t", "a\nb\nc\n").0, 0);
-    shell.refuses("group seek g --to end", "There is no group g");
-    for (place, offset) in [("end -t t", 3), ("1h-ago", 0), ("2", 2), ("start --dry-run", 2)] {
+    shell.refuses("group seek g --to end -t t", "There is no group g");
+    for (place, offset) in [("end -t t --new", 3), ("1h-ago", 0), ("2", 2), ("start --dry-run", 2)]
+    {
         shell.ok(&format!("group seek g --to {place}"));
         shell.shows("group describe g --json", &format!("\"currentOffset\":{offset},"));
     }
@@ -126,6 +133,7 @@ async fn schemas_are_registered_checked_and_deleted() {
     shell.shows("schema register a/b int.avsc", "version 1 of a/b with the id 1");
     shell.refuses("schema register a/b string.avsc --dry-run", "TYPE_MISMATCH");
     assert_eq!(shell.ok("schema compatibility a/b"), "BACKWARD");
+    shell.refuses("schema compatibility  none", "A name is empty");
     shell.ok("schema compatibility a/b none");
     shell.ok("schema register a/b string.avsc --dry-run");
     assert_eq!(shell.ok("schema get a/b"), "\"int\"");

@@ -39,7 +39,7 @@ pub mod outbox;
 pub mod output;
 pub mod perf;
 pub mod produce;
-mod profile;
+pub mod profile;
 pub mod progress;
 pub mod random_id;
 pub mod reassign_partitions;

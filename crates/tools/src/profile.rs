@@ -89,7 +89,8 @@ pub(crate) fn checked_path(name: &str) -> Outcome<String> {
     }))
 }
 
-pub(crate) fn names() -> Vec<String> {
+/// The profiles of this user, sorted.
+pub fn names() -> Vec<String> {
     let entries = directory().and_then(|it| fs::read_dir(it).ok()).into_iter().flatten().flatten();
     let names =
         entries.filter_map(|it| Some(it.file_name().to_str()?.strip_suffix(ENDING)?.to_owned()));

@@ -30,7 +30,12 @@ const GRAMMAR: Grammar = Grammar {
         ("count", Arg::Long("count"), "-c: End after this many records.", Show::Yes),
         ("delimiter", Arg::Text("text"), "-D: What follows each record. (default: \\n)", Show::Yes),
         ("exit", Arg::None, "-e: End at the last record that exists now.", Show::Yes),
-        ("group", Arg::Text("group"), "-G: Read as a member of this group.", Show::Yes),
+        (
+            "group",
+            Arg::Text("group"),
+            "-G: Read as a member of this group. It excludes -e, -o and -p; end with -c or Ctrl-C.",
+            Show::Yes,
+        ),
         ("json", Arg::None, "-J: Print each record as a JSON object.", Show::Yes),
         (
             "key",

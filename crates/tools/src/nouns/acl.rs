@@ -60,7 +60,7 @@ fn change(request: &Request, action: &str, permission: &str) -> Outcome {
             "Name a resource with -t, -g, --transactional-id or --cluster.",
         ));
     }
-    request.connected(async |_| Ok(()))?;
+    request.require_authorizer()?;
     let (user, operations) = (principal(request), &request.words[1..]);
     let what = format!("the ACLs that {permission} {user} to {}", operations.join(", "));
     if request.is_dry_run() {
@@ -79,7 +79,7 @@ fn change(request: &Request, action: &str, permission: &str) -> Outcome {
 }
 
 fn list(request: &Request) -> Outcome {
-    request.connected(async |_| Ok(()))?;
+    request.require_authorizer()?;
     let user = format!("--principal={}", principal(request));
     request.hand_over(acls::run, &["--list", &user][..=request.words.len()], &[JSON.0])
 }

@@ -26,11 +26,18 @@ const TOPIC: Opt = (
     Show::Yes,
 );
 
+const NEW: Opt = (
+    "new",
+    Arg::None,
+    "Create a consumer group with these offsets, if there is none. Needs -t.",
+    Show::Yes,
+);
+
 const VERBS: &[Verb] = &[
     cluster_verb!("group" "describe" " GROUP", "Shows the offsets and the lag of a group.", " billing", [MEMBERS, JSON], describe),
     cluster_verb!("group" "list" "", "Lists the groups of all kinds.", " --json", [JSON], list),
     cluster_verb!("group" "seek" " GROUP", "Moves the offsets of a group that has no members.",
-        " billing --to 1h-ago", [TO, TOPIC, DRY_RUN, YES, JSON], seek),
+        " billing --to 1h-ago", [TO, TOPIC, NEW, DRY_RUN, YES, JSON], seek),
     cluster_verb!("group" "delete" " GROUP", "Deletes a group that has no members, with its offsets.",
         " billing", [DRY_RUN, YES], delete),
 ];
@@ -98,9 +105,8 @@ fn describe(request: &Request) -> Outcome {
 fn seek(request: &Request) -> Outcome {
     let place = place(request.parsed.value(TO.0)?.unwrap_or_default())?;
     let all = groups(request)?;
-    // With a topic, the group may be a new one.
     let found = match find(request, &all) {
-        Err(_) if request.parsed.has(TOPIC.0) => None,
+        Err(_) if request.parsed.has(NEW.0) && request.parsed.has(TOPIC.0) => None,
         found => Some(found?),
     };
     found.map_or(Ok(()), require_idle)?;

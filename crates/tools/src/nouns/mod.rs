@@ -39,6 +39,8 @@ pub mod schema;
 pub mod topic;
 pub mod user;
 
+use std::collections::BTreeSet;
+
 use crate::call::Call;
 use crate::failure::{Failure, Outcome};
 use crate::options::{Arg, Grammar, Opt, Shorts, Show, description, nearest};
@@ -46,8 +48,12 @@ use crate::output::print_line;
 use request::Request;
 
 const JSON: Opt = ("json", Arg::None, "Print the result as JSON.", Show::Yes);
-const DRY_RUN: Opt =
-    ("dry-run", Arg::None, "Show what would change, and change nothing.", Show::Yes);
+const DRY_RUN: Opt = (
+    "dry-run",
+    Arg::None,
+    "Only show the change. The cluster may still refuse the real one.",
+    Show::Yes,
+);
 const YES: Opt = ("yes", Arg::None, "-y: Do not ask on a terminal.", Show::Yes);
 
 /// A letter means the same in every verb.
@@ -87,6 +93,13 @@ impl Verb {
             } else {
                 "A name is missing."
             }));
+        }
+        // An unset variable in a script must not select everything.
+        if words.iter().any(|it| it.trim().is_empty()) {
+            return Err(refuse("A name is empty."));
+        }
+        if self.words.ends_with(" TOPIC...") && BTreeSet::from_iter(&words).len() < words.len() {
+            return Err(refuse("A name is there twice."));
         }
         (self.run)(&Request { parsed, words }).map_err(Failure::in_plain_words)
     }

@@ -17,7 +17,7 @@ const PROPERTY: Opt =
 const VERBS: &[Verb] = &[
     verb!("profile" "create" " PROFILE", "Saves an address and client settings in a file that only you can read.",
         " prod -b kafka1:9093 -F admin.properties", [ADDRESS, SETTINGS, PROPERTY], create),
-    verb!("profile" "use" " [PROFILE]", "Lets all commands use a profile. Without a name, they use localhost again.", " prod", [], choose),
+    verb!("profile" "use" " [PROFILE]", "Makes a profile the default of Kalda's own commands. Without a name, they use localhost again.", " prod", [], choose),
     verb!("profile" "list" "", "Lists the profiles.", " --json", [JSON], list),
     verb!("profile" "delete" " PROFILE", "Deletes a profile.", " prod", [], delete),
 ];
@@ -52,7 +52,7 @@ fn choose(request: &Request) -> Outcome {
     let name = request.words.first().map(String::as_str);
     name.map(profile::checked_path).transpose()?;
     profile::set_current(name)?;
-    Ok(print_line(&format!("Commands now use {}.", name.unwrap_or("localhost")))?)
+    Ok(print_line(&format!("Kalda's own commands now use {}.", name.unwrap_or("localhost")))?)
 }
 
 fn list(request: &Request) -> Outcome {

@@ -2,8 +2,9 @@
 
 use std::io::IsTerminal as _;
 
-use kalda_client::{Client, Error};
+use kalda_client::{Client, Error, ErrorCode};
 use serde_json::Value;
+use tracing::subscriber::NoSubscriber;
 
 use crate::call::Call;
 use crate::connect::{block_on, client, gather};
@@ -40,7 +41,11 @@ impl Request {
         for name in ["default.api.timeout.ms", "request.timeout.ms"] {
             impatient.set(name, settings.get(name).unwrap_or(CONTACT_MS));
         }
-        match client(&self.parsed, impatient, "kalda")?.admin().nodes().await {
+        // The error contains what the client would log.
+        let silence = tracing::subscriber::set_default(NoSubscriber::default());
+        let contact = client(&self.parsed, impatient, "kalda")?.admin().nodes().await;
+        drop(silence);
+        match contact {
             Ok(_) => client(&self.parsed, settings, "kalda"),
             Err(Error::Timeout(why)) => {
                 let servers = self.servers();
@@ -49,6 +54,19 @@ impl Request {
                 Err(Failure::Reported(Blame::Unreachable))
             }
             Err(error) => Err(error.into()),
+        }
+    }
+
+    pub(super) fn require_authorizer(&self) -> Outcome {
+        let acls =
+            self.connected(async |client| Ok(kalda_inspect::users::acls(&client.admin()).await?));
+        match acls {
+            Ok(None) => Err(Failure::Message(
+                "The cluster has no authorizer, so it has no ACLs. `kalda start --secure` starts one that has.".to_owned(),
+            )),
+            // A user may have the right to change ACLs, but not to list them.
+            Ok(Some(_)) | Err(Failure::Client(Error::Api { code: ErrorCode::ClusterAuthorizationFailed, .. })) => Ok(()),
+            Err(failure) => Err(failure),
         }
     }
 

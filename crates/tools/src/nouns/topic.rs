@@ -15,6 +15,7 @@ use crate::failure::{Failure, Outcome};
 use crate::options::{Arg, Format, Opt, Show, name_of};
 use crate::output::complain;
 use crate::table::print_table;
+use crate::topic::VIEW_SOURCE;
 use crate::units;
 
 const PARTITIONS: Opt =
@@ -45,7 +46,7 @@ const VERBS: &[Verb] = &[
     cluster_verb!("topic" "describe" " TOPIC", "Shows the partitions of a topic, and the settings that are not the default.",
         " orders", [JSON], describe),
     cluster_verb!("topic" "alter" " TOPIC", "Changes settings, or adds partitions. New partitions change where keys go.",
-        " orders -c retention.ms=30d", [PARTITIONS, CONFIG, UNSET, DRY_RUN, JSON], alter),
+        " orders -c retention.ms=30d", [PARTITIONS, CONFIG, UNSET, DRY_RUN, YES, JSON], alter),
     cluster_verb!("topic" "empty" " TOPIC", "Deletes all records of a topic. The topic and its offsets stay.",
         " orders", [DRY_RUN, YES, JSON], empty),
     cluster_verb!("topic" "delete" " TOPIC...", "Deletes topics with all their records.",
@@ -54,6 +55,9 @@ const VERBS: &[Verb] = &[
 
 /// The verbs of [`crate::topic`] that take `--topic`.
 const OF_RECORDS: [&str; 5] = ["copy", "export", "erase", "resend", "shrink"];
+
+/// The settings that decide which records a broker deletes.
+const DELETING: [&str; 3] = ["retention.ms", "retention.bytes", "cleanup.policy"];
 
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
@@ -104,6 +108,19 @@ async fn existing(request: &Request, admin: &Admin) -> Outcome<Vec<TopicListing>
     request.words.iter().map(find).collect()
 }
 
+fn is_internal(name: &str) -> bool {
+    name.starts_with("__") || name == "_schemas"
+}
+
+fn refuse_internal(request: &Request, tool: &str) -> Outcome {
+    match request.words.iter().find(|it| is_internal(it)) {
+        Some(name) => Err(Failure::Message(format!(
+            "{name} holds state of the cluster. If you mean it, use `kalda {tool}`."
+        ))),
+        None => Ok(()),
+    }
+}
+
 fn create(request: &Request) -> Outcome {
     let (parsed, configs) = (&request.parsed, settings(request)?);
     let (partitions, replication_factor) =
@@ -139,7 +156,7 @@ fn create(request: &Request) -> Outcome {
 fn list(request: &Request) -> Outcome {
     let mut topics =
         request.connected(async |client| Ok(client.admin().describe_all_topics().await?))?;
-    topics.retain(|it| !it.is_internal || request.parsed.has(INTERNAL.0));
+    topics.retain(|it| !is_internal(&it.name) || request.parsed.has(INTERNAL.0));
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     let rows = topics.into_iter().map(|it| {
         let replicas = it.partitions.first().map_or(0, |first| first.replicas.len());
@@ -175,6 +192,11 @@ fn alter(request: &Request) -> Outcome {
     if changes.is_empty() && count.is_none() {
         return Err(Failure::usage("Name a change with -c, --unset or -p."));
     }
+    let parts = changes
+        .iter()
+        .map(|it| format!("{}={}", it.name, it.value.as_deref().unwrap_or("default")));
+    let parts = Vec::from_iter(count.map(|it| format!("{it} partitions")).into_iter().chain(parts));
+    let what = format!("topic {name} to {}", parts.join(", "));
     request.connected(async |client| {
         let (admin, resource) = (client.admin(), ConfigResource::topic(name));
         existing(request, &admin).await?;
@@ -191,6 +213,18 @@ fn alter(request: &Request) -> Outcome {
         }
         if !changes.is_empty() {
             admin.check_configs(&resource, &changes).await?;
+            // The broker accepts the deletion of any name.
+            let known = admin.describe_configs(&resource).await?;
+            if let Some(typo) =
+                request.parsed.values(UNSET.0).find(|name| known.iter().all(|it| it.name != *name))
+            {
+                return Err(Failure::Message(format!(
+                    "{typo} is not a setting of the topic {name}."
+                )));
+            }
+            if changes.iter().any(|it| DELETING.contains(&&*it.name)) {
+                request.confirm(&format!("This can delete records. Change {what}"))?;
+            }
             if !request.is_dry_run() {
                 admin.alter_configs(&resource, &changes).await?;
             }
@@ -200,21 +234,28 @@ fn alter(request: &Request) -> Outcome {
             None => Ok(()),
         }
     })?;
-    let parts = changes
-        .iter()
-        .map(|it| format!("{}={}", it.name, it.value.as_deref().unwrap_or("default")));
-    let parts = Vec::from_iter(count.map(|it| format!("{it} partitions")).into_iter().chain(parts));
     let configs = BTreeMap::from_iter(changes.iter().map(|it| (&it.name, &it.value)));
     let data = json!({ "topic": name, "partitions": count, "configs": configs });
-    request.report(["Changed", "change"], &format!("topic {name} to {}", parts.join(", ")), data)
+    request.report(["Changed", "change"], &what, data)
 }
 
 fn empty(request: &Request) -> Outcome {
+    refuse_internal(request, "delete-records")?;
     let name = request.name();
     request.connected(async |client| {
         let admin = client.admin();
         existing(request, &admin).await?;
         let count = admin.partition_counts(&request.words).await?.into_values().next().unwrap_or(0);
+        for entry in admin.describe_configs(&ConfigResource::topic(name)).await? {
+            let why = match (&*entry.name, entry.value.as_deref().unwrap_or_default()) {
+                (VIEW_SOURCE, source) if !source.is_empty() => format!("it is a view of {source}"),
+                ("cleanup.policy", "compact") => {
+                    "it is compacted. Set cleanup.policy=compact,delete first".to_owned()
+                }
+                _ => continue,
+            };
+            return Err(Failure::Message(format!("{name} cannot be emptied: {why}.")));
+        }
         request.confirm(&format!("Delete all records of the topic {name}"))?;
         for index in (0..count).filter(|_| !request.is_dry_run()) {
             if let Err(error) = admin.delete_records(&TopicPartition::new(name, index), -1).await {
@@ -229,6 +270,7 @@ fn empty(request: &Request) -> Outcome {
 }
 
 fn delete(request: &Request) -> Outcome {
+    refuse_internal(request, "topics --delete")?;
     request.connected(async |client| {
         let admin = client.admin();
         let topics = existing(request, &admin).await?;

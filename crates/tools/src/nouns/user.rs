@@ -37,6 +37,9 @@ pub fn run(call: &Call) -> Outcome {
 }
 
 fn create(request: &Request) -> Outcome {
+    if request.parsed.has(ROLE.0) {
+        request.require_authorizer()?;
+    }
     change(request, "add", ["Created", "create"])
 }
 
