@@ -25,7 +25,12 @@ pub(super) async fn version(call: &Call<'_>) -> Result<Value, Failure> {
 /// Whether the registry would accept a schema. Changes nothing.
 pub(super) async fn check(call: &Call<'_>) -> Result<Value, Failure> {
     let path = format!("/compatibility/subjects/{}/versions?verbose=true", subject(call)?);
-    ask(call, &path, Some(call.input::<Value>()?.to_string())).await
+    let verdict = ask(call, &path, Some(call.input::<Value>()?.to_string())).await?;
+    // Each incompatibility stands in braces. Plain text says why the schema is invalid.
+    match verdict["messages"][0].as_str().filter(|it| !it.starts_with('{')) {
+        Some(why) => Err(Failure::input(why.to_owned())),
+        None => Ok(verdict),
+    }
 }
 
 fn subject(call: &Call<'_>) -> Result<String, Failure> {

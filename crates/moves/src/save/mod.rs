@@ -325,7 +325,7 @@ async fn date(admin: &Admin, topics: &mut [Topic], outset: &Outset, time_ms: i64
     let mut undated = BTreeMap::new();
     for topic in topics {
         let old = previous.get(&topic.identity()).map_or(&[][..], |it| &it.partitions);
-        // Nobody has compared its logs since the last backup that has it.
+        // No backup has compared its logs since the last one that has it.
         let was_left_out =
             outset.previous.as_ref().and_then(|it| *it.left_out.get(&topic.name)?).is_some();
         for (index, partition) in (0..).zip(&mut topic.partitions) {
