@@ -76,6 +76,7 @@ macro_rules! scripts {
 scripts! {
     a_mirror_copies_a_topic_again_that_was_deleted_in_the_target
     a_mirror_passes_a_new_leader_epoch_at_the_start_of_a_segment
+    an_erasure_reaches_an_earlier_topic_in_the_backups
     deleted_records_stay_deleted_after_a_blackout
 }
 
