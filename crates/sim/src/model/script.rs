@@ -34,7 +34,7 @@ pub(super) enum Trouble {
     LostObject,
     /// The tool is killed after so many milliseconds, and started again.
     Killed(u64),
-    /// The same, but nobody starts a shrink or a backup again.
+    /// The same, but a shrink or a backup is not started again.
     Abandoned(u64),
     /// Two operators give the command at once.
     Twice,
