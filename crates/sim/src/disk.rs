@@ -125,6 +125,13 @@ impl MachineDisk {
         self.shared.wipes.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Empties all files, also those that are still open.
+    pub(crate) fn free(&self) {
+        self.end_life();
+        self.forget_lost();
+        std::mem::take(&mut *self.shared.root.lock()).free();
+    }
+
     /// Removes a file or a directory for good, as an operator would.
     pub(crate) fn remove(&self, path: &str) {
         if let Ok((dir, name)) = self.place(path.as_ref()) {
@@ -292,6 +299,15 @@ fn names(path: &Path) -> impl Iterator<Item = &str> {
 }
 
 impl Dir {
+    fn free(&self) {
+        for node in std::mem::take(&mut *self.0.lock()).now.values() {
+            match node {
+                Node::Dir(dir) => dir.free(),
+                Node::File(content) => *content.lock() = Content::default(),
+            }
+        }
+    }
+
     fn cut_power(&self, chance: &Chance, is_ordered: bool) {
         let mut entries = self.0.lock();
         entries.now = entries.durable.clone();

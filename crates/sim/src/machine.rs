@@ -261,6 +261,13 @@ impl Machine {
     }
 }
 
+impl Drop for Machine {
+    /// A killed process never takes its parts apart. They refer to each other, and would keep the files in memory.
+    fn drop(&mut self) {
+        self.machine_disk.free();
+    }
+}
+
 impl Shared {
     fn run(self: Rc<Self>) -> Pin<Box<dyn Future<Output = turmoil::Result>>> {
         Box::pin(async move {

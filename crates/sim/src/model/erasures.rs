@@ -59,6 +59,9 @@ impl Player {
             let due = if is_everywhere { Due::ErasedInBackups } else { Due::Optional };
             self.change_saved(name, |saved| saved.erase(due, is_chosen));
         }
+        if history.is_scheduled && is_everywhere {
+            self.search_backups(name, &history.copied)?;
+        }
         let erased = topic
             .records
             .iter()
@@ -77,21 +80,32 @@ impl Player {
 
     fn search(&self, erased: &BTreeSet<Id>) -> Checked {
         let (cluster, history) = (self.cluster(), self.history.borrow());
-        let marks = Vec::from_iter(erased.iter().map(|id| mark(*id)));
-        let search = |place: &str, content: &[u8]| {
-            let mut starts = (0..content.len()).filter(|at| content[*at] == b'<');
-            let found = starts
-                .find_map(|at| marks.iter().find(|it| content[at..].starts_with(it.as_bytes())));
-            found.map_or(Ok(()), |it| broken("erased bytes", format!("{place} has {it}")))
-        };
         for machine in &cluster.machines {
             for (name, content) in machine.machine_disk.files_below(DATA) {
-                search(&format!("{name} of {}", machine.name), &content)?;
+                search(erased, &format!("{name} of {}", machine.name), &content)?;
             }
         }
         let objects = self.world.store.at(&cluster.store_url).objects();
         let is_shared = |key: &str| key.ends_with(".batches") && history.diskless.len() > 1;
         let mut own = objects.iter().filter(|(key, _)| !history.has_claimed && !is_shared(key));
-        own.try_for_each(|(key, content)| search(key, content))
+        own.try_for_each(|(key, content)| search(erased, key, content))
     }
+
+    /// The backups may have records that the topic has lost, also those of an earlier topic of the name.
+    fn search_backups(&self, name: &str, copied: &BTreeSet<Id>) -> Checked {
+        let backups = self.backups.borrow();
+        let own = backups.iter().filter(|it| it.place == self.here.get());
+        let topics = own.filter_map(|it| it.promises.as_ref()?.topics.get(name));
+        let erased = topics.flat_map(|it| &it.records).filter(|(_, it)| it.due == Due::ErasedInBackups);
+        let erased = erased.map(|(id, _)| *id).filter(|id| !copied.contains(id)).collect();
+        let objects = self.world.store.at(&self.cluster().backup_url).objects();
+        objects.iter().try_for_each(|(key, content)| search(&erased, key, content))
+    }
+}
+
+fn search(erased: &BTreeSet<Id>, place: &str, content: &[u8]) -> Checked {
+    let marks = Vec::from_iter(erased.iter().map(|id| mark(*id)));
+    let mut starts = (0..content.len()).filter(|at| content[*at] == b'<');
+    let found = starts.find_map(|at| marks.iter().find(|it| content[at..].starts_with(it.as_bytes())));
+    found.map_or(Ok(()), |it| broken("erased bytes", format!("{place} has {it}")))
 }

@@ -1,12 +1,14 @@
 //! Makes a script from a seed. It switches on only a few features, so that these meet often.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::promises::{ALIAS, COPY, FILTERED};
 use super::script::{Actor, Company, Feature, Object, Row, Script, Step, Trouble, VERBS, Verb};
 use crate::chance::Chance;
 
 const STEPS: usize = 24;
+/// Operators set these up once, and then everything else happens to them. So they often come first.
+const LASTING: [Verb; 5] = [Verb::Compact, Verb::Follow, Verb::Backup, Verb::Schedule, Verb::Snapshot];
 
 struct Generator<'a> {
     chance: &'a Chance,
@@ -28,14 +30,21 @@ impl Script {
         if features.contains(&Feature::PointInTime) || features.contains(&Feature::AllDisks) {
             features.insert(Feature::Backups);
         }
+        // The chances of the features differ from seed to seed too, so that some steps come several times in a row.
+        let stresses: BTreeMap<_, _> = features.iter().map(|it| (*it, [1, 1, 3][chance.index(3)])).collect();
         let needs_replicas =
             [Verb::Move, Verb::Voter, Verb::EmptyDisk, Verb::FlipBit, Verb::OldDisk];
         let rows = VERBS.iter().filter(|row| features.contains(&row.feature));
         let rows = rows.filter(|row| nodes > 1 || !needs_replicas.contains(&row.verb));
-        let weighted = Vec::from_iter(rows.flat_map(|row| std::iter::repeat_n(row, row.weight)));
+        let weighted = Vec::from_iter(rows.flat_map(|row| std::iter::repeat_n(row, row.weight * stresses[&row.feature])));
         let trouble_percent = [0, 15, 40][chance.index(3)];
         let mut generator = Generator { chance: &chance, steps: Vec::new(), trouble_percent };
         generator.fill("a");
+        for verb in LASTING.into_iter().filter(|it| features.contains(&it.row().feature)) {
+            if chance.percent(40) {
+                generator.add(verb.row());
+            }
+        }
         while generator.steps.len() < STEPS {
             generator.add(weighted[chance.index(weighted.len())]);
         }
@@ -44,6 +53,9 @@ impl Script {
                 generator.add(closing.row());
             }
         }
+        if generator.last(Verb::Backup).is_some() {
+            generator.add(Verb::Backup.row());
+        }
         Self { seed, nodes, steps: generator.steps }
     }
 }
@@ -51,7 +63,8 @@ impl Script {
 impl Generator<'_> {
     /// Creates a topic with some records.
     fn fill(&mut self, topic: &str) {
-        self.steps.push(Step::new(Verb::Create, topic, self.chance.between(1, 4)));
+        let partitions = self.chance.between(1, [3, 6][self.chance.index(2)]);
+        self.steps.push(Step::new(Verb::Create, topic, partitions));
         self.steps.push(Step::new(Verb::Write, topic, self.chance.between(4, 24)));
     }
 

@@ -139,7 +139,7 @@ impl Player {
     async fn run(self: &Rc<Self>, step: &Step) -> Checked<Ended> {
         match step.verb {
             Verb::Create | Verb::View => self.create(step).await,
-            Verb::Write => self.write(step).await,
+            Verb::Write | Verb::Scatter => self.write(step).await,
             Verb::Commit | Verb::Abort => self.transact(step).await,
             Verb::Read => self.read(step).await,
             Verb::Wait => {

@@ -36,7 +36,13 @@ pub(super) struct Follower {
 impl Player {
     pub(super) async fn consume(&self, step: &Step) -> Checked<Ended> {
         let (group, name) = (GROUPS[step.number as usize], &*step.name);
-        let wanted = self.unread(group, name).len().min(self.chance(step).between(1, 12) as usize);
+        let chance = self.chance(step);
+        // Some members get ahead in one partition, and do nothing in the others.
+        let partitions = self.promises.borrow_mut().topic(name).partitions as usize;
+        let only = chance.percent(40).then(|| chance.index(partitions) as i32);
+        let is_wanted = |partition: i32| only.is_none_or(|only| only == partition);
+        let unread = self.unread(group, name).into_iter().filter(|it| is_wanted(*it)).count();
+        let wanted = if only.is_some() { unread } else { unread.min(chance.between(1, 12) as usize) };
         let protocol = if group == "modern" { MODERN } else { CLASSIC };
         let own = [
             ("group.id", group),
@@ -48,7 +54,7 @@ impl Player {
             let mut consumer = client.group_consumer(name)?;
             while read.borrow().len() < wanted {
                 let (records, room) = (consumer.poll(POLL).await?, wanted - read.borrow().len());
-                read.borrow_mut().extend(records.iter().take(room).map(seen));
+                read.borrow_mut().extend(records.iter().map(seen).filter(|it| is_wanted(it.place.0)).take(room));
             }
             let offsets = next_offsets(name, &read.borrow());
             if group == "transactional" && !offsets.is_empty() {
@@ -120,12 +126,14 @@ impl Player {
         Ok(Ended::Done(()))
     }
 
-    fn unread(&self, group: &'static str, name: &str) -> Vec<Id> {
+    /// The partition of each record that a group has not read.
+    fn unread(&self, group: &'static str, name: &str) -> Vec<i32> {
         let mut promises = self.promises.borrow_mut();
         let (topic, ending) = (&*promises.topic(name), split(name).1);
         let is_read =
             |id: &Id| topic.groups.get(&(group, ending)).is_some_and(|it| it.contains_key(id));
-        topic.readable(ending).map(|(id, _)| id).filter(|id| !is_read(id)).collect()
+        let unread = topic.readable(ending).filter(|(id, _)| !is_read(id));
+        unread.map(|(_, it)| it.place.map_or(-1, |at| at.0)).collect()
     }
 
     fn on_delivered(

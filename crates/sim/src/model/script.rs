@@ -80,6 +80,8 @@ pub(super) enum Verb {
     Create,
     /// So many records, by a producer that stays connected.
     Write,
+    /// The same, by a producer that places keys differently.
+    Scatter,
     /// The same in a transaction that also writes to all other names.
     Commit,
     Abort,
@@ -107,7 +109,7 @@ pub(super) enum Verb {
     Tier,
     Diskless,
     Convert,
-    /// Lets compaction remove the tombstones.
+    /// Deletes some keys, and lets compaction remove their tombstones.
     Purge,
     /// Deletes a partition up to this record.
     Trim,
@@ -203,7 +205,7 @@ macro_rules! verbs {
 }
 
 pub(super) const VERBS: &[Row] = verbs! {
-    Create        "create"         Always       Topic    Tool              1 4  1;
+    Create        "create"         Always       Topic    Tool              1 6  1;
     Write         "write"          Always       Writable Client            1 24 9;
     Read          "read"           Always       Cluster  Client            0 0  1;
     Wait          "wait"           Always       Cluster  Client            1 6  1;
@@ -226,6 +228,7 @@ pub(super) const VERBS: &[Row] = verbs! {
     Convert       "convert"        Diskless     Topic    ToolBesideClients 0 0  1;
     EraseKey      "erase-key"      Erasure      Topic    ToolBesideClients 0 7  3;
     EraseRecord   "erase-record"   Erasure      Topic    ToolBesideClients 0 40 1;
+    Scatter       "scatter"        Shrink       Topic    Client            4 24 2;
     Shrink        "shrink"         Shrink       Topic    ToolBesideClients 1 3  3;
     Backup        "backup"         Backups      Cluster  ToolBesideClients 0 0  5;
     Schedule      "schedule"       Backups      Cluster  ToolBesideClients 0 0  1;

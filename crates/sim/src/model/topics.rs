@@ -9,7 +9,7 @@ use kalda_client::admin::{
 };
 use kalda_client::{Admin, ErrorCode, TopicPartition};
 use kalda_moves::Error;
-use kalda_moves::shrink::{Shrink, ShrinkOptions};
+use kalda_moves::shrink::{Partitioner, Shrink, ShrinkOptions};
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterableConfig,
 };
@@ -21,6 +21,7 @@ use super::commands::unless;
 use super::player::{Ended, Player};
 use super::promises::{Due, FILTERED, LIMIT_BYTES, Settings, Topic, split};
 use super::script::{Step, Verb};
+use super::writers::Draft;
 
 /// The types of resources in `AlterConfigs`.
 const TOPIC: i8 = 2;
@@ -143,19 +144,29 @@ impl Player {
         }
         self.heal().await?;
         self.snapshots.take();
-        let topic = ConfigResource::topic(&step.name);
-        for value in [Some("400"), None] {
-            let setting = [("delete.retention.ms", value)];
-            self.insist("a setting of a topic", async || {
-                set(&self.admin(), &topic, &setting).await
-            })
-            .await?;
-            for _ in 0..value.map_or(0, |_| 6) {
-                self.write_one(&step.name).await?;
-                sleep(Duration::from_millis(400)).await;
-            }
+        let (name, chance) = (&*step.name, self.chance(step));
+        let keep_tombstones = async |time_ms| {
+            let (topic, setting) = (ConfigResource::topic(name), [("delete.retention.ms", time_ms)]);
+            self.insist("a setting of a topic", async || set(&self.admin(), &topic, &setting).await)
+                .await
+        };
+        // The cleaner gives each tombstone its time when it first sees it, so these are written after the change.
+        keep_tombstones(Some("400")).await?;
+        sleep(Duration::from_millis(100)).await;
+        let topic = self.promises.borrow_mut().topic(name).clone();
+        let tombstones = topic.readable("").filter(|_| chance.percent(20)).map(|(_, it)| Draft {
+            name,
+            key: Some(it.key.clone()),
+            partition: it.place.map(|at| at.0),
+            is_tombstone: true,
+        });
+        self.write_surely(&Vec::from_iter(tombstones)).await?;
+        let filler = |index| Draft { name, partition: Some(index), ..Draft::default() };
+        for _ in 0..4 {
+            sleep(Duration::from_millis(600)).await;
+            self.write_surely(&Vec::from_iter((0..topic.partitions).map(filler))).await?;
         }
-        Ok(Ended::Done(()))
+        keep_tombstones(None).await.map(Ended::Done)
     }
 
     pub(super) async fn trim(&self, step: &Step) -> Checked<Ended> {
@@ -199,7 +210,7 @@ impl Player {
             let options = ShrinkOptions {
                 topic: name.to_owned(),
                 partitions,
-                partitioner: None,
+                partitioner: Some(Partitioner::Murmur2),
                 allows_repeats: true,
                 allows_producers: true,
                 timeout: Duration::from_secs(10),

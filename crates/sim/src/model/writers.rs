@@ -25,20 +25,26 @@ pub(super) enum Kind {
 }
 
 /// A record to send.
-struct Draft<'a> {
-    name: &'a str,
+#[derive(Default)]
+pub(super) struct Draft<'a> {
+    pub(super) name: &'a str,
     /// `None` for a key that no other record has.
-    key: Option<u64>,
-    is_tombstone: bool,
+    pub(super) key: Option<String>,
+    /// `None` lets the key decide.
+    pub(super) partition: Option<i32>,
+    pub(super) is_tombstone: bool,
 }
 
 impl Player {
     pub(super) async fn write(&self, step: &Step) -> Checked<Ended> {
         let (chance, name) = (self.chance(step), &*step.name);
         let has_tombstones = self.promises.borrow_mut().topic(name).settings.is_compacted;
+        let partitions = self.promises.borrow_mut().topic(name).partitions as usize;
         let draft = |_| {
-            let key = chance.percent(70).then(|| chance.between(0, KEYS - 1));
-            Draft { name, key, is_tombstone: key.is_some() && has_tombstones && chance.percent(30) }
+            let key = chance.percent(70).then(|| key_of(chance.between(0, KEYS - 1)));
+            let is_tombstone = key.is_some() && has_tombstones && chance.percent(30);
+            let partition = (step.verb == Verb::Scatter).then(|| chance.index(partitions) as i32);
+            Draft { name, key, partition, is_tombstone }
         };
         let drafts = Vec::from_iter((0..step.number).map(draft));
         let bursts = async {
@@ -51,17 +57,16 @@ impl Player {
         };
         if let Err(error) = self.troubled(step, bursts).await? {
             self.log(format_args!("the producer has failed: {error}"));
-            self.write_one(name).await?;
+            self.write_surely(&[Draft { name, ..Draft::default() }]).await?;
         }
         Ok(Ended::Done(()))
     }
 
     /// A new producer must succeed.
-    pub(super) async fn write_one(&self, name: &str) -> Checked {
+    pub(super) async fn write_surely(&self, drafts: &[Draft<'_>]) -> Checked {
         let attempt = async || {
             self.producers.borrow_mut()[Kind::Idempotent as usize] = None;
-            let drafts = [Draft { name, key: None, is_tombstone: false }];
-            self.send(&*self.producer(Kind::Idempotent).await?, &drafts, None).await
+            self.send(&*self.producer(Kind::Idempotent).await?, drafts, None).await
         };
         self.insist("a topic that refuses records", attempt).await
     }
@@ -69,9 +74,9 @@ impl Player {
     pub(super) async fn transact(&self, step: &Step) -> Checked<Ended> {
         let (chance, names) = (self.chance(step), self.writable_names());
         let first = chance.between(0, KEYS - 1);
-        let own = (0..step.number).map(|it| (&*step.name, Some((first + it) % KEYS)));
+        let own = (0..step.number).map(|it| (&*step.name, Some(key_of((first + it) % KEYS))));
         let others = names.iter().filter(|it| **it != step.name).map(|it| (&**it, None));
-        let drafts = own.chain(others).map(|(name, key)| Draft { name, key, is_tombstone: false });
+        let drafts = own.chain(others).map(|(name, key)| Draft { name, key, ..Draft::default() });
         let (drafts, open) =
             (Vec::from_iter(drafts), Duration::from_millis(chance.between(0, 700)));
         if !self.troubled(step, self.transaction(&drafts, open, step.verb)).await? {
@@ -85,7 +90,7 @@ impl Player {
         let Some(company) = step.company else { return true };
         let (chance, names) = (Chance::of(self.world.seed, 21_000_000), self.writable_names());
         let drafts =
-            Vec::from_iter(names.iter().map(|name| Draft { name, key: None, is_tombstone: false }));
+            Vec::from_iter(names.iter().map(|name| Draft { name, ..Draft::default() }));
         let producer =
             self.client(&[("compression.type", "lz4")]).producer().expect("the settings hold");
         // Few enough that the checks stay quick.
@@ -193,9 +198,12 @@ impl Player {
     /// Tells the promises of a record that is about to be sent.
     fn promise(&self, draft: &Draft<'_>, transaction: Option<Id>) -> (Id, kalda_client::Record) {
         let id = self.next_id.replace(self.next_id.get() + 1);
-        let key = draft.key.map_or_else(|| format!("own-{id}"), key_of);
+        let key = draft.key.clone().unwrap_or_else(|| format!("own-{id}"));
         let mut record = kalda_client::Record::to(draft.name).key(key.clone());
         record = record.header("id", Some(id.to_string().into()));
+        if let Some(partition) = draft.partition {
+            record = record.partition(partition);
+        }
         if promises::shows(FILTERED, id) {
             record = record.header("some", Some(Bytes::new()));
         }
