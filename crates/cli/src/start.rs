@@ -181,6 +181,19 @@ fn load(args: &StartArgs) -> Result<Loaded, String> {
         .map_err(|error| error.to_string())
 }
 
+const OPTIONS: &str = "Without a file, the node is a cluster of one at localhost:9092, with its data in ./kalda-data.
+
+  -daemon               run in the background, and log to a file
+  --override NAME=VALUE change a setting; can be repeated
+  --secure              create certificates and an administrator, and demand logins
+  --nodes N             run a cluster of N processes on this machine
+  --base-port PORT      the first port of that cluster
+  --temporary           use free ports, and remove the data at the end
+  --json                print the addresses as JSON when the cluster serves
+  --until-stdin-closes  end with the program that has started the cluster
+
+Example: kalda start --override log.retention.hours=24";
+
 /// The usage, for the manual page.
 pub(crate) fn help() -> String {
     usage("kalda start", File::Optional)
@@ -192,7 +205,7 @@ fn usage(name: &str, file: File) -> String {
             format!("USAGE: {name} [-daemon] server.properties [--override property=value]*")
         }
         File::Optional => format!(
-            "USAGE: {name} [-daemon] [--secure | server.properties] [--override property=value]*\n       {name} --nodes N [--base-port PORT] [--json] [server.properties] [--override property=value]*\n       {name} --temporary [--nodes N] [--json] [--until-stdin-closes] [server.properties] [--override property=value]*\n\nA temporary cluster uses free ports, and its data is removed at the end."
+            "USAGE: {name} [-daemon] [--secure | server.properties] [--override property=value]*\n       {name} --nodes N [--base-port PORT] [--json] [server.properties] [--override property=value]*\n       {name} --temporary [--nodes N] [--json] [--until-stdin-closes] [server.properties] [--override property=value]*\n\n{OPTIONS}"
         ),
     }
 }

@@ -352,6 +352,11 @@ impl Tool {
 
     /// Runs the tool. `main` handles [`Tool::Start`] itself.
     pub(crate) fn run(self, call: &Call) -> Outcome {
+        let is_own = TOOLS.iter().any(|(tool, _, links, _)| *tool == self && links.is_empty());
+        self.call(call).map_err(|failure| if is_own { failure.in_plain_words() } else { failure })
+    }
+
+    fn call(self, call: &Call) -> Outcome {
         match self {
             Self::Topics => topics::run(call),
             Self::Topic => nouns::topic::run(call),
@@ -360,8 +365,8 @@ impl Tool {
             Self::User => nouns::user::run(call),
             Self::Acl => nouns::acl::run(call),
             Self::Profile => nouns::profile::run(call),
-            Self::Produce => produce::run(call).map_err(Failure::in_plain_words),
-            Self::Consume => consume::run(call).map_err(Failure::in_plain_words),
+            Self::Produce => produce::run(call),
+            Self::Consume => consume::run(call),
             Self::ConsoleProducer => console_producer::run(call),
             Self::ConsoleConsumer => console_consumer::run(call),
             Self::ConsumerGroups => consumer_groups::run(call),
@@ -477,7 +482,9 @@ pub(crate) fn overview() -> String {
 /// The error for an unknown tool.
 pub(crate) fn unknown(name: &str) -> String {
     let names = TOOLS.iter().map(|(_, name, ..)| *name);
-    match kalda_tools::options::nearest(name, names) {
+    let usual = [("lag", "group describe"), ("health", "cluster health"), ("status", "cluster health"), ("export", "export-config")];
+    let usual = usual.into_iter().find(|(word, _)| *word == name).map(|(_, command)| command);
+    match usual.or_else(|| kalda_tools::options::nearest(name, names)) {
         Some(near) => format!("`{name}` is not a tool of kalda; did you mean `{near}`?"),
         None => format!("`{name}` is not a tool of kalda; `kalda help all` lists them"),
     }

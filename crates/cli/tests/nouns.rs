@@ -116,7 +116,9 @@ async fn a_group_is_moved_and_deleted() {
     shell.refuses("group seek g --to yesterday", "1h-ago");
     shell.ok("group delete g --dry-run");
     shell.shows("group list", "Empty");
-    shell.ok("group delete g");
+    assert_eq!([shell.ok("consume -C t -G g -e"), shell.ok("consume t -G g -e")], ["c", ""]);
+    shell.refuses("consume t --max-messages 1", "use -c");
+    shell.shows("group delete g --json", r#""group":"g""#);
     assert_eq!(shell.ok("group list --json"), "[]");
 }
 
@@ -161,6 +163,11 @@ async fn users_get_and_lose_rights() {
         [1; 4],
         "{acls}"
     );
+    shell.refuses("acl delete alice read -t order --prefixed", "There is no ACL");
+    shell.refuses("acl allow alice write -g billing", "None of these resources");
+    shell.shows("acl allow Group:ops read write -t a -g b --json", r#""principal":"Group:ops""#);
+    shell.refuses("user create alice --dry-run", "exists already");
+    shell.refuses("user delete alicia --dry-run", "has no password");
     shell.ok("user delete alice --dry-run");
     shell.shows("user list", "alice");
     shell.ok("user delete alice");
@@ -195,4 +202,50 @@ async fn the_settings_of_a_profile_go_only_to_its_own_address() {
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
     fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
     shell.refuses("jobs --profile own", "chmod 600");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_needs_the_rights_of_the_real_one() {
+    let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    let shell = Shell::start(&[authorizer, ("allow.everyone.if.no.acl.found", "true")]).await;
+    shell.ok("topic create t s");
+    shell.ok("topic create v -c view.source=s");
+    shell.refuses("topic delete t s", "The view v shows");
+    shell.ok("topic delete s v");
+    shell.ok("group seek g --to end -t t --new");
+    shell.ok("acl allow ANONYMOUS describe DescribeConfigs -t t -g g --cluster");
+    for line in ["topic delete t", "topic empty t", "group delete g", "group seek g --to start", "user create u", "acl deny u read -t t"] {
+        shell.refuses(&format!("{line} --dry-run"), "This needs the right");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_is_applied_and_its_export_fills_an_empty_cluster() {
+    let (first, second) = (Shell::start(&[("auto.create.topics.enable", "true")]).await, Shell::start(&[]).await);
+    let write = |shell: &Shell, name: &str, text: &str| {
+        let path = shell.home.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    };
+    write(&first, "bad.yaml", "topics:\n t:\n  configs:\n   retention.ms: soon\n   segment.ms: -5\n   retention: 1");
+    assert_eq!(first.call("apply -f bad.yaml", "").1.matches("bad.yaml:").count(), 3);
+    write(&first, "all/a.yaml", "topics: {eu: {configs: {view.source: Old, view.filter: 'header:eu'}}}\ngroups: {g: {consumer.session.timeout.ms: 50s}}");
+    write(&first, "all/team/b.yml", "apiVersion: kafka.strimzi.io/v1\nkind: KafkaTopic\nmetadata: {name: old}\nspec: {topicName: Old, partitions: 3}");
+    write(&first, "all/rules.json", r#"{"topic-rules": {"<default>": {"names": "[a-z]+", "retention.ms": "..30d", "max-topics": 4}}}"#);
+    write(&first, "all/.git/c.yaml", "{");
+    first.shows("apply -f all --dry-run", "4 to create");
+    first.ok("apply -f all");
+    first.refuses("topic create New", "the rule for all topics has names=[a-z]+");
+    first.refuses("topic alter Old -c retention.ms=-1", "retention.ms=..2592000000");
+    let (code, text) = first.call("produce New", "x\n");
+    assert!(code == 1 && text.contains("policy"), "{text}");
+    write(&first, "more.yaml", "topics: {x: {}, y: {}, z: {}}");
+    first.refuses("apply -f more.yaml", "With z there would be 5 topics");
+    let export = first.ok("export-config");
+    write(&second, "cluster.yaml", &export);
+    second.ok("apply -f cluster.yaml");
+    assert_eq!(second.ok("export-config"), export);
+    write(&second, "none.yaml", "topic-rules:");
+    second.ok("apply -f none.yaml --delete topic-rules");
+    second.ok("topic create New");
 }

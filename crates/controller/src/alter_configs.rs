@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kalda_extensions::settings::{ERASE_ORDERS, is_of_backup_or_mirror, is_topic_state};
+use kalda_extensions::settings::{ERASE_ORDERS, TOPIC_RULE, is_of_backup_or_mirror, is_topic_state};
 use kalda_extensions::state::store;
 use kalda_metadata::client_metrics::read_patterns;
 use kalda_metadata::config::{
     ConfigKey, ConfigType, MIN_INSYNC_REPLICAS, broker_key, check_group_bounds, client_metrics_key,
-    custom_key, group_key, is_store_key, listener_dynamic_key, topic_key,
+    custom_key, group_key, is_store_key, listener_dynamic_key, topic_key, topic_rule_key,
 };
 use kalda_metadata::{ConfigResource, ResourceType, TopicImage, VIEW_SOURCE};
 use kalda_model::{BrokerId, Uuid};
@@ -26,6 +26,7 @@ use kalda_protocol::stored::metadata::{
 };
 
 use crate::features::METADATA_VERSION_CORDONED;
+use crate::topic_rules::{Policy, check_rule};
 use crate::{Controller, Decision, Refusal};
 
 /// The operations of IncrementalAlterConfigs, with their numbers in the request.
@@ -80,7 +81,7 @@ impl Controller<'_> {
     }
 
     /// Handles AlterConfigs, which replaces all settings of a resource: settings that are not in
-    /// the request return to their defaults, except those of backups, mirrors, erasures and shrinks.
+    /// the request return to their defaults, except those of Kalda's own features.
     #[must_use]
     pub fn alter_configs(&self, request: &AlterConfigsRequest) -> Decision<AlterConfigsResponse> {
         let mut records = Vec::new();
@@ -212,10 +213,17 @@ impl Controller<'_> {
                 return Err(Refusal::new(ErrorCode::InvalidRequest, text));
             }
         }
-        self.check_one_min_insync(resource, &changes)?;
-        self.check_group_sessions(resource, &changes)?;
-        self.check_topic(resource, &changes)?;
-        Ok(changes)
+        self.check_together(resource, &changes).map(|()| changes)
+    }
+
+    /// Checks what does not follow from the type and the range of a single value.
+    fn check_together(&self, resource: &ConfigResource, changes: &Changes) -> Result<(), Refusal> {
+        for (name, value) in changes.iter().filter(|(name, _)| name.starts_with(TOPIC_RULE)) {
+            value.iter().try_for_each(|text| check_rule(resource, name, text))?;
+        }
+        self.check_one_min_insync(resource, changes)?;
+        self.check_group_sessions(resource, changes)?;
+        self.check_topic(resource, changes)
     }
 
     /// Checks the settings that a topic has after the changes.
@@ -242,7 +250,10 @@ impl Controller<'_> {
         }
         self.check_diskless(&resource.name, old, &new)?;
         self.check_segments_stay_listed(&resource.name, old, &new)?;
-        self.check_tiering(old, &new)
+        self.check_tiering(old, &new)?;
+        let first = self.image.topics.by_name(&resource.name).and_then(|it| it.partitions.values().next());
+        let (replicas, none) = (first.map_or(1, |it| it.replication_factor()), BTreeMap::new());
+        Policy::of(self).check_settings(&resource.name, replicas, old.or(Some(&none)), &new)
     }
 
     /// A session that is shorter than the heartbeat interval would remove every member.
@@ -298,7 +309,7 @@ impl Controller<'_> {
     ) -> Result<Changes, Refusal> {
         let now = self.image.configs.of(resource);
         // A client that knows nothing of Kalda's own features must not end them.
-        let stays = |name: &str| is_topic_state(name) || is_of_backup_or_mirror(name);
+        let stays = |name: &str| is_topic_state(name) || is_of_backup_or_mirror(name) || name.starts_with(TOPIC_RULE);
         let names = now.into_iter().flat_map(|map| map.keys()).filter(|name| !stays(name));
         let mut changes: Changes = names.map(|name| (name.clone(), None)).collect();
         for (name, value) in wanted {
@@ -310,10 +321,7 @@ impl Controller<'_> {
             self.validate(resource.kind, key, Some(&value))?;
             changes.insert(name.clone(), Some(value));
         }
-        self.check_one_min_insync(resource, &changes)?;
-        self.check_group_sessions(resource, &changes)?;
-        self.check_topic(resource, &changes)?;
-        Ok(changes)
+        self.check_together(resource, &changes).map(|()| changes)
     }
 }
 
@@ -459,7 +467,7 @@ fn find_key(resource: &ConfigResource, name: &str) -> Result<Option<&'static Con
                 return Err(Refusal::new(ErrorCode::InvalidRequest, text));
             }
             Some(key) => return Ok(Some(key)),
-            None => broker_key(name).or_else(|| custom_key(name)),
+            None => broker_key(name).or_else(|| topic_rule_key(name)).or_else(|| custom_key(name)),
         },
         ResourceType::ClientMetrics => client_metrics_key(name),
         ResourceType::Group => group_key(name),

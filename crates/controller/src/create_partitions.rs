@@ -12,6 +12,7 @@ use kalda_protocol::messages::create_partitions::{
 use kalda_protocol::stored::metadata::MetadataRecord;
 
 use crate::placement::place;
+use crate::topic_rules::Policy;
 use crate::{Controller, Decision, Refusal};
 
 impl Controller<'_> {
@@ -26,11 +27,11 @@ impl Controller<'_> {
             *seen.entry(topic.name.as_str()).or_default() += 1;
         }
         let mut records = Vec::new();
-        let mut results = Vec::new();
+        let (mut results, mut policy) = (Vec::new(), Policy::of(self));
         for topic in &request.topics {
             let planned = match seen.remove(topic.name.as_str()) {
                 None => continue,
-                Some(1) => self.grow(topic),
+                Some(1) => self.grow(topic, &mut policy),
                 Some(_) => Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
             };
             let (error_code, error_message) = match planned {
@@ -52,7 +53,7 @@ impl Controller<'_> {
         Decision { records, response }
     }
 
-    fn grow(&self, asked: &CreatePartitionsTopic) -> Result<Vec<MetadataRecord>, Refusal> {
+    fn grow(&self, asked: &CreatePartitionsTopic, policy: &mut Policy<'_>) -> Result<Vec<MetadataRecord>, Refusal> {
         let topic = self.image.topics.by_name(&asked.name);
         let topic = topic.ok_or_else(|| Refusal::plain(ErrorCode::UnknownTopicOrPartition))?;
         self.check_lists_no_segments(&topic.name, "get more partitions")?;
@@ -86,7 +87,7 @@ impl Controller<'_> {
                 records.push(MetadataRecord::Partition(partition.to_record(topic.id, index)));
             }
         }
-        Ok(records)
+        policy.resize(topic, wanted).map(|()| records)
     }
 
     fn new_replicas(

@@ -18,6 +18,7 @@ use kalda_protocol::stored::metadata::{ConfigRecord, MetadataRecord, TopicRecord
 
 use crate::partition_change::in_order_of_leading;
 use crate::placement::{directories, place};
+use crate::topic_rules::Policy;
 use crate::{Controller, Decision, Refusal};
 
 /// The largest number of partitions that one request can create (`MAX_PARTITIONS_PER_BATCH`).
@@ -37,6 +38,10 @@ impl Controller<'_> {
     /// Handles CreateTopics. Returns no records with `validate_only`.
     #[must_use]
     pub fn create_topics(&self, request: &CreateTopicsRequest) -> Decision<CreateTopicsResponse> {
+        self.create_topics_within(request, Policy::of(self))
+    }
+
+    pub(crate) fn create_topics_within(&self, request: &CreateTopicsRequest, mut policy: Policy<'_>) -> Decision<CreateTopicsResponse> {
         let mut seen = BTreeMap::<&str, usize>::new();
         for topic in &request.topics {
             *seen.entry(topic.name.as_str()).or_default() += 1;
@@ -54,7 +59,7 @@ impl Controller<'_> {
             seen.remove(topic.name.as_str());
             // A recovery chooses its id.
             let plan = plan.and_then(|plan| match ids.insert(plan.id) {
-                true => Ok(plan),
+                true => policy.admit(&topic.name, plan.shape(), &plan.settings).map(|()| plan),
                 false => Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic id.")),
             });
             match plan {
@@ -294,9 +299,7 @@ impl Controller<'_> {
     }
 
     fn accepted(&self, topic: &CreatableTopic, plan: &TopicPlan) -> CreatableTopicResult {
-        let replicas = plan.partitions.values().next().map_or(0, |first| first.replicas.len());
-        let shape = (plan.partitions.len(), replicas);
-        self.created(&topic.name, plan.id, shape, Some(&plan.settings))
+        self.created(&topic.name, plan.id, plan.shape().into(), Some(&plan.settings))
     }
 
     /// The result for a created topic with this number of partitions and replicas.
@@ -357,6 +360,11 @@ impl Controller<'_> {
 }
 
 impl TopicPlan {
+    /// The number of partitions, and of the replicas of each.
+    fn shape(&self) -> [usize; 2] {
+        [self.partitions.len(), self.partitions.values().next().map_or(0, |first| first.replicas.len())]
+    }
+
     fn push_records(self, name: &str, records: &mut Vec<MetadataRecord>) {
         records
             .push(MetadataRecord::Topic(TopicRecord { name: name.to_owned(), topic_id: self.id }));

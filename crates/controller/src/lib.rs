@@ -35,6 +35,7 @@ mod sessions;
 mod settling;
 mod shrink;
 mod tiered_topics;
+mod topic_rules;
 mod update_features;
 mod views;
 

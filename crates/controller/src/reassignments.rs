@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use kalda_metadata::topic_rules::REPLICAS;
 use kalda_metadata::{PartitionRegistration, TopicImage};
 use kalda_model::BrokerId;
 use kalda_protocol::ErrorCode;
@@ -22,6 +23,7 @@ use kalda_protocol::stored::metadata::MetadataRecord;
 
 use crate::partition_change::Election;
 use crate::partition_updates::TopicRules;
+use crate::topic_rules::Policy;
 use crate::{Controller, Decision, Refusal};
 
 /// Whether a reassignment can change the replication factor.
@@ -44,7 +46,7 @@ impl Controller<'_> {
         } else {
             FactorChange::Refused
         };
-        let rules = TopicRules::new(self);
+        let (rules, mut policy) = (TopicRules::new(self), Policy::of(self));
         let mut records = Vec::new();
         let mut seen = BTreeSet::new();
         let mut responses = Vec::new();
@@ -54,7 +56,9 @@ impl Controller<'_> {
             for wanted in &asked.partitions {
                 let is_first = seen.insert((asked.name.as_str(), wanted.partition_index));
                 let decided = match topic {
-                    Some(topic) if is_first => self.reassign(topic, wanted, factor_change, &rules),
+                    Some(topic) if is_first => self
+                        .reassign(topic, wanted, factor_change, &rules)
+                        .and_then(|record| check_factor(topic, wanted, &mut policy).map(|()| record)),
                     Some(_) => {
                         let text = "The partition is in the request twice.";
                         Err(Refusal::new(ErrorCode::InvalidRequest, text))
@@ -206,11 +210,23 @@ fn originals(partition: &PartitionRegistration) -> Vec<BrokerId> {
     partition.replicas.iter().copied().filter(|id| !adding.contains(id)).collect()
 }
 
+/// The number of replicas after the current reassignment.
+fn target_factor(partition: &PartitionRegistration) -> usize {
+    partition.replicas.iter().filter(|id| !partition.removing_replicas.contains(id)).count()
+}
+
+/// Checks another replication factor against the rules for topics.
+fn check_factor(topic: &TopicImage, wanted: &ReassignablePartition, policy: &mut Policy<'_>) -> Result<(), Refusal> {
+    match topic.partitions.get(&wanted.partition_index).zip(wanted.replicas.as_ref()) {
+        Some((partition, new)) => policy.check_change(&topic.name, REPLICAS, [target_factor(partition), new.len()]),
+        None => Ok(()),
+    }
+}
+
 /// Checks that the replication factor stays the same. During a reassignment, the target's factor
 /// counts.
 fn check_same_factor(partition: &PartitionRegistration, wanted: usize) -> Result<(), Refusal> {
-    let removing = &partition.removing_replicas;
-    let factor = partition.replicas.iter().filter(|id| !removing.contains(id)).count();
+    let factor = target_factor(partition);
     if factor == wanted {
         return Ok(());
     }

@@ -22,6 +22,7 @@ use kalda_protocol::stored::metadata::{
     ConfigRecord, MetadataRecord, RemoveTopicRecord, TopicRecord,
 };
 
+use crate::topic_rules::Policy;
 use crate::{Controller, Decision, Refusal};
 
 /// How long a staging topic stays without a word from the tool.
@@ -117,7 +118,7 @@ impl Controller<'_> {
         } else if let Some(why) = self.obstacle(&topic.name, &own, Feature::Shrink) {
             why
         } else {
-            return Ok(());
+            return Policy::of(self).resize(topic, usize::try_from(step.count).unwrap_or(count));
         };
         Err(refusal(problem))
     }
@@ -149,7 +150,7 @@ impl Controller<'_> {
             assignments: assignments.collect(),
             configs: settings.into_iter().map(config).collect(),
         }];
-        let created = self.create_topics(&CreateTopicsRequest { topics, ..Default::default() });
+        let created = self.create_topics_within(&CreateTopicsRequest { topics, ..Default::default() }, Policy::none(self));
         if let Some(problem) = created.response.topics.into_iter().find_map(|it| it.error_message) {
             return Err(refusal(problem));
         }

@@ -13,4 +13,5 @@ mod reassignments;
 mod security;
 mod settling;
 mod shrink;
+mod topic_rules;
 mod topics;

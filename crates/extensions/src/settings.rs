@@ -59,3 +59,6 @@ pub fn applies_to_views(name: &str) -> bool {
 pub fn is_of_backup_or_mirror(name: &str) -> bool {
     name.starts_with("backup.") || name.starts_with("mirror.")
 }
+
+/// The beginning of the broker settings with the rules for topics. The rest of the name is the prefix of the topics.
+pub const TOPIC_RULE: &str = "topic.rule.";

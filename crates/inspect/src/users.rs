@@ -168,19 +168,56 @@ pub async fn list(admin: &Admin, acls: &[Acl]) -> Result<Vec<User>, Error> {
 /// # Errors
 /// It has a password already, or the cluster refuses.
 pub async fn add(admin: &Admin, name: &str, password: &str, acls: &[Acl]) -> Result<(), Error> {
-    let name = bare(name);
-    // In an ACL, a star means all users, and a colon ends the type.
-    if name.is_empty() || name == "*" || name.contains(':') || password.is_empty() {
-        return Err(invalid("a user needs a password, and a name that is not * and has no colon"));
+    if password.is_empty() {
+        return Err(invalid(NEEDS));
     }
-    if !credentials(admin, name).await?.is_empty() {
-        return Err(invalid(format!("the user {name} exists already")));
-    }
+    check_new(admin, name).await?;
     // First, so that a cluster without an authorizer gets no user who may do more than its role.
     if !acls.is_empty() {
         admin.create_acls(acls).await?;
     }
-    set_password(admin, name, password).await
+    set_password(admin, bare(name), password).await
+}
+
+const NEEDS: &str = "a user needs a password, and a name that is not * and has no colon";
+
+/// Checks the name of a new user.
+///
+/// # Errors
+/// No user can have it, or one has it.
+pub async fn check_new(admin: &Admin, name: &str) -> Result<(), Error> {
+    let name = bare(name);
+    // In an ACL, a star means all users, and a colon ends the type.
+    if name.is_empty() || name == "*" || name.contains(':') {
+        return Err(invalid(NEEDS));
+    }
+    match credentials(admin, name).await?.is_empty() {
+        true => Ok(()),
+        false => Err(invalid(format!("the user {name} exists already"))),
+    }
+}
+
+/// Checks that [`remove`] would find something of the user.
+///
+/// # Errors
+/// It would not, or the user is `own`.
+pub async fn check_removal(admin: &Admin, name: &str, own: Option<&str>) -> Result<(), Error> {
+    let name = bare(name);
+    check_other(name, own)?;
+    let has_rights = list(admin, &acls(admin).await?.unwrap_or_default()).await?.iter().any(|it| it.name == name);
+    let user = (QuotaPart::User, QuotaMatch::Name(name.to_owned()));
+    if has_rights || !admin.describe_client_quotas(&[user]).await?.is_empty() { Ok(()) } else { Err(absent(name)) }
+}
+
+fn check_other(name: &str, own: Option<&str>) -> Result<(), Error> {
+    match own == Some(name) {
+        true => Err(invalid(format!("{name} cannot remove itself: log in as another administrator"))),
+        false => Ok(()),
+    }
+}
+
+fn absent(name: &str) -> Error {
+    invalid(format!("{name} has no password, rights or quotas in this cluster"))
 }
 
 /// Sets the password for the mechanisms that a user has, or else for all.
@@ -210,11 +247,7 @@ pub async fn set_password(admin: &Admin, name: &str, password: &str) -> Result<(
 /// The user has none of these, or the cluster refuses. A second call removes the rest.
 pub async fn remove(admin: &Admin, name: &str, own: Option<&str>) -> Result<Vec<String>, Error> {
     let name = bare(name);
-    if own == Some(name) {
-        return Err(invalid(format!(
-            "{name} cannot remove itself: log in as another administrator"
-        )));
-    }
+    check_other(name, own)?;
     let passwords = credentials(admin, name).await?;
     for (mechanism, _) in &passwords {
         admin.alter_scram_credentials(name, &[ScramChange::Remove(*mechanism)]).await?;
@@ -227,7 +260,7 @@ pub async fn remove(admin: &Admin, name: &str, own: Option<&str>) -> Result<Vec<
     let acls = unless_open(admin.delete_acls(&[filter]).await)?.unwrap_or_default().len();
     let quotas = remove_quotas(admin, name).await?;
     if passwords.len() + acls + quotas == 0 {
-        return Err(invalid(format!("{name} has no password, rights or quotas in this cluster")));
+        return Err(absent(name));
     }
     let mut report = vec![format!("Removed user {name} (ACLs: {acls}, quotas: {quotas}).")];
     if passwords.is_empty() {

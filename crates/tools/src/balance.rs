@@ -11,7 +11,7 @@ use crate::output::print_line;
 use crate::table::render;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "Shows which partitions the cluster moves to give every broker its share, why, and with what effect.",
+    about: "Shows which partitions the cluster moves to give every broker its share, why, and with what effect.\n\nExample: kalda balance --watch 5\n",
     options: &[
         BROKERS,
         SETTINGS,

@@ -17,7 +17,7 @@ use crate::output::complain;
 use crate::table::render;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "usage: kalda diskless list|convert OPTIONS\n\nApache Kafka cannot read a topic with diskless.enable=true.\n\n  list     shows these topics, and those whose conversion is not complete\n  convert  makes topics ordinary ones, and waits until every replica has all records on its disk",
+    about: "usage: kalda diskless list|convert OPTIONS\n\nApache Kafka cannot read a topic with diskless.enable=true.\n\n  list     shows these topics, and those whose conversion is not complete\n  convert  makes topics ordinary ones, and waits until every replica has all records on its disk\n\nExample: kalda diskless convert --topic clicks\n",
     options: &[
         BROKERS,
         SETTINGS,

@@ -34,6 +34,7 @@ const GRAMMAR: Grammar = Grammar {
         ("null", Arg::None, "-Z: Send empty keys and values as null.", Show::Yes),
         ("partition", Arg::Int("partition"), "-p: The partition of all records.", Show::Yes),
         ("property", Arg::Text("key=value"), "-X: A producer setting.", Show::Yes),
+        ("producer", Arg::None, "-P: Accepted and ignored.", Show::Old),
         ("quiet", Arg::None, "-q: Accepted and ignored.", Show::Old),
         ("schema", Arg::None, "Encode JSON with the latest schema of TOPIC-value.", Show::Yes),
         (
@@ -64,6 +65,7 @@ const SHORTS: Shorts = &[
     ('K', "key-delimiter"),
     ('l', "lines"),
     ('p', "partition"),
+    ('P', "producer"),
     ('q', "quiet"),
     ('r', "schema-registry"),
     ('t', "topic"),

@@ -14,7 +14,7 @@ use crate::options::{Arg, CommandLine, Grammar, Parsed, Show, name_of};
 use crate::output::print_line;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "This tool stops the brokers and controllers that run on this machine.",
+    about: "This tool stops the brokers and controllers that run on this machine.\n\nExample: kalda stop\n",
     options: &[
         ("node-id", Arg::Int("node id"), "Only the one with this node.id.", Show::Yes),
         (

@@ -20,7 +20,7 @@ use crate::restore::{INCOMPLETE, pairs};
 use crate::table::render;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "usage: kalda store status|check|recover|repair|claim OPTIONS\n\nWorks on the object store of tiered and diskless topics.\n\n  status   shows whether each broker sees the cluster's store\n  check    compares the store with the cluster\n  recover  brings back the topics that only the store has\n  repair   lists the segments again that __remote_log_metadata has lost\n  claim    makes this cluster the only owner of the store",
+    about: "usage: kalda store status|check|recover|repair|claim OPTIONS\n\nWorks on the object store of tiered and diskless topics.\n\n  status   shows whether each broker sees the cluster's store\n  check    compares the store with the cluster\n  recover  brings back the topics that only the store has\n  repair   lists the segments again that __remote_log_metadata has lost\n  claim    makes this cluster the only owner of the store\n\nExample: kalda store check\n",
     options: &[
         BROKERS,
         SETTINGS,

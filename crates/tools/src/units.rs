@@ -6,16 +6,25 @@ use kalda_moves::duration_ms;
 
 use crate::consumer_groups::reset::moment::datetime_ms;
 
-/// The number that a broker expects for a topic's setting: `7d` for `retention.ms`, or `1GB` for `retention.bytes`.
-/// Any other value stays as it is, and the broker judges it.
+/// The value that a broker expects for a setting: for `7d` in `retention.ms`, `1GB` in `retention.bytes`, `1_000` in
+/// either, or YAML's `on` in `preallocate`. Any other value stays as it is, and the broker judges it.
 pub(crate) fn plain(setting: &str, value: &str) -> String {
     let has_unit = value.ends_with(char::is_alphabetic);
-    let number = match setting.rsplit('.').next() {
-        Some("ms") if has_unit => duration_ms(value).map(|ms| ms.to_string()),
-        Some("bytes") if has_unit => Capacity::parse(value).map(|size| size.of(0).to_string()),
+    let size = || Capacity::parse(value).map(|size| size.of(0).to_string());
+    let converted = match setting.rsplit('.').next().unwrap_or_default() {
+        "ms" if has_unit => duration_ms(value).map(|ms| ms.to_string()),
+        "bytes" | "producer_byte_rate" | "consumer_byte_rate" if has_unit => size(),
+        "ms" | "bytes" | "messages" | "producer_byte_rate" | "consumer_byte_rate" if value.contains('_') => {
+            value.replace('_', "").parse::<i64>().ok().map(|number| number.to_string())
+        }
+        "enable" | "disable" | "validation" | "preallocate" => match &*value.to_lowercase() {
+            "on" | "yes" => Some("true".to_owned()),
+            "off" | "no" => Some("false".to_owned()),
+            _ => None,
+        },
         _ => None,
     };
-    number.unwrap_or_else(|| value.to_owned())
+    converted.unwrap_or_else(|| value.to_owned())
 }
 
 /// The milliseconds since 1970 of `1h-ago`, or of `2026-03-01T12:00:00Z`. A time without a zone is in UTC.
@@ -41,6 +50,10 @@ mod tests {
             ("retention.ms", "1GB", "1GB"),
             ("retention.bytes", "80%", "80%"),
             ("view.source", "7d", "7d"),
+            ("retention.ms", "604_800_000", "604800000"),
+            ("consumer_byte_rate", "10MB", "10000000"),
+            ("preallocate", "on", "true"),
+            ("balance", "on", "on"),
         ] {
             assert_eq!(plain(setting, value), expected);
         }

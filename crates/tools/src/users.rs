@@ -19,7 +19,7 @@ use crate::text_file;
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda users {list,add,remove} [NAME]\n\n  list    shows the users that have a password or ACLs\n  add     creates a user with a password for SCRAM, and gives it a role\n  remove  removes the password, ACLs and quotas of a user, and closes its connections",
+        about: "usage: kalda users {list,add,remove} [NAME]\n\n  list    shows the users that have a password or ACLs\n  add     creates a user with a password for SCRAM, and gives it a role\n  remove  removes the password, ACLs and quotas of a user, and closes its connections\n\nExample: kalda users add alice --role reader --prefix orders",
         options: &[
             BROKERS,
             SETTINGS,
@@ -65,7 +65,8 @@ pub fn run(call: &Call) -> Outcome {
         ("add", Some(name)) => block_on(add(&admin, &name, &parsed)),
         (_, Some(name)) => block_on(async {
             let report = users::remove(&admin, &name, own_user(&parsed)?.as_deref()).await?;
-            Ok(print_line(&report.join("\n"))?)
+            let data = serde_json::json!({ "name": name, "report": report });
+            crate::backup::print(Format::of(&parsed)?, &report.join("\n"), &data)
         }),
     };
     // Without the name of a Java exception, which only scripts for Kafka's tools need.
@@ -85,7 +86,8 @@ async fn list(admin: &Admin, format: Format) -> Outcome {
     print_table(format, &["USER", "MECHANISMS", "ACLS"], &rows.collect::<Vec<_>>())
 }
 
-async fn add(admin: &Admin, name: &str, parsed: &Parsed) -> Outcome {
+/// The ACLs and the password of a new user.
+pub(crate) fn wanted(name: &str, parsed: &Parsed) -> Outcome<(Vec<kalda_client::admin::Acl>, String)> {
     let acls = match (parsed.value("role")?, parsed.value("prefix")?) {
         (Some(role), prefix) => role.parse().and_then(|role: Role| role.acls(name, prefix, None)),
         (None, Some(_)) => Err("--prefix needs --role".to_owned()),
@@ -100,7 +102,11 @@ async fn add(admin: &Admin, name: &str, parsed: &Parsed) -> Outcome {
             URL_SAFE_NO_PAD.encode(random)
         }
     };
-    let format = Format::of(parsed)?;
+    Ok((acls, password))
+}
+
+async fn add(admin: &Admin, name: &str, parsed: &Parsed) -> Outcome {
+    let ((acls, password), format) = (wanted(name, parsed)?, Format::of(parsed)?);
     users::add(admin, name, &password, &acls).await?;
     let shown = (!parsed.has("password-file")).then_some(password);
     if let Format::Data(encoding) = format {

@@ -64,7 +64,7 @@ const REFUSED: &[(&str, &[&str], &str)] = &[
     (
         "alter.config.policy.class.name",
         &[],
-        "Kalda runs no Java classes, so this policy would not be enforced. Remove the setting to start without it.",
+        "Kalda runs no Java classes, so this policy would not be enforced. Remove the setting, and write the policy as topic-rules in a file for `kalda apply`.",
     ),
     (
         "authorizer.class.name",
@@ -79,7 +79,7 @@ const REFUSED: &[(&str, &[&str], &str)] = &[
     (
         "create.topic.policy.class.name",
         &[],
-        "Kalda runs no Java classes, so this policy would not be enforced. Remove the setting to start without it.",
+        "Kalda runs no Java classes, so this policy would not be enforced. Remove the setting, and write the policy as topic-rules in a file for `kalda apply`.",
     ),
     (
         "principal.builder.class",

@@ -11,6 +11,8 @@ mod min_insync_replicas;
 mod resolve;
 mod share_start;
 
+use kalda_extensions::settings::TOPIC_RULE;
+
 pub use bounds::check_group_bounds;
 pub use effect::{Effect, effect};
 pub use kalda_model::Capacity;
@@ -56,6 +58,21 @@ pub fn listener_dynamic_key(name: &str) -> Option<&'static ConfigKey> {
 pub fn listener_key(name: &str) -> Option<&'static ConfigKey> {
     let (_, setting) = name.strip_prefix("listener.name.")?.split_once('.')?;
     broker_key(setting).or_else(|| broker_key(setting.split_once('.')?.1))
+}
+
+/// The definition of all settings `topic.rule.PREFIX`.
+#[must_use]
+pub fn topic_rule_key(name: &str) -> Option<&'static ConfigKey> {
+    static RULE: ConfigKey = ConfigKey {
+        name: TOPIC_RULE,
+        kind: ConfigType::String,
+        default: None,
+        valid: Valid::Any,
+        update: UpdateMode::ClusterWide,
+        synonyms: &[],
+        doc: "",
+    };
+    name.starts_with(TOPIC_RULE).then_some(&RULE)
 }
 
 /// A broker setting that Kalda does not know. Kafka keeps such settings for its plugins, and treats

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use kalda_client::Properties;
 use kalda_client::config::providers;
-use kalda_metadata::config::{ConfigKey, broker_key, broker_keys, effect, listener_key};
+use kalda_metadata::config::{ConfigKey, broker_key, broker_keys, effect, listener_key, topic_rule_key};
 use kalda_model::BrokerId;
 use kalda_security::sasl::ALLOWED_URLS;
 use kalda_security::{JvmProperties, SecurityProtocol};
@@ -261,6 +261,10 @@ fn check(
             // `AccessControl` checks them.
         } else if is_for_tier(name, values) {
             of_tier.insert(name.clone());
+        } else if topic_rule_key(name).is_some() {
+            return Err(ConfigError(format!(
+                "{name}: the cluster keeps the rules for topics, not the file of a node; set them with `kalda apply`"
+            )));
         } else if let Some(now) = retired::replacement(name) {
             warnings.push(Warning(format!("`{name}` is ignored, Kafka removed it: {now}")));
         } else if let Some(key) = broker_key(name) {

@@ -14,7 +14,8 @@ use tokio::time::sleep;
 
 use super::plan::{Orders, Placed, Receiver, led_by, placed, without_replicas};
 use crate::failure::{Failure, Outcome};
-use crate::output::print_line;
+use crate::options::Format;
+use crate::output::{complain, print_line};
 
 /// The interval in which the progress is checked.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -32,28 +33,43 @@ pub(super) struct Work {
     pub(super) broker: BrokerId,
     pub(super) batch: usize,
     pub(super) is_dry: bool,
+    pub(super) format: Format,
 }
 
 impl Work {
+    /// Reports progress. It must not mix with JSON.
+    fn say(&self, line: &str) -> std::io::Result<()> {
+        if self.format == Format::Text {
+            return print_line(line);
+        }
+        complain!("{line}");
+        Ok(())
+    }
+
+    fn end(&self, text: &str) -> Outcome {
+        let data = serde_json::json!({ "broker": self.broker.0, "dryRun": self.is_dry, "result": text });
+        crate::backup::print(self.format, text, &data)
+    }
+
     /// Moves all leaderships to other brokers, and prevents new ones.
     pub(super) async fn drain(&self) -> Outcome {
         let (id, options) = (self.broker, &self.options);
         self.registered().await?;
         if self.is_dry {
             let (led, stuck) = led_by(&self.look().await?, id);
-            return Ok(print_line(&format!(
+            return self.end(&format!(
                 "{} partitions would get another leader; {} have no other replica in sync.",
                 led.len(),
                 stuck.len()
-            ))?);
+            ));
         }
         if !self.deprioritized().await?.contains(&id.0) {
             self.alter_deprioritized(AlterOp::Append).await?;
         }
         self.move_leaders().await?;
-        Ok(print_line(&format!(
+        self.end(&format!(
             "Broker {id} leads no partitions. It keeps its replicas, and other brokers are preferred as leaders until `kalda broker undrain {id} {options}`."
-        ))?)
+        ))
     }
 
     /// Allows the broker to lead again, and moves the partitions back for which it is the preferred
@@ -66,19 +82,19 @@ impl Work {
         let away = preferred.filter(|it| it.leader != Some(id.0));
         let away: Vec<TopicPartition> = away.map(|it| it.partition).collect();
         if self.is_dry {
-            return Ok(print_line(&format!(
+            return self.end(&format!(
                 "Broker {id} would lead {} more partitions.",
                 away.len()
-            ))?);
+            ));
         }
         self.prioritize().await?;
         for some in away.chunks(self.batch) {
             self.elect(some).await?;
         }
-        Ok(print_line(&format!(
+        self.end(&format!(
             "Broker {id} may lead again. It is the preferred leader of {} partitions of other leaders, and will lead each of them once it is in sync.",
             away.len()
-        ))?)
+        ))
     }
 
     /// The drained brokers, in the order in which they were drained.
@@ -125,12 +141,12 @@ impl Work {
         let voter = self.voter().await?;
         if self.is_dry {
             for (partition, replicas) in &orders {
-                print_line(&format!("{partition}: would move to {}", join(replicas)))?;
+                self.say(&format!("{partition}: would move to {}", join(replicas)))?;
             }
-            return Ok(print_line(&format!(
+            return self.end(&format!(
                 "{} replicas would leave broker {id}, and its registration would be removed.",
                 orders.len()
-            ))?);
+            ));
         }
         // The balancer gives a drained broker nothing. Apache Kafka has no such setting, and no balancer.
         if let Err(error) = self.alter_deprioritized(AlterOp::Append).await {
@@ -140,9 +156,9 @@ impl Work {
         self.admin.unregister_broker(id).await?;
         self.prioritize().await?;
         let Some(voter) = voter else {
-            return Ok(print_line(&format!(
+            return self.end(&format!(
                 "Broker {id} has no replicas left and is no longer registered; its process ends."
-            ))?);
+            ));
         };
         // The controller stays in the quorum, because only the operator knows whether another one
         // replaces it.
@@ -156,9 +172,9 @@ impl Work {
                 voter.directory
             ),
         };
-        Ok(print_line(&format!(
+        self.end(&format!(
             "Broker {id} has no replicas left and is no longer registered; its process continues as a controller. To remove that from the quorum, too: {remove}."
-        ))?)
+        ))
     }
 
     async fn registered(&self) -> Outcome<Vec<BrokerEndpoint>> {
@@ -223,13 +239,13 @@ impl Work {
                 return self.report_stuck(&stuck);
             }
             if before != Some(led.len()) {
-                print_line(&format!("Broker {id}: {} partitions left to move", led.len()))?;
+                self.say(&format!("Broker {id}: {} partitions left to move", led.len()))?;
                 looks = 0;
             }
             before = Some(led.len());
             looks += 1;
             if looks.is_multiple_of(REPORT_EVERY) {
-                print_line(&format!("Broker {id}: waiting for {} partitions", led.len()))?;
+                self.say(&format!("Broker {id}: waiting for {} partitions", led.len()))?;
             }
             self.elect(&led[..led.len().min(self.batch)]).await?;
             sleep(LOOK_EVERY).await;
@@ -290,13 +306,13 @@ impl Work {
                 return Ok(());
             }
             if before != Some(left) {
-                print_line(&format!("Broker {id}: {left} replicas left to move"))?;
+                self.say(&format!("Broker {id}: {left} replicas left to move"))?;
                 looks = 0;
             }
             before = Some(left);
             looks += 1;
             if looks.is_multiple_of(REPORT_EVERY) {
-                print_line(&format!("Broker {id}: waiting for {left} replicas"))?;
+                self.say(&format!("Broker {id}: waiting for {left} replicas"))?;
             }
             let leaving = moving.values().filter(|moving| moving.removing.contains(&id.0)).count();
             let at_rest: Vec<Placed> =

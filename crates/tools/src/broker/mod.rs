@@ -13,7 +13,7 @@ use kalda_model::BrokerId;
 use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
-use crate::options::{Arg, BROKERS, Chosen, Commands, Grammar, PROFILE, SETTINGS, Show};
+use crate::options::{Arg, BROKERS, Chosen, Commands, Format, Grammar, PROFILE, SETTINGS, Show};
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
@@ -22,6 +22,7 @@ const TOOL: Commands = Commands {
             BROKERS,
             SETTINGS,
             PROFILE,
+            Format::JSON,
             (
                 "batch",
                 Arg::Int("count"),
@@ -64,7 +65,7 @@ pub fn run(call: &Call) -> Outcome {
         options = format!("{options} --command-config {file}");
     }
     let is_dry = parsed.has("dry-run");
-    let work = drain::Work { admin, options, broker: BrokerId(id), batch, is_dry };
+    let work = drain::Work { admin, options, broker: BrokerId(id), batch, is_dry, format: Format::of(&parsed)? };
     block_on(async {
         match command {
             "drain" => work.drain().await,

@@ -64,8 +64,15 @@ const TOOL: Commands = Commands {
     ],
 };
 
+/// The help under the name `kalda cluster`.
+const OWN_HELP: &str = "usage: kalda cluster {health,cluster-id,list-endpoints,api-versions,unregister,unregister-controller}\n\n  health  shows the nodes, the partitions that need attention, and the alerts\n\nThe other commands are those of Kafka's tool. They need -b or --profile.\n\nExample: kalda cluster health";
+
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
+    let is_for_help = call.args.iter().all(|it| ["--help", "-h"].contains(&&**it));
+    if is_for_help && call.name.ends_with(" cluster") && !call.args.is_empty() {
+        return Commands { grammar: Grammar { about: OWN_HELP, ..TOOL.grammar }, ..TOOL }.parse(call).map(drop);
+    }
     let Some(Chosen { command, mut parsed, .. }) = TOOL.parse(call)? else { return Ok(()) };
     // The other commands are Kafka's, which have no default address.
     if !parsed.has("bootstrap-controller") && (command == "health" || parsed.has("profile")) {

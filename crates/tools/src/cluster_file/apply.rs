@@ -8,7 +8,8 @@ use kalda_client::Admin;
 use ring::digest::{Context, SHA256};
 
 use super::current::Current;
-use super::document::{load, unknown};
+use super::document::unknown;
+use super::files::load;
 use super::perform::Passwords;
 use super::plan::{Consent, DELETABLE, Plan};
 use super::state::{Password, Subject, Wanted, is_temporary};
@@ -32,7 +33,7 @@ const GRAMMAR: Grammar = Grammar {
         (
             "file",
             Arg::Text("file"),
-            "-f: The file; may be repeated. - is the standard input.",
+            "-f: A file or a directory, also with Strimzi's KafkaTopic and KafkaUser; may be repeated. - is the standard input.",
             Show::Yes,
         ),
         ("plan", Arg::None, "Check and show the changes, and make none.", Show::Yes),
@@ -45,7 +46,7 @@ const GRAMMAR: Grammar = Grammar {
         (
             "delete",
             Arg::Text("kinds"),
-            "Delete what the file does not have: topics, configs, users, quotas or acls, with commas between them, or all.",
+            "Delete what the file does not have: topics, configs, users, quotas, acls or topic-rules, with commas between them, or all.",
             Show::Yes,
         ),
         ("set-passwords", Arg::None, "Also set the passwords of users that exist.", Show::Yes),
@@ -68,6 +69,7 @@ pub fn run(call: &Call) -> Outcome {
     // A shell turns `-f *.yaml` into several words.
     let documents = load(parsed.values("file").chain(words.iter().map(String::as_str)))?;
     let wanted = read::read(&documents)?;
+    wanted.left_out.iter().for_each(|note| complain!("{}", visible(note)));
     let admin = admin_client(&parsed, "kalda-apply")?.admin();
     block_on(apply(&admin, &wanted, &consent, &parsed))
 }

@@ -1,21 +1,21 @@
 //! Finds what a cluster would refuse of a plan, before anything changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use kalda_client::admin::{ConfigResource, Operation, Permission, ResourceKind, ResourceType};
-use kalda_client::{Error, Result};
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, Operation, Permission, ResourceKind, ResourceType};
+use kalda_client::{Error, ErrorCode, Result};
+use kalda_extensions::settings::TOPIC_RULE;
 
 use super::current::{BATCH, Current};
 use super::document::unknown;
-use super::perform::{Mode, config_changes, new_topic};
+use super::perform::{Mode, Results, config_changes, new_topic};
 use super::plan::{Action, Change, Plan};
+use super::problems::PROBLEMS_MAX;
 use super::replicas::resized;
 use super::state::{DEFAULT, PARTITIONS, REPLICAS, Rule, Subject, Wanted, is_temporary};
-use super::views;
+use super::{rules, views};
 use crate::topic::VIEW_SOURCE;
 
-/// After this number of problems, more of them do not help.
-const PROBLEMS_MAX: usize = 20;
 const MIN_ISR: &str = "min.insync.replicas";
 
 struct Checker<'a> {
@@ -29,6 +29,8 @@ struct Checker<'a> {
     metric_names: BTreeMap<String, &'a str>,
     /// The views that remain, by their source.
     views: BTreeMap<String, Vec<String>>,
+    /// Whether the plan changes a rule. That takes effect only after its topics.
+    changes_rules: bool,
 }
 
 /// The problems of a plan, each with its line.
@@ -44,19 +46,14 @@ pub(super) async fn problems(
         _ => None,
     });
     let (metric_names, views) = (metric_names.collect(), views::remaining(plan, current).await?);
-    let checker = Checker { current, wanted, own, allowed, metric_names, views };
+    let changes_rules = plan.changes.iter().any(|it| matches!(it.subject, Subject::TopicRule(_)));
+    let checker = Checker { current, wanted, own, allowed, metric_names, views, changes_rules };
     let mut problems = Vec::new();
     for batch in plan.changes.chunks(BATCH) {
         let valid = current.try_create(batch, Mode::Check).await;
         for change in batch {
-            match checker.check(change, &valid).await {
-                Ok(()) => {}
-                Err(Error::Api { message, .. } | Error::InvalidArgument(message)) => {
-                    problems.push(wanted.locate(&change.subject, &message));
-                }
-                Err(error) => return Err(error),
-            }
-            if problems.len() == PROBLEMS_MAX {
+            problems.extend(checker.all_problems(change, &valid).await?);
+            if problems.len() >= PROBLEMS_MAX {
                 return Ok(problems);
             }
         }
@@ -69,7 +66,29 @@ fn refuse(why: impl Into<String>) -> Result<()> {
 }
 
 impl Checker<'_> {
-    async fn check(&self, change: &Change, valid: &BTreeSet<String>) -> Result<()> {
+    /// A broker names only the first invalid setting, so the change is checked again without that one.
+    async fn all_problems(&self, change: &Change, valid: &Results) -> Result<Vec<String>> {
+        let (mut rest, mut problems) = (change.clone(), Vec::new());
+        loop {
+            let message = match self.check(&rest, valid).await {
+                Ok(()) => return Ok(problems),
+                Err(Error::Api { code: ErrorCode::PolicyViolation, message }) if self.changes_rules && message.contains("the rule for") => {
+                    format!("{message}; to change that rule, apply it first by itself")
+                }
+                Err(Error::Api { message, .. } | Error::InvalidArgument(message)) => message,
+                Err(error) => return Err(error),
+            };
+            problems.push(self.wanted.locate(&change.subject, &message));
+            let is_named = |key: &&String| {
+                [format!("for configuration {key}:"), format!("{key} is unknown")].iter().any(|it| message.contains(it))
+                    || message.ends_with(&format!("config name: {key}"))
+            };
+            let Some(key) = rest.edits.keys().filter(is_named).max_by_key(|key| key.len()).cloned() else { return Ok(problems) };
+            rest.edits.remove(&key);
+        }
+    }
+
+    async fn check(&self, change: &Change, valid: &Results) -> Result<()> {
         let admin = &self.current.admin;
         match (&change.subject, change.action) {
             (Subject::Topic(name), Action::Create) => {
@@ -78,8 +97,12 @@ impl Checker<'_> {
                     Some(other) if *other != name.as_str() => {
                         refuse(format!("the name collides with {other}"))
                     }
-                    _ if valid.contains(name) => Ok(()),
-                    _ => self.creation(name, change).await,
+                    _ => match valid.get(name) {
+                        Some(None) => Ok(()),
+                        // Only the request with all topics shows that they exceed a total together.
+                        Some(Some(error)) if error.to_string().contains(" has max-") => Err(error.clone()),
+                        _ => self.creation(name, change).await,
+                    },
                 };
             }
             (Subject::Topic(name), Action::Change) => self.sizes(name, change).await?,
@@ -106,9 +129,10 @@ impl Checker<'_> {
             }
             (Subject::Quota(_), _) => self.need(Operation::AlterConfigs)?,
             (Subject::Acl(rule, operation), action) => self.acl(rule, *operation, action)?,
-            (Subject::Group(_) | Subject::ClientMetrics(_), _) => {}
+            (Subject::TopicRule(_), Action::Create | Action::Change) => self.knows_rules().await?,
+            (Subject::Group(_) | Subject::ClientMetrics(_) | Subject::TopicRule(_), _) => {}
         }
-        match config_changes(change) {
+        match config_changes(change).or_else(|| rules::setting(change, &self.current.state)) {
             Some((resource, changes)) => admin.check_configs(&resource, &changes).await,
             None => Ok(()),
         }
@@ -139,6 +163,17 @@ impl Checker<'_> {
                 Ok(())
             }
             checked => checked,
+        }
+    }
+
+    /// Apache Kafka and earlier releases store any broker setting, so they accept an invalid rule too.
+    async fn knows_rules(&self) -> Result<()> {
+        let brokers = ConfigResource { kind: ResourceType::Broker, name: String::new() };
+        let invalid = ConfigChange { name: TOPIC_RULE.to_owned(), value: Some("?".to_owned()), op: AlterOp::Set };
+        match self.current.admin.check_configs(&brokers, &[invalid]).await {
+            Ok(()) => refuse("the controller would not enforce it: rules need this release of Kalda"),
+            Err(Error::Api { code: ErrorCode::InvalidConfig, .. }) => Ok(()),
+            Err(error) => Err(error),
         }
     }
 

@@ -6,9 +6,11 @@ use kalda_client::admin::{
     AclFilter, ConfigSource, QuotaMatch, QuotaPart, Reassignment, ResourceType, TopicDescription,
 };
 use kalda_client::{Admin, Error, ErrorCode, Node, Result, TopicPartition};
+use kalda_extensions::settings::TOPIC_RULE;
 use kalda_protocol::Request;
 use kalda_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 
+use super::rules;
 use super::state::{DEFAULT, HIDDEN, PARTITIONS, REPLICAS, Settings, State, Subject};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::output::complain;
@@ -59,6 +61,7 @@ impl Current {
                     current.read_listed(ResourceType::ClientMetrics, Subject::ClientMetrics).await
                 }
                 "users" => current.read_users().await,
+                "topic-rules" => current.read_rules().await,
                 "quotas" => current.read_quotas().await,
                 _ => current.read_acls().await,
             };
@@ -159,7 +162,8 @@ impl Current {
 
     async fn read_configs(&mut self, subjects: Vec<Subject>) -> Result<()> {
         for subject in subjects {
-            let settings = self.configs(&subject).await?;
+            let mut settings = self.configs(&subject).await?;
+            settings.retain(|name, _| !name.starts_with(TOPIC_RULE));
             if !settings.is_empty() {
                 self.state.insert(subject, settings);
             }
@@ -171,6 +175,12 @@ impl Current {
         let names = self.nodes.iter().map(|node| node.id.to_string()).chain([DEFAULT.to_owned()]);
         let subjects = names.map(Subject::Broker).collect();
         self.read_configs(subjects).await
+    }
+
+    async fn read_rules(&mut self) -> Result<()> {
+        let all = self.configs(&Subject::Broker(DEFAULT.to_owned())).await?;
+        self.state.extend(all.iter().filter_map(|(name, text)| rules::of_setting(name, text)));
+        Ok(())
     }
 
     async fn read_listed(&mut self, kind: ResourceType, of: fn(String) -> Subject) -> Result<()> {

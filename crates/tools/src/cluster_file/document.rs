@@ -11,7 +11,6 @@ use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
 use crate::columns::visible;
 use crate::failure::{Failure, Outcome};
 use crate::options::nearest;
-use crate::text_file;
 
 /// How deeply values may be nested, also through aliases.
 const DEPTH_MAX: usize = 32;
@@ -55,16 +54,6 @@ enum Value {
     Text(String),
     List(Vec<Node>),
     Map(Vec<(String, Node)>),
-}
-
-/// The documents of these files.
-pub(super) fn load<'a>(paths: impl IntoIterator<Item = &'a str>) -> Outcome<Vec<Node>> {
-    let mut all = Vec::new();
-    for path in paths {
-        let text = text_file::read(if path == "-" { "/dev/stdin" } else { path })?;
-        all.extend(parse(path, &text)?);
-    }
-    Ok(all)
 }
 
 /// The documents of a file. An empty file is an error, because it often comes from a failed command.
@@ -206,6 +195,10 @@ impl Node {
 
     pub(super) fn parsed<T: FromStr<Err: Display>>(&self) -> Outcome<T> {
         self.text()?.parse().map_err(|error| self.error(error))
+    }
+
+    pub(super) fn is_list(&self) -> bool {
+        matches!(self.value, Value::List(_))
     }
 
     /// The items of a list. A single value counts as a list.

@@ -6,7 +6,7 @@ use kalda_protocol::messages::create_partitions::STAGING_PREFIX;
 
 use super::apply::listed;
 use super::current::Current;
-use super::document::load;
+use super::files::load;
 use super::state::{HIDDEN, PARTITIONS, REPLICAS, SECTIONS, State, Subject, is_temporary};
 use super::{convert, write};
 use crate::call::Call;
@@ -18,7 +18,7 @@ use crate::output::complain;
 use crate::topic::VIEW_SOURCE;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "Prints the topics, settings, users, quotas and ACLs of a cluster as a YAML file for `kalda apply`.",
+    about: "Prints the topics, settings, users, quotas and ACLs of a cluster as a YAML file for `kalda apply`.\n\nExample: kalda export-config >cluster.yaml\n",
     options: &[
         BROKERS,
         SETTINGS,
@@ -26,12 +26,12 @@ const GRAMMAR: Grammar = Grammar {
         (
             "only",
             Arg::Text("sections"),
-            "Some of brokers, topics, groups, client-metrics, users, quotas and acls, with commas between them.",
+            "Some of brokers, topics, groups, client-metrics, users, quotas, acls and topic-rules, with commas between them.",
             Show::Yes,
         ),
         (
             "from",
-            Arg::Text("julie or kafka-gitops"),
+            Arg::Text("julie, kafka-gitops or strimzi"),
             "Convert the files of this tool, which follow the options, instead of reading a cluster.",
             Show::Yes,
         ),
@@ -55,7 +55,7 @@ pub fn run(call: &Call) -> Outcome {
     let (mut state, ignored) = match parsed.value("from")? {
         Some(tool) => {
             let converted = convert::from(tool, &load(files.iter().map(String::as_str))?)?;
-            converted.left_out.iter().for_each(|note| complain!("{}", visible(note)));
+            converted.wanted.left_out.iter().for_each(|note| complain!("{}", visible(note)));
             (converted.wanted.state, converted.wanted.ignored)
         }
         None => (of_cluster(&parsed, &sections)?, BTreeSet::new()),

@@ -9,10 +9,13 @@ mod convert;
 mod current;
 mod document;
 pub mod export;
+mod files;
 mod perform;
 mod plan;
+mod problems;
 mod read;
 mod replicas;
+mod rules;
 mod state;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,6 @@
 //! Sends the changes of a plan to the cluster, in their order, and stops at the first error.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::admin::{
@@ -15,6 +15,7 @@ use kalda_protocol::messages::create_topics::{
 use super::current::{BATCH, Current};
 use super::plan::{Action, Change, Plan};
 use super::replicas::{Racks, resized};
+use super::rules;
 use super::state::{PARTITIONS, REPLICAS, Subject};
 
 /// How often, and after which pause, a broker is asked until it knows new partitions.
@@ -23,6 +24,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// The password of each user that needs one.
 pub(super) type Passwords = BTreeMap<String, String>;
+/// The error for each new topic, or none.
+pub(super) type Results = BTreeMap<String, Option<Error>>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -46,7 +49,7 @@ impl Current {
             for batch in run.chunks(BATCH) {
                 let created = self.try_create(batch, Mode::Perform).await;
                 for change in batch {
-                    if !matches!(&change.subject, Subject::Topic(name) if created.contains(name)) {
+                    if !matches!(&change.subject, Subject::Topic(name) if created.get(name).is_some_and(Option::is_none)) {
                         self.one(change, passwords).await.map_err(|it| (&change.subject, it))?;
                     }
                 }
@@ -55,8 +58,8 @@ impl Current {
         Ok(())
     }
 
-    /// Sends the new topics among the changes in one request. Returns those that were accepted.
-    pub(super) async fn try_create(&self, changes: &[Change], mode: Mode) -> BTreeSet<String> {
+    /// Sends the new topics among the changes in one request. Returns the results that it got.
+    pub(super) async fn try_create(&self, changes: &[Change], mode: Mode) -> Results {
         let topics = changes.iter().filter_map(|change| match (&change.subject, change.action) {
             (Subject::Topic(name), Action::Create) => Some(creatable(new_topic(name, change))),
             _ => None,
@@ -64,10 +67,10 @@ impl Current {
         let (topics, validate_only) = (topics.collect(), mode == Mode::Check);
         let request = CreateTopicsRequest { topics, validate_only, timeout_ms: 30_000 };
         if request.topics.is_empty() {
-            return BTreeSet::new();
+            return Results::new();
         }
         let results = self.try_batch(&request).await.into_iter().flat_map(|it| it.topics);
-        results.filter(|result| result.error_code == 0).map(|result| result.name).collect()
+        results.map(|it| (it.name, Error::from_code(it.error_code, it.error_message))).collect()
     }
 
     async fn acls(&self, changes: &[Change]) -> Result<()> {
@@ -90,7 +93,7 @@ impl Current {
         if let (Subject::Topic(name), Action::Create) = (&change.subject, change.action) {
             return admin.create_topic(&new_topic(name, change), false).await;
         }
-        if let Some((resource, changes)) = config_changes(change) {
+        if let Some((resource, changes)) = config_changes(change).or_else(|| rules::setting(change, &self.state)) {
             admin.alter_configs(&resource, &changes).await?;
         }
         match (&change.subject, change.action) {

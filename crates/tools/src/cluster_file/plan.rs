@@ -11,7 +11,7 @@ use super::views;
 use crate::columns::visible;
 
 /// The words of `--delete`.
-pub(super) const DELETABLE: [&str; 5] = ["topics", "configs", "users", "quotas", "acls"];
+pub(super) const DELETABLE: [&str; 6] = ["topics", "configs", "users", "quotas", "acls", "topic-rules"];
 
 /// What `apply` may do besides creating and changing.
 #[derive(Default, Debug)]
@@ -29,13 +29,13 @@ pub(super) enum Action {
 }
 
 /// The old and the new value of a setting.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Edit {
     pub(super) from: Option<String>,
     pub(super) to: Option<String>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Change {
     pub(super) action: Action,
     pub(super) subject: Subject,
@@ -110,11 +110,13 @@ impl Plan {
                 edits.insert(key.clone(), Edit { from: from.cloned(), to: Some(to.clone()) });
             }
         }
+        // The file replaces a rule as a whole.
+        let is_rule = matches!(subject, Subject::TopicRule(_));
         let word = if subject.resource().is_some() { "configs" } else { subject.section() };
         for (key, from) in old.iter().filter(|(key, _)| !new.contains_key(*key)) {
             // An export cannot contain secrets, so their absence means nothing.
             let stays = key == PARTITIONS || key == REPLICAS || is_temporary(key) || from == HIDDEN;
-            if !stays && self.may_delete(word, consent) {
+            if is_rule || (!stays && self.may_delete(word, consent)) {
                 edits.insert(key.clone(), Edit { from: Some(from.clone()), to: None });
             }
         }

@@ -4,15 +4,20 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use kalda_client::admin::{QuotaEntity, QuotaPart};
+use kalda_extensions::settings::TOPIC_RULE;
 use kalda_inspect::users::{ITERATIONS, MECHANISMS, Role, principal};
 use kalda_security::quota::{QuotaKind, check_alteration};
 use kalda_security::{CLUSTER_NAME, Host, Operation, PatternKind, Permission, ResourceKind};
 
+use super::convert::strimzi;
 use super::document::{Node, SourceLine, unknown};
+use super::problems::Problems;
+use super::rules;
 use super::state::{
     DEFAULT, PARTITIONS, Password, REPLICAS, RESOURCES, Rule, SECTIONS, Settings, Subject, Wanted,
 };
 use crate::failure::Outcome;
+use crate::units;
 
 /// A setting with its line.
 type Setting = (String, String, SourceLine);
@@ -21,38 +26,85 @@ const QUOTA_PARTS: [QuotaPart; 3] = [QuotaPart::User, QuotaPart::ClientId, Quota
 const IGNORED: &str = "ignore-topics";
 
 pub(super) fn read(documents: &[Node]) -> Outcome<Wanted> {
-    let mut wanted = Wanted::default();
-    for document in documents {
-        for (key, node) in document.entries()? {
+    let (of_kubernetes, own): (Vec<_>, Vec<_>) = documents.iter().partition(|it| it.get("apiVersion").is_some());
+    let (mut wanted, mut problems) = (Wanted::default(), Problems::default());
+    for document in own {
+        for (key, node) in problems.note(document.entries()).unwrap_or_default() {
             wanted.sections.extend(SECTIONS.into_iter().find(|section| *section == key.as_str()));
-            wanted.section(key, node)?;
+            wanted.section(key, node, &mut problems);
         }
     }
-    Ok(wanted)
+    strimzi::add(&of_kubernetes, &mut wanted, &mut problems);
+    problems.end().map(|()| wanted)
 }
 
 impl Wanted {
-    fn section(&mut self, key: &str, node: &Node) -> Outcome {
-        match key {
-            "brokers" => self.configs(node, Subject::Broker),
-            "groups" => self.configs(node, Subject::Group),
-            "client-metrics" => self.configs(node, Subject::ClientMetrics),
-            "topics" => node.entries()?.iter().try_for_each(|(name, topic)| {
-                topic.only(&[PARTITIONS, REPLICAS, "configs"])?;
-                let sizes = [topic.get(PARTITIONS), topic.get(REPLICAS)];
-                self.topic(name, topic, sizes, topic.entries_of("configs")?)
-            }),
-            "users" => node.entries()?.iter().try_for_each(|(name, user)| self.user(name, user)),
-            "quotas" => node.items().iter().try_for_each(|quota| self.quota(quota)),
-            "acls" => node.items().iter().try_for_each(|acl| match acl.get("role") {
-                Some(role) => self.role(acl, role.parsed()?),
-                None => self.acl(acl),
-            }),
-            IGNORED => self.ignore(node),
-            // A place for anchors, as in the files of Docker Compose.
-            _ if key.starts_with("x-") => Ok(()),
-            _ => Err(node.error(unknown(key, &[&SECTIONS[..], &[IGNORED][..]].concat()))),
+    fn section(&mut self, key: &str, section: &Node, problems: &mut Problems) {
+        let is_list = matches!(key, "quotas" | "acls") || (key == "topics" && section.is_list());
+        if is_list {
+            section.items().iter().for_each(|item| drop(problems.note(self.item(key, item))));
+        } else if SECTIONS.contains(&key) {
+            for (name, node) in problems.note(section.entries()).unwrap_or_default() {
+                problems.note(self.entry(key, name, node));
+            }
+        } else if key == IGNORED {
+            problems.note(self.ignore(section));
+        } else if !key.starts_with("x-") {
+            // Those are a place for anchors, as in the files of Docker Compose.
+            let text = unknown(key, &[&SECTIONS[..], &[IGNORED][..]].concat());
+            let hint = if text.ends_with('?') { "" } else { ". A key for anchors must begin with x-" };
+            problems.note::<()>(Err(section.error(text + hint)));
         }
+    }
+
+    fn item(&mut self, section: &str, node: &Node) -> Outcome {
+        match (section, node.get("role")) {
+            ("quotas", _) => self.quota(node),
+            ("acls", Some(role)) => self.role(node, role.parsed()?),
+            ("acls", None) => self.acl(node),
+            // The values of the Helm chart have this form, and the other two names.
+            _ => {
+                node.only(&["name", PARTITIONS, REPLICAS, "configs", "replicationFactor", "config"])?;
+                let sizes = [node.get(PARTITIONS), node.get(REPLICAS).or(node.get("replicationFactor"))];
+                let configs = [node.entries_of("configs")?, node.entries_of("config")?].concat();
+                self.topic(node.need("name")?.text()?, node, sizes, &configs)
+            }
+        }
+    }
+
+    fn entry(&mut self, section: &str, name: &str, node: &Node) -> Outcome {
+        let subject = match section {
+            "topics" => {
+                node.only(&[PARTITIONS, REPLICAS, "configs"])?;
+                let sizes = [node.get(PARTITIONS), node.get(REPLICAS)];
+                return self.topic(name, node, sizes, node.entries_of("configs")?);
+            }
+            "users" => return self.user(name, node),
+            "topic-rules" => return self.topic_rule(name, node),
+            "brokers" => Subject::Broker,
+            "groups" => Subject::Group,
+            _ => Subject::ClientMetrics,
+        };
+        if let Some((_, rule)) = node.entries()?.iter().find(|(key, _)| key.starts_with(TOPIC_RULE)) {
+            return Err(rule.error("a rule belongs in the section topic-rules"));
+        }
+        self.add(subject(name.to_owned()), node, settings(node.entries()?)?)
+    }
+
+    fn topic_rule(&mut self, name: &str, node: &Node) -> Outcome {
+        let mut limits = Vec::new();
+        for (key, limit) in node.entries()? {
+            let text = rules::plain(key, &limit.setting()?);
+            if text.contains(';') || key.contains([';', '=']) {
+                return Err(limit.error("a limit cannot contain a semicolon"));
+            }
+            limits.push((key.clone(), text, limit.place.clone()));
+        }
+        if limits.is_empty() {
+            return Err(node.error("the rule has no limit"));
+        }
+        let prefix = if name == DEFAULT { "" } else { name.trim_end_matches('*') };
+        self.add(Subject::TopicRule(prefix.to_owned()), node, limits)
     }
 
     pub(super) fn ignore(&mut self, prefixes: &Node) -> Outcome {
@@ -66,7 +118,7 @@ impl Wanted {
         Ok(())
     }
 
-    fn add(&mut self, subject: Subject, node: &Node, settings: Vec<Setting>) -> Outcome {
+    pub(super) fn add(&mut self, subject: Subject, node: &Node, settings: Vec<Setting>) -> Outcome {
         match (self.places.get(&subject), &subject) {
             // Roles overlap.
             (Some(_), Subject::Acl(..)) => return Ok(()),
@@ -85,13 +137,6 @@ impl Wanted {
         Ok(())
     }
 
-    fn configs(&mut self, section: &Node, subject: fn(String) -> Subject) -> Outcome {
-        for (name, node) in section.entries()? {
-            self.add(subject(name.clone()), node, settings(node.entries()?)?)?;
-        }
-        Ok(())
-    }
-
     pub(super) fn topic(
         &mut self,
         name: &str,
@@ -101,9 +146,6 @@ impl Wanted {
     ) -> Outcome {
         kalda_model::validate_topic_name(name).map_err(|invalid| node.error(invalid))?;
         let mut all = settings(configs)?;
-        for (key, value, _) in &mut all {
-            *value = crate::units::plain(key, value);
-        }
         let sizes = [(PARTITIONS, partitions, i32::MAX), (REPLICAS, replicas, i16::MAX.into())];
         for (key, size, max) in sizes {
             all.extend(size.map(|size| number(key, size, 1..=max)).transpose()?);
@@ -149,11 +191,16 @@ impl Wanted {
 
     /// Adds the quotas that are among the keys of `node`.
     pub(super) fn limits(&mut self, entity: QuotaEntity, node: &Node) -> Outcome {
+        self.named_limits(entity, node, str::to_owned)
+    }
+
+    /// The same for a file in which `name_of` gives the key of each quota.
+    pub(super) fn named_limits(&mut self, entity: QuotaEntity, node: &Node, name_of: fn(&str) -> String) -> Outcome {
         let parts: Vec<_> = entity.iter().map(|(part, it)| (part.name(), it.as_deref())).collect();
         let mut all = Vec::new();
         for key in QuotaKind::ALL.map(QuotaKind::name) {
-            let Some(limit) = node.get(key) else { continue };
-            let text = limit.text()?;
+            let Some(limit) = node.get(&name_of(key)) else { continue };
+            let text = units::plain(key, limit.text()?);
             let value = text.parse::<f64>().ok().filter(|value| value.is_finite());
             let value = value.ok_or_else(|| limit.error(format!("{text} is not a number")))?;
             check_alteration(&parts, key, Some(value)).map_err(|why| limit.error(why))?;
@@ -233,7 +280,7 @@ pub(super) fn starred(name: &str) -> (PatternKind, &str) {
 fn settings(entries: &[(String, Node)]) -> Outcome<Vec<Setting>> {
     let setting = |(key, node): &(String, Node)| match key.as_str() {
         PARTITIONS | REPLICAS => Err(node.error(format!("{key} belongs directly below a topic"))),
-        _ => Ok((key.clone(), node.setting()?, node.place.clone())),
+        _ => Ok((key.clone(), units::plain(key, &node.setting()?), node.place.clone())),
     };
     entries.iter().map(setting).collect()
 }

@@ -20,8 +20,8 @@ pub(super) const DEFAULT: &str = "<default>";
 pub(super) const HIDDEN: &str = "(hidden)";
 
 /// The sections of a file, in the order of [`Subject`].
-pub(super) const SECTIONS: [&str; 7] =
-    ["brokers", "topics", "groups", "client-metrics", "users", "quotas", "acls"];
+pub(super) const SECTIONS: [&str; 8] =
+    ["brokers", "topics", "groups", "client-metrics", "users", "quotas", "acls", "topic-rules"];
 
 /// The keys for the resource of an ACL.
 pub(super) const RESOURCES: [(&str, ResourceKind); 6] = [
@@ -48,6 +48,8 @@ pub(super) enum Subject {
     Quota(QuotaEntity),
     /// It has no settings.
     Acl(Rule, Operation),
+    /// The limits for the topics with a prefix. It comes last, so that the export of a cluster with older topics applies.
+    TopicRule(String),
 }
 
 /// An ACL without its operation. Denials come first, so that no client gets a right before its limits.
@@ -70,6 +72,8 @@ pub(super) struct Wanted {
     /// The prefixes of topics that belong to others.
     pub(super) ignored: BTreeSet<String>,
     pub(super) passwords: BTreeMap<String, Password>,
+    /// What the files of another tool say beyond that, with its line.
+    pub(super) left_out: Vec<String>,
     /// The line of each subject, and those of its settings.
     pub(super) places: BTreeMap<Subject, (SourceLine, BTreeMap<String, SourceLine>)>,
 }
@@ -112,6 +116,7 @@ impl Subject {
             Self::User(_) => "users",
             Self::Quota(_) => "quotas",
             Self::Acl(..) => "acls",
+            Self::TopicRule(_) => "topic-rules",
         }
     }
 
@@ -123,7 +128,7 @@ impl Subject {
             Self::Topic(name) => (ResourceType::Topic, name.as_str()),
             Self::Group(name) => (ResourceType::Group, name.as_str()),
             Self::ClientMetrics(name) => (ResourceType::ClientMetrics, name.as_str()),
-            Self::User(_) | Self::Quota(_) | Self::Acl(..) => return None,
+            Self::User(_) | Self::Quota(_) | Self::Acl(..) | Self::TopicRule(_) => return None,
         };
         Some(ConfigResource { kind, name: name.to_owned() })
     }
@@ -162,6 +167,8 @@ impl fmt::Display for Subject {
             Self::Group(name) => write!(f, "settings of group {name}"),
             Self::ClientMetrics(name) => write!(f, "client metrics {name}"),
             Self::User(name) => write!(f, "user {name}"),
+            Self::TopicRule(prefix) if prefix.is_empty() => f.write_str("rule for all topics"),
+            Self::TopicRule(prefix) => write!(f, "rule for the prefix {prefix}"),
             Self::Quota(entity) => {
                 f.write_str("quota of")?;
                 entity.iter().try_for_each(|(part, name)| {

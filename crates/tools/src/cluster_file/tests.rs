@@ -36,7 +36,7 @@ fn an_error_names_its_line() {
         ("topics:\n a:\n\0 b:", "f:3: the file contains a zero byte"),
         ("topics:\n a:\n  configs:\n   retention.ms:", "f:4: a value is missing"),
         ("users:\n a:\n  password: x", "f:3: a password does not belong"),
-        ("quotas:\n- user: a\n  producer_byte_rate: 1MB", "f:3: 1MB is not a number"),
+        ("quotas:\n- user: a\n  producer_byte_rate: fast", "f:3: fast is not a number"),
         ("acls:\n- principal: a\n  topic: t\n  allow: Reed", "f:4: unknown operation Reed"),
         ("acls:\n- {principal: a, role: reader}", "f:2: this role needs a prefix"),
         ("x-a: &a [*a]", "f:1: the alias is a part"),
@@ -60,6 +60,7 @@ fn a_written_file_reads_the_same() {
     let before = state(
         r#"
 topics: {"007": {configs: {a: "", b: "010", c: "null", d: [x, y]}}, no: {}}
+topic-rules: {<default>: {replicas: 3.., max-topics: 9}, a.: {names: 'a\.\w+', cleanup.policy: [compact, delete]}}
 groups: {"a: b\n#": {k: v}}
 users: {a.b: {}, a-b: {mechanisms: {SCRAM-SHA-256: 8192}}}
 quotas: [{user: <default>, client-id: c, request_percentage: 0.5}]
@@ -136,7 +137,7 @@ acls:
 - {principal: a, topic: shop.eu.sales.orders.avro, allow: [Read, Describe]}
 - {principal: a, group: 'bill*', allow: Read}";
     assert_eq!(converted.wanted.state, state(expected));
-    assert_eq!(converted.left_out, ["f:5: rbac is left out"]);
+    assert_eq!(converted.wanted.left_out, ["f:5: rbac is left out"]);
 }
 
 #[test]
@@ -150,4 +151,50 @@ services: {billing: {type: application, principal: 'User:a', consumes: [orders]}
 topics: {orders: {partitions: 6, replicas: 3}}
 acls: [{principal: a, topic: orders, group: billing, allow: Read}]";
     assert_eq!(converted.wanted.state, state(expected));
+}
+
+#[test]
+fn all_errors_are_named_at_once() {
+    let text = "defaults: 1\ntopics:\n a: {partitions: 0}\n b: {replica: 1}\n c:\nquotas: [{user: a, request_percentage: x}]";
+    let Err(Failure::Message(errors)) = wanted(text) else { panic!("it is read") };
+    assert_eq!(Vec::from_iter(errors.lines().map(|it| &it[..4])), ["f:1:", "f:3:", "f:4:", "f:6:"]);
+    assert!(errors.contains("must begin with x-"), "{errors}");
+}
+
+#[test]
+fn a_rule_has_units_and_is_replaced_as_a_whole() {
+    let (old, new) = ("topic-rules: {a: {replicas: 3, max-topics: 5}, b: {replicas: 1}}", "topic-rules: {a*: {retention.ms: 1s..1m, replicas: 3}}");
+    assert_eq!(
+        plan(old, new, &[]),
+        "~ rule for the prefix a\n    - max-topics: 5\n    + retention.ms: 1000..60000\n0 to create, 1 to change, 0 to delete.\nNot in the file, and kept without --delete topic-rules: 1"
+    );
+}
+
+#[test]
+fn the_resources_of_strimzi_and_the_values_of_the_chart_mean_the_same_as_a_cluster_file() {
+    let head = |kind, name| format!("---\napiVersion: kafka.strimzi.io/v1\nkind: {kind}\nmetadata: {{name: {name}, labels: {{strimzi.io/cluster: c}}}}\n");
+    let text = [
+        head("KafkaTopic", "a") + "spec: {topicName: A_1, partitions: 3, replicas: 2, config: {retention.ms: 7200000}}",
+        head("KafkaTopic", "b") + "status: {topicName: b}",
+        head("Kafka", "c") + "spec: {}",
+        head("KafkaUser", "u") + "spec: {authentication: {type: scram-sha-512}, quotas: {producerByteRate: 1048576}}",
+        head("KafkaUser", "v") + "spec:\n authentication: {type: tls}\n authorization:\n  type: simple\n  acls:",
+        "  - {resource: {type: topic, name: a, patternType: prefix}, operations: [Read, DescribeConfigs]}".to_owned(),
+        "  - {resource: {type: cluster}, operation: Alter, type: deny, host: 10.0.0.1}".to_owned(),
+        "---\ntopics: [{name: h, replicationFactor: 3, config: {preallocate: on}}]".to_owned(),
+    ];
+    let own = "topics: {A_1: {partitions: 3, replicas: 2, configs: {retention.ms: 2h}}, b: {}, h: {replicas: 3, configs: {preallocate: true}}}
+users: {u: {mechanisms: {SCRAM-SHA-512: 4096}}}
+quotas: [{user: u, producer_byte_rate: 1MiB}]
+acls: [{principal: 'User:CN=v', topic: a*, allow: [Read, DescribeConfigs]}, {principal: 'User:CN=v', cluster: kafka-cluster, deny: Alter, host: 10.0.0.1}]";
+    let read = wanted(&text.join("\n")).unwrap();
+    assert_eq!((read.state, read.left_out.len()), (state(own), 1));
+    for (more, why) in [
+        (head("KafkaTopic", "x").replace(": c}", ": d}"), "two clusters"),
+        (head("KafkaTopics", "x"), "did you mean KafkaTopic?"),
+        (head("KafkaTopic", "x") + "spec: {partition: 1}", "did you mean partitions?"),
+    ] {
+        let Err(Failure::Message(error)) = wanted(&format!("{}\n{more}", text[0])) else { panic!("{why}") };
+        assert!(error.contains(why), "{error}");
+    }
 }

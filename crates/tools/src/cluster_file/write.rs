@@ -22,6 +22,9 @@ pub(super) fn document(state: &State, ignored: &BTreeSet<String>) -> Value {
             Subject::Broker(name) | Subject::Group(name) | Subject::ClientMetrics(name) => {
                 file[section][name] = values(settings).into();
             }
+            Subject::TopicRule(prefix) => {
+                file[section][if prefix.is_empty() { DEFAULT } else { prefix }] = values(settings).into();
+            }
             Subject::Topic(name) => file[section][name] = topic(settings),
             Subject::User(name) => {
                 let variable = variable(name, &mut variables);
@@ -66,7 +69,7 @@ fn topic(settings: &Settings) -> Value {
 }
 
 /// The variable for a password. `a.b` and `a-b` must not share one.
-fn variable(user: &str, taken: &mut BTreeSet<String>) -> String {
+pub(super) fn variable(user: &str, taken: &mut BTreeSet<String>) -> String {
     let name = user.to_ascii_uppercase().replace(|it: char| !it.is_ascii_alphanumeric(), "_");
     let mut variable = format!("PASSWORD_{name}");
     while !taken.insert(variable.clone()) {

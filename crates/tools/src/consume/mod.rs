@@ -3,7 +3,10 @@
 mod key;
 mod template;
 
+use std::collections::{BTreeMap, VecDeque};
 use std::io::Write;
+use std::ops::Range;
+use std::time::Duration;
 
 use kalda_client::{Client, ConsumedRecord, OffsetSpec, Properties, Seek};
 use kalda_inspect::schemas::Schemas;
@@ -27,13 +30,14 @@ const GRAMMAR: Grammar = Grammar {
         BROKERS,
         SETTINGS,
         PROFILE,
+        ("consumer", Arg::None, "-C: Accepted and ignored.", Show::Old),
         ("count", Arg::Long("count"), "-c: End after this many records.", Show::Yes),
         ("delimiter", Arg::Text("text"), "-D: What follows each record. (default: \\n)", Show::Yes),
         ("exit", Arg::None, "-e: End at the last record that exists now.", Show::Yes),
         (
             "group",
             Arg::Text("group"),
-            "-G: Read as a member of this group. It excludes -e, -o and -p; end with -c or Ctrl-C.",
+            "-G: Read as a member of this group. It excludes -o and -p.",
             Show::Yes,
         ),
         ("json", Arg::None, "-J: Print each record as a JSON object.", Show::Yes),
@@ -87,6 +91,7 @@ const GRAMMAR: Grammar = Grammar {
 const SHORTS: Shorts = &[
     ('b', "bootstrap-server"),
     ('c', "count"),
+    ('C', "consumer"),
     ('D', "delimiter"),
     ('e', "exit"),
     ('f', "template"),
@@ -109,7 +114,7 @@ const SHORTS: Shorts = &[
 pub fn run(call: &Call) -> Outcome {
     let Some((parsed, words)) = GRAMMAR.parse_short(SHORTS, call)? else { return Ok(()) };
     GRAMMAR.require(&parsed, &["bootstrap-server"])?;
-    GRAMMAR.forbid(&parsed, "group", &["exit", "offset", "partition", "key", "key-hex"])?;
+    GRAMMAR.forbid(&parsed, "group", &["offset", "partition", "key", "key-hex"])?;
     let (key, last) = (key_of(&parsed)?, last_of(&parsed)?);
     let topics: Vec<String> = parsed.values("topic").map(str::to_owned).chain(words).collect();
     let [topic] = &topics[..] else {
@@ -128,7 +133,7 @@ pub fn run(call: &Call) -> Outcome {
         properties.set("group.id", group);
         let client = client(&parsed, properties, "consume")?;
         printer.find_schemas(&parsed, &client)?;
-        return block_on(read_in_group(&client, topic, &mut printer));
+        return block_on(read_in_group(&client, topic, parsed.has("exit").then_some(OffsetSpec::Latest), &mut printer));
     }
     let (start, end) = range(&parsed)?;
     let end = end.or(key.is_some().then_some(OffsetSpec::Latest));
@@ -184,14 +189,31 @@ async fn read(client: &Client, selection: &Selection, printer: &mut Printer) -> 
 }
 
 /// Commits only what is printed, and leaves the group at the end and after Ctrl-C.
-async fn read_in_group(client: &Client, topic: &str, printer: &mut Printer) -> Outcome {
+async fn read_in_group(client: &Client, topic: &str, end: Option<OffsetSpec>, printer: &mut Printer) -> Outcome {
+    /// How often a quiet member looks whether it has reached its ends.
+    const LOOK_EVERY: Duration = Duration::from_millis(200);
+    let mut ends = None;
+    if end.is_some() {
+        let all = Selection { topic: topic.to_owned(), partition: None, start: Start::At(OffsetSpec::Earliest), end };
+        ends = Some(OffsetRange::open(client, &all).await?.into_parts().1);
+    }
     let mut consumer = client.group_consumer(topic)?;
-    let mut unprinted = None;
+    let mut unprinted = VecDeque::new();
     let reading = async {
         while printer.left != Some(0) {
-            let record = unprinted.insert(consumer.next().await?);
-            printer.print(std::slice::from_ref(record)).await?;
-            unprinted = None;
+            if let Some(record) = unprinted.front() {
+                printer.print(std::slice::from_ref(record)).await?;
+                unprinted.pop_front();
+                continue;
+            }
+            let is_read = |ends: &BTreeMap<_, Range<i64>>| {
+                let is_at_end = |at| ends.get(at).is_none_or(|range| consumer.position(at).is_some_and(|it| it.0 >= range.end));
+                !consumer.assignment().is_empty() && consumer.assignment().iter().all(is_at_end)
+            };
+            if ends.as_ref().is_some_and(is_read) {
+                break;
+            }
+            unprinted.extend(consumer.poll(LOOK_EVERY).await?);
         }
         Ok::<_, Failure>(())
     };
@@ -201,7 +223,7 @@ async fn read_in_group(client: &Client, topic: &str, printer: &mut Printer) -> O
         outcome = reading => outcome,
         signal = signals.next() => Err(Failure::Code(SIGNAL_CODE + signal)),
     };
-    if let Some(record) = unprinted {
+    for record in unprinted.iter().rev() {
         consumer.seek(&record.partition, Seek::Offset(record.offset.0))?;
     }
     consumer.close().await?;

@@ -1,6 +1,6 @@
 //! `kalda group`: finds out what kind a group is, and calls Kafka's tool for that kind.
 
-use kalda_client::admin::GroupListing;
+use kalda_client::admin::{GroupListing, Operation, ResourceKind};
 use kalda_model::WallMs;
 use serde_json::json;
 
@@ -39,7 +39,7 @@ const VERBS: &[Verb] = &[
     cluster_verb!("group" "seek" " GROUP", "Moves the offsets of a group that has no members.",
         " billing --to 1h-ago", [TO, TOPIC, NEW, DRY_RUN, YES, JSON], seek),
     cluster_verb!("group" "delete" " GROUP", "Deletes a group that has no members, with its offsets.",
-        " billing", [DRY_RUN, YES], delete),
+        " billing", [DRY_RUN, YES, JSON], delete),
 ];
 
 /// Kafka's tool for a kind of group, and its options for one topic and for all.
@@ -110,6 +110,7 @@ fn seek(request: &Request) -> Outcome {
         found => Some(found?),
     };
     found.map_or(Ok(()), require_idle)?;
+    request.connected(async |client| request.check_right(&client.admin(), Operation::Read, (ResourceKind::Group, request.name())).await)?;
     let (tool, group) = (Tool::of(found), format!("--group={}", request.name()));
     let topics =
         Vec::from_iter(request.parsed.values(TOPIC.0).map(|it| format!("{}={it}", tool.topic)));
@@ -139,16 +140,13 @@ fn place(text: &str) -> Outcome<String> {
 }
 
 fn delete(request: &Request) -> Outcome {
-    let (all, name) = (groups(request)?, request.name());
-    let group = find(request, &all)?;
-    require_idle(group)?;
-    if request.is_dry_run() {
-        return request.report(
-            ["Deleted", "delete"],
-            &format!("group {name}"),
-            json!({ "group": name }),
-        );
-    }
+    let name = request.name();
+    require_idle(find(request, &groups(request)?)?)?;
     request.confirm(&format!("Delete the group {name} with its offsets"))?;
-    request.hand_over(Tool::of(Some(group)).run, &["--delete", &format!("--group={name}")], &[])
+    request.connected(async |client| {
+        let admin = client.admin();
+        request.check_right(&admin, Operation::Delete, (ResourceKind::Group, name)).await?;
+        if request.is_dry_run() { Ok(()) } else { Ok(admin.delete_group(name).await?) }
+    })?;
+    request.report(["Deleted", "delete"], &format!("group {name}"), json!({ "group": name }))
 }

@@ -51,7 +51,7 @@ const JSON: Opt = ("json", Arg::None, "Print the result as JSON.", Show::Yes);
 const DRY_RUN: Opt = (
     "dry-run",
     Arg::None,
-    "Only show the change. The cluster may still refuse the real one.",
+    "Check and show the change, and do not make it.",
     Show::Yes,
 );
 const YES: Opt = ("yes", Arg::None, "-y: Do not ask on a terminal.", Show::Yes);
@@ -101,7 +101,7 @@ impl Verb {
         if self.words.ends_with(" TOPIC...") && BTreeSet::from_iter(&words).len() < words.len() {
             return Err(refuse("A name is there twice."));
         }
-        (self.run)(&Request { parsed, words }).map_err(Failure::in_plain_words)
+        (self.run)(&Request { parsed, words })
     }
 
     fn takes(&self, count: usize) -> bool {

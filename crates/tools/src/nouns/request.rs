@@ -2,7 +2,8 @@
 
 use std::io::IsTerminal as _;
 
-use kalda_client::{Client, Error, ErrorCode};
+use kalda_client::admin::{Operation, ResourceKind};
+use kalda_client::{Admin, Client, Error, ErrorCode};
 use serde_json::Value;
 use tracing::subscriber::NoSubscriber;
 
@@ -68,6 +69,15 @@ impl Request {
             Ok(Some(_)) | Err(Failure::Client(Error::Api { code: ErrorCode::ClusterAuthorizationFailed, .. })) => Ok(()),
             Err(failure) => Err(failure),
         }
+    }
+
+    /// Fails a dry run if the user lacks a right. Brokers have no other way to try most changes.
+    pub(super) async fn check_right(&self, admin: &Admin, operation: Operation, (kind, name): (ResourceKind, &str)) -> Outcome {
+        if self.is_dry_run() && !admin.allowed_operations(kind, name).await?.contains(&operation) {
+            let resource = format!("{} {name}", kind.name().to_lowercase());
+            return Err(Failure::Message(format!("This needs the right {operation:?} on the {}.", resource.trim_end())));
+        }
+        Ok(())
     }
 
     fn servers(&self) -> &str {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::admin::{
-    AlterOp, ConfigChange, ConfigResource, NewTopic, TopicListing, TopicRef,
+    AlterOp, ConfigChange, ConfigResource, NewTopic, Operation, ResourceKind, TopicListing, TopicRef,
 };
 use kalda_client::{Admin, Error, ErrorCode, TopicPartition};
 use serde_json::json;
@@ -256,6 +256,7 @@ fn empty(request: &Request) -> Outcome {
             };
             return Err(Failure::Message(format!("{name} cannot be emptied: {why}.")));
         }
+        request.check_right(&admin, Operation::Delete, (ResourceKind::Topic, name)).await?;
         request.confirm(&format!("Delete all records of the topic {name}"))?;
         for index in (0..count).filter(|_| !request.is_dry_run()) {
             if let Err(error) = admin.delete_records(&TopicPartition::new(name, index), -1).await {
@@ -273,7 +274,14 @@ fn delete(request: &Request) -> Outcome {
     refuse_internal(request, "topics --delete")?;
     request.connected(async |client| {
         let admin = client.admin();
-        let topics = existing(request, &admin).await?;
+        let mut topics = existing(request, &admin).await?;
+        for name in &request.words {
+            request.check_right(&admin, Operation::Delete, (ResourceKind::Topic, name)).await?;
+        }
+        if request.is_dry_run() || topics.len() > 1 {
+            let views = views_among(request, &admin).await?;
+            topics.sort_by_key(|it| !views.contains(&it.name));
+        }
         request.confirm(&format!("Delete {} with all records", request.words.join(", ")))?;
         for TopicListing { name, id, .. } in topics {
             if !request.is_dry_run() {
@@ -294,4 +302,22 @@ fn delete(request: &Request) -> Outcome {
         }
         Ok(())
     })
+}
+
+/// The views of the topics of a request. The request must name them too, or the controller would keep their source.
+async fn views_among(request: &Request, admin: &Admin) -> Outcome<Vec<String>> {
+    let names = Vec::from_iter(admin.list_topics().await?.into_iter().map(|it| it.name));
+    let mut views = Vec::new();
+    for batch in names.chunks(500) {
+        // A user who cannot read settings learns of a view from the controller.
+        for (view, settings) in admin.topic_overrides(batch).await.unwrap_or_default() {
+            let is_deleted = |(key, source): &(String, String)| key == VIEW_SOURCE && request.words.contains(source);
+            let Some((_, source)) = settings.into_iter().find(is_deleted) else { continue };
+            if !request.words.contains(&view) {
+                return Err(Failure::Message(format!("The view {view} shows the records of {source}. Delete the view too, or neither.")));
+            }
+            views.push(view);
+        }
+    }
+    Ok(views)
 }

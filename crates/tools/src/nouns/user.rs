@@ -1,5 +1,7 @@
 //! `kalda user`: the tool `users`, with a question before a user is deleted.
 
+use kalda_client::Admin;
+use kalda_client::admin::{Operation, ResourceKind};
 use serde_json::json;
 
 use super::{DRY_RUN, JSON, Request, Verb, YES};
@@ -28,7 +30,7 @@ const VERBS: &[Verb] = &[
         " alice --role writer --prefix orders", [ROLE, PREFIX, PASSWORD, DRY_RUN, JSON], create),
     cluster_verb!("user" "list" "", "Lists the users that have a password or ACLs.", " --json", [JSON], list),
     cluster_verb!("user" "delete" " USER", "Deletes the password, ACLs and quotas of a user, and closes its connections.",
-        " alice", [DRY_RUN, YES], delete),
+        " alice", [DRY_RUN, YES, JSON], delete),
 ];
 
 /// Runs the tool.
@@ -57,7 +59,22 @@ fn change(request: &Request, command: &str, verbs: [&str; 2]) -> Outcome {
     let name = request.name();
     request.connected(async |_| Ok(()))?;
     if request.is_dry_run() {
+        request.connected(async |client| check(request, command, &client.admin()).await)?;
         return request.report(verbs, &format!("user {name}"), json!({ "name": name }));
     }
     request.hand_over(users::run, &[command, name], &[ROLE.0, PREFIX.0, PASSWORD.0, JSON.0])
+}
+
+/// Finds what `users` would refuse.
+async fn check(request: &Request, command: &str, admin: &Admin) -> Outcome {
+    request.check_right(admin, Operation::Alter, (ResourceKind::Cluster, "")).await?;
+    let name = request.name();
+    let checked = match command {
+        "add" => {
+            users::wanted(name, &request.parsed)?;
+            kalda_inspect::users::check_new(admin, name).await
+        }
+        _ => kalda_inspect::users::check_removal(admin, name, users::own_user(&request.parsed)?.as_deref()).await,
+    };
+    Ok(checked?)
 }

@@ -99,6 +99,15 @@ const COMMON: &[Opt] = &[
     ("version", Arg::None, "Print the version of Kafka that the tools follow.", Show::Yes),
 ];
 
+/// Options that people know from Kafka's tools, the option of Kalda's tool that does the same, and a hint.
+const OF_KAFKAS_TOOLS: &[(&str, &str, &str)] = &[
+    ("from-beginning", "offset", "this tool begins there anyway, and -o names another place"),
+    ("max-messages", "count", "use -c"),
+    ("format", "template", "use -J for JSON, or -f for a format of your own"),
+    ("replication-factor", "replicas", "use -r"),
+    ("add-config", "config", "use -c"),
+];
+
 /// The Kafka version that the tools follow. `--version` prints it, as scripts expect.
 const KAFKA_VERSION: &str = "4.4.0";
 
@@ -221,6 +230,8 @@ impl Grammar {
             "b" if self.finds_cluster() => return BROKERS.0,
             "h" if self.finds_cluster() => return "help",
             "F" if self.finds_cluster() => return SETTINGS.0,
+            "dry-run" if self.finds_cluster() && self.find(name).is_none() && self.find("plan").is_some() => return "plan",
+            "plan" if self.finds_cluster() && self.find(name).is_none() && self.find("dry-run").is_some() => return "dry-run",
             _ => {}
         }
         let is_old = name == "broker-list" && self.find(name).is_none();
@@ -234,7 +245,10 @@ impl Grammar {
     fn unknown(&self, name: &str) -> Failure {
         let visible = self.options.iter().chain(COMMON).filter(|(.., show)| *show == Show::Yes);
         let mut message = format!("{name} is not a recognized option");
-        if let Some(near) = nearest(name, visible.map(|(name, ..)| *name)) {
+        let is_meant = |(typed, own, _): &&(&str, &str, &str)| *typed == name && self.finds_cluster() && self.find(own).is_some();
+        if let Some((.., hint)) = OF_KAFKAS_TOOLS.iter().find(is_meant) {
+            message.push_str(&format!("; {hint}"));
+        } else if let Some(near) = nearest(name, visible.map(|(name, ..)| *name)) {
             message.push_str(&format!("; did you mean --{near}?"));
         }
         Failure::usage(message)

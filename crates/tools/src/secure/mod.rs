@@ -18,7 +18,7 @@ use cluster::{Cluster, Start};
 use vault::Vault;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "This tool creates a certificate authority, the certificates and settings of all nodes, and an administrator. Call it again with another host to add a node.",
+    about: "This tool creates a certificate authority, the certificates and settings of all nodes, and an administrator. Call it again with another host to add a node.\n\nExample: kalda secure --dir /etc/kalda --hosts kafka1,kafka2,kafka3\n",
     options: &[
         (
             "days",

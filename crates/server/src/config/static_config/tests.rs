@@ -98,6 +98,7 @@ fn settings_for_unsupported_protection_are_rejected() {
         "allow.everyone.if.no.acl.found=false",
         "create.topic.policy.class.name=com.example.Policy",
         "alter.config.policy.class.name=com.example.Policy",
+        "topic.rule.shop=replicas=3",
         "client.quota.callback.class=com.example.Quotas",
         "quota.producer.default=1048576",
         "sasl.server.callback.handler.class=com.example.Directory",

@@ -2,7 +2,8 @@
 //! Newer clients send IncrementalAlterConfigs.
 
 use kalda_controller::Decision;
-use kalda_metadata::ResourceType;
+use kalda_extensions::settings::TOPIC_RULE;
+use kalda_metadata::{KALDA_TOPIC_RULES, ResourceType};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse,
@@ -10,7 +11,7 @@ use kalda_protocol::messages::alter_configs::{
 
 use crate::cluster::quorum::{ControllerRequest, Deciding};
 use crate::cluster::security::ListenerKind;
-use crate::node::locations;
+use crate::node::{Node, locations};
 use crate::requests::controlled::{Controlled, OwnPart};
 use crate::requests::dispatch::RequestContext;
 
@@ -41,7 +42,7 @@ impl Controlled for AlterConfigsRequest {
         self.resources.retain(|resource| {
             let changes = resource.configs.iter().map(|it| (it.name.as_str(), it.value.as_deref()));
             let (resource_type, name) = (resource.resource_type, &resource.resource_name);
-            let Some(text) = forbidden_location(cx, resource_type, name, changes) else {
+            let Some(text) = forbidden_change(cx, resource_type, name, changes) else {
                 return true;
             };
             response.responses.push(AlterConfigsResourceResponse {
@@ -64,15 +65,31 @@ impl Controlled for AlterConfigsRequest {
     }
 }
 
-/// Why this broker refuses settings that name a file, a store or a server. A controller does not know what
-/// the operators of the brokers allow.
-pub(super) fn forbidden_location<'a>(
+/// Why this broker refuses a change of broker settings. A controller does not know which files, stores and servers
+/// the operators of the brokers allow, and an older one would store a rule for topics without enforcing it.
+pub(super) fn forbidden_change<'a>(
     cx: &RequestContext,
     resource_type: i8,
     name: &str,
     changes: impl Iterator<Item = (&'a str, Option<&'a str>)> + Clone,
 ) -> Option<String> {
-    let is_checked =
-        resource_type == ResourceType::Broker as i8 && cx.place == ListenerKind::Clients;
-    is_checked.then(|| locations::check_change(&cx.broker.node, name, changes).err())?
+    if resource_type != ResourceType::Broker as i8 {
+        return None;
+    }
+    let sets_rule = changes.clone().any(|(name, value)| name.starts_with(TOPIC_RULE) && value.is_some());
+    if let Some(which) = sets_rule.then(|| controller_without_rules(&cx.broker.node)).flatten() {
+        return Some(format!("Rules for topics need this release of Kalda, also on {which}."));
+    }
+    (cx.place == ListenerKind::Clients).then(|| locations::check_change(&cx.broker.node, name, changes).err())?
+}
+
+fn controller_without_rules(node: &Node) -> Option<String> {
+    let image = node.image();
+    let mut all = image.controllers.values();
+    let other = all.find(|it| it.id != node.id && it.features.iter().all(|it| it.name != KALDA_TOPIC_RULES));
+    match other {
+        Some(other) => Some(format!("controller {}. If it is gone, unregister it", other.id)),
+        None if image.controllers.is_empty() && !node.config.roles.controller => Some("the controllers".to_owned()),
+        None => None,
+    }
 }

@@ -10,7 +10,7 @@ use kalda_protocol::messages::incremental_alter_configs::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 
-use super::alter_configs::forbidden_location;
+use super::alter_configs::forbidden_change;
 use crate::cluster::quorum::{ControllerRequest, Deciding};
 use crate::cluster::security::ListenerKind;
 use crate::cluster::security::reload;
@@ -62,7 +62,7 @@ impl Controlled for IncrementalAlterConfigsRequest {
                 (it.name.as_str(), it.value.as_deref().filter(|_| it.config_operation != DELETE))
             });
             let forbidden =
-                forbidden_location(cx, resource.resource_type, &resource.resource_name, changes);
+                forbidden_change(cx, resource.resource_type, &resource.resource_name, changes);
             let altered = match ResourceType::from_wire(resource.resource_type) {
                 Some(ResourceType::BrokerLogger) => check_node(&cx.broker, &resource.resource_name)
                     .and_then(|()| log_levels::alter(&resource.configs, self.validate_only)),

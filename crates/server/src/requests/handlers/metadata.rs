@@ -2,8 +2,10 @@
 //! list in v0, and with null in later versions. v4 adds whether missing topics may be created,
 //! which earlier versions imply. v10 adds topic ids (KIP-516), v12 requests by id alone.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
 
+use kalda_env::LogLimit;
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{BrokerId, validate_topic_name};
 use kalda_protocol::ErrorCode;
@@ -31,7 +33,7 @@ impl Handle for MetadataRequest {
         let may_create = cx.version < 4 || self.allow_auto_topic_creation;
         let wanted = self.topics.unwrap_or_default();
         let refused =
-            if !all && may_create { create_missing(cx, &wanted).await } else { Vec::new() };
+            if !all && may_create { create_missing(cx, &wanted).await } else { BTreeMap::new() };
         let image = cx.broker.node.image();
         let mut topics: Vec<_> = if all {
             image.topics.iter().map(|topic| found(&image, topic)).collect()
@@ -39,8 +41,8 @@ impl Handle for MetadataRequest {
             wanted.iter().map(|topic| one(&image, topic)).collect()
         };
         for topic in topics.iter_mut() {
-            if topic.name.as_ref().is_some_and(|name| refused.contains(name)) {
-                topic.error_code = ErrorCode::TopicAuthorizationFailed.code();
+            if let Some(error) = topic.name.as_ref().and_then(|name| refused.get(name)) {
+                topic.error_code = error.code();
             }
         }
         for topic in topics.iter_mut().filter(|topic| topic.name.is_some()) {
@@ -63,9 +65,9 @@ impl Handle for MetadataRequest {
 /// Creates missing topics if the broker allows it. It returns when the topics are known here:
 /// clients expect to find the leader for their next request. Returns the topics that the client may
 /// not create.
-async fn create_missing(cx: &RequestContext, wanted: &[MetadataRequestTopic]) -> Vec<String> {
+async fn create_missing(cx: &RequestContext, wanted: &[MetadataRequestTopic]) -> BTreeMap<String, ErrorCode> {
     if !cx.broker.node.config.settings.topics.is_created_on_demand {
-        return Vec::new();
+        return BTreeMap::new();
     }
     let image = cx.broker.node.image();
     let names = wanted.iter().filter_map(|topic| topic.name.as_deref());
@@ -74,7 +76,7 @@ async fn create_missing(cx: &RequestContext, wanted: &[MetadataRequestTopic]) ->
     let access = cx.access();
     let may_create = |name: &&str| cluster_or_topic(&access, Operation::Create, name).is_ok();
     let (missing, refused): (Vec<&str>, Vec<&str>) = missing.partition(may_create);
-    let refused = refused.into_iter().map(str::to_owned).collect();
+    let mut refused: BTreeMap<_, _> = refused.into_iter().map(|name| (name.to_owned(), ErrorCode::TopicAuthorizationFailed)).collect();
     let topics: Vec<_> = missing.into_iter().map(|name| creatable(cx, &image, name)).collect();
     if topics.is_empty() {
         return refused;
@@ -84,6 +86,15 @@ async fn create_missing(cx: &RequestContext, wanted: &[MetadataRequestTopic]) ->
         Ok(response) => {
             for topic in response.topics.iter().filter(|topic| topic.error_code == 0) {
                 tracing::info!(topic = topic.name, "created the topic for a client");
+            }
+            for topic in response.topics.iter().filter(|it| it.error_code == ErrorCode::PolicyViolation.code()) {
+                // The response has no room for the rule.
+                static REFUSALS: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
+                if REFUSALS.due(cx.broker.node.clock.monotonic_ms()).is_some() {
+                    let rule = topic.error_message.as_deref().unwrap_or_default();
+                    tracing::warn!(topic = topic.name, "did not create the topic for a client: {rule}");
+                }
+                refused.insert(topic.name.clone(), ErrorCode::PolicyViolation);
             }
             // If this broker lags, the response has an error, and the client repeats the request.
             let seen = |image: &Image| {

@@ -9,7 +9,8 @@ use kalda_security::Operation::{
 use kalda_security::ResourceKind::{Cluster, Group, Topic};
 
 use super::{Converted, at, is_true};
-use crate::cluster_file::document::{Node, load, unknown};
+use crate::cluster_file::document::{Node, unknown};
+use crate::cluster_file::files::load;
 use crate::cluster_file::state::Rule;
 use crate::failure::Outcome;
 

@@ -2,6 +2,7 @@
 
 mod gitops;
 mod julie;
+pub(super) mod strimzi;
 
 use kalda_inspect::users::principal;
 use kalda_security::{Operation, Permission, ResourceKind};
@@ -14,8 +15,6 @@ use crate::failure::{Failure, Outcome};
 #[derive(Default)]
 pub(super) struct Converted {
     pub(super) wanted: Wanted,
-    /// What has no place in a cluster file, with its line.
-    pub(super) left_out: Vec<String>,
 }
 
 pub(super) fn from(tool: &str, documents: &[Node]) -> Outcome<Converted> {
@@ -25,7 +24,8 @@ pub(super) fn from(tool: &str, documents: &[Node]) -> Outcome<Converted> {
         "kafka-gitops" => {
             documents.iter().try_for_each(|it| gitops::convert(it, &mut converted))?
         }
-        _ => return Err(Failure::usage(format!("--from takes julie or kafka-gitops, not {tool}"))),
+        "strimzi" => converted.wanted = super::read::read(documents)?,
+        _ => return Err(Failure::usage(format!("--from takes julie, kafka-gitops or strimzi, not {tool}"))),
     }
     Ok(converted)
 }
@@ -59,7 +59,7 @@ impl Converted {
     /// Reports the other keys of `node` as left out.
     fn uses(&mut self, node: &Node, keys: &[&str]) -> Outcome {
         let others = node.entries()?.iter().filter(|(key, _)| !keys.contains(&key.as_str()));
-        self.left_out.extend(others.map(|(key, it)| format!("{}: {key} is left out", it.place)));
+        self.wanted.left_out.extend(others.map(|(key, it)| format!("{}: {key} is left out", it.place)));
         Ok(())
     }
 }
