@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use kalda_security::jaas::JaasConfig;
-use kalda_security::sasl::jwt::{KeySet, Rules};
+use kalda_security::sasl::jwt::{Claim, KeySet, Rules};
 use kalda_security::sasl::{Credentials, Mechanism, SaslServer, Step};
 use kalda_security::tls::{MappingRules, server_config, subject};
 use libfuzzer_sys::fuzz_target;
@@ -54,7 +54,10 @@ fuzz_target!(|bytes: &[u8]| {
             let rules = Rules {
                 issuer: None,
                 audiences: Vec::new(),
-                subject_claim: "sub".to_owned(),
+                subject_claims: vec![(Claim::named("sub"), String::new())],
+                groups_claim: Claim::parse(token).map(|claim| (claim, ",".to_owned())),
+                needs_issue_time: true,
+                needs_bearer_type: false,
                 clock_skew_ms: 0,
             };
             if let Ok(keys) = keys.parse::<KeySet>() {

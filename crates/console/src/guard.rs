@@ -85,6 +85,7 @@ mod tests {
             cluster_name: String::new(),
             allows_changes: true,
             registry: None,
+            oidc: None,
         };
         let method = if headers.iter().any(|(name, _)| *name == "content-type") {
             Method::POST

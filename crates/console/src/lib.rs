@@ -6,10 +6,12 @@
 
 mod api;
 mod assets;
+mod cookies;
 mod guard;
 mod history;
 mod records;
 mod sessions;
+mod sign_on;
 mod watch;
 
 use std::net::IpAddr;
@@ -23,6 +25,7 @@ use kalda_inspect::schemas::Schemas;
 use kalda_web::Body;
 use tokio::sync::Semaphore;
 
+pub use sign_on::{CALLBACK, OidcSettings, SignOn};
 pub use watch::{Surroundings, Watch, Webhook};
 
 use sessions::Sessions;
@@ -52,6 +55,8 @@ pub struct Settings {
     pub allows_changes: bool,
     /// `console.schema.registry.url`.
     pub registry: Option<String>,
+    /// `console.oidc.*`.
+    pub oidc: Option<OidcSettings>,
 }
 
 /// How the console connects to the cluster.
@@ -59,9 +64,12 @@ pub struct Settings {
 pub struct ClusterLogin {
     /// The settings of a client, without an account.
     pub properties: Properties,
-    /// The SASL mechanisms with a password that the listener accepts. Without any, the console has
-    /// no login, and acts as an anonymous client.
+    /// Whether the listener has SASL. Without it, the console acts as an anonymous client.
+    pub needs_login: bool,
+    /// The SASL mechanisms with a password that the listener accepts.
     pub mechanisms: Vec<String>,
+    /// The provider whose tokens the listener accepts, if users log in there.
+    pub sign_on: Option<SignOn>,
     /// The address for tools on this machine.
     pub bootstrap: String,
 }
@@ -102,7 +110,11 @@ impl Console {
         let kind = if is_api { guard::Kind::Api } else { guard::Kind::Page };
         let mut response = match guard::refusal(&self.settings, peer, kind, &request) {
             Some(why) => text(StatusCode::FORBIDDEN, &format!("{why}\n")),
-            None if is_api => api::respond(self, request).await,
+            None if is_api => {
+                self.sessions.renew(cookies::session(request.headers()).as_deref()).await;
+                api::respond(self, request).await
+            }
+            None if sign_on::is_step(&request) => sign_on::respond(&self.sessions, &request.into_parts().0).await,
             None => assets::respond(&request),
         };
         kalda_web::compress(accepted.as_ref(), &mut response);

@@ -1,16 +1,18 @@
-//! The logins of the console. Each has a Kafka client with the account of the user. Passwords stay
-//! in memory, and end with the session.
+//! The logins of the console. Each has a Kafka client with the account of the user. Passwords and
+//! tokens stay in memory, and end with the session.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_client::{Client, ClientBuilder, Consumer, Error, Producer};
+use kalda_client::{Client, ClientBuilder, Consumer, Error, Producer, Token};
 use kalda_env::{OsRng, Rng};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::ClusterLogin;
+use crate::sign_on::Grant;
 
 /// The maximum number of sessions. The least recently used one is dropped.
 const SESSIONS_MAX: usize = 100;
@@ -51,7 +53,16 @@ impl Account {
 #[derive(Debug)]
 struct Session {
     account: Account,
+    /// After a single sign-on.
+    grant: Option<Arc<Grant>>,
     used: Instant,
+}
+
+impl Drop for Session {
+    /// A live tail has a client of its own, which must not renew the token of a user who has left.
+    fn drop(&mut self) {
+        self.grant.iter().for_each(|grant| grant.end());
+    }
 }
 
 /// All sessions of the console.
@@ -69,7 +80,7 @@ impl Sessions {
 
     /// Whether users must log in.
     pub(crate) fn needs_login(&self) -> bool {
-        !self.target.mechanisms.is_empty()
+        self.target.needs_login
     }
 
     /// The account of a session; without a login the anonymous one. `None` if a login is needed.
@@ -97,11 +108,11 @@ impl Sessions {
         if user.len().max(password.len()) > USER_LEN_MAX {
             return Err(Error::InvalidArgument("the name or the password is too long".to_owned()));
         }
-        let mut failure = Error::Closed;
+        let mut failure = Error::InvalidArgument("this cluster has no passwords".to_owned());
         for mechanism in &self.target.mechanisms {
             let account = Account::new(Some(user), self.builder_for(mechanism, user, password))?;
             match account.client.admin().nodes().await {
-                Ok(_) => return Ok(self.add(account)),
+                Ok(_) => return Ok(self.add(account, None)),
                 Err(error) => failure = error,
             }
             if !failure.is_authentication() {
@@ -111,13 +122,34 @@ impl Sessions {
         Err(failure)
     }
 
-    fn add(&self, account: Account) -> String {
-        let mut random = [0; 24];
-        OsRng.fill(&mut random);
-        let token = random.iter().fold(String::new(), |mut token, byte| {
-            let _ = write!(token, "{byte:02x}");
-            token
+    /// Logs in with the tokens of a provider. The brokers check them, and the console does not.
+    ///
+    /// # Errors
+    /// They refuse the token, or cannot be reached.
+    pub(crate) async fn sign_on(&self, user: &str, grant: Grant) -> Result<String, Error> {
+        let grant = Arc::new(grant);
+        let own = Arc::clone(&grant);
+        let builder = self.builder().token_provider(move || {
+            let grant = Arc::clone(&own);
+            async move { Ok(Token::new(grant.token().await.ok_or("the login has ended")?)) }
         });
+        let account = Account::new(Some(user), builder)?;
+        account.client.admin().nodes().await?;
+        Ok(self.add(account, Some(grant)))
+    }
+
+    /// Renews the provider's token if it is due, and ends the session if it has no valid one.
+    pub(crate) async fn renew(&self, token: Option<&str>) {
+        let grant = token.and_then(|token| self.by_token.lock().get(token)?.grant.clone());
+        if let Some((token, grant)) = token.zip(grant)
+            && grant.token().await.is_none()
+        {
+            self.log_out(token);
+        }
+    }
+
+    fn add(&self, account: Account, grant: Option<Arc<Grant>>) -> String {
+        let token = secret();
         let mut sessions = self.by_token.lock();
         if sessions.len() >= SESSIONS_MAX {
             let oldest = sessions.iter().min_by_key(|(_, session)| session.used);
@@ -125,7 +157,7 @@ impl Sessions {
                 sessions.remove(&oldest);
             }
         }
-        sessions.insert(token.clone(), Session { account, used: Instant::now() });
+        sessions.insert(token.clone(), Session { account, grant, used: Instant::now() });
         token
     }
 
@@ -147,6 +179,16 @@ impl Sessions {
         let jaas = format!("{module} required username=\"{user}\" password=\"{password}\";");
         self.builder().set("sasl.mechanism", mechanism).set("sasl.jaas.config", &jaas)
     }
+}
+
+/// 256 random bits as a text.
+pub(crate) fn secret() -> String {
+    let mut random = [0; 32];
+    OsRng.fill(&mut random);
+    random.iter().fold(String::new(), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
 }
 
 /// A value within quotation marks in `sasl.jaas.config`.

@@ -29,6 +29,7 @@ use std::time::Duration;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response};
 use kalda_client::admin::Principal;
+use kalda_security::Groups;
 use kalda_client::{BrokerId, ClientBuilder, HostPort};
 use kalda_web::Body;
 use tokio::sync::Semaphore;
@@ -78,6 +79,8 @@ pub struct Settings {
 pub struct User {
     /// From the login or the certificate.
     pub principal: Principal,
+    /// From its signed token.
+    pub groups: Groups,
     /// The address of the HTTP client.
     pub address: IpAddr,
 }

@@ -2,7 +2,7 @@
 //!
 //! The order of the rules: super users may do everything; a matching DENY refuses; a matching ALLOW
 //! allows; a resource without any entry follows `allow.everyone.if.no.acl.found`; everything else is
-//! refused.
+//! refused. An entry for one of the groups of a client counts like one for the client.
 
 #[cfg(test)]
 mod tests;
@@ -12,10 +12,10 @@ use std::net::IpAddr;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crate::Principal;
 use crate::acl::{
     Acl, Acls, Client, Operation, OperationSet, PatternKind, Permission, ResourceKind,
 };
+use crate::{Identity, Principal};
 
 /// The entries of a cluster and the settings of a node. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -75,18 +75,19 @@ impl<'a> From<Rule<'a>> for Verdict<'a> {
 impl Authorizer {
     /// Whether a principal may do something with one resource. `host` is the client's address.
     #[must_use]
-    pub fn authorize(
+    pub fn authorize<'a>(
         &self,
-        principal: &Principal,
+        who: impl Into<Identity<'a>>,
         host: IpAddr,
         operation: Operation,
         resource: ResourceKind,
         name: &str,
     ) -> Verdict<'_> {
-        if self.is_super_user(principal) {
+        let who = who.into();
+        if self.is_super_user(who) {
             return Rule::SuperUser.into();
         }
-        let client = Client { principal, host: host.to_canonical() };
+        let client = Client { who, host: host.to_canonical() };
         let mut has_acls = false;
         let mut allowed_by = None;
         let mut denied_by = None;
@@ -110,17 +111,18 @@ impl Authorizer {
     /// Whether a principal may do something with at least one resource of a kind (KIP-679): an
     /// entry allows it, and no other entry denies all that the first one allows.
     #[must_use]
-    pub fn authorize_any_resource(
+    pub fn authorize_any_resource<'a>(
         &self,
-        principal: &Principal,
+        who: impl Into<Identity<'a>>,
         host: IpAddr,
         operation: Operation,
         resource: ResourceKind,
     ) -> Verdict<'_> {
-        if self.is_super_user(principal) {
+        let who = who.into();
+        if self.is_super_user(who) {
             return Rule::SuperUser.into();
         }
-        let client = Client { principal, host: host.to_canonical() };
+        let client = Client { who, host: host.to_canonical() };
         let decides = |acl: &&Acl| acl.operations().contains(operation);
         let for_every_name = self.acls.for_every_name(resource);
         if let Some(acls) = for_every_name {
@@ -144,9 +146,9 @@ impl Authorizer {
     /// The operations that a principal may execute on a resource, as the bit set of
     /// `authorized_operations` in responses (KIP-430).
     #[must_use]
-    pub fn authorized_operations(
+    pub fn authorized_operations<'a>(
         &self,
-        principal: &Principal,
+        who: impl Into<Identity<'a>>,
         host: IpAddr,
         resource: ResourceKind,
         name: &str,
@@ -155,10 +157,11 @@ impl Authorizer {
         let mut allowed = 0;
         let mut denied = 0;
         let mut has_acls = false;
-        if self.is_super_user(principal) {
+        let who = who.into();
+        if self.is_super_user(who) {
             allowed = supported;
         } else {
-            let client = Client { principal, host: host.to_canonical() };
+            let client = Client { who, host: host.to_canonical() };
             let _ = self.acls.visit_matching(resource, name, |acls| {
                 has_acls = true;
                 for acl in acls.of(client) {
@@ -176,8 +179,8 @@ impl Authorizer {
         (supported & allowed & !denied).cast_signed()
     }
 
-    fn is_super_user(&self, principal: &Principal) -> bool {
-        self.super_users.contains(principal)
+    fn is_super_user(&self, who: Identity<'_>) -> bool {
+        who.principals().any(|principal| self.super_users.contains(principal))
     }
 
     /// The rule when no entry decides.

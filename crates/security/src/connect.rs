@@ -12,6 +12,8 @@ use rustls::pki_types::ServerName;
 
 use crate::jaas::{JaasConfig, LoginModule};
 use crate::sasl::{ClientCredentials, Mechanism};
+#[cfg(feature = "oauthbearer")]
+use crate::sasl::{TokenSource, strimzi};
 
 /// Settings with classes that supply the account of a client, or check tokens.
 const SASL_CLASSES: &[&str] = &[
@@ -188,6 +190,10 @@ fn refuse_classes(protocol: SecurityProtocol, setting: Lookup<'_>) -> Result<(),
     let of_sasl = SASL_CLASSES.iter().filter(|_| protocol.has_sasl());
     for name in of_sasl.chain(TLS_CLASSES.iter().filter(|_| protocol.has_tls())) {
         let class = setting(name).unwrap_or_default();
+        #[cfg(feature = "oauthbearer")]
+        if class == strimzi::LOGIN && setting("sasl.mechanism").is_some_and(|it| it == Mechanism::OAuthBearer.name()) {
+            continue;
+        }
         if !class.is_empty() && !class.starts_with("org.apache.kafka.") {
             return Err(InvalidSecurity(format!(
                 "{name}: {class} would not be used, because Kalda runs no Java classes. Remove the setting."
@@ -215,8 +221,7 @@ fn credentials(
     }
     #[cfg(feature = "oauthbearer")]
     if mechanism == Mechanism::OAuthBearer {
-        let source = crate::sasl::TokenSource::from_settings(&jaas, setting)?;
-        return Ok(ClientCredentials::Tokens(Arc::new(source)));
+        return tokens(&jaas, setting);
     }
     let option = |name: &str| {
         let value = jaas.option(name).map(str::to_owned);
@@ -227,6 +232,18 @@ fn credentials(
     Ok(match is_token {
         true => ClientCredentials::DelegationToken { id: user, hmac: password },
         false => ClientCredentials::Password { user, password },
+    })
+}
+
+#[cfg(feature = "oauthbearer")]
+fn tokens(jaas: &JaasConfig, setting: Lookup<'_>) -> Result<ClientCredentials, InvalidSecurity> {
+    if setting("sasl.login.callback.handler.class").is_none_or(|class| class != strimzi::LOGIN) {
+        return Ok(ClientCredentials::Tokens(Arc::new(TokenSource::from_settings(jaas, setting)?)));
+    }
+    let options = strimzi::Options::read(Some(jaas), setting).map_err(InvalidSecurity)?;
+    Ok(match options.get("oauth.access.token").filter(|_| options.get("oauth.access.token.location").is_none()) {
+        Some(token) => ClientCredentials::Bearer { token: token.to_owned() },
+        None => ClientCredentials::Tokens(Arc::new(TokenSource::from_strimzi(jaas, &options, setting)?)),
     })
 }
 

@@ -72,6 +72,11 @@ impl JaasConfig {
         self.options.get(name).map(String::as_str)
     }
 
+    /// The names of all options.
+    pub fn option_names(&self) -> impl Iterator<Item = &str> {
+        self.options.keys().map(String::as_str)
+    }
+
     /// The users and passwords of a PLAIN listener: the options `user_<name>="<password>"`.
     pub fn users(&self) -> impl Iterator<Item = (&str, &str)> {
         let options = self.options.iter();

@@ -6,6 +6,7 @@
 //! | `java.security.auth.login.config` | a file with the accounts ([`crate::jaas::LoginFile`]) |
 //! | `javax.net.ssl.trustStore`, `….trustStorePassword` | the trust store where no setting names one |
 //! | `org.apache.kafka.sasl.oauthbearer.allowed.urls` | the URLs that OAUTHBEARER may open |
+//! | `oauth.*`, also as variables such as `OAUTH_CLIENT_ID` | the options of Strimzi's OAuth library |
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -37,6 +38,12 @@ impl JvmProperties {
                 let (name, value) = option.split_once('=').unwrap_or((option, ""));
                 (name.to_owned(), value.to_owned())
             }));
+        }
+        #[cfg(feature = "oauthbearer")]
+        for name in crate::sasl::strimzi::option_names() {
+            if let Some(value) = variable(&name.to_uppercase().replace('.', "_")).or_else(|| variable(name)) {
+                properties.entry(name.to_owned()).or_insert(value);
+            }
         }
         Self(properties)
     }

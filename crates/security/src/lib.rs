@@ -43,7 +43,7 @@ pub use connect::{
     ClientSecurity, InvalidSecurity, Lookup, SecurityProtocol, TlsConfig, UnknownProtocol,
 };
 pub use jvm::JvmProperties;
-pub use principal::{InvalidPrincipal, Principal, parse_super_users};
+pub use principal::{Groups, Identity, InvalidPrincipal, Principal, parse_super_users};
 
 /// The path of a `file:` URL. Java writes `file:/path`, other programs `file:///path`.
 #[must_use]

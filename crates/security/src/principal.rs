@@ -1,5 +1,6 @@
 //! The identity of an authenticated client (`KafkaPrincipal`).
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -38,6 +39,59 @@ impl Principal {
     /// `User:*`, which in an ACL stands for all principals.
     pub(crate) fn is_wildcard(&self) -> bool {
         &*self.kind == USER && &*self.name == "*"
+    }
+}
+
+/// The principals `Group:NAME` that a signed token gives its user. Sorted, and cheap to clone.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Groups(Option<Arc<[Principal]>>);
+
+impl Groups {
+    /// The groups with these names. Blanks around a name do not count, and neither does an empty one.
+    pub fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
+        let names = BTreeSet::from_iter(names.into_iter().map(str::trim).filter(|name| !name.is_empty()));
+        let kind: Arc<str> = "Group".into();
+        let group = |name: &&str| Principal { kind: Arc::clone(&kind), name: (*name).into() };
+        Self((!names.is_empty()).then(|| names.iter().map(group).collect()))
+    }
+
+    /// All of them.
+    #[must_use]
+    pub fn principals(&self) -> &[Principal] {
+        self.0.as_deref().unwrap_or_default()
+    }
+
+    /// Their names, without `Group:`.
+    #[must_use]
+    pub fn names(&self) -> Vec<String> {
+        self.principals().iter().map(|group| group.name.to_string()).collect()
+    }
+
+    /// Whether there is none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+}
+
+/// All principals that an ACL can name to mean one client.
+#[derive(Clone, Copy, Debug)]
+pub struct Identity<'a> {
+    /// The client itself.
+    pub principal: &'a Principal,
+    /// Its groups.
+    pub groups: &'a [Principal],
+}
+
+impl<'a> Identity<'a> {
+    pub(crate) fn principals(self) -> impl Iterator<Item = &'a Principal> {
+        std::iter::once(self.principal).chain(self.groups)
+    }
+}
+
+impl<'a> From<&'a Principal> for Identity<'a> {
+    fn from(principal: &'a Principal) -> Self {
+        Self { principal, groups: &[] }
     }
 }
 

@@ -107,7 +107,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-client",
         ],
     ),
-    ("kalda-http", &["kalda-model", "kalda-env", "kalda-client", "kalda-inspect", "kalda-web"]),
+    ("kalda-http", &["kalda-model", "kalda-env", "kalda-security", "kalda-client", "kalda-inspect", "kalda-web"]),
     (
         "kalda-tools",
         &[

@@ -1,6 +1,5 @@
 //! Who uses the console: login, logout, and what the pages need to know first.
 
-use hyper::header::{COOKIE, HOST, HeaderMap, HeaderValue, SET_COOKIE};
 use hyper::http::request::Parts;
 use hyper::{Method, Response};
 use kalda_web::Body;
@@ -8,7 +7,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Failure;
-use crate::Console;
+pub(super) use crate::cookies::session as token;
+use crate::cookies::{Jar, LOGGED_OUT, SESSION};
+use crate::{Console, SignOn};
 
 #[derive(Deserialize)]
 struct Login {
@@ -24,27 +25,31 @@ pub(super) async fn respond(
     body: &[u8],
 ) -> Result<Option<Response<Body>>, Failure> {
     let current = token(&head.headers);
-    let (cookie, token) = match (&head.method, path) {
+    let token = match (&head.method, path) {
         (&Method::GET, ["session"]) => {
             return Ok(Some(super::json(&describe(console, current.as_deref()))));
         }
         (&Method::POST, ["login"]) => {
             let login: Login =
                 serde_json::from_slice(body).map_err(|error| Failure::input(error.to_string()))?;
-            let token = console.sessions.log_in(&login.user, &login.password).await?;
-            (format!("{token}; Path=/; HttpOnly; SameSite=Strict"), Some(token))
+            Some(console.sessions.log_in(&login.user, &login.password).await?)
         }
         (&Method::POST, ["logout"]) => {
             current.iter().for_each(|token| console.sessions.log_out(token));
-            ("; Path=/; Max-Age=0".to_owned(), None)
+            None
         }
         _ => return Ok(None),
     };
     let mut response = super::json(&describe(console, token.as_deref()));
-    let cookie = format!("{}={cookie}", cookie_name(&head.headers));
-    let cookie =
-        HeaderValue::try_from(cookie).map_err(|error| Failure::input(error.to_string()))?;
-    response.headers_mut().insert(SET_COOKIE, cookie);
+    let sign_on = console.sessions.target.sign_on.as_ref();
+    let mut jar = Jar { request: &head.headers, response: response.headers_mut(), is_secure: sign_on.is_some_and(SignOn::is_secure) };
+    match token {
+        Some(token) => jar.set(SESSION, &token),
+        None => {
+            jar.remove(SESSION);
+            sign_on.inspect(|_| jar.set(LOGGED_OUT, "1"));
+        }
+    }
     Ok(Some(response))
 }
 
@@ -54,6 +59,8 @@ fn describe(console: &Console, token: Option<&str>) -> Value {
         "user": account.as_ref().and_then(|account| account.user.as_deref()),
         "isReady": account.is_some(),
         "needsLogin": console.sessions.needs_login(),
+        "hasPasswords": !console.sessions.target.mechanisms.is_empty(),
+        "hasSignOn": console.sessions.target.sign_on.is_some(),
         "allowsChanges": console.settings.allows_changes,
         "clusterName": console.settings.cluster_name,
         "bootstrap": console.sessions.target.bootstrap,
@@ -61,19 +68,3 @@ fn describe(console: &Console, token: Option<&str>) -> Value {
     })
 }
 
-/// The token of the session.
-pub(super) fn token(headers: &HeaderMap) -> Option<String> {
-    let name = cookie_name(headers);
-    let cookies = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
-    let mut pairs =
-        cookies.flat_map(|cookies| cookies.split(';')).filter_map(|it| it.split_once('='));
-    pairs.find(|(key, _)| key.trim() == name).map(|(_, value)| value.trim().to_owned())
-}
-
-/// Browsers do not separate the cookies of two ports, so that the name contains the port.
-fn cookie_name(headers: &HeaderMap) -> String {
-    let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let port = host.rsplit_once(':').map(|(_, port)| port);
-    let port = port.filter(|port| port.bytes().all(|byte| byte.is_ascii_digit()));
-    format!("kalda-{}", port.unwrap_or("console"))
-}

@@ -5,6 +5,8 @@ export interface Session {
   user: string | null;
   isReady: boolean;
   needsLogin: boolean;
+  hasPasswords: boolean;
+  hasSignOn: boolean;
   allowsChanges: boolean;
   clusterName: string;
   bootstrap: string;

@@ -70,7 +70,7 @@ export function App() {
   if (!session.isReady) {
     return (
       <main class="alone">
-        <Login cluster={session.clusterName} onLogin={setSession} />
+        <Login session={session} onLogin={setSession} />
       </main>
     );
   }

@@ -9,4 +9,7 @@ pub struct DefaultPrincipalData {
     pub r#type: String,
     pub name: String,
     pub token_authenticated: bool,
+    /// Kalda's own: the groups that the client's signed token names.
+    #[tag(10000)]
+    pub groups: Vec<String>,
 }

@@ -14,7 +14,7 @@ use kalda_model::Uuid;
 use kalda_protocol::stored::metadata::AccessControlEntryRecord;
 
 use super::{Acl, AclFilter, EVERY_NAME, InvalidAcl, PatternKind, ResourceKind};
-use crate::Principal;
+use crate::{Identity, Principal};
 
 /// The entries of a cluster. Clones share all data; the first change after a clone copies the
 /// index, but not the entries.
@@ -56,7 +56,7 @@ impl ResourceAcls {
 /// The properties of a client that entries compare.
 #[derive(Clone, Copy)]
 pub(crate) struct Client<'a> {
-    pub(crate) principal: &'a Principal,
+    pub(crate) who: Identity<'a>,
     /// Canonical: never an IPv4 address in an IPv6 address.
     pub(crate) host: IpAddr,
 }
@@ -72,7 +72,7 @@ struct PrincipalAcls {
 
 impl PrincipalAcls {
     fn of(&self, client: Client<'_>) -> impl Iterator<Item = &Acl> {
-        let all = self.everyone.iter().chain(self.exactly(client.principal));
+        let all = self.everyone.iter().chain(client.who.principals().flat_map(|it| self.exactly(it)));
         all.map(|acl| &**acl).filter(move |acl| acl.host.contains(client.host))
     }
 

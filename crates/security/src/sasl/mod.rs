@@ -15,6 +15,8 @@ mod plain;
 pub mod scram;
 #[cfg(feature = "server")]
 mod server;
+#[cfg(feature = "oauthbearer")]
+pub mod strimzi;
 #[cfg(test)]
 #[cfg(feature = "server")]
 mod tests;
@@ -30,7 +32,7 @@ pub use server::{Credentials, SaslServer, Step, TokenCredential};
 #[cfg(feature = "oauthbearer")]
 pub use token_source::{
     ALLOWED_URLS, NoToken, TokenPlace, TokenRequest, TokenSource, allowed_urls_of, check_url,
-    issuer_tls, issuer_tls_of,
+    issuer_tls, issuer_tls_of, issuer_tls_with,
 };
 
 /// Random bytes for one exchange. The caller must not use them twice.

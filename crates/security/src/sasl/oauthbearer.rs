@@ -52,6 +52,7 @@ impl Server {
                 Ok(Step::Done {
                     bytes: Vec::new(),
                     principal: Principal::user(&bearer.subject),
+                    groups: bearer.groups,
                     lifetime_ms: Some(bearer.expires_at_ms - now_ms),
                     is_token: false,
                 })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::jwt::{Bearer, InvalidToken};
 use super::scram::ScramCredential;
 use super::{Mechanism, Nonce, SaslFailure, ScramMechanism, oauthbearer, plain, scram};
-use crate::Principal;
+use crate::{Groups, Principal};
 
 /// The accounts of a listener. A method that a listener does not need keeps its default, which
 /// knows no account.
@@ -65,6 +65,8 @@ pub enum Step {
         bytes: Vec<u8>,
         /// Who the client is.
         principal: Principal,
+        /// The groups that its signed token names.
+        groups: Groups,
         /// The rest of the life of the client's token. The session ends with it (KIP-368).
         lifetime_ms: Option<i64>,
         /// Whether the client used a delegation token. Such a client cannot create tokens.

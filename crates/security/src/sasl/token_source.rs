@@ -13,6 +13,7 @@ use rustls::ClientConfig;
 use serde_json::Value;
 
 use super::jwt::claimed_expiry_ms;
+use super::strimzi::Options;
 use crate::connect::InvalidSecurity;
 use crate::file_url;
 use crate::jaas::JaasConfig;
@@ -47,7 +48,7 @@ pub enum TokenPlace {
 pub struct TokenRequest {
     /// The endpoint.
     pub url: String,
-    /// The value of the header `Authorization`.
+    /// The value of the header `Authorization`. Empty for a client without a secret.
     pub authorization: String,
     /// The parameters.
     pub body: String,
@@ -93,6 +94,18 @@ impl TokenSource {
         jaas: &JaasConfig,
         setting: Lookup<'_>,
     ) -> Result<Self, InvalidSecurity> {
+        Self::read(jaas, None, setting)
+    }
+
+    /// The same for a client with the options of Strimzi's library.
+    pub(crate) fn from_strimzi(jaas: &JaasConfig, options: &Options, setting: Lookup<'_>) -> Result<Self, InvalidSecurity> {
+        if options.setting(URL).is_none() {
+            return Err(InvalidSecurity("sasl.jaas.config: oauth.token.endpoint.uri must be set".to_owned()));
+        }
+        Self::read(jaas, Some(options), &|name| options.setting(name).or_else(|| setting(name)))
+    }
+
+    fn read(jaas: &JaasConfig, strimzi: Option<&Options>, setting: Lookup<'_>) -> Result<Self, InvalidSecurity> {
         let url = setting(URL).ok_or_else(|| {
             InvalidSecurity(format!(
                 "{URL} must be set for OAUTHBEARER: the file: or https: URL of a signed token"
@@ -121,7 +134,11 @@ impl TokenSource {
         };
         let account = format!("{}:{}", encoded(id), encoded(secret));
         let authorization = format!("Basic {}", STANDARD.encode(account));
-        let tls = issuer_tls_of(&url, Some(jaas), setting)?;
+        if let Some(audience) = strimzi.and_then(|it| it.get("oauth.audience")) {
+            body.push_str("&audience=");
+            body.extend(audience.bytes().map(form_encoded));
+        }
+        let tls = issuer_tls_with(&url, (Some(jaas), strimzi), setting)?;
         let request = TokenRequest { url, authorization, body, tls };
         Ok(Self { place: TokenPlace::Issuer(request), held })
     }
@@ -207,9 +224,22 @@ pub fn issuer_tls_of(
     jaas: Option<&JaasConfig>,
     setting: Lookup<'_>,
 ) -> Result<Option<Arc<ClientConfig>>, InvalidSecurity> {
-    let option = |name: &str| match tls::is_of_jvm(name) {
-        true => setting(name),
-        false => jaas?.option(name).map(str::to_owned),
+    issuer_tls_with(url, (jaas, None), setting)
+}
+
+/// As [`issuer_tls_of`], with the options of Strimzi's library if there are some.
+///
+/// # Errors
+/// A setting is wrong.
+pub fn issuer_tls_with(
+    url: &str,
+    (jaas, strimzi): (Option<&JaasConfig>, Option<&Options>),
+    setting: Lookup<'_>,
+) -> Result<Option<Arc<ClientConfig>>, InvalidSecurity> {
+    let option = |name: &str| match strimzi {
+        _ if tls::is_of_jvm(name) => setting(name),
+        Some(options) => options.tls_setting(name),
+        None => jaas?.option(name).map(str::to_owned),
     };
     let tls = url.starts_with("https://").then(|| tls::client_config(&option)).transpose();
     tls.map_err(|error| InvalidSecurity(format!("sasl.jaas.config: {error} (for {url})")))

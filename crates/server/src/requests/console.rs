@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use kalda_client::Properties;
-use kalda_console::{ClusterLogin, Console, Surroundings, Watch, Webhook};
+use kalda_console::{ClusterLogin, Console, SignOn, Surroundings, Watch, Webhook};
 use kalda_security::SecurityProtocol;
 
 use crate::cluster::BoundListener;
 use crate::cluster::security::ListenerSettings;
-use crate::config::AdvertisedHost;
+use crate::config::{AdvertisedHost, BrokerConfig};
 use crate::node::Node;
 use crate::requests::broker::Broker;
 
@@ -27,15 +27,38 @@ const HISTORY: &str = "kalda-history";
 
 /// The console; `None` on a node without clients.
 pub(crate) fn open(broker: &Broker) -> Option<Console> {
-    let of_clients = broker.cluster.listeners.iter().filter(|bound| !bound.listener.is_controllers);
+    let config = &broker.node.config;
+    let bound = listener(config, &broker.cluster.listeners)?;
+    let sign_on = sign_on(config, bound).expect("the start has checked it");
+    Some(Console::new(config.settings.console.clone(), ClusterLogin { sign_on, ..target(&broker.node, bound) }))
+}
+
+/// Checks that single sign-on can take effect, if the settings ask for it.
+///
+/// # Errors
+/// One line that names the setting to change.
+pub(crate) fn check(config: &BrokerConfig, listeners: &[BoundListener]) -> Result<(), String> {
+    listener(config, listeners).map_or(Ok(()), |bound| sign_on(config, bound).map(drop))
+}
+
+/// The listener to which the console connects.
+fn listener<'a>(config: &BrokerConfig, all: &'a [BoundListener]) -> Option<&'a BoundListener> {
     // With SASL, the console must know its user, even if other listeners are open to everyone.
-    let bound = of_clients.min_by_key(|bound| match bound.listener.protocol {
+    let rank = |bound: &BoundListener| match bound.listener.protocol {
         SecurityProtocol::SaslSsl => 0,
         SecurityProtocol::SaslPlaintext => 1,
         SecurityProtocol::Plaintext => 2,
         SecurityProtocol::Ssl => 3,
-    })?;
-    Some(Console::new(broker.node.config.settings.console.clone(), target(&broker.node, bound)))
+    };
+    let lacks_tokens = |bound: &BoundListener| config.settings.console.oidc.is_some() && bound.security.issuer().is_none();
+    all.iter().filter(|bound| !bound.listener.is_controllers).min_by_key(|bound| (lacks_tokens(bound), rank(bound)))
+}
+
+fn sign_on(config: &BrokerConfig, bound: &BoundListener) -> Result<Option<SignOn>, String> {
+    let Some(settings) = &config.settings.console.oidc else { return Ok(None) };
+    let missing = "console.oidc.client.id needs a listener with OAUTHBEARER, because the console logs in with the token of its user";
+    let (rules, tls) = bound.security.issuer().ok_or(missing)?;
+    SignOn::new(settings.clone(), rules.clone(), tls).map(Some)
 }
 
 /// What measures this node. It begins with the endpoint of the metrics.
@@ -63,11 +86,8 @@ fn target(node: &Node, bound: &BoundListener) -> ClusterLogin {
     }
     let enabled = |name: &&&str| bound.security.enabled(name).is_some();
     let mechanisms = MECHANISMS.iter().filter(enabled).map(|name| (*name).to_owned());
-    let mechanisms = match listener.protocol.has_sasl() {
-        true => mechanisms.collect(),
-        false => Vec::new(),
-    };
-    ClusterLogin { properties, mechanisms, bootstrap: address(bound) }
+    let (mechanisms, needs_login) = (mechanisms.collect(), listener.protocol.has_sasl());
+    ClusterLogin { properties, needs_login, mechanisms, sign_on: None, bootstrap: address(bound) }
 }
 
 /// The address for clients on this machine.

@@ -15,7 +15,7 @@ use kalda_protocol::stored::principal::DefaultPrincipalData;
 use kalda_protocol::{
     EncodeError, ErrorCode, Message as _, Request, RequestHeader, ResponseHeader,
 };
-use kalda_security::Principal;
+use kalda_security::{Groups, Principal};
 use tokio::time::timeout;
 
 use crate::cluster::peer::{Link, PeerError, ask_active};
@@ -156,7 +156,7 @@ fn envelope<R: Request>(request: &R, cx: &RequestContext) -> Result<EnvelopeRequ
         IpAddr::V6(ip) => Bytes::copy_from_slice(&ip.octets()),
     };
     let caller = &cx.caller;
-    let principal = encode_principal(&caller.principal, caller.has_token).map_err(encode_error)?;
+    let principal = encode_principal(caller).map_err(encode_error)?;
     Ok(EnvelopeRequest {
         request_data: data.freeze(),
         request_principal: Some(principal),
@@ -165,11 +165,12 @@ fn envelope<R: Request>(request: &R, cx: &RequestContext) -> Result<EnvelopeRequ
 }
 
 /// Encodes a principal as Kafka's `DefaultKafkaPrincipalBuilder` does: the version comes first.
-fn encode_principal(principal: &Principal, has_token: bool) -> Result<Bytes, EncodeError> {
+fn encode_principal(Caller { principal, groups, has_token, .. }: &Caller) -> Result<Bytes, EncodeError> {
     let principal = DefaultPrincipalData {
         r#type: principal.kind.to_string(),
         name: principal.name.to_string(),
-        token_authenticated: has_token,
+        token_authenticated: *has_token,
+        groups: groups.names(),
     };
     let mut bytes = BytesMut::from(&[0, 0][..]);
     principal.encode(&mut bytes, 0)?;
@@ -190,6 +191,7 @@ pub(crate) fn forwarded_caller(envelope: &EnvelopeRequest) -> Option<Caller> {
     let principal = Principal { kind: read.r#type.into(), name: read.name.into() };
     Some(Caller {
         principal,
+        groups: Groups::named(read.groups.iter().map(String::as_str)),
         address,
         client_id: None,
         has_token: read.token_authenticated,
@@ -217,8 +219,6 @@ mod tests {
 
     #[test]
     fn a_forwarded_request_keeps_its_client() {
-        let encoded = encode_principal(&Principal::user("alice"), false).unwrap();
-        assert_eq!(encoded[..], *ALICE);
         let envelope = |principal: &'static [u8], address: &'static [u8]| EnvelopeRequest {
             request_data: Bytes::new(),
             request_principal: Some(Bytes::from_static(principal)),
@@ -227,6 +227,10 @@ mod tests {
         let caller = forwarded_caller(&envelope(ALICE, &[10, 0, 0, 1])).unwrap();
         assert_eq!(caller.principal, Principal::user("alice"));
         assert_eq!(caller.address, IpAddr::from([10, 0, 0, 1]));
+        assert_eq!(encode_principal(&caller).unwrap()[..], *ALICE);
+        let member = Caller { groups: Groups::named(["a", "b"]), ..caller };
+        let forwarded = EnvelopeRequest { request_principal: encode_principal(&member).ok(), ..envelope(ALICE, &[10, 0, 0, 1]) };
+        assert_eq!(forwarded_caller(&forwarded).unwrap().groups, member.groups);
         assert!(forwarded_caller(&envelope(ALICE, &[10, 0, 0])).is_none());
         assert!(forwarded_caller(&envelope(b"\0\x01\x05User", &[10, 0, 0, 1])).is_none());
         assert!(forwarded_caller(&envelope(b"", &[10, 0, 0, 1])).is_none());

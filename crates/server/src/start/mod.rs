@@ -224,6 +224,7 @@ fn prepare(config: BrokerConfig, environment: Environment) -> Result<Prepared, S
         listeners.push(BoundListener { listener: listener.clone(), address, security });
         sockets.push(socket);
     }
+    crate::requests::console::check(&config, &listeners).map_err(StartError)?;
     let stop = Stop::default();
     let lifecycle = Arc::<Lifecycle>::default();
     let opened = directories::open(&config, &environment, &stop, &lifecycle)?;

@@ -42,7 +42,9 @@ impl Wanted {
     fn section(&mut self, key: &str, section: &Node, problems: &mut Problems) {
         let is_list = matches!(key, "quotas" | "acls") || (key == "topics" && section.is_list());
         if is_list {
-            section.items().iter().for_each(|item| drop(problems.note(self.item(key, item))));
+            for item in section.items() {
+ problems.note(self.item(key, item));
+}
         } else if SECTIONS.contains(&key) {
             for (name, node) in problems.note(section.entries()).unwrap_or_default() {
                 problems.note(self.entry(key, name, node));

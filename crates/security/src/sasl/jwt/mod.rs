@@ -3,6 +3,7 @@
 //! The rules are those of Kafka 4.4: a signature by a known key, the expected issuer and audience, a
 //! subject, and times. Unsigned tokens and shared secrets (`HS256`) are never accepted.
 
+mod claim;
 mod keys;
 #[cfg(test)]
 mod tests;
@@ -11,10 +12,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 
+pub use claim::Claim;
 pub use keys::{InvalidKeySet, KeySet};
+
+use crate::Groups;
 
 /// The default of `sasl.oauthbearer.clock.skew.seconds`, in milliseconds.
 pub const CLOCK_SKEW_MS_DEFAULT: i64 = 30_000;
+
+/// The settings for the groups of a user.
+pub(super) const GROUPS_CLAIM: &str = "sasl.oauthbearer.groups.claim.name";
+pub(super) const GROUPS_DELIMITER: &str = "sasl.oauthbearer.groups.claim.delimiter";
 
 /// A longer key id costs more memory and log than any issuer needs.
 const KEY_ID_LEN_MAX: usize = 1000;
@@ -24,6 +32,8 @@ const KEY_ID_LEN_MAX: usize = 1000;
 pub struct Bearer {
     /// The user name.
     pub subject: String,
+    /// The groups of the user.
+    pub groups: Groups,
     /// The end of the token's life, in milliseconds since 1970.
     pub expires_at_ms: i64,
 }
@@ -63,8 +73,14 @@ pub struct Rules {
     /// `sasl.oauthbearer.expected.audience`: the token must name one of them. Empty accepts every
     /// audience.
     pub audiences: Vec<String>,
-    /// `sasl.oauthbearer.sub.claim.name`
-    pub subject_claim: String,
+    /// The claims with the user name, each with a prefix for it. The first that the token has counts.
+    pub subject_claims: Vec<(Claim, String)>,
+    /// The claim with the groups, and what separates them if it is one text.
+    pub groups_claim: Option<(Claim, String)>,
+    /// Whether the token must say when it was issued.
+    pub needs_issue_time: bool,
+    /// Whether the token must call itself `Bearer`, as the access tokens of Keycloak do.
+    pub needs_bearer_type: bool,
     /// `sasl.oauthbearer.clock.skew.seconds`, in milliseconds.
     pub clock_skew_ms: i64,
 }
@@ -78,6 +94,9 @@ pub enum InvalidRules {
     /// Not a number of seconds.
     #[error("{0} is not a valid number")]
     Number(&'static str),
+    /// More of JSONPath than [`Claim::parse`] knows.
+    #[error("{0} must be the name of a claim, or a path such as $.realm_access.roles")]
+    Path(&'static str),
 }
 
 impl Rules {
@@ -110,11 +129,16 @@ impl Rules {
             }
             None => CLOCK_SKEW_MS_DEFAULT,
         };
+        let groups = setting(GROUPS_CLAIM).map(|path| Claim::parse(&path).ok_or(InvalidRules::Path(GROUPS_CLAIM)));
+        let delimiter = setting(GROUPS_DELIMITER).unwrap_or_else(|| ",".to_owned());
+        let subject = setting("sasl.oauthbearer.sub.claim.name").unwrap_or_else(|| "sub".to_owned());
         Ok(Self {
             issuer,
             audiences: audiences.map(|name| name.trim().to_owned()).collect(),
-            subject_claim: setting("sasl.oauthbearer.sub.claim.name")
-                .unwrap_or_else(|| "sub".to_owned()),
+            subject_claims: vec![(Claim::named(&subject), String::new())],
+            groups_claim: groups.transpose()?.map(|claim| (claim, delimiter)),
+            needs_issue_time: true,
+            needs_bearer_type: false,
             clock_skew_ms,
         })
     }
@@ -153,22 +177,56 @@ impl Rules {
             return Err(wrong("aud"));
         }
         let expires_at_ms = time_ms(&claims["exp"]).ok_or_else(|| wrong("exp"))?;
-        time_ms(&claims["iat"]).ok_or_else(|| wrong("iat"))?;
+        if self.needs_issue_time && time_ms(&claims["iat"]).is_none() {
+            return Err(wrong("iat"));
+        }
+        if self.needs_bearer_type && claims.get("typ").unwrap_or(&claims["token_type"]) != "Bearer" {
+            return Err(wrong("typ"));
+        }
         let is_early =
             time_ms(&claims["nbf"]).is_some_and(|from| from - self.clock_skew_ms > now_ms);
         if is_early || expires_at_ms.saturating_add(self.clock_skew_ms) <= now_ms {
             return Err(InvalidToken::Time);
         }
-        let subject = claims[&self.subject_claim].as_str().map(str::trim);
-        let subject = subject.filter(|subject| !subject.is_empty());
-        let subject = subject.ok_or_else(|| wrong(&self.subject_claim))?.to_owned();
-        Ok(Bearer { subject, expires_at_ms })
+        let subject = self.subject(claims).ok_or_else(|| wrong(&self.subject_claims[0].0.to_string()))?;
+        Ok(Bearer { subject, groups: self.groups(claims)?, expires_at_ms })
+    }
+
+    /// The user name in the claims of a token.
+    #[must_use]
+    pub fn subject(&self, claims: &Value) -> Option<String> {
+        self.subject_claims.iter().find_map(|(claim, prefix)| {
+            let name = claim.of(claims).as_str().map(str::trim).filter(|name| !name.is_empty())?;
+            Some(format!("{prefix}{name}"))
+        })
+    }
+
+    /// A token whose groups cannot be read is refused, because an ACL may deny one of them something.
+    fn groups(&self, claims: &Value) -> Result<Groups, InvalidToken> {
+        let Some((claim, delimiter)) = &self.groups_claim else { return Ok(Groups::default()) };
+        let names = match claim.of(claims) {
+            // Entra sends a pointer instead of more than 200 groups:
+            // <https://learn.microsoft.com/en-us/entra/identity-platform/access-token-claims-reference#groups-overage-claim>
+            Value::Null if !claim.of(&claims["_claim_names"]).is_null() => None,
+            Value::Null => Some(Vec::new()),
+            Value::String(text) => Some(text.split(&**delimiter).collect()),
+            Value::Array(items) => items.iter().map(Value::as_str).collect(),
+            _ => None,
+        };
+        names.map(Groups::named).ok_or_else(|| InvalidToken::Claim(claim.to_string()))
     }
 }
 
+/// What a token says, without any check. `None` if it is no JSON Web Token.
+#[must_use]
+pub fn unverified_claims(token: &str) -> Option<Value> {
+    json(token.split('.').nth(1)?).ok()
+}
+
 /// The end of a token's life, as the token says. For clients, which do not verify tokens.
-pub(super) fn claimed_expiry_ms(token: &str) -> Option<i64> {
-    time_ms(&json(token.split('.').nth(1)?).ok()?["exp"])
+#[must_use]
+pub fn claimed_expiry_ms(token: &str) -> Option<i64> {
+    time_ms(&unverified_claims(token)?["exp"])
 }
 
 fn json(part: &str) -> Result<Value, InvalidToken> {

@@ -27,7 +27,10 @@ fn rules() -> Rules {
     Rules {
         issuer: Some("https://issuer.example".to_owned()),
         audiences: vec!["kafka".to_owned()],
-        subject_claim: "sub".to_owned(),
+        subject_claims: vec![(Claim::named("sub"), String::new())],
+        groups_claim: None,
+        needs_issue_time: true,
+        needs_bearer_type: false,
         clock_skew_ms: CLOCK_SKEW_MS_DEFAULT,
     }
 }
@@ -69,7 +72,7 @@ fn with_claim(name: &str, value: Value) -> Result<Bearer, InvalidToken> {
 
 #[test]
 fn a_signed_token_names_the_user_and_the_end_of_the_session() {
-    let alice = Bearer { subject: "alice".to_owned(), expires_at_ms: 2_000_000 };
+    let alice = Bearer { subject: "alice".to_owned(), groups: crate::Groups::default(), expires_at_ms: 2_000_000 };
     let header = json!({"alg": "EdDSA", "kid": "ed-1"});
     assert_eq!(verify(&sign(1, &header, &claims())), Ok(alice.clone()));
     assert_eq!(verify(&sign(1, &json!({"alg": "EdDSA"}), &claims())), Ok(alice.clone()));
@@ -141,4 +144,19 @@ fn settings_without_issuer_or_audience_are_refused() {
     assert_eq!(read(&[issuer, ("sasl.oauthbearer.expected.audience", "kafka")]), Ok(rules()));
     let allowed = ("sasl.oauthbearer.allow.unverified.audience", "true");
     assert_eq!(read(&[issuer, allowed]).unwrap().audiences, Vec::<String>::new());
+}
+
+#[test]
+fn groups_are_a_list_or_a_text_and_never_guessed() {
+    let rules = Rules { groups_claim: Some((Claim::named("groups"), " ".to_owned())), ..rules() };
+    let groups = |name: &str, value: Value| {
+        let mut claims = claims();
+        claims[name] = value;
+        rules.check_claims(&claims, NOW_MS).ok().map(|it| it.groups.names().join("|"))
+    };
+    assert_eq!(groups("groups", json!(["b c", "a", "a", ""])).as_deref(), Some("a|b c"));
+    assert_eq!(groups("groups", json!("b  a")).as_deref(), Some("a|b"));
+    assert_eq!(groups("other", json!("a")).as_deref(), Some(""));
+    assert_eq!(groups("groups", json!([{"name": "a"}])), None);
+    assert_eq!(groups("_claim_names", json!({"groups": "src1"})), None);
 }

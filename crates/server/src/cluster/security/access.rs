@@ -160,7 +160,7 @@ impl AccessControl {
         let Some(rules) = &self.authorizer else { return true };
         let authorizer = Arc::clone(&rules.read().authorizer);
         let (operation, kind) = (Operation::Describe, ResourceKind::Topic);
-        authorizer.authorize(&caller.principal, caller.address, operation, kind, topic).is_allowed
+        authorizer.authorize(caller.identity(), caller.address, operation, kind, topic).is_allowed
     }
 
     /// Whether this principal may do everything without an ACL.
@@ -215,8 +215,7 @@ impl Access<'_> {
         let (caller, kind) = (self.caller, ResourceKind::Cluster);
         let verdict = match &self.rules {
             Some(Rules { authorizer, .. }) => {
-                let Caller { principal, address, .. } = caller;
-                authorizer.authorize(principal, *address, operation, kind, CLUSTER_NAME)
+                authorizer.authorize(caller.identity(), caller.address, operation, kind, CLUSTER_NAME)
             }
             None => Rule::DefaultAllow.into(),
         };
@@ -230,10 +229,9 @@ impl Access<'_> {
         let (caller, operation) = (self.caller, Operation::ClusterAction);
         let decide = |operation| match &self.rules {
             Some(Rules { authorizer, .. }) => {
-                let Caller { principal, address, .. } = caller;
                 authorizer.authorize(
-                    principal,
-                    *address,
+                    caller.identity(),
+                    caller.address,
                     operation,
                     ResourceKind::Cluster,
                     CLUSTER_NAME,
@@ -251,8 +249,7 @@ impl Access<'_> {
     /// Whether the client may do this with at least one resource of a kind (KIP-679).
     pub(crate) fn allows_any(&self, operation: Operation, kind: ResourceKind) -> bool {
         let Some(Rules { authorizer, .. }) = &self.rules else { return true };
-        let Caller { principal, address, .. } = self.caller;
-        authorizer.authorize_any_resource(principal, *address, operation, kind).is_allowed
+        authorizer.authorize_any_resource(self.caller.identity(), self.caller.address, operation, kind).is_allowed
     }
 
     /// Whether the client may do this with a topic.
@@ -284,7 +281,7 @@ impl Access<'_> {
     /// The bit set of `authorized_operations` in responses (KIP-430).
     pub(crate) fn operations(&self, kind: ResourceKind, name: &str) -> i32 {
         let Some(Rules { authorizer, .. }) = &self.rules else { return i32::MIN };
-        authorizer.authorized_operations(&self.caller.principal, self.caller.address, kind, name)
+        authorizer.authorized_operations(self.caller.identity(), self.caller.address, kind, name)
     }
 
     /// Limits the operations in a response to those of the client, if the client requested them.
@@ -326,7 +323,7 @@ impl Access<'_> {
             return true;
         }
         let verdict =
-            authorizer.authorize(&caller.principal, caller.address, operation, kind, name);
+            authorizer.authorize(caller.identity(), caller.address, operation, kind, name);
         if has_successes || (!verdict.is_allowed && audit == Audit::All) {
             self.record(operation, kind, name, verdict);
         }

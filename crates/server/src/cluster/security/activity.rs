@@ -169,6 +169,7 @@ mod tests {
     fn caller(client_id: &str) -> Caller {
         Caller {
             principal: Principal::anonymous(),
+            groups: kalda_security::Groups::default(),
             address: IpAddr::from([127, 0, 0, 1]),
             client_id: Some(client_id.into()),
             has_token: false,

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use kalda_security::Principal;
+use kalda_security::{Groups, Identity, Principal};
 
 use super::{LastAllowed, OwnRow};
 
@@ -10,6 +10,7 @@ use super::{LastAllowed, OwnRow};
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     pub(crate) principal: Principal,
+    pub(crate) groups: Groups,
     /// The client's address. For a forwarded request, the forwarding broker reported it.
     pub(crate) address: IpAddr,
     /// The client's name for itself. Other clients may use the same.
@@ -20,6 +21,12 @@ pub(crate) struct Caller {
     pub(crate) allowed: LastAllowed,
     /// Where its requests are counted.
     pub(crate) row: OwnRow,
+}
+
+impl Caller {
+    pub(crate) fn identity(&self) -> Identity<'_> {
+        Identity { principal: &self.principal, groups: self.groups.principals() }
+    }
 }
 
 /// Where a request arrived.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kalda_security::Principal;
+use kalda_security::{Groups, Principal};
 use kalda_security::sasl::scram::{ITERATIONS_DEFAULT, ScramCredential, token_hmac};
 use kalda_security::sasl::{Credentials as _, Mechanism, ScramMechanism};
 use tokio::sync::Semaphore;
@@ -26,6 +26,7 @@ const VERIFIED_MAX: usize = 10_000;
 /// A user whose header is right.
 pub(crate) struct LoggedIn {
     pub(crate) principal: Principal,
+    pub(crate) groups: Groups,
     /// How long a stream may go on: until the token expires, or for `connections.max.reauth.ms`.
     pub(crate) lifetime: Option<Duration>,
 }
@@ -68,23 +69,23 @@ impl HttpLogins {
             first: Vec::new(),
         };
         let (scheme, value) = header.split_once(' ').unwrap_or_default();
-        let (user, mechanism, left_ms) = if scheme.eq_ignore_ascii_case("bearer") {
+        let (user, groups, mechanism, left_ms) = if scheme.eq_ignore_ascii_case("bearer") {
             let now_ms = cluster.node.clock.wall_ms().0;
             let token = accounts.bearer(value.trim(), now_ms).map_err(|why| why.to_string())?;
-            (token.subject, Mechanism::OAuthBearer, Some(token.expires_at_ms - now_ms))
+            (token.subject, token.groups, Mechanism::OAuthBearer, Some(token.expires_at_ms - now_ms))
         } else {
             let pair =
                 STANDARD.decode(value.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"));
             let pair = pair.and_then(|pair| String::from_utf8(pair).ok()).unwrap_or_default();
             let (user, password) = pair.split_once(':').ok_or("the header is malformed")?;
             let mechanism = self.mechanism_of(&accounts, user, password).await;
-            (user.to_owned(), mechanism.ok_or_else(|| format!("wrong password for {user}"))?, None)
+            (user.to_owned(), Groups::default(), mechanism.ok_or_else(|| format!("wrong password for {user}"))?, None)
         };
         let session_ms_max =
             self.security.enabled(mechanism.name()).and_then(|it| it.session_ms_max);
         let lifetime_ms = left_ms.into_iter().chain(session_ms_max).min();
         let lifetime = lifetime_ms.map(|ms| Duration::from_millis(ms.max(0).unsigned_abs()));
-        Ok(LoggedIn { principal: Principal::user(&user), lifetime })
+        Ok(LoggedIn { principal: Principal::user(&user), groups, lifetime })
     }
 
     /// The mechanism for which the user has this password.

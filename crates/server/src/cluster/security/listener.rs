@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use kalda_metadata::Image;
 use kalda_protocol::stored::metadata::UserScramCredentialRecord;
+use kalda_security::jaas::JaasConfig;
 use kalda_security::sasl::jwt::{Bearer, InvalidToken, Rules};
 use kalda_security::sasl::scram::ScramCredential;
-use kalda_security::sasl::{Credentials, Mechanism, PlainUsers, ScramMechanism, TokenCredential};
+use kalda_security::sasl::{Credentials, Mechanism, PlainUsers, ScramMechanism, TokenCredential, strimzi};
 use kalda_security::tls::{MappingRules, ignored_values, server_config, subject};
 use kalda_security::{Principal, SecurityProtocol};
 use parking_lot::RwLock;
@@ -18,6 +19,8 @@ use rustls::pki_types::CertificateDer;
 use super::signing_keys::SigningKeys;
 use super::{ListenerSettings, Tokens};
 use crate::config::{BrokerConfig, Listener};
+
+const VALIDATOR_CLASS: &str = "sasl.server.callback.handler.class";
 
 /// What a listener demands of its clients.
 #[derive(Debug)]
@@ -112,6 +115,12 @@ impl ListenerSecurity {
         Ok(Principal::user(&name))
     }
 
+    /// What the listener demands of signed tokens, and how it checks the certificate of their issuer.
+    pub(crate) fn issuer(&self) -> Option<(&Rules, Option<Arc<rustls::ClientConfig>>)> {
+        let (rules, keys) = self.mechanisms.iter().find_map(|it| it.tokens.as_ref())?;
+        Some((rules, keys.tls.clone()))
+    }
+
     pub(crate) fn enabled(&self, mechanism: &str) -> Option<&EnabledMechanism> {
         self.mechanisms.iter().find(|enabled| enabled.mechanism.name() == mechanism)
     }
@@ -187,12 +196,10 @@ impl EnabledMechanism {
                 "{prefix}.sasl.jaas.config must define the users of this listener, or a section KafkaServer of the file in KAFKA_OPTS=-Djava.security.auth.login.config=FILE"
             ));
         }
-        let tokens = (mechanism == Mechanism::OAuthBearer).then(|| {
-            let get =
-                |name: &str| settings.of_mechanism(mechanism, name).or_else(|| settings.get(name));
-            let rules = Rules::from_settings(get).map_err(|error| error.to_string())?;
-            Ok::<_, String>((rules, Arc::new(SigningKeys::load(&get, jaas.as_ref())?)))
-        });
+        if mechanism != Mechanism::OAuthBearer && settings.of_mechanism(mechanism, VALIDATOR_CLASS).is_some_and(|it| is_strimzis(&it)) {
+            return Err(format!("{prefix}.{VALIDATOR_CLASS}: this class checks only OAUTHBEARER"));
+        }
+        let tokens = (mechanism == Mechanism::OAuthBearer).then(|| verifier(settings, jaas.as_ref()));
         let reauth = "connections.max.reauth.ms";
         let session_ms_max = match settings.of_mechanism(mechanism, reauth) {
             Some(ms) => {
@@ -212,6 +219,25 @@ impl EnabledMechanism {
     pub(super) fn signing_keys(&self) -> Option<Arc<SigningKeys>> {
         self.tokens.as_ref().map(|(_, keys)| Arc::clone(keys))
     }
+}
+
+/// The rules and the keys for signed tokens, from Kafka's settings or from Strimzi's options.
+fn verifier(settings: &ListenerSettings<'_>, jaas: Option<&JaasConfig>) -> Result<(Rules, Arc<SigningKeys>), String> {
+    let get = |name: &str| settings.of_mechanism(Mechanism::OAuthBearer, name).or_else(|| settings.get(name));
+    if !get(VALIDATOR_CLASS).is_some_and(|class| is_strimzis(&class)) {
+        let rules = Rules::from_settings(get).map_err(|error| error.to_string())?;
+        return Ok((rules, Arc::new(SigningKeys::load(&get, (jaas, None))?)));
+    }
+    let of_listener = |why| format!("{why} (listener {})", settings.listener);
+    let options = strimzi::Options::read(jaas, &|name| settings.get(name)).map_err(of_listener)?;
+    let rules = options.rules(&get).map_err(of_listener)?;
+    let translated = |name: &str| options.setting(name).or_else(|| get(name));
+    Ok((rules, Arc::new(SigningKeys::load(&translated, (jaas, Some(&options)))?)))
+}
+
+/// The check of the settings accepts a class in any case, so this one must too.
+fn is_strimzis(class: &str) -> bool {
+    class.eq_ignore_ascii_case(strimzi::VALIDATOR)
 }
 
 /// The accounts of a listener at one moment.

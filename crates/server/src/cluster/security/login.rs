@@ -10,7 +10,7 @@ use kalda_metadata::Image;
 use kalda_model::{MonotonicMs, Offset};
 use kalda_protocol::stored::metadata::{MetadataRecord, UserScramCredentialRecord};
 use kalda_protocol::{ApiKey, ErrorCode};
-use kalda_security::Principal;
+use kalda_security::{Groups, Principal};
 use kalda_security::sasl::scram::token_of;
 use kalda_security::sasl::{Mechanism, Nonce, SaslServer, Step};
 use parking_lot::Mutex;
@@ -78,8 +78,8 @@ pub(crate) struct Reply {
     pub(crate) bytes: Vec<u8>,
     /// 0 if the session has no end.
     pub(crate) session_lifetime_ms: i64,
-    /// After the last message: the principal, and whether it used a delegation token.
-    pub(crate) logged_in: Option<(Principal, bool)>,
+    /// After the last message: the principal, its groups, and whether it used a delegation token.
+    pub(crate) logged_in: Option<(Principal, Groups, bool)>,
 }
 
 impl Reply {
@@ -216,11 +216,11 @@ impl Login {
                 return Reply::refused(ErrorCode::IllegalSaslState, text);
             }
         };
-        let (bytes, principal, lifetime_ms, is_token) =
+        let (bytes, principal, groups, lifetime_ms, is_token) =
             match exchange.server.step(bytes, node.clock.wall_ms().0) {
                 Ok(Step::Continue(bytes)) => return Reply::challenge(bytes),
-                Ok(Step::Done { bytes, principal, lifetime_ms, is_token }) => {
-                    (bytes, principal, lifetime_ms, is_token)
+                Ok(Step::Done { bytes, principal, groups, lifetime_ms, is_token }) => {
+                    (bytes, principal, groups, lifetime_ms, is_token)
                 }
                 Err(failure) => {
                     tracing::warn!(
@@ -254,7 +254,7 @@ impl Login {
         let begun_ms = node.clock.monotonic_ms();
         let ends_ms = lifetime_ms.map(|ms| begun_ms + ms);
         let session_lifetime_ms = lifetime_ms.unwrap_or(0);
-        let logged_in = Some((principal.clone(), is_token));
+        let logged_in = Some((principal.clone(), groups, is_token));
         let session = Session { principal, mechanism, begun_ms, ends_ms, is_token };
         // The exchange knows the users of the moment when it began.
         if exchange.has_metadata && session.is_revoked(&node.image()) {

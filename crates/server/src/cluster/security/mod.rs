@@ -52,7 +52,7 @@ pub(crate) struct ListenerSettings<'a> {
 impl ListenerSettings<'_> {
     /// The value of a setting, if it has one of its own, or of a property of the JVM for TLS.
     pub(crate) fn get(&self, name: &str) -> Option<String> {
-        if is_of_jvm(name) {
+        if is_of_jvm(name) || name.starts_with("oauth.") {
             return self.config.jvm.get(name).map(str::to_owned);
         }
         let value = self.own(name).or_else(|| self.config.values.get(name).cloned());

@@ -13,10 +13,11 @@ use kalda_net::task::spawn;
 use kalda_security::file_url;
 use kalda_security::jaas::JaasConfig;
 use kalda_security::sasl::jwt::{Bearer, InvalidToken, KeySet, Rules};
-use kalda_security::sasl::{check_url, issuer_tls_of};
+use kalda_security::sasl::{check_url, issuer_tls_with, strimzi};
 use parking_lot::RwLock;
 use rustls::ClientConfig;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::cluster::Cluster;
 use crate::node::start_error::StartError;
@@ -29,11 +30,13 @@ const EARLY_EVERY_MS: i64 = 60_000;
 #[derive(Debug)]
 pub(super) struct SigningKeys {
     url: String,
-    tls: Option<Arc<ClientConfig>>,
+    pub(super) tls: Option<Arc<ClientConfig>>,
     /// `sasl.oauthbearer.jwks.endpoint.refresh.ms`
     refresh: Duration,
     /// `sasl.oauthbearer.jwks.endpoint.retry.backoff.ms` and `….max.ms`
     retry: (Duration, Duration),
+    /// With Strimzi's options: how long keys stay in use while they cannot be read again.
+    expiry: Option<Duration>,
     keys: RwLock<Arc<KeySet>>,
     /// When a token last caused an early read, in milliseconds since 1970.
     early_ms: AtomicI64,
@@ -44,7 +47,7 @@ impl SigningKeys {
     /// Reads the settings of a listener, and the keys if they are in a file.
     pub(super) fn load(
         setting: &dyn Fn(&str) -> Option<String>,
-        jaas: Option<&JaasConfig>,
+        options: (Option<&JaasConfig>, Option<&strimzi::Options>),
     ) -> Result<Self, String> {
         let url = setting(URL).ok_or_else(|| {
             format!("{URL} must be set for OAUTHBEARER: unsigned tokens are never accepted")
@@ -60,13 +63,14 @@ impl SigningKeys {
             None => KeySet::default(),
         };
         Ok(Self {
-            tls: issuer_tls_of(&url, jaas, setting).map_err(|error| error.to_string())?,
+            tls: issuer_tls_with(&url, options, setting).map_err(|error| error.to_string())?,
             url,
             refresh: time("sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000)?,
             retry: (
                 time("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100)?,
                 time("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000)?,
             ),
+            expiry: options.1.map(|_| time(strimzi::KEYS_EXPIRY, 0)).transpose()?.map(|it| it.saturating_mul(1000)),
             keys: RwLock::new(Arc::new(keys)),
             early_ms: AtomicI64::new(i64::MIN / 2),
             is_wanted: Notify::new(),
@@ -106,21 +110,24 @@ impl SigningKeys {
         Ok(())
     }
 
-    /// Reads the keys again and again. The old ones stay in use after a failure.
+    /// Reads the keys again and again. The old ones stay in use after a failure, until their expiry.
     async fn keep_fresh(&self, net: &dyn Net, first: Result<(), String>) {
         let (retry, retry_max) = self.retry;
         let mut outcome = first;
-        let mut failures = 0_u32;
+        let (mut failures, mut read_at) = (0_u32, Instant::now());
         loop {
             let pause = match &outcome {
                 Ok(()) => {
-                    failures = 0;
+                    (failures, read_at) = (0, Instant::now());
                     self.refresh
                 }
                 Err(problem) => {
                     failures += 1;
                     if failures == 1 {
                         tracing::warn!("the keys for signed tokens cannot be read: {problem}");
+                    }
+                    if self.expiry.is_some_and(|expiry| read_at.elapsed() >= expiry) {
+                        *self.keys.write() = Arc::default();
                     }
                     retry.saturating_mul(1 << failures.min(10)).min(retry_max)
                 }

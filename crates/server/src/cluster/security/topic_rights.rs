@@ -27,11 +27,12 @@ impl ClientTopicRights {
 
 impl TopicRights for ClientTopicRights {
     fn subject(&self) -> String {
-        let Caller { principal, address, .. } = &*self.caller;
+        let Caller { principal, groups, address, .. } = &*self.caller;
+        let principal = if groups.is_empty() { principal.to_string() } else { format!("{principal} {:?}", groups.names()) };
         if self.access_control.depends_on_address() {
             format!("{principal} {address}")
         } else {
-            principal.to_string()
+            principal
         }
     }
 

@@ -1,6 +1,6 @@
 //! The settings of the web console and of the alerts.
 
-use kalda_console::{Access, Settings};
+use kalda_console::{Access, CALLBACK, OidcSettings, Settings};
 use kalda_metadata::config::InvalidConfig;
 
 use super::Reader;
@@ -29,7 +29,32 @@ pub(super) fn settings(from: &Reader<'_>) -> Result<Settings, InvalidConfig> {
         cluster_name: from.text("console.cluster.name").unwrap_or_default().to_owned(),
         allows_changes: from.flag("console.write.enable"),
         registry: url(from, "console.schema.registry.url")?,
+        oidc: oidc(from)?,
     })
+}
+
+fn oidc(from: &Reader<'_>) -> Result<Option<OidcSettings>, InvalidConfig> {
+    const REDIRECT: &str = "console.oidc.redirect.url";
+    let text = |name| from.text(name).filter(|it| !it.is_empty()).map(str::to_owned);
+    let (issuer, redirect_url) = (url(from, "console.oidc.issuer")?, url(from, REDIRECT)?);
+    let Some(client_id) = text("console.oidc.client.id") else {
+        return match issuer {
+            Some(_) => Err(from.invalid("console.oidc.issuer", "it needs console.oidc.client.id")),
+            None => Ok(None),
+        };
+    };
+    if redirect_url.as_ref().is_some_and(|url| !url.ends_with(CALLBACK)) {
+        return Err(from.invalid(REDIRECT, &format!("it must end with {CALLBACK}")));
+    }
+    let scope = text("console.oidc.scope").filter(|it| it.split(' ').any(|word| word == "openid"));
+    Ok(Some(OidcSettings {
+        client_id,
+        client_secret: text("console.oidc.client.secret"),
+        issuer,
+        redirect_url,
+        scope: scope.ok_or_else(|| from.invalid("console.oidc.scope", "it must contain openid"))?,
+        parameters: text("console.oidc.parameters").unwrap_or_default(),
+    }))
 }
 
 fn url(from: &Reader<'_>, name: &str) -> Result<Option<String>, InvalidConfig> {

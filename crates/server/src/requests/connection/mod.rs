@@ -22,7 +22,7 @@ use bytes::{Bytes, BytesMut};
 use kalda_model::{BrokerEpoch, BrokerId, MonotonicMs};
 use kalda_net::Stream;
 use kalda_protocol::{ApiKey, ErrorCode};
-use kalda_security::Principal;
+use kalda_security::{Groups, Principal};
 use parking_lot::Mutex;
 use socket2::SockRef;
 
@@ -102,6 +102,7 @@ impl Peer {
             broker: Mutex::new(None),
             caller: Mutex::new(Arc::new(Caller {
                 principal: Principal::anonymous(),
+                groups: Groups::default(),
                 address: remote.ip().to_canonical(),
                 client_id: None,
                 has_token: false,
@@ -134,8 +135,8 @@ impl Peer {
 
     /// Applies the outcome of a message of a SASL exchange.
     pub(crate) fn on_login(&self, reply: &LoginReply) {
-        if let Some((principal, is_token)) = &reply.logged_in {
-            self.set_principal(principal.clone(), *is_token);
+        if let Some((principal, groups, is_token)) = &reply.logged_in {
+            self.set_principal(principal.clone(), groups.clone(), *is_token);
         }
         if reply.error == ErrorCode::SaslAuthenticationFailed {
             self.close();
@@ -143,17 +144,17 @@ impl Peer {
     }
 
     /// Sets the principal after the client has identified itself.
-    pub(crate) fn set_principal(&self, principal: Principal, has_token: bool) {
+    pub(crate) fn set_principal(&self, principal: Principal, groups: Groups, has_token: bool) {
         let mut caller = self.caller.lock();
-        *caller = Arc::new(Caller { principal, has_token, ..Caller::clone(&caller) });
+        *caller = Arc::new(Caller { principal, groups, has_token, ..Caller::clone(&caller) });
     }
 
     /// The connection stands for the user of HTTP requests from now on. Like the holder of a delegation
     /// token, it cannot get tokens.
-    pub(crate) fn act_for(&self, ActingFor { principal, address }: ActingFor) {
+    pub(crate) fn act_for(&self, ActingFor { principal, groups, address }: ActingFor) {
         let mut caller = self.caller.lock();
         *caller =
-            Arc::new(Caller { principal, address, has_token: true, ..Caller::clone(&caller) });
+            Arc::new(Caller { principal, groups, address, has_token: true, ..Caller::clone(&caller) });
     }
 
     /// Whether the client may send all requests, as far as the login decides.
@@ -393,7 +394,7 @@ impl Connection {
         })?;
         if !security.protocol.has_sasl() {
             let principal = security.principal(&self.stream.peer_certificates());
-            self.peer.set_principal(principal.map_err(refused)?, false);
+            self.peer.set_principal(principal.map_err(refused)?, Groups::default(), false);
         }
         self.peer.mid_frame.store(false, Ordering::Relaxed);
         Ok(())

@@ -32,9 +32,10 @@ const NOT_ALLOWED: ErrorCode = ErrorCode::DelegationTokenRequestNotAllowed;
 /// The timestamp of a missing token.
 const NO_TIME: i64 = -1;
 
-/// Whether the client may use the requests of this file.
+/// Whether the client may use the requests of this file. A delegation token has no groups, so with one a member
+/// would escape what ACLs deny its group.
 pub(crate) fn may_use_tokens(caller: &Caller) -> bool {
-    !caller.has_token && !caller.principal.is_anonymous()
+    !caller.has_token && caller.groups.is_empty() && !caller.principal.is_anonymous()
 }
 
 /// Refuses a client that may not use tokens, before the request is forwarded: the controller cannot

@@ -8,7 +8,7 @@ use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
 use hyper::{Request, Response};
 use kalda_http::{Bound, Failure, RestApi, Sender, Settings, Sites, Upload, UploadMemory, User};
-use kalda_security::Principal;
+use kalda_security::{Groups, Principal};
 use kalda_web::Body;
 use tokio::time::Instant;
 
@@ -98,7 +98,7 @@ impl Gate {
 
     async fn identify(&self, request: &Request<Upload>, from: &Visitor) -> Option<LoggedIn> {
         if let Some(principal) = from.principal.clone() {
-            return Some(LoggedIn { principal, lifetime: None });
+            return Some(LoggedIn { principal, groups: Groups::default(), lifetime: None });
         }
         let header = request.headers().get(AUTHORIZATION)?.to_str().ok()?;
         let checked = self.logins.check(header, &self.broker.cluster).await;
@@ -119,12 +119,12 @@ impl Gate {
         response
     }
 
-    fn sender(&self, LoggedIn { principal, lifetime }: LoggedIn, from: &Visitor) -> Sender {
+    fn sender(&self, LoggedIn { principal, groups, lifetime }: LoggedIn, from: &Visitor) -> Sender {
         // Only ACLs and the audit log need the address. Without it, all machines of a user share a producer.
         let is_needed = self.broker.cluster.access_control.is_needed();
         let address = if is_needed { from.address } else { Ipv4Addr::LOCALHOST.into() };
         Sender {
-            user: User { principal, address },
+            user: User { principal, groups, address },
             login_ends: lifetime.and_then(|time| Instant::now().checked_add(time)),
             scheme: from.port.scheme(),
         }
@@ -139,6 +139,7 @@ impl Gate {
         let (head, mut upload) = request.into_parts();
         let caller = Caller {
             principal: user.principal,
+            groups: user.groups,
             address: from.address,
             client_id: None,
             has_token: false,

@@ -28,7 +28,9 @@ pub(in super::super) fn add(documents: &[&Node], wanted: &mut Wanted, problems: 
     for document in documents {
         // `kubectl get -o yaml` prints a list.
         let resources = document.get("items").map_or(std::slice::from_ref(*document), Node::items);
-        resources.iter().for_each(|resource| drop(problems.note(reader.resource(resource))));
+        for resource in resources {
+ problems.note(reader.resource(resource));
+}
     }
 }
 
