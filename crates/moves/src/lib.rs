@@ -24,6 +24,7 @@ mod repository;
 mod restore;
 mod retries;
 mod save;
+pub mod schedule;
 mod seal;
 mod selection;
 pub mod shrink;

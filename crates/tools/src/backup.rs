@@ -12,7 +12,8 @@ use kalda_client::Admin;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_model::WallMs;
 use kalda_moves::locations::{Granting, ensure_allowed};
-use kalda_moves::query::{self, Facts, Query};
+use kalda_moves::query::Facts;
+use kalda_moves::schedule::{self, Status, facts};
 use kalda_moves::{Keep, Repository, SaveOptions, Scope, Selection, Summary, duration_ms};
 use serde_json::{Value, json};
 
@@ -320,22 +321,9 @@ async fn first_result(admin: &Admin, is_on: bool) -> Outcome {
 }
 
 async fn status(admin: &Admin, format: Format) -> Outcome {
-    let facts = facts(admin).await?;
-    let name = facts.first().map(|(id, _)| id.to_string()).unwrap_or_default();
-    let entries =
-        admin.describe_configs(&ConfigResource { kind: ResourceType::Broker, name }).await?;
-    let setting =
-        |name: &str| entries.iter().find(|it| it.name == name).and_then(|it| it.value.clone());
-    let (url, keep) = (setting("backup.url").filter(|url| !url.is_empty()), setting("backup.keep"));
-    let interval_ms = setting("backup.interval.ms").and_then(|ms| ms.parse::<i64>().ok());
-    let newest =
-        facts.iter().filter_map(|(_, it)| it.schedule.newest.as_ref()).max_by_key(|it| it.number);
-    let running: Vec<_> =
-        facts.iter().filter(|(_, it)| it.schedule.is_running).map(|(id, _)| *id).collect();
-    let errors = facts
-        .iter()
-        .filter_map(|(id, it)| Some(format!("broker {id}: {}", it.schedule.error.as_ref()?)));
-    let errors: Vec<_> = errors.collect();
+    let Status { url, interval_ms, keep, topics, exclude, newest, running, errors } =
+        schedule::status(admin).await?;
+    let newest = newest.as_ref();
     let mut lines = vec![match &url {
         Some(url) => format!(
             "The brokers make a backup at {url} every {} s.",
@@ -344,27 +332,16 @@ async fn status(admin: &Admin, format: Format) -> Outcome {
         None => "No backups are scheduled.".to_owned(),
     }];
     lines.extend(keep.iter().map(|keep| format!("They keep: {keep}.")));
-    let [topics, excluded] = ["backup.topics", "backup.topics.exclude"].map(setting);
     lines.extend(topics.iter().map(|pattern| format!("They save only: {pattern}.")));
-    lines.extend(excluded.iter().map(|pattern| format!("They leave out: {pattern}.")));
+    lines.extend(exclude.iter().map(|pattern| format!("They leave out: {pattern}.")));
     lines.extend(
         newest.map(|it| format!("The newest is backup {} of {}.", it.number, time(it.time_ms))),
     );
     lines.extend(running.iter().map(|id| format!("Broker {id} is making one.")));
     lines.extend(errors.iter().map(|error| format!("The last attempt failed at {error}")));
-    let data = json!({"url": url, "intervalMs": interval_ms, "keep": keep, "topics": topics, "exclude": excluded, "newest": newest.map(data), "running": running, "errors": errors});
+    let data = json!({"url": url, "intervalMs": interval_ms, "keep": keep, "topics": topics, "exclude": exclude, "newest": newest.map(data), "running": running, "errors": errors});
     print(format, &lines.join("\n"), &data)?;
     if errors.is_empty() { Ok(()) } else { Err(Failure::Reported(Blame::Refused)) }
-}
-
-/// The facts of the brokers that can make backups, by id.
-async fn facts(admin: &Admin) -> Outcome<Vec<(i32, Facts)>> {
-    let mut all = Vec::new();
-    for node in admin.nodes().await? {
-        all.extend(query::ask(admin, node.id, Query::Facts).await?.map(|facts| (node.id.0, facts)));
-    }
-    all.sort_by_key(|(id, _)| *id);
-    Ok(all)
 }
 
 /// All values of an option, as one pattern.
