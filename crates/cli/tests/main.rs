@@ -12,6 +12,7 @@ mod process;
 
 mod cluster;
 mod cluster_tools;
+mod console;
 mod faults;
 mod full_disk;
 mod groups;

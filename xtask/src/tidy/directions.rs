@@ -90,6 +90,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-security",
             "kalda-client",
             "kalda-inspect",
+            "kalda-moves",
             "kalda-web",
             "kalda-protocol",
             "kalda-schemas",

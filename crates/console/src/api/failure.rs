@@ -34,6 +34,16 @@ impl Failure {
         Self { status: StatusCode::FORBIDDEN, text: text.to_owned() }
     }
 
+    /// The state of the cluster does not allow this.
+    pub(super) fn conflict(text: String) -> Self {
+        Self { status: StatusCode::CONFLICT, text }
+    }
+
+    /// Says first what had happened before the failure.
+    pub(super) fn after(self, happened: &str) -> Self {
+        Self { text: format!("{happened}: {}", self.text), ..self }
+    }
+
     /// Too many others do the same.
     pub(crate) fn busy(text: &str) -> Self {
         Self { status: StatusCode::TOO_MANY_REQUESTS, text: text.to_owned() }
@@ -47,6 +57,15 @@ impl Failure {
         let mut response = super::json(&json!({ "error": self.text }));
         *response.status_mut() = self.status;
         response
+    }
+}
+
+impl From<kalda_moves::Error> for Failure {
+    fn from(error: kalda_moves::Error) -> Self {
+        match error {
+            kalda_moves::Error::Cluster(error) => error.into(),
+            other => Self::conflict(other.to_string()),
+        }
     }
 }
 

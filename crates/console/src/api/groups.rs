@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::admin::{
-    GroupDescription, GroupListing, GroupMember, ShareGroupDescription, StreamsGroupDescription,
+    GroupDescription, GroupListing, GroupMember, ResourceKind, ShareGroupDescription,
+    StreamsGroupDescription,
 };
 use kalda_client::{Admin, Error, OffsetSpec};
 use kalda_model::TopicPartition;
@@ -103,15 +104,33 @@ pub(super) async fn ends(
     Ok(listed.into_iter().filter_map(end).collect())
 }
 
+/// `POST /api/groups/{group}/delete`, for a group of any kind.
+pub(super) async fn delete(call: &Call<'_>, group: &str) -> Result<Value, Failure> {
+    call.check_changes()?;
+    match call.admin().delete_group(group).await {
+        Err(Error::Api { code: ErrorCode::NonEmptyGroup, .. }) => {
+            Err(Failure::conflict("the group has members; stop them first".to_owned()))
+        }
+        deleted => Ok(deleted.map(|()| json!({}))?),
+    }
+}
+
 /// `GET /api/groups/{group}`
 pub(super) async fn describe(call: &Call<'_>, group: &str) -> Result<Value, Failure> {
     let admin = call.admin();
+    let mut described = describe_any(&admin, group).await?;
+    let allowed = admin.allowed_operations(ResourceKind::Group, group).await?;
+    described["allowed"] = allowed.iter().map(|operation| operation.name()).collect();
+    Ok(described)
+}
+
+async fn describe_any(admin: &Admin, group: &str) -> Result<Value, Failure> {
     let mut group_type = "consumer";
     let described = match admin.describe_group(group).await {
         Ok(described) => Some(described),
         Err(Error::Api { code: ErrorCode::GroupIdNotFound, .. }) => {
             match admin.describe_share_group(group).await {
-                Ok(shared) => return describe_shared(&admin, &shared).await,
+                Ok(shared) => return describe_shared(admin, &shared).await,
                 // Committed offsets can exist without members.
                 Err(_) => admin.describe_streams_group(group).await.ok().map(|described| {
                     group_type = "streams";
@@ -128,7 +147,7 @@ pub(super) async fn describe(call: &Call<'_>, group: &str) -> Result<Value, Fail
         .flat_map(|member| member.assignment.iter().map(|at| (at, member.member_id.as_str())))
         .collect();
     let all: BTreeSet<&TopicPartition> = offsets.keys().chain(owners.keys().copied()).collect();
-    let ends = ends(&admin, all.iter().copied().cloned()).await?;
+    let ends = ends(admin, all.iter().copied().cloned()).await?;
     let partitions = all.iter().map(|at| {
         let (offset, end) = (offsets.get(*at).map(|it| it.offset), ends.get(*at).copied());
         json!({

@@ -3,9 +3,12 @@
 mod access;
 mod balance;
 mod cluster;
+mod empty;
 mod encoding;
 mod failure;
 mod groups;
+mod jobs;
+mod kinds;
 mod parameters;
 mod produce;
 mod resend;
@@ -103,9 +106,13 @@ where
         (Method::GET, ["history"]) => watch::history(&call).await,
         (Method::GET, ["balance"]) => balance::status(&call).await,
         (Method::GET, ["moves"]) => cluster::moves(&call).await,
+        (Method::GET, ["jobs"]) => jobs::list(&call).await,
+        (Method::GET, ["backup"]) => jobs::backup(&call).await,
+        (Method::GET, ["mirror"]) => jobs::mirror(&call).await,
         (Method::GET, ["settings"]) => settings::list(&call).await,
         (Method::GET, ["topics"]) => topics::list(&call).await,
         (Method::GET, ["topics", topic]) => topics::describe(&call, topic).await,
+        (Method::GET, ["topics", topic, "kind"]) => kinds::describe(&call, topic).await,
         (Method::GET, ["topics", topic, "records"]) => return records::respond(&call, topic).await,
         (Method::GET, ["topics", topic, "subjects"]) => encoding::subjects(&call, topic).await,
         (Method::POST, ["topics", topic, "records"]) => produce::send(&call, topic).await,
@@ -114,6 +121,7 @@ where
         (Method::POST, ["topics", topic, "settings"]) => topic_changes::set(&call, topic).await,
         (Method::POST, ["topics", topic, "partitions"]) => topic_changes::grow(&call, topic).await,
         (Method::POST, ["topics", topic, "delete"]) => topic_changes::delete(&call, topic).await,
+        (Method::POST, ["topics", topic, "empty"]) => empty::empty(&call, topic).await,
         (Method::GET, ["access"]) => access::list(&call).await,
         (Method::POST, ["users", action]) => access::change_user(&call, action).await,
         (Method::POST, ["acls", action]) => access::change_acl(&call, action).await,
@@ -121,10 +129,14 @@ where
         (Method::GET, ["groups", group]) => groups::describe(&call, group).await,
         (Method::POST, ["groups", group, "preview"]) => reset::preview(&call, group).await,
         (Method::POST, ["groups", group, "offsets"]) => reset::commit(&call, group).await,
+        (Method::POST, ["groups", group, "delete"]) => groups::delete(&call, group).await,
         (Method::GET, ["schemas"]) => schemas::list(&call).await,
         (Method::GET, ["schemas", "subject"]) => schemas::describe(&call).await,
         (Method::GET, ["schemas", "version"]) => schemas::version(&call).await,
         (Method::POST, ["schemas", "check"]) => schemas::check(&call).await,
+        (Method::POST, ["schemas", "register"]) => schemas::register(&call).await,
+        (Method::POST, ["schemas", "compatibility"]) => schemas::set_compatibility(&call).await,
+        (Method::POST, ["schemas", "delete"]) => schemas::delete(&call).await,
         (Method::GET, ["transactions"]) => transactions::list(&call).await,
         (Method::POST, ["transactions", "abort"]) => transactions::abort(&call).await,
         _ => Err(Failure::missing("there is no such page")),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, TopicRef};
+use kalda_model::Uuid;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -22,10 +23,20 @@ struct Growth {
     partitions: i32,
 }
 
+/// The topic on the page of the user.
 #[derive(Deserialize)]
-struct Deletion {
-    /// The id on the page of the user.
+pub(super) struct Seen {
     id: String,
+}
+
+impl Seen {
+    /// Fails unless it is the topic that has the name now.
+    pub(super) fn check(&self, id: Uuid) -> Result<(), Failure> {
+        match id.to_string() == self.id {
+            true => Ok(()),
+            false => Err(Failure::missing("this topic was deleted; another one has its name now")),
+        }
+    }
 }
 
 /// `POST /api/topics`
@@ -61,16 +72,14 @@ pub(super) async fn grow(call: &Call<'_>, topic: &str) -> Result<Value, Failure>
 /// `POST /api/topics/{topic}/delete`
 pub(super) async fn delete(call: &Call<'_>, topic: &str) -> Result<Value, Failure> {
     call.check_changes()?;
-    let Deletion { id } = call.input()?;
+    let seen: Seen = call.input()?;
     let admin = call.admin();
     let found =
         admin.describe_topic(&TopicRef::from(topic), super::topics::PARTITIONS_AT_ONCE).await?;
     if found.is_internal {
         return Err(Failure::refused("the brokers need this topic"));
     }
-    if found.id.to_string() != id {
-        return Err(Failure::missing("this topic was deleted; another one has its name now"));
-    }
+    seen.check(found.id)?;
     admin.delete_topic(found.id).await?;
     Ok(json!({}))
 }

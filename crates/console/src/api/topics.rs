@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_client::admin::{
-    ConfigEntry, ConfigResource, ConfigSource, ResourceKind, TopicDescription, TopicRef,
-};
+use kalda_client::admin::{ConfigResource, ConfigSource, ResourceKind, TopicDescription, TopicRef};
 use kalda_client::{Admin, OffsetSpec};
+use kalda_extensions::conflicts::Feature;
 use kalda_model::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 
+use super::kinds::{self, Kind};
 use super::settings::entry_json;
 use super::{Call, Failure};
 
@@ -19,19 +19,24 @@ pub(super) const PARTITIONS_AT_ONCE: i32 = 2_000;
 pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
     let admin = call.admin();
     let topics = admin.describe_all_topics().await?;
-    let sizes = sizes(&admin, &topics).await;
+    let (sizes, kinds) = tokio::join!(sizes(&admin, &topics), kinds::all(call));
+    // The list matters most while a broker fails.
+    let kinds = kinds.unwrap_or_default();
     let rows = topics.iter().map(|topic| {
+        let kind = kinds.get(&topic.name);
+        let has_size = sizes.is_some() && !kind.is_some_and(|it| it.has(Feature::View));
         let partitions = &topic.partitions;
         let size = |index| sizes.as_ref()?.get(&TopicPartition::new(topic.name.as_str(), index));
         let known: Vec<i64> = partitions.iter().filter_map(|it| size(it.index)).copied().collect();
         json!({
             "name": topic.name,
-            "isInternal": topic.is_internal,
+            "isInternal": topic.is_internal || kinds::is_internal(&topic.name),
+            "kind": kind.map(Kind::summary),
             "partitions": partitions.len(),
             "replicas": partitions.iter().map(|it| it.replicas.len()).max(),
             "leaderless": partitions.iter().filter(|it| it.leader.is_none()).count(),
             "underReplicated": partitions.iter().filter(|it| it.isr.len() < it.replicas.len()).count(),
-            "size": sizes.is_some().then(|| known.iter().sum::<i64>()),
+            "size": has_size.then(|| known.iter().sum::<i64>()),
         })
     });
     Ok(json!({ "topics": rows.collect::<Vec<_>>() }))
@@ -100,11 +105,12 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
         admin.allowed_operations(ResourceKind::Topic, topic),
     );
     let (starts, ends) = (starts?, ends?);
-    let is_on = |it: &ConfigEntry| {
-        it.name == "remote.storage.enable"
-            && it.value.as_ref().is_some_and(|value| value.eq_ignore_ascii_case("true"))
-    };
-    let tiered = match settings.iter().flatten().any(is_on) {
+    let values =
+        settings.iter().flatten().filter_map(|it| Some((it.name.clone(), it.value.clone()?)));
+    let kind = Kind::with(values.collect());
+    // The logs of a view are empty.
+    let sizes = sizes.filter(|_| !kind.has(Feature::View));
+    let tiered = match kind.has(Feature::Tier) && !kind.has(Feature::View) {
         true => tiered(&admin, &described).await,
         false => BTreeMap::new(),
     };
@@ -125,7 +131,8 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
             "tier": tiered.get(&it.index),
         })
     });
-    let names: Vec<String> = settings.iter().flatten().map(|it| it.name.clone()).collect();
+    let names: Vec<String> =
+        settings.iter().flatten().map(|it| it.name.clone()).filter(|it| kind.takes(it)).collect();
     let allowed: Vec<&str> = allowed?.iter().map(|operation| operation.name()).collect();
     let settings = settings.map_or_else(
         |error| json!({ "error": error.to_string() }),
@@ -137,7 +144,7 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
     Ok(json!({
         "name": described.name,
         "id": described.id.to_string(),
-        "isInternal": described.is_internal,
+        "isInternal": described.is_internal || kinds::is_internal(topic),
         "partitions": partitions.collect::<Vec<_>>(),
         "settings": settings,
         "settingNames": names,

@@ -1,0 +1,319 @@
+//! The routes of the web console for kinds of topics, long work, and changes that delete something.
+
+use std::net::TcpListener;
+use std::time::Instant;
+
+use kalda_client::{Environment, Record, http};
+use kalda_protocol::messages::streams_group_heartbeat::{
+    StreamsGroupHeartbeatRequest, Subtopology, Topology,
+};
+use kalda_testing::Broker;
+use serde_json::{Value, json};
+
+use crate::client::Client;
+use crate::records::run;
+
+struct Console {
+    broker: Broker,
+    url: String,
+}
+
+/// The status and the text of a refusal.
+type Refusal = (u16, String);
+
+impl Console {
+    async fn start(more: &[(&str, &str)]) -> Self {
+        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        let own = [
+            ("metrics.listener", &*address),
+            ("schema.registry.listener", "127.0.0.1:0"),
+            ("console.write.enable", "true"),
+        ];
+        let broker = Broker::start_with(&[&own, more].concat()).await;
+        Self { broker, url: format!("http://{address}/api") }
+    }
+
+    fn tool(&self, line: &str) -> String {
+        run(&self.broker, line, "").unwrap()
+    }
+
+    async fn get(&self, path: &str) -> Value {
+        let url = format!("{}/{path}", self.url);
+        let text = http::get(&*Environment::default().net, &url, None).await.unwrap();
+        serde_json::from_str(&text).unwrap()
+    }
+
+    async fn await_page(&self, path: &str, fits: impl Fn(&Value) -> bool) -> Value {
+        let begun = Instant::now();
+        loop {
+            let page = self.get(path).await;
+            if fits(&page) {
+                return page;
+            }
+            assert!(begun.elapsed().as_secs() < 60, "{path}: {page}");
+        }
+    }
+
+    async fn post(&self, path: &str, body: Value) -> Result<Value, Refusal> {
+        let url = format!("{}/{path}", self.url);
+        match http::post_json(&*Environment::default().net, &url, None, body.to_string()).await {
+            Ok(text) => Ok(serde_json::from_str(&text).unwrap()),
+            Err(error) => Err((error.status.unwrap(), error.problem)),
+        }
+    }
+
+    /// Sends a change with the id of the topic that has the name now.
+    async fn change(&self, topic: &str, change: &str) -> Result<Value, Refusal> {
+        let id = &self.get(&format!("topics/{topic}")).await["id"];
+        self.post(&format!("topics/{topic}/{change}"), json!({ "id": id })).await
+    }
+
+    fn records(&self, topic: &str) -> usize {
+        self.tool(&format!("consume -t {topic} -e")).lines().count()
+    }
+
+    fn fill(&self, topic: &str, partition: i32) {
+        run(&self.broker, &format!("produce -t {topic} -p {partition} -k k"), "a\nb\n").unwrap();
+    }
+}
+
+#[track_caller]
+fn assert_refused(outcome: Result<Value, Refusal>, status: u16, text: &str) {
+    let refusal = outcome.unwrap_err();
+    assert!(refusal.0 == status && refusal.1.contains(text), "{refusal:?}");
+}
+
+#[tokio::test]
+async fn a_topic_shows_its_kind_and_offers_what_the_broker_accepts() {
+    let store = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", store.path().display());
+    let console = Console::start(&[
+        ("remote.log.storage.system.enable", "true"),
+        ("rsm.config.storage.url", &url),
+        ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
+        ("diskless.append.commit.interval.ms", "1"),
+    ])
+    .await;
+    let topics = [
+        ("source", "", json!(["has views"])),
+        ("alias", " -c view.source=source", json!(["alias"])),
+        ("view", " -c view.source=source -c view.filter=key=k", json!(["view"])),
+        ("table", " -c cleanup.policy=compact", json!(["compacted"])),
+        ("both", " -c cleanup.policy=compact,delete", json!(["compacted"])),
+        ("tiered", " -c remote.storage.enable=true", json!(["tiered"])),
+        ("diskless", " -c diskless.enable=true", json!(["diskless"])),
+        ("plain", "", json!([])),
+    ];
+    for (name, settings, _) in &topics {
+        console.tool(&format!("topic create {name}{settings}"));
+    }
+    assert_eq!(console.get("topics/source/kind").await["views"], json!(["alias", "view"]));
+    assert_eq!(console.get("topics/view/kind").await["source"], "source");
+    assert_eq!(console.get("topics/view").await["partitions"][0]["size"], Value::Null);
+    for (topic, setting, is_offered) in [
+        ("plain", "remote.storage.enable", true),
+        ("plain", "view.filter", false),
+        ("plain", "mirror.state", false),
+        ("table", "remote.storage.enable", false),
+        ("view", "view.filter", true),
+        ("view", "retention.ms", false),
+        ("alias", "view.filter", false),
+    ] {
+        let names = &console.get(&format!("topics/{topic}")).await["settingNames"];
+        assert_eq!(
+            names.as_array().unwrap().contains(&setting.into()),
+            is_offered,
+            "{topic} {setting}"
+        );
+    }
+    let (list, admin) =
+        (console.get("topics").await, console.broker.client().build().unwrap().admin());
+    for (name, settings, labels) in topics {
+        let row = list["topics"].as_array().unwrap().iter().find(|it| it["name"] == name).unwrap();
+        assert_eq!(row["kind"]["labels"], labels, "{name}");
+        assert_eq!(row["size"].is_null(), settings.contains("view."), "{name}");
+        let obstacles = &console.get(&format!("topics/{name}/kind")).await["obstacles"];
+        let first = kalda_client::TopicPartition::new(name, 0);
+        let record = json!({ "key": "k", "value": "v" });
+        for (change, is_accepted) in [
+            ("produce", console.post(&format!("topics/{name}/records"), record).await.is_ok()),
+            ("grow", admin.check_partitions(name, 2, &[]).await.is_ok()),
+            ("empty", admin.delete_records(&first, -1).await.is_ok()),
+            ("delete", admin.delete_topic(name).await.is_ok()),
+        ] {
+            assert_eq!(obstacles[change].is_null(), is_accepted, "{change} {name}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_topic_is_emptied_wholly_or_not_at_all() {
+    let console = Console::start(&[]).await;
+    console.tool("topic create t -p 2");
+    let old = console.get("topics/t").await["id"].clone();
+    console.tool("topic delete t --yes");
+    console.tool("topic create t -p 2");
+    console.tool("topic create alias -c view.source=t");
+    console.fill("t", 0);
+    console.fill("t", 1);
+    assert_refused(console.post("topics/t/empty", json!({ "id": old })).await, 404, "another one");
+    assert_refused(console.change("alias", "empty").await, 409, "its source");
+
+    let client = console.broker.client().set("transactional.id", "open").build().unwrap();
+    let producer = client.producer().unwrap();
+    producer.init_transactions().await.unwrap();
+    producer.begin_transaction().unwrap();
+    let record = Record { partition: Some(1), value: Some("c".into()), ..Record::to("t") };
+    producer.send(record).await.unwrap().await.unwrap();
+    assert_refused(console.change("t", "empty").await, 409, "partition 1 has an open transaction");
+    producer.commit_transaction().await.unwrap();
+    console.await_page("topics/t", |it| it["partitions"][1]["end"] == 4).await;
+    assert_refused(
+        console.change("__transaction_state", "empty").await,
+        409,
+        "state of the cluster",
+    );
+
+    console.tool("topic alter t -c cleanup.policy=compact --yes");
+    assert_refused(console.change("t", "empty").await, 409, "compact,delete");
+    assert_eq!(console.records("t"), 5);
+    console.tool("topic alter t -c cleanup.policy=compact,delete --yes");
+    console.change("t", "empty").await.unwrap();
+    assert_eq!([console.records("t"), console.records("alias")], [0, 0]);
+}
+
+#[tokio::test]
+async fn the_mirror_and_the_backups_show_how_they_are_going() {
+    let (source, console) = (Broker::start().await, Console::start(&[]).await);
+    assert_eq!(console.get("jobs").await["jobs"], json!([]));
+    assert_eq!(console.get("backup").await["url"], Value::Null);
+    assert_eq!(console.get("mirror").await["source"], Value::Null);
+    run(&source, "produce -t copy", "a\nb\n").unwrap();
+    console.tool(&format!("mirror start --source {}", source.bootstrap_servers()));
+    let mirror = console.await_page("mirror", |it| it["topics"][0]["name"] == "copy").await;
+    assert_eq!(mirror["source"], source.bootstrap_servers());
+    console.await_page("topics/copy", |it| it["partitions"][0]["end"] == 2).await;
+    console.tool("topic create alias -c view.source=copy");
+    for (topic, label) in [("copy", "has views"), ("alias", "alias")] {
+        let kind = console.get(&format!("topics/{topic}/kind")).await;
+        assert_eq!(kind["labels"], json!([label, "mirrored"]));
+        assert!(kind["obstacles"]["produce"].is_string(), "{kind}");
+    }
+    assert_refused(console.change("copy", "empty").await, 409, "mirror switch");
+    assert_eq!(console.records("copy"), 2);
+
+    let place = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", place.path().display());
+    console.tool(&format!("backup --to {url} --schedule 1h"));
+    let backup = console.await_page("backup", |it| it["newest"]["number"] == 1).await;
+    assert_eq!((&backup["url"], &backup["intervalMs"]), (&json!(url), &json!(3_600_000)));
+    let jobs = console.get("jobs").await;
+    assert_eq!([0, 1].map(|at| &jobs["jobs"][at]["kind"]), ["backup", "mirror"]);
+}
+
+#[tokio::test]
+async fn schemas_are_registered_and_only_those_on_the_page_are_deleted() {
+    let console = Console::start(&[]).await;
+    let post = async |what: &str, body| {
+        console.post(&format!("schemas/{what}?subject=t-value"), body).await
+    };
+    let register =
+        async |name: &str| post("register", json!({ "schema": format!("\"{name}\"") })).await;
+    assert_eq!(register("int").await.unwrap()["version"], 1);
+    assert_refused(register("string").await, 400, "incompatible");
+    assert_refused(post("compatibility", json!({ "compatibility": "SOME" })).await, 400, "Invalid");
+    post("compatibility", json!({ "compatibility": "NONE" })).await.unwrap();
+    assert_eq!(register("string").await.unwrap()["version"], 2);
+    assert_eq!(register("int").await.unwrap()["version"], 1, "it is not new");
+    let rows = console.get("topics").await["topics"].as_array().unwrap().clone();
+    assert!(rows.iter().any(|it| it["name"] == "_schemas" && it["isInternal"] == true));
+
+    for old in [json!({ "version": 1, "id": 1, "versions": [1] }), json!({ "version": 2, "id": 1 })]
+    {
+        assert_refused(post("delete", old).await, 409, "has changed");
+    }
+    post("delete", json!({ "version": 2, "id": 2 })).await.unwrap();
+    let left = console.get("schemas/subject?subject=t-value").await;
+    assert_eq!(left, json!({ "versions": [1], "compatibility": "NONE" }));
+    post("delete", json!({ "version": 1, "id": 1, "versions": [1] })).await.unwrap();
+    assert_eq!(console.get("schemas").await["subjects"], json!([]));
+}
+
+#[tokio::test]
+async fn a_group_of_any_kind_is_deleted_when_it_has_no_members() {
+    let console = Console::start(&[]).await;
+    console.tool("topic create t");
+    console.tool("features upgrade --feature streams.version=1");
+    console.tool("group seek classic -t t --to start --new --yes");
+    let client = |group| console.broker.client().set("group.id", group);
+    let consumer = client("consumer").set("group.protocol", "consumer").build().unwrap();
+    let consumer = consumer.group_consumer("t").unwrap();
+    let sharer = client("share").build().unwrap().share_consumer(["t"]).unwrap();
+    let subtopology = Subtopology {
+        subtopology_id: "0".into(),
+        source_topics: vec!["t".into()],
+        ..Default::default()
+    };
+    let mut beat = StreamsGroupHeartbeatRequest {
+        group_id: "streams".into(),
+        member_id: "m".into(),
+        rebalance_timeout_ms: 60_000,
+        process_id: Some("p".into()),
+        topology: Some(Topology { epoch: 0, subtopologies: vec![subtopology] }),
+        ..Default::default()
+    };
+    let mut streams = Client::connect(console.broker.bootstrap_servers().parse().unwrap());
+    assert_eq!(streams.call(0, &beat).error_code, 0);
+    console.await_page("groups", |it| it["groups"].as_array().unwrap().len() == 4).await;
+    let delete = async |group| console.post(&format!("groups/{group}/delete"), json!({})).await;
+    for group in ["consumer", "share", "streams"] {
+        assert_refused(delete(group).await, 409, "stop them first");
+    }
+    consumer.close().await.unwrap();
+    sharer.close().await.unwrap();
+    (beat.member_epoch, beat.topology) = (-1, None);
+    assert_eq!(streams.call(0, &beat).error_code, 0);
+    for group in ["classic", "consumer", "share", "streams"] {
+        assert!(
+            console.get(&format!("groups/{group}")).await["allowed"].to_string().contains("DELETE")
+        );
+        delete(group).await.unwrap();
+        assert_refused(delete(group).await, 404, "");
+    }
+    assert_eq!(console.get("groups").await["groups"], json!([]));
+}
+
+#[tokio::test]
+async fn a_read_only_console_and_acls_refuse_each_change() {
+    let with_acls = [
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ];
+    let read_only = [("console.write.enable", "false")];
+    for settings in [&with_acls[..], &read_only] {
+        let console = Console::start(settings).await;
+        console.fill("t", 0);
+        console.tool("group seek g -t t --to start --new --yes");
+        let file = tempfile::Builder::new().suffix(".avsc").tempfile().unwrap();
+        std::fs::write(&file, "\"int\"").unwrap();
+        console.tool(&format!("schema register t-value {}", file.path().display()));
+        if settings == with_acls {
+            let allow = "acls --add --allow-principal User:ANONYMOUS --topic t --operation";
+            console.tool(&format!("{allow} Read --group g"));
+            console.await_page("topics/t/kind", |it| it["isKnown"] == false).await;
+            assert_refused(console.change("t", "empty").await, 409, "DescribeConfigs");
+            console.tool(&format!("{allow} DescribeConfigs"));
+            console.await_page("topics/t/kind", |it| it["isKnown"] == true).await;
+        }
+        assert_refused(console.change("t", "empty").await, 403, "");
+        for (path, body) in [
+            ("groups/g/delete", json!({})),
+            ("schemas/register?subject=t-value", json!({ "schema": "\"long\"" })),
+            ("schemas/compatibility?subject=t-value", json!({ "compatibility": "NONE" })),
+            ("schemas/delete?subject=t-value", json!({ "version": 1, "id": 1 })),
+        ] {
+            assert_refused(console.post(path, body).await, 403, "");
+        }
+        assert_eq!(console.records("t"), 2);
+    }
+}
