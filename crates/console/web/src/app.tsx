@@ -6,6 +6,7 @@ import { Clients } from "./pages/clients";
 import { Cluster } from "./pages/cluster";
 import { Group } from "./pages/group";
 import { Groups } from "./pages/groups";
+import { Jobs } from "./pages/jobs";
 import { Login } from "./pages/login";
 import { Moves } from "./pages/moves";
 import { Schemas } from "./pages/schemas";
@@ -25,6 +26,7 @@ const PAGES = [
   ["schemas", "Schemas", "h", "M9 4H7v6l-3 2 3 2v6h2M15 4h2v6l3 2-3 2v6h-2"],
   ["clients", "Clients", "l", "M4 5h16v11H4zM9 20h6M12 16v4"],
   ["moves", "Moves", "m", "M4 8h14l-3-3M20 16H6l3 3"],
+  ["jobs", "Jobs", "j", "M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16ZM12 8v4l3 2"],
   ["transactions", "Transactions", "x", "M5 12l4 4L19 6"],
   ["access", "Access", "a", "M6 11h12v9H6zM9 11V8a3 3 0 0 1 6 0v3"],
   ["settings", "Settings", "s", "M4 7h9M17 7h3M4 17h3M11 17h9M15 5v4M9 15v4"],
@@ -38,6 +40,7 @@ function page({ parts, query }: Place) {
   if (kind === "schemas") return <Schemas query={query} />;
   if (kind === "clients") return <Clients />;
   if (kind === "moves") return <Moves />;
+  if (kind === "jobs") return <Jobs />;
   if (kind === "transactions") return <Transactions />;
   if (kind === "access") return <Access />;
   if (kind === "settings") return <Settings />;
@@ -122,8 +125,8 @@ function Account({ session, onChange, onKeys }: { session: Session; onChange: (s
   return (
     <footer>
       <span class="who" title={session.allowsChanges ? undefined : "console.write.enable=true allows changes"}>
-        {session.user ?? "No login"}
-        <small>{session.allowsChanges ? "can make changes" : "read-only"}</small>
+        {session.user ?? "Anonymous user"}
+        <small>{session.allowsChanges ? "Changes are allowed" : "Read-only console"}</small>
       </span>
       <Zone />
       <button type="button" class="plain" aria-label="Keyboard shortcuts" title="Keyboard shortcuts" onClick={onKeys}>

@@ -1,9 +1,10 @@
 import { useState } from "preact/hooks";
-import { useData } from "../api";
+import { path, post, useData } from "../api";
 import { History } from "../chart";
+import { Action } from "../form";
 import { brief, count, duration, many } from "../format";
-import { to } from "../router";
-import { Card, Command, Empty, Header, Meter, Table, Waiting, quoted, useCommand } from "../ui";
+import { go, to } from "../router";
+import { Card, Command, Empty, Header, Meter, Problem, Table, Waiting, quoted, useCommand, useSession } from "../ui";
 import { type GroupType, State, recordAt } from "./groups";
 import { Reset } from "./reset";
 
@@ -31,6 +32,8 @@ export interface Described {
   coordinator: number | null;
   members: Member[];
   partitions: Position[];
+  /** The operations that the ACLs allow the user. */
+  allowed: string[];
 }
 
 export function Group({ name }: { name: string }) {
@@ -38,6 +41,7 @@ export function Group({ name }: { name: string }) {
   const [isResetting, setResetting] = useState(false);
   const command = useCommand();
   const isShared = data?.type === "share";
+  const mayDelete = useSession().allowsChanges && data?.allowed.includes("DELETE") && data.state !== "Dead";
   return (
     <>
       <Header title={name} up={["Groups", "/groups"]}>
@@ -46,6 +50,7 @@ export function Group({ name }: { name: string }) {
             Move offsets
           </button>
         )}
+        {data && mayDelete && <DeleteGroup group={data} />}
       </Header>
       {!data ? (
         <Waiting error={error} />
@@ -79,6 +84,32 @@ export function Group({ name }: { name: string }) {
         </>
       )}
     </>
+  );
+}
+
+function DeleteGroup({ group }: { group: Described }) {
+  const topics = [...new Set(group.partitions.map((it) => it.topic))];
+  const named = topics.length > 5 ? many(topics.length, "topic") : topics.join(", ");
+  return (
+    <Action
+      title="Delete the group"
+      verb="Delete"
+      isDangerous
+      isReady={() => group.members.length === 0}
+      send={() => post(path("groups", group.id, "delete")).then(() => go("/groups"))}
+      command={() => `group delete ${quoted(group.id)}`}
+    >
+      {() => (
+        <>
+          <p>
+            This deletes <strong>{group.id}</strong> and all its offsets{named && ` in ${named}`}. It cannot be undone. If its consumers start again, they
+            skip or repeat records, as <code>{group.type === "share" && "share."}auto.offset.reset</code> says.
+          </p>
+          {group.type === "streams" && <p>The internal topics of the application stay.</p>}
+          {group.members.length > 0 && <Problem>The group has {many(group.members.length, "member")}. Stop its consumers first.</Problem>}
+        </>
+      )}
+    </Action>
   );
 }
 

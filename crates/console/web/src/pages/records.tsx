@@ -209,30 +209,39 @@ function List({ topic, records, isLive }: { topic: string; records: Record[]; is
     setHeld(id && isLive ? shown : undefined);
   };
   return (
-    <ol class="records">
-      {held && <li class="held">New records follow when you close this one.</li>}
-      {shown.map((record) => {
-        const id = `${record.partition}:${record.offset}`;
-        const isOpen = open === id;
-        return (
-          <li key={id} class={isOpen ? "open" : ""}>
-            <button type="button" aria-expanded={isOpen} onClick={() => pick(isOpen ? undefined : id)}>
-              <time>{time(record.timestamp)}</time>
-              <span class="at" title="partition:offset">
-                {id}
-              </span>
-              <span class="key">{preview(record.key)}</span>
-              <span class="value">{preview(record.value)}</span>
-              <span class="format" title={record.key ? `key: ${formatOf(record.key)}` : undefined}>
-                {record.key?.schema && `${formatOf(record.key)} key, `}
-                {formatOf(record.value)}
-              </span>
-            </button>
-            {isOpen && <Detail topic={topic} record={record} />}
-          </li>
-        );
-      })}
-    </ol>
+    <div class="record-list">
+      <div class="titles">
+        <span>Time</span>
+        <span>Partition:offset</span>
+        <span>Key</span>
+        <span class="wide">Value</span>
+        <span class="wide format">Format</span>
+      </div>
+      <ol class="records">
+        {held && <li class="held">New records follow when you close this one.</li>}
+        {shown.map((record) => {
+          const id = `${record.partition}:${record.offset}`;
+          const isOpen = open === id;
+          return (
+            <li key={id} class={isOpen ? "open" : ""}>
+              <button type="button" aria-expanded={isOpen} onClick={() => pick(isOpen ? undefined : id)}>
+                <time>{time(record.timestamp)}</time>
+                <span class="at" title="partition:offset">
+                  {id}
+                </span>
+                <span class="key">{preview(record.key)}</span>
+                <span class="value">{preview(record.value)}</span>
+                <span class="format" title={record.key ? `key: ${formatOf(record.key)}` : undefined}>
+                  {record.key?.schema && `${formatOf(record.key)} key, `}
+                  {formatOf(record.value)}
+                </span>
+              </button>
+              {isOpen && <Detail topic={topic} record={record} />}
+            </li>
+          );
+        })}
+      </ol>
+    </div>
   );
 }
 

@@ -1,10 +1,11 @@
 // Sends records again. The node copies the originals, so binary data and headers stay as they are.
-import { useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import { path, post } from "../api";
 import { many } from "../format";
 import { Command, Dialog, Problem, quoted, useCommand, useSession } from "../ui";
 import type { Data } from "./data";
 import { type Side, useEncoding } from "./encoding";
+import { KindContext } from "./kind";
 import type { Record } from "./record";
 
 interface Sent {
@@ -35,7 +36,7 @@ function editable(data: Data | null | undefined): string | undefined {
 
 function Form({ topic, records, onClose }: { topic: string; records: Record[]; onClose: () => void }) {
   const only = records.length === 1 ? records[0] : undefined;
-  const [to, setTo] = useState(topic);
+  const [to, setTo] = useState(useContext(KindContext)?.obstacles.produce ? "" : topic);
   // Only what the user has changed.
   const [edits, setEdits] = useState<{ key?: string; value?: string }>({});
   const [done, setDone] = useState<Sent>();

@@ -1,10 +1,11 @@
-// The subjects of the built-in schema registry, their versions, and a trial of a change.
+// The subjects of the built-in schema registry, their versions, and their changes.
 import { useMemo, useState } from "preact/hooks";
 import { post, useData } from "../api";
 import { difference } from "../difference";
 import { many } from "../format";
 import { setQuery } from "../router";
-import { Card, Command, Empty, Header, Problem, Search, Table, Waiting, useCommand } from "../ui";
+import { Card, Command, Empty, Header, Problem, Search, Table, Waiting, useCommand, useSession } from "../ui";
+import { DeleteSchemas, Register, SetCompatibility, address, register } from "./schema_changes";
 import "./schemas.css";
 
 interface Version {
@@ -16,10 +17,6 @@ interface Version {
   ruleSet?: object;
 }
 
-function address(path: string, subject: string, version?: number): string {
-  return `${path}?subject=${encodeURIComponent(subject)}${version ? `&version=${version}` : ""}`;
-}
-
 export function Schemas({ query }: { query: URLSearchParams }) {
   const name = query.get("subject");
   return name ? <Subject key={name} name={name} query={query} /> : <Subjects />;
@@ -29,6 +26,7 @@ function Subjects() {
   const { data, error } = useData<{ subjects: string[] }>("/api/schemas");
   const [search, setSearch] = useState("");
   const command = useCommand();
+  const session = useSession();
   const link = (name: string) => (
     <a class="name" href={address("/schemas", name)}>
       {name}
@@ -38,6 +36,7 @@ function Subjects() {
     <>
       <Header title="Schemas">
         <Search value={search} placeholder="Search subjects" onInput={setSearch} />
+        {session.allowsChanges && <Register />}
       </Header>
       {!data ? (
         <Waiting error={error} />
@@ -59,12 +58,17 @@ function Subjects() {
 }
 
 function Subject({ name, query }: { name: string; query: URLSearchParams }) {
-  const { data, error } = useData<{ versions: number[]; compatibility: string }>(address("/api/schemas/subject", name));
+  const { data, error, reload } = useData<{ versions: number[]; compatibility: string }>(address("/api/schemas/subject", name));
   const versions = data?.versions ?? [];
   const shown = Number(query.get("version") ?? versions.at(-1));
   const base = Number(query.get("base") ?? versions[versions.indexOf(shown) - 1] ?? shown);
   const now = useData<Version>(shown ? address("/api/schemas/version", name, shown) : null, 60);
   const before = useData<Version>(base ? address("/api/schemas/version", name, base) : null, 60);
+  const session = useSession();
+  const show = (version?: number) => {
+    setQuery({ version: version?.toString(), base: undefined });
+    reload();
+  };
   const choice = (label: string, value: number, parameter: string) => (
     <select aria-label={label} value={value} onChange={(event) => setQuery({ base: undefined, [parameter]: event.currentTarget.value })}>
       {versions.map((version) => (
@@ -78,6 +82,8 @@ function Subject({ name, query }: { name: string; query: URLSearchParams }) {
     <>
       <Header title={name} up={["Schemas", "/schemas"]}>
         {versions.length > 1 && [choice("Version", shown, "version"), choice("Compared with", base, "base")]}
+        {session.allowsChanges && data && <SetCompatibility subject={name} level={data.compatibility} onDone={reload} />}
+        {session.allowsChanges && data && now.data && <DeleteSchemas subject={name} versions={versions} version={shown} id={now.data.id} onDone={() => show()} />}
       </Header>
       {!data || !now.data || !before.data ? (
         <Waiting error={error ?? now.error ?? before.error} />
@@ -89,7 +95,7 @@ function Subject({ name, query }: { name: string; query: URLSearchParams }) {
           <Card title={base === shown ? `Version ${shown}` : `Changes from version ${base} to ${shown}`}>
             <Changes before={before.data} now={now.data} />
           </Card>
-          <Trial key={shown} subject={name} from={now.data} />
+          <Trial key={shown} subject={name} from={now.data} onRegistered={show} />
         </>
       )}
     </>
@@ -123,18 +129,20 @@ function Changes({ before, now }: { before: Version; now: Version }) {
   );
 }
 
-function Trial({ subject, from }: { subject: string; from: Version }) {
+function Trial({ subject, from, onRegistered }: { subject: string; from: Version; onRegistered: (version: number) => void }) {
   const [schema, setSchema] = useState(() => indented(from));
   const [result, setResult] = useState<{ schema: string; isCompatible: boolean; reasons: string[] }>();
+  const session = useSession();
+  const body = { schema, schemaType: from.schemaType, references: from.references };
+  const refused = (error: unknown) => setResult({ schema, isCompatible: false, reasons: [(error as Error).message] });
   const check = async (event: Event) => {
     event.preventDefault();
     try {
-      const body = { schema, schemaType: from.schemaType, references: from.references };
       const found = await post<{ is_compatible: boolean; messages: string[] }>(address("/api/schemas/check", subject), body);
       const reasons = found.messages.flatMap((message) => /^\{errorType:.*?description:'(.*)', additionalInfo/s.exec(message)?.[1] ?? []);
       setResult({ schema, isCompatible: found.is_compatible, reasons });
     } catch (error) {
-      setResult({ schema, isCompatible: false, reasons: [(error as Error).message] });
+      refused(error);
     }
   };
   const current = result?.schema === schema ? result : undefined;
@@ -145,6 +153,11 @@ function Trial({ subject, from }: { subject: string; from: Version }) {
         {current?.reasons.map((reason) => <Problem>{reason}</Problem>)}
         <div class="actions">
           <button type="submit">Check compatibility</button>
+          {session.allowsChanges && (
+            <button type="button" class="main" disabled={schema === indented(from)} onClick={() => register(subject, body).then(onRegistered, refused)}>
+              Register as a new version
+            </button>
+          )}
           <span class={current?.isCompatible ? "done" : "dim"} role="status">
             {current?.isCompatible ? "The change is compatible." : "The check registers nothing."}
           </span>

@@ -1,14 +1,15 @@
-import { useState } from "preact/hooks";
-import { useData } from "../api";
+import { useEffect, useState } from "preact/hooks";
+import { path, useData } from "../api";
 import { History } from "../chart";
 import { brief, bytes, count, many } from "../format";
 import { setQuery } from "../router";
-import { Badge, Card, type Column, Command, Header, Table, Tabs, Waiting, quoted, useCommand, useSession } from "../ui";
+import { Badge, Card, type Column, Command, Header, Problem, Table, Tabs, Waiting, quoted, useCommand, useSession } from "../ui";
 import { GroupFilters, GroupList } from "./groups";
+import { type Change, type Kind, KindContext, Labels, Relations } from "./kind";
 import { Produce } from "./produce";
 import { Records } from "./records";
 import { type Setting, SettingsTable } from "./settings";
-import { AddPartitions, ChangeSetting, DeleteTopic } from "./topic_changes";
+import { AddPartitions, ChangeSetting, DeleteTopic, EmptyTopic } from "./topic_changes";
 
 export interface Partition {
   partition: number;
@@ -32,22 +33,42 @@ export interface Described {
   allowed: string[];
 }
 
+/** The operation of the ACLs that a change needs. */
+const OPERATIONS: Record<Change, string> = { produce: "WRITE", grow: "ALTER", empty: "DELETE", delete: "DELETE" };
+
 export function Topic({ name, query }: { name: string; query: URLSearchParams }) {
-  const { data, error, reload } = useData<Described>(`/api/topics/${encodeURIComponent(name)}`);
+  const described = useData<Described>(path("topics", name));
+  // The node reads the settings of all topics for it.
+  const loadedKind = useData<Kind>(path("topics", name, "kind"), 30);
+  const [{ data, error }, kind] = [described, loadedKind.data];
+  const reload = () => [described, loadedKind].forEach((it) => it.reload());
   const [isProducing, setProducing] = useState(false);
+  const [done, setDone] = useState<string>();
   const session = useSession();
   const tab = query.get("tab") ?? "records";
-  const records = data?.partitions.reduce((sum, it) => sum + ((it.end ?? 0) - (it.start ?? 0)), 0);
+  useEffect(() => setDone(undefined), [tab]);
   const may = (operation: string) => session.allowsChanges && data?.allowed.includes(operation);
-  const isSizeKnown = data?.partitions.some((it) => it.size != null);
+  const takes = (change: Change) => may(OPERATIONS[change]) && kind && !kind.obstacles[change];
+  const obstacle = (change: Change, what: string) =>
+    may(OPERATIONS[change]) &&
+    kind?.obstacles[change] && (
+      <p class="dim">
+        You cannot {what}: {kind.obstacles[change]}.
+      </p>
+    );
+  const emptied = () => {
+    setDone("The topic was emptied. The newest segment of each partition stays on the disk until another one follows it.");
+    reload();
+  };
   return (
-    <>
+    <KindContext.Provider value={kind}>
       <Header title={name} up={["Topics", "/topics"]}>
         {tab === "groups" && <GroupFilters />}
-        {data && tab === "partitions" && may("ALTER") && !data.isInternal && <AddPartitions topic={data} onDone={reload} />}
+        {data && tab === "partitions" && takes("grow") && <AddPartitions topic={data} onDone={reload} />}
         {data && tab === "settings" && may("ALTER_CONFIGS") && <ChangeSetting topic={data} onDone={reload} />}
-        {data && tab === "settings" && may("DELETE") && !data.isInternal && <DeleteTopic topic={data} />}
-        {tab !== "groups" && may("WRITE") && (
+        {data && tab === "settings" && takes("empty") && <EmptyTopic topic={data} kind={kind!} onDone={emptied} />}
+        {data && tab === "settings" && takes("delete") && <DeleteTopic topic={data} kind={kind!} />}
+        {tab !== "groups" && takes("produce") && (
           <button type="button" class="main" onClick={() => setProducing(true)}>
             Produce a record
           </button>
@@ -57,11 +78,13 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
         <Waiting error={error} />
       ) : (
         <>
-          <p class="facts">
-            {many(data.partitions.length, "partition")} · about {many(records ?? 0, "record")}
-            {isSizeKnown && ` · ${bytes(data.partitions.reduce((sum, it) => sum + (it.size ?? 0), 0))}`}
-            {isTiered(data) && ` local · ${bytes(data.partitions.reduce((sum, it) => sum + (it.tier?.size ?? 0), 0))} tiered`}
-          </p>
+          <Facts topic={data} kind={kind} />
+          {kind ? <Relations kind={kind} /> : loadedKind.error && <Problem>The kind of this topic is unknown: {loadedKind.error}</Problem>}
+          {done && (
+            <p class="done" role="status">
+              {done}
+            </p>
+          )}
           <Tabs
             all={[
               ["records", "Records"],
@@ -75,12 +98,16 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
           {tab === "records" && <Records topic={name} partitions={data.partitions} query={query} />}
           {tab === "partitions" && (
             <>
-              <History of={`topic=${encodeURIComponent(name)}`} charts={(history) => [["Records written", history.records, (value) => `${brief(value)}/s`]]} />
+              {/* The brokers count the traffic of a view for its source. */}
+              {!kind?.source && (
+                <History of={`topic=${encodeURIComponent(name)}`} charts={(history) => [["Records written", history.records, (value) => `${brief(value)}/s`]]} />
+              )}
               <Partitions topic={data} />
+              {obstacle("grow", "add partitions")}
             </>
           )}
           {tab === "groups" && <GroupList topic={name} />}
-          {tab === "settings" && <TopicSettings topic={data} />}
+          {tab === "settings" && [<TopicSettings topic={data} />, obstacle("empty", "empty this topic"), obstacle("delete", "delete this topic")]}
           {isProducing && (
             <Produce
               topic={name}
@@ -93,7 +120,27 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
           )}
         </>
       )}
-    </>
+    </KindContext.Provider>
+  );
+}
+
+function Facts({ topic, kind }: { topic: Described; kind?: Kind }) {
+  const sum = (of: (partition: Partition) => number | null | undefined) => topic.partitions.reduce((sum, it) => sum + (of(it) ?? 0), 0);
+  const records = many(sum((it) => (it.end ?? 0) - (it.start ?? 0)), "record");
+  const isSparse = !kind?.isKnown || kind.labels.includes("compacted");
+  const isPartlyLocal = isTiered(topic) || kind?.labels.includes("diskless");
+  const facts = [
+    many(topic.partitions.length, "partition"),
+    // The offsets of a filtered view also count the records that it hides.
+    kind && !kind.filter && `${isSparse ? "up to" : "about"} ${records}`,
+    topic.partitions.some((it) => it.size != null) && bytes(sum((it) => it.size)) + (isPartlyLocal ? " local" : ""),
+    isTiered(topic) && `${bytes(sum((it) => it.tier?.size))} tiered`,
+  ];
+  return (
+    <p class="facts">
+      {kind && <Labels kind={kind} />}
+      {facts.filter(Boolean).join(" · ")}
+    </p>
   );
 }
 

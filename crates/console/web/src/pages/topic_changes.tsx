@@ -3,6 +3,7 @@ import { path, post } from "../api";
 import { Action, Field, type Values } from "../form";
 import { go, to } from "../router";
 import { option, quoted } from "../ui";
+import type { Kind } from "./kind";
 import type { Described } from "./topic";
 
 type OfTopic = { topic: Described; onDone: () => void };
@@ -79,7 +80,31 @@ export function AddPartitions({ topic, onDone }: OfTopic) {
   );
 }
 
-export function DeleteTopic({ topic }: { topic: Described }) {
+export function EmptyTopic({ topic, kind, onDone }: OfTopic & { kind: Kind }) {
+  return (
+    <Action
+      title="Empty the topic"
+      verb="Empty"
+      isDangerous
+      isReady={(value) => value("name") === topic.name}
+      send={() => post(path("topics", topic.name, "empty"), { id: topic.id }).then(onDone)}
+      command={() => `topic empty ${quoted(topic.name)}`}
+    >
+      {() => (
+        <>
+          <p>
+            This deletes all records of <strong>{topic.name}</strong>, also those that no group has read. It cannot be undone. The settings and the
+            offsets stay.
+          </p>
+          {kind.views.length > 0 && <p>Its views lose the records, too: {kind.views.join(", ")}.</p>}
+          <Field name="name" label="Type the name of the topic" />
+        </>
+      )}
+    </Action>
+  );
+}
+
+export function DeleteTopic({ topic, kind }: { topic: Described; kind: Kind }) {
   return (
     <Action
       title="Delete the topic"
@@ -92,8 +117,9 @@ export function DeleteTopic({ topic }: { topic: Described }) {
       {() => (
         <>
           <p>
-            This deletes all records of <strong>{topic.name}</strong> and the offsets of its groups. It cannot be undone.
+            This deletes {kind.source ? "the view" : "all records of"} <strong>{topic.name}</strong> and the offsets of its groups. It cannot be undone.
           </p>
+          {kind.source ? <p>The records stay in {kind.source}.</p> : kind.labels.includes("mirrored") && <p>The mirror copies the topic again, if its source still has it.</p>}
           <Field name="name" label="Type the name of the topic" />
         </>
       )}

@@ -2,11 +2,13 @@ import { useData } from "../api";
 import { bytes, count, many, matches } from "../format";
 import { parameter, to } from "../router";
 import { Badge, Card, Command, Empty, Filter, Header, Search, Table, Waiting, useCommand, useSession } from "../ui";
+import { Labels, type Summary, TopicLink } from "./kind";
 import { CreateTopic } from "./topic_changes";
 
 interface Listed {
   name: string;
   isInternal: boolean;
+  kind: Summary | null;
   partitions: number;
   replicas: number | null;
   leaderless: number;
@@ -63,6 +65,18 @@ export function Topics() {
                   ),
                 },
                 {
+                  name: "Kind",
+                  sort: (topic) => topic.kind?.labels.join() ?? "",
+                  value: (topic) => topic.kind?.labels.join(", ") || null,
+                  cell: ({ kind }) =>
+                    kind && (
+                      <span class="sentence">
+                        <Labels kind={kind} />
+                        {kind.source && <small class="dim">of <TopicLink name={kind.source} /></small>}
+                      </span>
+                    ),
+                },
+                {
                   name: "State",
                   sort: (topic) => topic.leaderless * 1e6 + topic.underReplicated,
                   cell: (topic) =>
@@ -76,7 +90,7 @@ export function Topics() {
                 },
                 { name: "Partitions", right: true, wide: true, sort: (topic) => topic.partitions, cell: (topic) => count(topic.partitions) },
                 { name: "Replicas", right: true, wide: true, sort: (topic) => topic.replicas ?? 0, cell: (topic) => topic.replicas },
-                { name: "Size", right: true, sort: (topic) => topic.size ?? 0, value: (topic) => topic.size, cell: (topic) => bytes(topic.size) },
+                { name: "Size", right: true, sort: (topic) => topic.size ?? 0, value: (topic) => topic.size, cell: (topic) => <span class="unbroken">{bytes(topic.size)}</span> },
               ]}
             />
           </Card>
