@@ -181,7 +181,8 @@ fn load(args: &StartArgs) -> Result<Loaded, String> {
         .map_err(|error| error.to_string())
 }
 
-const OPTIONS: &str = "Without a file, the node is a cluster of one at localhost:9092, with its data in ./kalda-data.
+const OPTIONS: &str =
+    "Without a file, the node is a cluster of one at localhost:9092, with its data in ./kalda-data.
 
   -daemon               run in the background, and log to a file
   --override NAME=VALUE change a setting; can be repeated

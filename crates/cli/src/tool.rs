@@ -482,7 +482,12 @@ pub(crate) fn overview() -> String {
 /// The error for an unknown tool.
 pub(crate) fn unknown(name: &str) -> String {
     let names = TOOLS.iter().map(|(_, name, ..)| *name);
-    let usual = [("lag", "group describe"), ("health", "cluster health"), ("status", "cluster health"), ("export", "export-config")];
+    let usual = [
+        ("lag", "group describe"),
+        ("health", "cluster health"),
+        ("status", "cluster health"),
+        ("export", "export-config"),
+    ];
     let usual = usual.into_iter().find(|(word, _)| *word == name).map(|(_, command)| command);
     match usual.or_else(|| kalda_tools::options::nearest(name, names)) {
         Some(near) => format!("`{name}` is not a tool of kalda; did you mean `{near}`?"),

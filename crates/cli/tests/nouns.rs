@@ -94,7 +94,7 @@ async fn topics_are_created_changed_emptied_and_deleted() {
     assert_eq!(shell.ok("topic list --json"), format!("[{},{}]", row("axb"), row("copy")));
     shell.refuses("topic alter axb --unset retention.mss", "is not a setting");
     shell.ok("topic alter axb -c cleanup.policy=compact");
-    shell.refuses("topic empty axb --dry-run", "it is compacted");
+    shell.refuses("topic empty axb --dry-run", "it is only compacted");
     shell.refuses("topic delete _schemas", "state of the cluster");
     shell.refuses("topic create d d", "twice");
     shell.refuses("acl allow bob read -t axb --dry-run", "no authorizer");
@@ -206,7 +206,8 @@ async fn the_settings_of_a_profile_go_only_to_its_own_address() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dry_run_needs_the_rights_of_the_real_one() {
-    let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    let authorizer =
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let shell = Shell::start(&[authorizer, ("allow.everyone.if.no.acl.found", "true")]).await;
     shell.ok("topic create t s");
     shell.ok("topic create v -c view.source=s");
@@ -214,24 +215,48 @@ async fn a_dry_run_needs_the_rights_of_the_real_one() {
     shell.ok("topic delete s v");
     shell.ok("group seek g --to end -t t --new");
     shell.ok("acl allow ANONYMOUS describe DescribeConfigs -t t -g g --cluster");
-    for line in ["topic delete t", "topic empty t", "group delete g", "group seek g --to start", "user create u", "acl deny u read -t t"] {
+    for line in [
+        "topic delete t",
+        "topic empty t",
+        "group delete g",
+        "group seek g --to start",
+        "user create u",
+        "acl deny u read -t t",
+    ] {
         shell.refuses(&format!("{line} --dry-run"), "This needs the right");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_is_applied_and_its_export_fills_an_empty_cluster() {
-    let (first, second) = (Shell::start(&[("auto.create.topics.enable", "true")]).await, Shell::start(&[]).await);
+    let (first, second) =
+        (Shell::start(&[("auto.create.topics.enable", "true")]).await, Shell::start(&[]).await);
     let write = |shell: &Shell, name: &str, text: &str| {
         let path = shell.home.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
     };
-    write(&first, "bad.yaml", "topics:\n t:\n  configs:\n   retention.ms: soon\n   segment.ms: -5\n   retention: 1");
+    write(
+        &first,
+        "bad.yaml",
+        "topics:\n t:\n  configs:\n   retention.ms: soon\n   segment.ms: -5\n   retention: 1",
+    );
     assert_eq!(first.call("apply -f bad.yaml", "").1.matches("bad.yaml:").count(), 3);
-    write(&first, "all/a.yaml", "topics: {eu: {configs: {view.source: Old, view.filter: 'header:eu'}}}\ngroups: {g: {consumer.session.timeout.ms: 50s}}");
-    write(&first, "all/team/b.yml", "apiVersion: kafka.strimzi.io/v1\nkind: KafkaTopic\nmetadata: {name: old}\nspec: {topicName: Old, partitions: 3}");
-    write(&first, "all/rules.json", r#"{"topic-rules": {"<default>": {"names": "[a-z]+", "retention.ms": "..30d", "max-topics": 4}}}"#);
+    write(
+        &first,
+        "all/a.yaml",
+        "topics: {eu: {configs: {view.source: Old, view.filter: 'header:eu'}}}\ngroups: {g: {consumer.session.timeout.ms: 50s}}",
+    );
+    write(
+        &first,
+        "all/team/b.yml",
+        "apiVersion: kafka.strimzi.io/v1\nkind: KafkaTopic\nmetadata: {name: old}\nspec: {topicName: Old, partitions: 3}",
+    );
+    write(
+        &first,
+        "all/rules.json",
+        r#"{"topic-rules": {"<default>": {"names": "[a-z]+", "retention.ms": "..30d", "max-topics": 4}}}"#,
+    );
     write(&first, "all/.git/c.yaml", "{");
     first.shows("apply -f all --dry-run", "4 to create");
     first.ok("apply -f all");

@@ -112,7 +112,9 @@ pub async fn post_protobuf(
 /// # Errors
 /// As [`get`].
 pub async fn request_token(net: &dyn Net, request: &TokenRequest) -> Result<String, HttpError> {
-    let mut head = Request::builder().method(Method::POST).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+    let mut head = Request::builder()
+        .method(Method::POST)
+        .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
     if !request.authorization.is_empty() {
         head = head.header(AUTHORIZATION, &request.authorization);
     }

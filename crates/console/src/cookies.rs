@@ -12,9 +12,11 @@ pub(crate) struct Cookie {
 /// The token of the session.
 pub(crate) const SESSION: Cookie = Cookie { suffix: "", attributes: "SameSite=Strict" };
 /// A login that is under way at the provider, which is another site.
-pub(crate) const ATTEMPT: Cookie = Cookie { suffix: "-attempt", attributes: "SameSite=Lax; Max-Age=900" };
+pub(crate) const ATTEMPT: Cookie =
+    Cookie { suffix: "-attempt", attributes: "SameSite=Lax; Max-Age=900" };
 /// The user has logged out, so the provider must ask who logs in next.
-pub(crate) const LOGGED_OUT: Cookie = Cookie { suffix: "-out", attributes: "SameSite=Strict; Max-Age=2592000" };
+pub(crate) const LOGGED_OUT: Cookie =
+    Cookie { suffix: "-out", attributes: "SameSite=Strict; Max-Age=2592000" };
 
 /// The token of the session.
 pub(crate) fn session(request: &HeaderMap) -> Option<String> {
@@ -25,7 +27,8 @@ impl Cookie {
     pub(crate) fn read(self, request: &HeaderMap) -> Option<String> {
         let name = self.name(request);
         let cookies = request.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
-        let mut pairs = cookies.flat_map(|cookies| cookies.split(';')).filter_map(|it| it.split_once('='));
+        let mut pairs =
+            cookies.flat_map(|cookies| cookies.split(';')).filter_map(|it| it.split_once('='));
         pairs.find(|(key, _)| key.trim() == name).map(|(_, value)| value.trim().to_owned())
     }
 
@@ -49,7 +52,11 @@ impl Jar<'_> {
     /// The value has only letters, digits, `-`, `_` and `.`.
     pub(crate) fn set(&mut self, cookie: Cookie, value: &str) {
         let secure = if self.is_secure { "; Secure" } else { "" };
-        self.add(&format!("{}={value}; Path=/; HttpOnly; {}{secure}", cookie.name(self.request), cookie.attributes));
+        self.add(&format!(
+            "{}={value}; Path=/; HttpOnly; {}{secure}",
+            cookie.name(self.request),
+            cookie.attributes
+        ));
     }
 
     pub(crate) fn remove(&mut self, cookie: Cookie) {
@@ -57,6 +64,9 @@ impl Jar<'_> {
     }
 
     fn add(&mut self, line: &str) {
-        self.response.append(SET_COOKIE, HeaderValue::try_from(line).expect("the name and the value are plain"));
+        self.response.append(
+            SET_COOKIE,
+            HeaderValue::try_from(line).expect("the name and the value are plain"),
+        );
     }
 }

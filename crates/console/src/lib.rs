@@ -114,7 +114,9 @@ impl Console {
                 self.sessions.renew(cookies::session(request.headers()).as_deref()).await;
                 api::respond(self, request).await
             }
-            None if sign_on::is_step(&request) => sign_on::respond(&self.sessions, &request.into_parts().0).await,
+            None if sign_on::is_step(&request) => {
+                sign_on::respond(&self.sessions, &request.into_parts().0).await
+            }
             None => assets::respond(&request),
         };
         kalda_web::compress(accepted.as_ref(), &mut response);

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kalda_extensions::settings::{ERASE_ORDERS, TOPIC_RULE, is_of_backup_or_mirror, is_topic_state};
+use kalda_extensions::settings::{
+    ERASE_ORDERS, TOPIC_RULE, is_of_backup_or_mirror, is_topic_state,
+};
 use kalda_extensions::state::store;
 use kalda_metadata::client_metrics::read_patterns;
 use kalda_metadata::config::{
@@ -251,7 +253,8 @@ impl Controller<'_> {
         self.check_diskless(&resource.name, old, &new)?;
         self.check_segments_stay_listed(&resource.name, old, &new)?;
         self.check_tiering(old, &new)?;
-        let first = self.image.topics.by_name(&resource.name).and_then(|it| it.partitions.values().next());
+        let first =
+            self.image.topics.by_name(&resource.name).and_then(|it| it.partitions.values().next());
         let (replicas, none) = (first.map_or(1, |it| it.replication_factor()), BTreeMap::new());
         Policy::of(self).check_settings(&resource.name, replicas, old.or(Some(&none)), &new)
     }
@@ -309,7 +312,9 @@ impl Controller<'_> {
     ) -> Result<Changes, Refusal> {
         let now = self.image.configs.of(resource);
         // A client that knows nothing of Kalda's own features must not end them.
-        let stays = |name: &str| is_topic_state(name) || is_of_backup_or_mirror(name) || name.starts_with(TOPIC_RULE);
+        let stays = |name: &str| {
+            is_topic_state(name) || is_of_backup_or_mirror(name) || name.starts_with(TOPIC_RULE)
+        };
         let names = now.into_iter().flat_map(|map| map.keys()).filter(|name| !stays(name));
         let mut changes: Changes = names.map(|name| (name.clone(), None)).collect();
         for (name, value) in wanted {

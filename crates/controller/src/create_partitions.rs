@@ -53,7 +53,11 @@ impl Controller<'_> {
         Decision { records, response }
     }
 
-    fn grow(&self, asked: &CreatePartitionsTopic, policy: &mut Policy<'_>) -> Result<Vec<MetadataRecord>, Refusal> {
+    fn grow(
+        &self,
+        asked: &CreatePartitionsTopic,
+        policy: &mut Policy<'_>,
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
         let topic = self.image.topics.by_name(&asked.name);
         let topic = topic.ok_or_else(|| Refusal::plain(ErrorCode::UnknownTopicOrPartition))?;
         self.check_lists_no_segments(&topic.name, "get more partitions")?;

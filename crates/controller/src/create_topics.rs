@@ -41,7 +41,11 @@ impl Controller<'_> {
         self.create_topics_within(request, Policy::of(self))
     }
 
-    pub(crate) fn create_topics_within(&self, request: &CreateTopicsRequest, mut policy: Policy<'_>) -> Decision<CreateTopicsResponse> {
+    pub(crate) fn create_topics_within(
+        &self,
+        request: &CreateTopicsRequest,
+        mut policy: Policy<'_>,
+    ) -> Decision<CreateTopicsResponse> {
         let mut seen = BTreeMap::<&str, usize>::new();
         for topic in &request.topics {
             *seen.entry(topic.name.as_str()).or_default() += 1;
@@ -362,7 +366,10 @@ impl Controller<'_> {
 impl TopicPlan {
     /// The number of partitions, and of the replicas of each.
     fn shape(&self) -> [usize; 2] {
-        [self.partitions.len(), self.partitions.values().next().map_or(0, |first| first.replicas.len())]
+        [
+            self.partitions.len(),
+            self.partitions.values().next().map_or(0, |first| first.replicas.len()),
+        ]
     }
 
     fn push_records(self, name: &str, records: &mut Vec<MetadataRecord>) {

@@ -56,9 +56,11 @@ impl Controller<'_> {
             for wanted in &asked.partitions {
                 let is_first = seen.insert((asked.name.as_str(), wanted.partition_index));
                 let decided = match topic {
-                    Some(topic) if is_first => self
-                        .reassign(topic, wanted, factor_change, &rules)
-                        .and_then(|record| check_factor(topic, wanted, &mut policy).map(|()| record)),
+                    Some(topic) if is_first => {
+                        self.reassign(topic, wanted, factor_change, &rules).and_then(|record| {
+                            check_factor(topic, wanted, &mut policy).map(|()| record)
+                        })
+                    }
                     Some(_) => {
                         let text = "The partition is in the request twice.";
                         Err(Refusal::new(ErrorCode::InvalidRequest, text))
@@ -216,9 +218,15 @@ fn target_factor(partition: &PartitionRegistration) -> usize {
 }
 
 /// Checks another replication factor against the rules for topics.
-fn check_factor(topic: &TopicImage, wanted: &ReassignablePartition, policy: &mut Policy<'_>) -> Result<(), Refusal> {
+fn check_factor(
+    topic: &TopicImage,
+    wanted: &ReassignablePartition,
+    policy: &mut Policy<'_>,
+) -> Result<(), Refusal> {
     match topic.partitions.get(&wanted.partition_index).zip(wanted.replicas.as_ref()) {
-        Some((partition, new)) => policy.check_change(&topic.name, REPLICAS, [target_factor(partition), new.len()]),
+        Some((partition, new)) => {
+            policy.check_change(&topic.name, REPLICAS, [target_factor(partition), new.len()])
+        }
         None => Ok(()),
     }
 }

@@ -150,7 +150,10 @@ impl Controller<'_> {
             assignments: assignments.collect(),
             configs: settings.into_iter().map(config).collect(),
         }];
-        let created = self.create_topics_within(&CreateTopicsRequest { topics, ..Default::default() }, Policy::none(self));
+        let created = self.create_topics_within(
+            &CreateTopicsRequest { topics, ..Default::default() },
+            Policy::none(self),
+        );
         if let Some(problem) = created.response.topics.into_iter().find_map(|it| it.error_message) {
             return Err(refusal(problem));
         }

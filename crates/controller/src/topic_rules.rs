@@ -8,7 +8,9 @@ use std::rc::Rc;
 
 use kalda_extensions::settings::TOPIC_RULE;
 use kalda_metadata::config::{broker_key, topic_key};
-use kalda_metadata::topic_rules::{MAX_PARTITIONS, MAX_TOPICS, NAMES, PARTITIONS, REPLICAS, TopicRule};
+use kalda_metadata::topic_rules::{
+    MAX_PARTITIONS, MAX_TOPICS, NAMES, PARTITIONS, REPLICAS, TopicRule,
+};
 use kalda_metadata::{ConfigMap, ConfigResource, TopicImage, VIEW_SOURCE, shrink};
 use kalda_model::validate_topic_name;
 use kalda_protocol::ErrorCode;
@@ -42,7 +44,12 @@ impl<'a> Policy<'a> {
 
     /// For a topic that the controller makes for its own work.
     pub(crate) fn none(controller: &Controller<'a>) -> Self {
-        Self { controller: *controller, texts: None, parsed: BTreeMap::new(), totals: BTreeMap::new() }
+        Self {
+            controller: *controller,
+            texts: None,
+            parsed: BTreeMap::new(),
+            totals: BTreeMap::new(),
+        }
     }
 
     /// Checks a new topic, and counts it.
@@ -72,7 +79,12 @@ impl<'a> Policy<'a> {
     }
 
     /// Checks the change of a number from the first value to the second.
-    pub(crate) fn check_change(&mut self, name: &str, limit: &str, numbers: [usize; 2]) -> Result<(), Refusal> {
+    pub(crate) fn check_change(
+        &mut self,
+        name: &str,
+        limit: &str,
+        numbers: [usize; 2],
+    ) -> Result<(), Refusal> {
         let [old, new] = numbers.map(|number| number.to_string());
         check(&self.rules(name)?, name, limit, (Some(&old), &new))
     }
@@ -88,17 +100,25 @@ impl<'a> Policy<'a> {
         let rules = self.rules(name)?;
         for setting in BTreeSet::from_iter(rules.iter().flat_map(|(_, rule)| rule.settings())) {
             let old = old.map(|old| self.in_effect(setting, old, replicas));
-            check(&rules, name, setting, (old.as_deref(), &self.in_effect(setting, new, replicas)))?;
+            check(
+                &rules,
+                name,
+                setting,
+                (old.as_deref(), &self.in_effect(setting, new, replicas)),
+            )?;
         }
         Ok(())
     }
 
     fn in_effect(&self, setting: &str, own: &ConfigMap, replicas: usize) -> String {
         let sources = self.controller.sources();
-        let value = topic_key(setting).and_then(|key| sources.topic_with(key, Some(own), replicas).value);
+        let value =
+            topic_key(setting).and_then(|key| sources.topic_with(key, Some(own), replicas).value);
         match setting.strip_prefix("local.") {
             // The local retention is then that of the whole log.
-            Some(whole) if value.as_deref().map(str::trim) == Some("-2") => self.in_effect(whole, own, replicas),
+            Some(whole) if value.as_deref().map(str::trim) == Some("-2") => {
+                self.in_effect(whole, own, replicas)
+            }
             _ => value.unwrap_or_default(),
         }
     }
@@ -107,13 +127,22 @@ impl<'a> Policy<'a> {
     fn add(&mut self, additions: &[(&str, [usize; 2])]) -> Result<(), Refusal> {
         let mut changed = BTreeMap::new();
         for (name, more) in additions {
-            let has_total = |rule: &TopicRule| rule.limit(MAX_TOPICS).or(rule.limit(MAX_PARTITIONS)).is_some();
+            let has_total =
+                |rule: &TopicRule| rule.limit(MAX_TOPICS).or(rule.limit(MAX_PARTITIONS)).is_some();
             for rule in self.rules(name)?.into_iter().filter(|(_, rule)| has_total(rule)) {
-                let totals = changed.entry(rule.0.clone()).or_insert_with(|| self.totals_of(&rule.0));
-                for ((limit, total), more) in [MAX_TOPICS, MAX_PARTITIONS].into_iter().zip(totals).zip(more) {
+                let totals =
+                    changed.entry(rule.0.clone()).or_insert_with(|| self.totals_of(&rule.0));
+                for ((limit, total), more) in
+                    [MAX_TOPICS, MAX_PARTITIONS].into_iter().zip(totals).zip(more)
+                {
                     let old = total.to_string();
                     *total += more;
-                    check(std::slice::from_ref(&rule), name, limit, (Some(&old), &total.to_string()))?;
+                    check(
+                        std::slice::from_ref(&rule),
+                        name,
+                        limit,
+                        (Some(&old), &total.to_string()),
+                    )?;
                 }
             }
         }
@@ -124,9 +153,15 @@ impl<'a> Policy<'a> {
     fn totals_of(&mut self, prefix: &str) -> [usize; 2] {
         if !self.totals.contains_key(prefix) {
             let image = self.controller.image;
-            let is_counted = |name: &str| !self.is_exempt(name) && shrink::lease_of(image, name).is_none();
-            let own = image.topics.iter().filter(|it| it.name.starts_with(prefix) && is_counted(&it.name));
-            let totals = own.fold([0, 0], |[topics, partitions], it| [topics + 1, partitions + it.partitions.len()]);
+            let is_counted =
+                |name: &str| !self.is_exempt(name) && shrink::lease_of(image, name).is_none();
+            let own = image
+                .topics
+                .iter()
+                .filter(|it| it.name.starts_with(prefix) && is_counted(&it.name));
+            let totals = own.fold([0, 0], |[topics, partitions], it| {
+                [topics + 1, partitions + it.partitions.len()]
+            });
             self.totals.insert(prefix.to_owned(), totals);
         }
         self.totals[prefix]
@@ -134,19 +169,27 @@ impl<'a> Policy<'a> {
 
     fn is_exempt(&self, name: &str) -> bool {
         let key = broker_key("schema.registry.topic").expect("the key is in the table");
-        let schemas = self.controller.static_config.get(key.name).map(String::as_str).or(key.default);
+        let schemas =
+            self.controller.static_config.get(key.name).map(String::as_str).or(key.default);
         OF_BROKERS.contains(&name) || Some(name) == schemas
     }
 
     fn rules(&mut self, name: &str) -> Result<Rules, Refusal> {
-        let Some(texts) = self.texts.filter(|_| !self.is_exempt(name)) else { return Ok(Rules::new()) };
+        let Some(texts) = self.texts.filter(|_| !self.is_exempt(name)) else {
+            return Ok(Rules::new());
+        };
         let (mut rules, setting) = (Rules::new(), format!("{TOPIC_RULE}{name}"));
         for end in (TOPIC_RULE.len()..=setting.len()).rev() {
-            let Some((setting, text)) = setting.get(..end).and_then(|it| texts.get_key_value(it)) else { continue };
+            let Some((setting, text)) = setting.get(..end).and_then(|it| texts.get_key_value(it))
+            else {
+                continue;
+            };
             let prefix = &setting[TOPIC_RULE.len()..];
             if !self.parsed.contains_key(prefix) {
                 // Another release may have stored it. A rule that cannot be read must not let everything pass.
-                let rule = text.parse().map_err(|why| violation(format!("The setting {setting} is invalid: {why}.")))?;
+                let rule = text.parse().map_err(|why| {
+                    violation(format!("The setting {setting} is invalid: {why}."))
+                })?;
                 self.parsed.insert(prefix.to_owned(), Rc::new(rule));
             }
             rules.push((prefix.to_owned(), Rc::clone(&self.parsed[prefix])));
@@ -165,7 +208,9 @@ fn check(
     let found = rules.iter().find_map(|(prefix, rule)| Some((prefix, rule.limit(limit)?)));
     let Some((prefix, (allowed, text))) = found else { return Ok(()) };
     let distance = allowed.distance(limit, new);
-    if distance == 0.0 || old.is_some_and(|old| old == new || distance < allowed.distance(limit, old)) {
+    if distance == 0.0
+        || old.is_some_and(|old| old == new || distance < allowed.distance(limit, old))
+    {
         return Ok(());
     }
     let problem = match limit {
@@ -174,7 +219,8 @@ fn check(
         MAX_PARTITIONS => format!("With {topic} there would be {new} partitions"),
         _ => format!("{topic} would have {limit}={new}"),
     };
-    let whose = if prefix.is_empty() { "all topics".to_owned() } else { format!("the prefix '{prefix}'") };
+    let whose =
+        if prefix.is_empty() { "all topics".to_owned() } else { format!("the prefix '{prefix}'") };
     Err(violation(format!("{problem}: the rule for {whose} has {limit}={text}")))
 }
 
@@ -190,7 +236,9 @@ pub(crate) fn check_rule(resource: &ConfigResource, name: &str, text: &str) -> R
     } else {
         text.parse::<TopicRule>().map(drop)
     };
-    checked.map_err(|why| Refusal::new(ErrorCode::InvalidConfig, format!("Invalid rule for '{prefix}': {why}")))
+    checked.map_err(|why| {
+        Refusal::new(ErrorCode::InvalidConfig, format!("Invalid rule for '{prefix}': {why}"))
+    })
 }
 
 fn violation(text: String) -> Refusal {

@@ -204,14 +204,23 @@ pub async fn check_new(admin: &Admin, name: &str) -> Result<(), Error> {
 pub async fn check_removal(admin: &Admin, name: &str, own: Option<&str>) -> Result<(), Error> {
     let name = bare(name);
     check_other(name, own)?;
-    let has_rights = list(admin, &acls(admin).await?.unwrap_or_default()).await?.iter().any(|it| it.name == name);
+    let has_rights = list(admin, &acls(admin).await?.unwrap_or_default())
+        .await?
+        .iter()
+        .any(|it| it.name == name);
     let user = (QuotaPart::User, QuotaMatch::Name(name.to_owned()));
-    if has_rights || !admin.describe_client_quotas(&[user]).await?.is_empty() { Ok(()) } else { Err(absent(name)) }
+    if has_rights || !admin.describe_client_quotas(&[user]).await?.is_empty() {
+        Ok(())
+    } else {
+        Err(absent(name))
+    }
 }
 
 fn check_other(name: &str, own: Option<&str>) -> Result<(), Error> {
     match own == Some(name) {
-        true => Err(invalid(format!("{name} cannot remove itself: log in as another administrator"))),
+        true => {
+            Err(invalid(format!("{name} cannot remove itself: log in as another administrator")))
+        }
         false => Ok(()),
     }
 }

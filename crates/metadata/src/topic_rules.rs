@@ -57,7 +57,8 @@ impl FromStr for TopicRule {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut limits = BTreeMap::new();
         for part in text.split(';').map(str::trim).filter(|part| !part.is_empty()) {
-            let (name, value) = part.split_once('=').ok_or_else(|| format!("{part} is not like name=value"))?;
+            let (name, value) =
+                part.split_once('=').ok_or_else(|| format!("{part} is not like name=value"))?;
             let (name, value) = (name.trim(), value.trim());
             let allowed = Allowed::read(name, value).map_err(|why| format!("{name} {why}"))?;
             if limits.insert(name.to_owned(), (allowed, value.to_owned())).is_some() {
@@ -88,7 +89,10 @@ impl Allowed {
         if !matches!(Class::of(name), Class::User | Class::Store) {
             return Err("cannot have a limit".to_owned());
         }
-        if matches!(key.kind, ConfigType::Int | ConfigType::Short | ConfigType::Long | ConfigType::Double) {
+        if matches!(
+            key.kind,
+            ConfigType::Int | ConfigType::Short | ConfigType::Long | ConfigType::Double
+        ) {
             return range(name, text);
         }
         let words = Vec::from_iter(text.split(',').map(|word| word.trim().to_owned()));
@@ -105,9 +109,9 @@ impl Allowed {
             (Self::Range(from, _), Some(number)) if number < *from => return from - number,
             (Self::Range(_, to), Some(number)) if number > *to => return number - to,
             (Self::Range(..), number) => number.is_some(),
-            (Self::Words(words), _) => {
-                value.split(',').all(|item| words.iter().any(|word| word.eq_ignore_ascii_case(item.trim())))
-            }
+            (Self::Words(words), _) => value
+                .split(',')
+                .all(|item| words.iter().any(|word| word.eq_ignore_ascii_case(item.trim()))),
             (Self::Pattern(pattern), _) => pattern.is_match(value.as_bytes()),
         };
         if is_allowed { 0.0 } else { f64::INFINITY }
@@ -131,11 +135,15 @@ fn range(name: &str, text: &str) -> Result<Allowed, String> {
 }
 
 fn pattern(text: &str) -> Result<Regex, String> {
-    let build = |text: &str| RegexBuilder::new(text).unicode(false).size_limit(PATTERN_BYTES_MAX).build();
+    let build =
+        |text: &str| RegexBuilder::new(text).unicode(false).size_limit(PATTERN_BYTES_MAX).build();
     // Alone first, so that a stray parenthesis cannot end the group that anchors it.
     build(text).and_then(|_| build(&format!("^(?:{text})$"))).map_err(|error| {
         let error = error.to_string();
-        format!("is not a regular expression: {}", error.rsplit("error: ").next().unwrap_or_default())
+        format!(
+            "is not a regular expression: {}",
+            error.rsplit("error: ").next().unwrap_or_default()
+        )
     })
 }
 
@@ -156,7 +164,8 @@ mod tests {
             ("cleanup.policy", &["delete", "delete, compact"], &[""]),
             ("preallocate", &["FALSE"], &["true"]),
         ] {
-            let is_allowed = |value: &&str| rule.limit(name).unwrap().0.distance(name, value) == 0.0;
+            let is_allowed =
+                |value: &&str| rule.limit(name).unwrap().0.distance(name, value) == 0.0;
             assert!(allowed.iter().all(is_allowed) && !refused.iter().any(is_allowed), "{name}");
         }
     }

@@ -251,9 +251,10 @@ fn continues(later: &Topic, old: &Topic, time_ms: i64) -> bool {
             later.end >= old.end && later.rewound_ms.is_none_or(|ms| ms <= time_ms)
         });
     }
-    let shrunk = later.settings.get(shrink::OFFSETS);
-    shrunk.is_some()
-        && shrunk != old.settings.get(shrink::OFFSETS)
+    // The name of the copy begins with the id of the topic that was shrunk. It may be a later topic of the same name.
+    let shrunk = later.settings.get(shrink::OFFSETS).and_then(|it| shrink::Shrunk::parse(it));
+    shrunk
+        .is_some_and(|it| it.staging.starts_with(&format!("{}{}-", shrink::STAGING_PREFIX, old.id)))
         && later.partitions.iter().all(|it| it.lack.is_none())
 }
 

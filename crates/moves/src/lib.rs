@@ -8,11 +8,13 @@
 mod batches;
 mod cluster_state;
 mod convert;
+pub mod empty;
 pub mod erase;
 mod error;
 mod import;
 pub mod jobs;
 mod keep;
+pub mod kinds;
 mod leaders;
 pub mod locations;
 mod manifest;

@@ -191,7 +191,9 @@ fn refuse_classes(protocol: SecurityProtocol, setting: Lookup<'_>) -> Result<(),
     for name in of_sasl.chain(TLS_CLASSES.iter().filter(|_| protocol.has_tls())) {
         let class = setting(name).unwrap_or_default();
         #[cfg(feature = "oauthbearer")]
-        if class == strimzi::LOGIN && setting("sasl.mechanism").is_some_and(|it| it == Mechanism::OAuthBearer.name()) {
+        if class == strimzi::LOGIN
+            && setting("sasl.mechanism").is_some_and(|it| it == Mechanism::OAuthBearer.name())
+        {
             continue;
         }
         if !class.is_empty() && !class.starts_with("org.apache.kafka.") {
@@ -241,10 +243,17 @@ fn tokens(jaas: &JaasConfig, setting: Lookup<'_>) -> Result<ClientCredentials, I
         return Ok(ClientCredentials::Tokens(Arc::new(TokenSource::from_settings(jaas, setting)?)));
     }
     let options = strimzi::Options::read(Some(jaas), setting).map_err(InvalidSecurity)?;
-    Ok(match options.get("oauth.access.token").filter(|_| options.get("oauth.access.token.location").is_none()) {
-        Some(token) => ClientCredentials::Bearer { token: token.to_owned() },
-        None => ClientCredentials::Tokens(Arc::new(TokenSource::from_strimzi(jaas, &options, setting)?)),
-    })
+    Ok(
+        match options
+            .get("oauth.access.token")
+            .filter(|_| options.get("oauth.access.token.location").is_none())
+        {
+            Some(token) => ClientCredentials::Bearer { token: token.to_owned() },
+            None => ClientCredentials::Tokens(Arc::new(TokenSource::from_strimzi(
+                jaas, &options, setting,
+            )?)),
+        },
+    )
 }
 
 #[cfg(test)]

@@ -41,7 +41,9 @@ impl JvmProperties {
         }
         #[cfg(feature = "oauthbearer")]
         for name in crate::sasl::strimzi::option_names() {
-            if let Some(value) = variable(&name.to_uppercase().replace('.', "_")).or_else(|| variable(name)) {
+            if let Some(value) =
+                variable(&name.to_uppercase().replace('.', "_")).or_else(|| variable(name))
+            {
                 properties.entry(name.to_owned()).or_insert(value);
             }
         }

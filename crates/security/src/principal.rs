@@ -49,7 +49,8 @@ pub struct Groups(Option<Arc<[Principal]>>);
 impl Groups {
     /// The groups with these names. Blanks around a name do not count, and neither does an empty one.
     pub fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
-        let names = BTreeSet::from_iter(names.into_iter().map(str::trim).filter(|name| !name.is_empty()));
+        let names =
+            BTreeSet::from_iter(names.into_iter().map(str::trim).filter(|name| !name.is_empty()));
         let kind: Arc<str> = "Group".into();
         let group = |name: &&str| Principal { kind: Arc::clone(&kind), name: (*name).into() };
         Self((!names.is_empty()).then(|| names.iter().map(group).collect()))

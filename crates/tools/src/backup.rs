@@ -4,6 +4,7 @@
 mod metered;
 
 use std::collections::BTreeMap;
+use std::io::IsTerminal as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -84,6 +85,7 @@ const GRAMMAR: Grammar = Grammar {
             "verify: check only this backup. remove: the backup.",
             Show::Yes,
         ),
+        ("yes", Arg::None, "remove: do not ask on a terminal.", Show::Yes),
         Format::OPTION,
         Format::JSON,
     ],
@@ -203,6 +205,11 @@ async fn take_over(admin: &Admin, repository: &Repository, format: Format) -> Ou
 
 async fn remove(repository: &Repository, parsed: &Parsed, format: Format) -> Outcome {
     let number = parsed.number("backup")?.unwrap_or_default();
+    let question = format!("Remove backup {number}?");
+    if std::io::stdin().is_terminal() && !parsed.has("yes") && !crate::output::is_agreed(&question)?
+    {
+        return Err(Failure::Message("Nothing has changed.".to_owned()));
+    }
     repository.remove(number).await?;
     print(format, &format!("Removed backup {number}."), &json!({"backup": number}))
 }

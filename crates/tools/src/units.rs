@@ -14,7 +14,9 @@ pub(crate) fn plain(setting: &str, value: &str) -> String {
     let converted = match setting.rsplit('.').next().unwrap_or_default() {
         "ms" if has_unit => duration_ms(value).map(|ms| ms.to_string()),
         "bytes" | "producer_byte_rate" | "consumer_byte_rate" if has_unit => size(),
-        "ms" | "bytes" | "messages" | "producer_byte_rate" | "consumer_byte_rate" if value.contains('_') => {
+        "ms" | "bytes" | "messages" | "producer_byte_rate" | "consumer_byte_rate"
+            if value.contains('_') =>
+        {
             value.replace('_', "").parse::<i64>().ok().map(|number| number.to_string())
         }
         "enable" | "disable" | "validation" | "preallocate" => match &*value.to_lowercase() {

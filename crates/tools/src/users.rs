@@ -87,7 +87,10 @@ async fn list(admin: &Admin, format: Format) -> Outcome {
 }
 
 /// The ACLs and the password of a new user.
-pub(crate) fn wanted(name: &str, parsed: &Parsed) -> Outcome<(Vec<kalda_client::admin::Acl>, String)> {
+pub(crate) fn wanted(
+    name: &str,
+    parsed: &Parsed,
+) -> Outcome<(Vec<kalda_client::admin::Acl>, String)> {
     let acls = match (parsed.value("role")?, parsed.value("prefix")?) {
         (Some(role), prefix) => role.parse().and_then(|role: Role| role.acls(name, prefix, None)),
         (None, Some(_)) => Err("--prefix needs --role".to_owned()),

@@ -108,7 +108,17 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-client",
         ],
     ),
-    ("kalda-http", &["kalda-model", "kalda-env", "kalda-security", "kalda-client", "kalda-inspect", "kalda-web"]),
+    (
+        "kalda-http",
+        &[
+            "kalda-model",
+            "kalda-env",
+            "kalda-security",
+            "kalda-client",
+            "kalda-inspect",
+            "kalda-web",
+        ],
+    ),
     (
         "kalda-tools",
         &[

@@ -39,11 +39,6 @@ impl Failure {
         Self { status: StatusCode::CONFLICT, text }
     }
 
-    /// Says first what had happened before the failure.
-    pub(super) fn after(self, happened: &str) -> Self {
-        Self { text: format!("{happened}: {}", self.text), ..self }
-    }
-
     /// Too many others do the same.
     pub(crate) fn busy(text: &str) -> Self {
         Self { status: StatusCode::TOO_MANY_REQUESTS, text: text.to_owned() }

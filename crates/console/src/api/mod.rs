@@ -3,7 +3,6 @@
 mod access;
 mod balance;
 mod cluster;
-mod empty;
 mod encoding;
 mod failure;
 mod groups;
@@ -121,7 +120,7 @@ where
         (Method::POST, ["topics", topic, "settings"]) => topic_changes::set(&call, topic).await,
         (Method::POST, ["topics", topic, "partitions"]) => topic_changes::grow(&call, topic).await,
         (Method::POST, ["topics", topic, "delete"]) => topic_changes::delete(&call, topic).await,
-        (Method::POST, ["topics", topic, "empty"]) => empty::empty(&call, topic).await,
+        (Method::POST, ["topics", topic, "empty"]) => topic_changes::empty(&call, topic).await,
         (Method::GET, ["access"]) => access::list(&call).await,
         (Method::POST, ["users", action]) => access::change_user(&call, action).await,
         (Method::POST, ["acls", action]) => access::change_acl(&call, action).await,

@@ -42,7 +42,11 @@ pub(super) async fn respond(
     };
     let mut response = super::json(&describe(console, token.as_deref()));
     let sign_on = console.sessions.target.sign_on.as_ref();
-    let mut jar = Jar { request: &head.headers, response: response.headers_mut(), is_secure: sign_on.is_some_and(SignOn::is_secure) };
+    let mut jar = Jar {
+        request: &head.headers,
+        response: response.headers_mut(),
+        is_secure: sign_on.is_some_and(SignOn::is_secure),
+    };
     match token {
         Some(token) => jar.set(SESSION, &token),
         None => {
@@ -67,4 +71,3 @@ fn describe(console: &Console, token: Option<&str>) -> Value {
         "version": env!("CARGO_PKG_VERSION"),
     })
 }
-

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, TopicRef};
-use kalda_model::Uuid;
+use kalda_moves::empty::Emptying;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -25,18 +25,8 @@ struct Growth {
 
 /// The topic on the page of the user.
 #[derive(Deserialize)]
-pub(super) struct Seen {
+struct Seen {
     id: String,
-}
-
-impl Seen {
-    /// Fails unless it is the topic that has the name now.
-    pub(super) fn check(&self, id: Uuid) -> Result<(), Failure> {
-        match id.to_string() == self.id {
-            true => Ok(()),
-            false => Err(Failure::missing("this topic was deleted; another one has its name now")),
-        }
-    }
 }
 
 /// `POST /api/topics`
@@ -79,7 +69,18 @@ pub(super) async fn delete(call: &Call<'_>, topic: &str) -> Result<Value, Failur
     if found.is_internal {
         return Err(Failure::refused("the brokers need this topic"));
     }
-    seen.check(found.id)?;
+    if found.id.to_string() != seen.id {
+        return Err(Failure::missing("this topic was deleted; another one has its name now"));
+    }
     admin.delete_topic(found.id).await?;
+    Ok(json!({}))
+}
+
+/// `POST /api/topics/{topic}/empty`
+pub(super) async fn empty(call: &Call<'_>, topic: &str) -> Result<Value, Failure> {
+    call.check_changes()?;
+    let (Seen { id }, admin) = (call.input()?, call.admin());
+    let id = id.parse().map_err(|_| Failure::input(format!("{id} is not the id of a topic")))?;
+    Emptying::prepare(&admin, topic, id).await?.perform(&admin).await?;
     Ok(json!({}))
 }

@@ -6,9 +6,10 @@ use kalda_client::admin::{ConfigResource, ConfigSource, ResourceKind, TopicDescr
 use kalda_client::{Admin, OffsetSpec};
 use kalda_extensions::conflicts::Feature;
 use kalda_model::{BrokerId, TopicPartition};
+use kalda_moves::kinds::{self, Kind};
 use serde_json::{Value, json};
 
-use super::kinds::{self, Kind};
+use super::kinds::summary;
 use super::settings::entry_json;
 use super::{Call, Failure};
 
@@ -19,7 +20,7 @@ pub(super) const PARTITIONS_AT_ONCE: i32 = 2_000;
 pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
     let admin = call.admin();
     let topics = admin.describe_all_topics().await?;
-    let (sizes, kinds) = tokio::join!(sizes(&admin, &topics), kinds::all(call));
+    let (sizes, kinds) = tokio::join!(sizes(&admin, &topics), kinds::all(&admin));
     // The list matters most while a broker fails.
     let kinds = kinds.unwrap_or_default();
     let rows = topics.iter().map(|topic| {
@@ -31,7 +32,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
         json!({
             "name": topic.name,
             "isInternal": topic.is_internal || kinds::is_internal(&topic.name),
-            "kind": kind.map(Kind::summary),
+            "kind": kind.map(summary),
             "partitions": partitions.len(),
             "replicas": partitions.iter().map(|it| it.replicas.len()).max(),
             "leaderless": partitions.iter().filter(|it| it.leader.is_none()).count(),

@@ -45,11 +45,20 @@ impl fmt::Debug for Grant {
 
 impl Grant {
     /// Exchanges a code for tokens.
-    pub(super) async fn new(sign_on: &SignOn, form: &[(&str, &str)], nonce: &str) -> Result<Self, String> {
+    pub(super) async fn new(
+        sign_on: &SignOn,
+        form: &[(&str, &str)],
+        nonce: &str,
+    ) -> Result<Self, String> {
         let endpoints = sign_on.endpoints().await?;
         let text = sign_on.request(&endpoints, form).await.map_err(|error| error.to_string())?;
-        let issued: Issued = serde_json::from_str(&text).map_err(|_| "the response has no access token")?;
-        let claims = issued.id_token.as_deref().and_then(unverified_claims).ok_or("the response has no ID token")?;
+        let issued: Issued =
+            serde_json::from_str(&text).map_err(|_| "the response has no access token")?;
+        let claims = issued
+            .id_token
+            .as_deref()
+            .and_then(unverified_claims)
+            .ok_or("the response has no ID token")?;
         check_identity(&claims, [&sign_on.issuer, &sign_on.settings.client_id, nonce])?;
         let held = Mutex::new(Held::of(issued, None));
         Ok(Self { sign_on: sign_on.clone(), endpoints, held, has_ended: AtomicBool::new(false) })
@@ -86,9 +95,15 @@ impl Held {
     /// A provider may leave out the refresh token if the `earlier` one stays valid.
     fn of(issued: Issued, earlier: Option<String>) -> Self {
         // The brokers refuse a token without an end.
-        let (now_ms, expires_at_ms) = (now_ms(), claimed_expiry_ms(&issued.access_token).unwrap_or(i64::MAX));
+        let (now_ms, expires_at_ms) =
+            (now_ms(), claimed_expiry_ms(&issued.access_token).unwrap_or(i64::MAX));
         let renew_at_ms = now_ms.saturating_add(expires_at_ms.saturating_sub(now_ms) / 3 * 2);
-        Self { access: issued.access_token, refresh: issued.refresh_token.or(earlier), renew_at_ms, expires_at_ms }
+        Self {
+            access: issued.access_token,
+            refresh: issued.refresh_token.or(earlier),
+            renew_at_ms,
+            expires_at_ms,
+        }
     }
 }
 
@@ -98,12 +113,18 @@ fn check_identity(claims: &Value, [issuer, client_id, nonce]: [&str; 3]) -> Resu
     let audience = &claims["aud"];
     let checks = [
         ("iss", claims["iss"] == issuer),
-        ("aud", audience == client_id || audience.as_array().is_some_and(|all| all.iter().any(|it| it == client_id))),
+        (
+            "aud",
+            audience == client_id
+                || audience.as_array().is_some_and(|all| all.iter().any(|it| it == client_id)),
+        ),
         ("nonce", claims["nonce"] == nonce),
         ("exp", claims["exp"].as_f64().is_some_and(|seconds| seconds * 1000.0 > now_ms() as f64)),
     ];
     let wrong = checks.iter().find(|(_, holds)| !holds);
-    wrong.map_or(Ok(()), |(claim, _)| Err(format!("the claim {claim} of the ID token is missing or wrong")))
+    wrong.map_or(Ok(()), |(claim, _)| {
+        Err(format!("the claim {claim} of the ID token is missing or wrong"))
+    })
 }
 
 fn now_ms() -> i64 {
@@ -120,7 +141,9 @@ mod tests {
     fn an_id_token_of_another_login_is_refused() {
         let claims = json!({"iss": "i", "aud": ["x", "c"], "nonce": "n", "exp": 1e11});
         assert_eq!(check_identity(&claims, ["i", "c", "n"]), Ok(()));
-        for (name, value) in [("iss", json!("j")), ("aud", json!("x")), ("nonce", Value::Null), ("exp", json!(1))] {
+        for (name, value) in
+            [("iss", json!("j")), ("aud", json!("x")), ("nonce", Value::Null), ("exp", json!(1))]
+        {
             let mut claims = claims.clone();
             claims[name] = value;
             assert!(check_identity(&claims, ["i", "c", "n"]).unwrap_err().contains(name));

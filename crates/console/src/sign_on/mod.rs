@@ -60,48 +60,90 @@ pub(crate) fn is_step<B>(request: &Request<B>) -> bool {
 /// Sends the browser to the provider, or from there to its page.
 pub(crate) async fn respond(sessions: &Sessions, head: &Parts) -> Response<Body> {
     let Some(sign_on) = &sessions.target.sign_on else {
-        return crate::text(StatusCode::NOT_FOUND, "single sign-on is off; see console.oidc.client.id\n");
+        return crate::text(
+            StatusCode::NOT_FOUND,
+            "single sign-on is off; see console.oidc.client.id\n",
+        );
     };
-    let query = form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes()).into_owned().collect();
+    let query = form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes())
+        .into_owned()
+        .collect();
     let mut response = crate::text(StatusCode::SEE_OTHER, "");
-    let mut jar = Jar { request: &head.headers, response: response.headers_mut(), is_secure: sign_on.is_secure() };
+    let mut jar = Jar {
+        request: &head.headers,
+        response: response.headers_mut(),
+        is_secure: sign_on.is_secure(),
+    };
     let host = head.headers.get(HOST).and_then(|it| it.to_str().ok()).unwrap_or_default();
     let back = sign_on.redirect_url(host);
     let next = match head.uri.path() {
         START => start(sign_on, &back, &query, &mut jar).await,
         _ => finish(sessions, sign_on, &back, &query, &mut jar).await,
     };
-    let next = next.and_then(|url| HeaderValue::try_from(url).map_err(|_| Failed::Provider("its address is invalid".to_owned())));
-    response.headers_mut().insert(LOCATION, next.unwrap_or_else(|failed| HeaderValue::from_static(failed.page())));
+    let next = next.and_then(|url| {
+        HeaderValue::try_from(url)
+            .map_err(|_| Failed::Provider("its address is invalid".to_owned()))
+    });
+    response
+        .headers_mut()
+        .insert(LOCATION, next.unwrap_or_else(|failed| HeaderValue::from_static(failed.page())));
     response
 }
 
-async fn start(sign_on: &SignOn, back: &str, query: &Query, jar: &mut Jar<'_>) -> Result<String, Failed> {
+async fn start(
+    sign_on: &SignOn,
+    back: &str,
+    query: &Query,
+    jar: &mut Jar<'_>,
+) -> Result<String, Failed> {
     let attempt = Attempt::new(secret(), query.get("to").map_or("", |it| it));
-    let (state, nonce, challenge) = (attempt.hash("state"), attempt.hash("nonce"), attempt.hash(""));
-    let mut parameters = vec![("redirect_uri", back), ("state", &state), ("nonce", &nonce), ("code_challenge", &challenge)];
+    let (state, nonce, challenge) =
+        (attempt.hash("state"), attempt.hash("nonce"), attempt.hash(""));
+    let mut parameters = vec![
+        ("redirect_uri", back),
+        ("state", &state),
+        ("nonce", &nonce),
+        ("code_challenge", &challenge),
+    ];
     parameters.extend(LOGGED_OUT.read(jar.request).map(|_| ("prompt", "login")));
     let url = sign_on.login_url(&parameters).await.map_err(Failed::Provider)?;
     jar.set(ATTEMPT, &attempt.cookie());
     Ok(url)
 }
 
-async fn finish(sessions: &Sessions, sign_on: &SignOn, back: &str, query: &Query, jar: &mut Jar<'_>) -> Result<String, Failed> {
+async fn finish(
+    sessions: &Sessions,
+    sign_on: &SignOn,
+    back: &str,
+    query: &Query,
+    jar: &mut Jar<'_>,
+) -> Result<String, Failed> {
     let attempt = ATTEMPT.read(jar.request).and_then(|cookie| Attempt::of_cookie(&cookie));
-    let attempt = attempt.filter(|it| query.get("state") == Some(&it.hash("state"))).ok_or(Failed::State)?;
+    let attempt =
+        attempt.filter(|it| query.get("state") == Some(&it.hash("state"))).ok_or(Failed::State)?;
     jar.remove(ATTEMPT);
     // RFC 9207.
     if query.get("iss").is_some_and(|issuer| *issuer != sign_on.issuer) {
         return Err(Failed::State);
     }
-    let error = || ["error", "error_description"].map(|name| query.get(name).map_or("", |it| it)).join(" ");
+    let error =
+        || ["error", "error_description"].map(|name| query.get(name).map_or("", |it| it)).join(" ");
     let code = query.get("code").ok_or_else(|| Failed::Refused(error()))?;
-    let form = [("grant_type", "authorization_code"), ("code", code), ("redirect_uri", back), ("code_verifier", &attempt.secret)];
-    let grant = Grant::new(sign_on, &form, &attempt.hash("nonce")).await.map_err(Failed::Provider)?;
+    let form = [
+        ("grant_type", "authorization_code"),
+        ("code", code),
+        ("redirect_uri", back),
+        ("code_verifier", &attempt.secret),
+    ];
+    let grant =
+        Grant::new(sign_on, &form, &attempt.hash("nonce")).await.map_err(Failed::Provider)?;
     let claims = grant.token().await.as_deref().and_then(unverified_claims);
     let user = claims.and_then(|claims| sign_on.rules.subject(&claims));
-    let user = user.ok_or_else(|| Failed::Token("the access token is no JSON Web Token with a user name".to_owned()))?;
-    let session = sessions.sign_on(&user, grant).await.map_err(|error| Failed::Token(error.to_string()))?;
+    let user = user.ok_or_else(|| {
+        Failed::Token("the access token is no JSON Web Token with a user name".to_owned())
+    })?;
+    let session =
+        sessions.sign_on(&user, grant).await.map_err(|error| Failed::Token(error.to_string()))?;
     SESSION.read(jar.request).inspect(|earlier| sessions.log_out(earlier));
     jar.set(SESSION, &session);
     jar.remove(LOGGED_OUT);
@@ -117,7 +159,10 @@ impl Failed {
             Self::Provider(why) => ("/?login=provider", why),
             Self::Token(why) => ("/?login=token", why),
         };
-        tracing::warn!("a single sign-on at the console has failed: {:.300}", why.escape_debug().to_string());
+        tracing::warn!(
+            "a single sign-on at the console has failed: {:.300}",
+            why.escape_debug().to_string()
+        );
         page
     }
 }
@@ -125,7 +170,8 @@ impl Failed {
 impl Attempt {
     /// Only a page of the console can follow a login. Browsers take `//host` and `/\host` for another site.
     fn new(secret: String, page: &str) -> Self {
-        let is_plain = page.len() <= PAGE_LEN_MAX && page.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
+        let is_plain = page.len() <= PAGE_LEN_MAX
+            && page.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
         let is_own = is_plain && page.starts_with('/') && !page.starts_with("//");
         Self { secret, page: if is_own { page } else { "/" }.to_owned() }
     }
@@ -136,7 +182,10 @@ impl Attempt {
 
     fn of_cookie(cookie: &str) -> Option<Self> {
         let (secret, page) = cookie.split_once('.')?;
-        Some(Self::new(secret.to_owned(), str::from_utf8(&URL_SAFE_NO_PAD.decode(page).ok()?).ok()?))
+        Some(Self::new(
+            secret.to_owned(),
+            str::from_utf8(&URL_SAFE_NO_PAD.decode(page).ok()?).ok()?,
+        ))
     }
 
     /// Without a purpose, this is the challenge `S256` (RFC 7636).
@@ -151,14 +200,24 @@ mod tests {
 
     #[test]
     fn the_challenge_is_that_of_rfc_7636() {
-        let attempt = Attempt::new("dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk".to_owned(), "/topics/a?q=b.c");
+        let attempt = Attempt::new(
+            "dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk".to_owned(),
+            "/topics/a?q=b.c",
+        );
         assert_eq!(attempt.hash(""), "E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM");
         assert_eq!(Attempt::of_cookie(&attempt.cookie()), Some(attempt));
     }
 
     #[test]
     fn a_login_never_ends_at_another_site() {
-        for page in ["//other.example", "/\\other.example", "/\t/other.example", "https://other.example", "", "/a\r\nb: c"] {
+        for page in [
+            "//other.example",
+            "/\\other.example",
+            "/\t/other.example",
+            "https://other.example",
+            "",
+            "/a\r\nb: c",
+        ] {
             assert_eq!(Attempt::new(secret(), page).page, "/", "{page}");
         }
     }

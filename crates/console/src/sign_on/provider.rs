@@ -68,9 +68,19 @@ impl SignOn {
     ///
     /// # Errors
     /// No setting has the URL of the provider.
-    pub fn new(settings: OidcSettings, rules: Rules, tls: Option<Arc<TlsConfig>>) -> Result<Self, String> {
-        let issuer = settings.issuer.clone().or_else(|| rules.issuer.clone()).filter(|url| crate::check_url(url).is_ok());
-        let issuer = issuer.ok_or("console.oidc.issuer must be set, because the listener expects no issuer that is a URL")?;
+    pub fn new(
+        settings: OidcSettings,
+        rules: Rules,
+        tls: Option<Arc<TlsConfig>>,
+    ) -> Result<Self, String> {
+        let issuer = settings
+            .issuer
+            .clone()
+            .or_else(|| rules.issuer.clone())
+            .filter(|url| crate::check_url(url).is_ok());
+        let issuer = issuer.ok_or(
+            "console.oidc.issuer must be set, because the listener expects no issuer that is a URL",
+        )?;
         let tls = match tls {
             Some(tls) => Some(tls),
             None => issuer_tls(&issuer, None).map_err(|error| error.to_string())?,
@@ -91,49 +101,84 @@ impl SignOn {
     /// The provider's page for a login.
     pub(super) async fn login_url(&self, parameters: &[(&str, &str)]) -> Result<String, String> {
         let (url, settings) = (self.endpoints().await?.authorization_endpoint, &self.settings);
-        let fixed = [("response_type", "code"), ("code_challenge_method", "S256"), ("client_id", &settings.client_id), ("scope", &settings.scope)];
+        let fixed = [
+            ("response_type", "code"),
+            ("code_challenge_method", "S256"),
+            ("client_id", &settings.client_id),
+            ("scope", &settings.scope),
+        ];
         let own = [&fixed, parameters].concat();
-        let more = form_urlencoded::parse(settings.parameters.as_bytes()).filter(|(name, _)| own.iter().all(|it| it.0 != name));
+        let more = form_urlencoded::parse(settings.parameters.as_bytes())
+            .filter(|(name, _)| own.iter().all(|it| it.0 != name));
         let query = Serializer::new(String::new()).extend_pairs(&own).extend_pairs(more).finish();
         Ok(format!("{url}{}{query}", if url.contains('?') { '&' } else { '?' }))
     }
 
     /// Sends a form to the token endpoint, with the account of the console.
-    pub(super) async fn request(&self, endpoints: &Endpoints, form: &[(&str, &str)]) -> Result<String, HttpError> {
-        let (id, mut form, mut authorization) = (&*self.settings.client_id, form.to_vec(), String::new());
+    pub(super) async fn request(
+        &self,
+        endpoints: &Endpoints,
+        form: &[(&str, &str)],
+    ) -> Result<String, HttpError> {
+        let (id, mut form, mut authorization) =
+            (&*self.settings.client_id, form.to_vec(), String::new());
         let methods = endpoints.token_endpoint_auth_methods_supported.as_ref();
         match &self.settings.client_secret {
-            Some(secret) if methods.is_none_or(|all| all.iter().any(|it| it == "client_secret_basic")) => {
+            Some(secret)
+                if methods.is_none_or(|all| all.iter().any(|it| it == "client_secret_basic")) =>
+            {
                 // RFC 6749, section 2.3.1.
-                let [id, secret] = [id, secret].map(|text| String::from_iter(byte_serialize(text.as_bytes())));
+                let [id, secret] =
+                    [id, secret].map(|text| String::from_iter(byte_serialize(text.as_bytes())));
                 authorization = format!("Basic {}", STANDARD.encode(format!("{id}:{secret}")));
             }
-            secret => form.extend([("client_id", id)].into_iter().chain(secret.as_deref().map(|it| ("client_secret", it)))),
+            secret => form.extend(
+                [("client_id", id)]
+                    .into_iter()
+                    .chain(secret.as_deref().map(|it| ("client_secret", it))),
+            ),
         }
         let body = Serializer::new(String::new()).extend_pairs(form).finish();
-        let request = TokenRequest { url: endpoints.token_endpoint.clone(), authorization, body, tls: self.tls.clone() };
+        let request = TokenRequest {
+            url: endpoints.token_endpoint.clone(),
+            authorization,
+            body,
+            tls: self.tls.clone(),
+        };
         http::request_token(&SystemNet, &request).await
     }
 
     pub(super) async fn endpoints(&self) -> Result<Endpoints, String> {
         let mut discovered = self.discovered.lock().await;
-        if let Some((outcome, _)) = discovered.as_ref().filter(|(_, until)| Instant::now() < *until) {
+        if let Some((outcome, _)) = discovered.as_ref().filter(|(_, until)| Instant::now() < *until)
+        {
             return outcome.clone();
         }
         let outcome = self.discover().await;
-        *discovered = Some((outcome.clone(), Instant::now() + if outcome.is_ok() { KEPT } else { FAILURE_KEPT }));
+        *discovered = Some((
+            outcome.clone(),
+            Instant::now() + if outcome.is_ok() { KEPT } else { FAILURE_KEPT },
+        ));
         outcome
     }
 
     async fn discover(&self) -> Result<Endpoints, String> {
         let url = format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/'));
-        let text = http::get(&SystemNet, &url, self.tls.as_ref()).await.map_err(|error| error.to_string())?;
-        let found: Endpoints = serde_json::from_str(&text).map_err(|error| format!("{url}: {error}"))?;
+        let text = http::get(&SystemNet, &url, self.tls.as_ref())
+            .await
+            .map_err(|error| error.to_string())?;
+        let found: Endpoints =
+            serde_json::from_str(&text).map_err(|error| format!("{url}: {error}"))?;
         if found.issuer != self.issuer {
-            return Err(format!("{url} names the issuer {}; console.oidc.issuer must be exactly that", found.issuer));
+            return Err(format!(
+                "{url} names the issuer {}; console.oidc.issuer must be exactly that",
+                found.issuer
+            ));
         }
         let scheme = if self.tls.is_some() { "https://" } else { "http://" };
-        match found.token_endpoint.starts_with(scheme) && crate::check_url(&found.authorization_endpoint).is_ok() {
+        match found.token_endpoint.starts_with(scheme)
+            && crate::check_url(&found.authorization_endpoint).is_ok()
+        {
             true => Ok(found),
             false => Err(format!("{url} names an endpoint that does not begin with {scheme}")),
         }

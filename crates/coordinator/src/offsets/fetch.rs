@@ -1,5 +1,6 @@
 //! OffsetFetch for one group: all offsets, or those of the requested partitions.
 
+use kalda_metadata::Image;
 use kalda_model::Uuid;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::offset_fetch::{
@@ -18,6 +19,7 @@ pub(crate) fn fetch(
     store: &OffsetStore,
     request: &OffsetFetchRequestGroup,
     require_stable: bool,
+    image: &Image,
 ) -> OffsetFetchResponseGroup {
     let group = request.group_id.as_str();
     let read = |topic: &str, partition: i32, committed: Option<&CommittedOffset>| {
@@ -58,13 +60,19 @@ pub(crate) fn fetch(
             .of_group(group)
             .into_iter()
             .flatten()
-            .map(|(topic, partitions)| OffsetFetchResponseTopics {
-                name: topic.clone(),
-                partitions: partitions
-                    .iter()
-                    .map(|(&index, committed)| read(topic, index, Some(committed)))
-                    .collect(),
-                ..OffsetFetchResponseTopics::default()
+            .filter_map(|(topic, partitions)| {
+                // A coordinator that fails just after a topic was deleted keeps its offsets. They are not those of
+                // a later topic with the name, and backups and mirrors must not copy them.
+                let id = image.topics.by_name(topic).map_or(Uuid::ZERO, |it| it.id);
+                let own = partitions.iter().filter(|(_, committed)| committed.is_for(id));
+                let partitions = Vec::from_iter(
+                    own.map(|(&index, committed)| read(topic, index, Some(committed))),
+                );
+                (!partitions.is_empty()).then(|| OffsetFetchResponseTopics {
+                    name: topic.clone(),
+                    partitions,
+                    ..Default::default()
+                })
             })
             .collect(),
     };

@@ -64,9 +64,7 @@ impl OffsetStore {
         partition: i32,
     ) -> Option<&CommittedOffset> {
         let found = self.committed.get(group)?.get(topic)?.get(&partition)?;
-        let is_same =
-            [found.topic_id, topic_id].contains(&Uuid::ZERO) || found.topic_id == topic_id;
-        is_same.then_some(found)
+        found.is_for(topic_id).then_some(found)
     }
 
     /// Whether an open transaction has an offset for this partition.
@@ -180,6 +178,11 @@ pub(crate) enum Outcome {
 }
 
 impl CommittedOffset {
+    /// Whether it can belong to the topic with this id. A zero id means any.
+    fn is_for(&self, topic_id: Uuid) -> bool {
+        [self.topic_id, topic_id].contains(&Uuid::ZERO) || self.topic_id == topic_id
+    }
+
     fn new(record_offset: Offset, value: OffsetCommitValue) -> Self {
         Self {
             record_offset,

@@ -147,7 +147,7 @@ impl ShardRequest<GroupShard> for FetchOffsets {
         let must_wait = !moved.is_empty() || super::shrunk::must_wait(&group, asked.cx.image);
         let checked = if must_wait { Err(ErrorCode::CoordinatorLoadInProgress) } else { checked };
         let response = match checked {
-            Ok(()) => super::fetch(&shard.offsets, &group, require_stable),
+            Ok(()) => super::fetch(&shard.offsets, &group, require_stable, asked.cx.image),
             Err(error) => OffsetFetchResponseGroup {
                 group_id: group.group_id,
                 error_code: error.code(),

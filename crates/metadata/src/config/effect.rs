@@ -83,15 +83,26 @@ const REFUSED: &[(&str, &[&str], &str)] = &[
     ),
     (
         "principal.builder.class",
-        &["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder", "io.strimzi.kafka.oauth.server.OAuthKafkaPrincipalBuilder"],
+        &[
+            "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
+            "io.strimzi.kafka.oauth.server.OAuthKafkaPrincipalBuilder",
+        ],
         "Kalda runs no Java classes, so principals would not be built by this one. Remove the setting.",
     ),
     ("sasl.client.callback.handler.class", OWN, NO_LOGIN),
-    ("sasl.login.callback.handler.class", &[OWN[0], "io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler"], NO_LOGIN),
+    (
+        "sasl.login.callback.handler.class",
+        &[OWN[0], "io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler"],
+        NO_LOGIN,
+    ),
     ("sasl.login.class", OWN, NO_LOGIN),
     ("sasl.oauthbearer.jwt.retriever.class", OWN, NO_LOGIN),
     ("sasl.oauthbearer.jwt.validator.class", OWN, NO_CHECK),
-    ("sasl.server.callback.handler.class", &[OWN[0], "io.strimzi.kafka.oauth.server.JaasServerOauthValidatorCallbackHandler"], NO_CHECK),
+    (
+        "sasl.server.callback.handler.class",
+        &[OWN[0], "io.strimzi.kafka.oauth.server.JaasServerOauthValidatorCallbackHandler"],
+        NO_CHECK,
+    ),
     (
         "security.providers",
         OWN,

@@ -12,6 +12,7 @@ use kalda_extensions::calls::store::{Finding, StoredPartition, StoredTopic, Task
 use kalda_extensions::jobs::{STORE, State};
 use kalda_extensions::state::store::{self as state, RECOVERY};
 use kalda_model::LeaderEpoch;
+use tokio::time::Instant;
 
 use super::Seen;
 use crate::error::{refuse, waiting_for};
@@ -225,7 +226,10 @@ impl Recovery {
 
     /// A replica that gets its log after the end of the recovery would begin with an empty one.
     async fn await_replicas(&self, admin: &Admin) -> Result<()> {
-        let (mut retries, mut fewest) = (Retries::new(RETRY_TIME), usize::MAX);
+        /// The first attempts of a broker can fail, for example before it knows its new internal topic.
+        const FAILING_MAX: Duration = Duration::from_secs(3);
+        let (mut retries, mut fewest, mut failing_since) =
+            (Retries::new(RETRY_TIME), usize::MAX, None);
         loop {
             let (lacking, is_listed) = self.lacking(admin).await?;
             let Some((name, broker)) = lacking.first() else {
@@ -242,6 +246,7 @@ impl Recovery {
             if let Some(job) = jobs
                 .iter()
                 .find(|it| it.kind == STORE && it.state == State::Failed && it.id == "recovery")
+                && failing_since.get_or_insert_with(Instant::now).elapsed() >= FAILING_MAX
             {
                 return refuse(format!(
                     "{}. The brokers go on trying; run this command again to complete the recovery",

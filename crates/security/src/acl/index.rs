@@ -72,7 +72,8 @@ struct PrincipalAcls {
 
 impl PrincipalAcls {
     fn of(&self, client: Client<'_>) -> impl Iterator<Item = &Acl> {
-        let all = self.everyone.iter().chain(client.who.principals().flat_map(|it| self.exactly(it)));
+        let all =
+            self.everyone.iter().chain(client.who.principals().flat_map(|it| self.exactly(it)));
         all.map(|acl| &**acl).filter(move |acl| acl.host.contains(client.host))
     }
 

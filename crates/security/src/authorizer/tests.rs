@@ -271,12 +271,20 @@ proptest! {
 
 #[test]
 fn an_entry_for_a_group_counts_for_its_members() {
-    let entries = ["allow Group:dev ALL prefixed a", "allow User:bob READ literal b", "deny Group:guests READ literal ab"];
-    let authorizer = Authorizer { super_users: ["Group:admins".parse().unwrap()].into(), ..with(&entries) };
+    let entries = [
+        "allow Group:dev ALL prefixed a",
+        "allow User:bob READ literal b",
+        "deny Group:guests READ literal ab",
+    ];
+    let authorizer =
+        Authorizer { super_users: ["Group:admins".parse().unwrap()].into(), ..with(&entries) };
     let readable = |user: &str, groups: &[&str]| {
-        let (principal, groups) = (Principal::user(user), crate::Groups::named(groups.iter().copied()));
+        let (principal, groups) =
+            (Principal::user(user), crate::Groups::named(groups.iter().copied()));
         let who = Identity { principal: &principal, groups: groups.principals() };
-        let may_read = |name: &&str| authorizer.authorize(who, HOST, Operation::Read, ResourceKind::Topic, name).is_allowed;
+        let may_read = |name: &&str| {
+            authorizer.authorize(who, HOST, Operation::Read, ResourceKind::Topic, name).is_allowed
+        };
         ["a", "ab", "b"].into_iter().filter(may_read).collect::<Vec<_>>().join(" ")
     };
     assert_eq!(readable("bob", &["dev"]), "a ab b");

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use super::server::OTHER_AUTHORIZATION_ID;
 use super::{Credentials, SaslFailure, Step, is_same_secret};
-use crate::{Groups, Principal};
 use crate::jaas::JaasConfig;
+use crate::{Groups, Principal};
 
 /// The users of a PLAIN listener. The debug text contains no passwords.
 #[derive(Clone, Default)]
@@ -83,6 +83,12 @@ impl Server {
             return Err(SaslFailure::open(OTHER_AUTHORIZATION_ID).of(user));
         }
         let principal = Principal::user(user);
-        Ok(Step::Done { bytes: Vec::new(), principal, groups: Groups::default(), lifetime_ms: None, is_token: false })
+        Ok(Step::Done {
+            bytes: Vec::new(),
+            principal,
+            groups: Groups::default(),
+            lifetime_ms: None,
+            is_token: false,
+        })
     }
 }

@@ -49,7 +49,11 @@ impl Credentials for Accounts {
         if token != "good" {
             return Err(InvalidToken::Signature);
         }
-        Ok(Bearer { subject: "alice".to_owned(), groups: crate::Groups::default(), expires_at_ms: NOW_MS + 60_000 })
+        Ok(Bearer {
+            subject: "alice".to_owned(),
+            groups: crate::Groups::default(),
+            expires_at_ms: NOW_MS + 60_000,
+        })
     }
 
     fn secret(&self) -> &[u8] {

@@ -98,14 +98,24 @@ impl TokenSource {
     }
 
     /// The same for a client with the options of Strimzi's library.
-    pub(crate) fn from_strimzi(jaas: &JaasConfig, options: &Options, setting: Lookup<'_>) -> Result<Self, InvalidSecurity> {
+    pub(crate) fn from_strimzi(
+        jaas: &JaasConfig,
+        options: &Options,
+        setting: Lookup<'_>,
+    ) -> Result<Self, InvalidSecurity> {
         if options.setting(URL).is_none() {
-            return Err(InvalidSecurity("sasl.jaas.config: oauth.token.endpoint.uri must be set".to_owned()));
+            return Err(InvalidSecurity(
+                "sasl.jaas.config: oauth.token.endpoint.uri must be set".to_owned(),
+            ));
         }
         Self::read(jaas, Some(options), &|name| options.setting(name).or_else(|| setting(name)))
     }
 
-    fn read(jaas: &JaasConfig, strimzi: Option<&Options>, setting: Lookup<'_>) -> Result<Self, InvalidSecurity> {
+    fn read(
+        jaas: &JaasConfig,
+        strimzi: Option<&Options>,
+        setting: Lookup<'_>,
+    ) -> Result<Self, InvalidSecurity> {
         let url = setting(URL).ok_or_else(|| {
             InvalidSecurity(format!(
                 "{URL} must be set for OAUTHBEARER: the file: or https: URL of a signed token"

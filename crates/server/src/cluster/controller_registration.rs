@@ -33,11 +33,14 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         security_protocol: cluster.node.config.protocol_of(&name).map_or(0, SecurityProtocol::code),
         name,
     });
-    let features = SUPPORTED_FEATURES.iter().chain(&[(KALDA_TOPIC_RULES, 0, 1)]).map(|(name, min, max)| Feature {
-        name: (*name).to_owned(),
-        min_supported_version: *min,
-        max_supported_version: *max,
-    });
+    let features =
+        SUPPORTED_FEATURES.iter().chain(&[(KALDA_TOPIC_RULES, 0, 1)]).map(|(name, min, max)| {
+            Feature {
+                name: (*name).to_owned(),
+                min_supported_version: *min,
+                max_supported_version: *max,
+            }
+        });
     let request = ControllerRegistrationRequest {
         controller_id: cluster.node.id.0,
         incarnation_id: Uuid::from_bytes(kalda_env::random_uuid_bytes(&*cluster.node.rng)),

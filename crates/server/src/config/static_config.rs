@@ -6,7 +6,9 @@ use std::path::PathBuf;
 
 use kalda_client::Properties;
 use kalda_client::config::providers;
-use kalda_metadata::config::{ConfigKey, broker_key, broker_keys, effect, listener_key, topic_rule_key};
+use kalda_metadata::config::{
+    ConfigKey, broker_key, broker_keys, effect, listener_key, topic_rule_key,
+};
 use kalda_model::BrokerId;
 use kalda_security::sasl::ALLOWED_URLS;
 use kalda_security::{JvmProperties, SecurityProtocol};

@@ -30,7 +30,10 @@ pub(crate) fn open(broker: &Broker) -> Option<Console> {
     let config = &broker.node.config;
     let bound = listener(config, &broker.cluster.listeners)?;
     let sign_on = sign_on(config, bound).expect("the start has checked it");
-    Some(Console::new(config.settings.console.clone(), ClusterLogin { sign_on, ..target(&broker.node, bound) }))
+    Some(Console::new(
+        config.settings.console.clone(),
+        ClusterLogin { sign_on, ..target(&broker.node, bound) },
+    ))
 }
 
 /// Checks that single sign-on can take effect, if the settings ask for it.
@@ -50,8 +53,12 @@ fn listener<'a>(config: &BrokerConfig, all: &'a [BoundListener]) -> Option<&'a B
         SecurityProtocol::Plaintext => 2,
         SecurityProtocol::Ssl => 3,
     };
-    let lacks_tokens = |bound: &BoundListener| config.settings.console.oidc.is_some() && bound.security.issuer().is_none();
-    all.iter().filter(|bound| !bound.listener.is_controllers).min_by_key(|bound| (lacks_tokens(bound), rank(bound)))
+    let lacks_tokens = |bound: &BoundListener| {
+        config.settings.console.oidc.is_some() && bound.security.issuer().is_none()
+    };
+    all.iter()
+        .filter(|bound| !bound.listener.is_controllers)
+        .min_by_key(|bound| (lacks_tokens(bound), rank(bound)))
 }
 
 fn sign_on(config: &BrokerConfig, bound: &BoundListener) -> Result<Option<SignOn>, String> {

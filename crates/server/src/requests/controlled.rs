@@ -165,7 +165,9 @@ fn envelope<R: Request>(request: &R, cx: &RequestContext) -> Result<EnvelopeRequ
 }
 
 /// Encodes a principal as Kafka's `DefaultKafkaPrincipalBuilder` does: the version comes first.
-fn encode_principal(Caller { principal, groups, has_token, .. }: &Caller) -> Result<Bytes, EncodeError> {
+fn encode_principal(
+    Caller { principal, groups, has_token, .. }: &Caller,
+) -> Result<Bytes, EncodeError> {
     let principal = DefaultPrincipalData {
         r#type: principal.kind.to_string(),
         name: principal.name.to_string(),
@@ -229,7 +231,10 @@ mod tests {
         assert_eq!(caller.address, IpAddr::from([10, 0, 0, 1]));
         assert_eq!(encode_principal(&caller).unwrap()[..], *ALICE);
         let member = Caller { groups: Groups::named(["a", "b"]), ..caller };
-        let forwarded = EnvelopeRequest { request_principal: encode_principal(&member).ok(), ..envelope(ALICE, &[10, 0, 0, 1]) };
+        let forwarded = EnvelopeRequest {
+            request_principal: encode_principal(&member).ok(),
+            ..envelope(ALICE, &[10, 0, 0, 1])
+        };
         assert_eq!(forwarded_caller(&forwarded).unwrap().groups, member.groups);
         assert!(forwarded_caller(&envelope(ALICE, &[10, 0, 0])).is_none());
         assert!(forwarded_caller(&envelope(b"\0\x01\x05User", &[10, 0, 0, 1])).is_none());

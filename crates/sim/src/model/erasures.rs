@@ -96,7 +96,8 @@ impl Player {
         let backups = self.backups.borrow();
         let own = backups.iter().filter(|it| it.place == self.here.get());
         let topics = own.filter_map(|it| it.promises.as_ref()?.topics.get(name));
-        let erased = topics.flat_map(|it| &it.records).filter(|(_, it)| it.due == Due::ErasedInBackups);
+        let erased =
+            topics.flat_map(|it| &it.records).filter(|(_, it)| it.due == Due::ErasedInBackups);
         let erased = erased.map(|(id, _)| *id).filter(|id| !copied.contains(id)).collect();
         let objects = self.world.store.at(&self.cluster().backup_url).objects();
         objects.iter().try_for_each(|(key, content)| search(&erased, key, content))
@@ -106,6 +107,7 @@ impl Player {
 fn search(erased: &BTreeSet<Id>, place: &str, content: &[u8]) -> Checked {
     let marks = Vec::from_iter(erased.iter().map(|id| mark(*id)));
     let mut starts = (0..content.len()).filter(|at| content[*at] == b'<');
-    let found = starts.find_map(|at| marks.iter().find(|it| content[at..].starts_with(it.as_bytes())));
+    let found =
+        starts.find_map(|at| marks.iter().find(|it| content[at..].starts_with(it.as_bytes())));
     found.map_or(Ok(()), |it| broken("erased bytes", format!("{place} has {it}")))
 }

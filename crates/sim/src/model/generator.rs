@@ -8,7 +8,8 @@ use crate::chance::Chance;
 
 const STEPS: usize = 24;
 /// Operators set these up once, and then everything else happens to them. So they often come first.
-const LASTING: [Verb; 5] = [Verb::Compact, Verb::Follow, Verb::Backup, Verb::Schedule, Verb::Snapshot];
+const LASTING: [Verb; 5] =
+    [Verb::Compact, Verb::Follow, Verb::Backup, Verb::Schedule, Verb::Snapshot];
 
 struct Generator<'a> {
     chance: &'a Chance,
@@ -31,12 +32,15 @@ impl Script {
             features.insert(Feature::Backups);
         }
         // The chances of the features differ from seed to seed too, so that some steps come several times in a row.
-        let stresses: BTreeMap<_, _> = features.iter().map(|it| (*it, [1, 1, 3][chance.index(3)])).collect();
+        let stresses: BTreeMap<_, _> =
+            features.iter().map(|it| (*it, [1, 1, 3][chance.index(3)])).collect();
         let needs_replicas =
             [Verb::Move, Verb::Voter, Verb::EmptyDisk, Verb::FlipBit, Verb::OldDisk];
         let rows = VERBS.iter().filter(|row| features.contains(&row.feature));
         let rows = rows.filter(|row| nodes > 1 || !needs_replicas.contains(&row.verb));
-        let weighted = Vec::from_iter(rows.flat_map(|row| std::iter::repeat_n(row, row.weight * stresses[&row.feature])));
+        let weighted = Vec::from_iter(
+            rows.flat_map(|row| std::iter::repeat_n(row, row.weight * stresses[&row.feature])),
+        );
         let trouble_percent = [0, 15, 40][chance.index(3)];
         let mut generator = Generator { chance: &chance, steps: Vec::new(), trouble_percent };
         generator.fill("a");

@@ -42,7 +42,8 @@ impl Player {
         let only = chance.percent(40).then(|| chance.index(partitions) as i32);
         let is_wanted = |partition: i32| only.is_none_or(|only| only == partition);
         let unread = self.unread(group, name).into_iter().filter(|it| is_wanted(*it)).count();
-        let wanted = if only.is_some() { unread } else { unread.min(chance.between(1, 12) as usize) };
+        let wanted =
+            if only.is_some() { unread } else { unread.min(chance.between(1, 12) as usize) };
         let protocol = if group == "modern" { MODERN } else { CLASSIC };
         let own = [
             ("group.id", group),
@@ -54,7 +55,8 @@ impl Player {
             let mut consumer = client.group_consumer(name)?;
             while read.borrow().len() < wanted {
                 let (records, room) = (consumer.poll(POLL).await?, wanted - read.borrow().len());
-                read.borrow_mut().extend(records.iter().map(seen).filter(|it| is_wanted(it.place.0)).take(room));
+                read.borrow_mut()
+                    .extend(records.iter().map(seen).filter(|it| is_wanted(it.place.0)).take(room));
             }
             let offsets = next_offsets(name, &read.borrow());
             if group == "transactional" && !offsets.is_empty() {

@@ -146,7 +146,8 @@ impl Player {
         self.snapshots.take();
         let (name, chance) = (&*step.name, self.chance(step));
         let keep_tombstones = async |time_ms| {
-            let (topic, setting) = (ConfigResource::topic(name), [("delete.retention.ms", time_ms)]);
+            let (topic, setting) =
+                (ConfigResource::topic(name), [("delete.retention.ms", time_ms)]);
             self.insist("a setting of a topic", async || set(&self.admin(), &topic, &setting).await)
                 .await
         };

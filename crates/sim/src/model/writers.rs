@@ -89,8 +89,7 @@ impl Player {
     pub(super) async fn keep_company(&self, step: &Step, is_over: &Cell<bool>) -> bool {
         let Some(company) = step.company else { return true };
         let (chance, names) = (Chance::of(self.world.seed, 21_000_000), self.writable_names());
-        let drafts =
-            Vec::from_iter(names.iter().map(|name| Draft { name, ..Draft::default() }));
+        let drafts = Vec::from_iter(names.iter().map(|name| Draft { name, ..Draft::default() }));
         let producer =
             self.client(&[("compression.type", "lz4")]).producer().expect("the settings hold");
         // Few enough that the checks stay quick.
@@ -176,6 +175,10 @@ impl Player {
     ) -> Result<()> {
         let (mut deliveries, mut outcome) = (Vec::new(), Ok(()));
         for draft in drafts {
+            if draft.partition.is_some() {
+                // Between partitions, only the timestamp says which record of a key is newer.
+                sleep(crate::TICK).await;
+            }
             let (id, record) = self.promise(draft, transaction);
             deliveries.push((id, draft.name, producer.send(record).await));
         }

@@ -47,7 +47,8 @@ impl Work {
     }
 
     fn end(&self, text: &str) -> Outcome {
-        let data = serde_json::json!({ "broker": self.broker.0, "dryRun": self.is_dry, "result": text });
+        let data =
+            serde_json::json!({ "broker": self.broker.0, "dryRun": self.is_dry, "result": text });
         crate::backup::print(self.format, text, &data)
     }
 
@@ -82,10 +83,7 @@ impl Work {
         let away = preferred.filter(|it| it.leader != Some(id.0));
         let away: Vec<TopicPartition> = away.map(|it| it.partition).collect();
         if self.is_dry {
-            return self.end(&format!(
-                "Broker {id} would lead {} more partitions.",
-                away.len()
-            ));
+            return self.end(&format!("Broker {id} would lead {} more partitions.", away.len()));
         }
         self.prioritize().await?;
         for some in away.chunks(self.batch) {

@@ -65,7 +65,14 @@ pub fn run(call: &Call) -> Outcome {
         options = format!("{options} --command-config {file}");
     }
     let is_dry = parsed.has("dry-run");
-    let work = drain::Work { admin, options, broker: BrokerId(id), batch, is_dry, format: Format::of(&parsed)? };
+    let work = drain::Work {
+        admin,
+        options,
+        broker: BrokerId(id),
+        batch,
+        is_dry,
+        format: Format::of(&parsed)?,
+    };
     block_on(async {
         match command {
             "drain" => work.drain().await,

@@ -71,7 +71,9 @@ const OWN_HELP: &str = "usage: kalda cluster {health,cluster-id,list-endpoints,a
 pub fn run(call: &Call) -> Outcome {
     let is_for_help = call.args.iter().all(|it| ["--help", "-h"].contains(&&**it));
     if is_for_help && call.name.ends_with(" cluster") && !call.args.is_empty() {
-        return Commands { grammar: Grammar { about: OWN_HELP, ..TOOL.grammar }, ..TOOL }.parse(call).map(drop);
+        return Commands { grammar: Grammar { about: OWN_HELP, ..TOOL.grammar }, ..TOOL }
+            .parse(call)
+            .map(drop);
     }
     let Some(Chosen { command, mut parsed, .. }) = TOOL.parse(call)? else { return Ok(()) };
     // The other commands are Kafka's, which have no default address.

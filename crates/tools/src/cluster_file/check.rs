@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, Operation, Permission, ResourceKind, ResourceType};
+use kalda_client::admin::{
+    AlterOp, ConfigChange, ConfigResource, Operation, Permission, ResourceKind, ResourceType,
+};
 use kalda_client::{Error, ErrorCode, Result};
 use kalda_extensions::settings::TOPIC_RULE;
 
@@ -72,7 +74,9 @@ impl Checker<'_> {
         loop {
             let message = match self.check(&rest, valid).await {
                 Ok(()) => return Ok(problems),
-                Err(Error::Api { code: ErrorCode::PolicyViolation, message }) if self.changes_rules && message.contains("the rule for") => {
+                Err(Error::Api { code: ErrorCode::PolicyViolation, message })
+                    if self.changes_rules && message.contains("the rule for") =>
+                {
                     format!("{message}; to change that rule, apply it first by itself")
                 }
                 Err(Error::Api { message, .. } | Error::InvalidArgument(message)) => message,
@@ -80,10 +84,15 @@ impl Checker<'_> {
             };
             problems.push(self.wanted.locate(&change.subject, &message));
             let is_named = |key: &&String| {
-                [format!("for configuration {key}:"), format!("{key} is unknown")].iter().any(|it| message.contains(it))
+                [format!("for configuration {key}:"), format!("{key} is unknown")]
+                    .iter()
+                    .any(|it| message.contains(it))
                     || message.ends_with(&format!("config name: {key}"))
             };
-            let Some(key) = rest.edits.keys().filter(is_named).max_by_key(|key| key.len()).cloned() else { return Ok(problems) };
+            let Some(key) = rest.edits.keys().filter(is_named).max_by_key(|key| key.len()).cloned()
+            else {
+                return Ok(problems);
+            };
             rest.edits.remove(&key);
         }
     }
@@ -100,7 +109,9 @@ impl Checker<'_> {
                     _ => match valid.get(name) {
                         Some(None) => Ok(()),
                         // Only the request with all topics shows that they exceed a total together.
-                        Some(Some(error)) if error.to_string().contains(" has max-") => Err(error.clone()),
+                        Some(Some(error)) if error.to_string().contains(" has max-") => {
+                            Err(error.clone())
+                        }
                         _ => self.creation(name, change).await,
                     },
                 };
@@ -169,9 +180,15 @@ impl Checker<'_> {
     /// Apache Kafka and earlier releases store any broker setting, so they accept an invalid rule too.
     async fn knows_rules(&self) -> Result<()> {
         let brokers = ConfigResource { kind: ResourceType::Broker, name: String::new() };
-        let invalid = ConfigChange { name: TOPIC_RULE.to_owned(), value: Some("?".to_owned()), op: AlterOp::Set };
+        let invalid = ConfigChange {
+            name: TOPIC_RULE.to_owned(),
+            value: Some("?".to_owned()),
+            op: AlterOp::Set,
+        };
         match self.current.admin.check_configs(&brokers, &[invalid]).await {
-            Ok(()) => refuse("the controller would not enforce it: rules need this release of Kalda"),
+            Ok(()) => {
+                refuse("the controller would not enforce it: rules need this release of Kalda")
+            }
             Err(Error::Api { code: ErrorCode::InvalidConfig, .. }) => Ok(()),
             Err(error) => Err(error),
         }

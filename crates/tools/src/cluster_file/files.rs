@@ -17,7 +17,9 @@ pub(super) fn load<'a>(paths: impl IntoIterator<Item = &'a str>) -> Outcome<Vec<
     for path in paths {
         for file in files(path)? {
             let text = text_file::read(if file == "-" { "/dev/stdin" } else { &file });
-            all.extend(problems.note(text.and_then(|text| parse(&file, &text))).into_iter().flatten());
+            all.extend(
+                problems.note(text.and_then(|text| parse(&file, &text))).into_iter().flatten(),
+            );
         }
     }
     problems.end().map(|()| all)
@@ -31,7 +33,9 @@ fn files(path: &str) -> Outcome<Vec<String>> {
     add_files(Path::new(path), 0, &mut found)?;
     found.sort();
     match found.is_empty() {
-        true => Err(Failure::Message(format!("The directory {path} has no file that ends with .yaml, .yml or .json."))),
+        true => Err(Failure::Message(format!(
+            "The directory {path} has no file that ends with .yaml, .yml or .json."
+        ))),
         false => Ok(found),
     }
 }

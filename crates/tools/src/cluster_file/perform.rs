@@ -49,7 +49,8 @@ impl Current {
             for batch in run.chunks(BATCH) {
                 let created = self.try_create(batch, Mode::Perform).await;
                 for change in batch {
-                    if !matches!(&change.subject, Subject::Topic(name) if created.get(name).is_some_and(Option::is_none)) {
+                    if !matches!(&change.subject, Subject::Topic(name) if created.get(name).is_some_and(Option::is_none))
+                    {
                         self.one(change, passwords).await.map_err(|it| (&change.subject, it))?;
                     }
                 }
@@ -93,7 +94,9 @@ impl Current {
         if let (Subject::Topic(name), Action::Create) = (&change.subject, change.action) {
             return admin.create_topic(&new_topic(name, change), false).await;
         }
-        if let Some((resource, changes)) = config_changes(change).or_else(|| rules::setting(change, &self.state)) {
+        if let Some((resource, changes)) =
+            config_changes(change).or_else(|| rules::setting(change, &self.state))
+        {
             admin.alter_configs(&resource, &changes).await?;
         }
         match (&change.subject, change.action) {

@@ -11,7 +11,8 @@ use super::views;
 use crate::columns::visible;
 
 /// The words of `--delete`.
-pub(super) const DELETABLE: [&str; 6] = ["topics", "configs", "users", "quotas", "acls", "topic-rules"];
+pub(super) const DELETABLE: [&str; 6] =
+    ["topics", "configs", "users", "quotas", "acls", "topic-rules"];
 
 /// What `apply` may do besides creating and changing.
 #[derive(Default, Debug)]

@@ -26,7 +26,8 @@ const QUOTA_PARTS: [QuotaPart; 3] = [QuotaPart::User, QuotaPart::ClientId, Quota
 const IGNORED: &str = "ignore-topics";
 
 pub(super) fn read(documents: &[Node]) -> Outcome<Wanted> {
-    let (of_kubernetes, own): (Vec<_>, Vec<_>) = documents.iter().partition(|it| it.get("apiVersion").is_some());
+    let (of_kubernetes, own): (Vec<_>, Vec<_>) =
+        documents.iter().partition(|it| it.get("apiVersion").is_some());
     let (mut wanted, mut problems) = (Wanted::default(), Problems::default());
     for document in own {
         for (key, node) in problems.note(document.entries()).unwrap_or_default() {
@@ -43,8 +44,8 @@ impl Wanted {
         let is_list = matches!(key, "quotas" | "acls") || (key == "topics" && section.is_list());
         if is_list {
             for item in section.items() {
- problems.note(self.item(key, item));
-}
+                problems.note(self.item(key, item));
+            }
         } else if SECTIONS.contains(&key) {
             for (name, node) in problems.note(section.entries()).unwrap_or_default() {
                 problems.note(self.entry(key, name, node));
@@ -54,7 +55,8 @@ impl Wanted {
         } else if !key.starts_with("x-") {
             // Those are a place for anchors, as in the files of Docker Compose.
             let text = unknown(key, &[&SECTIONS[..], &[IGNORED][..]].concat());
-            let hint = if text.ends_with('?') { "" } else { ". A key for anchors must begin with x-" };
+            let hint =
+                if text.ends_with('?') { "" } else { ". A key for anchors must begin with x-" };
             problems.note::<()>(Err(section.error(text + hint)));
         }
     }
@@ -66,8 +68,16 @@ impl Wanted {
             ("acls", None) => self.acl(node),
             // The values of the Helm chart have this form, and the other two names.
             _ => {
-                node.only(&["name", PARTITIONS, REPLICAS, "configs", "replicationFactor", "config"])?;
-                let sizes = [node.get(PARTITIONS), node.get(REPLICAS).or(node.get("replicationFactor"))];
+                node.only(&[
+                    "name",
+                    PARTITIONS,
+                    REPLICAS,
+                    "configs",
+                    "replicationFactor",
+                    "config",
+                ])?;
+                let sizes =
+                    [node.get(PARTITIONS), node.get(REPLICAS).or(node.get("replicationFactor"))];
                 let configs = [node.entries_of("configs")?, node.entries_of("config")?].concat();
                 self.topic(node.need("name")?.text()?, node, sizes, &configs)
             }
@@ -87,7 +97,8 @@ impl Wanted {
             "groups" => Subject::Group,
             _ => Subject::ClientMetrics,
         };
-        if let Some((_, rule)) = node.entries()?.iter().find(|(key, _)| key.starts_with(TOPIC_RULE)) {
+        if let Some((_, rule)) = node.entries()?.iter().find(|(key, _)| key.starts_with(TOPIC_RULE))
+        {
             return Err(rule.error("a rule belongs in the section topic-rules"));
         }
         self.add(subject(name.to_owned()), node, settings(node.entries()?)?)
@@ -197,7 +208,12 @@ impl Wanted {
     }
 
     /// The same for a file in which `name_of` gives the key of each quota.
-    pub(super) fn named_limits(&mut self, entity: QuotaEntity, node: &Node, name_of: fn(&str) -> String) -> Outcome {
+    pub(super) fn named_limits(
+        &mut self,
+        entity: QuotaEntity,
+        node: &Node,
+        name_of: fn(&str) -> String,
+    ) -> Outcome {
         let parts: Vec<_> = entity.iter().map(|(part, it)| (part.name(), it.as_deref())).collect();
         let mut all = Vec::new();
         for key in QuotaKind::ALL.map(QuotaKind::name) {

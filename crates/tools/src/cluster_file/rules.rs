@@ -17,19 +17,31 @@ pub(super) fn of_setting(name: &str, text: &str) -> Option<(Subject, Settings)> 
 /// A limit with plain numbers at both ends of its range.
 pub(super) fn plain(name: &str, limit: &str) -> String {
     match limit.split_once("..").filter(|_| name != "names") {
-        Some((from, to)) => format!("{}..{}", units::plain(name, from.trim()), units::plain(name, to.trim())),
+        Some((from, to)) => {
+            format!("{}..{}", units::plain(name, from.trim()), units::plain(name, to.trim()))
+        }
         None => units::plain(name, limit),
     }
 }
 
 /// The new value of the setting, if the change is about a rule.
-pub(super) fn setting(change: &Change, current: &State) -> Option<(ConfigResource, Vec<ConfigChange>)> {
+pub(super) fn setting(
+    change: &Change,
+    current: &State,
+) -> Option<(ConfigResource, Vec<ConfigChange>)> {
     let Subject::TopicRule(prefix) = &change.subject else { return None };
     let mut limits = current.get(&change.subject).cloned().unwrap_or_default();
     limits.retain(|name, _| !change.edits.contains_key(name));
-    limits.extend(change.edits.iter().filter_map(|(name, edit)| Some((name.clone(), edit.to.clone()?))));
-    let text = Vec::from_iter(limits.iter().map(|(name, limit)| format!("{name}={limit}"))).join("; ");
-    let (op, value) = if change.action == Action::Delete { (AlterOp::Delete, None) } else { (AlterOp::Set, Some(text)) };
+    limits.extend(
+        change.edits.iter().filter_map(|(name, edit)| Some((name.clone(), edit.to.clone()?))),
+    );
+    let text =
+        Vec::from_iter(limits.iter().map(|(name, limit)| format!("{name}={limit}"))).join("; ");
+    let (op, value) = if change.action == Action::Delete {
+        (AlterOp::Delete, None)
+    } else {
+        (AlterOp::Set, Some(text))
+    };
     let brokers = ConfigResource { kind: ResourceType::Broker, name: String::new() };
     Some((brokers, vec![ConfigChange { name: format!("{TOPIC_RULE}{prefix}"), value, op }]))
 }

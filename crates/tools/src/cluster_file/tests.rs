@@ -163,7 +163,10 @@ fn all_errors_are_named_at_once() {
 
 #[test]
 fn a_rule_has_units_and_is_replaced_as_a_whole() {
-    let (old, new) = ("topic-rules: {a: {replicas: 3, max-topics: 5}, b: {replicas: 1}}", "topic-rules: {a*: {retention.ms: 1s..1m, replicas: 3}}");
+    let (old, new) = (
+        "topic-rules: {a: {replicas: 3, max-topics: 5}, b: {replicas: 1}}",
+        "topic-rules: {a*: {retention.ms: 1s..1m, replicas: 3}}",
+    );
     assert_eq!(
         plan(old, new, &[]),
         "~ rule for the prefix a\n    - max-topics: 5\n    + retention.ms: 1000..60000\n0 to create, 1 to change, 0 to delete.\nNot in the file, and kept without --delete topic-rules: 1"
@@ -172,7 +175,11 @@ fn a_rule_has_units_and_is_replaced_as_a_whole() {
 
 #[test]
 fn the_resources_of_strimzi_and_the_values_of_the_chart_mean_the_same_as_a_cluster_file() {
-    let head = |kind, name| format!("---\napiVersion: kafka.strimzi.io/v1\nkind: {kind}\nmetadata: {{name: {name}, labels: {{strimzi.io/cluster: c}}}}\n");
+    let head = |kind, name| {
+        format!(
+            "---\napiVersion: kafka.strimzi.io/v1\nkind: {kind}\nmetadata: {{name: {name}, labels: {{strimzi.io/cluster: c}}}}\n"
+        )
+    };
     let text = [
         head("KafkaTopic", "a") + "spec: {topicName: A_1, partitions: 3, replicas: 2, config: {retention.ms: 7200000}}",
         head("KafkaTopic", "b") + "status: {topicName: b}",
@@ -194,7 +201,9 @@ acls: [{principal: 'User:CN=v', topic: a*, allow: [Read, DescribeConfigs]}, {pri
         (head("KafkaTopics", "x"), "did you mean KafkaTopic?"),
         (head("KafkaTopic", "x") + "spec: {partition: 1}", "did you mean partitions?"),
     ] {
-        let Err(Failure::Message(error)) = wanted(&format!("{}\n{more}", text[0])) else { panic!("{why}") };
+        let Err(Failure::Message(error)) = wanted(&format!("{}\n{more}", text[0])) else {
+            panic!("{why}")
+        };
         assert!(error.contains(why), "{error}");
     }
 }

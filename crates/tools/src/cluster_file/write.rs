@@ -23,7 +23,8 @@ pub(super) fn document(state: &State, ignored: &BTreeSet<String>) -> Value {
                 file[section][name] = values(settings).into();
             }
             Subject::TopicRule(prefix) => {
-                file[section][if prefix.is_empty() { DEFAULT } else { prefix }] = values(settings).into();
+                file[section][if prefix.is_empty() { DEFAULT } else { prefix }] =
+                    values(settings).into();
             }
             Subject::Topic(name) => file[section][name] = topic(settings),
             Subject::User(name) => {

@@ -133,7 +133,12 @@ pub fn run(call: &Call) -> Outcome {
         properties.set("group.id", group);
         let client = client(&parsed, properties, "consume")?;
         printer.find_schemas(&parsed, &client)?;
-        return block_on(read_in_group(&client, topic, parsed.has("exit").then_some(OffsetSpec::Latest), &mut printer));
+        return block_on(read_in_group(
+            &client,
+            topic,
+            parsed.has("exit").then_some(OffsetSpec::Latest),
+            &mut printer,
+        ));
     }
     let (start, end) = range(&parsed)?;
     let end = end.or(key.is_some().then_some(OffsetSpec::Latest));
@@ -189,12 +194,22 @@ async fn read(client: &Client, selection: &Selection, printer: &mut Printer) -> 
 }
 
 /// Commits only what is printed, and leaves the group at the end and after Ctrl-C.
-async fn read_in_group(client: &Client, topic: &str, end: Option<OffsetSpec>, printer: &mut Printer) -> Outcome {
+async fn read_in_group(
+    client: &Client,
+    topic: &str,
+    end: Option<OffsetSpec>,
+    printer: &mut Printer,
+) -> Outcome {
     /// How often a quiet member looks whether it has reached its ends.
     const LOOK_EVERY: Duration = Duration::from_millis(200);
     let mut ends = None;
     if end.is_some() {
-        let all = Selection { topic: topic.to_owned(), partition: None, start: Start::At(OffsetSpec::Earliest), end };
+        let all = Selection {
+            topic: topic.to_owned(),
+            partition: None,
+            start: Start::At(OffsetSpec::Earliest),
+            end,
+        };
         ends = Some(OffsetRange::open(client, &all).await?.into_parts().1);
     }
     let mut consumer = client.group_consumer(topic)?;
@@ -207,7 +222,11 @@ async fn read_in_group(client: &Client, topic: &str, end: Option<OffsetSpec>, pr
                 continue;
             }
             let is_read = |ends: &BTreeMap<_, Range<i64>>| {
-                let is_at_end = |at| ends.get(at).is_none_or(|range| consumer.position(at).is_some_and(|it| it.0 >= range.end));
+                let is_at_end = |at| {
+                    ends.get(at).is_none_or(|range| {
+                        consumer.position(at).is_some_and(|it| it.0 >= range.end)
+                    })
+                };
                 !consumer.assignment().is_empty() && consumer.assignment().iter().all(is_at_end)
             };
             if ends.as_ref().is_some_and(is_read) {

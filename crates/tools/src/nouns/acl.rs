@@ -1,7 +1,9 @@
 //! `kalda acl`: the usual ACLs in a few words.
 
 use kalda_inspect::users::filter_of;
-use kalda_security::{Acl, CLUSTER_NAME, Host, Operation, PatternKind, Permission, Principal, ResourceKind};
+use kalda_security::{
+    Acl, CLUSTER_NAME, Host, Operation, PatternKind, Permission, Principal, ResourceKind,
+};
 use serde_json::json;
 
 use super::{DRY_RUN, JSON, Request, Verb, YES};
@@ -48,33 +50,54 @@ fn principal(request: &Request) -> Principal {
 /// An ACL for each resource with each operation that it has.
 fn named(request: &Request, permission: Permission) -> Outcome<Vec<Acl>> {
     let parsed = &request.parsed;
-    let kinds = [(TOPIC.0, ResourceKind::Topic), (GROUP.0, ResourceKind::Group), (TRANSACTIONS.0, ResourceKind::TransactionalId)];
+    let kinds = [
+        (TOPIC.0, ResourceKind::Topic),
+        (GROUP.0, ResourceKind::Group),
+        (TRANSACTIONS.0, ResourceKind::TransactionalId),
+    ];
     let pattern = if parsed.has(PREFIXED.0) { PatternKind::Prefixed } else { PatternKind::Literal };
-    let resources = kinds.iter().flat_map(|(option, kind)| parsed.values(option).map(|name| (*kind, name, pattern)));
-    let cluster = parsed.has(CLUSTER.0).then_some((ResourceKind::Cluster, CLUSTER_NAME, PatternKind::Literal));
+    let resources = kinds
+        .iter()
+        .flat_map(|(option, kind)| parsed.values(option).map(|name| (*kind, name, pattern)));
+    let cluster = parsed.has(CLUSTER.0).then_some((
+        ResourceKind::Cluster,
+        CLUSTER_NAME,
+        PatternKind::Literal,
+    ));
     let resources = Vec::from_iter(resources.chain(cluster));
     if resources.is_empty() || resources.iter().any(|it| it.1.is_empty()) {
-        return Err(Failure::usage("Name a resource with -t, -g, --transactional-id or --cluster."));
+        return Err(Failure::usage(
+            "Name a resource with -t, -g, --transactional-id or --cluster.",
+        ));
     }
     let mut all = Vec::new();
     for word in &request.words[1..] {
-        let operation: Operation = word.parse().map_err(|error| Failure::usage(format!("{error}")))?;
-        let has_it = |kind: ResourceKind| operation == Operation::All || kind.operations().contains(&operation);
+        let operation: Operation =
+            word.parse().map_err(|error| Failure::usage(format!("{error}")))?;
+        let has_it = |kind: ResourceKind| {
+            operation == Operation::All || kind.operations().contains(&operation)
+        };
         if !resources.iter().any(|it| has_it(it.0)) {
-            return Err(Failure::usage(format!("None of these resources has the operation {word}.")));
+            return Err(Failure::usage(format!(
+                "None of these resources has the operation {word}."
+            )));
         }
-        all.extend(resources.iter().filter(|it| has_it(it.0)).map(|(resource, name, pattern)| Acl {
-            resource: *resource,
-            pattern: *pattern,
-            name: (*name).into(),
-            principal: principal(request),
-            host: Host::new("*"),
-            operation,
-            permission,
+        all.extend(resources.iter().filter(|it| has_it(it.0)).map(|(resource, name, pattern)| {
+            Acl {
+                resource: *resource,
+                pattern: *pattern,
+                name: (*name).into(),
+                principal: principal(request),
+                host: Host::new("*"),
+                operation,
+                permission,
+            }
         }));
     }
     match resources.iter().find(|(kind, ..)| all.iter().all(|it| it.resource != *kind)) {
-        Some((_, name, _)) => Err(Failure::usage(format!("None of these operations applies to {name}."))),
+        Some((_, name, _)) => {
+            Err(Failure::usage(format!("None of these operations applies to {name}.")))
+        }
         None => Ok(all),
     }
 }
@@ -98,7 +121,10 @@ fn add(request: &Request, all: &[Acl]) -> Outcome {
 }
 
 fn delete(request: &Request) -> Outcome {
-    let all = named(request, if request.parsed.has(DENIED.0) { Permission::Deny } else { Permission::Allow })?;
+    let all = named(
+        request,
+        if request.parsed.has(DENIED.0) { Permission::Deny } else { Permission::Allow },
+    )?;
     request.require_authorizer()?;
     request.connected(async |client| {
         let admin = client.admin();
@@ -106,7 +132,10 @@ fn delete(request: &Request) -> Outcome {
         // A misspelt name must not look like a right that is taken away.
         for acl in &all {
             if admin.describe_acls(&filter_of(acl)).await?.is_empty() {
-                return Err(Failure::Message(format!("There is no ACL to {}. `kalda acl list` shows them.", text(acl))));
+                return Err(Failure::Message(format!(
+                    "There is no ACL to {}. `kalda acl list` shows them.",
+                    text(acl)
+                )));
             }
         }
         request.confirm(&format!("Delete {} ACL(s) of {}", all.len(), principal(request)))?;

@@ -110,7 +110,11 @@ fn seek(request: &Request) -> Outcome {
         found => Some(found?),
     };
     found.map_or(Ok(()), require_idle)?;
-    request.connected(async |client| request.check_right(&client.admin(), Operation::Read, (ResourceKind::Group, request.name())).await)?;
+    request.connected(async |client| {
+        request
+            .check_right(&client.admin(), Operation::Read, (ResourceKind::Group, request.name()))
+            .await
+    })?;
     let (tool, group) = (Tool::of(found), format!("--group={}", request.name()));
     let topics =
         Vec::from_iter(request.parsed.values(TOPIC.0).map(|it| format!("{}={it}", tool.topic)));

@@ -48,12 +48,8 @@ use crate::output::print_line;
 use request::Request;
 
 const JSON: Opt = ("json", Arg::None, "Print the result as JSON.", Show::Yes);
-const DRY_RUN: Opt = (
-    "dry-run",
-    Arg::None,
-    "Check and show the change, and do not make it.",
-    Show::Yes,
-);
+const DRY_RUN: Opt =
+    ("dry-run", Arg::None, "Check and show the change, and do not make it.", Show::Yes);
 const YES: Opt = ("yes", Arg::None, "-y: Do not ask on a terminal.", Show::Yes);
 
 /// A letter means the same in every verb.

@@ -72,10 +72,18 @@ impl Request {
     }
 
     /// Fails a dry run if the user lacks a right. Brokers have no other way to try most changes.
-    pub(super) async fn check_right(&self, admin: &Admin, operation: Operation, (kind, name): (ResourceKind, &str)) -> Outcome {
+    pub(super) async fn check_right(
+        &self,
+        admin: &Admin,
+        operation: Operation,
+        (kind, name): (ResourceKind, &str),
+    ) -> Outcome {
         if self.is_dry_run() && !admin.allowed_operations(kind, name).await?.contains(&operation) {
             let resource = format!("{} {name}", kind.name().to_lowercase());
-            return Err(Failure::Message(format!("This needs the right {operation:?} on the {}.", resource.trim_end())));
+            return Err(Failure::Message(format!(
+                "This needs the right {operation:?} on the {}.",
+                resource.trim_end()
+            )));
         }
         Ok(())
     }

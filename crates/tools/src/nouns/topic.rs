@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 
 use kalda_client::admin::{
-    AlterOp, ConfigChange, ConfigResource, NewTopic, Operation, ResourceKind, TopicListing, TopicRef,
+    AlterOp, ConfigChange, ConfigResource, NewTopic, Operation, ResourceKind, TopicListing,
+    TopicRef,
 };
-use kalda_client::{Admin, Error, ErrorCode, TopicPartition};
+use kalda_client::{Admin, Error, ErrorCode};
+use kalda_moves::empty::Emptying;
+use kalda_moves::kinds::{self, is_internal};
 use serde_json::json;
 
 use super::request::unknown;
@@ -15,7 +18,6 @@ use crate::failure::{Failure, Outcome};
 use crate::options::{Arg, Format, Opt, Show, name_of};
 use crate::output::complain;
 use crate::table::print_table;
-use crate::topic::VIEW_SOURCE;
 use crate::units;
 
 const PARTITIONS: Opt =
@@ -106,10 +108,6 @@ async fn existing(request: &Request, admin: &Admin) -> Outcome<Vec<TopicListing>
         found.ok_or_else(|| unknown("topic", name, all.iter().map(|it| &*it.name)))
     };
     request.words.iter().map(find).collect()
-}
-
-fn is_internal(name: &str) -> bool {
-    name.starts_with("__") || name == "_schemas"
 }
 
 fn refuse_internal(request: &Request, tool: &str) -> Outcome {
@@ -244,27 +242,15 @@ fn empty(request: &Request) -> Outcome {
     let name = request.name();
     request.connected(async |client| {
         let admin = client.admin();
-        existing(request, &admin).await?;
-        let count = admin.partition_counts(&request.words).await?.into_values().next().unwrap_or(0);
-        for entry in admin.describe_configs(&ConfigResource::topic(name)).await? {
-            let why = match (&*entry.name, entry.value.as_deref().unwrap_or_default()) {
-                (VIEW_SOURCE, source) if !source.is_empty() => format!("it is a view of {source}"),
-                ("cleanup.policy", "compact") => {
-                    "it is compacted. Set cleanup.policy=compact,delete first".to_owned()
-                }
-                _ => continue,
-            };
-            return Err(Failure::Message(format!("{name} cannot be emptied: {why}.")));
-        }
+        let id = existing(request, &admin).await?[0].id;
         request.check_right(&admin, Operation::Delete, (ResourceKind::Topic, name)).await?;
-        request.confirm(&format!("Delete all records of the topic {name}"))?;
-        for index in (0..count).filter(|_| !request.is_dry_run()) {
-            if let Err(error) = admin.delete_records(&TopicPartition::new(name, index), -1).await {
-                complain!(
-                    "Partition {index} of {name} is not emptied; {index} of {count} partitions are."
-                );
-                return Err(error.into());
-            }
+        if request.will_ask() {
+            Emptying::prepare(&admin, name, id).await?;
+            request.confirm(&format!("Delete all records of the topic {name}"))?;
+        }
+        let emptying = Emptying::prepare(&admin, name, id).await?;
+        if !request.is_dry_run() {
+            emptying.perform(&admin).await?;
         }
         request.report(["Emptied", "empty"], &format!("topic {name}"), json!({ "topic": name }))
     })
@@ -306,18 +292,14 @@ fn delete(request: &Request) -> Outcome {
 
 /// The views of the topics of a request. The request must name them too, or the controller would keep their source.
 async fn views_among(request: &Request, admin: &Admin) -> Outcome<Vec<String>> {
-    let names = Vec::from_iter(admin.list_topics().await?.into_iter().map(|it| it.name));
-    let mut views = Vec::new();
-    for batch in names.chunks(500) {
-        // A user who cannot read settings learns of a view from the controller.
-        for (view, settings) in admin.topic_overrides(batch).await.unwrap_or_default() {
-            let is_deleted = |(key, source): &(String, String)| key == VIEW_SOURCE && request.words.contains(source);
-            let Some((_, source)) = settings.into_iter().find(is_deleted) else { continue };
-            if !request.words.contains(&view) {
-                return Err(Failure::Message(format!("The view {view} shows the records of {source}. Delete the view too, or neither.")));
-            }
-            views.push(view);
+    let (all, mut views) = (kinds::all(admin).await?, Vec::new());
+    for (source, kind) in request.words.iter().filter_map(|name| all.get_key_value(name)) {
+        if let Some(view) = kind.views.iter().find(|view| !request.words.contains(view)) {
+            return Err(Failure::Message(format!(
+                "The view {view} shows the records of {source}. Delete the view too, or neither."
+            )));
         }
+        views.extend_from_slice(&kind.views);
     }
     Ok(views)
 }

@@ -74,7 +74,14 @@ async fn check(request: &Request, command: &str, admin: &Admin) -> Outcome {
             users::wanted(name, &request.parsed)?;
             kalda_inspect::users::check_new(admin, name).await
         }
-        _ => kalda_inspect::users::check_removal(admin, name, users::own_user(&request.parsed)?.as_deref()).await,
+        _ => {
+            kalda_inspect::users::check_removal(
+                admin,
+                name,
+                users::own_user(&request.parsed)?.as_deref(),
+            )
+            .await
+        }
     };
     Ok(checked?)
 }

@@ -230,8 +230,20 @@ impl Grammar {
             "b" if self.finds_cluster() => return BROKERS.0,
             "h" if self.finds_cluster() => return "help",
             "F" if self.finds_cluster() => return SETTINGS.0,
-            "dry-run" if self.finds_cluster() && self.find(name).is_none() && self.find("plan").is_some() => return "plan",
-            "plan" if self.finds_cluster() && self.find(name).is_none() && self.find("dry-run").is_some() => return "dry-run",
+            "dry-run"
+                if self.finds_cluster()
+                    && self.find(name).is_none()
+                    && self.find("plan").is_some() =>
+            {
+                return "plan";
+            }
+            "plan"
+                if self.finds_cluster()
+                    && self.find(name).is_none()
+                    && self.find("dry-run").is_some() =>
+            {
+                return "dry-run";
+            }
             _ => {}
         }
         let is_old = name == "broker-list" && self.find(name).is_none();
@@ -245,7 +257,9 @@ impl Grammar {
     fn unknown(&self, name: &str) -> Failure {
         let visible = self.options.iter().chain(COMMON).filter(|(.., show)| *show == Show::Yes);
         let mut message = format!("{name} is not a recognized option");
-        let is_meant = |(typed, own, _): &&(&str, &str, &str)| *typed == name && self.finds_cluster() && self.find(own).is_some();
+        let is_meant = |(typed, own, _): &&(&str, &str, &str)| {
+            *typed == name && self.finds_cluster() && self.find(own).is_some()
+        };
         if let Some((.., hint)) = OF_KAFKAS_TOOLS.iter().find(is_meant) {
             message.push_str(&format!("; {hint}"));
         } else if let Some(near) = nearest(name, visible.map(|(name, ..)| *name)) {

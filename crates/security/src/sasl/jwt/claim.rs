@@ -38,7 +38,8 @@ impl Claim {
                     (key, after, false)
                 }
             };
-            let is_plain = !key.contains(|it: char| "*?@(),' \"".contains(it)) && key.parse::<i64>().is_err();
+            let is_plain =
+                !key.contains(|it: char| "*?@(),' \"".contains(it)) && key.parse::<i64>().is_err();
             if key.is_empty() || !(is_quoted || is_plain) {
                 return None;
             }
@@ -67,12 +68,26 @@ mod tests {
     #[test]
     fn only_paths_that_descend_are_accepted() {
         let keys = |text| Claim::parse(text).map(|it| it.0.join("|"));
-        for text in ["$.a.b-c", "$['a']['b-c'][*]", "[a].[b-c]", "['a'].[\"b-c\"]", "$.a.['b-c'].*"] {
+        for text in ["$.a.b-c", "$['a']['b-c'][*]", "[a].[b-c]", "['a'].[\"b-c\"]", "$.a.['b-c'].*"]
+        {
             assert_eq!(keys(text).as_deref(), Some("a|b-c"), "{text}");
         }
-        assert_eq!(keys("https://example.com/groups").as_deref(), Some("https://example.com/groups"));
+        assert_eq!(
+            keys("https://example.com/groups").as_deref(),
+            Some("https://example.com/groups")
+        );
         assert_eq!(keys("$['a.b[']").as_deref(), Some("a.b["));
-        for text in ["$", "$..a", "$.a[0]", "$.a[?(@.b)]", "$.concat($.a)", "$.a[*].b", "$['a'", "$['a','b']", "$.a."] {
+        for text in [
+            "$",
+            "$..a",
+            "$.a[0]",
+            "$.a[?(@.b)]",
+            "$.concat($.a)",
+            "$.a[*].b",
+            "$['a'",
+            "$['a','b']",
+            "$.a.",
+        ] {
             assert_eq!(keys(text), None, "{text}");
         }
     }

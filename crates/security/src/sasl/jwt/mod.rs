@@ -129,9 +129,11 @@ impl Rules {
             }
             None => CLOCK_SKEW_MS_DEFAULT,
         };
-        let groups = setting(GROUPS_CLAIM).map(|path| Claim::parse(&path).ok_or(InvalidRules::Path(GROUPS_CLAIM)));
+        let groups = setting(GROUPS_CLAIM)
+            .map(|path| Claim::parse(&path).ok_or(InvalidRules::Path(GROUPS_CLAIM)));
         let delimiter = setting(GROUPS_DELIMITER).unwrap_or_else(|| ",".to_owned());
-        let subject = setting("sasl.oauthbearer.sub.claim.name").unwrap_or_else(|| "sub".to_owned());
+        let subject =
+            setting("sasl.oauthbearer.sub.claim.name").unwrap_or_else(|| "sub".to_owned());
         Ok(Self {
             issuer,
             audiences: audiences.map(|name| name.trim().to_owned()).collect(),
@@ -180,7 +182,8 @@ impl Rules {
         if self.needs_issue_time && time_ms(&claims["iat"]).is_none() {
             return Err(wrong("iat"));
         }
-        if self.needs_bearer_type && claims.get("typ").unwrap_or(&claims["token_type"]) != "Bearer" {
+        if self.needs_bearer_type && claims.get("typ").unwrap_or(&claims["token_type"]) != "Bearer"
+        {
             return Err(wrong("typ"));
         }
         let is_early =
@@ -188,7 +191,8 @@ impl Rules {
         if is_early || expires_at_ms.saturating_add(self.clock_skew_ms) <= now_ms {
             return Err(InvalidToken::Time);
         }
-        let subject = self.subject(claims).ok_or_else(|| wrong(&self.subject_claims[0].0.to_string()))?;
+        let subject =
+            self.subject(claims).ok_or_else(|| wrong(&self.subject_claims[0].0.to_string()))?;
         Ok(Bearer { subject, groups: self.groups(claims)?, expires_at_ms })
     }
 

@@ -72,7 +72,11 @@ fn with_claim(name: &str, value: Value) -> Result<Bearer, InvalidToken> {
 
 #[test]
 fn a_signed_token_names_the_user_and_the_end_of_the_session() {
-    let alice = Bearer { subject: "alice".to_owned(), groups: crate::Groups::default(), expires_at_ms: 2_000_000 };
+    let alice = Bearer {
+        subject: "alice".to_owned(),
+        groups: crate::Groups::default(),
+        expires_at_ms: 2_000_000,
+    };
     let header = json!({"alg": "EdDSA", "kid": "ed-1"});
     assert_eq!(verify(&sign(1, &header, &claims())), Ok(alice.clone()));
     assert_eq!(verify(&sign(1, &json!({"alg": "EdDSA"}), &claims())), Ok(alice.clone()));

@@ -8,11 +8,11 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 
 use super::credential::{ITERATIONS_MIN, ScramCredential, xor};
 use super::message::{ClientFinal, ClientFirst, Malformed, ServerFirst};
-use crate::{Groups, Principal};
 use crate::sasl::server::OTHER_AUTHORIZATION_ID;
 use crate::sasl::{
     Credentials, Mechanism, Nonce, SaslFailure, ScramMechanism, Step, is_same_secret,
 };
+use crate::{Groups, Principal};
 
 /// The state of one exchange.
 pub(in crate::sasl) struct Server {
@@ -136,7 +136,13 @@ impl Server {
         }
         let proof = self.mechanism.hmac(&credential.server_key, &signed);
         let bytes = format!("v={}", STANDARD.encode(proof)).into_bytes();
-        Ok(Step::Done { bytes, principal, groups: Groups::default(), lifetime_ms, is_token: lifetime_ms.is_some() })
+        Ok(Step::Done {
+            bytes,
+            principal,
+            groups: Groups::default(),
+            lifetime_ms,
+            is_token: lifetime_ms.is_some(),
+        })
     }
 
     /// The account of a user or a delegation token. Unknown ones get a credential too, and fail only

@@ -214,9 +214,13 @@ impl Access<'_> {
         }
         let (caller, kind) = (self.caller, ResourceKind::Cluster);
         let verdict = match &self.rules {
-            Some(Rules { authorizer, .. }) => {
-                authorizer.authorize(caller.identity(), caller.address, operation, kind, CLUSTER_NAME)
-            }
+            Some(Rules { authorizer, .. }) => authorizer.authorize(
+                caller.identity(),
+                caller.address,
+                operation,
+                kind,
+                CLUSTER_NAME,
+            ),
             None => Rule::DefaultAllow.into(),
         };
         let kind = ResourceKind::Topic;
@@ -228,15 +232,13 @@ impl Access<'_> {
     pub(crate) fn allows_acting_for(&self, user: &Principal) -> bool {
         let (caller, operation) = (self.caller, Operation::ClusterAction);
         let decide = |operation| match &self.rules {
-            Some(Rules { authorizer, .. }) => {
-                authorizer.authorize(
-                    caller.identity(),
-                    caller.address,
-                    operation,
-                    ResourceKind::Cluster,
-                    CLUSTER_NAME,
-                )
-            }
+            Some(Rules { authorizer, .. }) => authorizer.authorize(
+                caller.identity(),
+                caller.address,
+                operation,
+                ResourceKind::Cluster,
+                CLUSTER_NAME,
+            ),
             None => Rule::DefaultAllow.into(),
         };
         let as_broker = decide(operation);
@@ -249,7 +251,9 @@ impl Access<'_> {
     /// Whether the client may do this with at least one resource of a kind (KIP-679).
     pub(crate) fn allows_any(&self, operation: Operation, kind: ResourceKind) -> bool {
         let Some(Rules { authorizer, .. }) = &self.rules else { return true };
-        authorizer.authorize_any_resource(self.caller.identity(), self.caller.address, operation, kind).is_allowed
+        authorizer
+            .authorize_any_resource(self.caller.identity(), self.caller.address, operation, kind)
+            .is_allowed
     }
 
     /// Whether the client may do this with a topic.

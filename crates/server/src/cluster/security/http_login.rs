@@ -11,9 +11,9 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kalda_security::{Groups, Principal};
 use kalda_security::sasl::scram::{ITERATIONS_DEFAULT, ScramCredential, token_hmac};
 use kalda_security::sasl::{Credentials as _, Mechanism, ScramMechanism};
+use kalda_security::{Groups, Principal};
 use tokio::sync::Semaphore;
 
 use super::ListenerSecurity;
@@ -72,14 +72,24 @@ impl HttpLogins {
         let (user, groups, mechanism, left_ms) = if scheme.eq_ignore_ascii_case("bearer") {
             let now_ms = cluster.node.clock.wall_ms().0;
             let token = accounts.bearer(value.trim(), now_ms).map_err(|why| why.to_string())?;
-            (token.subject, token.groups, Mechanism::OAuthBearer, Some(token.expires_at_ms - now_ms))
+            (
+                token.subject,
+                token.groups,
+                Mechanism::OAuthBearer,
+                Some(token.expires_at_ms - now_ms),
+            )
         } else {
             let pair =
                 STANDARD.decode(value.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"));
             let pair = pair.and_then(|pair| String::from_utf8(pair).ok()).unwrap_or_default();
             let (user, password) = pair.split_once(':').ok_or("the header is malformed")?;
             let mechanism = self.mechanism_of(&accounts, user, password).await;
-            (user.to_owned(), Groups::default(), mechanism.ok_or_else(|| format!("wrong password for {user}"))?, None)
+            (
+                user.to_owned(),
+                Groups::default(),
+                mechanism.ok_or_else(|| format!("wrong password for {user}"))?,
+                None,
+            )
         };
         let session_ms_max =
             self.security.enabled(mechanism.name()).and_then(|it| it.session_ms_max);

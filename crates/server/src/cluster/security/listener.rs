@@ -9,7 +9,9 @@ use kalda_protocol::stored::metadata::UserScramCredentialRecord;
 use kalda_security::jaas::JaasConfig;
 use kalda_security::sasl::jwt::{Bearer, InvalidToken, Rules};
 use kalda_security::sasl::scram::ScramCredential;
-use kalda_security::sasl::{Credentials, Mechanism, PlainUsers, ScramMechanism, TokenCredential, strimzi};
+use kalda_security::sasl::{
+    Credentials, Mechanism, PlainUsers, ScramMechanism, TokenCredential, strimzi,
+};
 use kalda_security::tls::{MappingRules, ignored_values, server_config, subject};
 use kalda_security::{Principal, SecurityProtocol};
 use parking_lot::RwLock;
@@ -196,10 +198,13 @@ impl EnabledMechanism {
                 "{prefix}.sasl.jaas.config must define the users of this listener, or a section KafkaServer of the file in KAFKA_OPTS=-Djava.security.auth.login.config=FILE"
             ));
         }
-        if mechanism != Mechanism::OAuthBearer && settings.of_mechanism(mechanism, VALIDATOR_CLASS).is_some_and(|it| is_strimzis(&it)) {
+        if mechanism != Mechanism::OAuthBearer
+            && settings.of_mechanism(mechanism, VALIDATOR_CLASS).is_some_and(|it| is_strimzis(&it))
+        {
             return Err(format!("{prefix}.{VALIDATOR_CLASS}: this class checks only OAUTHBEARER"));
         }
-        let tokens = (mechanism == Mechanism::OAuthBearer).then(|| verifier(settings, jaas.as_ref()));
+        let tokens =
+            (mechanism == Mechanism::OAuthBearer).then(|| verifier(settings, jaas.as_ref()));
         let reauth = "connections.max.reauth.ms";
         let session_ms_max = match settings.of_mechanism(mechanism, reauth) {
             Some(ms) => {
@@ -222,8 +227,13 @@ impl EnabledMechanism {
 }
 
 /// The rules and the keys for signed tokens, from Kafka's settings or from Strimzi's options.
-fn verifier(settings: &ListenerSettings<'_>, jaas: Option<&JaasConfig>) -> Result<(Rules, Arc<SigningKeys>), String> {
-    let get = |name: &str| settings.of_mechanism(Mechanism::OAuthBearer, name).or_else(|| settings.get(name));
+fn verifier(
+    settings: &ListenerSettings<'_>,
+    jaas: Option<&JaasConfig>,
+) -> Result<(Rules, Arc<SigningKeys>), String> {
+    let get = |name: &str| {
+        settings.of_mechanism(Mechanism::OAuthBearer, name).or_else(|| settings.get(name))
+    };
     if !get(VALIDATOR_CLASS).is_some_and(|class| is_strimzis(&class)) {
         let rules = Rules::from_settings(get).map_err(|error| error.to_string())?;
         return Ok((rules, Arc::new(SigningKeys::load(&get, (jaas, None))?)));

@@ -10,9 +10,9 @@ use kalda_metadata::Image;
 use kalda_model::{MonotonicMs, Offset};
 use kalda_protocol::stored::metadata::{MetadataRecord, UserScramCredentialRecord};
 use kalda_protocol::{ApiKey, ErrorCode};
-use kalda_security::{Groups, Principal};
 use kalda_security::sasl::scram::token_of;
 use kalda_security::sasl::{Mechanism, Nonce, SaslServer, Step};
+use kalda_security::{Groups, Principal};
 use parking_lot::Mutex;
 
 use super::ListenerSecurity;

@@ -74,9 +74,11 @@ fn of_listener(
     let lookup = |name: &str| match name {
         "sasl.mechanism" => Some(mechanism.clone()),
         "sasl.jaas.config" => account.as_ref().map(ToString::to_string),
-        "sasl.login.callback.handler.class" => {
-            mechanism.parse().ok().and_then(|it| settings.of_mechanism(it, name)).or_else(|| settings.get(name))
-        }
+        "sasl.login.callback.handler.class" => mechanism
+            .parse()
+            .ok()
+            .and_then(|it| settings.of_mechanism(it, name))
+            .or_else(|| settings.get(name)),
         _ => settings.get(name),
     };
     let security = ClientSecurity::from_settings(protocol, &lookup);

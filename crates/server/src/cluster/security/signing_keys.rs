@@ -70,7 +70,11 @@ impl SigningKeys {
                 time("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100)?,
                 time("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000)?,
             ),
-            expiry: options.1.map(|_| time(strimzi::KEYS_EXPIRY, 0)).transpose()?.map(|it| it.saturating_mul(1000)),
+            expiry: options
+                .1
+                .map(|_| time(strimzi::KEYS_EXPIRY, 0))
+                .transpose()?
+                .map(|it| it.saturating_mul(1000)),
             keys: RwLock::new(Arc::new(keys)),
             early_ms: AtomicI64::new(i64::MIN / 2),
             is_wanted: Notify::new(),

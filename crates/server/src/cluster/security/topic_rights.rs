@@ -28,7 +28,11 @@ impl ClientTopicRights {
 impl TopicRights for ClientTopicRights {
     fn subject(&self) -> String {
         let Caller { principal, groups, address, .. } = &*self.caller;
-        let principal = if groups.is_empty() { principal.to_string() } else { format!("{principal} {:?}", groups.names()) };
+        let principal = if groups.is_empty() {
+            principal.to_string()
+        } else {
+            format!("{principal} {:?}", groups.names())
+        };
         if self.access_control.depends_on_address() {
             format!("{principal} {address}")
         } else {

@@ -153,8 +153,13 @@ impl Peer {
     /// token, it cannot get tokens.
     pub(crate) fn act_for(&self, ActingFor { principal, groups, address }: ActingFor) {
         let mut caller = self.caller.lock();
-        *caller =
-            Arc::new(Caller { principal, groups, address, has_token: true, ..Caller::clone(&caller) });
+        *caller = Arc::new(Caller {
+            principal,
+            groups,
+            address,
+            has_token: true,
+            ..Caller::clone(&caller)
+        });
     }
 
     /// Whether the client may send all requests, as far as the login decides.

@@ -76,20 +76,25 @@ pub(super) fn forbidden_change<'a>(
     if resource_type != ResourceType::Broker as i8 {
         return None;
     }
-    let sets_rule = changes.clone().any(|(name, value)| name.starts_with(TOPIC_RULE) && value.is_some());
+    let sets_rule =
+        changes.clone().any(|(name, value)| name.starts_with(TOPIC_RULE) && value.is_some());
     if let Some(which) = sets_rule.then(|| controller_without_rules(&cx.broker.node)).flatten() {
         return Some(format!("Rules for topics need this release of Kalda, also on {which}."));
     }
-    (cx.place == ListenerKind::Clients).then(|| locations::check_change(&cx.broker.node, name, changes).err())?
+    (cx.place == ListenerKind::Clients)
+        .then(|| locations::check_change(&cx.broker.node, name, changes).err())?
 }
 
 fn controller_without_rules(node: &Node) -> Option<String> {
     let image = node.image();
     let mut all = image.controllers.values();
-    let other = all.find(|it| it.id != node.id && it.features.iter().all(|it| it.name != KALDA_TOPIC_RULES));
+    let other = all
+        .find(|it| it.id != node.id && it.features.iter().all(|it| it.name != KALDA_TOPIC_RULES));
     match other {
         Some(other) => Some(format!("controller {}. If it is gone, unregister it", other.id)),
-        None if image.controllers.is_empty() && !node.config.roles.controller => Some("the controllers".to_owned()),
+        None if image.controllers.is_empty() && !node.config.roles.controller => {
+            Some("the controllers".to_owned())
+        }
         None => None,
     }
 }

@@ -5,7 +5,8 @@
 use kalda_extensions::settings::applies_to_views;
 use kalda_metadata::config::{
     ConfigKey, ConfigSource, Resolved, Synonym, broker_keys, client_metrics_keys, custom_key,
-    group_key, group_keys, listener_dynamic_key, throttle_keys, topic_key, topic_keys, topic_rule_key,
+    group_key, group_keys, listener_dynamic_key, throttle_keys, topic_key, topic_keys,
+    topic_rule_key,
 };
 use kalda_metadata::{ConfigMap, ConfigResource, Image, ResourceType, TopicImage};
 use kalda_protocol::ErrorCode;
@@ -68,7 +69,9 @@ fn unlisted(
         false => ConfigSource::DynamicBroker,
     };
     let found = altered.iter().filter_map(move |(name, value)| {
-        let key = listener_dynamic_key(name).or_else(|| topic_rule_key(name)).or_else(|| custom_key(name))?;
+        let key = listener_dynamic_key(name)
+            .or_else(|| topic_rule_key(name))
+            .or_else(|| custom_key(name))?;
         if wanted.as_ref().is_some_and(|wanted| !wanted.contains(name)) {
             return None;
         }

@@ -65,7 +65,10 @@ impl Handle for MetadataRequest {
 /// Creates missing topics if the broker allows it. It returns when the topics are known here:
 /// clients expect to find the leader for their next request. Returns the topics that the client may
 /// not create.
-async fn create_missing(cx: &RequestContext, wanted: &[MetadataRequestTopic]) -> BTreeMap<String, ErrorCode> {
+async fn create_missing(
+    cx: &RequestContext,
+    wanted: &[MetadataRequestTopic],
+) -> BTreeMap<String, ErrorCode> {
     if !cx.broker.node.config.settings.topics.is_created_on_demand {
         return BTreeMap::new();
     }
@@ -76,7 +79,10 @@ async fn create_missing(cx: &RequestContext, wanted: &[MetadataRequestTopic]) ->
     let access = cx.access();
     let may_create = |name: &&str| cluster_or_topic(&access, Operation::Create, name).is_ok();
     let (missing, refused): (Vec<&str>, Vec<&str>) = missing.partition(may_create);
-    let mut refused: BTreeMap<_, _> = refused.into_iter().map(|name| (name.to_owned(), ErrorCode::TopicAuthorizationFailed)).collect();
+    let mut refused: BTreeMap<_, _> = refused
+        .into_iter()
+        .map(|name| (name.to_owned(), ErrorCode::TopicAuthorizationFailed))
+        .collect();
     let topics: Vec<_> = missing.into_iter().map(|name| creatable(cx, &image, name)).collect();
     if topics.is_empty() {
         return refused;
@@ -87,12 +93,19 @@ async fn create_missing(cx: &RequestContext, wanted: &[MetadataRequestTopic]) ->
             for topic in response.topics.iter().filter(|topic| topic.error_code == 0) {
                 tracing::info!(topic = topic.name, "created the topic for a client");
             }
-            for topic in response.topics.iter().filter(|it| it.error_code == ErrorCode::PolicyViolation.code()) {
+            for topic in response
+                .topics
+                .iter()
+                .filter(|it| it.error_code == ErrorCode::PolicyViolation.code())
+            {
                 // The response has no room for the rule.
                 static REFUSALS: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
                 if REFUSALS.due(cx.broker.node.clock.monotonic_ms()).is_some() {
                     let rule = topic.error_message.as_deref().unwrap_or_default();
-                    tracing::warn!(topic = topic.name, "did not create the topic for a client: {rule}");
+                    tracing::warn!(
+                        topic = topic.name,
+                        "did not create the topic for a client: {rule}"
+                    );
                 }
                 refused.insert(topic.name.clone(), ErrorCode::PolicyViolation);
             }

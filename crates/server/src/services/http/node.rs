@@ -61,7 +61,11 @@ impl ThisNode {
 
 impl kalda_http::Node for ThisNode {
     fn client(&self, user: &User) -> ClientBuilder {
-        let user = ActingFor { principal: user.principal.clone(), groups: user.groups.clone(), address: user.address };
+        let user = ActingFor {
+            principal: user.principal.clone(),
+            groups: user.groups.clone(),
+            address: user.address,
+        };
         let net = Arc::new(UserNet { node: self.clone(), user });
         Client::builder(&self.inter_broker.1.to_string())
             .environment(Environment { net, ..Environment::default() })

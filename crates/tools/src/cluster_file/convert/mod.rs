@@ -25,7 +25,11 @@ pub(super) fn from(tool: &str, documents: &[Node]) -> Outcome<Converted> {
             documents.iter().try_for_each(|it| gitops::convert(it, &mut converted))?
         }
         "strimzi" => converted.wanted = super::read::read(documents)?,
-        _ => return Err(Failure::usage(format!("--from takes julie, kafka-gitops or strimzi, not {tool}"))),
+        _ => {
+            return Err(Failure::usage(format!(
+                "--from takes julie, kafka-gitops or strimzi, not {tool}"
+            )));
+        }
     }
     Ok(converted)
 }
@@ -59,7 +63,9 @@ impl Converted {
     /// Reports the other keys of `node` as left out.
     fn uses(&mut self, node: &Node, keys: &[&str]) -> Outcome {
         let others = node.entries()?.iter().filter(|(key, _)| !keys.contains(&key.as_str()));
-        self.wanted.left_out.extend(others.map(|(key, it)| format!("{}: {key} is left out", it.place)));
+        self.wanted
+            .left_out
+            .extend(others.map(|(key, it)| format!("{}: {key} is left out", it.place)));
         Ok(())
     }
 }

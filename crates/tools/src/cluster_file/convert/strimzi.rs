@@ -29,8 +29,8 @@ pub(in super::super) fn add(documents: &[&Node], wanted: &mut Wanted, problems: 
         // `kubectl get -o yaml` prints a list.
         let resources = document.get("items").map_or(std::slice::from_ref(*document), Node::items);
         for resource in resources {
- problems.note(reader.resource(resource));
-}
+            problems.note(reader.resource(resource));
+        }
     }
 }
 
@@ -39,16 +39,21 @@ impl Reader<'_> {
         let kind = resource.need("kind")?.text()?;
         if !["KafkaTopic", "KafkaUser"].contains(&kind) {
             // `--delete` would remove the topic of a misspelt kind.
-            if crate::options::nearest(kind, ["KafkaTopic", "KafkaUser"].into_iter()).is_some_and(|_| kind != "Kafka") {
+            if crate::options::nearest(kind, ["KafkaTopic", "KafkaUser"].into_iter())
+                .is_some_and(|_| kind != "Kafka")
+            {
                 return Err(resource.error(unknown(kind, &["KafkaTopic", "KafkaUser"])));
             }
             self.wanted.left_out.push(format!("{}: the kind {kind} is left out", resource.place));
             return Ok(());
         }
         if let Some(label) = at(resource, &["metadata", "labels", "strimzi.io/cluster"]) {
-            let (own, first) = (label.text()?, self.cluster.get_or_insert(label.text()?.to_owned()));
+            let (own, first) =
+                (label.text()?, self.cluster.get_or_insert(label.text()?.to_owned()));
             if own != first {
-                return Err(label.error(format!("the files are for two clusters, {first} and {own}")));
+                return Err(
+                    label.error(format!("the files are for two clusters, {first} and {own}"))
+                );
             }
         }
         let name = resource.need("metadata")?.need("name")?.text()?;
@@ -57,11 +62,20 @@ impl Reader<'_> {
 
     fn topic(&mut self, name: &str, resource: &Node) -> Outcome {
         let spec = |key| at(resource, &["spec", key]);
-        resource.get("spec").map(|it| it.only(&["topicName", "partitions", "replicas", "config"])).transpose()?;
+        resource
+            .get("spec")
+            .map(|it| it.only(&["topicName", "partitions", "replicas", "config"]))
+            .transpose()?;
         let name = spec("topicName").map_or(Ok(name), Node::text)?;
-        let annotation = |key| at(resource, &["metadata", "annotations", key]).and_then(|it| it.text().ok());
-        if annotation("strimzi.io/managed") == Some("false") || annotation("strimzi.io/pause-reconciliation") == Some("true") {
-            self.wanted.left_out.push(format!("{}: {name} is left out, because Strimzi would not change it", resource.place));
+        let annotation =
+            |key| at(resource, &["metadata", "annotations", key]).and_then(|it| it.text().ok());
+        if annotation("strimzi.io/managed") == Some("false")
+            || annotation("strimzi.io/pause-reconciliation") == Some("true")
+        {
+            self.wanted.left_out.push(format!(
+                "{}: {name} is left out, because Strimzi would not change it",
+                resource.place
+            ));
             self.wanted.ignored.insert(name.to_owned());
             return Ok(());
         }
@@ -78,18 +92,38 @@ impl Reader<'_> {
             None => name.to_owned(),
             Some("tls" | "tls-external") => format!("CN={name}"),
             Some("scram-sha-512") => {
-                let iterations = ("SCRAM-SHA-512".to_owned(), ITERATIONS.start().to_string(), spec.place.clone());
+                let iterations = (
+                    "SCRAM-SHA-512".to_owned(),
+                    ITERATIONS.start().to_string(),
+                    spec.place.clone(),
+                );
                 self.wanted.add(Subject::User(name.to_owned()), resource, vec![iterations])?;
-                self.wanted.passwords.insert(name.to_owned(), Password::Variable(variable(name, &mut self.variables)));
+                self.wanted.passwords.insert(
+                    name.to_owned(),
+                    Password::Variable(variable(name, &mut self.variables)),
+                );
                 self.wanted.sections.insert("users");
                 name.to_owned()
             }
-            Some(other) => return Err(login.unwrap_or(spec).error(unknown(other, &["scram-sha-512", "tls", "tls-external"]))),
+            Some(other) => {
+                return Err(login
+                    .unwrap_or(spec)
+                    .error(unknown(other, &["scram-sha-512", "tls", "tls-external"])));
+            }
         };
         if let Some(quotas) = spec.get("quotas") {
-            quotas.only(&["producerByteRate", "consumerByteRate", "requestPercentage", "controllerMutationRate"])?;
+            quotas.only(&[
+                "producerByteRate",
+                "consumerByteRate",
+                "requestPercentage",
+                "controllerMutationRate",
+            ])?;
             self.wanted.sections.insert("quotas");
-            self.wanted.named_limits([(QuotaPart::User, Some(user.clone()))].into(), quotas, camel_case)?;
+            self.wanted.named_limits(
+                [(QuotaPart::User, Some(user.clone()))].into(),
+                quotas,
+                camel_case,
+            )?;
         }
         let Some(rights) = spec.get("authorization") else { return Ok(()) };
         rights.only(&["type", "acls"])?;
@@ -104,14 +138,28 @@ impl Reader<'_> {
         let of = acl.need("resource")?;
         of.only(&["type", "name", "patternType"])?;
         of.need("type")?;
-        let kinds = [("topic", Topic), ("group", Group), ("cluster", Cluster), ("transactionalId", TransactionalId)];
+        let kinds = [
+            ("topic", Topic),
+            ("group", Group),
+            ("cluster", Cluster),
+            ("transactionalId", TransactionalId),
+        ];
         let resource = choice(of, "type", &kinds)?;
         let rule = Rule {
-            permission: choice(acl, "type", &[("allow", Permission::Allow), ("deny", Permission::Deny)])?,
+            permission: choice(
+                acl,
+                "type",
+                &[("allow", Permission::Allow), ("deny", Permission::Deny)],
+            )?,
             principal: Principal::user(user),
             resource,
-            name: if resource == Cluster { CLUSTER_NAME } else { of.need("name")?.text()? }.to_owned(),
-            pattern: choice(of, "patternType", &[("literal", PatternKind::Literal), ("prefix", PatternKind::Prefixed)])?,
+            name: if resource == Cluster { CLUSTER_NAME } else { of.need("name")?.text()? }
+                .to_owned(),
+            pattern: choice(
+                of,
+                "patternType",
+                &[("literal", PatternKind::Literal), ("prefix", PatternKind::Prefixed)],
+            )?,
             host: acl.text_or("host", "*")?.to_owned(),
         };
         let operations = [acl.items_of("operation"), acl.items_of("operations")].concat();
@@ -126,11 +174,17 @@ impl Reader<'_> {
 fn choice<T: Copy>(node: &Node, key: &str, all: &[(&str, T)]) -> Outcome<T> {
     let word = node.text_or(key, all[0].0)?;
     let found = all.iter().find(|(known, _)| *known == word).map(|(_, meaning)| *meaning);
-    found.ok_or_else(|| node.get(key).unwrap_or(node).error(unknown(word, &Vec::from_iter(all.iter().map(|it| it.0)))))
+    found.ok_or_else(|| {
+        node.get(key)
+            .unwrap_or(node)
+            .error(unknown(word, &Vec::from_iter(all.iter().map(|it| it.0))))
+    })
 }
 
 /// `producer_byte_rate` is `producerByteRate`.
 fn camel_case(name: &str) -> String {
-    let word = |(at, word): (usize, &str)| if at == 0 { word.to_owned() } else { word[..1].to_uppercase() + &word[1..] };
+    let word = |(at, word): (usize, &str)| {
+        if at == 0 { word.to_owned() } else { word[..1].to_uppercase() + &word[1..] }
+    };
     name.split('_').enumerate().map(word).collect()
 }
