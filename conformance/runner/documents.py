@@ -18,7 +18,7 @@ import tempfile
 from . import command_reference
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
-DOCUMENTS = ["README.md", "docs/tutorial.md", "docs/security.md"]
+DOCUMENTS = ["README.md", "docs/tutorial.md", "docs/tutorial-with-kafkas-scripts.md", "docs/security.md"]
 SECONDS_MAX = 120
 ISOLATED = ["unshare", "--user", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash"]
 # What differs from run to run.

@@ -8,7 +8,7 @@ import signal
 import tempfile
 import time
 
-from . import checks, cluster_file, console_kinds, web_console
+from . import checks, cluster_file, console_kinds, sign_on, web_console
 from .broker import Broker
 from .cache import Cache
 from .check import Check, expect, expect_contains
@@ -59,6 +59,7 @@ CHECKS = [
     Check("kalda apply", "finds one difference in 10,000 topics", cluster_file.many_topics),
     Check("web console", "manages topics, users and ACLs; a removed user loses its connections", managed),
     Check("web console", "kinds of topics, jobs, and what deletes", lambda rig: console_kinds.check(rig, PACKAGES)),
+    Check("web console", "single sign-on, groups in ACLs, and Strimzi's options", lambda rig: sign_on.check(rig, PACKAGES)),
     Check("web console", "5,000 topics and 3,000 groups, also in the terminal", large),
 ]
 
