@@ -15,6 +15,8 @@ mod small_file;
 
 pub use bucket::{Bucket, BucketError, Object, Pending, Scan, Upload};
 pub use buckets::{Buckets, SystemBuckets};
+#[cfg(feature = "cloud")]
+pub use cloud::aws::account::{AwsAccount, AwsKeys};
 pub use location::{Location, LocationError};
 pub use memory::{Fault, MemoryBucket};
 pub use small_file::read_small_file;

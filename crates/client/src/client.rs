@@ -67,8 +67,9 @@ impl ClientBuilder {
         self
     }
 
-    /// Logs in with tokens that `provider` returns, by the mechanism OAUTHBEARER: for AWS MSK IAM and the
-    /// identity services of other clouds. Needs `security.protocol=SASL_SSL`, and no other `sasl.*`.
+    /// Logs in with tokens that `provider` returns, by the mechanism OAUTHBEARER: for the identity
+    /// services of clouds. Needs `security.protocol=SASL_SSL`, and no other `sasl.*`. Amazon MSK needs no provider
+    /// with the feature `msk`, unless its credentials come from a source that only the SDK of AWS knows.
     ///
     /// Each new connection needs a token, and gets the last one while it is valid for long enough. An error
     /// of the provider counts as a failed connection, so calls try again.
@@ -128,7 +129,7 @@ impl ClientBuilder {
             config::leave_login_to_tokens(&mut self.properties)?;
         }
         let (mut config, _) = ClientConfig::from_properties(&self.properties)?;
-        config.tokens = self.tokens;
+        config.tokens = self.tokens.or(config.tokens);
         config::check_names(&self.properties, self.unknown)?;
         Ok(Client {
             properties: self.properties,

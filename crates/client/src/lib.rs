@@ -47,7 +47,7 @@
 //! - A tokio runtime with IO and time must run.
 //!
 //! # Features
-//! All are on by default. An error names the feature that a setting needs.
+//! All but `msk` are on by default. An error names the feature that a setting needs.
 //!
 //! | Feature | For |
 //! |---|---|
@@ -56,6 +56,7 @@
 //! | `tls-pem`, `tokens` | less than `tls` and `oauthbearer`: PEM and JKS without PKCS12 and without passwords of keys |
 //! | `scram` | `sasl.mechanism=SCRAM-SHA-256` and `SCRAM-SHA-512` |
 //! | `oauthbearer` | `sasl.mechanism=OAUTHBEARER`, and the module `http` |
+//! | `msk` | `sasl.mechanism=AWS_MSK_IAM`: Amazon MSK with the AWS credentials of the environment |
 //! | `metrics` | the series below |
 //!
 //! # Metrics

@@ -61,6 +61,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-records",
             "kalda-protocol",
             "kalda-security",
+            "kalda-bucket",
         ],
     ),
     (
@@ -73,6 +74,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-net",
             "kalda-protocol",
             "kalda-records",
+            "kalda-registry",
             "kalda-schemas",
             "kalda-security",
             "kalda-client",
@@ -106,6 +108,7 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-records",
             "kalda-protocol",
             "kalda-client",
+            "kalda-inspect",
         ],
     ),
     (

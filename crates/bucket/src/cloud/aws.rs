@@ -4,6 +4,8 @@
 //! identity, profile, container, instance role
 //! (<https://docs.aws.amazon.com/sdk-for-java/latest/developer-guide/credentials-chain.html>).
 
+pub(crate) mod account;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

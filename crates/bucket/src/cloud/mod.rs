@@ -4,7 +4,7 @@
 //! loops of a broker only wait. A request is repeated a few times here; the caller decides how
 //! long to go on after that.
 
-mod aws;
+pub(crate) mod aws;
 mod azure;
 mod failure;
 mod google;

@@ -6,6 +6,7 @@
 mod group;
 mod kubernetes;
 mod misspelt;
+mod msk;
 mod properties;
 pub mod providers;
 mod reader;
@@ -87,13 +88,18 @@ pub struct ClientConfig {
     pub(crate) retry_backoff: Backoff,
     /// `reconnect.backoff.ms` and `reconnect.backoff.max.ms`.
     pub(crate) reconnect_backoff: Backoff,
-    /// Logs in with these tokens, if the application supplies them.
+    /// Logs in with these tokens, if the application or an AWS account supplies them.
     pub(crate) tokens: Option<Tokens>,
 }
 
 impl ClientConfig {
     fn read(reader: &mut Reader<'_>) -> Result<Self, ConfigError> {
-        let security = reader.security()?;
+        let iam = msk::Iam::read(reader.properties())?;
+        let security = match iam {
+            // The tokens replace the login of the settings.
+            Some(_) => reader.security_with(SecurityProtocol::Ssl)?,
+            None => reader.security()?,
+        };
         let brokers = reader.text("bootstrap.servers", "");
         let controllers = reader.text("bootstrap.controllers", "");
         let (servers, bootstrap) = match (brokers.is_empty(), controllers.is_empty()) {
@@ -104,9 +110,11 @@ impl ClientConfig {
             (true, false) => (controllers, Bootstrap::Controllers),
             _ => (brokers, Bootstrap::Brokers),
         };
+        let bootstrap_servers = parse_servers(&servers)?;
+        let tokens = iam.map(|iam| iam.tokens(&bootstrap_servers)).transpose()?;
         Ok(Self {
             security,
-            bootstrap_servers: parse_servers(&servers)?,
+            bootstrap_servers,
             bootstrap,
             client_id: reader.text("client.id", "kalda"),
             request_timeout_ms: reader.millis("request.timeout.ms", 30_000)?,
@@ -123,7 +131,7 @@ impl ClientConfig {
                 first_ms: reader.millis("reconnect.backoff.ms", 50)?,
                 max_ms: reader.millis("reconnect.backoff.max.ms", 1000)?,
             },
-            tokens: None,
+            tokens,
         })
     }
 

@@ -17,6 +17,9 @@ const KNOWN_PREFIXES: &[&str] = &[
     "sasl.",
     "javax.net.ssl.",
     "org.apache.kafka.sasl.",
+    "schema.registry.",
+    "basic.auth.",
+    "bearer.auth.",
     "metric",
     "auto.commit.",
     "compression.",
@@ -96,6 +99,13 @@ impl<'a> Reader<'a> {
         let protocol = self.text(KEY, "PLAINTEXT");
         let protocol: SecurityProtocol =
             protocol.parse().map_err(|error| ConfigError::new(format!("{KEY}: {error}")))?;
+        self.security_with(protocol)
+    }
+
+    pub(super) fn security_with(
+        &self,
+        protocol: SecurityProtocol,
+    ) -> Result<Arc<ClientSecurity>, ConfigError> {
         let setting = |name: &str| {
             let value = self.properties.get(name).map(str::trim);
             // An empty value turns the check of host names off.

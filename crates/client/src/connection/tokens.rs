@@ -104,7 +104,7 @@ impl Tokens {
     }
 
     /// The credentials for a login now. `now_ms` is the wall clock.
-    pub(super) async fn credentials(
+    pub(crate) async fn credentials(
         &self,
         now_ms: i64,
     ) -> std::result::Result<ClientCredentials, String> {
