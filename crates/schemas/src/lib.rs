@@ -144,6 +144,28 @@ impl Schema {
         }
     }
 
+    /// The paths of the files that a Protobuf schema imports, without those that registries know.
+    #[must_use]
+    pub fn imports(&self) -> Vec<String> {
+        match &self.0 {
+            Parsed::Protobuf(schema) => schema.imports().cloned().collect(),
+            Parsed::Avro(_) | Parsed::Json(_) => Vec::new(),
+        }
+    }
+
+    /// The position of a Protobuf message, for [`encode_at`](Self::encode_at). `name` may lack the package.
+    ///
+    /// # Errors
+    /// The schema has no such message.
+    pub fn position(&self, name: &str) -> Result<Vec<usize>, String> {
+        let Parsed::Protobuf(schema) = &self.0 else {
+            return Err("only a Protobuf schema has messages".to_owned());
+        };
+        schema.position(name).ok_or_else(|| {
+            format!("the schema has no message {name}, but {}", schema.message_names().join(", "))
+        })
+    }
+
     /// The schema as text.
     ///
     /// # Errors
@@ -207,13 +229,27 @@ impl Schema {
     /// # Errors
     /// The text is no JSON, or does not fit the schema. The error names the field.
     pub fn encode(&self, json: &str, style: Style, out: &mut Vec<u8>) -> Result<(), String> {
+        self.encode_at(&[0], json, style, out)
+    }
+
+    /// As [`encode`](Self::encode), with the Protobuf message at a [`position`](Self::position).
+    ///
+    /// # Errors
+    /// The same.
+    pub fn encode_at(
+        &self,
+        position: &[usize],
+        json: &str,
+        style: Style,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         let value = &json::parse(json.trim_start_matches('\u{feff}'))?;
         match &self.0 {
             Parsed::Avro(schema) => schema.encode(value, style, out),
             Parsed::Json(schema) => {
                 schema.validate(value).map(|()| out.extend(value.to_string().as_bytes()))
             }
-            Parsed::Protobuf(schema) => schema.encode(value, style, out),
+            Parsed::Protobuf(schema) => schema.encode(position, value, style, out),
         }
     }
 }

@@ -26,9 +26,7 @@ impl Protobuf {
             Some(mut position) => path(&mut position)?,
             None => path(&mut data)?,
         };
-        let (first, rest) = path.split_first()?;
-        let nested = |outer: usize, at: &usize| self.types.messages[outer].nested.get(*at).copied();
-        let index = rest.iter().try_fold(*self.top.get(*first)?, nested)?;
+        let index = self.message_at(&path)?;
         Reader { schema: &self.types, style: Some(style), left: VALUES_MAX }.message(index, data, 0)
     }
 }

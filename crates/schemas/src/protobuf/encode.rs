@@ -19,15 +19,19 @@ use crate::{Style, json, time, varint};
 impl Protobuf {
     pub(crate) fn encode(
         &self,
+        position: &[usize],
         value: &Value,
         style: Style,
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
-        let first = self.top.first().ok_or("the schema has no message")?;
-        // The position of the first message.
-        out.push(0);
+        let index = self.message_at(position).ok_or("the schema has no message")?;
+        // The first message has the empty position.
+        let written = if position == [0] { &[] } else { position };
+        for number in [&written.len()].into_iter().chain(written) {
+            varint::write(varint::to_zigzag(*number as i64), out);
+        }
         Writer { types: &self.types, style: Some(style), steps: Steps::default(), out }
-            .message(*first, value, 0)
+            .message(index, value, 0)
     }
 }
 

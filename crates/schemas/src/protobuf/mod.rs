@@ -6,6 +6,7 @@
 mod compatibility;
 mod decode;
 mod encode;
+mod flaws;
 mod from_descriptor;
 mod link;
 mod normalize;
@@ -23,6 +24,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::{Form, Import, json};
 pub(crate) use compatibility::compare;
+use flaws::Supplied;
 use syntax::File;
 use types::Types;
 
@@ -34,22 +36,24 @@ pub(crate) struct Protobuf {
     top: Vec<usize>,
     /// The messages below this index belong to imports.
     first_own: usize,
+    supplied: Supplied,
 }
 
 impl Protobuf {
     pub(crate) fn parse(text: &str, imports: &[Import<'_>]) -> Result<Self, String> {
-        let mut types = Types::well_known().clone();
+        let (mut types, mut supplied) = (Types::well_known().clone(), Supplied::default());
         // Some clients register this file too. Options must extend the known one.
         for import in imports.iter().filter(|it| it.name != "google/protobuf/descriptor.proto") {
-            types.link(&read(import.text, &types).map_err(json::at(import.name))?)?;
+            let file = read(import.text, &types).map_err(json::at(import.name))?;
+            types.link(&file)?;
+            supplied.files.insert(import.name.to_owned());
+            supplied
+                .public
+                .extend(file.imports.into_iter().filter(|it| it.0 == "public").map(|it| it.1));
         }
         let (file, first_own) = (read(text, &types)?, types.messages.len());
         let top = types.link(&file)?;
-        Ok(Self { file, types, top, first_own })
-    }
-
-    pub(crate) fn flaw(&self) -> Option<String> {
-        self.types.flaw.clone()
+        Ok(Self { file, types, top, first_own, supplied })
     }
 
     pub(crate) fn message_names(&self) -> Vec<String> {
@@ -62,6 +66,30 @@ impl Protobuf {
             Form::Normal => print::file(&normalize::file(&self.file, &self.types)),
             Form::Serialized => STANDARD.encode(to_descriptor::file(&self.file, &self.types)?),
         })
+    }
+
+    /// The position of the message with this name, which may lack the package.
+    pub(crate) fn position(&self, name: &str) -> Option<Vec<usize>> {
+        let names = [name.to_owned(), within(&self.file.package, name)];
+        names.iter().find_map(|name| self.position_among(&self.top, name))
+    }
+
+    fn position_among(&self, indexes: &[usize], name: &str) -> Option<Vec<usize>> {
+        indexes.iter().enumerate().find_map(|(at, index)| {
+            let message = &self.types.messages[*index];
+            let rest = match message.name == name && !message.is_entry {
+                true => Vec::new(),
+                false => self.position_among(&message.nested, name)?,
+            };
+            Some([vec![at], rest].concat())
+        })
+    }
+
+    /// The index of the message at a position.
+    fn message_at(&self, position: &[usize]) -> Option<usize> {
+        let (first, rest) = position.split_first()?;
+        let nested = |outer: usize, at: &usize| self.types.messages[outer].nested.get(*at).copied();
+        rest.iter().try_fold(*self.top.get(*first)?, nested)
     }
 
     fn own_messages(&self) -> impl Iterator<Item = usize> {

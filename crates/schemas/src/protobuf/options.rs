@@ -25,6 +25,16 @@ pub(super) fn to_json(
     (known.into(), others)
 }
 
+/// The flaw of the first option that is a plain field of the message `index`, and has a value of another type.
+pub(super) fn wrong(types: &Types, index: usize, options: &Options) -> Option<String> {
+    options.iter().find_map(|(name, value)| {
+        let field = types.messages[index].named(name)?;
+        let is_wrong = matches!(field.kind, Kind::Scalar(_))
+            && Resolver { types, scope: "" }.value(field, value).is_none();
+        is_wrong.then(|| format!("the option {name} takes a {}", types.name(field.kind)))
+    })
+}
+
 pub(super) fn from_json(types: &Types, index: usize, options: &Value) -> Options {
     let mut all = Options::new();
     for (name, value) in fields(types, index, options) {

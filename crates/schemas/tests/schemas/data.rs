@@ -44,7 +44,8 @@ fn avro_loses_nothing() {
 
 #[test]
 fn protobuf_loses_nothing() {
-    let text = r#"syntax = "proto3"; message R { uint64 big_id = 1; google.protobuf.Timestamp at = 2; bytes b = 3;
+    let text = r#"syntax = "proto3"; import 'google/protobuf/timestamp.proto'; import 'google/protobuf/struct.proto';
+        message R { uint64 big_id = 1; google.protobuf.Timestamp at = 2; bytes b = 3;
         google.protobuf.Struct any = 4; repeated sint32 n = 5; oneof o { int32 x = 6; int32 y = 7; } }"#;
     let schema = checked(Protobuf, text).unwrap();
     assert_same_data(

@@ -107,7 +107,7 @@ proptest! {
 
     #[test]
     fn protobuf_is_compatible_with_itself(fields in protobuf_fields()) {
-        let text = numbered(&format!("message Root {{ {fields} }}"));
+        let text = numbered(&format!("import 'google/protobuf/struct.proto'; message Root {{ {fields} }}"));
         assert_eq!(findings(Protobuf, Change { writer: &text, reader: &text }), [""; 0]);
     }
 }

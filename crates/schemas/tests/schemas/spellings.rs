@@ -2,7 +2,7 @@
 
 use kalda_schemas::Format::{Avro, Protobuf};
 use kalda_schemas::Style::{Readable, Standard};
-use kalda_schemas::{Form, Schema};
+use kalda_schemas::{Form, Import, Schema};
 
 use crate::{assert_refused, checked, encode};
 
@@ -65,7 +65,9 @@ fn people_may_spell_integers_and_times() {
 }
 
 fn well_known() -> Schema {
-    let text = "syntax = \"proto3\"; message M { google.protobuf.Any any = 1; google.protobuf.FieldMask mask = 2; \
+    let text = "syntax = \"proto3\"; import 'google/protobuf/any.proto'; import 'google/protobuf/field_mask.proto'; \
+                import 'google/protobuf/struct.proto'; \
+                message M { google.protobuf.Any any = 1; google.protobuf.FieldMask mask = 2; \
                 google.protobuf.Struct free = 3; } message N { string n = 1; }";
     checked(Protobuf, text).unwrap()
 }
@@ -117,5 +119,32 @@ fn protobuf_that_no_compiler_takes_is_refused() {
             checked(Protobuf, &format!("syntax = \"proto3\"; message M {{ {body} }}")),
             words,
         );
+    }
+}
+
+#[test]
+fn wrong_imports_and_options_are_flaws_of_a_schema_that_still_loads() {
+    let references = [Import { name: "a.proto", text: "import public 'google/type/money.proto';" }];
+    let check = |text: &str| Schema::parse(Protobuf, text, &references).unwrap().check();
+    let with = |kind: &str| format!("message M {{ map<string, google.{kind}> a = 1; }}");
+    for (kind, file) in [
+        ("type.PostalAddress", "type/postal_address"),
+        ("type.DayOfWeek", "type/dayofweek"),
+        ("type.PhoneNumber.ShortCode", "type/phone_number"),
+        ("protobuf.FieldMask", "protobuf/field_mask"),
+        ("protobuf.NullValue", "protobuf/struct"),
+        ("protobuf.Int64Value", "protobuf/wrappers"),
+    ] {
+        let import = format!("import \"google/{file}.proto\";");
+        assert_refused(check(&with(kind)), &import);
+        assert_eq!(check(&(import + &with(kind))), Ok(()));
+    }
+    assert_eq!(check(&format!("import 'a.proto'; {}", with("type.Money"))), Ok(()));
+    for (text, words) in [
+        ("import 'b.proto';", "b.proto needs a reference"),
+        ("option java_package = 1;", "java_package takes a string"),
+        ("message M { message N { repeated int32 a = 1 [packed = 'x']; } }", "packed takes a bool"),
+    ] {
+        assert_refused(check(text), words);
     }
 }
