@@ -1,5 +1,6 @@
 //! The paths of the API: one file for each topic.
 
+mod adopt;
 mod call;
 mod candidate;
 mod compatibility;
@@ -90,6 +91,7 @@ fn change(call: &Call<'_>, method: &str, path: &[&str]) -> Result<Decision> {
         ("POST", ["subjects", name, "versions"]) => {
             register::register(call, &call.subject(name, Action::Write)?)
         }
+        ("PUT", ["subjects", name, "versions", at]) => adopt::version(call, name, at),
         ("DELETE", ["subjects", name]) => {
             delete::subject(call, &call.subject(name, Action::Delete)?)
         }

@@ -63,7 +63,7 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Decision> {
     store(call, Key { subject: subject.into(), version }, id, candidate.content)
 }
 
-fn check_request(subject: &str, body: &Value) -> Result<()> {
+pub(super) fn check_request(subject: &str, body: &Value) -> Result<()> {
     subject::check(subject)?;
     if subject::is_context(subject) || subject::context(subject) == subject::GLOBAL {
         return Err(Code::InvalidSubject.with(format!("'{subject}' cannot have schemas.")));
@@ -154,18 +154,18 @@ fn store(call: &Call<'_>, key: Key, id: i32, content: Content) -> Result<Decisio
         is_deleted: false,
         timestamp_ms: None,
     };
-    let mut records = Vec::new();
-    if !new.context().is_empty() && !registry.contexts.contains(new.context()) {
-        records.push(Record::context(new.context()));
-    }
     let replaced = registry
         .versions(&new.key.subject)
         .filter(|it| it.is_deleted && it.id == id && it.key < new.key);
-    records.extend(
-        replaced
-            .filter(|it| registry.referrers(&it.key).next().is_none())
-            .map(|it| Record::remove_version(&it.key)),
-    );
-    records.push(Record::version(&new));
-    Ok(Decision::new(records, &call.describe(&new)?))
+    let removals = replaced
+        .filter(|it| registry.referrers(&it.key).next().is_none())
+        .map(|it| Record::remove_version(&it.key));
+    Ok(Decision::new(with_context(call, &new, removals.collect()), &call.describe(&new)?))
+}
+
+/// The records that add a version: its context if that is new, then `removals`, then the version.
+pub(super) fn with_context(call: &Call<'_>, new: &Version, removals: Vec<Record>) -> Vec<Record> {
+    let is_new = !new.context().is_empty() && !call.registry.contexts.contains(new.context());
+    let context = is_new.then(|| Record::context(new.context()));
+    context.into_iter().chain(removals).chain([Record::version(new)]).collect()
 }

@@ -35,6 +35,7 @@ fn other_subjects_are_closed() {
         "POST /compatibility/subjects/secret-value/versions",
         "POST /subjects/own-value/versions",
         "DELETE /subjects/secret-value",
+        "PUT /subjects/own-value/versions/7",
         "PUT /config/own-value",
         "PUT /mode/own-value?force=true",
         "DELETE /config",
