@@ -66,6 +66,15 @@ impl Format {
         self.names()[2]
     }
 
+    /// Producers often write a plain string as the key of a value with JSON or with a schema.
+    fn of_key(self, bytes: &[u8], encoded: Encoded<'_>) -> Self {
+        match (self, str::from_utf8(bytes).ok().filter(|_| !has_controls(bytes))) {
+            (Self::Json, Some(text)) if !json::is_valid(text) => Self::Text,
+            (Self::Schema(_), Some(_)) if !encoded.names_schema() => Self::Text,
+            _ => self,
+        }
+    }
+
     fn names(self) -> [&'static str; 3] {
         FORMATS.iter().find(|(format, _)| *format == self).expect("the table has all formats").1
     }
@@ -204,8 +213,13 @@ impl Decoder<'_> {
             let Some(format) = self.format else {
                 let found = self.write_as_found(bytes, encoded, out);
                 write_all(&[",\"", name, "_format\":\"", found, "\""], out);
+                if let Some(why) = self.schemas.obstacle(encoded) {
+                    write_all(&[",\"", name, "_error\":"], out);
+                    write_string(&why, out);
+                }
                 continue;
             };
+            let format = if name == "key" { format.of_key(bytes, encoded) } else { format };
             self.write_as(format, bytes, encoded, out).await.map_err(|failure| {
                 failure.at(format_args!(
                     "the {name} at offset {} of {}",
@@ -255,13 +269,12 @@ impl Decoder<'_> {
             json::compact(&decoded.json, out);
             return "schema";
         }
-        let is_control = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
         match str::from_utf8(bytes) {
             Ok(text) if json::is_valid(text) => {
                 json::compact(text, out);
                 "json"
             }
-            Ok(text) if !bytes.iter().any(is_control) => {
+            Ok(text) if !has_controls(bytes) => {
                 write_string(text, out);
                 "text"
             }
@@ -271,6 +284,10 @@ impl Decoder<'_> {
             }
         }
     }
+}
+
+fn has_controls(bytes: &[u8]) -> bool {
+    bytes.iter().any(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace())
 }
 
 fn write_headers(headers: &[(Bytes, Option<Bytes>)], out: &mut Vec<u8>) {

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_client::{Client, ConsumedRecord};
-use kalda_schemas::{Framed, Schema, SchemaId};
+use kalda_schemas::{Framed, SchemaId};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use crate::remote::Remote;
-pub use kalda_schemas::{Format, Side, Style, percent};
+pub use kalda_schemas::{Format, Import, Schema, Side, Style, percent};
 pub use source::SchemaError;
 use source::Source;
 pub use writer::{Wanted, Writer, record_name};
@@ -38,8 +38,8 @@ pub struct Schemas {
 
 #[derive(Debug, Default)]
 struct Cache {
-    /// The schema, or since when it could not be loaded.
-    readers: BTreeMap<Use, Result<Arc<Schema>, Instant>>,
+    /// The schema, or since when and why it could not be loaded.
+    readers: BTreeMap<Use, Result<Arc<Schema>, (Instant, SchemaError)>>,
     /// By their request, with its time.
     writers: BTreeMap<String, (Writer, Instant)>,
     text_bytes: usize,
@@ -134,7 +134,9 @@ impl Schemas {
         body: Option<&serde_json::Value>,
     ) -> Result<serde_json::Value, SchemaError> {
         let body = body.map(ToString::to_string).unwrap_or_default();
-        source::value_of(&source::ask(client, &Mutex::default(), [method, path, &body]).await?)
+        source::value_of(
+            &source::ask(&client.admin(), &Mutex::default(), [method, path, &body]).await?,
+        )
     }
 
     /// The registry at a URL.
@@ -165,10 +167,9 @@ impl Schemas {
         let mut missing: Vec<Use> = {
             let cache = self.cache.lock();
             let is_due = |it: &Use| {
-                cache
-                    .readers
-                    .get(it)
-                    .is_none_or(|it| it.as_ref().is_err_and(|since| since.elapsed() > RETRY_AFTER))
+                cache.readers.get(it).is_none_or(|it| {
+                    it.as_ref().is_err_and(|(since, _)| since.elapsed() > RETRY_AFTER)
+                })
             };
             data.filter_map(|data| Some(data.framed()?.0)).filter(is_due).collect()
         };
@@ -178,11 +179,11 @@ impl Schemas {
         for used in missing.into_iter().take(LOADED_MAX) {
             let why = match timeout_at(end, self.reader(&used)).await {
                 Ok(Ok(_)) => continue,
-                Ok(Err(error)) => error.message,
-                Err(_) => "no response in time".to_owned(),
+                Ok(Err(error)) => error,
+                Err(_) => SchemaError::unavailable("the registry does not respond in time"),
             };
             tracing::debug!("schema {} cannot be used: {why}", used.0);
-            self.cache.lock().make_room(0).readers.insert(used, Err(Instant::now()));
+            self.cache.lock().make_room(0).readers.insert(used, Err((Instant::now(), why)));
         }
     }
 
@@ -191,6 +192,14 @@ impl Schemas {
     pub fn decode(&self, encoded: Encoded<'_>) -> Option<Decoded> {
         let (used, framed) = encoded.framed()?;
         decode(&*self.known(&used)?, framed, Style::Readable).ok()
+    }
+
+    /// Why [`load`](Self::load) did not get the schema of the data. `None` if there is no such schema: other binary
+    /// data can begin like an id.
+    #[must_use]
+    pub fn obstacle(&self, encoded: Encoded<'_>) -> Option<String> {
+        let (_, error) = self.cache.lock().readers.get(&encoded.framed()?.0)?.clone().err()?;
+        (error.status() != 404 && !error.is_off()).then_some(error.message)
     }
 
     /// The data as JSON. Loads its schema if that is needed.

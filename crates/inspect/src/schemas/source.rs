@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_client::Client;
+use kalda_client::{Admin, Client};
 use kalda_model::BrokerId;
 use kalda_schemas::{Format, IMPORTS_MAX, Import, Schema, percent};
 use parking_lot::Mutex;
@@ -33,7 +33,7 @@ impl SchemaError {
         Self { code: 422, message }
     }
 
-    fn unavailable(why: impl fmt::Display) -> Self {
+    pub(super) fn unavailable(why: impl fmt::Display) -> Self {
         Self { code: 503, message: why.to_string() }
     }
 
@@ -92,9 +92,11 @@ impl Source {
                     message: error.to_string(),
                 })?
             }
-            (Self::Cluster(client, last), None) => ask(client, last, ["GET", path, ""]).await?,
+            (Self::Cluster(client, last), None) => {
+                ask(&client.admin(), last, ["GET", path, ""]).await?
+            }
             (Self::Cluster(client, last), Some(body)) => {
-                ask(client, last, ["POST", path, &body]).await?
+                ask(&client.admin(), last, ["POST", path, &body]).await?
             }
         };
         value_of(&text)
@@ -155,12 +157,11 @@ impl Source {
 
 /// Returns the body from the first live broker that has the registry turned on.
 pub(super) async fn ask(
-    client: &Client,
+    admin: &Admin,
     last: &Mutex<Option<BrokerId>>,
     [method, path, body]: [&str; 3],
 ) -> Result<String, SchemaError> {
     let query = &format!("registry client {method} {path} {body}");
-    let admin = client.admin();
     let brokers = admin.nodes().await.map_err(SchemaError::unavailable)?;
     let (brokers, known) = (brokers.iter().map(|it| it.id), *last.lock());
     let (first, others): (Vec<_>, Vec<_>) = brokers.partition(|id| Some(*id) == known);

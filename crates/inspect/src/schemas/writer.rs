@@ -23,6 +23,8 @@ pub enum Wanted<'a> {
     Id(i32),
     /// This schema, which is registered if it is new.
     Text(Format, &'a str),
+    /// The same for the whole body of a registration, which can have references.
+    Body(&'a Value),
 }
 
 /// A registered schema.
@@ -33,6 +35,8 @@ pub struct Writer {
     /// Its version in the subject, if that is known.
     pub version: Option<i32>,
     schema: Arc<Schema>,
+    /// That of the Protobuf message.
+    position: Vec<usize>,
 }
 
 impl Writer {
@@ -42,13 +46,21 @@ impl Writer {
         self.schema.format()
     }
 
+    /// Writes this message of a Protobuf schema, and not the first one.
+    ///
+    /// # Errors
+    /// The schema has no such message.
+    pub fn choose_message(&mut self, name: &str) -> Result<(), String> {
+        self.schema.position(name).map(|position| self.position = position)
+    }
+
     /// A key or a value, with the id of the schema in front.
     ///
     /// # Errors
     /// The text is no JSON, or does not fit the schema. The error names the field.
     pub fn encode(&self, json: &str, style: Style) -> Result<Vec<u8>, String> {
         let mut data = Framed::begin(self.id);
-        self.schema.encode(json, style, &mut data).map(|()| data)
+        self.schema.encode_at(&self.position, json, style, &mut data).map(|()| data)
     }
 }
 
@@ -88,6 +100,7 @@ impl Schemas {
                 format!("/subjects/{subject}/versions"),
                 Some(json!({ "schemaType": format.name(), "schema": text })),
             ),
+            Wanted::Body(body) => (format!("/subjects/{subject}/versions"), Some(body.clone())),
         };
         let sent = body.as_ref().map(Value::to_string);
         let key = cache_key(&path, sent.as_deref());
@@ -108,7 +121,7 @@ impl Schemas {
         };
         // Older registries do not return a schema that they register.
         let (schema, text_bytes) = self.source.parse(body.unwrap_or(response)).await?;
-        let writer = Writer { id, version, schema };
+        let writer = Writer { id, version, schema, position: vec![0] };
         self.cache
             .lock()
             .make_room(text_bytes)

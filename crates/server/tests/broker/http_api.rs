@@ -312,6 +312,45 @@ fn a_value_is_encoded_with_the_latest_schema_of_the_registry() {
 }
 
 #[test]
+fn a_text_key_does_not_block_a_session_of_another_format() {
+    let api = Api::start(1, &[]);
+    api.registry("POST /subjects/avro-value/versions", &json!({"schema": "\"int\""})).ok();
+    for (format, query) in [("json", ""), ("avro", "&schema=latest")] {
+        api.rig.client().create(format, 1, &[]);
+        let line = format!("POST /topics/{format}/records?key.separator=:{query}");
+        api.call(&line, "text/plain", "k1:7").ok();
+        let settings = json!({"name": "i", "format": format, "auto.offset.reset": "earliest"});
+        api.call(&format!("POST /consumers/{format}"), V2, &settings).ok();
+        let at = format!("/consumers/{format}/instances/i");
+        api.call(&format!("POST {at}/subscription"), V2, json!({"topics": [format]})).ok();
+        until("the record", || {
+            let record = api.get(&format!("{at}/records?timeout=100")).ok()[0].clone();
+            (&record["key"], &record["value"]) == (&json!("k1"), &json!(7))
+        });
+    }
+}
+
+#[test]
+fn a_record_says_why_its_schema_is_refused() {
+    let authorizer =
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    let api = Api::start(1, &[authorizer, ("allow.everyone.if.no.acl.found", "true")]);
+    let used = json!({"type": "enum", "name": "E", "symbols": ["A"]}).to_string();
+    api.registry("POST /subjects/common/versions", &json!({"schema": used})).ok();
+    let references = json!([{"name": "E", "subject": "common", "version": 1}]);
+    let user = json!({"schema": "[\"E\"]", "references": references});
+    api.registry("POST /subjects/t-value/versions", &user).ok();
+    // The second value only looks like data with a schema.
+    api.rig.client().produce_ok("t", 0, batch(["\0\0\0\0\x02\0\0", "\0\0\0\0\x09\0\0"]));
+    crate::broker::security::allow_on(&api.rig, 2, "common", 3);
+    let records = api.get("/topics/t/records").ok();
+    assert_eq!(column(&records, "value_format"), json!(["binary", "binary"]));
+    let why = records[0]["value_error"].as_str().unwrap_or_default();
+    assert!(why.contains("Describe on the topic 'common'"), "{records}");
+    assert_eq!(records[1].get("value_error"), None);
+}
+
+#[test]
 fn bad_requests_get_a_status_and_store_nothing() {
     let api = Api::start(
         1,
