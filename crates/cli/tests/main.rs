@@ -20,6 +20,7 @@ mod kill;
 mod nouns;
 mod records;
 mod released;
+mod schema_copies;
 mod secured_cluster;
 mod security;
 mod single_node;

@@ -301,10 +301,37 @@ async fn json_is_sent_and_printed_with_a_schema() {
     assert_eq!(unprinted, "\0\0\0\0\x01\0\x08\x01\n", "the group has not skipped it");
 }
 
+#[tokio::test]
+async fn a_protobuf_file_brings_its_imports_and_any_message_is_written() {
+    let broker = Broker::start_with(&[("schema.registry.listener", "localhost:0")]).await;
+    let root = tempfile::tempdir().unwrap();
+    std::fs::create_dir(root.path().join("shop")).unwrap();
+    let write = |name: &str, text: &str| std::fs::write(root.path().join(name), text).unwrap();
+    let imports = "import 'shop/money.proto'; import 'google/protobuf/empty.proto';";
+    let messages = "message A {} message B { message C { optional Money sum = 1; } }";
+    write("shop/order.proto", &format!("package shop; {imports} {messages}"));
+    write("shop/money.proto", "import 'unit.proto'; message Money { optional Unit unit = 1; }");
+    let line = format!("produce -t t --schema-file {}/shop/order.proto", root.path().display());
+    let refusal = |more: &str| run(&broker, &format!("{line}{more}"), "").unwrap_err();
+    assert!(refusal("").contains("shop/money.proto imports unit.proto, which is not beside"));
+    write("shop/unit.proto", "import 'unit.proto';");
+    assert!(refusal("").contains("circle"));
+    write("shop/unit.proto", "enum Unit { EUR = 1; }");
+    assert!(refusal(" --message C").contains("no message C, but shop.A, shop.B, shop.B.C"));
+    assert_eq!(run(&broker, "schema list --json", "").unwrap(), "[]\n");
+
+    let value = "{\"sum\":{\"unit\":\"EUR\"}}\n";
+    run(&broker, &format!("{line} --message B.C"), value).unwrap();
+    run(&broker, "produce -t t --schema --message shop.B.C", value).unwrap();
+    assert_eq!(run(&broker, "consume -t t -e --schema", "").unwrap(), value.repeat(2));
+    let stored = content(&broker, "t").await.remove(0).value.unwrap();
+    assert_eq!(stored[..8], [0, 0, 0, 0, 3, 4, 2, 0], "the id, and the position [1, 0]");
+}
+
 /// A broker with the registry and a console that may write, and the URLs of both.
-async fn with_registry() -> (Broker, String, String) {
-    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
-    let [registry, console] = listeners.map(|it| it.local_addr().expect("it is bound").to_string());
+pub(crate) async fn with_registry() -> (Broker, String, String) {
+    let [registry, console] =
+        [(); 2].map(|()| format!("127.0.0.1:{}", crate::process::free_port()));
     let settings = [
         ("schema.registry.listener", &*registry),
         ("metrics.listener", &console),
@@ -313,7 +340,7 @@ async fn with_registry() -> (Broker, String, String) {
     (Broker::start_with(&settings).await, format!("http://{registry}"), format!("http://{console}"))
 }
 
-async fn post(url: String, body: Value) -> Result<String, http::HttpError> {
+pub(crate) async fn post(url: String, body: Value) -> Result<String, http::HttpError> {
     http::post_json(&*Environment::default().net, &url, None, body.to_string()).await
 }
 

@@ -29,6 +29,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const ACCEPTED: &str = "application/json, application/jwk-set+json, */*;q=0.5";
 /// The largest response. A set of keys has a few kilobytes.
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
+/// The same for [`get_large`].
+const LARGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Why there is no response.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -76,6 +78,23 @@ pub async fn get_with_token(
     token: &str,
 ) -> Result<String, HttpError> {
     let head = Request::get("/").header(AUTHORIZATION, format!("Bearer {token}"));
+    send(net, url, tls, head, String::new()).await
+}
+
+/// Gets up to 16 MiB, such as a schema with its escapes. `authorization` is the value of that header.
+///
+/// # Errors
+/// As [`get`].
+pub async fn get_large(
+    net: &dyn Net,
+    url: &str,
+    tls: Option<&Arc<ClientConfig>>,
+    authorization: Option<&str>,
+) -> Result<String, HttpError> {
+    let mut head = Request::get("/").extension(BytesMax(LARGE_BYTES_MAX));
+    if let Some(authorization) = authorization {
+        head = head.header(AUTHORIZATION, authorization);
+    }
     send(net, url, tls, head, String::new()).await
 }
 
@@ -153,6 +172,10 @@ async fn send(
     Err(HttpError { is_refusal, status: Some(status.as_u16()), retry_after, ..failed(problem) })
 }
 
+/// Marks a request whose response may exceed [`RESPONSE_BYTES_MAX`].
+#[derive(Clone)]
+struct BytesMax(usize);
+
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 async fn exchange(
@@ -188,6 +211,7 @@ async fn exchange(
         let basic = format!("Basic {}", STANDARD.encode(account));
         request.headers_mut().insert(AUTHORIZATION, basic.try_into()?);
     }
+    let bytes_max = request.extensions().get().map_or(RESPONSE_BYTES_MAX, |BytesMax(it)| *it);
     let mut connection = pin!(connection);
     let mut response = pin!(async {
         let response = sender.send_request(request).await?;
@@ -195,7 +219,11 @@ async fn exchange(
         let seconds =
             response.headers().get(RETRY_AFTER).and_then(|it| it.to_str().ok()?.parse().ok());
         let retry_after = seconds.map(Duration::from_secs);
-        Ok::<_, AnyError>((response.status(), retry_after, read(response.into_body()).await?))
+        Ok::<_, AnyError>((
+            response.status(),
+            retry_after,
+            read(response.into_body(), bytes_max).await?,
+        ))
     });
     let mut is_open = true;
     poll_fn(|context| {
@@ -218,11 +246,11 @@ fn without_account(url: &str) -> Cow<'_, str> {
     }
 }
 
-async fn read(mut body: Incoming) -> Result<String, AnyError> {
+async fn read(mut body: Incoming, bytes_max: usize) -> Result<String, AnyError> {
     let mut text = Vec::new();
     while let Some(frame) = poll_fn(|context| pin!(&mut body).poll_frame(context)).await {
         let Ok(data) = frame?.into_data() else { continue };
-        if text.len() + data.len() > RESPONSE_BYTES_MAX {
+        if text.len() + data.len() > bytes_max {
             return Err("the response is too long".into());
         }
         text.extend_from_slice(&data);

@@ -21,7 +21,8 @@ pub const ALLOWED_FILE: &str = "kalda-allowed-locations";
 /// The settings with the place and the files of the scheduled backups.
 pub const OF_BACKUP: [&str; 3] = ["backup.url", "backup.store.config.file", "backup.key.file"];
 /// The settings with the servers and the login of the mirror.
-pub const OF_MIRROR: [&str; 2] = ["mirror.source.bootstrap.servers", "mirror.source.config.file"];
+pub const OF_MIRROR: [&str; 3] =
+    ["mirror.source.bootstrap.servers", "mirror.source.config.file", "mirror.source.registry.url"];
 
 /// What a broker uses because of a setting. Its text is the entry that allows exactly this.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -37,7 +38,7 @@ pub enum Use {
     },
     /// It connects to a server, with the client settings in the file `login`.
     Server {
-        /// `HOST:PORT`.
+        /// `HOST:PORT`, or the URL of a schema registry.
         address: String,
         /// The file with the login.
         login: Option<String>,
@@ -67,9 +68,12 @@ impl Use {
 
     /// What the mirror uses. `setting` returns a value that is not empty.
     pub fn of_mirror(setting: impl Fn(&str) -> Option<String>) -> Vec<Self> {
-        let [servers, login] = OF_MIRROR.map(setting);
-        let Some(servers) = servers else { return login.map(Self::File).into_iter().collect() };
-        let addresses = servers.split(',').map(str::trim).filter(|address| !address.is_empty());
+        let [servers, login, registry] = OF_MIRROR.map(setting);
+        if servers.is_none() && registry.is_none() {
+            return login.map(Self::File).into_iter().collect();
+        }
+        let servers = servers.iter().flat_map(|it| it.split(',')).map(str::trim);
+        let addresses = servers.filter(|address| !address.is_empty()).chain(registry.as_deref());
         addresses.map(|it| Self::Server { address: it.to_owned(), login: login.clone() }).collect()
     }
 }
@@ -213,7 +217,8 @@ mod tests {
     fn a_login_goes_only_to_its_own_servers() {
         let allows = |servers: &str, login: Option<&str>| {
             let setting = |name: &str| {
-                if name == OF_MIRROR[0] { Some(servers) } else { login }.map(Into::into)
+                let at = OF_MIRROR.iter().position(|it| *it == name)?;
+                [Some(servers), login, None][at].map(Into::into)
             };
             Use::of_mirror(setting).iter().all(|it| allowed().allows(it))
         };

@@ -45,6 +45,7 @@ pub mod random_id;
 pub mod reassign_partitions;
 pub mod replica_verification;
 pub mod restore;
+mod schema_file;
 #[cfg(feature = "authority")]
 pub mod secure;
 #[cfg(not(feature = "authority"))]

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use kalda_client::Admin;
+use kalda_inspect::schemas::copy::OtherRegistry;
 use kalda_moves::duration_ms;
 use kalda_moves::mirror::{self, Clusters, MirrorPlan, Scope, StartOptions, Status, SwitchOptions};
 use serde_json::json;
@@ -17,6 +18,7 @@ use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{Arg, BROKERS, CommandLine, Format, Grammar, PROFILE, Parsed, SETTINGS, Show};
 use crate::output::complain;
 use crate::table::render;
+use crate::with_schema::other_registry;
 
 const GRAMMAR: Grammar = Grammar {
     about: "usage: kalda mirror start|status|verify|switch OPTIONS\n\nThe cluster at --bootstrap-server copies another one, and keeps the offsets of records and groups.\n\n  start   checks both clusters, and lets the brokers follow --source\n  status  shows the lag of each topic, and what is not copied\n  verify  reads both clusters and compares them\n  switch  waits for the last records and offsets, and lets clients continue here\n\nExample: kalda mirror start --source old1:9092\n",
@@ -29,6 +31,12 @@ const GRAMMAR: Grammar = Grammar {
             "source-config",
             Arg::Text("file"),
             "A properties file with the login at the source. For start, every broker needs it at the same path.",
+            Show::Yes,
+        ),
+        (
+            "source-registry",
+            Arg::Text("url"),
+            "start: also copy the schemas of this registry, over HTTP. Its login is in --source-config.",
             Show::Yes,
         ),
         (
@@ -79,7 +87,7 @@ const GRAMMAR: Grammar = Grammar {
 const COMMANDS: &[&str] = &["start", "status", "verify", "switch"];
 /// The commands of each option that not all of them have.
 const USES: &[(&[&str], &[&str])] = &[
-    (&["source", "exclude", "skip", "dry-run"], &["start"]),
+    (&["source", "source-registry", "exclude", "skip", "dry-run"], &["start"]),
     (&["source-config"], &["start", "verify", "switch"]),
     (&["topic"], &["start", "switch"]),
     (&["group", "all", "fence", "quiet-time", "timeout", "force"], &["switch"]),
@@ -134,6 +142,10 @@ async fn source(parsed: &Parsed, plan: &MirrorPlan) -> Outcome<Admin> {
     Ok(client.admin())
 }
 
+fn registry(parsed: &Parsed, plan: &MirrorPlan) -> Outcome<Option<OtherRegistry>> {
+    plan.registry.as_ref().map(|url| other_registry(url, parsed)).transpose()
+}
+
 /// A client would try again for a minute. It reports every other failure itself.
 async fn refuses_connections(servers: &str) -> bool {
     for server in servers.split(',') {
@@ -162,6 +174,7 @@ async fn start(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     let plan = MirrorPlan {
         servers: parsed.value("source")?.unwrap_or_default().trim().to_owned(),
         config_file: file.map(|it| it.display().to_string()),
+        registry: parsed.value("source-registry")?.map(|it| it.trim().to_owned()),
         topics: pattern("topic"),
         exclude: pattern("exclude"),
         skipped: skipped.map(str::to_owned).collect(),
@@ -171,9 +184,17 @@ async fn start(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     {
         return Err(Failure::usage(format!("--skip takes groups, acls and quotas: {it}")));
     }
+    // Every client that may describe the cluster's settings can read the URL.
+    if plan.registry.as_ref().is_some_and(|url| url.contains(['@', ',', '?'])) {
+        return Err(Failure::usage(
+            "--source-registry takes one URL without a login. Put basic.auth.user.info=USER:PASSWORD into the file of --source-config.",
+        ));
+    }
+    let registry = registry(parsed, &plan)?;
     let (source, is_dry_run) = (&source(parsed, &plan).await?, parsed.has("dry-run"));
     let options = StartOptions { plan, is_dry_run };
-    let topics = mirror::start(Clusters { source, target }, options, &note).await?;
+    let topics =
+        mirror::start_with(Clusters { source, target }, registry.as_ref(), options, &note).await?;
     if is_dry_run {
         let names: String = topics.iter().map(|name| format!("\n  {name}")).collect();
         let text = format!("Would mirror {}.{names}", counted(topics.len() as u64, "topic"));
@@ -227,7 +248,7 @@ fn show(status: &Status, format: Format) -> Outcome {
 
 async fn verify(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     let plan = running(target).await?;
-    let it =
+    let mut it =
         mirror::verify(Clusters { source: &source(parsed, &plan).await?, target }, &plan, &note)
             .await?;
     let mut lines = vec![format!(
@@ -240,8 +261,18 @@ async fn verify(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     if it.compacted > 0 {
         lines.push(format!("Compaction has changed {} of the batches on one side.", it.compacted));
     }
+    let mut versions = None;
+    if let Some(registry) = registry(parsed, &plan)? {
+        let schemas = mirror::verify_schemas(&registry, target, &note).await?;
+        lines.push(format!("Compared {} of schemas.", counted(schemas.versions as u64, "version")));
+        it.differences.extend(schemas.differences());
+        versions = Some(schemas.versions);
+    }
     lines.extend(it.differences.iter().map(|text| format!("Difference: {text}")));
-    let data = json!({"topics": it.topics, "records": it.records, "compacted": it.compacted, "lag": it.lag, "groups": it.groups, "differences": it.differences});
+    let mut data = json!({"topics": it.topics, "records": it.records, "compacted": it.compacted, "lag": it.lag, "groups": it.groups, "differences": it.differences});
+    if let Some(versions) = versions {
+        data["schemaVersions"] = versions.into();
+    }
     print(format, &lines.join("\n"), &data)?;
     if it.differences.is_empty() { Ok(()) } else { Err(Failure::Reported(Blame::Refused)) }
 }
@@ -268,15 +299,19 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     // Consumers that still run commit every five seconds by default.
     let quiet = duration("quiet-time", if is_fenced { "10s" } else { "3s" })?;
     let timeout = duration("timeout", "5m")?;
-    let source = match parsed.has("force") {
-        true => None,
-        false => Some(source(parsed, &running(target).await?).await?),
+    let (source, registry) = match parsed.has("force") {
+        true => (None, None),
+        false => {
+            let plan = running(target).await?;
+            (Some(source(parsed, &plan).await?), registry(parsed, &plan)?)
+        }
     };
     if !matches!(scope, Scope::Groups(_)) {
         complain!("{WAY_BACK}");
     }
     let options = SwitchOptions { scope, quiet, timeout, is_fenced };
-    let it = mirror::switch(target, source.as_ref(), &options, &note).await?;
+    let it =
+        mirror::switch_with(target, source.as_ref(), registry.as_ref(), &options, &note).await?;
     let topics = counted(it.topics.len() as u64, "topic");
     let (mut text, groups) = match options.scope {
         Scope::Groups(groups) => {

@@ -28,9 +28,16 @@ const GRAMMAR: Grammar = Grammar {
         ("header", Arg::Text("name=value"), "-H: A header; may be repeated.", Show::Yes),
         ("key", Arg::Text("key"), "-k: The key of records without one.", Show::Yes),
         ("key-delimiter", Arg::Text("text"), "-K: What separates key and value.", Show::Yes),
+        ("key-message", Arg::Text("name"), "Like --message, for the keys.", Show::Yes),
         ("key-schema", Arg::None, "Like --schema, for the keys and TOPIC-key.", Show::Yes),
         ("key-schema-file", Arg::Text("file"), "Like --schema-file, for the keys.", Show::Yes),
         ("lines", Arg::None, "-l: Read records from the file as from the input.", Show::Yes),
+        (
+            "message",
+            Arg::Text("name"),
+            "The Protobuf message of the values. (default: the first)",
+            Show::Yes,
+        ),
         ("null", Arg::None, "-Z: Send empty keys and values as null.", Show::Yes),
         ("partition", Arg::Int("partition"), "-p: The partition of all records.", Show::Yes),
         ("property", Arg::Text("key=value"), "-X: A producer setting.", Show::Yes),
@@ -40,7 +47,7 @@ const GRAMMAR: Grammar = Grammar {
         (
             "schema-file",
             Arg::Text("file"),
-            "Register this .avsc, .proto or .json schema, and encode JSON with it.",
+            "Register this .avsc, .proto or .json schema with its imports, and encode JSON with it.",
             Show::Yes,
         ),
         (

@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 use kalda_client::{Client, ConsumedRecord, Record};
-use kalda_inspect::schemas::{Encoded, Format, Schemas, Side, Style, Wanted, Writer};
+use kalda_inspect::schemas::copy::OtherRegistry;
+use kalda_inspect::schemas::{Encoded, Schemas, Side, Style, Wanted, Writer};
 
+use crate::connect::gather;
 use crate::failure::{Failure, Outcome};
 use crate::options::Parsed;
-use crate::text_file;
+use crate::schema_file::SchemaFile;
 
 /// Encodes the keys and values for which the options name a schema.
 #[derive(Default)]
@@ -20,23 +22,33 @@ impl Encoder {
     pub(crate) async fn open(parsed: &Parsed, client: &Client) -> Outcome<Self> {
         let (schemas, mut encoder) = (registry(parsed, client)?, Self::default());
         let topic = parsed.value("topic")?.unwrap_or_default();
-        for (side, latest, file) in
-            [(Side::Key, "key-schema", "key-schema-file"), (Side::Value, "schema", "schema-file")]
-        {
-            let given = parsed.value(file)?.map(read_schema).transpose()?;
-            let wanted = match &given {
-                Some((format, text)) => Wanted::Text(*format, text),
-                None if parsed.has(latest) => Wanted::Latest,
+        for (side, prefix) in [(Side::Key, "key-"), (Side::Value, "")] {
+            let [latest, file, message] =
+                ["schema", "schema-file", "message"].map(|name| format!("{prefix}{name}"));
+            let name = parsed.value(&message)?;
+            let unknown = |why| Failure::usage(format!("--{message}: {why}"));
+            let body;
+            let wanted = match parsed.value(&file)?.map(SchemaFile::read).transpose()? {
+                Some(given) => {
+                    if let Some(name) = name {
+                        given.parse()?.position(name).map_err(unknown)?;
+                    }
+                    body = given.register_imports(&schemas).await?;
+                    Wanted::Body(&body)
+                }
+                None if parsed.has(&latest) => Wanted::Latest,
+                None if name.is_some() => {
+                    return Err(unknown(format!("it needs --{latest} or --{file}")));
+                }
                 None => continue,
             };
             let writer = schemas.writer(&format!("{topic}-{}", side.name()), wanted).await;
-            encoder.writers.push((
-                side,
-                writer.map_err(|error| match error.status() {
-                    404 => Failure::Message(format!("{error} --{file} registers a schema.")),
-                    _ => Failure::Message(error.message),
-                })?,
-            ));
+            let mut writer = writer.map_err(|error| match error.status() {
+                404 => Failure::Message(format!("{error} --{file} registers a schema.")),
+                _ => Failure::Message(error.message),
+            })?;
+            name.map(|name| writer.choose_message(name)).transpose().map_err(unknown)?;
+            encoder.writers.push((side, writer));
         }
         if parsed.has("schema-registry") && encoder.writers.is_empty() {
             return Err(Failure::usage("--schema-registry needs --schema or --schema-file"));
@@ -71,25 +83,6 @@ impl Encoder {
     }
 }
 
-pub(crate) fn read_schema(path: &str) -> Outcome<(Format, String)> {
-    let text = text_file::read(path)?;
-    // Avro schemas end with `.json` too, and JSON Schema has no such type.
-    let is_record =
-        || serde_json::from_str::<serde_json::Value>(&text).is_ok_and(|it| it["type"] == "record");
-    let format = match path.to_lowercase().rsplit('.').next() {
-        Some("proto") => Format::Protobuf,
-        Some("avsc") => Format::Avro,
-        _ if is_record() => Format::Avro,
-        Some("json") => Format::Json,
-        _ => {
-            return Err(Failure::usage(format!(
-                "{path}: the name of a schema ends with .avsc, .proto or .json"
-            )));
-        }
-    };
-    Ok((format, text))
-}
-
 pub(crate) fn registry(parsed: &Parsed, client: &Client) -> Outcome<Schemas> {
     match parsed.value("schema-registry")? {
         Some(url) => {
@@ -97,6 +90,12 @@ pub(crate) fn registry(parsed: &Parsed, client: &Client) -> Outcome<Schemas> {
         }
         None => Ok(Schemas::of_cluster(client.clone())),
     }
+}
+
+/// The source of a copy of schemas, with the login in `--source-config`.
+pub(crate) fn other_registry(url: &str, parsed: &Parsed) -> Outcome<OtherRegistry> {
+    OtherRegistry::new(url, &gather(parsed, &["source-config"], &[])?)
+        .map_err(|why| Failure::usage(format!("The registry of the source: {why}")))
 }
 
 /// The record with JSON in place of its data. Data without a schema stays as it is.

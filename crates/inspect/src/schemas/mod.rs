@@ -1,6 +1,7 @@
 //! A client of a schema registry, for the console, the HTTP API and the tools. It turns data with a
 //! schema into JSON and back, and keeps the schemas that it has used.
 
+pub mod copy;
 mod source;
 mod writer;
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use kalda_client::OffsetSpec::Latest;
 use kalda_client::TopicPartition;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::epochs::{self, Above};
@@ -35,13 +36,18 @@ struct Memory {
     rare: Option<(Instant, Vec<Problem>)>,
 }
 
-pub(super) async fn run(host: &dyn Host, plan: &MirrorPlan, filter: &Filter) -> Result<()> {
+pub(super) async fn run(
+    host: &dyn Host,
+    plan: &MirrorPlan,
+    filter: &Filter,
+    of_schemas: &Mutex<Option<Problem>>,
+) -> Result<()> {
     let (mut source, target, mut memory) = (plan.connect(host)?, host.client()?, Memory::default());
     loop {
         let (began, mut is_refused) = (Instant::now(), false);
         let before = host.report().lock().survey.clone().unwrap_or_default();
         let clusters = Clusters { source: &source, target: &target };
-        let survey = match host.has_duty() {
+        let mut survey = match host.has_duty() {
             false => {
                 memory = Memory::default();
                 None
@@ -54,6 +60,9 @@ pub(super) async fn run(host: &dyn Host, plan: &MirrorPlan, filter: &Filter) -> 
                 },
             )),
         };
+        if let Some(survey) = &mut survey {
+            survey.problems.extend(of_schemas.lock().clone());
+        }
         let problems = survey.iter().flat_map(|it| &it.problems);
         problems.filter(|it| !before.problems.contains(it)).for_each(|it| host.warn(&it.text));
         host.report().lock().survey = survey;

@@ -19,6 +19,7 @@ mod reach;
 mod report;
 mod requests;
 mod rights;
+mod schemas;
 mod start;
 mod switch;
 mod topics;
@@ -36,8 +37,9 @@ use parking_lot::Mutex;
 use crate::Result;
 pub use plan::{MirrorPlan, ProducerIds, followed_origin};
 pub use report::{MirrorReport, Problem, Status, Survey, TopicStatus, status};
-pub use start::{StartOptions, start};
-pub use switch::{Scope, SwitchOptions, Switched, switch};
+pub use schemas::verify_schemas;
+pub use start::{StartOptions, start, start_with};
+pub use switch::{Scope, SwitchOptions, Switched, switch, switch_with};
 pub use verify::{Compared, verify};
 
 /// The broker in which a mirror runs.
@@ -95,5 +97,7 @@ pub async fn run(host: &Arc<dyn Host>, plan: &MirrorPlan) -> Result<()> {
     *host.report().lock() = MirrorReport { plan: Some(plan.clone()), ..MirrorReport::default() };
     // A fetch that waits holds up its connection, so each part has its own clients.
     let copying = copier::run(host, plan, &filter);
-    tokio::try_join!(copying, duty::run(&**host, plan, &filter)).map(drop)
+    let of_schemas = Mutex::default();
+    let comparing = duty::run(&**host, plan, &filter, &of_schemas);
+    tokio::try_join!(copying, comparing, schemas::follow(&**host, plan, &of_schemas)).map(drop)
 }

@@ -20,6 +20,7 @@ use crate::{Error, Result};
 const SERVERS: &str = OF_MIRROR[0];
 const CLUSTER_ID: &str = "mirror.source.cluster.id";
 const CONFIG_FILE: &str = OF_MIRROR[1];
+const REGISTRY: &str = OF_MIRROR[2];
 const TOPICS: &str = "mirror.topics";
 const EXCLUDE: &str = "mirror.topics.exclude";
 const SKIP: &str = "mirror.skip";
@@ -38,6 +39,8 @@ pub struct MirrorPlan {
     pub cluster_id: String,
     /// The file with the login at the source, on every broker.
     pub config_file: Option<String>,
+    /// The URL of the schema registry of the source, if its schemas are copied over HTTP.
+    pub registry: Option<String>,
     /// The pattern of the topics; `None` for all.
     pub topics: Option<String>,
     /// The pattern of the topics that are left out.
@@ -75,6 +78,7 @@ impl MirrorPlan {
             servers: text(SERVERS)?,
             cluster_id: text(CLUSTER_ID)?,
             config_file: text(CONFIG_FILE),
+            registry: text(REGISTRY),
             topics: text(TOPICS),
             exclude: text(EXCLUDE),
             skipped: text(SKIP).iter().flat_map(|it| it.split(',')).map(Into::into).collect(),
@@ -92,8 +96,12 @@ impl MirrorPlan {
 
     /// The settings that name servers and files.
     #[must_use]
-    pub fn locations(&self) -> [(&'static str, Option<String>); 2] {
-        [(SERVERS, Some(self.servers.clone())), (CONFIG_FILE, self.config_file.clone())]
+    pub fn locations(&self) -> [(&'static str, Option<String>); 3] {
+        [
+            (SERVERS, Some(self.servers.clone())),
+            (CONFIG_FILE, self.config_file.clone()),
+            (REGISTRY, self.registry.clone()),
+        ]
     }
 
     pub(super) async fn write(&self, target: &Admin) -> Result<()> {
@@ -103,6 +111,7 @@ impl MirrorPlan {
             (SERVERS, Some(self.servers.clone())),
             (CLUSTER_ID, Some(self.cluster_id.clone())),
             (CONFIG_FILE, self.config_file.clone()),
+            (REGISTRY, self.registry.clone()),
             (TOPICS, self.topics.clone()),
             (EXCLUDE, self.exclude.clone()),
             (SKIP, Some(skipped).filter(|it| !it.is_empty())),
@@ -116,6 +125,7 @@ impl MirrorPlan {
             SERVERS,
             CLUSTER_ID,
             CONFIG_FILE,
+            REGISTRY,
             TOPICS,
             EXCLUDE,
             SKIP,
@@ -140,25 +150,29 @@ impl MirrorPlan {
         })
     }
 
-    /// A broker's client of the source. No error quotes the file, because it has secrets.
-    pub(super) fn connect(&self, host: &dyn Host) -> Result<Admin> {
-        let path = self.config_file.as_deref();
+    /// The settings in a broker's file with the login.
+    pub(super) fn login(&self) -> Result<Properties> {
         let read = |path| {
             kalda_bucket::read_small_file(path)
                 .or_else(|error| refuse(format!("{path} cannot be read: {error}")))
         };
-        let file = path.map(read).transpose()?.unwrap_or_default();
+        let file = self.config_file.as_deref().map(read).transpose()?;
+        Ok(Properties::from_bytes(&file.unwrap_or_default()))
+    }
+
+    /// A broker's client of the source. No error quotes the file, because it has secrets.
+    pub(super) fn connect(&self, host: &dyn Host) -> Result<Admin> {
         let builder = Client::builder(&self.servers)
             .client_id("kalda-mirror")
             .environment(host.environment())
             .set("default.api.timeout.ms", &SOURCE_TIMEOUT.as_millis().to_string())
             .set("request.timeout.ms", &SOURCE_TIMEOUT.as_millis().to_string())
-            .properties(Properties::from_bytes(&file))
+            .properties(self.login()?)
             .set("bootstrap.servers", &self.servers);
         builder.build().map(|client| client.admin()).or_else(|_| {
             refuse(format!(
-                "a client cannot use {}: a setting is not valid, or names a file that this broker lacks",
-                path.unwrap_or(&self.servers)
+                "a client cannot use {}: a setting is not valid, or needs a file or AWS credentials that this broker lacks",
+                self.config_file.as_ref().unwrap_or(&self.servers)
             ))
         })
     }

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use kalda_client::{Admin, BrokerId, ErrorCode};
+use kalda_inspect::schemas::copy::{OtherRegistry, Plan};
 use kalda_protocol::messages::init_producer_id::InitProducerIdRequest;
 
 use super::access::Access;
 use super::plan::cluster_id;
 use super::requests::{self, Topics, Wait};
 use super::topics::{self, Planner, TargetTopics};
-use super::{Clusters, MirrorPlan, MirrorReport, Problem, ProducerIds};
+use super::{Clusters, MirrorPlan, MirrorReport, Problem, ProducerIds, schemas};
 use crate::batches::Position;
 use crate::error::refuse;
 use crate::leaders::any_broker;
@@ -38,10 +39,27 @@ pub async fn start(
     options: StartOptions,
     notes: Notes<'_>,
 ) -> Result<Vec<String>> {
+    start_with(clusters, None, options, notes).await
+}
+
+/// As [`start`], for a plan with a `registry`.
+///
+/// # Errors
+/// The same.
+pub async fn start_with(
+    clusters: Clusters<'_>,
+    registry: Option<&OtherRegistry>,
+    options: StartOptions,
+    notes: Notes<'_>,
+) -> Result<Vec<String>> {
     let Clusters { source, target } = clusters;
     let (mut plan, running) = (options.plan, MirrorPlan::read(target).await?);
-    let filter = plan.filter()?;
     check_brokers(target).await?;
+    let mut schemas = Plan::default();
+    if let Some(registry) = registry {
+        schemas = schemas::prepare(registry, target, &mut plan).await?;
+    }
+    let filter = plan.filter()?;
     plan.cluster_id = cluster_id(source).await.map_err(|error| match error {
         Error::Cluster(error) => Error::about("the source")(error),
         other => other,
@@ -70,7 +88,7 @@ pub async fn start(
     for topic in here.unswitched().filter(|_| running.is_none()) {
         changes.problems.push(Problem::of(&topic.name, "an earlier mirror has left it; delete it"));
     }
-    changes.notes.into_iter().for_each(|note| notes(format!("{note}.")));
+    changes.notes.iter().chain(&schemas.notes).for_each(|note| notes(format!("{note}.")));
     let access = Access::read(clusters, &plan, notes).await;
     changes.problems.extend(access.as_ref().err().map(Problem::general));
     if !changes.problems.is_empty() {
@@ -80,6 +98,8 @@ pub async fn start(
     let granting = if options.is_dry_run { Granting::DryRun } else { Granting::Write };
     ensure_allowed(target, &plan.locations(), granting, notes).await?;
     if !options.is_dry_run {
+        // A record must not arrive before its schema.
+        schemas.perform(target).await?;
         plan.producer_ids = match running {
             Some(running) => running.producer_ids,
             None => reserve(clusters).await?,

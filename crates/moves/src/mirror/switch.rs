@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use kalda_client::admin::{ConfigResource, TopicDescription};
 use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec::Latest};
+use kalda_inspect::schemas::copy::OtherRegistry;
 use tokio::time::{Instant, sleep};
 
 use super::access::Access;
@@ -20,7 +21,7 @@ use super::requests::{self, partitions};
 use super::topics::{self, Planner, TargetTopics};
 use super::transactions::{Transactions, open_transactions};
 use super::views::Views;
-use super::{Clusters, MirrorPlan, Problem, bounds, groups, status};
+use super::{Clusters, MirrorPlan, Problem, bounds, groups, schemas, status};
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::Offsets;
 use crate::retries::Retries;
@@ -80,6 +81,20 @@ pub async fn switch(
     options: &SwitchOptions,
     notes: Notes<'_>,
 ) -> Result<Switched> {
+    switch_with(target, source, None, options, notes).await
+}
+
+/// As [`switch`]. It also copies the last schemas of the source's `registry`.
+///
+/// # Errors
+/// The same, or the schemas cannot be copied.
+pub async fn switch_with(
+    target: &Admin,
+    source: Option<&Admin>,
+    registry: Option<&OtherRegistry>,
+    options: &SwitchOptions,
+    notes: Notes<'_>,
+) -> Result<Switched> {
     let (scope, plan, here) =
         (&options.scope, MirrorPlan::read(target).await?, TargetTopics::read(target).await?);
     if let Scope::Topics(names) = scope
@@ -104,7 +119,7 @@ pub async fn switch(
         left.retain(|it| !here.is_following(&it.name));
         set_state(target, &left, FOLLOWING).await?;
         Access::read(clusters, plan, notes).await?.copy(clusters, notes).await?;
-        closed = close_checked(clusters, plan, options, notes).await?;
+        closed = close_checked(clusters, registry, plan, options, notes).await?;
     }
     if let Scope::Groups(groups) = scope {
         return plan::add_switched_groups(target, groups).await.map(|()| Switched::default());
@@ -146,11 +161,18 @@ async fn close(target: &Admin, scope: &Scope) -> Result<Closed> {
 /// Closes the topics when they have all of the source. Otherwise the source accepts records again.
 async fn close_checked(
     clusters: Clusters<'_>,
+    registry: Option<&OtherRegistry>,
     plan: &MirrorPlan,
     options: &SwitchOptions,
     notes: Notes<'_>,
 ) -> Result<Option<Closed>> {
     let (Clusters { source, target }, scope) = (clusters, &options.scope);
+    let copy_schemas = async || match registry {
+        Some(registry) => schemas::copy(registry, target).await,
+        None => Ok(()),
+    };
+    // A conflict shows before the fence stops the producers.
+    copy_schemas().await?;
     let fence = match options.is_fenced {
         true => Some(prepare_fence(clusters, plan, options).await?),
         false => None,
@@ -160,6 +182,7 @@ async fn close_checked(
             fence.close().await?;
         }
         let still = await_still(clusters, plan, options, fence.as_ref(), notes).await?;
+        copy_schemas().await?;
         if matches!(scope, Scope::Groups(_)) {
             return Ok(None);
         }

@@ -59,6 +59,10 @@ fn a_setting_names_only_what_the_operator_allows() {
     );
     for (setting, entry) in [
         ((SERVERS, "open.invalid:1"), "/keys/old@open.invalid:1".to_owned()),
+        (
+            ("mirror.source.registry.url", "http://open.invalid:1"),
+            "/keys/old@http://open.invalid:1".to_owned(),
+        ),
         ((LOGIN, segment.as_str()), format!("{segment}@old.invalid:1")),
         (("backup.url", "file:///nowhere"), "file:///nowhere".to_owned()),
         (("backup.key.file", "/keys/other"), "/keys/other".to_owned()),

@@ -1,14 +1,26 @@
 //! `kalda schema`: the built-in registry, through Kafka's port and with its login.
 
+use kalda_inspect::schemas::copy::Plan;
 use kalda_inspect::schemas::{SchemaError, Schemas, percent};
 use serde_json::{Value, json};
 
 use super::{DRY_RUN, JSON, Request, Verb, YES};
-use crate::backup::print;
+use crate::backup::{counted, print};
 use crate::call::Call;
-use crate::failure::{Failure, Outcome};
-use crate::options::Format;
-use crate::with_schema::read_schema;
+use crate::failure::{Blame, Failure, Outcome};
+use crate::options::{Arg, Format, Opt, Show};
+use crate::output::complain;
+use crate::schema_file::SchemaFile;
+use crate::with_schema::other_registry;
+
+const LOGIN: Opt = (
+    "source-config",
+    Arg::Text("file"),
+    "A properties file with basic.auth.user.info, bearer.auth.token or schema.registry.ssl.* for the URL.",
+    Show::Yes,
+);
+const VERIFY: Opt =
+    ("verify", Arg::None, "Only compare, and fail if this cluster lacks something.", Show::Yes);
 
 const VERBS: &[Verb] = &[
     cluster_verb!("schema" "register" " SUBJECT FILE", "Adds an .avsc, .proto or .json file as the next version of a subject.",
@@ -20,6 +32,8 @@ const VERBS: &[Verb] = &[
         " orders-value FULL", [DRY_RUN, JSON], compatibility),
     cluster_verb!("schema" "delete" " SUBJECT [VERSION]", "Deletes a subject, or one version. Records with its ids stay readable.",
         " orders-value", [DRY_RUN, YES, JSON], delete),
+    cluster_verb!("schema" "copy" " URL", "Copies another registry with its ids, deleted versions and settings.\nIt can be repeated, and changes nothing if an id here belongs to another schema.",
+        " https://old-registry:8081", [LOGIN, VERIFY, DRY_RUN, JSON], copy),
 ];
 
 /// Runs the tool.
@@ -28,10 +42,12 @@ pub fn run(call: &Call) -> Outcome {
 }
 
 fn send(request: &Request, method: &str, path: &str, body: Option<&Value>) -> Outcome<Value> {
-    request.connected(async |client| {
-        let response = Schemas::send(client, method, path, body).await;
-        response.map_err(|SchemaError { message, .. }| Failure::Message(message))
-    })
+    request
+        .connected(async |client| Schemas::send(client, method, path, body).await.map_err(failure))
+}
+
+fn failure(SchemaError { message, .. }: SchemaError) -> Failure {
+    Failure::Message(message)
 }
 
 fn subject(request: &Request) -> String {
@@ -52,8 +68,14 @@ fn lines(list: &Value) -> String {
 }
 
 fn register(request: &Request) -> Outcome {
-    let ((format, text), name) = (read_schema(&request.words[1])?, request.name());
-    let body = json!({ "schemaType": format.name(), "schema": text });
+    let (file, name) = (SchemaFile::read(&request.words[1])?, request.name());
+    let body = request.connected(async |client| {
+        let schemas = Schemas::of_cluster(client.clone());
+        match request.is_dry_run() {
+            true => file.find_imports(&schemas).await,
+            false => file.register_imports(&schemas).await,
+        }
+    })?;
     let path = format!("/subjects/{}/versions", subject(request));
     if request.is_dry_run() {
         let verdict =
@@ -121,4 +143,40 @@ fn delete(request: &Request) -> Outcome {
         send(request, "DELETE", &format!("/subjects/{}{rest}", subject(request)), None)?;
     }
     request.report(["Deleted", "delete"], &what, json!({ "subject": name, "version": version }))
+}
+
+fn copy(request: &Request) -> Outcome {
+    let source = other_registry(request.name(), &request.parsed)?;
+    let only_compares = request.parsed.has("verify");
+    let (plan, differences) = request.connected(async |client| {
+        let copying = async {
+            let (target, listing) = (client.admin(), source.list().await?);
+            let plan = Plan::new(&listing, &target).await?;
+            let differences = if only_compares {
+                plan.differences()
+            } else if request.is_dry_run() {
+                plan.check().map(|()| Vec::new())?
+            } else {
+                plan.perform(&target).await?;
+                Plan::new(&listing, &target).await?.differences()
+            };
+            Ok((plan, differences))
+        };
+        copying.await.map_err(failure)
+    })?;
+    plan.notes.iter().for_each(|note| complain!("{note}."));
+    let steps = plan.steps.iter().filter(|_| !only_compares).map(ToString::to_string);
+    let steps = Vec::from_iter(steps);
+    let verb = if request.is_dry_run() { "Would copy" } else { "Copied" };
+    let mut lines = Vec::from_iter(steps.iter().map(|step| format!("{verb} {step}.")));
+    lines.extend(differences.iter().map(|text| format!("Difference: {text}")));
+    if differences.is_empty() && (steps.is_empty() || !request.is_dry_run()) {
+        let versions = counted(plan.versions as u64, "version");
+        lines.push(format!("This cluster has the settings and the {versions} of the source."));
+    }
+    let data = json!({
+        "versions": plan.versions, "copied": steps, "differences": differences, "dryRun": request.is_dry_run(),
+    });
+    print(Format::of(&request.parsed)?, &lines.join("\n"), &data)?;
+    if differences.is_empty() { Ok(()) } else { Err(Failure::Reported(Blame::Refused)) }
 }

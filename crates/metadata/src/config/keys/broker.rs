@@ -252,6 +252,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     broker("mirror.source.bootstrap.servers", String, None, Any, ClusterWide, "Brokers of the cluster that the mirror follows. Only the dynamic default of all brokers applies, which kalda mirror sets. A setting of Kalda."),
     broker("mirror.source.cluster.id", String, None, Any, ClusterWide, "Id of the cluster that the mirror follows. Only the dynamic default of all brokers applies, which kalda mirror sets. A setting of Kalda."),
     broker("mirror.source.config.file", String, None, Any, ClusterWide, "Properties file with the login at the source of the mirror. Only the dynamic default of all brokers applies, which kalda mirror sets. A setting of Kalda."),
+    broker("mirror.source.registry.url", String, None, Any, ClusterWide, "URL of the schema registry that the mirror copies. Only the dynamic default of all brokers applies, which kalda mirror sets. A setting of Kalda."),
     broker("mirror.switched.groups", List, None, Any, ClusterWide, "Groups whose offsets the mirror no longer copies. Only the dynamic default of all brokers applies, which kalda mirror sets. A setting of Kalda."),
     broker("mirror.topics", String, None, Any, ClusterWide, "Pattern of the topics that the mirror copies. Only the dynamic default of all brokers applies, which kalda mirror sets. A setting of Kalda."),
     broker("mirror.topics.exclude", String, None, Any, ClusterWide, "Pattern of the topics that the mirror leaves out. Only the dynamic default of all brokers applies, which kalda mirror sets. A setting of Kalda."),
