@@ -32,6 +32,8 @@ pub struct OidcSettings {
     pub redirect_url: Option<String>,
     pub scope: String,
     pub parameters: String,
+    /// Whether `metrics.listener` has TLS.
+    pub has_tls: bool,
 }
 
 impl fmt::Debug for OidcSettings {
@@ -91,11 +93,15 @@ impl SignOn {
 
     /// Whether browsers reach the console through HTTPS.
     pub(crate) fn is_secure(&self) -> bool {
-        self.settings.redirect_url.as_ref().is_some_and(|url| url.starts_with("https://"))
+        self.settings
+            .redirect_url
+            .as_ref()
+            .map_or(self.settings.has_tls, |url| url.starts_with("https://"))
     }
 
     pub(super) fn redirect_url(&self, host: &str) -> String {
-        self.settings.redirect_url.clone().unwrap_or_else(|| format!("http://{host}{CALLBACK}"))
+        let scheme = if self.settings.has_tls { "https" } else { "http" };
+        self.settings.redirect_url.clone().unwrap_or_else(|| format!("{scheme}://{host}{CALLBACK}"))
     }
 
     /// The provider's page for a login.

@@ -1,6 +1,7 @@
 //! What happens to nodes and disks, and what the runbooks of `docs/operations.md` do about it.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use super::backups::SMALL;
 use super::checks::{offsets, topics};
 use super::commands::{PATIENCE, soon};
 use super::player::{Ended, Player};
-use super::promises::{Due, Promises};
+use super::promises::{Due, Promises, Topic};
 use super::script::{Step, Trouble, Verb};
 use super::world::Order;
 use super::{Checked, broken};
@@ -281,8 +282,17 @@ impl Player {
                 .diskless
                 .extend(topic.settings.is_diskless.then_some(1000 + topic.life));
             // The views of a recovered topic come back without the offsets of their groups.
-            let views = topic.views.clone();
-            promises.topics.entry(name).or_insert(topic).views = views;
+            // Those of an earlier topic of the name are left out.
+            let (views, id_step) = (topic.views.clone(), topic.id_step);
+            match promises.topics.entry(name) {
+                Entry::Vacant(place) => {
+                    place.insert(Topic { id_step: self.steps.get(), ..topic });
+                }
+                Entry::Occupied(mut own) if own.get().id_step == id_step => {
+                    own.get_mut().views = views
+                }
+                Entry::Occupied(_) => {}
+            }
         }
         Ok(())
     }

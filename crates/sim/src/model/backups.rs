@@ -212,6 +212,18 @@ impl Player {
         if found.0 != saved.partitions || saved.has_moved {
             saved.forget_places();
         }
+        // A topic that was shrunk since comes from the later backup alone.
+        if let Some(now) = self
+            .promises
+            .borrow()
+            .of(&step.name)
+            .filter(|it| it.life == saved.life && it.shrinks > saved.shrinks)
+        {
+            let is_gone = |id: &Id| now.records.get(id).is_none_or(|it| it.due != Due::Readable);
+            let gone =
+                saved.records.iter_mut().filter(|(id, it)| it.due == Due::Readable && is_gone(id));
+            gone.for_each(|(_, record)| record.due = Due::Optional);
+        }
         (saved.partitions, saved.settings) = found;
         saved.allow(&[Due::Deleted]);
         saved.repeat(|_| true);
@@ -284,6 +296,7 @@ impl Player {
 
     fn on_restored(&self, (name, target): (&str, &str), mut saved: Topic) {
         saved.views.clear();
+        saved.id_step = self.steps.get();
         saved.groups.retain(|(_, ending), _| ending.is_empty());
         let mut history = self.history.borrow_mut();
         if name != target {

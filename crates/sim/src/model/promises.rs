@@ -42,6 +42,9 @@ pub(super) struct Topic {
     pub(super) is_trimmed: bool,
     /// Whether it has had another id, under which its records had copies.
     pub(super) has_moved: bool,
+    pub(super) shrinks: u32,
+    /// The step that has given it its id.
+    pub(super) id_step: usize,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -38,9 +38,10 @@ impl Player {
             let mut promises = self.promises.borrow_mut();
             if ending.is_empty() {
                 let (life, partitions) = (self.steps.get() as u64, step.number as i32);
-                promises
-                    .topics
-                    .insert(topic.to_owned(), Topic { life, partitions, ..Topic::default() });
+                promises.topics.insert(
+                    topic.to_owned(),
+                    Topic { life, partitions, id_step: self.steps.get(), ..Topic::default() },
+                );
             } else {
                 promises.topic(topic).views.insert(ending);
             }
@@ -235,7 +236,8 @@ impl Player {
         Ok(ended.then(|()| {
             let mut promises = self.promises.borrow_mut();
             let topic = promises.topic(name);
-            topic.partitions = partitions;
+            (topic.partitions, topic.shrinks, topic.id_step) =
+                (partitions, topic.shrinks + 1, self.steps.get());
             topic.forget_places();
             topic.repeat(|group| repeating.borrow().iter().any(|it| it == group));
         }))

@@ -61,7 +61,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     broker("console.oidc.client.secret", Password, None, Any, ReadOnly, "Secret of console.oidc.client.id, unless that is a public client. A setting of Kalda."),
     broker("console.oidc.issuer", String, None, Any, ReadOnly, "URL of the OpenID Connect provider. The default is the issuer that the listener expects. A setting of Kalda."),
     broker("console.oidc.parameters", String, None, Any, ReadOnly, "More parameters for a login at the provider, in the form of a query, such as audience=kalda. A setting of Kalda."),
-    broker("console.oidc.redirect.url", String, None, Any, ReadOnly, "Address to which the provider sends the browser back. It ends with /login/callback. The default is that path at the address in the browser, with http. A setting of Kalda."),
+    broker("console.oidc.redirect.url", String, None, Any, ReadOnly, "Address to which the provider sends the browser back. It ends with /login/callback. The default is that path at the address in the browser. A setting of Kalda."),
     broker("console.oidc.scope", String, Some("openid profile"), Any, ReadOnly, "Scopes that the web console requests, with blanks between them. A setting of Kalda."),
     broker("console.schema.registry.url", Password, None, Any, ReadOnly, "Schema registry whose schemas the web console uses to show and search Avro and Protobuf data, as in https://user:password@host:8081. A setting of Kalda."),
     broker("console.write.enable", Boolean, Some("false"), Any, ReadOnly, "Whether users of the web console can change the cluster, as far as their ACLs allow it. A setting of Kalda."),

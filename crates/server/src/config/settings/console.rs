@@ -49,6 +49,7 @@ fn oidc(from: &Reader<'_>) -> Result<Option<OidcSettings>, InvalidConfig> {
     let scope = text("console.oidc.scope").filter(|it| it.split(' ').any(|word| word == "openid"));
     Ok(Some(OidcSettings {
         client_id,
+        has_tls: text("metrics.listener").is_some_and(|it| it.trim().starts_with("https://")),
         client_secret: text("console.oidc.client.secret"),
         issuer,
         redirect_url,
