@@ -229,8 +229,8 @@ async fn a_dry_run_needs_the_rights_of_the_real_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_is_applied_and_its_export_fills_an_empty_cluster() {
-    let (first, second) =
-        (Shell::start(&[("auto.create.topics.enable", "true")]).await, Shell::start(&[]).await);
+    let settings = [("auto.create.topics.enable", "true"), ("log.retention.ms", "604800000")];
+    let (first, second) = (Shell::start(&settings).await, Shell::start(&[]).await);
     let write = |shell: &Shell, name: &str, text: &str| {
         let path = shell.home.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
