@@ -1,7 +1,7 @@
 //! Single requests: on a connection to a broker, and over HTTP.
 
 use kalda_client::config::ClientConfig;
-use kalda_client::http::{get, get_with_token, post_json, post_protobuf, request_token};
+use kalda_client::http::{get, get_large, get_with_token, post_json, post_protobuf, request_token};
 use kalda_client::{Connection, Environment, HostPort, Properties, Result};
 use kalda_protocol::messages::metadata::MetadataRequest;
 use kalda_security::sasl::TokenRequest;
@@ -57,11 +57,12 @@ async fn requests_over_http() {
         tls: None,
     };
     let got = at_each_wait(async || ended(get(net, &url, None).await)).await;
+    let large = at_each_wait(async || ended(get_large(net, &url, None, None).await)).await;
     let with_token = at_each_wait(async || ended(get_with_token(net, &url, None, "t").await)).await;
     let posted = async || ended(post_json(net, &url, None, "{}".to_owned()).await);
     let posted = at_each_wait(posted).await;
     let token = at_each_wait(async || ended(request_token(net, &request).await)).await;
-    assert_eq!([got, with_token, posted, token], [(); 4].map(|()| Ok("{}".to_owned())));
+    assert_eq!([got, large, with_token, posted, token], [(); 5].map(|()| Ok("{}".to_owned())));
     let sent = async || {
         post_protobuf(net, &url, None, Vec::new()).await.unwrap();
         Result::Ok(())
