@@ -265,7 +265,7 @@ fn check(
             of_tier.insert(name.clone());
         } else if topic_rule_key(name).is_some() {
             return Err(ConfigError(format!(
-                "{name}: the cluster keeps the rules for topics, not the file of a node; set them with `kalda apply`"
+                "{name}: the cluster keeps the rules for topics, not the file of a node; remove it, and set the rule with `kalda apply`"
             )));
         } else if let Some(now) = retired::replacement(name) {
             warnings.push(Warning(format!("`{name}` is ignored, Kafka removed it: {now}")));
