@@ -394,6 +394,7 @@ fn leave_closed(broker: &Broker, topic: &TopicImage, name: &TopicPartition, erro
 /// them.
 fn create_missing(broker: &Arc<Broker>, hosted: &BTreeSet<TopicPartition>) {
     let (image, mut homeless) = (broker.node.image(), Vec::new());
+    let mut new_logs = metadata_publisher::NewLogs::default();
     for topic in image.topics.iter() {
         let settings = std::cell::OnceCell::new();
         for (index, partition) in &topic.partitions {
@@ -404,10 +405,10 @@ fn create_missing(broker: &Arc<Broker>, hosted: &BTreeSet<TopicPartition>) {
                 metadata_publisher::apply_partition(
                     broker,
                     &image,
-                    topic,
-                    *index,
+                    (topic, *index),
                     settings,
                     Succession::Abrupt,
+                    &mut new_logs,
                 );
                 if partition.replicas.contains(&broker.node.id)
                     && metadata_publisher::lacks_directory(&broker.node, partition)

@@ -42,6 +42,28 @@ const RESERVED_DIRECTORIES: [DirectoryId; 2] = [DirectoryId::ZERO, DirectoryId::
 /// The pause before another attempt to create partitions.
 const MAKE_AGAIN: Duration = Duration::from_millis(200);
 
+/// Logs that were created and whose flush is not queued yet. Flushing makes a new directory durable. If many
+/// logs are queued at once, one sync of the file system covers them all. Dropping the list queues them.
+#[derive(Default)]
+pub(crate) struct NewLogs(Vec<Arc<HostedPartition>>);
+
+impl NewLogs {
+    const LEN_MAX: usize = 512;
+
+    fn add(&mut self, hosted: &Arc<HostedPartition>) {
+        self.0.push(Arc::clone(hosted));
+        if self.0.len() >= Self::LEN_MAX {
+            drop(std::mem::take(self));
+        }
+    }
+}
+
+impl Drop for NewLogs {
+    fn drop(&mut self) {
+        self.0.iter().for_each(HostedPartition::queue_flush);
+    }
+}
+
 /// Applies the metadata until the node ends. Before [`Publication::Host`], it only makes the image
 /// visible.
 pub(crate) async fn run(
@@ -128,7 +150,7 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
             delete_topic(broker, topic);
         }
     }
-    let mut made = 0;
+    let (mut made, mut new_logs) = (0, NewLogs::default());
     let before = broker.node.image();
     for (id, change) in &changes.topics {
         let TopicChange::Changed(indexes) = change else { continue };
@@ -137,13 +159,14 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
         broker.replicas.tier.iter().for_each(|tier| tier.on_partitions_changed(topic));
         for index in indexes {
             let succession = handovers::succession(&before, image, topic, *index);
-            apply_partition(broker, image, topic, *index, &settings, succession);
+            apply_partition(broker, image, (topic, *index), &settings, succession, &mut new_logs);
             made += 1;
             if made % PARTITIONS_PER_TURN == 0 {
                 tokio::task::yield_now().await;
             }
         }
     }
+    drop(new_logs);
     let is_replica = |(id, index)| {
         let partition = image.topics.by_id(id).and_then(|topic| topic.partitions.get(&index));
         partition.is_some_and(|it| it.replicas.contains(&broker.node.id))
@@ -209,10 +232,10 @@ pub(crate) fn settings(node: &Node, image: &Image, topic: &str) -> Arc<TopicSett
 pub(crate) fn apply_partition(
     broker: &Arc<Broker>,
     image: &Image,
-    topic: &TopicImage,
-    index: i32,
+    (topic, index): (&TopicImage, i32),
     settings: &Arc<TopicSettings>,
     succession: Succession,
+    new_logs: &mut NewLogs,
 ) {
     let registration = &topic.partitions[&index];
     let is_replica = registration.replicas.contains(&broker.node.id);
@@ -254,8 +277,7 @@ pub(crate) fn apply_partition(
     let Some(directory) = home_of(broker, registration, settings, wish) else { return };
     match make(broker, directory, topic, index, settings, beginning) {
         Ok(hosted) => {
-            // Flushing makes the new directory durable and closes its files.
-            hosted.queue_flush();
+            new_logs.add(&hosted);
             broker.replicas.partitions.insert(Arc::clone(&hosted));
             report_directory(broker, &hosted, registration);
             broker.replicas.fetchers.on_partitions_changed(&[hosted]);

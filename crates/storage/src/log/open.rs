@@ -295,11 +295,7 @@ impl Log {
 
     /// Reads the leader epochs. If the file is damaged or missing, restores them from the records.
     fn read_epochs(&mut self, is_there: bool) -> Result<EpochsOnDisk, StorageError> {
-        if is_there
-            && self.segments.len() == 1
-            && self.active().base == 0
-            && self.active().size == 0
-        {
+        if self.segments.len() == 1 && self.active().base == 0 && self.active().size == 0 {
             return Ok(EpochsOnDisk::Unread);
         }
         let path = self.home.dir.join(LEADER_EPOCH_CHECKPOINT);

@@ -86,8 +86,9 @@ impl Unsynced {
         Self { synced: mark, durable: mark, ..Self::default() }
     }
 
+    /// The file of the leader epochs comes with the first record, which saves a sync for each new log.
     pub(super) fn of_new_directory() -> Self {
-        Self { is_new: true, changes: 1, epochs_changed: 1, ..Self::default() }
+        Self { is_new: true, changes: 1, epochs_wait: true, ..Self::default() }
     }
 
     /// The state after the log was opened again in the same process. A running flush of `before`
@@ -210,6 +211,8 @@ impl Unsynced {
         advance(&mut self.synced);
         self.files.retain(|(_, changes)| *changes > done.changes);
         self.small_files.retain(|(_, changes)| *changes > done.changes);
+        // Most logs never need this list again.
+        self.small_files.shrink_to_fit();
         self.closed_at.take_if(|(end, changes)| *end <= done.upto.0 && *changes <= done.changes);
         self.changes_saved = self.changes_saved.max(done.changes);
         self.is_new &= done.place != SyncedIn::Files;
