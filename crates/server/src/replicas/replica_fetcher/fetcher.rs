@@ -36,6 +36,8 @@ const CANCEL_EVERY: Duration = Duration::from_millis(50);
 /// The minimum cost of repeating one partition in a full fetch request. With many partitions,
 /// fetches are cancelled less often.
 const REPEAT_ONE: Duration = Duration::from_micros(50);
+/// With more partitions than this, a new session costs more than the wait for the response.
+const CANCELLED_PARTITIONS_MAX: u32 = 2_000;
 /// The first version that names topics by id.
 const TOPIC_IDS: i16 = 13;
 /// The first version in which a replica sends its broker epoch.
@@ -282,6 +284,8 @@ impl Fetcher {
         let request = self.request(version);
         let count = u32::try_from(self.partitions.len()).unwrap_or(u32::MAX);
         let earliest = self.cancelled_at + CANCEL_EVERY.max(REPEAT_ONE * count);
+        // The leader would keep a new session whose id this fetcher has never learned.
+        let must_wait = count > CANCELLED_PARTITIONS_MAX || self.session.is_new();
         let another = async {
             self.inbox.has_another().await;
             sleep_until(earliest).await;
@@ -293,7 +297,7 @@ impl Fetcher {
                 Ok(response) => Ended::Responded(Box::new(response), version),
                 Err(error) => Ended::Failed(error),
             },
-            () = another => Ended::Cancelled,
+            () = another, if !must_wait => Ended::Cancelled,
         }
     }
 
