@@ -6,9 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, Image, PartitionRegistration, ResourceType, TopicImage};
-use kalda_model::{
-    BrokerId, LeaderEpoch, PartitionEpoch, TopicId, topic_names_collide, validate_topic_name,
-};
+use kalda_model::{BrokerId, LeaderEpoch, PartitionEpoch, TopicId, validate_topic_name};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
@@ -26,6 +24,9 @@ const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 
 /// The settings in a request for a topic.
 type Settings = BTreeMap<String, String>;
+
+/// The names that a request has created so far, by their spelling with underscores for periods.
+type Planned<'a> = BTreeMap<String, &'a str>;
 
 /// A topic that passed all checks.
 struct TopicPlan {
@@ -52,7 +53,7 @@ impl Controller<'_> {
         }
         let mut records = Vec::new();
         let mut results = Vec::new();
-        let (mut planned, mut ids) = (BTreeSet::new(), BTreeSet::new());
+        let (mut planned, mut ids) = (Planned::new(), BTreeSet::new());
         let mut partitions_left = PARTITIONS_PER_REQUEST_MAX;
         for topic in &request.topics {
             let plan = match seen.get(topic.name.as_str()) {
@@ -68,7 +69,7 @@ impl Controller<'_> {
             });
             match plan {
                 Ok(plan) => {
-                    planned.insert(topic.name.as_str());
+                    planned.insert(topic.name.replace('.', "_"), topic.name.as_str());
                     results.push(self.accepted(topic, &plan));
                     if !request.validate_only {
                         plan.push_records(&topic.name, &mut records);
@@ -89,7 +90,7 @@ impl Controller<'_> {
     fn plan(
         &self,
         topic: &CreatableTopic,
-        planned: &BTreeSet<&str>,
+        planned: &Planned<'_>,
         partitions_left: &mut usize,
     ) -> Result<TopicPlan, Refusal> {
         validate_topic_name(&topic.name).map_err(|invalid| {
@@ -124,17 +125,13 @@ impl Controller<'_> {
         Ok(TopicPlan { id, partitions, settings })
     }
 
-    fn check_name_is_free(&self, name: &str, planned: &BTreeSet<&str>) -> Result<(), Refusal> {
+    fn check_name_is_free(&self, name: &str, planned: &Planned<'_>) -> Result<(), Refusal> {
         if self.image.topics.by_name(name).is_some() {
             let text = format!("Topic '{name}' already exists.");
             return Err(Refusal::new(ErrorCode::TopicAlreadyExists, text));
         }
-        if !name.contains(['.', '_']) {
-            return Ok(());
-        }
-        let existing = self.image.topics.iter().map(|topic| &*topic.name);
-        match existing.chain(planned.iter().copied()).find(|other| topic_names_collide(name, other))
-        {
+        let existing = self.image.topics.colliding_with(name).map(|topic| &*topic.name);
+        match existing.or_else(|| planned.get(&name.replace('.', "_")).copied()) {
             Some(other) => Err(Refusal::new(
                 ErrorCode::InvalidTopicException,
                 format!("Topic '{name}' collides with existing topic: {other}"),

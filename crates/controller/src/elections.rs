@@ -67,45 +67,37 @@ impl Controller<'_> {
 
     /// Elects the preferred leaders that are in sync and have space, at most a thousand per call.
     #[must_use]
-    pub fn balance_leaders(&self, sessions: &BrokerSessions) -> Decision<()> {
-        let deprioritized = self.deprioritized();
-        let wants = |partition: &PartitionRegistration, _| {
+    pub fn balance_leaders(&self, sessions: &mut BrokerSessions) -> Decision<()> {
+        let (deprioritized, space) = (self.deprioritized(), &sessions.disk_space);
+        let wants = |partition: &PartitionRegistration| {
             let preferred = in_order_of_leading(&partition.replicas, &deprioritized).next();
-            preferred != Some(partition.leader)
-                && !preferred.is_some_and(|id| sessions.disk_space.is_short(partition, id))
+            let is_wanted = preferred != Some(partition.leader)
+                && !preferred.is_some_and(|id| space.is_short(partition, id));
+            is_wanted.then_some(Election::Preferred)
         };
-        self.elect_where(Election::Preferred, &wants)
+        let records = self.change_some(
+            &mut sessions.balanced,
+            ELECTIONS_PER_RUN,
+            wants,
+            |topic, index, partition, rules, kind| self.elect(topic, index, partition, rules, kind),
+        );
+        Decision { records, response: () }
     }
 
     /// Elects leaders for partitions without one, if the topic allows the loss of records
     /// (`unclean.leader.election.enable`). At most a thousand per call.
     #[must_use]
     pub fn elect_unclean_where_allowed(&self) -> Decision<()> {
-        let wants = |partition: &PartitionRegistration, rules: OneTopicRules| {
-            rules.unclean_allowed && partition.leader == BrokerId::NONE
-        };
-        self.elect_where(Election::Unclean, &wants)
-    }
-
-    fn elect_where(
-        &self,
-        election: Election,
-        wants: &dyn Fn(&PartitionRegistration, OneTopicRules) -> bool,
-    ) -> Decision<()> {
         let rules = TopicRules::new(self);
-        let mut records = Vec::new();
-        for topic in self.image.topics.iter() {
-            let of_topic = rules.of(topic);
-            for (index, partition) in &topic.partitions {
-                if records.len() >= ELECTIONS_PER_RUN {
-                    return Decision { records, response: () };
-                }
-                if wants(partition, of_topic) {
-                    records.extend(self.elect(topic, *index, partition, of_topic, election));
-                }
-            }
-        }
-        Decision { records, response: () }
+        let topics = self.image.topics.iter().map(|topic| (topic, rules.of(topic)));
+        let elections =
+            topics.filter(|(_, rules)| rules.unclean_allowed).flat_map(|(topic, rules)| {
+                let unled = topic.partitions.iter().filter(|(_, it)| it.leader == BrokerId::NONE);
+                unled.filter_map(move |(index, it)| {
+                    self.elect(topic, *index, it, rules, Election::Unclean)
+                })
+            });
+        Decision { records: elections.take(ELECTIONS_PER_RUN).collect(), response: () }
     }
 
     fn elect_in(

@@ -4,6 +4,8 @@
 //! topic, and [`Draft`], a decision in several steps, each of which sees the records of the earlier
 //! ones.
 
+use std::sync::Arc;
+
 use kalda_metadata::config::{MIN_INSYNC_REPLICAS, MinInsyncReplicas, topic_key};
 use kalda_metadata::{ConfigResource, Delta, PartitionRegistration, TopicImage};
 use kalda_model::{BrokerId, DirectoryId};
@@ -28,6 +30,11 @@ pub(crate) enum BrokerChange<'a> {
     /// It can lead again.
     MayLead(BrokerId),
 }
+
+/// The topic at which the previous decision stopped. The next one begins there and goes around, so work in many
+/// steps reads each partition twice: once to change it, and once to see that nothing is left.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Bookmark(Arc<str>);
 
 /// The settings for partitions. Values that are the same for all topics are resolved once.
 pub(crate) struct TopicRules<'a> {
@@ -151,27 +158,50 @@ impl Controller<'_> {
         change: BrokerChange<'_>,
         concerns: &dyn Fn(&PartitionRegistration) -> bool,
     ) -> Vec<MetadataRecord> {
-        self.update_some(change, concerns, usize::MAX)
+        self.update_some(&mut Bookmark::default(), usize::MAX, |it| concerns(it).then_some(change))
     }
 
-    /// Like [`Self::update_partitions`], for the first `most` partitions that change.
-    pub(crate) fn update_some(
+    /// Like [`Self::update_partitions`], for the next `most` partitions that change. `change_of` selects
+    /// the change for a partition.
+    pub(crate) fn update_some<'c>(
         &self,
-        change: BrokerChange<'_>,
-        concerns: &dyn Fn(&PartitionRegistration) -> bool,
+        bookmark: &mut Bookmark,
         most: usize,
+        change_of: impl Fn(&PartitionRegistration) -> Option<BrokerChange<'c>>,
     ) -> Vec<MetadataRecord> {
-        let rules = TopicRules::new(self);
+        let selects =
+            |it: &PartitionRegistration| change_of(it).filter(|change| change.concerns(it));
+        self.change_some(bookmark, most, selects, |topic, index, partition, rules, change| {
+            self.update(topic, index, partition, rules, change)
+        })
+    }
+
+    /// The next `most` records that `decide` returns for the partitions that `selects` returns something for.
+    pub(crate) fn change_some<T>(
+        &self,
+        bookmark: &mut Bookmark,
+        most: usize,
+        selects: impl Fn(&PartitionRegistration) -> Option<T>,
+        decide: impl Fn(
+            &TopicImage,
+            i32,
+            &PartitionRegistration,
+            OneTopicRules,
+            T,
+        ) -> Option<MetadataRecord>,
+    ) -> Vec<MetadataRecord> {
+        let (rules, first) = (TopicRules::new(self), std::mem::take(bookmark));
         let mut records = Vec::new();
-        for topic in self.image.topics.iter() {
+        for topic in self.image.topics.iter_around(&first.0) {
             let mut rules_of_topic = None;
             for (index, partition) in &topic.partitions {
                 if records.len() >= most {
+                    *bookmark = Bookmark(Arc::clone(&topic.name));
                     return records;
                 }
-                if change.concerns(partition) && concerns(partition) {
+                if let Some(selected) = selects(partition) {
                     let rules = *rules_of_topic.get_or_insert_with(|| rules.of(topic));
-                    records.extend(self.update(topic, *index, partition, rules, change));
+                    records.extend(decide(topic, *index, partition, rules, selected));
                 }
             }
         }

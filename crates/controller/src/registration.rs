@@ -129,7 +129,9 @@ impl Controller<'_> {
             BrokerChange::MayHaveLost(id, Some(&request.log_dirs))
         };
         let most = sessions.changes_per_decision;
-        let mut records = self.update_some(change, &|it| !is_only_replica(it, id), most);
+        let bookmark = sessions.bookmarks.entry(id).or_default();
+        let mut records =
+            self.update_some(bookmark, most, |it| (!is_only_replica(it, id)).then_some(change));
         if records.len() >= most {
             sessions.end(id);
             sessions.unsettled.insert(id, Goal::Fenced);

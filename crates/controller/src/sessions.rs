@@ -11,7 +11,8 @@ use kalda_metadata::Image;
 use kalda_model::{BrokerEpoch, BrokerId, MonotonicMs, Offset};
 
 use crate::disk_space::DiskSpace;
-use crate::settling::{CHANGES_PER_DECISION, Goal};
+use crate::partition_updates::Bookmark;
+use crate::settling::{CHANGES_PER_DECISION, Goal, in_doubt};
 
 /// The session of a broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -49,7 +50,11 @@ pub struct BrokerSessions {
     pub(crate) disk_space: DiskSpace,
     /// Brokers whose partitions do not match their state yet.
     pub(crate) unsettled: BTreeMap<BrokerId, Goal>,
-    /// The maximum number of partitions that one decision changes for them.
+    /// Where the next decision about each broker continues.
+    pub(crate) bookmarks: BTreeMap<BrokerId, Bookmark>,
+    /// Where the next election of preferred leaders continues.
+    pub(crate) balanced: Bookmark,
+    /// The maximum number of partitions that one decision changes for brokers.
     pub(crate) changes_per_decision: usize,
 }
 
@@ -70,6 +75,8 @@ impl BrokerSessions {
             by_broker: BTreeMap::new(),
             disk_space: DiskSpace::default(),
             unsettled: BTreeMap::new(),
+            bookmarks: BTreeMap::new(),
+            balanced: Bookmark::default(),
             changes_per_decision: CHANGES_PER_DECISION,
         }
     }
@@ -91,8 +98,7 @@ impl BrokerSessions {
             .values()
             .map(|broker| (broker.id, Session::new(broker.epoch, broker.epoch.0, now_ms)))
             .collect();
-        let unfenced = image.brokers.values().filter(|broker| !broker.fenced);
-        self.unsettled = unfenced.map(|broker| (broker.id, Goal::AsRegistered)).collect();
+        self.unsettled = in_doubt(image).into_iter().map(|id| (id, Goal::AsRegistered)).collect();
     }
 
     /// When to call [`Controller::fence_silent_brokers`](crate::Controller::fence_silent_brokers)
@@ -171,6 +177,12 @@ impl BrokerSessions {
             (seen + usize::from(other.id == own || is_seen(other.id)), all + 1)
         });
         broker != own && !is_seen(broker) && seen * 2 > all
+    }
+
+    /// Whether a heartbeat or a metadata fetch of `broker` came after `since_ms`.
+    #[must_use]
+    pub fn is_heard_since(&self, broker: BrokerId, since_ms: MonotonicMs) -> bool {
+        self.by_broker.get(&broker).and_then(Session::received_ms) > Some(since_ms)
     }
 
     /// The time of the last heartbeat of `broker`, if it has sent a request to this controller.

@@ -6,11 +6,13 @@
 //! [`Controller::fence_silent_brokers`] continues. What is left to do follows from the image, so the
 //! next controller finishes what a failed one began ([`BrokerSessions::on_became_active`]).
 
-use kalda_metadata::{BrokerRegistration, PartitionRegistration};
+use std::collections::BTreeSet;
+
+use kalda_metadata::{BrokerRegistration, Image};
 use kalda_model::BrokerId;
 use kalda_protocol::stored::metadata::{BrokerRegistrationChangeRecord, MetadataRecord};
 
-use crate::partition_updates::{BrokerChange, Draft};
+use crate::partition_updates::{Bookmark, BrokerChange, Draft};
 use crate::{BrokerSessions, Controller};
 
 /// The maximum number of partitions that one decision changes for brokers.
@@ -35,15 +37,14 @@ pub(crate) enum Goal {
 impl Controller<'_> {
     /// Continues with the brokers that are not settled.
     pub(crate) fn settle(&self, sessions: &mut BrokerSessions) -> Vec<MetadataRecord> {
-        let partitions = self.image.topics.partition_count();
+        let partitions = std::cell::LazyCell::new(|| self.image.topics.partition_count());
         let mut draft = Draft::new(self);
-        let mut looks = 0;
-        for id in sessions.unsettled.keys().copied().collect::<Vec<_>>() {
+        for (done, id) in Vec::from_iter(sessions.unsettled.keys().copied()).into_iter().enumerate()
+        {
             let is_full = draft.records.len() >= sessions.changes_per_decision;
-            if is_full || looks > LOOKS_PER_DECISION.saturating_sub(partitions) {
+            if is_full || (done > 0 && (done + 1) * *partitions > LOOKS_PER_DECISION) {
                 break;
             }
-            looks += partitions;
             self.settle_in(&mut draft, sessions, id);
         }
         draft.records
@@ -58,7 +59,8 @@ impl Controller<'_> {
     ) -> bool {
         let Some(goal) = sessions.unsettled.get(&id).copied() else { return true };
         let most = sessions.changes_per_decision.saturating_sub(draft.records.len());
-        let is_settled = draft.step(|controller| controller.settle_some(id, goal, most));
+        let bookmark = sessions.bookmarks.entry(id).or_default();
+        let is_settled = draft.step(|controller| controller.settle_some(id, goal, bookmark, most));
         if is_settled {
             sessions.unsettled.remove(&id);
         }
@@ -66,31 +68,52 @@ impl Controller<'_> {
     }
 
     /// Changes at most `most` partitions. Returns whether these were the last ones.
-    fn settle_some(&self, id: BrokerId, goal: Goal, most: usize) -> (Vec<MetadataRecord>, bool) {
+    fn settle_some(
+        &self,
+        id: BrokerId,
+        goal: Goal,
+        bookmark: &mut Bookmark,
+        most: usize,
+    ) -> (Vec<MetadataRecord>, bool) {
         // A fenced broker has left its ISRs before.
         let Some(broker) = self.image.brokers.get(&id).filter(|broker| !broker.fenced) else {
             return (Vec::new(), true);
         };
         let leaves_all = goal != Goal::AsRegistered || broker.in_controlled_shutdown;
-        let is_online =
-            |partition: &PartitionRegistration| broker.has_online(partition.directory_of(id));
         let may_be_empty = self.elr_enabled();
-        let must_leave = |partition: &PartitionRegistration| {
+        let mut records = self.update_some(bookmark, most, |partition| {
+            if !partition.replicas.contains(&id) {
+                return None;
+            }
+            if !leaves_all && broker.has_online(partition.directory_of(id)) {
+                return Some(BrokerChange::MayLead(id));
+            }
             let is_last = partition.leader == BrokerId::NONE && partition.isr == [id];
-            let is_there = !is_last || may_be_empty;
-            is_there && (leaves_all || !is_online(partition))
-        };
-        let mut records = self.update_some(BrokerChange::Leaves(id), &must_leave, most);
-        if !leaves_all {
-            let left = most - records.len();
-            records.extend(self.update_some(BrokerChange::MayLead(id), &is_online, left));
-        }
+            (!is_last || may_be_empty).then_some(BrokerChange::Leaves(id))
+        });
         let is_last = records.len() < most;
         if is_last && goal == Goal::Fenced {
             records.push(fencing(broker, Fencing::Fence));
         }
         (records, is_last)
     }
+}
+
+/// The unfenced brokers whose partitions may not match their state. One pass over the partitions serves all
+/// brokers.
+pub(crate) fn in_doubt(image: &Image) -> BTreeSet<BrokerId> {
+    let mut found = BTreeSet::new();
+    for partition in image.topics.iter().flat_map(|topic| topic.partitions.values()) {
+        for id in &partition.replicas {
+            let Some(broker) = image.brokers.get(id).filter(|it| !it.fenced) else { continue };
+            let must_leave =
+                broker.in_controlled_shutdown || !broker.has_online(partition.directory_of(*id));
+            if partition.leader == BrokerId::NONE || (must_leave && partition.isr.contains(id)) {
+                found.insert(*id);
+            }
+        }
+    }
+    found
 }
 
 /// A change of the fencing state, with its number in the record.

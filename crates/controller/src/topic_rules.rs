@@ -155,10 +155,7 @@ impl<'a> Policy<'a> {
             let image = self.controller.image;
             let is_counted =
                 |name: &str| !self.is_exempt(name) && shrink::lease_of(image, name).is_none();
-            let own = image
-                .topics
-                .iter()
-                .filter(|it| it.name.starts_with(prefix) && is_counted(&it.name));
+            let own = image.topics.beginning_with(prefix).filter(|it| is_counted(&it.name));
             let totals = own.fold([0, 0], |[topics, partitions], it| {
                 [topics + 1, partitions + it.partitions.len()]
             });

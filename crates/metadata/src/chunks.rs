@@ -82,6 +82,19 @@ impl<K: Ord + Clone, V: Clone> ChunkedMap<K, V> {
         self.chunks.iter().flat_map(|chunk| chunk.iter().map(|(_, value)| value))
     }
 
+    /// The values from `key` on, in the order of their keys.
+    pub(crate) fn values_from<Q: Ord + ?Sized>(
+        &self,
+        key: &Q,
+    ) -> impl Iterator<Item = &V> + use<'_, K, V, Q>
+    where
+        K: Borrow<Q>,
+    {
+        let chunks = &self.chunks[self.chunk_of(key)..];
+        let before = chunks.first().map_or(0, |it| find(it, key).unwrap_or_else(|at| at));
+        chunks.iter().flat_map(|chunk| chunk.iter()).skip(before).map(|(_, value)| value)
+    }
+
     /// The index of the chunk that contains `key`, or would contain it.
     fn chunk_of<Q: Ord + ?Sized>(&self, key: &Q) -> usize
     where
@@ -167,6 +180,9 @@ mod tests {
         kept.push((map, model));
         for (map, model) in kept {
             assert!(map.values().eq(model.values()));
+            for key in [0, 700, 701, 1500] {
+                assert!(map.values_from(&key).eq(model.range(key..).map(|(_, value)| value)));
+            }
             assert!(map.iter().map(|(key, value)| (key, value)).eq(model.iter()));
             assert!(map.chunks.iter().all(|chunk| !chunk.is_empty()));
             let mut again = ChunkedMap::default();

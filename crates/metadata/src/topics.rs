@@ -184,6 +184,31 @@ impl TopicsImage {
         self.by_name.values()
     }
 
+    /// All topics in a circle: from the name `first` to the end, and then those before it.
+    pub fn iter_around<'a>(&'a self, first: &'a str) -> impl Iterator<Item = &'a Arc<TopicImage>> {
+        self.by_name.values_from(first).chain(self.iter().take_while(move |it| *it.name < *first))
+    }
+
+    /// The topics whose names begin with `prefix`, sorted by name.
+    pub fn beginning_with<'a>(&'a self, prefix: &str) -> impl Iterator<Item = &'a Arc<TopicImage>> {
+        self.by_name.values_from(prefix).take_while(move |it| it.name.starts_with(prefix))
+    }
+
+    /// A topic whose name differs from `name` only in periods and underscores. Both would have the same
+    /// name in metrics.
+    #[must_use]
+    pub fn colliding_with(&self, name: &str) -> Option<&Arc<TopicImage>> {
+        // Only the spellings with which a topic begins are continued, so there are never many.
+        let mut parts = name.split(['.', '_']);
+        let mut spellings = Vec::from_iter(parts.next().map(str::to_owned));
+        for part in parts {
+            let both = |begun: &String| ['.', '_'].map(|mark| format!("{begun}{mark}{part}"));
+            let longer = spellings.iter().flat_map(both);
+            spellings = longer.filter(|it| self.beginning_with(it).next().is_some()).collect();
+        }
+        spellings.iter().filter(|it| *it != name).find_map(|it| self.by_name(it))
+    }
+
     /// The number of topics.
     #[must_use]
     pub fn len(&self) -> usize {

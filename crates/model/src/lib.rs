@@ -19,6 +19,6 @@ pub use offsets::{LeaderEpoch, Offset, PartitionEpoch};
 pub use time::{MonotonicMs, WallMs, days_since_1970};
 pub use topic::{
     CLUSTER_METADATA_TOPIC, InvalidTopicName, TOPIC_NAME_LEN_MAX, TopicPartition,
-    topic_names_collide, validate_topic_name,
+    validate_topic_name,
 };
 pub use uuid::{ClusterId, DirectoryId, InvalidUuid, TopicId, Uuid};

@@ -90,12 +90,6 @@ pub fn validate_topic_name(name: &str) -> Result<(), InvalidTopicName> {
     }
 }
 
-/// Whether two different names have the same metric name, in which `.` becomes `_`.
-#[must_use]
-pub fn topic_names_collide(a: &str, b: &str) -> bool {
-    a != b && a.replace('.', "_") == b.replace('.', "_")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -117,11 +111,5 @@ mod tests {
         for name in ["web", "web-", "web-x", "-1", "web-+1", "a b-1"] {
             assert_eq!(TopicPartition::from_directory_name(name), None, "{name}");
         }
-    }
-
-    #[test]
-    fn dots_and_underscores_collide() {
-        assert!(topic_names_collide("a.b", "a_b"));
-        assert!(!topic_names_collide("a.b", "a.b"));
     }
 }

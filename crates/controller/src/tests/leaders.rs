@@ -124,7 +124,7 @@ fn preferred_leaders_are_elected_if_they_are_in_sync() {
     cluster.set_isr("t", 1, &[3, 1]);
     cluster.decide(|controller, sessions, _| controller.balance_leaders(sessions));
     assert_eq!(cluster.state("t", 1), "[3,1] [] 1");
-    let quiet = cluster.controller().balance_leaders(&cluster.sessions);
+    let quiet = cluster.controller().balance_leaders(&mut cluster.sessions.clone());
     assert!(quiet.records.is_empty());
 }
 
@@ -139,7 +139,7 @@ fn balancing_moves_a_thousand_leaders_at_a_time() {
     }
     let runs: Vec<usize> = (0..3)
         .map(|_| {
-            let decision = cluster.controller().balance_leaders(&cluster.sessions);
+            let decision = cluster.controller().balance_leaders(&mut cluster.sessions.clone());
             cluster.replay(&decision.records);
             decision.records.len()
         })

@@ -151,3 +151,21 @@ fn a_restarted_broker_is_registered_after_it_has_left_all_isrs() {
         assert_eq!(cluster.state("t", 0), "[2] [] 2");
     }
 }
+
+#[test]
+fn a_broker_that_joined_an_isr_behind_the_bookmark_leaves_it_before_it_is_fenced() {
+    let mut cluster = with_many();
+    cluster.fence(1);
+    cluster.create_at("a", &[&[1, 2]]);
+    assert_eq!(cluster.state("a", 0), "[1,2] [] 1");
+    in_steps(&mut cluster, |_| {});
+    assert!(cluster.image.brokers[&BrokerId(1)].fenced);
+    assert_eq!((cluster.partition("a", 0).leader, in_sync(&cluster, 1)), (BrokerId(2), 0));
+}
+
+#[test]
+fn a_new_controller_has_nothing_to_do_for_settled_brokers() {
+    let mut cluster = with_many();
+    cluster.change_controller();
+    assert_eq!(cluster.settle(), 0);
+}

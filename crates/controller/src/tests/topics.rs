@@ -201,3 +201,17 @@ fn settings_belong_to_known_nodes_and_topics() {
     assert_eq!(alter(2, ""), (42, "Default topic resources are not allowed.".into()));
     assert_eq!(alter(2, "u"), (3, "The topic 'u' does not exist.".into()));
 }
+
+#[test]
+fn names_collide_in_any_mix_of_periods_and_underscores() {
+    let mut cluster = Cluster::with_brokers(1);
+    let mut create = |names: &[&str]| {
+        let created = cluster.create(names.iter().map(|name| topic(name, 1, 1)).collect());
+        Vec::from_iter(created.iter().map(|(_, code, _)| *code == 0))
+    };
+    assert_eq!(create(&["a.b_c", "a_b.c", "a_b_cd", "_x."]), [true, false, true, true]);
+    assert_eq!(
+        create(&["a_b_c", "a.b.c", ".x_", "a.b", "a.b.cde"]),
+        [false, false, false, true, true]
+    );
+}
