@@ -2,6 +2,8 @@
 //! understands, because each can become the next coordinator. The decision is in
 //! `docs/decisions/0029-records-that-every-broker-can-read.md`.
 
+use kalda_model::BrokerId;
+
 use crate::{BrokerRegistration, Image};
 
 /// A feature in the registration of a broker that knows views and placeholders. Kalda's own features are
@@ -27,6 +29,17 @@ impl Image {
     #[must_use]
     pub fn has_first_release(&self) -> bool {
         self.brokers.values().any(|broker| broker.is_first_release())
+    }
+
+    /// Whether `node` and all running brokers are known to be Kalda's. A node of Apache Kafka may pause for
+    /// seconds to collect garbage, and its operator has chosen the timeouts for that.
+    #[must_use]
+    pub fn is_kalda_among_kalda(&self, node: BrokerId) -> bool {
+        let is_kalda = |it: &BrokerRegistration| it.knows_views() || it.is_first_release();
+        let mut features = self.controllers.get(&node).into_iter().flat_map(|it| &it.features);
+        let is_known = self.brokers.get(&node).is_some_and(|it| is_kalda(it))
+            || features.any(|it| it.name == KALDA_TOPIC_RULES);
+        is_known && self.brokers.values().all(|it| it.fenced || is_kalda(it))
     }
 }
 
@@ -67,6 +80,20 @@ mod tests {
     use kalda_protocol::stored::metadata::{BrokerFeature, RegisterBrokerRecord};
 
     use super::*;
+
+    #[test]
+    fn a_running_broker_of_kafka_counts_for_all_nodes() {
+        let broker = |(broker_id, name, fenced): (i32, &str, bool)| {
+            let features = vec![BrokerFeature { name: name.to_owned(), ..Default::default() }];
+            let record = RegisterBrokerRecord { broker_id, features, fenced, ..Default::default() };
+            (BrokerId(broker_id), Arc::new(BrokerRegistration::from(&record)))
+        };
+        for (is_fenced, expected) in [(false, [false; 3]), (true, [true, false, false])] {
+            let brokers = [(1, KALDA_VERSION, false), (2, "share.version", is_fenced)].map(broker);
+            let image = Image { brokers: Arc::new(brokers.into()), ..Image::default() };
+            assert_eq!([1, 2, 3].map(|id| image.is_kalda_among_kalda(BrokerId(id))), expected);
+        }
+    }
 
     /// The features in the registrations of these releases.
     #[test]

@@ -46,7 +46,7 @@ pub enum Input {
         /// The request.
         correlation: Correlation,
     },
-    /// The node refuses connections, so its process has ended. Its followers need not wait for the
+    /// The node has ended, is frozen or cannot be reached. Its followers need not wait for the
     /// fetch timeout. The pre-vote shows whether other voters agree.
     Gone(BrokerId),
     /// A flush is complete. Contains the end of the log at the start of the flush.

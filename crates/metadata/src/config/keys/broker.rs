@@ -44,7 +44,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     broker("broker.heartbeat.interval.ms", Int, Some("2000"), Any, ReadOnly, "Interval between the heartbeats of a broker to the controller."),
     broker("broker.id", Int, Some("-1"), Any, ReadOnly, "Older name of node.id; if both are set they must be equal."),
     broker("broker.rack", String, None, Any, ReadOnly, "Rack or zone of this broker. It is used to spread replicas, and for consumers that fetch from the nearest replica."),
-    broker("broker.session.timeout.ms", Int, Some("9000"), Any, ReadOnly, "Time without a heartbeat after which the controller fences a broker and moves its leaderships. If its process has ended or cannot be reached, the controller notices within about 3 s."),
+    broker("broker.session.timeout.ms", Int, Some("9000"), Any, ReadOnly, "Time without a heartbeat after which the controller fences a broker and moves its leaderships. The controller fences a broker whose process has ended at once, and one that is frozen or cannot be reached after a second plus a ninth of this time."),
     broker("client.quota.callback.class", Class, None, Any, ReadOnly, "Plugin class that replaces the built-in client quotas."),
     broker("compression.gzip.level", Int, Some("-1"), Level(&[-1], 1, 9), ClusterWide, "gzip level when the broker compresses; -1 is the default of the codec."),
     broker("compression.lz4.level", Int, Some("9"), Between(1, 17), ClusterWide, "lz4 level when the broker compresses."),

@@ -4,17 +4,13 @@
 //! replayed in one step, so that no record of another leader can come between. The response is sent
 //! after the commit. The loop never waits for another node or for the disk.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::rc::Rc;
 use std::sync::Arc;
 
 use kalda_client::HostPort;
 use kalda_metadata::{Changes, MetadataLoader};
 use kalda_model::{BrokerId, LeaderEpoch, MonotonicMs, Offset};
-use kalda_net::task::spawn_local;
 use kalda_partitions::DataDirectory;
-use kalda_protocol::ErrorCode;
 use kalda_raft::quorum::{
     Correlation, Effect, Fault, Input, Quorum, Request, RequestId, Restored, RoleName,
 };
@@ -24,13 +20,13 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::active::Active;
 use super::addresses::Addresses;
-use super::duties;
+use super::failures;
 use super::handle::{Description, Event, Events, QuorumResponse, Unavailable};
+use super::links::Links;
 use super::settings::settings;
 use super::shared_log::SharedMetadataLog;
-use super::wire;
 use crate::cluster::Cluster;
-use crate::cluster::peer::{self, Gone, Link, PeerListener};
+use crate::cluster::peer;
 use crate::cluster::publication::Publication;
 use crate::node::checkpoints::write_checkpoint;
 
@@ -61,8 +57,7 @@ pub(crate) struct QuorumLoop {
     pub(super) quorum: Quorum,
     events: mpsc::UnboundedReceiver<Event>,
     addresses: Addresses,
-    /// Connections to other nodes. Ordered, so that every run closes them in the same order.
-    links: Rc<RefCell<BTreeMap<BrokerId, Link>>>,
+    links: Links,
     /// Requests of other nodes that wait for their responses.
     waiting: BTreeMap<RequestId, oneshot::Sender<QuorumResponse>>,
     next_request: u64,
@@ -104,7 +99,7 @@ impl QuorumLoop {
             directory,
             quorum,
             events: events.0,
-            links: Rc::default(),
+            links: Links::default(),
             waiting: BTreeMap::new(),
             next_request: 0,
             committed_epoch: loader.image().epoch,
@@ -249,10 +244,10 @@ impl QuorumLoop {
             Event::BrokerDisconnected { broker, epoch } => {
                 if let Some(active) = &mut self.active {
                     active.sessions.on_connection_lost(broker, epoch);
-                    duties::probe(&self.cluster, active.image(), broker);
+                    failures::probe(&self.cluster, active.image(), broker);
                 }
             }
-            Event::BrokerLost { broker, epoch, why } => self.on_broker_lost(broker, epoch, why),
+            Event::BrokerLost(lost) => self.on_broker_lost(lost),
             Event::Resign(responder) => {
                 self.resigning.push(responder);
                 if self.quorum.log().voters().len() > 1 {
@@ -442,64 +437,11 @@ impl QuorumLoop {
         Ok(())
     }
 
-    /// Sends a request in its own task. The response or the error returns as an event.
     fn send(&self, to: BrokerId, correlation: Correlation, request: Request) {
-        let handle = self.cluster.quorum.clone();
-        let Some(address) = self.address(to) else {
-            return handle.send(Event::Failed { to, correlation });
-        };
-        let (cluster, links) = (Arc::clone(&self.cluster), Rc::clone(&self.links));
-        let is_fetch = matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_));
-        spawn_local(async move {
-            let known = links.borrow().get(&to).cloned();
-            let usable =
-                known.filter(|link| link.is_open() && link.leads_to(&address.host, address.port));
-            let link = match usable {
-                Some(link) => Ok(link),
-                None => {
-                    let timeout = cluster.node.config.settings.peers.quorum_timeout;
-                    Link::open_for(
-                        &cluster,
-                        &address.host,
-                        address.port,
-                        PeerListener::Controllers,
-                        timeout,
-                    )
-                    .await
-                }
-            };
-            let (result, is_probed) = match link {
-                Ok(link) => {
-                    links.borrow_mut().insert(to, link.clone());
-                    let response = wire::send(&cluster, &link, to, &request);
-                    match is_fetch {
-                        true => {
-                            let on_gone = || handle.send(Event::Gone(to));
-                            peer::watch_over(&cluster, &address, response, on_gone).await
-                        }
-                        false => (response.await, false),
-                    }
-                }
-                Err(error) => (Err(error), false),
-            };
-            handle.send(match result {
-                Ok((response, nodes)) => Event::Response { from: to, correlation, response, nodes },
-                Err(error) => {
-                    tracing::debug!(%error, "controller {to} at {address} did not respond");
-                    if error.code() == Some(ErrorCode::InconsistentClusterId) {
-                        handle.send(Event::Foreign(address));
-                    } else if is_fetch
-                        && !is_probed
-                        && peer::look_at(&cluster, &address, PeerListener::Controllers)
-                            .await
-                            .is_some_and(Gone::is_certain)
-                    {
-                        handle.send(Event::Gone(to));
-                    }
-                    Event::Failed { to, correlation }
-                }
-            });
-        });
+        match self.address(to) {
+            Some(address) => self.links.send(&self.cluster, (to, address), correlation, request),
+            None => self.cluster.quorum.send(Event::Failed { to, correlation }),
+        }
     }
 
     /// Applies the records that are committed now. Activates the controller when the first record

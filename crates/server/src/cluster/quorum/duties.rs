@@ -1,38 +1,27 @@
 //! The work of the active controller in the quorum's loop: requests, and periodic checks.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use kalda_client::HostPort;
 use kalda_controller::{BrokerSessions, Controller, Decision};
-use kalda_metadata::{BalanceNote, Image};
-use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs};
-use kalda_net::task::spawn_local;
+use kalda_metadata::BalanceNote;
+use kalda_model::{LeaderEpoch, MonotonicMs};
 use kalda_protocol::stored::metadata::{AbortTransactionRecord, MetadataRecord, NoOpRecord};
 use kalda_raft::decision_batches;
 use kalda_raft::quorum::Decision as QuorumDecision;
-use tokio::time::{Instant, sleep};
 
 use super::Deciding;
 use super::active::{Active, first_records};
 use super::driver::QuorumLoop;
+use super::failures::probe;
 use super::handle::{Command, Completion, Unavailable};
-use crate::cluster::Cluster;
-use crate::cluster::peer::{self, Gone, PeerListener};
 use crate::node::start_error::{MIGRATING, missing_metadata};
 
 /// The maximum number of elections in one decision. If it is reached, the next run follows at once.
 const ELECTIONS_PER_RUN: usize = 1000;
 /// The recovery state of a leader that may lack records (KIP-704).
 const RECOVERING: i8 = 1;
-/// How long the detection of a dead node is valid.
-const DEAD_MS_MAX: i64 = 3_000;
-/// The part of `broker.session.timeout.ms` for which a broker must be unreachable.
-const UNREACHABLE: u32 = 6;
 /// The pause between two looks at the leases of shrinks.
 const SHRINKS_INTERVAL_MS: i64 = 1_000;
-/// The pause between attempts to reach a broker.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 impl QuorumLoop {
     /// Starts the controller on this node.
@@ -145,7 +134,7 @@ impl QuorumLoop {
     }
 
     /// Makes a decision without a request. Returns the number of its records.
-    fn decide_alone(
+    pub(super) fn decide_alone(
         &mut self,
         decide: impl FnOnce(&Controller<'_>, &mut BrokerSessions, MonotonicMs) -> Decision<()>,
     ) -> usize {
@@ -276,7 +265,7 @@ impl QuorumLoop {
 
     /// Elects leaders for partitions without one, in topics that allow unclean elections, as soon
     /// as the loop has served others.
-    fn elect_unclean_next(&mut self) {
+    pub(super) fn elect_unclean_next(&mut self) {
         let now_ms = self.now_ms();
         if let Some(active) = &mut self.active {
             active.unclean_at = now_ms;
@@ -306,79 +295,9 @@ impl QuorumLoop {
         let interval_ms = interval_ms.filter(|_| !is_alone);
         interval_ms.map_or(MonotonicMs::NEVER, |interval_ms| self.now_ms() + interval_ms)
     }
-
-    /// Fences the broker on the node of the previous leader, if this node was elected because that
-    /// node is dead.
-    fn fence_former_leader(&mut self) {
-        let Some((id, at)) = self.last_dead.take() else { return };
-        let known = self.active.as_ref().and_then(|active| active.image().brokers.get(&id));
-        let epoch = known.map(|broker| broker.epoch);
-        if let Some(epoch) = epoch
-            && self.now_ms() - at < DEAD_MS_MAX
-        {
-            self.on_broker_lost(id, epoch, Gone::Silent);
-        }
-    }
-
-    /// Logs the brokers that are about to be fenced because their sessions expired.
-    fn log_silent_brokers(&self) {
-        let Some(active) = &self.active else { return };
-        let timeout_ms = self.cluster.node.config.settings.controller.session_timeout_ms;
-        for id in active.sessions.silent(self.now_ms()) {
-            if active.image().brokers.get(&id).is_some_and(|broker| !broker.fenced) {
-                tracing::warn!(
-                    "broker {id} is fenced: it sent no heartbeat for {timeout_ms} ms (broker.session.timeout.ms). Its partitions get new leaders"
-                );
-            }
-        }
-    }
-
-    pub(super) fn on_broker_lost(&mut self, id: BrokerId, epoch: BrokerEpoch, why: Gone) {
-        let Some(active) = &self.active else { return };
-        let is_down = why.is_certain()
-            || active.sessions.is_cut_off(active.image(), id, self.cluster.node.id, self.now_ms());
-        let known = active.image().brokers.get(&id);
-        if is_down && known.is_some_and(|broker| broker.epoch == epoch && !broker.fenced) {
-            tracing::warn!("broker {id} is fenced: {why}. Its partitions get new leaders");
-            self.decide_alone(|controller, sessions, _| controller.fence_broker(sessions, id));
-            self.elect_unclean_next();
-        }
-    }
 }
 
 /// Whether a record changes a setting, and not a note of the balancer.
 fn is_setting(record: &MetadataRecord) -> bool {
     matches!(record, MetadataRecord::Config(it) if BalanceNote::parse(&it.name).is_none())
-}
-
-/// Checks whether a broker is alive, and notifies the loop if it is not. If a live broker is fenced
-/// by mistake, its next heartbeat unfences it.
-pub(super) fn probe(cluster: &Arc<Cluster>, image: &Image, id: BrokerId) {
-    let known = image.brokers.get(&id).filter(|known| !known.fenced && id != cluster.node.id);
-    let Some(known) = known else { return };
-    let Some(endpoint) = cluster.inter_broker_endpoint(known) else { return };
-    let address = HostPort { host: endpoint.host.clone(), port: endpoint.port };
-    let (handle, epoch) = (cluster.quorum.clone(), known.epoch);
-    let cluster = Arc::clone(cluster);
-    spawn_local(async move {
-        if let Some(why) = look_until_certain(&cluster, &address).await {
-            handle.broker_lost(id, epoch, why);
-        }
-    });
-}
-
-/// Waits until a broker that cannot be reached responds, or has been unreachable for long enough.
-async fn look_until_certain(cluster: &Cluster, address: &HostPort) -> Option<Gone> {
-    let patience = cluster.node.config.settings.lifecycle.session_timeout / UNREACHABLE;
-    let begin = Instant::now();
-    loop {
-        match peer::look_at(cluster, address, PeerListener::Brokers).await {
-            Some(Gone::Unreachable) if begin.elapsed() < patience => sleep(LOOK_AGAIN).await,
-            // A firewall may let brokers reach controllers, and not the other way round.
-            Some(Gone::Unreachable) if !cluster.peers.has_reached(&address.host) => {
-                return None;
-            }
-            found => return found,
-        }
-    }
 }

@@ -16,8 +16,8 @@ use kalda_raft::quorum::{
 use kalda_storage::StorageError;
 use tokio::sync::{mpsc, oneshot};
 
+use super::failures::Lost;
 use super::{ControllerRequest, Deciding};
-use crate::cluster::peer::Gone;
 use crate::cluster::security::Caller;
 
 /// An event for the loop.
@@ -52,7 +52,7 @@ pub(super) enum Event {
     /// A broker's connection to the controller broke.
     BrokerDisconnected { broker: BrokerId, epoch: BrokerEpoch },
     /// A broker is dead.
-    BrokerLost { broker: BrokerId, epoch: BrokerEpoch, why: Gone },
+    BrokerLost(Lost),
     /// This node is about to stop, and must transfer its leadership.
     Resign(oneshot::Sender<()>),
 }
@@ -173,11 +173,6 @@ impl QuorumHandle {
     /// Reports that the connection of a broker to this controller broke.
     pub(crate) fn broker_disconnected(&self, broker: BrokerId, epoch: BrokerEpoch) {
         self.send(Event::BrokerDisconnected { broker, epoch });
-    }
-
-    /// Reports a dead broker.
-    pub(crate) fn broker_lost(&self, broker: BrokerId, epoch: BrokerEpoch, why: Gone) {
-        self.send(Event::BrokerLost { broker, epoch, why });
     }
 
     /// Transfers the leadership to another node. Returns when this node is not the leader.

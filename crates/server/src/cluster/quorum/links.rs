@@ -1,0 +1,82 @@
+//! Sends the requests of the quorum to other nodes. Each response or failure returns to the loop as an event.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use kalda_client::HostPort;
+use kalda_model::BrokerId;
+use kalda_net::task::spawn_local;
+use kalda_protocol::ErrorCode;
+use kalda_raft::quorum::{Correlation, Request};
+
+use super::handle::Event;
+use super::wire;
+use crate::cluster::Cluster;
+use crate::cluster::peer::{self, Gone, Link, PeerError, PeerListener};
+
+/// The connections to other nodes. Ordered, so that every run closes them in the same order.
+#[derive(Clone, Default)]
+pub(super) struct Links(Rc<RefCell<BTreeMap<BrokerId, Link>>>);
+
+impl Links {
+    /// Sends a request in its own task.
+    pub(super) fn send(
+        &self,
+        cluster: &Arc<Cluster>,
+        (to, address): (BrokerId, HostPort),
+        correlation: Correlation,
+        request: Request,
+    ) {
+        let (cluster, links) = (Arc::clone(cluster), self.clone());
+        let is_fetch = matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_));
+        spawn_local(async move {
+            let handle = &cluster.quorum;
+            let (result, is_probed) = match links.open(&cluster, to, &address).await {
+                Ok(link) => {
+                    let response = wire::send(&cluster, &link, to, &request);
+                    match is_fetch {
+                        true => {
+                            let on_gone = || handle.send(Event::Gone(to));
+                            peer::watch_over(&cluster, (to, &address), response, on_gone).await
+                        }
+                        false => (response.await, false),
+                    }
+                }
+                Err(error) => (Err(error), false),
+            };
+            handle.send(match result {
+                Ok((response, nodes)) => Event::Response { from: to, correlation, response, nodes },
+                Err(error) => {
+                    tracing::debug!(%error, "controller {to} at {address} did not respond");
+                    if error.code() == Some(ErrorCode::InconsistentClusterId) {
+                        handle.send(Event::Foreign(address));
+                    } else if is_fetch && !is_probed {
+                        let gone = peer::look_at(&cluster, to, &address, PeerListener::Controllers);
+                        if matches!(gone.await, Some(Gone::Refuses | Gone::Silent)) {
+                            handle.send(Event::Gone(to));
+                        }
+                    }
+                    Event::Failed { to, correlation }
+                }
+            });
+        });
+    }
+
+    async fn open(
+        &self,
+        cluster: &Cluster,
+        to: BrokerId,
+        HostPort { host, port }: &HostPort,
+    ) -> Result<Link, PeerError> {
+        let known = self.0.borrow().get(&to).cloned();
+        if let Some(link) = known.filter(|link| link.is_open() && link.leads_to(host, *port)) {
+            return Ok(link);
+        }
+        let timeout = cluster.node.config.settings.peers.quorum_timeout;
+        let link = Link::open_for(cluster, host, *port, PeerListener::Controllers, timeout).await?;
+        self.0.borrow_mut().insert(to, link.clone());
+        Ok(link)
+    }
+}
