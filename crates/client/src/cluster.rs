@@ -107,7 +107,7 @@ pub(crate) struct Cluster {
     pub(crate) environment: Environment,
     /// For tasks and connections, which must not keep a dropped client alive.
     own: Weak<Self>,
-    inquiry: silence::Inquiry,
+    inquiries: Mutex<silence::Inquiries>,
     metadata: Mutex<Metadata>,
     /// Requests for metadata. They go on when their callers stop waiting.
     refreshing: Mutex<JoinSet<()>>,
@@ -140,7 +140,7 @@ impl Cluster {
             config,
             environment,
             own: Weak::clone(own),
-            inquiry: silence::Inquiry::default(),
+            inquiries: Mutex::default(),
             metadata: Mutex::default(),
             refreshing: Mutex::default(),
             links: Mutex::default(),
@@ -271,7 +271,8 @@ impl Cluster {
         for address in servers.iter().chain(&known) {
             let link = self.link(address);
             if let Ok(link) = link.try_lock()
-                && let Some(open) = link.connection.as_ref().filter(|open| open.is_open())
+                && let Some(open) =
+                    link.connection.as_ref().filter(|it| it.is_open() && !it.is_doubted())
             {
                 return Ok(Arc::clone(open));
             }

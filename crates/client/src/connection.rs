@@ -31,6 +31,7 @@ use crate::config::ClientConfig;
 use crate::metrics::Counters;
 use crate::versions::ApiVersionTable;
 use crate::{Error, Result};
+pub(crate) use lateness::{URGENT, URGENT_INTERVAL};
 pub(crate) use login::is_closed_handshake;
 pub use tokens::Token;
 pub(crate) use tokens::Tokens;
@@ -310,7 +311,7 @@ impl Connection {
             request.encode(&mut frame, version)?;
             Ok(frame.into())
         })?;
-        Ok(Pending { reply, version, api: R::KEY, message: PhantomData })
+        Ok(Pending { reply, version, api: R::KEY, held: Duration::ZERO, message: PhantomData })
     }
 
     /// As [`Connection::start`], without copying the records. With `acks=0` the broker sends no
@@ -328,7 +329,7 @@ impl Connection {
             produce::encode_request(request, &mut frame, version)?;
             Ok(frame)
         })?;
-        Ok(Pending { reply, version, api: API, message: PhantomData })
+        Ok(Pending { reply, version, api: API, held: Duration::ZERO, message: PhantomData })
     }
 
     /// Sends a request in the newest common version and waits for the response.
@@ -403,10 +404,17 @@ pub(crate) struct Pending<T> {
     reply: oneshot::Receiver<Bytes>,
     version: i16,
     api: ApiKey,
+    /// How long a healthy broker may hold the request.
+    held: Duration,
     message: PhantomData<fn() -> T>,
 }
 
 impl<T: Message> Pending<T> {
+    /// The request lets the broker wait for `ms`.
+    pub(crate) fn held_for(self, ms: i32) -> Self {
+        Self { held: Duration::from_millis(ms.unsigned_abs().into()), ..self }
+    }
+
     /// Waits for the response. On a timeout it closes the connection: a late response could no
     /// longer be matched to its request.
     pub(crate) async fn response(self, connection: &Connection) -> Result<T> {
@@ -416,7 +424,7 @@ impl<T: Message> Pending<T> {
     }
 
     async fn frame(self, connection: &Connection) -> Result<Bytes> {
-        match connection.await_reply(self.api, self.reply).await {
+        match connection.await_reply(self.api, self.held, self.reply).await {
             Some(Ok(mut frame)) => {
                 ResponseHeader::decode(&mut frame, self.api, self.version)?;
                 Ok(frame)

@@ -4,21 +4,43 @@
 //! difference. While a response is late, the client asks the other brokers for metadata. It closes a
 //! connection only if a broker has disappeared from the metadata.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use kalda_net::task::spawn;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{AutoCreate, Cluster, PATIENCE};
 use crate::bootstrap::HostPort;
 use crate::config::Bootstrap;
+use crate::connection::{URGENT, URGENT_INTERVAL};
 
-/// The questions to other brokers. A client has one in flight at most.
+/// The least time between two questions, so that one serves all late requests.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The questions to other brokers.
 #[derive(Debug, Default)]
-pub(super) struct Inquiry {
-    is_running: AtomicBool,
+pub(super) struct Inquiries {
+    /// The brokers that have not answered yet. They may be the silent ones: a healthy leader is late, too,
+    /// while it waits for a silent follower.
+    open: BTreeSet<HostPort>,
+    last_at: Option<Instant>,
     /// Brokers are asked in turn, because more than one may have failed.
-    turn: AtomicUsize,
+    turn: usize,
+}
+
+impl Inquiries {
+    /// Chooses the broker to ask, unless it is too early.
+    fn begin(&mut self, mut others: Vec<HostPort>) -> Option<HostPort> {
+        others.retain(|address| !self.open.contains(address));
+        if others.is_empty() || self.last_at.is_some_and(|at| at.elapsed() < PAUSE) {
+            return None;
+        }
+        (self.turn, self.last_at) = (self.turn + 1, Some(Instant::now()));
+        let other = others.swap_remove(self.turn % others.len());
+        self.open.insert(other.clone());
+        Some(other)
+    }
 }
 
 impl Cluster {
@@ -30,27 +52,25 @@ impl Cluster {
         }
         others.retain(|address| address != late);
         let Some(cluster) = self.own.upgrade() else { return };
-        if others.is_empty() || self.inquiry.is_running.swap(true, Ordering::AcqRel) {
-            return;
-        }
-        let turn = self.inquiry.turn.fetch_add(1, Ordering::Relaxed);
-        let other = others.swap_remove(turn % others.len());
+        let Some(other) = self.inquiries.lock().begin(others) else { return };
         spawn(async move {
             let ask = async {
                 let connection = cluster.connect(&other, "a known node").await?;
                 cluster.refresh_at(connection, Some(Vec::new()), AutoCreate::Forbidden).await
             };
-            // After a failure the late request asks again. The pause serves all late requests with one question.
-            let _asked = tokio::join!(timeout(PATIENCE, ask), sleep(PATIENCE / 2));
-            cluster.inquiry.is_running.store(false, Ordering::Release);
+            // After a failure the late request asks again.
+            let _asked = timeout(PATIENCE, ask).await;
+            cluster.inquiries.lock().open.remove(&other);
         });
     }
 
     /// Runs beside an attempt to connect. Returns when no broker has this address any more.
     pub(super) async fn until_gone(&self, address: &HostPort) {
+        let begun = Instant::now();
+        sleep(URGENT.start).await;
         while self.addresses().contains(address) {
-            sleep(PATIENCE).await;
             self.on_late(address);
+            sleep(if begun.elapsed() < URGENT.end { URGENT_INTERVAL } else { PATIENCE }).await;
         }
     }
 

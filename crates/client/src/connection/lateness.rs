@@ -1,6 +1,7 @@
 //! Responses that take unusually long. The owner of the connection decides what that means.
 
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,14 +21,30 @@ impl fmt::Debug for OnLate {
     }
 }
 
+/// While records are overdue, the owner hears of it at this interval, so that it finds a new leader soon.
+pub(crate) const URGENT_INTERVAL: Duration = Duration::from_millis(150);
+/// The times after which a request for records is overdue, and after which it is not urgent any more, because
+/// the cluster would have replaced a dead leader by then.
+pub(crate) const URGENT: Range<Duration> = Duration::from_millis(500)..Duration::from_secs(12);
+
 /// After this time a response is late.
 fn patience(api: ApiKey) -> Duration {
     match api {
-        // The broker waits for records or for other members.
-        ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup => {
-            Duration::from_secs(2)
-        }
+        ApiKey::Produce => URGENT.start,
+        // The broker waits for other members.
+        ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup => Duration::from_secs(2),
         _ => Duration::from_secs(1),
+    }
+}
+
+/// The time to the next report about a request that has `waited`, and that the broker may hold for `held`.
+fn next_report(api: ApiKey, held: Duration, waited: Duration) -> Duration {
+    let is_urgent = matches!(api, ApiKey::Produce | ApiKey::Fetch)
+        && URGENT.contains(&waited.saturating_sub(held));
+    match is_urgent {
+        true => URGENT_INTERVAL,
+        false if waited.is_zero() => patience(api),
+        false => Duration::from_secs(2).min(patience(api) * 2),
     }
 }
 
@@ -43,6 +60,11 @@ impl Connection {
         self.close_if_doubted_and_late();
     }
 
+    /// Whether the broker may have failed since its last response.
+    pub(crate) fn is_doubted(&self) -> bool {
+        self.shared.state.lock().is_doubted
+    }
+
     fn close_if_doubted_and_late(&self) {
         let state = self.shared.state.lock();
         let oldest = state.waiting.front().filter(|_| state.is_doubted);
@@ -56,17 +78,43 @@ impl Connection {
     pub(super) async fn await_reply(
         &self,
         api: ApiKey,
+        held: Duration,
         mut reply: oneshot::Receiver<Bytes>,
     ) -> Option<Result<Bytes, oneshot::error::RecvError>> {
         let mut left = self.request_timeout;
-        while let Some(OnLate(report)) = self.on_late.get().filter(|_| left > patience(api)) {
-            if let Ok(reply) = timeout(patience(api), &mut reply).await {
+        while let Some(OnLate(report)) = self.on_late.get() {
+            let pause = next_report(api, held, self.request_timeout - left);
+            if left <= pause {
+                break;
+            }
+            if let Ok(reply) = timeout(pause, &mut reply).await {
                 return Some(reply);
             }
-            left -= patience(api);
+            left -= pause;
             self.close_if_doubted_and_late();
             report(&self.peer);
         }
         timeout(left, reply).await.ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_are_frequent_only_while_records_are_overdue() {
+        let ms = Duration::from_millis;
+        for (api, held, waited, pause) in [
+            (ApiKey::Produce, 0, 0, 500),
+            (ApiKey::Produce, 0, 500, 150),
+            (ApiKey::Produce, 0, 12_000, 1_000),
+            (ApiKey::Fetch, 500, 0, 1_000),
+            (ApiKey::Fetch, 500, 1_000, 150),
+            (ApiKey::Fetch, 20_000, 1_000, 2_000),
+            (ApiKey::Metadata, 0, 1_000, 2_000),
+        ] {
+            assert_eq!(next_report(api, ms(held), ms(waited)), ms(pause), "{api} after {waited}");
+        }
     }
 }

@@ -68,7 +68,8 @@ impl Fetch {
             let cap = if has_ids { i16::MAX } else { 12 };
             let version = connection.version::<FetchRequest>(cap)?;
             session.reduce(&mut request);
-            let response = connection.start(&request, version)?.response(&connection).await?;
+            let pending = connection.start(&request, version)?.held_for(request.max_wait_ms);
+            let response = pending.response(&connection).await?;
             if request.session_id != 0 && is_of_session(response.error_code) {
                 // The broker has restarted or dropped the session. A complete request starts another.
                 *session = Session::default();
