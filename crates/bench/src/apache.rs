@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::Outcome;
-use super::broker::{Broker, free_address};
+use super::broker::{Broker, free_address, wrapped};
 
 /// The measured version.
 pub(crate) const VERSION: &str = "4.4.0";
@@ -61,7 +61,7 @@ pub(crate) fn start_with(jars: &Path, directory: &Path, settings: &[&str]) -> Ou
         data.display(),
         settings.join("\n")
     );
-    start_node(jars, directory, &Node { address, properties: &text, heap: "1G" })
+    start_node(jars, directory, &Node { address, properties: &text, heap: "1G", wrapper: &[] })
 }
 
 /// How to start a node.
@@ -72,6 +72,8 @@ pub(crate) struct Node<'a> {
     pub(crate) properties: &'a str,
     /// The heap size in Java's notation.
     pub(crate) heap: &'a str,
+    /// A command that replaces itself with Java, or nothing.
+    pub(crate) wrapper: &'a [&'a str],
 }
 
 /// Starts a node in a directory. Formats the directory before its first use.
@@ -79,7 +81,7 @@ pub(crate) fn start_node(jars: &Path, directory: &Path, node: &Node<'_>) -> Outc
     let properties = directory.join("server.properties");
     fs::write(&properties, node.properties)?;
     let java = || {
-        let mut command = Command::new("java");
+        let mut command = wrapped(node.wrapper, Path::new("java"));
         command.args([format!("-Xmx{}", node.heap), format!("-Xms{}", node.heap)]);
         command.args(["-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-cp"]);
         command.arg(format!("{}/*", jars.display()));

@@ -33,14 +33,7 @@ impl Kalda {
     pub(crate) fn command(&self, address: SocketAddr, data: &Path, wrapper: &[&str]) -> Command {
         let listeners = format!("listeners=PLAINTEXT://{address}");
         let log_dirs = format!("log.dirs={}", data.display());
-        let mut command = match wrapper {
-            [] => Command::new(&self.binary),
-            [program, arguments @ ..] => {
-                let mut command = Command::new(program);
-                command.args(arguments).arg(&self.binary);
-                command
-            }
-        };
+        let mut command = wrapped(wrapper, &self.binary);
         command.args(["start", "--override", &listeners, "--override", &log_dirs]);
         command
     }
@@ -149,6 +142,13 @@ impl Broker {
         Ok(self.started.elapsed())
     }
 
+    /// Sends the process a signal, such as `STOP`.
+    pub(crate) fn signal(&self, name: &str) -> Outcome<()> {
+        let pid = self.process.id().to_string();
+        let status = Command::new("kill").args([&format!("-{name}"), &pid]).status()?;
+        if status.success() { Ok(()) } else { Err(format!("kill ended with {status}").into()) }
+    }
+
     /// Kills the process.
     pub(crate) fn kill(&mut self) -> Outcome<()> {
         self.process.kill()?;
@@ -164,11 +164,10 @@ impl Broker {
     /// Like [`Broker::stop`], for a broker that will be started again.
     pub(crate) fn stop_process(&mut self) -> Outcome<Duration> {
         let started = Instant::now();
-        let pid = self.process.id().to_string();
-        let killed = Command::new("kill").args(["-TERM", &pid]).status()?;
+        self.signal("TERM")?;
         let status = self.process.wait()?;
         // After SIGTERM, Java exits with status 143.
-        if !killed.success() || !is_good_end(status) {
+        if !is_good_end(status) {
             return Err(format!("the broker ended with {status}").into());
         }
         Ok(started.elapsed())
@@ -229,6 +228,14 @@ impl Drop for Broker {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
+}
+
+/// The command for `program`, as an argument of `wrapper` if that is not empty.
+pub(crate) fn wrapped(wrapper: &[&str], program: &Path) -> Command {
+    let Some((outer, arguments)) = wrapper.split_first() else { return Command::new(program) };
+    let mut command = Command::new(outer);
+    command.args(arguments).arg(program);
+    command
 }
 
 fn is_good_end(status: ExitStatus) -> bool {

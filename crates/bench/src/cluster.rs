@@ -4,14 +4,17 @@
 mod failover;
 pub(crate) mod followers;
 mod loads;
+mod network;
 pub(crate) mod nodes;
 mod pause;
+mod silence;
 mod topics;
 
 use std::time::{Duration, Instant};
 
 use failover::Meanwhile;
 use nodes::{Cluster, HEAP, NODES};
+use silence::Silence;
 use topics::{active_controller, await_in_sync, await_served, create, sized};
 
 use crate::figures::Samples;
@@ -37,6 +40,8 @@ pub(crate) struct Scale {
     pub(crate) passes: usize,
     /// The kills of each kind per pass.
     pub(crate) kills: usize,
+    /// How often a node of Kalda is cut off, in each role.
+    pub(crate) silences: usize,
     /// The partitions led by the killed node.
     pub(crate) partitions: usize,
     /// The partitions that are created together.
@@ -69,6 +74,13 @@ const WORKS_WITH_MANY: &[(&str, Work)] = &[
     ("many partitions", create_many),
     ("the death of a node with many partitions", kill_with_many),
 ];
+const WORKS_WITH_SILENCE: &[(&str, Work)] = &[
+    ("packets are dropped", |pass, cluster| fall_silent(pass, cluster, Silence::CutOff)),
+    ("a process is frozen", |pass, cluster| fall_silent(pass, cluster, Silence::Frozen)),
+];
+
+/// How a cluster is started.
+type Start = fn(&Bench, System) -> Outcome<Cluster>;
 
 /// One pass on one of the clusters.
 struct Pass<'a> {
@@ -121,7 +133,7 @@ impl Pass<'_> {
 /// Loads, failovers, and a replica that catches up.
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
     notes(bench.scale.cluster, part);
-    run_all(bench, part, WORKS)
+    run_all(bench, part, Cluster::start, WORKS)
 }
 
 /// Many partitions are created, and a node dies that has a replica of each.
@@ -133,11 +145,24 @@ pub(crate) fn measure_death(bench: &Bench, part: &mut Part) -> Outcome<()> {
          DescribeQuorum, one request at a time, until the others lead all partitions.",
         bench.scale.cluster.created
     ));
-    run_all(bench, part, WORKS_WITH_MANY)
+    run_all(bench, part, Cluster::start, WORKS_WITH_MANY)
+}
+
+/// A leader is cut off or frozen. Needs root.
+pub(crate) fn measure_silence(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    part.note(format!(
+        "Three nodes with default timeouts, each in a network namespace. The leader of a partition \
+         is cut off with nftables ({} runs in each role), or gets SIGSTOP (a fifth of that). Kafka \
+         has {} runs of each kind. Kalda's client, with default settings, produces 100 records a \
+         second and consumes them. Its times begin when a surviving node names the new leader. \
+         Each record must arrive once.",
+        bench.scale.cluster.silences, bench.scale.cluster.kills
+    ));
+    run_all(bench, part, Cluster::start_apart, WORKS_WITH_SILENCE)
 }
 
 /// Runs measurements on all clusters: one cluster at a time, Kalda first, then in alternating order.
-fn run_all(bench: &Bench, part: &mut Part, works: &[(&str, Work)]) -> Outcome<()> {
+fn run_all(bench: &Bench, part: &mut Part, start: Start, works: &[(&str, Work)]) -> Outcome<()> {
     let scale = bench.scale.cluster;
     let subjects = idle::brokers(bench);
     let mut found = Found { subjects: subjects.clone(), rows: Vec::new() };
@@ -149,7 +174,7 @@ fn run_all(bench: &Bench, part: &mut Part, works: &[(&str, Work)]) -> Outcome<()
         }
         for system in order {
             let mut pass = Pass { bench, scale, number, system, found: &mut found };
-            failures.extend(pass.run(works));
+            failures.extend(pass.run(start, works));
         }
     }
     for row in found.rows {
@@ -162,14 +187,14 @@ fn run_all(bench: &Bench, part: &mut Part, works: &[(&str, Work)]) -> Outcome<()
 impl Pass<'_> {
     /// Runs all measurements on one cluster, and starts a new cluster after a failure. Returns the
     /// failures.
-    fn run(&mut self, works: &[(&str, Work)]) -> Vec<String> {
+    fn run(&mut self, start: Start, works: &[(&str, Work)]) -> Vec<String> {
         let mut running = None;
         let mut failures = Vec::new();
         for (name, work) in works {
             println!("   {}, pass {}: {name}", self.system.name(), self.number);
             let cluster = match running.take() {
                 Some(cluster) => Ok(cluster),
-                None => Cluster::start(self.bench, self.system),
+                None => start(self.bench, self.system),
             };
             let failed = cluster.and_then(|mut cluster| match work(self, &mut cluster) {
                 Ok(()) => {
@@ -433,4 +458,35 @@ fn kill_with_many(pass: &mut Pass<'_>, cluster: &mut Cluster) -> Outcome<()> {
     pass.cost(format!("{what}: to new leaders, ms"), death.led_ms);
     cluster.respawn(pass.bench, victim)?;
     cluster.await_ready(victim)
+}
+
+fn fall_silent(pass: &mut Pass<'_>, cluster: &mut Cluster, how: Silence) -> Outcome<()> {
+    let (what, runs) = match how {
+        Silence::CutOff => ("cut off", pass.scale.silences),
+        Silence::Frozen => ("frozen", pass.scale.silences / 5),
+    };
+    let runs = if pass.system == System::Kafka { pass.scale.kills } else { runs };
+    for (role, is_controller) in [("leader", false), ("leader and active controller", true)] {
+        let mut pauses = Vec::new();
+        for run in 0..runs {
+            let controller = active_controller(cluster, NODES[0])?;
+            let victim =
+                if is_controller { controller } else { cluster.others(controller)[run % 2].0 };
+            let number = (pass.found.rows.len() + usize::from(is_controller)) * 1_000 + run;
+            pauses.push(silence::run(cluster, victim, how, number)?);
+        }
+        for (figure, times) in [
+            ("to a new leader", Vec::from_iter(pauses.iter().map(|it| it.led_ms))),
+            ("from there to the producer", pauses.iter().map(|it| it.producer_ms).collect()),
+            ("from there to the consumer", pauses.iter().map(|it| it.consumer_ms).collect()),
+        ] {
+            let mut sorted = times;
+            sorted.sort_by(f64::total_cmp);
+            for (name, percent) in [("median", 50), ("p99", 99), ("max", 100)] {
+                let value = sorted[(runs * percent).div_ceil(100) - 1];
+                pass.cost(format!("{role} {what}: {figure}, {name} ms"), value);
+            }
+        }
+    }
+    Ok(())
 }

@@ -24,6 +24,7 @@ mod latency;
 mod load;
 mod machine;
 mod memory;
+mod million;
 mod options;
 mod peers;
 mod placement;
@@ -96,6 +97,8 @@ const PARTS: &[(&str, &str, Measure)] = &[
     ("cluster", "Three nodes", cluster::measure),
     ("followers", "Replication on several cores", cluster::followers::measure),
     ("death", "Three nodes with many partitions", cluster::measure_death),
+    ("silence", "A node falls silent", cluster::measure_silence),
+    ("million", "The controller of 100 brokers, simulated", million::measure),
     ("balance", "A plan of the balancer", balance::measure),
     ("secured", "Encryption, logins and access control lists", secured::measure),
     ("shares", "Share groups", shares::measure),

@@ -132,6 +132,7 @@ const FULL: Scale = Scale {
     cluster: cluster::Scale {
         passes: 1,
         kills: 3,
+        silences: 100,
         partitions: 1_000,
         created: 10_000,
         warm_up: Duration::from_secs(40),
@@ -175,6 +176,7 @@ const QUICK: Scale = Scale {
     cluster: cluster::Scale {
         passes: 1,
         kills: 1,
+        silences: 5,
         partitions: 200,
         created: 1_000,
         warm_up: Duration::from_secs(5),

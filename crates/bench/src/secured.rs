@@ -286,7 +286,8 @@ impl Protected {
                 let jars = bench.jars.as_deref().ok_or("Apache Kafka was not fetched")?;
                 let scram = "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;";
                 let properties = format!("{}\n{scram}\n", settings.join("\n"));
-                let node = apache::Node { address, properties: &properties, heap: "1G" };
+                let node =
+                    apache::Node { address, properties: &properties, heap: "1G", wrapper: &[] };
                 apache::start_node(jars, directory.path(), &node)?
             }
             _ => {

@@ -4,13 +4,13 @@
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
-use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::broker::Broker;
+use super::network::Network;
+use crate::broker::{Broker, wrapped};
 use crate::subjects::System;
 use crate::wire::Connection;
 use crate::{Bench, Outcome, apache, memory};
@@ -45,6 +45,8 @@ pub(crate) struct Cluster {
     directory: TempDir,
     /// The memory that is used before each load.
     touched_bytes: u64,
+    /// `None` if the nodes share the loopback interface.
+    pub(super) network: Option<Network>,
 }
 
 struct Node {
@@ -58,8 +60,23 @@ struct Node {
 impl Cluster {
     /// Starts all nodes on empty directories and waits until each knows all others.
     pub(crate) fn start(bench: &Bench, system: System) -> Outcome<Self> {
+        Self::start_at(bench, system, &free_ports(2 * NODES.len())?, None)
+    }
+
+    /// Like [`Cluster::start`], with each node in a network namespace.
+    pub(super) fn start_apart(bench: &Bench, system: System) -> Outcome<Self> {
+        let at = |port| NODES.map(|id| SocketAddr::new(Network::address(id), port));
+        Self::start_at(bench, system, &[at(9092), at(9093)].concat(), Some(Network::create()?))
+    }
+
+    /// `ports` has the addresses for clients, and then those of the controllers.
+    fn start_at(
+        bench: &Bench,
+        system: System,
+        ports: &[SocketAddr],
+        network: Option<Network>,
+    ) -> Outcome<Self> {
         let directory = tempfile::tempdir()?;
-        let ports = free_ports(2 * NODES.len())?;
         let (clients, controllers) = ports.split_at(NODES.len());
         let voters: Vec<String> =
             NODES.iter().zip(controllers).map(|(id, address)| format!("{id}@{address}")).collect();
@@ -74,14 +91,15 @@ impl Cluster {
                 format!("controller.quorum.voters={}", voters.join(",")),
                 format!("log.dirs={}", own.join("data").display()),
             ]);
-            let broker = spawn(bench, system, &own, address, &settings)?;
+            let broker =
+                spawn(bench, system, &own, address, &settings, network.as_ref().map(|_| id))?;
             nodes.push(Node { id, address, settings, broker });
         }
         for node in &mut nodes {
             node.broker.await_ready(|_, metadata| Ok(metadata.brokers.len() == NODES.len()))?;
         }
         let touched_bytes = bench.scale.cluster.load_bytes * NODES.len() as u64;
-        Ok(Self { system, nodes, directory, touched_bytes })
+        Ok(Self { system, nodes, directory, touched_bytes, network })
     }
 
     /// The address of a node for clients.
@@ -140,8 +158,9 @@ impl Cluster {
     /// Starts a stopped node without waiting until it is ready.
     pub(super) fn respawn(&mut self, bench: &Bench, id: i32) -> Outcome<()> {
         let (system, own) = (self.system, self.own(id));
+        let apart = self.network.as_ref().map(|_| id);
         let node = self.node_mut(id)?;
-        node.broker = spawn(bench, system, &own, node.address, &node.settings)?;
+        node.broker = spawn(bench, system, &own, node.address, &node.settings, apart)?;
         Ok(())
     }
 
@@ -204,20 +223,24 @@ impl Cluster {
     }
 }
 
+/// `apart` is the id of the node, if it has a network namespace.
 fn spawn(
     bench: &Bench,
     system: System,
     own: &std::path::Path,
     address: SocketAddr,
     settings: &[String],
+    apart: Option<i32>,
 ) -> Outcome<Broker> {
+    let namespace = apart.map(Network::namespace);
+    let wrapper = &Vec::from_iter(namespace.iter().flat_map(|it| ["ip", "netns", "exec", it]));
     if system == System::Kafka {
         let jars = bench.jars.as_deref().ok_or("Apache Kafka was not fetched")?;
         let properties = settings.join("\n") + "\n";
-        let node = apache::Node { address, properties: &properties, heap: HEAP };
+        let node = apache::Node { address, properties: &properties, heap: HEAP, wrapper };
         return apache::start_node(jars, own, &node);
     }
-    let mut command = Command::new(&bench.kalda.binary);
+    let mut command = wrapped(wrapper, &bench.kalda.binary);
     command.arg("start").env("CLUSTER_ID", apache::CLUSTER_ID);
     command.envs(bench.kalda.cores.map(|cores| ("KALDA_BENCH_CORES", cores.to_string())));
     for setting in settings {

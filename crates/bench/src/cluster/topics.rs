@@ -182,7 +182,8 @@ pub(super) fn await_led_by(
 ) -> Outcome<()> {
     let what = format!("are led by {leaders:?}");
     let is_good = |one: &MetadataResponsePartition| leaders.contains(&one.leader_id);
-    await_partitions((cluster, at), names, partitions, &what, is_good, POLL_MANY_INTERVAL)
+    let pause = if partitions > 1_000 { POLL_MANY_INTERVAL } else { POLL_INTERVAL };
+    await_partitions((cluster, at), names, partitions, &what, is_good, pause)
 }
 
 /// Waits until `is_good` accepts this many partitions, as node `at` knows them.
