@@ -1,4 +1,5 @@
 """librdkafka for conformance/kinds. runner/kinds/clients.py describes the commands."""
+import os
 import sys
 import threading
 
@@ -31,8 +32,10 @@ class Session:
 
     def on_producer(self, servers: str, transactional_id: str = "") -> None:
         self.on_close()
-        identity = {"transactional.id": transactional_id} if transactional_id else {}
-        self.producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True, "error_cb": self.report, **identity})
+        settings = dict(setting.split("=") for setting in os.environ.get("PRODUCER_SETTINGS", "").split())
+        if transactional_id:
+            settings["transactional.id"] = transactional_id
+        self.producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True, "error_cb": self.report, **settings})
         self.sends_offsets = False
         if transactional_id:
             self.producer.init_transactions(SECONDS_MAX)

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -22,6 +24,19 @@ func franzOptions(servers, transactionalID string) []kgo.Opt {
 	options := []kgo.Opt{kgo.SeedBrokers(servers), kgo.RecordPartitioner(kgo.ManualPartitioner())}
 	if transactionalID != "" {
 		options = append(options, kgo.TransactionalID(transactionalID))
+	}
+	for _, setting := range strings.Fields(os.Getenv("PRODUCER_SETTINGS")) {
+		name, value, _ := strings.Cut(setting, "=")
+		duration, err := time.ParseDuration(value)
+		if err != nil {
+			panic(err)
+		}
+		options = append(options, map[string]kgo.Opt{
+			"ProduceRequestTimeout":  kgo.ProduceRequestTimeout(duration),
+			"RequestTimeoutOverhead": kgo.RequestTimeoutOverhead(duration),
+			"MetadataMinAge":         kgo.MetadataMinAge(duration),
+			"MetadataMaxAge":         kgo.MetadataMaxAge(duration),
+		}[name])
 	}
 	return options
 }

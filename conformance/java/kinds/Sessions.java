@@ -69,6 +69,11 @@ public class Sessions {
         }
         var settings = new HashMap<String, Object>(Map.of("bootstrap.servers", servers));
         settings.put("transactional.id", transactionalId);
+        for (var setting : System.getenv().getOrDefault("PRODUCER_SETTINGS", "").split(" ")) {
+            if (!setting.isEmpty()) {
+                settings.put(setting.split("=")[0], setting.split("=")[1]);
+            }
+        }
         producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
         sendsOffsets = false;
         if (transactionalId != null) {

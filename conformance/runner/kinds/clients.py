@@ -15,6 +15,8 @@ seek TIME PARTITION…                 Moves each partition to its first record 
 commit                               Commits the position behind the records that poll has returned.
 leave                                Closes the consumer without a commit.
 close                                Closes the producer.
+
+The variable PRODUCER_SETTINGS has further settings of producers: "NAME=VALUE…". Those of franz-go are durations.
 """
 import collections
 import contextlib
