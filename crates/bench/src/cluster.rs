@@ -142,7 +142,7 @@ pub(crate) fn measure_death(bench: &Bench, part: &mut Part) -> Outcome<()> {
         "{} partitions with three replicas, {PER_TOPIC} per topic, until every node knows all \
          leaders and they serve; measured once. Then a node that is not the active controller is \
          killed. The pause is the longest response time of the active controller to \
-         DescribeQuorum, one request at a time, until the others lead all partitions.",
+         DescribeQuorum, one request at a time, until the third node knows all new leaders.",
         bench.scale.cluster.created
     ));
     run_all(bench, part, Cluster::start, WORKS_WITH_MANY)

@@ -185,7 +185,8 @@ const OPTIONS: &str =
     "Without a file, the node is a cluster of one at localhost:9092, with its data in ./kalda-data.
 
   -daemon               run in the background, and log to a file
-  --override NAME=VALUE change a setting; can be repeated
+  --override NAME=VALUE change a setting, such as listeners=PLAINTEXT://localhost:9192,
+                        metrics.listener=localhost:9504 or log.dirs=DIR; can be repeated
   --secure              create certificates and an administrator, and demand logins
   --nodes N             run a cluster of N processes on this machine
   --base-port PORT      the first port of that cluster

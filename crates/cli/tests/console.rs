@@ -174,6 +174,9 @@ async fn a_topic_is_emptied_wholly_or_not_at_all() {
         "state of the cluster",
     );
 
+    console.tool("topics --create --topic _schemas --config cleanup.policy=compact");
+    assert_refused(console.change("_schemas", "delete").await, 403, "the brokers need");
+
     console.tool("topic alter t -c cleanup.policy=compact --yes");
     assert_refused(console.change("t", "empty").await, 409, "compact,delete");
     assert_eq!(console.records("t"), 5);

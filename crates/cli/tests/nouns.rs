@@ -274,3 +274,37 @@ async fn a_directory_is_applied_and_its_export_fills_an_empty_cluster() {
     second.ok("apply -f none.yaml --delete topic-rules");
     second.ok("topic create New");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_removes_no_backup() {
+    let shell = Shell::start(&[]).await;
+    let url = format!("file://{}/backups", shell.home.path().display());
+    shell.ok("topic create t");
+    for _ in 0..2 {
+        shell.ok(&format!("backup --to {url}"));
+    }
+    shell.refuses(&format!("backup remove --from {url} --backup 2 --dry-run"), "is the newest");
+    shell.shows(
+        &format!("backup remove --from {url} --backup 1 --dry-run"),
+        "Would remove backup 1.",
+    );
+    shell.shows(&format!("backup remove --from {url} --backup 1"), "Removed backup 1.");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rules_judge_all_new_topics_together_and_only_real_ones() {
+    let (source, target) = (Shell::start(&[]).await, Shell::start(&[]).await);
+    source.ok("topic create a b c -p 2");
+    let url = format!("file://{}/backups", source.home.path().display());
+    source.ok(&format!("backup --to {url}"));
+    let rules = "topic-rules: {<default>: {names: '[a-z]', partitions: '2..', max-topics: 2}}";
+    fs::write(target.home.path().join("rules.yaml"), rules).unwrap();
+    target.ok("apply -f rules.yaml");
+    let mirror = format!("mirror start --source {}", source.broker.bootstrap_servers());
+    for line in ["topic create a b c -p 2", &format!("restore --from {url}"), &mirror] {
+        target.refuses(line, "there would be 3 topics");
+        assert_eq!(target.ok("topic list --json"), "[]", "{line}");
+    }
+    target.ok(&format!("restore --from {url} --topic a --config retention.ms=30d"));
+    target.shows(&format!("{mirror} --topic b"), "following");
+}

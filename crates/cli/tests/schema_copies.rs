@@ -134,6 +134,8 @@ async fn the_mirror_follows_a_registry_until_the_switch() {
     assert!(target.ok("mirror verify").contains("Compared 2 versions of schemas."));
 
     source.add("last", avro("string")).await;
+    assert!(target.ok("mirror switch --topic t --dry-run").contains("Would switch 1 topic."));
+    assert!(target.ok("mirror status").contains("following"));
     target.ok("mirror switch --topic t --quiet-time 1s");
     assert_eq!(target.versions().await, source.versions().await);
 

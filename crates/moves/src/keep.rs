@@ -146,6 +146,18 @@ impl Repository {
     /// # Errors
     /// It is the newest one, or the store fails.
     pub async fn remove(&self, number: u64) -> Result<()> {
+        let (before, next) = self.check_removal(number).await?;
+        let used = self.manifest(next).await?.pieces().map(|piece| piece.pack).collect();
+        // The backup before it uses all older packs that it uses.
+        self.delete_manifest(number).await?;
+        self.delete_packs(|it| before < it && it <= number, &used).await
+    }
+
+    /// Returns the numbers of the backups before and after one that can be removed. The first is 0 if there is none.
+    ///
+    /// # Errors
+    /// As [`Repository::remove`].
+    pub async fn check_removal(&self, number: u64) -> Result<(u64, u64)> {
         self.cluster_id().await?;
         let numbers = self.numbers().await?;
         let Ok(at) = numbers.binary_search(&number) else {
@@ -154,11 +166,7 @@ impl Repository {
         let Some(next) = numbers.get(at + 1) else {
             return refuse(format!("backup {number} is the newest, on which the next one builds"));
         };
-        let used = self.manifest(*next).await?.pieces().map(|piece| piece.pack).collect();
-        // The backup before it uses all older packs that it uses.
-        let before = numbers[..at].last().copied().unwrap_or(0);
-        self.delete_manifest(number).await?;
-        self.delete_packs(|it| before < it && it <= number, &used).await
+        Ok((numbers[..at].last().copied().unwrap_or(0), *next))
     }
 
     /// Whether a backup that stays has the batches of `old` under another topic id. The end offsets do not show it,

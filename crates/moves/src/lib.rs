@@ -32,6 +32,7 @@ mod selection;
 pub mod shrink;
 pub mod store;
 mod topic_settings;
+pub mod totals;
 mod verify;
 
 pub use convert::convert;

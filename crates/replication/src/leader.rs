@@ -70,6 +70,8 @@ impl Leading {
         self.remotes.retain(|remote| is_here(remote.id));
         for id in replicas.iter().chain(isr).copied().filter(|id| is_here(*id)) {
             if self.remotes.iter().all(|remote| remote.id != id) {
+                // A broker leads many partitions, and each has few followers.
+                self.remotes.reserve_exact(1);
                 self.remotes.push(Remote::new(id));
             }
         }

@@ -128,7 +128,7 @@ impl Segment {
     pub(crate) fn create(home: &Home, base: i64, now_ms: WallMs) -> Result<Self, StorageError> {
         let path = home.path(base, LOG);
         let file = home.disk.open(&path, OpenMode::Create).map_err(StorageError::disk(&path))?;
-        file.set_len(0).map_err(StorageError::disk(&path))?;
+        cut_to(&*file, 0).map_err(StorageError::disk(&path))?;
         let mut segment = Self::existing(base, 0, now_ms);
         segment.file = OnceLock::from(file);
         segment.newest = OnceLock::from(Newest::NONE);
@@ -383,4 +383,9 @@ impl Segment {
         self.unindexed = 0;
         Ok(())
     }
+}
+
+/// Removes what an old file has beyond `len`. A truncation is expensive even if it removes nothing.
+pub(crate) fn cut_to(file: &dyn DiskFile, len: u64) -> std::io::Result<()> {
+    if file.len()? > len { file.set_len(len) } else { Ok(()) }
 }

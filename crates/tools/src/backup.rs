@@ -86,6 +86,7 @@ const GRAMMAR: Grammar = Grammar {
             Show::Yes,
         ),
         ("yes", Arg::None, "remove: do not ask on a terminal.", Show::Yes),
+        ("dry-run", Arg::None, "remove: check the removal, and do not make it.", Show::Yes),
         Format::OPTION,
         Format::JSON,
     ],
@@ -117,7 +118,10 @@ pub fn run(call: &Call) -> Outcome {
     };
     GRAMMAR.require(&parsed, needed)?;
     let patterns = ["topic", "exclude"].iter().filter(|_| command.is_some());
-    if let Some(option) = unused.iter().chain(patterns).find(|option| parsed.has(option)) {
+    let dry_run = ["dry-run"].iter().filter(|_| command.as_deref() != Some("remove"));
+    if let Some(option) =
+        unused.iter().chain(patterns).chain(dry_run).find(|option| parsed.has(option))
+    {
         return Err(Failure::usage(format!("--{option} has no meaning in this command.")));
     }
     let admin = || admin_client(&parsed, "kalda-backup").map(|client| client.admin());
@@ -205,6 +209,14 @@ async fn take_over(admin: &Admin, repository: &Repository, format: Format) -> Ou
 
 async fn remove(repository: &Repository, parsed: &Parsed, format: Format) -> Outcome {
     let number = parsed.number("backup")?.unwrap_or_default();
+    repository.check_removal(number).await?;
+    if parsed.has("dry-run") {
+        return print(
+            format,
+            &format!("Would remove backup {number}."),
+            &json!({"backup": number}),
+        );
+    }
     let question = format!("Remove backup {number}?");
     if std::io::stdin().is_terminal() && !parsed.has("yes") && !crate::output::is_agreed(&question)?
     {

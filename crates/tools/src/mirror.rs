@@ -52,7 +52,7 @@ const GRAMMAR: Grammar = Grammar {
             Show::Yes,
         ),
         ("skip", Arg::Text("parts"), "start: leave out groups, acls or quotas.", Show::Yes),
-        ("dry-run", Arg::None, "start: check and print what would be copied.", Show::Yes),
+        ("dry-run", Arg::None, "start, switch: check and print what would happen.", Show::Yes),
         ("group", Arg::Text("group"), "switch: switch this group. Can be repeated.", Show::Yes),
         ("all", Arg::None, "switch: switch all topics and groups, and end the mirror.", Show::Yes),
         (
@@ -87,9 +87,9 @@ const GRAMMAR: Grammar = Grammar {
 const COMMANDS: &[&str] = &["start", "status", "verify", "switch"];
 /// The commands of each option that not all of them have.
 const USES: &[(&[&str], &[&str])] = &[
-    (&["source", "source-registry", "exclude", "skip", "dry-run"], &["start"]),
+    (&["source", "source-registry", "exclude", "skip"], &["start"]),
     (&["source-config"], &["start", "verify", "switch"]),
-    (&["topic"], &["start", "switch"]),
+    (&["topic", "dry-run"], &["start", "switch"]),
     (&["group", "all", "fence", "quiet-time", "timeout", "force"], &["switch"]),
 ];
 /// How long the tool waits for the brokers to reach the source.
@@ -310,6 +310,9 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
         complain!("{WAY_BACK}");
     }
     let options = SwitchOptions { scope, quiet, timeout, is_fenced };
+    if parsed.has("dry-run") {
+        return preview(target, source.as_ref(), &options, format).await;
+    }
     let it =
         mirror::switch_with(target, source.as_ref(), registry.as_ref(), &options, &note).await?;
     let topics = counted(it.topics.len() as u64, "topic");
@@ -328,4 +331,30 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     }
     text += " Point the clients at this cluster.";
     print(format, &text, &json!({"topics": it.topics, "groups": groups, "aborted": it.aborted}))
+}
+
+async fn preview(
+    target: &Admin,
+    source: Option<&Admin>,
+    options: &SwitchOptions,
+    format: Format,
+) -> Outcome {
+    let (topics, problems) = mirror::preview_switch(target, source, options).await?;
+    let (groups, noun) = match &options.scope {
+        Scope::Groups(groups) => (&groups[..], "group"),
+        Scope::Topics(_) | Scope::All => (&[][..], "topic"),
+    };
+    let names = [&topics, groups].concat();
+    let waits = Vec::from_iter(problems.into_iter().map(|it| it.text));
+    let mut lines = vec![format!("Would switch {}.", counted(names.len() as u64, noun))];
+    lines.extend(names.iter().map(|name| format!("  {name}")));
+    lines.extend(waits.iter().map(|text| format!("It would wait, because of this: {text}")));
+    if source.is_none() {
+        lines.push("What is not copied would be lost.".to_owned());
+    }
+    print(
+        format,
+        &lines.join("\n"),
+        &json!({"topics": topics, "groups": groups, "waitsFor": waits}),
+    )
 }

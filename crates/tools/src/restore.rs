@@ -89,7 +89,7 @@ pub fn run(call: &Call) -> Outcome {
         filter: if filters.is_empty() { None } else { Some(&filter) },
         excluded: Some(&excluded),
         renames: pairs(&parsed, "rename")?,
-        settings: pairs(&parsed, "config")?,
+        settings: settings(&parsed)?,
         skipped: skipped.collect::<Outcome<_>>()?,
         is_dry_run: parsed.has("dry-run"),
     };
@@ -162,7 +162,7 @@ fn time_ms(text: &str) -> Option<i64> {
     crate::units::moment_ms(text)
 }
 
-pub(crate) fn pairs(parsed: &Parsed, option: &str) -> Outcome<BTreeMap<String, String>> {
+fn pairs(parsed: &Parsed, option: &str) -> Outcome<BTreeMap<String, String>> {
     let mut pairs = BTreeMap::new();
     for pair in parsed.values(option) {
         let is_new =
@@ -172,6 +172,15 @@ pub(crate) fn pairs(parsed: &Parsed, option: &str) -> Outcome<BTreeMap<String, S
         }
     }
     Ok(pairs)
+}
+
+/// The topic settings in `--config`, with plain numbers for durations and sizes.
+pub(crate) fn settings(parsed: &Parsed) -> Outcome<BTreeMap<String, String>> {
+    let mut all = pairs(parsed, "config")?;
+    for (name, value) in &mut all {
+        *value = crate::units::plain(name, value);
+    }
+    Ok(all)
 }
 
 fn part(name: &str) -> Outcome<Part> {

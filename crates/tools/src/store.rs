@@ -16,7 +16,7 @@ use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{Arg, BROKERS, CommandLine, Format, Grammar, PROFILE, Parsed, SETTINGS, Show};
 use crate::output::{complain, is_agreed};
 use crate::progress::Progress;
-use crate::restore::{INCOMPLETE, pairs};
+use crate::restore::{INCOMPLETE, settings};
 use crate::table::render;
 
 const GRAMMAR: Grammar = Grammar {
@@ -228,7 +228,7 @@ impl Session {
     async fn recover(&self) -> Outcome {
         let options = RecoveryOptions {
             selection: selection(&self.parsed)?,
-            settings: pairs(&self.parsed, "config")?,
+            settings: settings(&self.parsed)?,
         };
         let seen = |seen| self.bar.lock().show(seen, None);
         let notes = |note: String| {

@@ -30,7 +30,8 @@ pub(super) fn kill(
     partitions: usize,
 ) -> Outcome<(i32, Death)> {
     let controller = active_controller(cluster, NODES[0])?;
-    let (victim, _) = cluster.others(controller)[0];
+    // The third node is asked for the leaders. Such large responses would delay the controller's node.
+    let [victim, third] = [0, 1].map(|at| cluster.others(controller)[at].0);
     let (is_killed, is_over) = (AtomicBool::new(false), AtomicBool::new(false));
     let mut connection = cluster.dial(controller)?;
     let (is_killed, is_over) = (&is_killed, &is_over);
@@ -52,7 +53,7 @@ pub(super) fn kill(
         let killed = Instant::now();
         let led = cluster.kill(victim).and_then(|()| {
             let alive: Vec<i32> = NODES.into_iter().filter(|id| *id != victim).collect();
-            await_led_by(cluster, controller, names, partitions, &alive)
+            await_led_by(cluster, third, names, partitions, &alive)
         });
         let led_ms = killed.elapsed().as_secs_f64() * 1e3;
         is_over.store(true, Ordering::Release);

@@ -66,7 +66,7 @@ pub(super) async fn delete(call: &Call<'_>, topic: &str) -> Result<Value, Failur
     let admin = call.admin();
     let found =
         admin.describe_topic(&TopicRef::from(topic), super::topics::PARTITIONS_AT_ONCE).await?;
-    if found.is_internal {
+    if found.is_internal || kalda_moves::kinds::is_internal(topic) {
         return Err(Failure::refused("the brokers need this topic"));
     }
     if found.id.to_string() != seen.id {

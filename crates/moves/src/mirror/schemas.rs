@@ -14,7 +14,7 @@ use crate::error::refuse;
 use crate::{Error, Notes, Result};
 
 /// The topic of a registry. A copy of it would be read-only, and would mix with the records of the target's registry.
-const TOPIC: &str = "_schemas";
+pub(super) const TOPIC: &str = "_schemas";
 /// The pause between two rounds. For a large registry it is twice as long as the round.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 /// After this many rounds, a broker reads the login and all schemas again.

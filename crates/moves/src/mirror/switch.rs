@@ -95,16 +95,8 @@ pub async fn switch_with(
     options: &SwitchOptions,
     notes: Notes<'_>,
 ) -> Result<Switched> {
-    let (scope, plan, here) =
-        (&options.scope, MirrorPlan::read(target).await?, TargetTopics::read(target).await?);
-    if let Scope::Topics(names) = scope
-        && let Some(name) = names.iter().find(|name| here.own(name, STATE).is_none())
-    {
-        return refuse(format!("{name} is not a topic of the mirror"));
-    }
-    if plan.is_none() && (*scope != Scope::All || source.is_some()) {
-        return refuse("this cluster has no mirror");
-    }
+    let scope = &options.scope;
+    let (plan, here) = check_scope(target, source, scope).await?;
     let mut closed = None;
     if let Some((source, plan)) = source.zip(plan.as_ref()) {
         let clusters = Clusters { source, target };
@@ -145,6 +137,43 @@ pub async fn switch_with(
         end(target, notes).await?;
     }
     Ok(Switched { topics: topics.into_iter().map(|it| it.name).collect(), aborted })
+}
+
+/// Changes nothing. Returns the topics that a switch would open, and what it would now wait for.
+///
+/// # Errors
+/// The switch would be refused, or a cluster fails.
+pub async fn preview_switch(
+    target: &Admin,
+    source: Option<&Admin>,
+    options: &SwitchOptions,
+) -> Result<(Vec<String>, Vec<Problem>)> {
+    let (plan, here) = check_scope(target, source, &options.scope).await?;
+    let topics = chosen(&here, &options.scope).iter().map(|it| it.name.clone()).collect();
+    let Some((source, plan)) = source.zip(plan.as_ref()) else { return Ok((topics, Vec::new())) };
+    let clusters = Clusters { source, target };
+    if options.is_fenced {
+        fence::check_followers(source, fenced(clusters, plan, &options.scope).await?.iter())
+            .await?;
+    }
+    Ok((topics, look(clusters, plan, options, &mut Planner::default()).await?.1))
+}
+
+async fn check_scope(
+    target: &Admin,
+    source: Option<&Admin>,
+    scope: &Scope,
+) -> Result<(Option<MirrorPlan>, TargetTopics)> {
+    let (plan, here) = (MirrorPlan::read(target).await?, TargetTopics::read(target).await?);
+    if let Scope::Topics(names) = scope
+        && let Some(name) = names.iter().find(|name| here.own(name, STATE).is_none())
+    {
+        return refuse(format!("{name} is not a topic of the mirror"));
+    }
+    if plan.is_none() && (*scope != Scope::All || source.is_some()) {
+        return refuse("this cluster has no mirror");
+    }
+    Ok((plan, here))
 }
 
 /// Topics that refuse the mirror, and the ends of their logs.

@@ -18,6 +18,7 @@ use crate::{Error, Result};
 /// The name for requests that only validate a setting.
 const PROBE: &str = "kalda-mirror-probe";
 const TAKEN: &str = "this cluster has such a topic of its own; delete it, or use --exclude";
+const HAS_SCHEMAS: &str = "this cluster has schemas of its own; add those of the source with --source-registry, or use --exclude";
 const VIEW: &str = "it is a view; use --exclude, and create it in this cluster";
 
 /// The topics of the target with their settings.
@@ -89,7 +90,8 @@ impl Planner {
             };
             if let Some(here) = here {
                 if !here.own.contains_key(STATE) {
-                    changes.problems.push(Problem::of(&name, TAKEN));
+                    let why = if name == super::schemas::TOPIC { HAS_SCHEMAS } else { TAKEN };
+                    changes.problems.push(Problem::of(&name, why));
                 }
                 // Its leaders report a topic with another origin.
                 let origin = followed_origin(&here.own);
@@ -152,6 +154,8 @@ impl Planner {
                 };
                 let is_accepted = match target.create_topic(&probe, true).await {
                     Err(error) if error.code() == Some(ErrorCode::InvalidConfig) => false,
+                    // The controller has accepted the setting before it looks at its rules, which are for real topics.
+                    Err(error) if error.code() == Some(ErrorCode::PolicyViolation) => true,
                     checked => checked.map(|()| true).map_err(Error::about(PROBE))?,
                 };
                 self.0.insert(setting.clone(), is_accepted);

@@ -82,6 +82,7 @@ pub(super) async fn check(leaders: &Leaders, planned: &mut [Planned], marks: &Ma
     let existing = leaders.refresh().await?;
     let by_name: BTreeMap<_, _> = existing.iter().map(|topic| (&topic.name, topic)).collect();
     let mut unmarked: Vec<&TopicDescription> = Vec::new();
+    let mut missing = Vec::new();
     for Planned { new, exists, .. } in planned {
         // The controller cannot check a view whose source is still missing.
         if let Some(source) = new.configs.get(VIEW_SOURCE) {
@@ -93,6 +94,7 @@ pub(super) async fn check(leaders: &Leaders, planned: &mut [Planned], marks: &Ma
         }
         let Some(found) = by_name.get(&new.name) else {
             leaders.admin.create_topic(new, true).await.map_err(Error::about(&new.name))?;
+            missing.push(&*new);
             continue;
         };
         if new.partitions != i32::try_from(found.partitions.len()).ok() {
@@ -101,6 +103,7 @@ pub(super) async fn check(leaders: &Leaders, planned: &mut [Planned], marks: &Ma
         *exists = true;
         unmarked.extend((!marks.has(&new.name)).then_some(*found));
     }
+    crate::totals::check(&leaders.admin, &missing).await?;
     let ends = leaders.offsets(&unmarked, OffsetSpec::Latest).await?;
     match ends.iter().find(|(_, end)| **end > 0) {
         Some((partition, _)) => taken(&partition.topic, "and has been written to"),

@@ -17,7 +17,7 @@ use crate::names::{
     PLACEHOLDERS, RESUME_POINT, SNAPSHOT, TIME_INDEX, TMP_SUFFIX, TXN_INDEX, parse,
 };
 use crate::producers::Producers;
-use crate::segment::Segment;
+use crate::segment::{Segment, cut_to};
 use crate::tail::Tail;
 
 use super::compact::settle_swaps;
@@ -455,7 +455,7 @@ fn write_topic_id(home: &Home, id: TopicId) -> Result<PathBuf, StorageError> {
     let file = open.map_err(StorageError::disk(&path))?;
     let text = write_partition_metadata(id);
     let written =
-        file.write_all_at(text.as_bytes(), 0).and_then(|()| file.set_len(text.len() as u64));
+        file.write_all_at(text.as_bytes(), 0).and_then(|()| cut_to(&*file, text.len() as u64));
     written.map_err(StorageError::disk(&path))?;
     Ok(path)
 }

@@ -244,6 +244,8 @@ impl Checker<'_> {
             if self.current.moving.keys().any(|partition| &*partition.topic == name) {
                 return refuse("replicas cannot change while the topic is moving; try again later");
             }
+            let counts = [topic.partitions.first().map_or(0, |it| it.replicas.len()), factor];
+            rules::against_replicas(&self.current.state, name, counts).map_or(Ok(()), refuse)?;
             resized(topic, factor, &self.current.racks()).map_err(Error::InvalidArgument)?;
         }
         Ok(())

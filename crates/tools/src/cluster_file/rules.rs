@@ -4,7 +4,7 @@ use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_extensions::settings::TOPIC_RULE;
 
 use super::plan::{Action, Change};
-use super::state::{Settings, State, Subject};
+use super::state::{REPLICAS, Settings, State, Subject};
 use crate::units;
 
 /// The rule in a broker setting, if it has one.
@@ -44,4 +44,54 @@ pub(super) fn setting(
     };
     let brokers = ConfigResource { kind: ResourceType::Broker, name: String::new() };
     Some((brokers, vec![ConfigChange { name: format!("{TOPIC_RULE}{prefix}"), value, op }]))
+}
+
+/// The rule that forbids a topic to go from `old` to `new` replicas. The controller cannot be asked, because a
+/// reassignment has no trial. Like the controller, it lets a topic move toward the range.
+pub(super) fn against_replicas(
+    current: &State,
+    topic: &str,
+    [old, new]: [usize; 2],
+) -> Option<String> {
+    let (prefix, text) = (0..=topic.len()).rev().find_map(|end| {
+        let rule = current.get(&Subject::TopicRule(topic.get(..end)?.to_owned()))?;
+        Some((&topic[..end], rule.get(REPLICAS)?))
+    })?;
+    let (from, to) = text.split_once("..").unwrap_or((text, text));
+    let (from, to) =
+        (from.trim().parse().unwrap_or(0_usize), to.trim().parse().unwrap_or(usize::MAX));
+    let distance = |count: usize| from.saturating_sub(count).max(count.saturating_sub(to));
+    (distance(new) > 0 && distance(new) >= distance(old)).then(|| {
+        format!("{topic} would have {REPLICAS}={new}: the rule for the prefix '{prefix}' has {REPLICAS}={text}")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longest_prefix_limits_the_replicas() {
+        let rules = [
+            ("topic.rule.", "replicas=3..4"),
+            ("topic.rule.a", "replicas=1"),
+            ("topic.rule.b", "names=b"),
+        ];
+        let state =
+            State::from_iter(rules.iter().filter_map(|(name, text)| of_setting(name, text)));
+        for (topic, counts, is_refused) in [
+            ("b", [3, 2], true),
+            ("b", [4, 5], true),
+            ("b", [1, 2], false),
+            ("b", [3, 4], false),
+            ("ab", [1, 3], true),
+            ("ab", [3, 1], false),
+        ] {
+            assert_eq!(
+                against_replicas(&state, topic, counts).is_some(),
+                is_refused,
+                "{topic} {counts:?}"
+            );
+        }
+    }
 }

@@ -199,6 +199,7 @@ acls: [{principal: 'User:CN=v', topic: a*, allow: [Read, DescribeConfigs]}, {pri
     for (more, why) in [
         (head("KafkaTopic", "x").replace(": c}", ": d}"), "two clusters"),
         (head("KafkaTopics", "x"), "did you mean KafkaTopic?"),
+        (head("KAFKATOPIC", "x"), "KAFKATOPIC is unknown"),
         (head("KafkaTopic", "x") + "spec: {partition: 1}", "did you mean partitions?"),
     ] {
         let Err(Failure::Message(error)) = wanted(&format!("{}\n{more}", text[0])) else {

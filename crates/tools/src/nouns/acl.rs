@@ -26,7 +26,7 @@ const DENIED: Opt =
 
 const VERBS: &[Verb] = &[
     cluster_verb!("acl" "allow" " USER OPERATION...",
-        "Allows a user, or the members of Group:NAME, some operations.\nThey are read, write, create, delete, alter, describe, DescribeConfigs, AlterConfigs and all.",
+        "Allows a user, or the members of Group:NAME, some operations.\nThey are read, write, create, delete, alter, describe, DescribeConfigs, AlterConfigs and all.\nACLs need an authorizer, such as that of `kalda start --secure`.",
         " alice read -t orders -g billing", [TOPIC, GROUP, TRANSACTIONS, CLUSTER, PREFIXED, DRY_RUN, JSON], allow),
     cluster_verb!("acl" "deny" " USER OPERATION...", "Denies a user some operations, whatever other ACLs allow.",
         " alice write -t audit- --prefixed", [TOPIC, GROUP, TRANSACTIONS, CLUSTER, PREFIXED, DRY_RUN, JSON], deny),

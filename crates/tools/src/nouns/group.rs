@@ -127,7 +127,11 @@ fn seek(request: &Request) -> Outcome {
         reset("--dry-run")?;
     }
     request.confirm(&format!("Move the group {} to these offsets", request.name()))?;
-    if request.is_dry_run() { Ok(()) } else { reset("--execute") }
+    if request.is_dry_run() {
+        crate::output::complain!("The group would get these offsets. Nothing has changed.");
+        return Ok(());
+    }
+    reset("--execute")
 }
 
 /// The option of Kafka's tools for a place.

@@ -18,7 +18,6 @@ use crate::failure::{Failure, Outcome};
 use crate::options::{Arg, Format, Opt, Show, name_of};
 use crate::output::complain;
 use crate::table::print_table;
-use crate::units;
 
 const PARTITIONS: Opt =
     ("partitions", Arg::Int("count"), "-p: The number of partitions.", Show::Yes);
@@ -41,7 +40,7 @@ const IF_NOT_EXISTS: Opt =
 const INTERNAL: Opt = ("internal", Arg::None, "Also list internal topics.", Show::Yes);
 
 const VERBS: &[Verb] = &[
-    cluster_verb!("topic" "create" " TOPIC...", "Creates topics. What you leave out has the default of the cluster.",
+    cluster_verb!("topic" "create" " TOPIC...", "Creates topics. What you leave out has the default of the cluster.\nA view shows the records of another topic: -c view.source=orders -c view.filter=key=eu",
         " orders -p 3 -c retention.ms=7d", [PARTITIONS, REPLICAS, CONFIG, IF_NOT_EXISTS, DRY_RUN, JSON], create),
     cluster_verb!("topic" "list" "", "Lists the topics with their partitions and replicas.",
         " --json", [INTERNAL, JSON], list),
@@ -92,14 +91,6 @@ pub fn run(call: &Call) -> Outcome {
     crate::topic::run(&call)
 }
 
-fn settings(request: &Request) -> Outcome<BTreeMap<String, String>> {
-    let mut all = crate::restore::pairs(&request.parsed, CONFIG.0)?;
-    for (name, value) in &mut all {
-        *value = units::plain(name, value);
-    }
-    Ok(all)
-}
-
 /// The topics of the request. All must exist before anything changes.
 async fn existing(request: &Request, admin: &Admin) -> Outcome<Vec<TopicListing>> {
     let all = admin.list_topics().await?;
@@ -120,7 +111,7 @@ fn refuse_internal(request: &Request, tool: &str) -> Outcome {
 }
 
 fn create(request: &Request) -> Outcome {
-    let (parsed, configs) = (&request.parsed, settings(request)?);
+    let (parsed, configs) = (&request.parsed, crate::restore::settings(&request.parsed)?);
     let (partitions, replication_factor) =
         (parsed.number(PARTITIONS.0)?, parsed.number(REPLICAS.0)?);
     let model = NewTopic { partitions, replication_factor, configs, ..NewTopic::default() };
@@ -137,6 +128,7 @@ fn create(request: &Request) -> Outcome {
                 checked => wanted.push(checked.map(|()| topic)?),
             }
         }
+        kalda_moves::totals::check(&admin, &Vec::from_iter(&wanted)).await?;
         for topic in wanted {
             if !request.is_dry_run() {
                 admin.create_topic(&topic, false).await?;
@@ -176,11 +168,9 @@ fn describe(request: &Request) -> Outcome {
 
 fn alter(request: &Request) -> Outcome {
     let (name, count) = (request.name(), request.parsed.number::<i32>(PARTITIONS.0)?);
-    let set = settings(request)?.into_iter().map(|(name, value)| ConfigChange {
-        name,
-        value: Some(value),
-        op: AlterOp::Set,
-    });
+    let set = crate::restore::settings(&request.parsed)?
+        .into_iter()
+        .map(|(name, value)| ConfigChange { name, value: Some(value), op: AlterOp::Set });
     let unset = request.parsed.values(UNSET.0).map(|name| ConfigChange {
         name: name.to_owned(),
         value: None,

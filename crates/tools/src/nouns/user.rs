@@ -26,7 +26,7 @@ const PASSWORD: Opt = (
 );
 
 const VERBS: &[Verb] = &[
-    cluster_verb!("user" "create" " USER", "Creates a user with a password for SCRAM, and gives it a role.",
+    cluster_verb!("user" "create" " USER", "Creates a user with a password for SCRAM, and gives it a role.\nRoles need an authorizer, such as that of `kalda start --secure`.",
         " alice --role writer --prefix orders", [ROLE, PREFIX, PASSWORD, DRY_RUN, JSON], create),
     cluster_verb!("user" "list" "", "Lists the users that have a password or ACLs.", " --json", [JSON], list),
     cluster_verb!("user" "delete" " USER", "Deletes the password, ACLs and quotas of a user, and closes its connections.",

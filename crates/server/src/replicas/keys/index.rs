@@ -62,7 +62,10 @@ impl Indexer {
                 Ok(()) | Err(CompactError::Stopped) => {}
                 Err(error) => tracing::debug!("{}-{} lacks an index: {error}", hosted.topic, key.1),
             }
-            self.0.insert(key, known);
+            // An empty partition needs no entry.
+            if known.life.is_some() || known.is_searched || known.is_off {
+                self.0.insert(key, known);
+            }
         }
     }
 }

@@ -136,6 +136,12 @@ impl Fetcher {
 
     /// Sends one fetch and handles its response.
     async fn round(&mut self) {
+        // The session is built only when a failed leader is back, because it may have many partitions.
+        if self.is_failing
+            && let Err(error) = self.link().await
+        {
+            return self.on_failed(&error).await;
+        }
         self.resume_paused();
         self.look_at_changed();
         self.await_flushes().await;
@@ -151,20 +157,24 @@ impl Fetcher {
                 self.on_link_lost();
             }
             Ended::Failed(error) => {
-                let (leader, _) = self.slot;
-                // Warn only about the first failure. The next message is that copying continues.
-                if self.is_failing {
-                    tracing::debug!("cannot copy from broker {leader}: {error}");
-                    self.end_handovers();
-                } else {
-                    tracing::warn!("cannot copy from broker {leader}: {error}");
-                }
-                self.is_failing = true;
                 self.on_link_lost();
-                self.pause_all().await;
+                self.on_failed(&error).await;
             }
             Ended::Stopping => {}
         }
+    }
+
+    async fn on_failed(&mut self, error: &PeerError) {
+        let (leader, _) = self.slot;
+        // Warn only about the first failure. The next message is that copying continues.
+        if self.is_failing {
+            tracing::debug!("cannot copy from broker {leader}: {error}");
+            self.end_handovers();
+        } else {
+            tracing::warn!("cannot copy from broker {leader}: {error}");
+        }
+        self.is_failing = true;
+        self.pause_all().await;
     }
 
     /// No partition waits for a leader that has failed twice in a row.
@@ -339,9 +349,6 @@ impl Fetcher {
         if let Some(link) = self.link.as_ref().filter(|link| link.is_open()) {
             return Ok(link.clone());
         }
-        // A new connection needs a new fetch session.
-        self.on_link_lost();
-        self.look_at_changed();
         let (leader, _) = self.slot;
         let image = self.replicas.node.image();
         let registered = image.brokers.get(&leader);
@@ -361,6 +368,9 @@ impl Fetcher {
             tracing::error!("broker {leader} is too old to copy from: it knows no leader epochs");
             return Err(PeerError::Unknown(leader));
         }
+        // A new connection needs a new fetch session.
+        self.restart_session();
+        self.look_at_changed();
         self.link = Some(opened.clone());
         Ok(opened)
     }

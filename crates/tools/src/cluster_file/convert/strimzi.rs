@@ -14,6 +14,18 @@ use super::super::write::variable;
 use super::at;
 use crate::failure::Outcome;
 
+/// The other kinds in the group `kafka.strimzi.io`: <https://strimzi.io/docs/operators/latest/configuring>.
+const OTHER_KINDS: [&str; 8] = [
+    "Kafka",
+    "KafkaBridge",
+    "KafkaConnect",
+    "KafkaConnector",
+    "KafkaMirrorMaker",
+    "KafkaMirrorMaker2",
+    "KafkaNodePool",
+    "KafkaRebalance",
+];
+
 struct Reader<'a> {
     wanted: &'a mut Wanted,
     /// The label `strimzi.io/cluster` of the first resource that has one.
@@ -39,9 +51,10 @@ impl Reader<'_> {
         let kind = resource.need("kind")?.text()?;
         if !["KafkaTopic", "KafkaUser"].contains(&kind) {
             // `--delete` would remove the topic of a misspelt kind.
-            if crate::options::nearest(kind, ["KafkaTopic", "KafkaUser"].into_iter())
-                .is_some_and(|_| kind != "Kafka")
-            {
+            let group = resource.get("apiVersion").and_then(|it| it.text().ok());
+            let is_strimzis = group.is_some_and(|it| it.starts_with("kafka.strimzi.io/"));
+            let is_near = crate::options::nearest(kind, ["KafkaTopic", "KafkaUser"].into_iter());
+            if (is_strimzis || is_near.is_some()) && !OTHER_KINDS.contains(&kind) {
                 return Err(resource.error(unknown(kind, &["KafkaTopic", "KafkaUser"])));
             }
             self.wanted.left_out.push(format!("{}: the kind {kind} is left out", resource.place));

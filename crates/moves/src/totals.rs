@@ -1,0 +1,41 @@
+//! Checks new topics together against the totals in the rules for topics, before the first one is created.
+
+use kalda_client::admin::NewTopic;
+use kalda_client::{Admin, ErrorCode};
+use kalda_protocol::messages::create_topics::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+
+use crate::Result;
+use crate::error::refuse;
+use crate::leaders::any_broker;
+
+/// Each topic must have passed a check of its own.
+///
+/// # Errors
+/// The topics would exceed `max-topics` or `max-partitions`, or the cluster fails.
+pub async fn check(admin: &Admin, topics: &[&NewTopic]) -> Result<()> {
+    if topics.len() < 2 {
+        return Ok(());
+    }
+    let config = |(name, value): (&String, &String)| CreatableTopicConfig {
+        name: name.clone(),
+        value: Some(value.clone()),
+    };
+    let topics = topics.iter().map(|topic| CreatableTopic {
+        name: topic.name.clone(),
+        num_partitions: topic.partitions.unwrap_or(-1),
+        replication_factor: topic.replication_factor.unwrap_or(-1),
+        assignments: Vec::new(),
+        configs: topic.configs.iter().map(config).collect(),
+    });
+    let request =
+        CreateTopicsRequest { topics: topics.collect(), validate_only: true, ..Default::default() };
+    let results = any_broker(admin).await?.call(&request).await?.topics.into_iter();
+    // The same code refuses too many partitions in one request, which no total is about.
+    let violations = results.filter(|it| it.error_code == ErrorCode::PolicyViolation.code());
+    match violations.filter_map(|it| it.error_message).find(|it| it.contains(" has max-")) {
+        Some(why) => refuse(format!("nothing was changed. {why}")),
+        None => Ok(()),
+    }
+}
