@@ -40,6 +40,9 @@ const FETCH_RECORDS_MAX: usize = 10_000;
 /// An application that takes the records of a fetch within this time gets more with the next one.
 const QUICK: Duration = Duration::from_secs(1);
 
+/// The acknowledgement of an offset without a record.
+const GAP: i8 = 0;
+
 /// What happened to a record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Acknowledge {
@@ -70,6 +73,8 @@ struct Session {
     partitions: Vec<Partition>,
     /// Acknowledgements that the leader does not have yet.
     acks: BTreeMap<Partition, Acks>,
+    /// Whether the fetch in flight carries acknowledgements.
+    awaits_acks: bool,
 }
 
 type Fetched = (BrokerId, Result<ShareFetchResponse>);
@@ -120,6 +125,8 @@ pub struct ShareConsumer {
     buffered: VecDeque<(BrokerId, Partition, Acquired)>,
     /// The records of the last poll without an acknowledgement, with their leader.
     delivered: BTreeMap<(TopicPartition, i64), (BrokerId, Partition)>,
+    /// Why acknowledgements were not stored since the last poll began. The next commit reports it.
+    lost_acks: Option<Error>,
 }
 
 impl ShareConsumer {
@@ -144,6 +151,7 @@ impl ShareConsumer {
             fetch_at: None,
             buffered: VecDeque::new(),
             delivered: BTreeMap::new(),
+            lost_acks: None,
         }
     }
 
@@ -155,6 +163,7 @@ impl ShareConsumer {
     /// acknowledgement.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<SharedRecord>> {
         self.settle()?;
+        self.lost_acks = None;
         let deadline = Instant::now() + wait;
         let is_quick = self.fetched_at.elapsed() < QUICK;
         if self.buffered.is_empty() {
@@ -163,7 +172,7 @@ impl ShareConsumer {
             self.fetch_records = more.min(FETCH_RECORDS_MAX).max(self.config.max_poll_records);
         } else if !is_quick && let Err(error) = self.send_all_acks().await {
             // Sent now, because the locks could expire before the next fetch.
-            warn_of_lost_acks(&error);
+            self.on_lost_acks(error);
         }
         loop {
             let records = self.take_buffered()?;
@@ -214,7 +223,13 @@ impl ShareConsumer {
     /// A leader did not store them. Its records are delivered again.
     pub async fn commit(&mut self) -> Result<()> {
         self.settle()?;
-        self.send_all_acks().await
+        let is_awaited = |it: &Session| it.awaits_acks || !it.acks.is_empty();
+        while self.fetching.iter().filter_map(|node| self.sessions.get(node)).any(is_awaited) {
+            let Some(Ok((node, outcome))) = self.fetches.join_next().await else { break };
+            self.on_fetched(node, outcome)?;
+        }
+        let sent = self.send_all_acks().await;
+        self.lost_acks.take().map_or(sent, Err)
     }
 
     async fn send_all_acks(&mut self) -> Result<()> {
@@ -271,16 +286,30 @@ impl ShareConsumer {
     }
 
     fn add_ack(&mut self, node: BrokerId, partition: Partition, offset: i64, kind: i8) {
-        if let Some(session) = self.sessions.get_mut(&node) {
-            session.acks.entry(partition).or_default().add(offset, kind);
+        match self.sessions.get_mut(&node) {
+            Some(session) => session.acks.entry(partition).or_default().add(offset, kind),
+            None if kind == GAP || self.lost_acks.is_some() => {}
+            None => self.on_lost_acks(session_ended()),
         }
+    }
+
+    /// The leader releases the records of a session that ends.
+    fn end_session(&mut self, node: BrokerId) {
+        if self.sessions.remove(&node).is_some_and(|it| it.awaits_acks || !it.acks.is_empty()) {
+            self.on_lost_acks(session_ended());
+        }
+    }
+
+    fn on_lost_acks(&mut self, error: Error) {
+        tracing::warn!("acknowledgements were not stored, so the records come again: {error}");
+        self.lost_acks = Some(error);
     }
 
     fn take_buffered(&mut self) -> Result<Vec<SharedRecord>> {
         while let Some((node, partition, mut acquired)) = self.buffered.pop_front() {
             for offset in acquired.gaps {
                 // The offset has no record, for example after a compaction.
-                self.add_ack(node, partition, offset, 0);
+                self.add_ack(node, partition, offset, GAP);
             }
             if acquired.records.is_empty() {
                 continue;
@@ -337,8 +366,7 @@ impl ShareConsumer {
         let response = match outcome {
             Ok(response) => response,
             Err(error) => {
-                // The leader has released the records of the session.
-                self.sessions.remove(&node);
+                self.end_session(node);
                 if !error.is_retriable() && !matches!(error, Error::Disconnected { .. }) {
                     return Err(error);
                 }
@@ -346,6 +374,9 @@ impl ShareConsumer {
                 return Ok(());
             }
         };
+        if let Some(session) = self.sessions.get_mut(&node) {
+            session.awaits_acks = false;
+        }
         let mut is_stale = false;
         for topic in response.responses {
             let name = self
@@ -354,7 +385,7 @@ impl ShareConsumer {
             for data in topic.partitions {
                 let partition = (topic.topic_id, data.partition_index);
                 if let Err(error) = Error::check(data.acknowledge_error_code, None) {
-                    warn_of_lost_acks(&error);
+                    self.on_lost_acks(error);
                 }
                 if data.error_code != ErrorCode::None.code() {
                     is_stale = true;
@@ -368,7 +399,7 @@ impl ShareConsumer {
             }
         }
         if is_stale {
-            self.sessions.remove(&node);
+            self.end_session(node);
             self.needs_leaders = true;
             self.back_off();
         }
@@ -415,8 +446,10 @@ impl ShareConsumer {
     }
 }
 
-fn warn_of_lost_acks(error: &Error) {
-    tracing::warn!("acknowledgements were not stored, so the records come again: {error}");
+fn session_ended() -> Error {
+    let message = "The session with the leader has ended.".to_owned();
+    Error::from_code(ErrorCode::ShareSessionNotFound.code(), Some(message))
+        .expect("the code is an error")
 }
 
 fn next_epoch(epoch: i32) -> i32 {
@@ -436,6 +469,7 @@ fn fetch_request(
         session.acks.clear();
         session.partitions.clear();
     }
+    session.awaits_acks = !session.acks.is_empty();
     let mut topics: BTreeMap<Uuid, BTreeMap<i32, Vec<share_fetch::AcknowledgementBatch>>> =
         BTreeMap::new();
     for (id, index) in &partitions {
