@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use kalda_env::{Ended, Next, Worker};
 use kalda_model::{MonotonicMs, WallMs};
-use kalda_partitions::Room;
+use kalda_partitions::hosted::HostedPartition;
+use kalda_partitions::{DataDirectory, Room};
+use kalda_protocol::ErrorCode;
 use kalda_storage::Checkpoint;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -38,23 +40,35 @@ struct Due {
 pub(crate) struct Housekeeper {
     worker: Mutex<Option<Box<dyn Worker>>>,
     /// Requests that wait until the log start offsets are on disk.
-    waiting: Mutex<Vec<oneshot::Sender<()>>>,
+    waiting: Mutex<Vec<oneshot::Sender<Unwritten>>>,
+}
+
+/// The log directories whose checkpoint could not be written. A full one stays online.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Unwritten(Vec<Arc<DataDirectory>>);
+
+impl Unwritten {
+    /// Fails for a partition in one of them. The client can repeat its request when retention has freed the space.
+    pub(crate) fn check(&self, hosted: &HostedPartition) -> Result<(), ErrorCode> {
+        let own = hosted.directory();
+        match self.0.iter().any(|it| Arc::ptr_eq(it, &own)) {
+            true => Err(ErrorCode::KafkaStorageError),
+            false => Ok(()),
+        }
+    }
 }
 
 impl Housekeeper {
-    /// Returns when the current log start offsets are on disk, or their directory has failed.
-    /// Concurrent callers share the next write.
-    pub(crate) async fn write_log_starts(&self, node: &Node) {
+    /// Writes the current log start offsets to disk. Concurrent callers share the next write.
+    pub(crate) async fn write_log_starts(&self, node: &Node) -> Unwritten {
         let written = self.request_log_starts();
-        let is_written = tokio::select! {
+        let outcome = tokio::select! {
             biased;
-            written = written => written.is_ok(),
-            () = node.stopping() => false,
+            written = written => written.ok(),
+            () = node.stopping() => None,
         };
-        if !is_written {
-            // The thread may have ended.
-            write_everywhere(node, Checkpoint::LogStart);
-        }
+        // The thread may have ended.
+        outcome.unwrap_or_else(|| write_everywhere(node, Checkpoint::LogStart))
     }
 
     /// Starts the same write for followers that have moved their start, and does not wait.
@@ -64,7 +78,7 @@ impl Housekeeper {
         }
     }
 
-    fn request_log_starts(&self) -> oneshot::Receiver<()> {
+    fn request_log_starts(&self) -> oneshot::Receiver<Unwritten> {
         let (sender, written) = oneshot::channel();
         self.waiting.lock().push(sender);
         if let Some(worker) = &*self.worker.lock() {
@@ -78,10 +92,10 @@ impl Housekeeper {
         if waiting.is_empty() {
             return;
         }
-        write_everywhere(node, Checkpoint::LogStart);
+        let unwritten = write_everywhere(node, Checkpoint::LogStart);
         for written in waiting {
             // The request may have ended.
-            let _gone = written.send(());
+            let _gone = written.send(unwritten.clone());
         }
     }
 
@@ -205,12 +219,15 @@ fn tick(replicas: &Arc<Replicas>, due: &mut Due) {
     remove_files(replicas);
 }
 
-fn write_everywhere(node: &Node, which: Checkpoint) {
+fn write_everywhere(node: &Node, which: Checkpoint) -> Unwritten {
+    let mut unwritten = Unwritten::default();
     for directory in &node.directories {
         if let Err(error) = checkpoints::write_checkpoint(directory, which) {
             directory.fail(&error);
+            unwritten.0.push(Arc::clone(directory));
         }
     }
+    unwritten
 }
 
 /// In page-cache mode: flushes records that are older than `flush.ms`.

@@ -34,7 +34,12 @@ impl Handle for DeleteRecordsRequest {
             }));
         }
         // The new start offsets must be durable before the response.
-        cx.broker.replicas.housekeeper.write_log_starts(&cx.broker.replicas.node).await;
+        let unwritten = cx.broker.replicas.housekeeper.write_log_starts(&cx.broker.node).await;
+        for outcome in &mut deleted {
+            if let Ok(Err(error)) = outcome.as_ref().map(|it| unwritten.check(&it.hosted)) {
+                *outcome = Err(error);
+            }
+        }
         await_replicas(cx, &mut deleted, self.timeout_ms).await;
         let mut outcomes = deleted.into_iter();
         let mut result = |requested: &DeleteRecordsPartition| {

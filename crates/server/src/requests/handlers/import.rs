@@ -178,7 +178,12 @@ async fn move_log_starts(
             *outcome = Err(error.into());
         }
     }
-    broker.replicas.housekeeper.write_log_starts(node).await;
+    let unwritten = broker.replicas.housekeeper.write_log_starts(node).await;
+    for outcome in outcomes.iter_mut() {
+        if let Ok(Err(error)) = outcome.as_ref().map(|(hosted, _)| unwritten.check(hosted)) {
+            *outcome = Err(error.into());
+        }
+    }
     await_replicas(waits, outcomes).await;
 }
 
