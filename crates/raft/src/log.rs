@@ -264,6 +264,11 @@ impl MetadataLog {
                 from = batch.next_offset();
                 if batch.base_offset() >= view.end_offset() {
                     let batch = batch_of(&batch, encoded).map_err(|why| self.unusable(why))?;
+                    // The checksum of a batch covers neither its offset nor its epoch.
+                    if batch.base_offset != view.end_offset() || batch.epoch < view.end().epoch {
+                        let at = view.end_offset();
+                        return Err(self.unusable(format!("a batch near offset {at} is damaged")));
+                    }
                     view.restore(&batch);
                     self.note_unreadable(&batch);
                 }

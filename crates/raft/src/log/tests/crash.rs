@@ -255,3 +255,19 @@ fn damage_is_found_after_a_clean_shutdown() {
     let refused = MetadataLog::open(&opening).unwrap_err();
     assert!(refused.to_string().contains("damaged"), "{refused}");
 }
+
+#[test]
+fn a_damaged_epoch_is_refused() {
+    let disk = FaultDisk::default();
+    let (mut log, _) = open(&disk);
+    log.append(&decision(0, 2).1).unwrap();
+    log.log.log_mut().close_clean().unwrap();
+    drop(log);
+    // The epoch of the first batch, which its checksum does not cover.
+    let path = Path::new("/data/__cluster_metadata-0/00000000000000000000.log");
+    disk.damage(path, 13, |byte| byte ^ 1);
+    let as_disk: Arc<dyn Disk> = Arc::new(disk);
+    let opening = Opening { clean_shutdown: true, ..opening(&as_disk, Path::new("/data")) };
+    let refused = MetadataLog::open(&opening).unwrap_err();
+    assert!(refused.to_string().contains("damaged"), "{refused}");
+}
