@@ -44,7 +44,7 @@ pub(super) async fn run(
 ) -> Result<()> {
     let (mut source, target, mut memory) = (plan.connect(host)?, host.client()?, Memory::default());
     loop {
-        let (began, mut is_refused) = (Instant::now(), false);
+        let (began, mut has_failed, mut is_refused) = (Instant::now(), false, false);
         let before = host.report().lock().survey.clone().unwrap_or_default();
         let clusters = Clusters { source: &source, target: &target };
         let mut survey = match host.has_duty() {
@@ -54,7 +54,7 @@ pub(super) async fn run(
             }
             true => Some(round(host, clusters, (plan, filter), &mut memory).await.unwrap_or_else(
                 |error| {
-                    is_refused = !error.is_retriable();
+                    (has_failed, is_refused) = (true, !error.is_retriable());
                     let text = format!("topics and groups are not compared: {error}");
                     Survey { problems: vec![Problem::general(text)], ..before.clone() }
                 },
@@ -66,12 +66,11 @@ pub(super) async fn run(
         let problems = survey.iter().flat_map(|it| &it.problems);
         problems.filter(|it| !before.problems.contains(it)).for_each(|it| host.warn(&it.text));
         host.report().lock().survey = survey;
-        if is_refused {
-            sleep(PAUSE_MAX).await;
-            // The operator may have corrected the file.
+        let pause = if is_refused { PAUSE_MAX } else { 2 * began.elapsed() };
+        sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        if has_failed {
+            // The operator may have corrected the file, or recovered the source with lower leader epochs.
             source = plan.connect(host)?;
-        } else {
-            sleep((2 * began.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         }
     }
 }
