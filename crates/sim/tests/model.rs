@@ -75,9 +75,12 @@ macro_rules! scripts {
 
 scripts! {
     a_backup_stays_when_a_later_topic_of_the_name_is_shrunk
+    a_full_disk_refuses_a_deletion_that_it_cannot_keep
     a_mirror_copies_a_topic_again_that_was_deleted_in_the_target
+    a_mirror_follows_a_recovered_source
     a_mirror_passes_a_new_leader_epoch_at_the_start_of_a_segment
     a_new_topic_lists_no_offsets_of_a_deleted_one
+    a_share_commit_reports_dropped_acknowledgements
     an_erasure_reaches_an_earlier_topic_in_the_backups
     deleted_records_stay_deleted_after_a_blackout
 }

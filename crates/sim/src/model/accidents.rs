@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use kalda_client::admin::{FeatureUpdate, NewTopic, VoterEndpoint};
 use kalda_client::{Admin, OffsetSpec, Record, TopicPartition};
+use kalda_extensions::calls::store::{Finding, Task};
 use kalda_moves::store::{self, Recovery, RecoveryOptions};
 use kalda_moves::{Error, Keep, Point, RestoreOptions, Selection};
 use tokio::time::{sleep, timeout};
@@ -115,11 +116,10 @@ impl Player {
         self.mend_nodes().await?;
         let machine = &self.cluster().machines[node];
         self.world.order([Order::CutPower(here, node)]).await;
-        // Kafka's text files have no checksum.
+        // Kafka's text files and transaction indexes have no checksum.
         let kinds = [
             ".index",
             ".timeindex",
-            ".txnindex",
             ".snapshot",
             ".keys",
             "kalda-journal",
@@ -250,7 +250,13 @@ impl Player {
             .topics
             .retain(|name, it| found.contains_key(name) || it.readable("").next().is_some());
         *self.promises.borrow_mut() = stored;
-        soon("a store that cannot be claimed", async || self.claim().await).await
+        soon("a store that cannot be claimed", async || self.claim().await).await?;
+        if step.trouble == Some(Trouble::LostObject) {
+            // The object is back, and the recovered topic does not list it yet.
+            let repair = async || self.run_in_store(Task::Repair).await;
+            soon("a store that cannot be repaired", repair).await?;
+        }
+        Ok(())
     }
 
     async fn restore_the_rest(&self, step: &Step) -> Checked {
@@ -340,6 +346,12 @@ impl Player {
         };
         soon("a place that cannot be taken over", take_over).await?;
         self.list_backups(None).await.map(drop)
+    }
+
+    pub(super) async fn run_in_store(&self, task: Task) -> Result<Vec<Finding>, Error> {
+        let admin = self.admin();
+        admin.nodes().await?;
+        store::run(&admin, self.broker(0), task, &drop).await
     }
 
     async fn claim(&self) -> Result<(), Error> {

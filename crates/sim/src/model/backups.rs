@@ -34,6 +34,8 @@ pub(super) struct Backup {
 #[derive(Clone)]
 pub(super) struct Moment {
     time_ms: i64,
+    /// Whether a backup is older.
+    has_backup: bool,
     promises: Promises,
 }
 
@@ -112,10 +114,15 @@ impl Player {
             before.iter().enumerate().filter(|(_, it)| !left.contains(&it.number))
         {
             for (name, topic) in removed.promises.iter().flat_map(|it| &it.topics) {
+                let replaces = |later: &Topic| {
+                    later.life == topic.life
+                        || topic.readable("").all(|(id, _)| later.records.contains_key(&id))
+                };
                 let may_have = |later: &Backup| {
-                    later.promises.as_ref().is_none_or(|it| {
-                        it.topics.get(name).is_some_and(|it| it.life == topic.life)
-                    })
+                    later
+                        .promises
+                        .as_ref()
+                        .is_none_or(|it| it.topics.get(name).is_some_and(replaces))
                 };
                 if topic.readable("").next().is_some() && !before[index + 1..].iter().any(may_have)
                 {
@@ -180,15 +187,17 @@ impl Player {
     pub(super) async fn mark(&self) -> Ended {
         sleep(Duration::from_millis(20)).await;
         let promises = self.promises.borrow().saved(self.next_id.get());
-        *self.moment.borrow_mut() = Some(Moment { time_ms: self.world.trace.wall_ms(), promises });
+        let has_backup = self.backups.borrow().iter().any(|it| it.place == self.here.get());
+        let time_ms = self.world.trace.wall_ms();
+        *self.moment.borrow_mut() = Some(Moment { time_ms, has_backup, promises });
         Ended::Done(())
     }
 
     pub(super) async fn restore_mark(&self, step: &Step) -> Checked<Ended> {
         let moment = self.moment.borrow().clone().filter(|_| !self.world.has_wrong_times.get());
-        let Some((time_ms, mut saved)) =
-            moment.and_then(|mut it| Some((it.time_ms, it.promises.topics.remove(&step.name)?)))
-        else {
+        let Some((time_ms, has_backup, mut saved)) = moment.and_then(|mut it| {
+            Some((it.time_ms, it.has_backup, it.promises.topics.remove(&step.name)?))
+        }) else {
             return Ok(Ended::Skipped);
         };
         self.back_up(&Step::new(Verb::Backup, "", 0)).await?;
@@ -212,12 +221,12 @@ impl Player {
         if found.0 != saved.partitions || saved.has_moved {
             saved.forget_places();
         }
-        // A topic that was shrunk since comes from the later backup alone.
+        // Without an earlier backup, or after a shrink, the topic comes from the later backup alone.
         if let Some(now) = self
             .promises
             .borrow()
             .of(&step.name)
-            .filter(|it| it.life == saved.life && it.shrinks > saved.shrinks)
+            .filter(|it| it.life == saved.life && (it.shrinks > saved.shrinks || !has_backup))
         {
             let is_gone = |id: &Id| now.records.get(id).is_none_or(|it| it.due != Due::Readable);
             let gone =

@@ -48,8 +48,7 @@ impl Player {
             {
                 return Ok(());
             }
-            let findings =
-                kalda_moves::store::run(&self.admin(), self.broker(0), Task::Check, &drop).await;
+            let findings = self.run_in_store(Task::Check).await;
             let is_lost =
                 |it: &Finding| matches!(it, Finding::Objects { kind: Kind::Lost, count: 1.., .. });
             match findings {

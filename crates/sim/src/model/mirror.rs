@@ -8,7 +8,7 @@ use kalda_moves::Error;
 use kalda_moves::mirror::{self, Clusters, MirrorPlan, Scope, StartOptions, SwitchOptions};
 use tokio::time::sleep;
 
-use super::checks::topics;
+use super::checks::{settings, topics};
 use super::commands::{soon, unless};
 use super::player::{Ended, History, Player};
 use super::promises::{ALIAS, Due, FILTERED, QUEUE, Settings, split};
@@ -85,6 +85,20 @@ impl Player {
         }
         self.move_to_target().await;
         Ok(Ended::Done(()))
+    }
+
+    /// The target compacts a topic until the mirror has copied the new setting. A stopped topic never gets it.
+    pub(super) async fn await_end_of_compaction(&self, name: &str) -> Checked {
+        if self.history.borrow().is_mirrored {
+            self.heal().await?;
+            for _ in 0..30 {
+                if !settings(&self.target(), name).await.is_ok_and(|it| it.is_compacted) {
+                    break;
+                }
+                sleep(Duration::from_millis(500)).await;
+            }
+        }
+        Ok(())
     }
 
     fn target(&self) -> Admin {

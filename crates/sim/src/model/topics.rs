@@ -102,7 +102,11 @@ impl Player {
             true => replace(admin, (TOPIC, name), &new).await,
             false => set(admin, &ConfigResource::topic(name), &changes).await,
         };
-        Ok(self.command(step, configure).await?.then(|()| {
+        let ended = self.command(step, configure).await?;
+        if before.is_compacted && !after.is_compacted && ended == Ended::Done(()) {
+            self.await_end_of_compaction(name).await?;
+        }
+        Ok(ended.then(|()| {
             let mut promises = self.promises.borrow_mut();
             let topic = promises.topic(name);
             topic.settings = after;
