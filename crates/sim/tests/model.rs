@@ -10,8 +10,8 @@ use kalda_sim::model::{Coverage, Script, play, reduce};
 
 use crate::{log_nodes, number};
 
-/// Together they have a success of every verb.
-const SEEDS: [u64; 8] = [1001, 1007, 1051, 1056, 1058, 1059, 1062, 1071];
+/// What every test run plays.
+const SEEDS: std::ops::Range<u64> = 1001..1005;
 
 fn read(path: &Path) -> Script {
     std::fs::read_to_string(path).unwrap().parse().unwrap()
@@ -25,8 +25,7 @@ fn seeds_keep_all_promises() {
         return drop(play(&script, true).unwrap_or_else(|violation| panic!("{violation}")));
     }
     let first = number("KALDA_SIM_FIRST_SEED").unwrap_or(0);
-    let seeds =
-        number("KALDA_SIM_SEEDS").map_or(SEEDS.to_vec(), |count| (first..first + count).collect());
+    let seeds = number("KALDA_SIM_SEEDS").map_or(SEEDS, |count| first..first + count);
     let (mut sum, mut failed) = (Coverage::default(), Vec::new());
     for seed in seeds {
         let script = Script::of(seed);
@@ -55,14 +54,25 @@ fn seeds_keep_all_promises() {
         sum.missing_pairs()
     );
     assert_eq!(failed, [0; 0], "these seeds fail");
-    assert!(
-        number("KALDA_SIM_SEEDS").is_some() || sum.missing_verbs().is_empty(),
-        "{:?}",
-        sum.missing_verbs()
-    );
 }
 
-/// Each script in `scripts/` has once found the fault that its first line describes.
+/// A verb that is always skipped or refused would test nothing.
+#[test]
+fn each_verb_succeeds() {
+    let mut sum = Coverage::default();
+    for text in [
+        include_str!("scripts/verbs_of_topics.txt"),
+        include_str!("scripts/verbs_of_copies.txt"),
+        include_str!("scripts/verbs_of_nodes.txt"),
+    ] {
+        sum.add(
+            &play(&text.parse().unwrap(), false).unwrap_or_else(|violation| panic!("{violation}")),
+        );
+    }
+    assert_eq!(sum.missing_verbs(), [""; 0]);
+}
+
+/// Each of these scripts has once found the fault that its first line describes.
 macro_rules! scripts {
     ($($name:ident)*) => {$(
         #[test]
