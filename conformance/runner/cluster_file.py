@@ -96,6 +96,9 @@ def round_trip(rig):
         await_value(lambda: second.tool("export-config") == exported, lambda: second.tool("export-config"))
         await_shape(6, 3)
         second.call("console-producer", "--topic", "shop.orders", stdin="kept\n")
+        fewer = json.dumps({"topics": {"shop.orders": {"replicas": 2}}})
+        expect_contains(second.apply(fewer, check=False).stderr, "the rule for the prefix 'shop.' has replicas=3..")
+        second.apply("topic-rules:\n", "--delete", "topic-rules")
         for partitions, replicas in [(7, 2), (8, 3)]:
             second.apply(json.dumps({"topics": {"shop.orders": {"partitions": partitions, "replicas": replicas}}}))
             await_shape(partitions, replicas)
