@@ -16,7 +16,7 @@ from ..kinds import clients
 
 # The settings with which each client leaves a silent leader soonest.
 QUICK = {
-    "java": "request.timeout.ms=2000 metadata.max.age.ms=1000",
+    "java": "request.timeout.ms=2000 metadata.max.age.ms=1000 reconnect.backoff.ms=500 retry.backoff.max.ms=100",
     "librdkafka": "request.timeout.ms=2000 socket.timeout.ms=2000 topic.metadata.refresh.interval.ms=1000",
     "franz-go": "ProduceRequestTimeout=1s RequestTimeoutOverhead=1s MetadataMinAge=250ms",
 }
