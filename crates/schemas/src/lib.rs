@@ -6,6 +6,7 @@
 //! file or a URL that a schema names.
 
 mod avro;
+pub mod columns;
 mod comparison;
 mod frame;
 mod json;
@@ -14,7 +15,7 @@ mod limits;
 pub mod percent;
 mod protobuf;
 mod time;
-mod varint;
+pub mod varint;
 
 pub use comparison::{Change, Incompatibility, Policy};
 pub use frame::{Framed, Guid, SchemaId, Side};

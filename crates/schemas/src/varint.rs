@@ -1,6 +1,7 @@
 //! Numbers with seven bits in each byte, which Avro and Protobuf share.
 
-pub(crate) fn read(data: &mut &[u8]) -> Option<u64> {
+/// Takes a number from the beginning of `data`.
+pub fn read(data: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {
         let byte = u64::from(*data.split_off_first()?);
@@ -12,7 +13,8 @@ pub(crate) fn read(data: &mut &[u8]) -> Option<u64> {
     None
 }
 
-pub(crate) fn write(mut number: u64, out: &mut Vec<u8>) {
+/// Appends a number.
+pub fn write(mut number: u64, out: &mut Vec<u8>) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -20,10 +22,14 @@ pub(crate) fn write(mut number: u64, out: &mut Vec<u8>) {
     out.push(number as u8);
 }
 
-pub(crate) fn from_zigzag(number: u64) -> i64 {
+/// Reads the sign from the lowest bit.
+#[must_use]
+pub fn from_zigzag(number: u64) -> i64 {
     (number >> 1) as i64 ^ -((number & 1) as i64)
 }
 
-pub(crate) fn to_zigzag(number: i64) -> u64 {
+/// Moves the sign to the lowest bit.
+#[must_use]
+pub fn to_zigzag(number: i64) -> u64 {
     (number << 1 ^ number >> 63) as u64
 }

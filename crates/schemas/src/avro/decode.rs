@@ -9,16 +9,21 @@ use crate::{Style, json, varint};
 impl Avro {
     /// The data as JSON; `None` if it does not fit the schema.
     pub(crate) fn to_json(&self, data: &[u8], style: Style) -> Option<String> {
-        let mut reader = Reader {
-            schema: self,
-            style,
-            data,
-            left: VALUES_MAX,
-            steps: Steps::default(),
-            out: String::new(),
-        };
-        reader.value(self.root, 0)?;
-        reader.data.is_empty().then_some(reader.out)
+        let mut rest = data;
+        self.read_json(self.root, &mut rest, style).filter(|_| rest.is_empty())
+    }
+
+    /// The value at the beginning of `data`, which has the type `index`.
+    pub(super) fn next_json(&self, index: usize, data: &mut &[u8]) -> Option<String> {
+        self.read_json(index, data, Style::Readable)
+    }
+
+    fn read_json(&self, index: usize, data: &mut &[u8], style: Style) -> Option<String> {
+        let (left, steps, out) = (VALUES_MAX, Steps::default(), String::new());
+        let mut reader = Reader { schema: self, style, data, left, steps, out };
+        reader.value(index, 0)?;
+        *data = &data[data.len() - reader.data.len()..];
+        Some(reader.out)
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! <https://avro.apache.org/docs/1.12.0/specification/>
 
+pub(crate) mod columns;
 mod compatibility;
 mod decode;
 mod defaults;

@@ -3,6 +3,7 @@
 //!
 //! <https://json-schema.org/specification>
 
+mod columns;
 mod compatibility;
 mod parse;
 mod patterns;
@@ -16,6 +17,7 @@ use std::sync::OnceLock;
 use kalda_json::Value;
 
 use crate::{Form, json};
+pub(crate) use columns::read_cells;
 pub(crate) use compatibility::compare;
 use patterns::Patterns;
 

@@ -22,11 +22,7 @@ impl Protobuf {
         mut data: &[u8],
         style: Style,
     ) -> Option<String> {
-        let path = match position {
-            Some(mut position) => path(&mut position)?,
-            None => path(&mut data)?,
-        };
-        let index = self.message_at(&path)?;
+        let index = self.message_of(position, &mut data)?;
         Reader { schema: &self.types, style: Some(style), left: VALUES_MAX }.message(index, data, 0)
     }
 }
@@ -36,8 +32,40 @@ pub(super) fn plain(schema: &Types, index: usize, data: &[u8]) -> Option<String>
     Reader { schema, style: None, left: VALUES_MAX }.message(index, data, 0)
 }
 
+/// A message as the text of a column. Only the standard style prints a `Struct` or an `Any` as its content.
+pub(super) fn json_of(schema: &Types, index: usize, data: &[u8]) -> Option<String> {
+    let is_google = schema.messages[index].name.starts_with("google.protobuf.");
+    let style = Some(if is_google { Style::Standard } else { Style::Readable });
+    Reader { schema, style, left: VALUES_MAX }.message(index, data, 0)
+}
+
+/// Reads the number and the value of a field.
+pub(super) fn next_field<'a>(data: &mut &'a [u8]) -> Option<(u64, Raw<'a>)> {
+    let tag = varint(data)?;
+    let raw = match tag & 7 {
+        0 => Raw::Number(varint(data)?),
+        1 => Raw::Number(little_endian(take(data, 8)?)),
+        2 => {
+            let size = varint(data)?.try_into().ok()?;
+            Raw::Bytes(take(data, size)?)
+        }
+        3 => Raw::Bytes(group(data, tag >> 3)?),
+        5 => Raw::Number(little_endian(take(data, 4)?)),
+        _ => return None,
+    };
+    Some((tag >> 3, raw))
+}
+
+/// Reads one of several packed numbers.
+pub(super) fn next_packed(kind: Kind, packed: &mut &[u8]) -> Option<u64> {
+    match if let Kind::Scalar(scalar) = kind { scalar.width() } else { None } {
+        Some(width) => take(packed, width).map(little_endian),
+        None => varint(packed),
+    }
+}
+
 /// Reads the position of a message.
-fn path(data: &mut &[u8]) -> Option<Vec<usize>> {
+pub(super) fn path(data: &mut &[u8]) -> Option<Vec<usize>> {
     let count = zigzag(varint(data)?);
     // A single 0 is the first message.
     let mut path = if count == 0 { vec![0] } else { Vec::new() };
@@ -52,7 +80,7 @@ fn path(data: &mut &[u8]) -> Option<Vec<usize>> {
 
 /// A value as it is on the wire.
 #[derive(Clone, Copy)]
-enum Raw<'a> {
+pub(super) enum Raw<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
@@ -164,20 +192,9 @@ impl<'a> Reader<'a> {
     ) -> Option<BTreeMap<usize, Vec<String>>> {
         let mut values: BTreeMap<usize, Vec<String>> = BTreeMap::new();
         while !data.is_empty() {
-            let tag = varint(&mut data)?;
-            let raw = match tag & 7 {
-                0 => Raw::Number(varint(&mut data)?),
-                1 => Raw::Number(little_endian(take(&mut data, 8)?)),
-                2 => {
-                    let size = varint(&mut data)?.try_into().ok()?;
-                    Raw::Bytes(take(&mut data, size)?)
-                }
-                3 => Raw::Bytes(group(&mut data, tag >> 3)?),
-                5 => Raw::Number(little_endian(take(&mut data, 4)?)),
-                _ => return None,
-            };
+            let (number, raw) = next_field(&mut data)?;
             // Unknown fields belong to a newer schema.
-            let Some(&at) = message.by_number.get(&(tag >> 3)) else { continue };
+            let Some(&at) = message.by_number.get(&number) else { continue };
             let field = &message.fields[at];
             let of_field = values.entry(at).or_default();
             if field.label != Label::Repeated {
@@ -226,12 +243,8 @@ impl<'a> Reader<'a> {
             }
             (Kind::Scalar(scalar), Raw::Number(number)) => to.push(scalar.json(number, self.style)),
             (Kind::Scalar(_) | Kind::Enum(_), Raw::Bytes(mut packed)) => {
-                let width = if let Kind::Scalar(scalar) = kind { scalar.width() } else { None };
                 while !packed.is_empty() {
-                    let number = match width {
-                        Some(width) => little_endian(take(&mut packed, width)?),
-                        None => varint(&mut packed)?,
-                    };
+                    let number = next_packed(*kind, &mut packed)?;
                     self.value(kind, Raw::Number(number), depth, to)?;
                 }
             }

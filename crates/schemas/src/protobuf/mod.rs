@@ -3,6 +3,7 @@
 //!
 //! <https://protobuf.dev/reference/protobuf/proto3-spec/>
 
+mod columns;
 mod compatibility;
 mod decode;
 mod encode;

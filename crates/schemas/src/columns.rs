@@ -1,0 +1,238 @@
+//! A schema as the columns of a table, and its data as their values. What has no fixed columns becomes JSON text.
+
+use crate::avro::columns::Step;
+use crate::limits::{self, VALUES_MAX};
+use crate::{Parsed, Schema};
+
+/// The most columns of a schema, with the nested ones.
+pub const COLUMNS_MAX: usize = 2_000;
+/// Deeper values become JSON text.
+pub const NESTING_MAX: usize = 16;
+
+/// The type of a column. Every value but the key of a map can be null.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[expect(missing_docs, reason = "the names of the plain types are the documentation")]
+pub enum Type {
+    Boolean,
+    Int,
+    Long,
+    Float,
+    Double,
+    Text,
+    /// Text with JSON.
+    Json,
+    Bytes,
+    /// With its digits, and how many of them follow the point.
+    Decimal(u32, u32),
+    /// Days since 1970.
+    Date,
+    /// Microseconds since midnight.
+    Time,
+    /// Microseconds since 1970.
+    Timestamp,
+    /// The same without a time zone.
+    LocalTimestamp,
+    /// It has at least one field.
+    Struct(Vec<Field>),
+    List(Box<Self>),
+    Map(Box<Self>, Box<Self>),
+}
+
+/// A named column.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Field {
+    /// Its name.
+    pub name: String,
+    /// Its earlier names in Avro.
+    pub aliases: Vec<String>,
+    /// In Protobuf, the name of its message and its number there.
+    pub number: Option<(String, u64)>,
+    /// Its type.
+    pub kind: Type,
+}
+
+/// One value. Those inside of a struct, a list or a map follow it.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Cell {
+    /// No value, for any type.
+    Null,
+    /// An integer, a date, a time, or 0 and 1 for a boolean.
+    Integer(i64),
+    /// A float or a double.
+    Float(f64),
+    /// A decimal without its point.
+    Decimal(i128),
+    /// The next so many of [`Cells::bytes`].
+    Bytes(usize),
+    /// A value for each field follows.
+    Struct,
+    /// So many elements follow, or so many pairs of a key and a value.
+    Items(usize),
+}
+
+/// The values of a row, in the order of their columns.
+#[derive(Debug, Default)]
+pub struct Cells {
+    /// The values.
+    pub cells: Vec<Cell>,
+    /// All texts and bytes.
+    pub bytes: Vec<u8>,
+    /// The number of elements in all lists and maps.
+    pub items: usize,
+}
+
+/// The columns of one kind of record.
+#[derive(Debug)]
+pub struct Columns {
+    /// The fields of the record. A record that has none is the field `value`.
+    pub fields: Vec<Field>,
+    root: Type,
+    reader: Reader,
+}
+
+#[derive(Debug)]
+enum Reader {
+    Avro(Step),
+    Json,
+    /// With the index of the message.
+    Protobuf(usize),
+}
+
+/// Counts the columns of a schema, whose types can multiply.
+#[derive(Default)]
+pub(crate) struct Room {
+    columns: usize,
+    /// The types around the current one.
+    open: Vec<usize>,
+}
+
+impl Schema {
+    /// Tells the kinds of records of one schema apart: returns the number of a Protobuf message, or else 0. `position`
+    /// is that of [`Framed`](crate::Framed). Without it, `data` loses the position at its beginning.
+    #[must_use]
+    pub fn message(&self, position: Option<&[u8]>, data: &mut &[u8]) -> Option<usize> {
+        match &self.0 {
+            Parsed::Protobuf(schema) => schema.message_of(position, data),
+            Parsed::Avro(_) | Parsed::Json(_) => Some(0),
+        }
+    }
+
+    /// The columns of a [`message`](Self::message).
+    ///
+    /// # Errors
+    /// There are more than [`COLUMNS_MAX`].
+    pub fn columns(&self, message: usize) -> Result<Columns, String> {
+        let room = &mut Room::default();
+        let (root, reader) = match &self.0 {
+            Parsed::Avro(schema) => {
+                schema.columns(room).map(|(root, step)| (root, Reader::Avro(step)))?
+            }
+            Parsed::Json(schema) => (schema.columns(room)?, Reader::Json),
+            Parsed::Protobuf(schema) => (schema.columns(message, room)?, Reader::Protobuf(message)),
+        };
+        let fields = match &root {
+            Type::Struct(fields) => fields.clone(),
+            other => vec![Field::new("value", other.clone())],
+        };
+        Ok(Columns { fields, root, reader })
+    }
+
+    /// Appends a value for each field of its own `columns`.
+    ///
+    /// # Errors
+    /// The data does not fit the schema, or exceeds a limit. `out` then has a part of the values.
+    pub fn read_cells(
+        &self,
+        columns: &Columns,
+        data: &[u8],
+        out: &mut Cells,
+    ) -> Result<(), String> {
+        let start = out.cells.len();
+        let read = match (&self.0, &columns.reader) {
+            (Parsed::Avro(schema), Reader::Avro(step)) => schema.read_cells(step, data, out),
+            (Parsed::Json(_), Reader::Json) => {
+                crate::json_schema::read_cells(&columns.root, data, out)
+            }
+            (Parsed::Protobuf(schema), Reader::Protobuf(message)) => {
+                schema.read_cells(*message, &columns.root, data, out)
+            }
+            _ => None,
+        };
+        read.ok_or_else(limits::undecodable)?;
+        // The caller has the fields of the record, not the record.
+        if matches!(columns.root, Type::Struct(_)) && out.cells.remove(start) == Cell::Null {
+            out.cells.resize(start + columns.fields.len(), Cell::Null);
+        }
+        Ok(())
+    }
+}
+
+impl Field {
+    /// A field that only its name identifies.
+    #[must_use]
+    pub fn new(name: &str, kind: Type) -> Self {
+        Self { name: name.to_owned(), aliases: Vec::new(), number: None, kind }
+    }
+}
+
+impl Cells {
+    /// Begins another row.
+    pub fn clear(&mut self) {
+        self.cells.clear();
+        self.bytes.clear();
+        self.items = 0;
+    }
+
+    /// Appends text or bytes, or null.
+    pub fn push_bytes(&mut self, bytes: Option<&[u8]>) {
+        self.cells.push(bytes.map_or(Cell::Null, |it| Cell::Bytes(it.len())));
+        self.bytes.extend_from_slice(bytes.unwrap_or_default());
+    }
+
+    /// `None` above the limit for one record.
+    pub(crate) fn push(&mut self, cell: Cell) -> Option<()> {
+        if let Cell::Items(count) = cell {
+            self.items += count;
+        }
+        self.cells.push(cell);
+        (self.cells.len() <= VALUES_MAX).then_some(())
+    }
+
+    /// `None` if the bytes are no UTF-8, at which readers of a table would fail.
+    pub(crate) fn text(&mut self, text: &[u8]) -> Option<()> {
+        str::from_utf8(text).ok()?;
+        self.binary(text)
+    }
+
+    pub(crate) fn binary(&mut self, bytes: &[u8]) -> Option<()> {
+        self.bytes.extend_from_slice(bytes);
+        self.push(Cell::Bytes(bytes.len()))
+            .filter(|()| self.bytes.len() <= limits::OUTPUT_BYTES_MAX)
+    }
+}
+
+impl Room {
+    /// Counts a column.
+    pub(crate) fn column(&mut self, kind: Type) -> Result<Type, String> {
+        self.columns += 1;
+        limits::within(self.columns, COLUMNS_MAX, "columns").map(|()| kind)
+    }
+
+    /// Runs `build` inside of the type `index`. Returns `None` if that type contains itself, or lies too deep.
+    pub(crate) fn inside<T>(
+        &mut self,
+        index: usize,
+        build: impl FnOnce(&mut Self) -> Result<T, String>,
+    ) -> Result<Option<T>, String> {
+        if self.open.contains(&index) || self.open.len() >= NESTING_MAX {
+            return Ok(None);
+        }
+        self.open.push(index);
+        let built = build(self);
+        self.open.pop();
+        built.map(Some)
+    }
+}
+
+#[cfg(test)]
+mod tests;
