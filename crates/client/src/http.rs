@@ -15,6 +15,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use hyper::client::conn::http1;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
+use hyper::http::request::Builder;
 use hyper::{Method, Request, Uri};
 use hyper_util::rt::TokioIo;
 use kalda_net::Net;
@@ -91,11 +92,27 @@ pub async fn get_large(
     tls: Option<&Arc<ClientConfig>>,
     authorization: Option<&str>,
 ) -> Result<String, HttpError> {
-    let mut head = Request::get("/").extension(BytesMax(LARGE_BYTES_MAX));
-    if let Some(authorization) = authorization {
-        head = head.header(AUTHORIZATION, authorization);
-    }
-    send(net, url, tls, head, String::new()).await
+    send(net, url, tls, large(Request::get("/"), authorization), String::new()).await
+}
+
+/// Posts JSON, for a response like that of [`get_large`].
+///
+/// # Errors
+/// As [`get`].
+pub async fn post_large(
+    net: &dyn Net,
+    url: &str,
+    tls: Option<&Arc<ClientConfig>>,
+    authorization: Option<&str>,
+    json: String,
+) -> Result<String, HttpError> {
+    let head = Request::post("/").header(CONTENT_TYPE, "application/json");
+    send(net, url, tls, large(head, authorization), json).await
+}
+
+fn large(head: Builder, authorization: Option<&str>) -> Builder {
+    let head = head.extension(BytesMax(LARGE_BYTES_MAX));
+    authorization.into_iter().fold(head, |head, it| head.header(AUTHORIZATION, it))
 }
 
 /// Posts JSON to a URL. Returns the text of the response.
@@ -144,7 +161,7 @@ async fn send(
     net: &dyn Net,
     url: &str,
     tls: Option<&Arc<ClientConfig>>,
-    head: hyper::http::request::Builder,
+    head: Builder,
     body: impl Into<Bytes>,
 ) -> Result<String, HttpError> {
     let failed = |problem: String| HttpError {
@@ -162,9 +179,10 @@ async fn send(
     if status.is_success() {
         return Ok(text);
     }
-    // RFC 6749 names the reason, such as invalid_client.
+    // RFC 6749 names the reason, such as invalid_client. A catalog of Iceberg has an object there.
     let reason = serde_json::from_str::<serde_json::Value>(&text).unwrap_or_default();
-    let reason = reason["error"].as_str().unwrap_or_default();
+    let reason =
+        reason["error"].as_str().or(reason["error"]["message"].as_str()).unwrap_or_default();
     let problem = format!("the server responds with {status} {reason}").trim_end().to_owned();
     let is_temporary = [hyper::StatusCode::REQUEST_TIMEOUT, hyper::StatusCode::TOO_MANY_REQUESTS]
         .contains(&status);
@@ -182,7 +200,7 @@ async fn exchange(
     net: &dyn Net,
     url: &str,
     tls: Option<&Arc<ClientConfig>>,
-    head: hyper::http::request::Builder,
+    head: Builder,
     body: Bytes,
 ) -> Result<(hyper::StatusCode, Option<Duration>, String), AnyError> {
     let uri: Uri = url.parse()?;

@@ -251,6 +251,7 @@ impl Controller<'_> {
             self.check_have_effect(source, new.iter().filter(is_new))?;
         }
         self.check_diskless(&resource.name, old, &new)?;
+        self.check_table(&resource.name, old, &new)?;
         self.check_segments_stay_listed(&resource.name, old, &new)?;
         self.check_tiering(old, &new)?;
         let first =

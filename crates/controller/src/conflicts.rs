@@ -3,6 +3,7 @@
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::state::mirror;
+use kalda_extensions::tables;
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigMap, DISKLESS_ENABLE, VIEW_SOURCE, shrink};
 
@@ -73,6 +74,7 @@ impl Controller<'_> {
                 self.image.topics.by_name(name).is_some_and(|it| shrink::is_copied(self.image, it))
             }
             Feature::Mirror => mirror::is_copy(value(mirror::STATE)),
+            Feature::Table => tables::Mode::parse(value(tables::MODE)).is_some(),
         }
     }
 }

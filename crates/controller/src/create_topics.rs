@@ -162,6 +162,7 @@ impl Controller<'_> {
         self.check_tiering(None, &settings)?;
         self.check_conflicts(&topic.name, None, &settings)?;
         self.check_diskless(&topic.name, None, &settings)?;
+        self.check_table(&topic.name, None, &settings)?;
         Ok(settings)
     }
 

@@ -34,6 +34,7 @@ mod scram_credentials;
 mod sessions;
 mod settling;
 mod shrink;
+mod tables;
 mod tiered_topics;
 mod topic_rules;
 mod update_features;

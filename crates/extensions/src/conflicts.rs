@@ -20,6 +20,8 @@ pub enum Feature {
     Shrink,
     /// It is the copy of a mirror, and not switched yet.
     Mirror,
+    /// `iceberg.mode` is not `off`.
+    Table,
 }
 
 /// What happens when a topic gets a second feature.
@@ -37,7 +39,7 @@ pub enum Verdict {
 
 impl Feature {
     /// All features, in the order in which the controller names obstacles.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Compaction,
         Self::Tier,
         Self::Diskless,
@@ -46,6 +48,7 @@ impl Feature {
         Self::Erasure,
         Self::Shrink,
         Self::Mirror,
+        Self::Table,
     ];
 }
 
@@ -58,7 +61,7 @@ pub const VIEW_IS_FIXED: &str = "view.source is set when a topic is created, and
 /// sides, so a new feature does not compile until each of its pairs is decided.
 #[must_use]
 pub fn verdict(has: Feature, gets: Feature) -> Verdict {
-    use Feature::{Compaction, Diskless, Erasure, Mirror, Shrink, Source, Tier, View};
+    use Feature::{Compaction, Diskless, Erasure, Mirror, Shrink, Source, Table, Tier, View};
     use Verdict::{EndsShrink, OfSource, Refused, Works};
     match gets {
         Compaction => match has {
@@ -67,26 +70,26 @@ pub fn verdict(has: Feature, gets: Feature) -> Verdict {
                 "The brokers do not have the keys of this diskless topic, so they cannot compact it. Run `kalda diskless convert --topic {topic}` first.",
             ),
             View => OfSource,
-            Compaction | Source | Erasure | Shrink | Mirror => Works,
+            Compaction | Source | Erasure | Shrink | Mirror | Table => Works,
         },
         Tier => match has {
             Compaction => Refused(TIER_WITH_COMPACTION),
             View => OfSource,
             Shrink => EndsShrink,
-            Tier | Diskless | Source | Erasure | Mirror => Works,
+            Tier | Diskless | Source | Erasure | Mirror | Table => Works,
         },
         Diskless => match has {
             // Objects have the batches of many topics, and nothing rewrites them.
             Erasure => Refused("A topic cannot become diskless during an erasure."),
             View => OfSource,
             Shrink => EndsShrink,
-            Compaction | Tier | Diskless | Source | Mirror => Works,
+            Compaction | Tier | Diskless | Source | Mirror | Table => Works,
         },
         View => Refused(VIEW_IS_FIXED),
         Source => match has {
             View => Refused("'{topic}' is a view. Name its source, '{source}'."),
             Shrink => EndsShrink,
-            Compaction | Tier | Diskless | Source | Erasure | Mirror => Works,
+            Compaction | Tier | Diskless | Source | Erasure | Mirror | Table => Works,
         },
         Erasure => match has {
             Diskless => Refused(
@@ -95,7 +98,7 @@ pub fn verdict(has: Feature, gets: Feature) -> Verdict {
             View => Refused("A view has no records of its own. Erase them from '{source}'."),
             // The copy would keep the records.
             Shrink => Refused("{topic} is being shrunk. Erase when that has ended."),
-            Compaction | Tier | Source | Erasure | Mirror => Works,
+            Compaction | Tier | Source | Erasure | Mirror | Table => Works,
         },
         Shrink => match has {
             Tier => Refused("it is tiered (remote.storage.enable)"),
@@ -104,12 +107,19 @@ pub fn verdict(has: Feature, gets: Feature) -> Verdict {
             Source => Refused("the view {view} shows it; delete the view first"),
             Erasure => Refused("records are being erased in it; wait until that has ended"),
             Mirror => Refused("it belongs to a mirror; switch it first"),
+            Table => {
+                Refused("its table has its partitions and offsets; set iceberg.mode=off first")
+            }
             Compaction | Shrink => Works,
         },
         Mirror => match has {
             View => OfSource,
             Shrink => EndsShrink,
-            Compaction | Tier | Diskless | Source | Erasure | Mirror => Works,
+            Compaction | Tier | Diskless | Source | Erasure | Mirror | Table => Works,
+        },
+        Table => match has {
+            Shrink => Refused("{topic} is being shrunk. Set iceberg.mode when that has ended."),
+            Compaction | Tier | Diskless | View | Source | Erasure | Mirror | Table => Works,
         },
     }
 }

@@ -17,6 +17,8 @@ pub const RESTORE: &str = "restore";
 pub const SHRINK: &str = "shrink";
 /// The object store of tiered and diskless topics. It is listed only while something fails.
 pub const STORE: &str = "store";
+/// The Iceberg table of a topic.
+pub const TABLE: &str = "table";
 
 /// What a broker knows about a job.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

@@ -8,6 +8,7 @@ pub mod conflicts;
 pub mod jobs;
 pub mod settings;
 pub mod state;
+pub mod tables;
 
 #[cfg(test)]
 mod tests;

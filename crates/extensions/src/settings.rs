@@ -10,6 +10,8 @@ pub enum Class {
     User,
     /// How the topic uses the object store of its cluster.
     Store,
+    /// How the topic is written to a table. A table belongs to one life of a topic, so no copy or restore carries it.
+    Table,
     /// Which replicas a reassignment throttles. The value names brokers.
     Throttle,
     /// What makes the topic a view.
@@ -23,6 +25,7 @@ const PREFIXES: &[(&str, Class)] = &[
     ("diskless.", Class::Store),
     ("erase.", Class::State),
     ("follower.replication.throttled.", Class::Throttle),
+    ("iceberg.", Class::Table),
     ("leader.replication.throttled.", Class::Throttle),
     ("local.retention.", Class::Store),
     ("mirror.", Class::State),
@@ -50,7 +53,7 @@ pub fn is_topic_state(name: &str) -> bool {
 #[must_use]
 pub fn applies_to_views(name: &str) -> bool {
     // A reassignment throttles the empty logs of a view like any others.
-    matches!(Class::of(name), Class::View | Class::Throttle)
+    matches!(Class::of(name), Class::View | Class::Throttle | Class::Table)
 }
 
 /// Whether a broker setting belongs to the scheduled backups or to the mirror. With these, brokers copy all

@@ -17,6 +17,8 @@ pub const KALDA_HANDOVER: &str = "kalda.handover";
 pub const KALDA_ALIAS_PRODUCERS: &str = "kalda.alias.producers";
 /// A feature of a broker that uses only the files and addresses that its operator allows.
 pub const KALDA_ALLOWED_LOCATIONS: &str = "kalda.allowed.locations";
+/// A feature of a broker that can write Iceberg tables.
+pub const KALDA_TABLES: &str = "kalda.tables";
 /// A feature of a controller that enforces the rules for topics.
 pub const KALDA_TOPIC_RULES: &str = "kalda.topic.rules";
 

@@ -86,7 +86,7 @@ impl Allowed {
         let key = topic_key(name).ok_or_else(|| {
             format!("is neither a topic setting nor one of {NAMES}, {PARTITIONS}, {REPLICAS}, {MAX_TOPICS} and {MAX_PARTITIONS}")
         })?;
-        if !matches!(Class::of(name), Class::User | Class::Store) {
+        if !matches!(Class::of(name), Class::User | Class::Store | Class::Table) {
             return Err("cannot have a limit".to_owned());
         }
         if matches!(

@@ -7,6 +7,7 @@ use kalda_client::{Admin, Error, Result};
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
 use kalda_extensions::settings::{Class, ERASE_ORDERS, applies_to_views, is_topic_state};
 use kalda_extensions::state::{mirror, shrink};
+use kalda_extensions::tables;
 use kalda_model::Uuid;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -146,6 +147,7 @@ impl Kind {
             Feature::Erasure => "erasing",
             Feature::Shrink => "shrinking",
             Feature::Mirror => "mirrored",
+            Feature::Table => "iceberg",
         };
         self.features().map(label).chain(self.is_internal.then_some("internal")).collect()
     }
@@ -176,6 +178,7 @@ impl Kind {
             Feature::Erasure => self.setting(ERASE_ORDERS).is_some(),
             Feature::Shrink => self.is_shrinking,
             Feature::Mirror => self.setting(mirror::STATE).is_some_and(mirror::is_copy),
+            Feature::Table => self.setting(tables::MODE).and_then(tables::Mode::parse).is_some(),
         }
     }
 
@@ -237,7 +240,7 @@ impl Kind {
                 change != Change::Delete,
                 "it is the copy of a mirror; run `kalda mirror switch` first",
             ),
-            Feature::Tier | Feature::Diskless | Feature::Erasure => return None,
+            Feature::Tier | Feature::Diskless | Feature::Erasure | Feature::Table => return None,
         };
         applies.then_some(why)
     }

@@ -13,7 +13,7 @@ use crate::output::complain;
 use crate::table::render;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "This tool lists scheduled backups, erasures, the mirror, restores and shrinks. The exit code is 1 if one of them has failed.\n\nExample: kalda jobs --json\n",
+    about: "This tool lists scheduled backups, erasures, the mirror, restores, shrinks and Iceberg tables. The exit code is 1 if one of them has failed.\n\nExample: kalda jobs --json\n",
     options: &[BROKERS, SETTINGS, PROFILE, Format::OPTION, Format::JSON],
 };
 

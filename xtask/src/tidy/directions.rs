@@ -45,6 +45,8 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("kalda-server", "kalda-inspect"),
     // A broker makes scheduled backups as a client.
     ("kalda-server", "kalda-moves"),
+    // It writes tables in the same way.
+    ("kalda-server", "kalda-iceberg"),
 ];
 
 /// Crates outside of the layers, with the workspace crates that they may use.
@@ -107,6 +109,19 @@ const BESIDE: &[(&str, &[&str])] = &[
             "kalda-bucket",
             "kalda-records",
             "kalda-protocol",
+            "kalda-client",
+            "kalda-inspect",
+        ],
+    ),
+    (
+        "kalda-iceberg",
+        &[
+            "kalda-extensions",
+            "kalda-env",
+            "kalda-bucket",
+            "kalda-records",
+            "kalda-schemas",
+            "kalda-security",
             "kalda-client",
             "kalda-inspect",
         ],

@@ -200,8 +200,15 @@ impl Consumer {
         Ok(())
     }
 
-    /// Continues at a committed offset.
-    fn seek_committed(&mut self, partition: &TopicPartition, at: &CommittedOffset) -> Result<()> {
+    /// Continues at a committed offset. With its leader epoch, a poll reports that the log has lost earlier records.
+    ///
+    /// # Errors
+    /// The partition is not assigned.
+    pub fn seek_committed(
+        &mut self,
+        partition: &TopicPartition,
+        at: &CommittedOffset,
+    ) -> Result<()> {
         self.seek(partition, Seek::Offset(at.offset))?;
         if let Some(assigned) = self.assigned.get_mut(partition) {
             assigned.epoch = at.leader_epoch.map(LeaderEpoch);
@@ -216,7 +223,8 @@ impl Consumer {
     }
 
     /// The leader epoch of the record before the position, if known.
-    fn position_epoch(&self, partition: &TopicPartition) -> Option<LeaderEpoch> {
+    #[must_use]
+    pub fn position_epoch(&self, partition: &TopicPartition) -> Option<LeaderEpoch> {
         self.assigned.get(partition)?.epoch
     }
 

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
-use kalda_metadata::{KALDA_OBJECT_STORE, KALDA_VERSION};
+use kalda_metadata::{KALDA_OBJECT_STORE, KALDA_TABLES, KALDA_VERSION};
 use kalda_model::{BrokerId, WallMs};
 use kalda_protocol::messages::broker_registration::Feature as BrokerFeature;
 use kalda_protocol::messages::create_partitions::ShrinkStep;
@@ -19,10 +19,8 @@ fn cluster_with(feature: Feature) -> Cluster {
     let mut cluster = Cluster::new();
     cluster.static_config.insert("remote.log.storage.system.enable".into(), "true".into());
     let mut request = cluster.registration(1, Shutdown::Clean);
-    request.features.extend([KALDA_VERSION, KALDA_OBJECT_STORE].map(|name| BrokerFeature {
-        name: name.to_owned(),
-        min_supported_version: 0,
-        max_supported_version: 1,
+    request.features.extend([KALDA_VERSION, KALDA_OBJECT_STORE, KALDA_TABLES].map(|name| {
+        BrokerFeature { name: name.to_owned(), min_supported_version: 0, max_supported_version: 1 }
     }));
     cluster.register(&request);
     cluster.heartbeat(1, |_| {});
@@ -67,11 +65,16 @@ fn give(cluster: &mut Cluster, feature: Feature) -> Option<String> {
         Feature::Erasure => ("erase.orders", "1:7:0::await:offset:0/1/0;"),
         Feature::Shrink => return shrink(cluster, ShrinkStep::BEGIN),
         Feature::Mirror => ("mirror.state", "following"),
+        Feature::Table => ("iceberg.mode", "bytes"),
     };
+    set(cluster, "t", name, value)
+}
+
+fn set(cluster: &mut Cluster, topic: &str, name: &str, value: &str) -> Option<String> {
     let configs =
         vec![AlterableConfig { name: name.into(), config_operation: 0, value: Some(value.into()) }];
     let resources =
-        vec![AlterConfigsResource { resource_type: 2, resource_name: "t".into(), configs }];
+        vec![AlterConfigsResource { resource_type: 2, resource_name: topic.into(), configs }];
     let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
     let mut response =
         cluster.decide(|controller, _, _| controller.incremental_alter_configs(&request));
@@ -106,6 +109,20 @@ fn each_pair_works_or_is_refused_as_the_table_says() {
             }
         }
     }
+}
+
+#[test]
+fn a_table_needs_a_free_name_and_a_store_on_every_broker() {
+    let mut cluster = cluster_with(Feature::Table);
+    assert!(set(&mut cluster, "s", "iceberg.table", "../t").unwrap().contains("sales.orders"));
+    assert_eq!(set(&mut cluster, "s", "iceberg.table", "kalda.t"), None);
+    assert!(set(&mut cluster, "s", "iceberg.mode", "text").unwrap().contains("table kalda.t."));
+    let request = cluster.registration(2, Shutdown::Clean);
+    cluster.register(&request);
+    assert!(
+        set(&mut cluster, "t", "iceberg.table", "other").unwrap().contains("broker 2 has none")
+    );
+    assert_eq!(set(&mut cluster, "t", "iceberg.mode", "off"), None);
 }
 
 #[test]

@@ -18,7 +18,7 @@ pub enum Query {
     Status {
         /// The order.
         id: u64,
-        /// Whether all copies but the backups are gone, so that no backup can get the records again.
+        /// Whether all copies but the backups and tables are gone, so that these cannot get the records again.
         are_backups_due: bool,
     },
     /// Removes the order with this id. Returns [`Reply::Orders`].
@@ -45,6 +45,8 @@ pub enum Kind {
     Tier,
     /// The scheduled backups.
     Backups,
+    /// The Iceberg tables of the topic and its views. The leader of partition 0 reports them.
+    Tables,
     /// Anything else on a broker. It is reported only while the erasure waits for it.
     #[default]
     Broker,
@@ -59,7 +61,7 @@ pub struct ErasurePlace {
     pub partition: Option<i32>,
     /// Whether a replica's partition may have objects in the tier.
     pub is_tiered: bool,
-    /// Whether an earlier leader reports a tier. It knows only what it has removed itself.
+    /// Whether a broker reports a tier or tables that it does not lead. It knows only what it has removed itself.
     pub is_earlier: bool,
     /// The number of removed records.
     pub count: u64,
@@ -74,6 +76,14 @@ pub struct ErasurePlace {
     pub unreached: String,
 }
 
+impl Kind {
+    /// Whether it is filled from the logs, so that its erasure begins only when no log has the records.
+    #[must_use]
+    pub fn comes_last(self) -> bool {
+        matches!(self, Self::Backups | Self::Tables)
+    }
+}
+
 impl ErasurePlace {
     /// Its name in a report. `broker` has reported it, or is negative.
     #[must_use]
@@ -83,6 +93,7 @@ impl ErasurePlace {
             Kind::Replica => format!("partition {partition} on broker {broker}"),
             Kind::Tier => format!("partition {partition} in the object store"),
             Kind::Backups => "the scheduled backups".to_owned(),
+            Kind::Tables => "the Iceberg tables".to_owned(),
             Kind::Broker if broker < 0 => "the cluster".to_owned(),
             Kind::Broker => format!("broker {broker}"),
         }

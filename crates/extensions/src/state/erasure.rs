@@ -148,6 +148,12 @@ impl Order {
             .then(|| Arc::new(Selected(self.target, everything)) as _)
     }
 
+    /// Whether the order is about the records with this key.
+    #[must_use]
+    pub fn names_key(&self, key: Option<&[u8]>) -> bool {
+        self.target != ErasureTarget::Offset && self.target.has(key)
+    }
+
     /// Whether the order is about the record that had this place and this key.
     #[must_use]
     pub fn covers(&self, partition: i32, offset: i64, key: Option<&[u8]>) -> bool {

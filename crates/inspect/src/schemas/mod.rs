@@ -214,6 +214,14 @@ impl Schemas {
         decode(&*self.reader(&used).await?, framed, style).map_err(SchemaError::unfit)
     }
 
+    /// The schema that the values of a topic name with this id. Loads it if that is needed.
+    ///
+    /// # Errors
+    /// The registry does not return it.
+    pub async fn of_values(&self, id: SchemaId, topic: &str) -> Result<Arc<Schema>, SchemaError> {
+        self.reader(&(id, topic.to_owned(), Side::Value)).await
+    }
+
     fn known(&self, used: &Use) -> Option<Arc<Schema>> {
         self.cache.lock().readers.get(used)?.clone().ok()
     }

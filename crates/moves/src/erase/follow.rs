@@ -182,7 +182,7 @@ impl ErasureReport {
     /// A broker refuses. One that does not respond is a place that is not done.
     pub async fn ask_all(&mut self, admin: &Admin) -> Result<()> {
         let are_backups_due = self.clean_rounds >= CLEAN_ROUNDS;
-        if self.open().any(|(_, place)| place.kind != Kind::Backups) || are_backups_due {
+        if self.open().any(|(_, place)| !place.kind.comes_last()) || are_backups_due {
             tokio::time::sleep(PAUSE).await;
         }
         let query = Query::Status { id: self.order.id, are_backups_due };
@@ -236,6 +236,12 @@ impl ErasureReport {
         places.extend(
             unknown.map(|it| (-1, ErasurePlace::obstacle(format!("partition {it} has no leader")))),
         );
+        let is_shown = |it: &mut (i32, ErasurePlace)| it.1.kind == Kind::Tables && it.1.is_earlier;
+        if places.extract_if(.., is_shown).count() > 0
+            && places.iter().all(|it| it.1.kind != Kind::Tables)
+        {
+            places.push((-1, ErasurePlace::obstacle("no leader of partition 0 writes the tables")));
+        }
         for (broker, place) in &mut places {
             let most = self.removed.entry((place.kind, place.partition, *broker)).or_default();
             if place.count >= most.count {
@@ -245,7 +251,7 @@ impl ErasureReport {
         }
         places.sort_by_key(|(broker, place)| (place.kind, place.partition, *broker));
         self.places = places;
-        let is_clean = self.open().all(|(_, place)| place.kind == Kind::Backups);
+        let is_clean = self.open().all(|(_, place)| place.kind.comes_last());
         self.clean_rounds = if is_clean { self.clean_rounds + 1 } else { 0 };
     }
 }

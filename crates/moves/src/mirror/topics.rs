@@ -230,7 +230,7 @@ impl Changes {
 
 /// Settings about the brokers and the stores of one cluster. The target has its own.
 fn is_of_cluster(name: &str) -> bool {
-    matches!(Class::of(name), Class::Throttle | Class::State | Class::Store)
+    matches!(Class::of(name), Class::Throttle | Class::State | Class::Store | Class::Table)
 }
 
 /// The settings that the target must set, or remove.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
 use kalda_client::{Admin, ErrorCode, OffsetSpec, Uuid};
 use kalda_extensions::settings::Class;
+use kalda_extensions::tables;
 use kalda_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 
 use super::marks::Marks;
@@ -36,8 +37,14 @@ impl Planned {
         let mut effective = saved.effective.clone();
         for (name, value) in &saved.settings {
             // Throttles name the brokers of the source.
-            if !matches!(Class::of(name), Class::Throttle | Class::State) {
+            if !matches!(Class::of(name), Class::Throttle | Class::State | Class::Table) {
                 new.configs.entry(name.clone()).or_insert_with(|| value.clone());
+            } else if name == tables::MODE && tables::Mode::parse(value).is_some() {
+                notes(format!(
+                    "{} is written to no table. Set {name}, and a new {}.",
+                    new.name,
+                    tables::TABLE
+                ));
             }
         }
         effective.retain(|name, _| !new.configs.contains_key(name));

@@ -1,8 +1,11 @@
 //! Gives a topic each pair of features that the table of conflicts allows, and compares its records.
 //! The controller's tests have the pairs that are refused.
 
+use kalda_bucket::{Buckets as _, Location, SystemBuckets};
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
+use kalda_extensions::tables::Name;
+use kalda_iceberg::{Row, Warehouse};
 use kalda_moves::erase::{self, ErasureReport, Wanted};
 use kalda_moves::mirror::{self, Clusters, MirrorPlan, StartOptions};
 use kalda_moves::shrink::{Shrink, ShrinkOptions};
@@ -49,6 +52,7 @@ impl Scene {
             ("log.retention.check.interval.ms", "20"),
             ("log.initial.task.delay.ms", "0"),
             ("log.cleaner.backoff.ms", "20"),
+            ("iceberg.store.url", &url),
         ];
         self.clusters.push(Cluster::start(&settings).await);
         self.stores.push(store);
@@ -69,6 +73,31 @@ impl Scene {
     async fn await_mirror(&self) {
         let end = self.clusters[0].offset("t", OffsetSpec::Latest).await;
         crate::mirrors::reaches(self.last(), "t", end).await;
+    }
+
+    async fn await_table(&self, cluster: usize) {
+        let url = format!("file://{}", self.stores[cluster].path().display());
+        let bucket = SystemBuckets.open(&Location::parse(&url, []).unwrap()).unwrap();
+        let (warehouse, name) =
+            (Warehouse::new(bucket, &url, None, Default::default()), Name::parse("t").unwrap());
+        let reading = async {
+            loop {
+                let mut rows = Vec::new();
+                let add = |row: Row<'_>| {
+                    rows.push((row.place, String::from_utf8(row.key.unwrap().to_vec()).unwrap()))
+                };
+                // The writer may have replaced the version in the meantime.
+                if warehouse.rows(&name, add).await.is_ok() && rows.iter().any(|it| it.1 == "c3") {
+                    rows.sort();
+                    return Vec::from_iter(rows.into_iter().map(|it| it.1));
+                }
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        assert_eq!(
+            tokio::time::timeout(Duration::from_secs(60), reading).await.unwrap(),
+            self.words
+        );
     }
 
     async fn set(&self, settings: &[(&str, &str)]) {
@@ -93,7 +122,10 @@ impl Scene {
                 self.set(&[("remote.storage.enable", "true"), ("local.retention.bytes", "1")]).await
             }
             Feature::Diskless => self.set(&[("diskless.enable", "true")]).await,
-            Feature::View => unreachable!("a view works with no other feature"),
+            Feature::View => unreachable!("the tests of the tables have the one pair of a view"),
+            Feature::Table => {
+                self.set(&[("iceberg.mode", "bytes"), ("iceberg.commit.ms", "100")]).await
+            }
             Feature::Source => {
                 self.last().create("v", 2, &[("view.source", "t")]).await;
                 self.has_view = true;
@@ -130,7 +162,7 @@ impl Scene {
 
 #[tokio::test]
 async fn each_pair_that_works_keeps_the_records() {
-    for has in Feature::ALL {
+    for has in Feature::ALL.into_iter().filter(|it| *it != Feature::View) {
         for gets in
             Feature::ALL.into_iter().filter(|it| *it != has && verdict(has, *it) == Verdict::Works)
         {
@@ -160,6 +192,12 @@ async fn each_pair_that_works_keeps_the_records() {
                 scene.words.join(" "),
                 "{has:?}, then {gets:?}"
             );
+            if [has, gets].contains(&Feature::Table) {
+                // A mirror copies no table.
+                scene
+                    .await_table(if gets == Feature::Mirror { 0 } else { scene.stores.len() - 1 })
+                    .await;
+            }
             if scene.has_view {
                 let end = scene.last().offset("t", OffsetSpec::Latest).await;
                 crate::mirrors::reaches(scene.last(), "v", end).await;

@@ -9,6 +9,7 @@ mod http;
 mod internal_topics;
 mod metrics;
 mod shares;
+mod tables;
 mod tier;
 mod traces;
 mod transactions;
@@ -50,6 +51,7 @@ pub(crate) struct Settings {
     pub(crate) cleaner: CleanerSettings,
     pub(crate) topics: TopicDefaults,
     pub(crate) tier: Option<TierSettings>,
+    pub(crate) tables: tables::TableSettings,
     /// For the logs and the replicas of all topics.
     pub(crate) broker_wide: BrokerWide,
     pub(crate) groups: GroupSettings,
@@ -314,6 +316,7 @@ impl Settings {
                     .unwrap_or(-1),
             },
             tier: TierSettings::read(&from)?,
+            tables: tables::TableSettings::read(&from)?,
             broker_wide: BrokerWide {
                 producer_id_expiration_ms: from.number("producer.id.expiration.ms")?,
                 lag_time_max_ms: from.number("replica.lag.time.max.ms")?,

@@ -18,6 +18,9 @@ pub trait EventLoops: Send + Sync + Debug {
     /// # Errors
     /// The system cannot start a thread.
     fn run(&self, name: &str, task: Task) -> io::Result<()>;
+
+    /// Lets the other threads go before the task that calls this.
+    fn give_way(&self) {}
 }
 
 /// Gives each task a thread with an event loop.
@@ -32,6 +35,13 @@ impl EventLoops for SystemLoops {
         };
         std::thread::Builder::new().name(name.to_owned()).spawn(run).map(drop)
     }
+
+    fn give_way(&self) {
+        // On Linux each thread has its own value: <https://man7.org/linux/man-pages/man2/setpriority.2.html#BUGS>
+        if let Err(error) = rustix::process::nice(10) {
+            tracing::debug!("a thread keeps its priority: {error}");
+        }
+    }
 }
 
 /// Why work on another thread has no result.
@@ -44,6 +54,12 @@ pub(crate) enum ThreadError {
 }
 
 impl Node {
+    /// The clock, the randomness and the network of this node, for its own clients.
+    pub(crate) fn client_environment(&self) -> kalda_client::Environment {
+        let (clock, rng, net) = (self.clock.clone(), self.rng.clone(), self.net.clone());
+        kalda_client::Environment { clock, rng, net }
+    }
+
     /// Runs work that reads a disk or takes long on another thread. A panic costs only this work.
     pub(crate) async fn aside<T: Send + 'static>(
         &self,

@@ -9,6 +9,7 @@ pub(crate) mod log_levels;
 pub(crate) mod opened;
 pub(crate) mod start_error;
 mod stop;
+mod warehouse;
 pub(crate) mod watched;
 
 use std::sync::Arc;
@@ -45,7 +46,7 @@ pub(crate) struct Node {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) net: Arc<dyn Net>,
     pub(crate) threads: Arc<dyn Threads>,
-    loops: Arc<dyn EventLoops>,
+    pub(crate) loops: Arc<dyn EventLoops>,
     pub(crate) buckets: Arc<dyn Buckets>,
     /// The directories in `log.dirs`. Some may be offline.
     pub(crate) directories: Vec<Arc<DataDirectory>>,

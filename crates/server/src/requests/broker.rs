@@ -54,6 +54,7 @@ pub(crate) struct Broker {
     /// The history and the alerts of this node.
     pub(crate) watch: Arc<Watch>,
     pub(crate) backups: Scheduled,
+    pub(crate) tables: super::tables::Tables,
     pub(crate) erasures: super::jobs::Followed,
     pub(crate) mirror: parking_lot::Mutex<kalda_moves::mirror::MirrorReport>,
     pub(crate) registry: SchemaRegistry,
@@ -119,6 +120,7 @@ impl Broker {
         Arc::new(Self {
             watch: console::watch(&node),
             backups: Scheduled::default(),
+            tables: super::tables::Tables::default(),
             erasures: parking_lot::Mutex::default(),
             mirror: parking_lot::Mutex::default(),
             coordinators: Coordinators::new(&replicas),

@@ -27,7 +27,12 @@ pub(crate) fn list(broker: &Broker) -> Vec<JobStatus> {
     let image = broker.node.image();
     let of_cluster = backup(broker).into_iter().chain(mirror(broker));
     let of_store = broker.replicas.tier.iter().flat_map(|tier| tier.failed_jobs(&image));
-    of_cluster.chain(erasures(broker, &image)).chain(shrinks(&image)).chain(of_store).collect()
+    of_cluster
+        .chain(erasures(broker, &image))
+        .chain(shrinks(&image))
+        .chain(super::tables::jobs(broker, &image))
+        .chain(of_store)
+        .collect()
 }
 
 /// The jobs as a client may see them.

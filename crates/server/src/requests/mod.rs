@@ -19,4 +19,5 @@ pub(crate) mod peer_login;
 pub(crate) mod registry;
 pub(crate) mod reported;
 pub(crate) mod schema_checks;
+pub(crate) mod tables;
 pub(crate) mod views;

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use kalda_client::{Client, Environment, HostPort};
+use kalda_client::{Client, ClientBuilder, Environment, HostPort};
 use kalda_moves::Error;
 use kalda_net::{Listener, Net, Pending, Stream};
 
@@ -56,6 +56,10 @@ pub(super) async fn on_thread(
 }
 
 pub(super) fn client(broker: &Broker, id: &str) -> Result<Client, Error> {
+    Ok(builder(broker, id)?.build()?)
+}
+
+pub(super) fn builder(broker: &Broker, id: &str) -> Result<ClientBuilder, Error> {
     let (cluster, name) = (Arc::clone(&broker.cluster), &broker.node.config.inter_broker_listener);
     let bound = cluster.listeners.iter().find(|bound| bound.listener.name == *name);
     let bound = bound.ok_or_else(|| Error::Refused(format!("there is no listener {name}")))?;
@@ -65,12 +69,7 @@ pub(super) fn client(broker: &Broker, id: &str) -> Result<Client, Error> {
     let own = (cluster.advertised(bound), HostPort { host, port: bound.address.port() });
     let builder = Client::builder(&own.0.to_string()).client_id(id);
     let net = Arc::new(BrokerNet { cluster, own });
-    Ok(builder.environment(Environment { net, ..environment(&broker.node) }).build()?)
-}
-
-pub(super) fn environment(node: &Node) -> Environment {
-    let (clock, rng, net) = (Arc::clone(&node.clock), Arc::clone(&node.rng), Arc::clone(&node.net));
-    Environment { clock, rng, net }
+    Ok(builder.environment(Environment { net, ..broker.node.client_environment() }))
 }
 
 impl Net for BrokerNet {

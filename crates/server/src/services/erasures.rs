@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_client::Admin;
-use kalda_extensions::calls::erase::Kind;
 use kalda_extensions::jobs::{self, State};
 use kalda_moves::Error;
 use kalda_moves::erase::ErasureReport;
@@ -94,7 +93,7 @@ impl Followed {
                 break;
             }
             report.ask_all(admin).await?;
-            if report.open().any(|(_, place)| place.kind != Kind::Backups) {
+            if report.open().any(|(_, place)| !place.kind.comes_last()) {
                 break;
             }
         }
@@ -106,8 +105,8 @@ impl Followed {
             } else {
                 State::Running
             };
-            // The backups wait for every other place, so they are the cause only if nothing else is open.
-            let open = report.open().min_by_key(|(_, place)| place.kind == Kind::Backups);
+            // Backups and tables wait for every other place, so they are the cause only if nothing else is open.
+            let open = report.open().min_by_key(|(_, place)| place.kind.comes_last());
             let detail = open
                 .map(|(at, place)| format!("waits for {}: {}", place.name(*at), place.waits_for));
             return Ok((state, detail.unwrap_or_default()));

@@ -13,7 +13,7 @@ use kalda_moves::mirror::{self, Host, Importing, Led, MirrorPlan, MirrorReport};
 use kalda_protocol::messages::write_txn_markers::ImportPartition;
 use parking_lot::Mutex;
 
-use super::duty::{self, client, environment, on_thread};
+use super::duty::{self, client, on_thread};
 use crate::node::{Node, locations};
 use crate::requests::broker::Broker;
 use crate::requests::handlers::import::{OwnMirror, import};
@@ -64,7 +64,7 @@ impl Host for MirrorHost {
     }
 
     fn environment(&self) -> Environment {
-        environment(&self.0.node)
+        self.0.node.client_environment()
     }
 
     fn import(&self, imports: Vec<ImportPartition>) -> Importing {

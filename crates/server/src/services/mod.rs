@@ -5,3 +5,4 @@ mod duty;
 pub(crate) mod erasures;
 pub(crate) mod http;
 pub(crate) mod mirror;
+pub(crate) mod tables;

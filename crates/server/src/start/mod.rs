@@ -435,6 +435,7 @@ fn serve_clients(broker: &Arc<Broker>, acceptors: Vec<impl Future<Output = ()> +
         let mirror = crate::services::mirror::run(Arc::clone(broker));
         spawn_essential(broker, "the mirror", mirror);
         spawn_essential(broker, "the erasures", crate::services::erasures::run(Arc::clone(broker)));
+        spawn_essential(broker, "the tables", crate::services::tables::run(Arc::clone(broker)));
         Cleaner::start(&broker.replicas);
         crate::replicas::keys::Keys::start(&broker.replicas);
     }

@@ -211,6 +211,7 @@ fn text(report: &ErasureReport) -> String {
     }
     lines.extend(unchanged.into_iter().map(|(kind, count)| match kind {
         Kind::Backups => "None found: in the scheduled backups".to_owned(),
+        Kind::Tables => "None found: in the Iceberg tables".to_owned(),
         Kind::Tier => format!("None found: in {count} of the partitions in the object store"),
         Kind::Replica | Kind::Broker => format!("None found: in {count} of the replicas"),
     }));
@@ -230,7 +231,7 @@ fn unreached(report: &ErasureReport) -> Vec<String> {
     all.sort();
     all.dedup();
     // <https://cloud.google.com/storage/docs/soft-delete> is on by default.
-    if places().any(|it| matches!(it.kind, Kind::Tier | Kind::Backups)) {
+    if places().any(|it| matches!(it.kind, Kind::Tier | Kind::Backups | Kind::Tables)) {
         all.push("what a bucket keeps by itself: old versions, locked objects, and soft deletion (7 days by default at Google)".to_owned());
     }
     all

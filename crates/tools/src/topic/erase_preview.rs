@@ -42,7 +42,7 @@ pub(super) async fn goes_on(
         Err(other) => return Err(other),
     }
     if is_agreed(
-        "Erase them from all replicas, tiered objects and scheduled backups? It cannot be undone.",
+        "Erase them from all replicas, tiered objects, tables and scheduled backups? It cannot be undone.",
     )? {
         return Ok(true);
     }
@@ -86,7 +86,7 @@ async fn count(
 fn text(topic: &str, counts: &BTreeMap<i32, u64>) -> String {
     let total: u64 = counts.values().sum();
     let mut lines = vec![format!(
-        "{total} committed record(s) of {topic} match. Backups and transactions that were not committed may have more."
+        "{total} committed record(s) of {topic} match. Backups, tables and transactions that were not committed may have more."
     )];
     lines.extend(
         counts.iter().map(|(partition, count)| format!("  partition {partition}: {count}")),

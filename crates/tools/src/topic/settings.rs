@@ -36,7 +36,7 @@ pub(super) async fn of_copy(
             None => shown_by_view(admin, topic, &source).await?,
         };
     }
-    settings.retain(|name, _| matches!(Class::of(name), Class::User | Class::Store));
+    settings.retain(|name, _| matches!(Class::of(name), Class::User | Class::Store | Class::Table));
     Ok(settings)
 }
 

@@ -25,7 +25,7 @@ const RULES: Record<string, [string, (subject: string) => string]> = {
   DiskFull: ["disks run out of space", () => LARGEST],
   EarlyDeletion: ["disks lose records before their retention", () => LARGEST],
   TierFailing: ["brokers cannot use their object store", () => LARGEST],
-  JobFailed: ["backups, erasures or mirrors fail", () => "/jobs"],
+  JobFailed: ["backups, erasures, mirrors or tables fail", () => "/jobs"],
   DiskFailed: ["log directories have failed", () => "#brokers"],
   CertificateExpiry: ["certificates expire soon", () => "/settings?search=keystore"],
 };

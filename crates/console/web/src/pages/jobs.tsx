@@ -71,7 +71,7 @@ function Open() {
             <Problem>Broker {id} cannot list its jobs: it runs Apache Kafka or an earlier release of Kalda.</Problem>
           ))}
           {jobs.length === 0 ? (
-            !unable.length && <p>No job is open. Backups, erasures, the mirror, restores and shrinks appear here.</p>
+            !unable.length && <p>No job is open. Backups, erasures, the mirror, restores, shrinks and tables appear here.</p>
           ) : (
             <Table
               rows={jobs}

@@ -58,7 +58,7 @@ fn oidc(from: &Reader<'_>) -> Result<Option<OidcSettings>, InvalidConfig> {
     }))
 }
 
-fn url(from: &Reader<'_>, name: &str) -> Result<Option<String>, InvalidConfig> {
+pub(super) fn url(from: &Reader<'_>, name: &str) -> Result<Option<String>, InvalidConfig> {
     let Some(url) = from.text(name).filter(|url| !url.is_empty()) else { return Ok(None) };
     kalda_console::check_url(url).map_err(|why| from.invalid(name, &why))?;
     Ok(Some(url.to_owned()))

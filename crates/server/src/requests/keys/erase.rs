@@ -42,6 +42,7 @@ async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply
         Query::Status { id, are_backups_due } => {
             if are_backups_due && has(&image, topic, id) {
                 broker.backups.erasures.request(topic, id);
+                broker.tables.request_erasure(topic, id);
             }
             return super::status::of(broker, &image, known, id).await.map(Reply::Places);
         }

@@ -62,6 +62,7 @@ pub(super) async fn of(
         tier.report_objects(&topic.name, &mut places).await;
     }
     places.extend(crate::requests::backup::erasure_status(broker, &topic.name, id).await);
+    places.extend(crate::requests::tables::erasure_status(broker, topic, id).await);
     Ok(places)
 }
 

@@ -12,6 +12,7 @@ use kalda_security::{Groups, Principal};
 use kalda_web::Body;
 use tokio::time::Instant;
 
+use super::catalog;
 use super::node::{Attach, ThisNode};
 use crate::cluster::security::{
     Caller, HttpLogins, LastAllowed, ListenerSecurity, LoggedIn, OwnRow,
@@ -84,6 +85,10 @@ impl Gate {
             Some(response) => response,
             None => match (self.identify(&request, from).await, from.port.serves) {
                 (None, serves) => self.challenge(serves),
+                (Some(user), HttpPort::Api) if catalog::has(request.uri()) => {
+                    let (caller, head) = (caller(user, from), request.into_parts().0);
+                    Box::pin(catalog::respond(&self.broker, &caller, &head)).await.map(Body::from)
+                }
                 (Some(user), HttpPort::Api) => {
                     self.api.respond(request, self.sender(user, from)).await
                 }
@@ -137,15 +142,7 @@ impl Gate {
         from: &Visitor,
     ) -> Response<Body> {
         let (head, mut upload) = request.into_parts();
-        let caller = Caller {
-            principal: user.principal,
-            groups: user.groups,
-            address: from.address,
-            client_id: None,
-            has_token: false,
-            allowed: LastAllowed::default(),
-            row: OwnRow::default(),
-        };
+        let caller = caller(user, from);
         match upload.whole(registry::BODY_BYTES_MAX).await {
             Ok(body) => registry::respond(&self.broker, &caller, &head, body).await.map(Body::from),
             Err(failure) => failure.response(),
@@ -160,5 +157,17 @@ impl Gate {
                 why.escape_debug().to_string()
             );
         }
+    }
+}
+
+fn caller(user: LoggedIn, from: &Visitor) -> Caller {
+    Caller {
+        principal: user.principal,
+        groups: user.groups,
+        address: from.address,
+        client_id: None,
+        has_token: false,
+        allowed: LastAllowed::default(),
+        row: OwnRow::default(),
     }
 }

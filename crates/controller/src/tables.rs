@@ -1,0 +1,50 @@
+//! Checks that a topic may be written to a table.
+
+use kalda_extensions::tables::{MODE, Mode, Name, TABLE};
+use kalda_metadata::{ConfigMap, KALDA_TABLES};
+
+use crate::tiered_topics::refuse;
+use crate::{Controller, Refusal};
+
+impl Controller<'_> {
+    /// Checks the `new` settings of `topic`, which has the settings `old`.
+    pub(crate) fn check_table(
+        &self,
+        topic: &str,
+        old: Option<&ConfigMap>,
+        new: &ConfigMap,
+    ) -> Result<(), Refusal> {
+        if new.get(TABLE).is_some_and(|it| Name::parse(it.trim()).is_none()) {
+            return refuse(format!(
+                "{TABLE} is like sales.orders: small letters, digits and underscores, with one dot."
+            ));
+        }
+        let Some(name) = table_of(topic, new)
+            .filter(|it| old.and_then(|old| table_of(topic, old)).as_ref() != Some(it))
+        else {
+            return Ok(());
+        };
+        if topic.starts_with("__") {
+            return refuse("An internal topic cannot be written to a table.");
+        }
+        if let Some(broker) = self.image.brokers.values().find(|it| !it.has_feature(KALDA_TABLES)) {
+            return refuse(format!(
+                "{MODE} needs a store for tables on every broker, and broker {} has none. Run this release of Kalda there, with iceberg.store.url.",
+                broker.id
+            ));
+        }
+        let mut others =
+            self.image.topics_with(MODE).map(|it| &*it.0.name).filter(|it| *it != topic);
+        match others.any(|it| table_of(it, &self.settings_of(it)).as_ref() == Some(&name)) {
+            true => refuse(format!(
+                "Another topic is written to the table {name}. Set {TABLE} to another name."
+            )),
+            false => Ok(()),
+        }
+    }
+}
+
+fn table_of(topic: &str, settings: &ConfigMap) -> Option<Name> {
+    Mode::parse(settings.get(MODE)?)?;
+    Name::of(topic, settings.get(TABLE).map(String::as_str))
+}

@@ -1,0 +1,150 @@
+//! The settings with which a topic is also written to a table of Apache Iceberg.
+
+use std::fmt;
+
+/// What the table has of each value. `off` ends the writing, and keeps the table.
+pub const MODE: &str = "iceberg.mode";
+/// The namespace and the name of the table.
+pub const TABLE: &str = "iceberg.table";
+/// The time between two commits.
+pub const COMMIT_MS: &str = "iceberg.commit.ms";
+/// What happens to records that cannot become rows as they should.
+pub const ERRORS: &str = "iceberg.errors";
+/// How long readers can use a snapshot after the next one.
+pub const RETENTION_MS: &str = "iceberg.snapshot.retention.ms";
+
+/// The namespace of the tables whose topics name none.
+const NAMESPACE: &str = "kalda";
+/// File systems allow no longer name of a file.
+const NAME_BYTES_MAX: usize = 255;
+
+/// The values of [`MODE`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mode {
+    /// The bytes.
+    Bytes,
+    /// The text in UTF-8.
+    Text,
+    /// A column for each field of the schema that the record names.
+    Schema,
+}
+
+/// The values of [`ERRORS`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Errors {
+    /// A value that does not decode becomes a row with its bytes. Other faults pause the table.
+    Keep,
+    /// Every fault pauses the table.
+    Pause,
+    /// Also values with a schema that does not fit stay as bytes, and the table passes over deleted records.
+    Continue,
+}
+
+/// The name of a table. Each part is also a safe name of a directory, and a safe part of a URL.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Name {
+    namespace: String,
+    table: String,
+}
+
+/// All settings of one table.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Settings {
+    /// [`MODE`].
+    pub mode: Mode,
+    /// [`TABLE`].
+    pub name: Name,
+    /// [`COMMIT_MS`].
+    pub commit_ms: i64,
+    /// [`ERRORS`].
+    pub errors: Errors,
+    /// [`RETENTION_MS`].
+    pub retention_ms: i64,
+}
+
+impl Mode {
+    /// `None` for `off`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        match text.trim() {
+            "bytes" => Some(Self::Bytes),
+            "text" => Some(Self::Text),
+            "schema" => Some(Self::Schema),
+            _ => None,
+        }
+    }
+}
+
+impl Name {
+    /// Reads `table` or `namespace.table`. Some catalogs keep no capital letters.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let (namespace, table) = text.split_once('.').unwrap_or((NAMESPACE, text));
+        let is_allowed = |it: u8| it.is_ascii_lowercase() || it.is_ascii_digit() || it == b'_';
+        let is_part = |it: &str| !it.is_empty() && it.bytes().all(is_allowed);
+        (is_part(namespace) && is_part(table) && namespace.len() + table.len() < NAME_BYTES_MAX)
+            .then(|| Self { namespace: namespace.to_owned(), table: table.to_owned() })
+    }
+
+    /// The table of a topic that has this value of [`TABLE`].
+    #[must_use]
+    pub fn of(topic: &str, setting: Option<&str>) -> Option<Self> {
+        match setting {
+            Some(text) => Self::parse(text.trim()),
+            None => Self::parse(&topic.to_ascii_lowercase().replace(['.', '-'], "_")),
+        }
+    }
+
+    /// The part before the dot.
+    #[must_use]
+    pub fn namespace(&self) -> &str {
+        &self.namespace
+    }
+
+    /// The part after the dot.
+    #[must_use]
+    pub fn table(&self) -> &str {
+        &self.table
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}.{}", self.namespace, self.table)
+    }
+}
+
+impl Settings {
+    /// `value` returns a setting of the topic or its default. `None` if the topic has no table.
+    #[must_use]
+    pub fn of(topic: &str, value: impl Fn(&str) -> Option<String>) -> Option<Self> {
+        let number = |name| value(name)?.trim().parse().ok();
+        Some(Self {
+            mode: Mode::parse(&value(MODE)?)?,
+            name: Name::of(topic, value(TABLE).as_deref())?,
+            commit_ms: number(COMMIT_MS)?,
+            errors: match value(ERRORS)?.trim() {
+                "pause" => Errors::Pause,
+                "continue" => Errors::Continue,
+                _ => Errors::Keep,
+            },
+            retention_ms: number(RETENTION_MS)?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_topic_has_a_name_and_no_name_leaves_the_store() {
+        let name = |topic: &str, setting| Name::of(topic, setting).map(|it| it.to_string());
+        assert_eq!(name("Shop.orders-v2", None).unwrap(), "kalda.shop_orders_v2");
+        assert_eq!(name("t", Some(" sales.orders ")).unwrap(), "sales.orders");
+        assert!(name(&"t".repeat(249), None).is_some());
+        for wrong in ["", "a.", "../a", "a.b.c", "a/b", "Orders", "a.b?c"] {
+            assert_eq!(name("t", Some(wrong)), None, "{wrong}");
+        }
+    }
+}

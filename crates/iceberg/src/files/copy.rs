@@ -1,0 +1,108 @@
+//! Reads a stored file, which another program may have written, and copies its rows column by column.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bytes::Bytes;
+use parquet::file::reader::{FileReader, SerializedFileReader};
+
+use super::NewFile;
+use super::leaf::Leaf;
+use crate::convert::{KEY, OFFSET, PARTITION};
+use crate::schema::Schema;
+use crate::{Result, pause};
+
+/// How many rows are decoded together.
+const BATCH_ROWS: usize = 1024;
+
+/// Which record a row is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Row<'a> {
+    /// Its partition and offset. Only a row of another program has none.
+    pub place: Option<(i32, i64)>,
+    /// Its key.
+    pub key: Option<&'a [u8]>,
+}
+
+/// A file in memory.
+pub(crate) struct Stored(SerializedFileReader<Bytes>);
+
+impl Stored {
+    pub(crate) fn open(content: Bytes) -> Result<Self> {
+        guarded(|| Ok(Self(SerializedFileReader::new(content)?)))
+    }
+
+    /// An empty file with the same columns.
+    pub(crate) fn successor(&self) -> Result<NewFile> {
+        NewFile::of(self.0.metadata().file_metadata().schema_descr().root_schema_ptr())
+    }
+
+    /// Calls `visit` for each row, in order.
+    pub(crate) fn rows(&self, schema: &Schema, visit: impl FnMut(Row<'_>)) -> Result<()> {
+        guarded(|| self.visit_rows(schema, visit))
+    }
+
+    /// Adds the rows for whose number `is_kept` is true.
+    pub(crate) fn copy(&self, to: &mut NewFile, is_kept: impl Fn(usize) -> bool) -> Result<()> {
+        guarded(|| self.copy_rows(to, is_kept))
+    }
+
+    fn visit_rows(&self, schema: &Schema, mut visit: impl FnMut(Row<'_>)) -> Result<()> {
+        let all = self.0.metadata().file_metadata().schema_descr().columns();
+        let position = |name| {
+            let id = schema.columns.iter().find(|it| it.name == name)?.id;
+            all.iter().position(|it| it.get_basic_info().has_id() && it.get_basic_info().id() == id)
+        };
+        let [Some(partition), Some(offset), Some(key)] = [PARTITION, OFFSET, KEY].map(position)
+        else {
+            return pause(format!("it lacks one of the columns {PARTITION}, {OFFSET} and {KEY}"));
+        };
+        for group in 0..self.0.num_row_groups() {
+            let group = self.0.get_row_group(group)?;
+            let read = |at: usize| {
+                let (mut leaf, mut from) = (Leaf::new(&all[at])?, group.get_column_reader(at)?);
+                for rows in batches(group.metadata().num_rows()) {
+                    leaf.copy(&mut from, &[true; BATCH_ROWS][..rows])?;
+                }
+                Ok::<_, crate::Error>(leaf)
+            };
+            let (partitions, offsets, keys) = (read(partition)?, read(offset)?, read(key)?);
+            for ((partition, offset), key) in
+                partitions.cells().zip(offsets.cells()).zip(keys.cells())
+            {
+                visit(Row { place: partition.0.map(|it| it as i32).zip(offset.0), key: key.1 });
+            }
+        }
+        Ok(())
+    }
+
+    fn copy_rows(&self, to: &mut NewFile, is_kept: impl Fn(usize) -> bool) -> Result<()> {
+        if self.0.metadata().file_metadata().schema() != to.writer.schema_descr().root_schema() {
+            return pause("the files have different columns");
+        }
+        let mut next = 0;
+        for group in 0..self.0.num_row_groups() {
+            let group = self.0.get_row_group(group)?;
+            let readers = (0..to.leaves.len()).map(|at| group.get_column_reader(at));
+            let mut readers = readers.collect::<Result<Vec<_>, _>>()?;
+            for rows in batches(group.metadata().num_rows()) {
+                let (kept, mut added) = (Vec::from_iter((next..next + rows).map(&is_kept)), 0);
+                for (leaf, from) in to.leaves.iter_mut().zip(&mut readers) {
+                    added += leaf.copy(from, &kept)?;
+                }
+                to.on_added(added)?;
+                next += rows;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The crate `parquet` panics at some damaged pages. That must pause only this table.
+fn guarded<T>(read: impl FnOnce() -> Result<T>) -> Result<T> {
+    catch_unwind(AssertUnwindSafe(read)).unwrap_or_else(|_| pause("it is damaged"))
+}
+
+fn batches(rows: i64) -> impl Iterator<Item = usize> {
+    let rows = usize::try_from(rows).unwrap_or(0);
+    (0..rows).step_by(BATCH_ROWS).map(move |first| BATCH_ROWS.min(rows - first))
+}

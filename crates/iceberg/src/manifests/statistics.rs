@@ -1,0 +1,92 @@
+//! The counts and bounds of a data file, with which readers skip it.
+//!
+//! <https://iceberg.apache.org/spec/#binary-single-value-serialization>
+
+use std::fmt::Write as _;
+
+use parquet::basic::ConvertedType;
+use parquet::file::statistics::Statistics;
+use serde_json::json;
+
+use super::{DataFile, Pair};
+use crate::files::Finished;
+
+/// Only so many columns have figures, as in Iceberg's Java library.
+const COLUMNS_MAX: usize = 100;
+
+/// A bound that sorts as its column does, and its bytes.
+type Bound = (i64, Vec<u8>);
+
+impl DataFile {
+    pub(crate) fn new(path: String, file: &Finished) -> Self {
+        let (about, groups) = (file.footer.file_metadata(), file.footer.row_groups());
+        let record_count = about.num_rows().unsigned_abs();
+        let (mut values, mut nulls, mut lower, mut upper) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let columns = about.schema_descr().columns().iter().enumerate();
+        let plain =
+            columns.filter(|(_, it)| it.path().parts().len() == 1 && it.get_basic_info().has_id());
+        for (at, column) in plain.take(COLUMNS_MAX) {
+            let key = column.get_basic_info().id();
+            let of_group = |group: &parquet::file::metadata::RowGroupMetaData| {
+                let statistics = group.column(at).statistics()?;
+                let nulls = statistics.null_count_opt()?;
+                let has_values = nulls < group.num_rows().unsigned_abs();
+                Some((nulls, has_values.then(|| bounds(statistics, column.converted_type()))))
+            };
+            let Some(all) = groups.iter().map(of_group).collect::<Option<Vec<_>>>() else {
+                continue;
+            };
+            values.push(Pair { key, value: record_count });
+            nulls.push(Pair { key, value: all.iter().map(|it| it.0).sum() });
+            // One group without bounds leaves the file without them.
+            let all = all
+                .into_iter()
+                .filter_map(|it| it.1)
+                .collect::<Option<Vec<_>>>()
+                .unwrap_or_default();
+            lower.extend(
+                all.iter().map(|it| &it.0).min().map(|it| Pair { key, value: readable(&it.1) }),
+            );
+            upper.extend(
+                all.iter().map(|it| &it.1).max().map(|it| Pair { key, value: readable(&it.1) }),
+            );
+        }
+        Self {
+            content: 0,
+            file_path: path,
+            file_format: "PARQUET".to_owned(),
+            partition: json!({}),
+            record_count,
+            file_size_in_bytes: file.content.len() as u64,
+            value_counts: Some(values),
+            null_value_counts: Some(nulls),
+            lower_bounds: Some(lower),
+            upper_bounds: Some(upper),
+        }
+    }
+}
+
+/// Of integers, times and short texts.
+fn bounds(statistics: &Statistics, kind: ConvertedType) -> Option<(Bound, Bound)> {
+    let (min, max) = match statistics {
+        _ if kind == ConvertedType::DECIMAL
+            || !statistics.min_is_exact()
+            || !statistics.max_is_exact() =>
+        {
+            return None;
+        }
+        Statistics::Int32(it) => ((*it.min_opt()?).into(), (*it.max_opt()?).into()),
+        Statistics::Int64(it) => (*it.min_opt()?, *it.max_opt()?),
+        Statistics::ByteArray(_) if kind == ConvertedType::UTF8 => (0, 0),
+        _ => return None,
+    };
+    Some(((min, statistics.min_bytes_opt()?.to_vec()), (max, statistics.max_bytes_opt()?.to_vec())))
+}
+
+fn readable(bytes: &[u8]) -> String {
+    bytes.iter().fold("0x".to_owned(), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}

@@ -1,0 +1,227 @@
+//! The metadata file of a table, and the changes that Kalda makes to it.
+//!
+//! <https://iceberg.apache.org/spec/#table-metadata-fields>
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use crate::schema::Schema;
+use crate::{Result, damaged, pause};
+
+/// The branch that readers see.
+const MAIN: &str = "main";
+
+pub(crate) type Properties = BTreeMap<String, String>;
+
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub(crate) struct Metadata {
+    format_version: i32,
+    pub(crate) table_uuid: String,
+    pub(crate) location: String,
+    pub(crate) last_sequence_number: i64,
+    pub(crate) last_updated_ms: i64,
+    last_column_id: i32,
+    schemas: Vec<Value>,
+    current_schema_id: i64,
+    partition_specs: Vec<Value>,
+    pub(crate) properties: Properties,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    current_snapshot_id: Option<i64>,
+    pub(crate) snapshots: Vec<Snapshot>,
+    snapshot_log: Vec<Value>,
+    refs: Map<String, Value>,
+    /// What only other programs use.
+    #[serde(flatten)]
+    other: Map<String, Value>,
+}
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Snapshot {
+    pub(crate) snapshot_id: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) parent_snapshot_id: Option<i64>,
+    #[serde(default)]
+    pub(crate) sequence_number: i64,
+    pub(crate) timestamp_ms: i64,
+    pub(crate) manifest_list: String,
+    #[serde(default)]
+    pub(crate) summary: Properties,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) schema_id: Option<i64>,
+    #[serde(flatten)]
+    pub(crate) other: Map<String, Value>,
+}
+
+/// One commit.
+#[derive(Debug, Default)]
+pub(crate) struct Update {
+    /// The columns, if they change.
+    pub(crate) schema: Option<Schema>,
+    pub(crate) snapshot: Option<Snapshot>,
+    pub(crate) properties: Properties,
+    pub(crate) expired: BTreeSet<i64>,
+}
+
+impl Metadata {
+    /// A table without partitions and without a snapshot.
+    pub(crate) fn new(
+        uuid: String,
+        location: String,
+        schema: &Schema,
+        properties: Properties,
+    ) -> Self {
+        let other = [
+            ("default-spec-id", json!(0)),
+            // The ids of partition fields begin at 1000.
+            ("last-partition-id", json!(999)),
+            ("default-sort-order-id", json!(0)),
+            ("sort-orders", json!([{"order-id": 0, "fields": []}])),
+        ];
+        Self {
+            format_version: 2,
+            table_uuid: uuid,
+            location,
+            last_column_id: schema.last_id,
+            schemas: vec![schema_json(schema, 0)],
+            partition_specs: vec![json!({"spec-id": 0, "fields": []})],
+            properties,
+            other: other.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn schema(&self) -> Result<Schema> {
+        let columns = Deserialize::deserialize(&self.current_schema()["fields"]);
+        Ok(Schema {
+            columns: columns.map_err(damaged("the schema"))?,
+            last_id: self.last_column_id,
+        })
+    }
+
+    /// The schema after an update, with its id.
+    pub(crate) fn schema_after(&self, changed: Option<&Schema>) -> Value {
+        let Some(schema) = changed else { return self.current_schema().clone() };
+        let last = self.schemas.iter().filter_map(|it| it["schema-id"].as_i64()).max();
+        let mut new = self.current_schema().clone();
+        new["fields"] = json!(schema.columns);
+        new["schema-id"] = json!(last.map_or(0, |it| it + 1));
+        new
+    }
+
+    /// The id of the partition spec without fields. It fails for a table that Kalda cannot write.
+    pub(crate) fn own_spec(&self) -> Result<i64> {
+        if self.format_version != 2 {
+            return pause(format!(
+                "it has format version {}, and Kalda writes 2",
+                self.format_version
+            ));
+        }
+        let plain = self.partition_specs.iter().find(|it| it["fields"] == json!([]));
+        plain
+            .and_then(|it| it["spec-id"].as_i64())
+            .map_or_else(|| pause("it has only partitioned files"), Ok)
+    }
+
+    pub(crate) fn current(&self) -> Option<&Snapshot> {
+        self.snapshots.iter().find(|it| Some(it.snapshot_id) == self.current_snapshot_id)
+    }
+
+    /// The tags and branches of other programs, with their snapshots.
+    pub(crate) fn other_refs(&self) -> impl Iterator<Item = (&str, i64)> {
+        let others = self.refs.iter().filter(|(name, _)| *name != MAIN);
+        others.filter_map(|(name, it)| Some((name.as_str(), it["snapshot-id"].as_i64()?)))
+    }
+
+    /// The next version, for a table without another catalog.
+    pub(crate) fn with(&self, update: &Update, now_ms: i64) -> Self {
+        let mut next = self.clone();
+        next.last_updated_ms = now_ms.max(self.last_updated_ms);
+        if let Some(schema) = &update.schema {
+            let new = self.schema_after(Some(schema));
+            next.current_schema_id = new["schema-id"].as_i64().unwrap_or_default();
+            next.last_column_id = schema.last_id;
+            next.schemas.push(new);
+        }
+        if let Some(snapshot) = &update.snapshot {
+            let id = snapshot.snapshot_id;
+            (next.current_snapshot_id, next.last_sequence_number) =
+                (Some(id), snapshot.sequence_number);
+            next.last_updated_ms = next.last_updated_ms.max(snapshot.timestamp_ms);
+            next.refs.insert(MAIN.to_owned(), self.main_at(id));
+            next.snapshot_log
+                .push(json!({"snapshot-id": id, "timestamp-ms": snapshot.timestamp_ms}));
+            next.snapshots.push(snapshot.clone());
+        }
+        next.properties.extend(update.properties.clone());
+        next.snapshots.retain(|it| !update.expired.contains(&it.snapshot_id));
+        // A query for a time must not find an earlier snapshot in place of an expired one.
+        let is_expired =
+            |it: &Value| it["snapshot-id"].as_i64().is_some_and(|id| update.expired.contains(&id));
+        next.snapshot_log
+            .drain(..next.snapshot_log.iter().rposition(is_expired).map_or(0, |at| at + 1));
+        // It would name versions that are deleted.
+        next.other.remove("metadata-log");
+        next
+    }
+
+    /// The same change as a `CommitTableRequest`, which fails if anybody else has added a snapshot or a column.
+    ///
+    /// <https://github.com/apache/iceberg/blob/main/open-api/rest-catalog-open-api.yaml>
+    pub(crate) fn request(&self, update: &Update) -> Value {
+        let current = self.current().map(|it| it.snapshot_id);
+        let requirements = json!([
+            {"type": "assert-table-uuid", "uuid": self.table_uuid},
+            {"type": "assert-ref-snapshot-id", "ref": MAIN, "snapshot-id": current},
+            {"type": "assert-current-schema-id", "current-schema-id": self.current_schema_id},
+            {"type": "assert-last-assigned-field-id", "last-assigned-field-id": self.last_column_id},
+        ]);
+        let mut updates = Vec::new();
+        if let Some(schema) = &update.schema {
+            let new = self.schema_after(Some(schema));
+            updates.push(
+                json!({"action": "add-schema", "schema": new, "last-column-id": schema.last_id}),
+            );
+            updates.push(json!({"action": "set-current-schema", "schema-id": -1}));
+        }
+        if let Some(snapshot) = &update.snapshot {
+            let mut main = self.main_at(snapshot.snapshot_id);
+            (main["action"], main["ref-name"]) = ("set-snapshot-ref".into(), MAIN.into());
+            updates.extend([json!({"action": "add-snapshot", "snapshot": snapshot}), main]);
+        }
+        if !update.properties.is_empty() {
+            updates.push(json!({"action": "set-properties", "updates": update.properties}));
+        }
+        // Iceberg's Java library before 1.9 takes only one id in each update.
+        updates.extend(
+            update
+                .expired
+                .iter()
+                .map(|id| json!({"action": "remove-snapshots", "snapshot-ids": [id]})),
+        );
+        json!({"requirements": requirements, "updates": updates})
+    }
+
+    fn current_schema(&self) -> &Value {
+        self.schemas
+            .iter()
+            .find(|it| it["schema-id"] == self.current_schema_id)
+            .unwrap_or(&Value::Null)
+    }
+
+    fn main_at(&self, snapshot: i64) -> Value {
+        let mut main = self.refs.get(MAIN).and_then(Value::as_object).cloned().unwrap_or_default();
+        main.extend([
+            ("type".to_owned(), json!("branch")),
+            ("snapshot-id".to_owned(), json!(snapshot)),
+        ]);
+        main.into()
+    }
+}
+
+pub(crate) fn schema_json(schema: &Schema, id: i64) -> Value {
+    json!({"type": "struct", "schema-id": id, "fields": schema.columns})
+}

@@ -1,0 +1,91 @@
+//! What the properties of a table say: whose table it is, and where it continues in each partition.
+//! Properties stay when other programs merge files or expire snapshots.
+
+use std::collections::BTreeMap;
+
+use kalda_extensions::tables::TABLE;
+use serde::{Deserialize, Serialize};
+
+use crate::metadata::Properties;
+use crate::warehouse::Table;
+use crate::{Result, Wish, damaged, pause};
+
+pub(crate) const TOPIC: &str = "kalda.topic";
+const TOPIC_ID: &str = "kalda.topic-id";
+pub(crate) const SOURCE: &str = "kalda.source";
+pub(crate) const SOURCE_ID: &str = "kalda.source-id";
+const POSITIONS: &str = "kalda.positions";
+/// Why the table can never continue. The log soon grows again, and then nothing else would show it.
+pub(crate) const DIVERGED: &str = "kalda.diverged";
+const ERASED: &str = "kalda.erased";
+/// So many erasures have their count in the table.
+const ERASURES_MAX: usize = 100;
+
+/// By partition. One that was added after the table has none at first, and begins at offset 0.
+pub(crate) type Positions = BTreeMap<i32, Position>;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Position {
+    /// The next offset. Until the table has read anything, it begins wherever the log begins.
+    pub(crate) next: Option<i64>,
+    /// The leader epoch of the offset before it.
+    pub(crate) epoch: Option<i32>,
+    /// The offset and the timestamp of the last row. After a start on old disks, even the epochs repeat.
+    pub(crate) last: Option<(i64, i64)>,
+}
+
+/// The properties of a new table.
+pub(crate) fn of_new(wish: &Wish, partitions: impl Iterator<Item = i32>) -> Properties {
+    let own = [
+        (TOPIC, &wish.topic),
+        (TOPIC_ID, &wish.topic_id),
+        (SOURCE, &wish.source),
+        (SOURCE_ID, &wish.source_id),
+    ];
+    let mut all = with(&partitions.map(|it| (it, Position::default())).collect());
+    all.extend(own.map(|(name, value)| (name.to_owned(), value.clone())));
+    all
+}
+
+pub(crate) fn with(positions: &Positions) -> Properties {
+    [(POSITIONS.to_owned(), serde_json::to_string(positions).expect("its keys are numbers"))].into()
+}
+
+/// Fails unless the table belongs to this life of the topic.
+pub(crate) fn positions(table: &Table<'_>, wish: &Wish) -> Result<Positions> {
+    let owner = match table.property(TOPIC) {
+        Some(_) if table.property(TOPIC_ID) == Some(&wish.topic_id) => {
+            if let Some(why) = table.property(DIVERGED) {
+                return begin_anew(why.to_owned());
+            }
+            return serde_json::from_str(table.property(POSITIONS).unwrap_or_default())
+                .map_err(damaged(POSITIONS));
+        }
+        Some(topic) if topic == wish.topic => "an earlier topic of this name",
+        Some(_) => "another topic",
+        None => "another program",
+    };
+    begin_anew(format!("the table belongs to {owner}"))
+}
+
+/// The number of rows that an order has removed. A writer cannot count a commit whose response is lost.
+pub(crate) fn erased(table: &Table<'_>, order: u64) -> u64 {
+    erasures(table).into_iter().find(|it| it.0 == order).map_or(0, |it| it.1)
+}
+
+/// The property for a commit that removes `more` rows.
+pub(crate) fn with_erased(table: &Table<'_>, order: u64, more: u64) -> Properties {
+    let others = erasures(table).into_iter().filter(|it| it.0 != order);
+    let all = [(order, erased(table, order).saturating_add(more))].into_iter().chain(others);
+    [(ERASED.to_owned(), serde_json::json!(Vec::from_iter(all.take(ERASURES_MAX))).to_string())]
+        .into()
+}
+
+fn erasures(table: &Table<'_>) -> Vec<(u64, u64)> {
+    serde_json::from_str(table.property(ERASED).unwrap_or_default()).unwrap_or_default()
+}
+
+/// The pause of a table that can never continue.
+pub(crate) fn begin_anew<T>(why: String) -> Result<T> {
+    pause(format!("{why}. Set {TABLE} to a new name to begin another table"))
+}

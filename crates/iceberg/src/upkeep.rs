@@ -1,0 +1,150 @@
+//! Merges small files, expires snapshots, and deletes the files that no snapshot has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::commit::{Change, SMALL_BYTES};
+use crate::files::{FILE_BYTES_MAX, NewFile, Stored};
+use crate::manifests::DataFile;
+use crate::metadata::{Snapshot, Update};
+use crate::warehouse::Table;
+use crate::{Result, damaged, pause};
+
+/// So many files of similar size become one. Each row is then copied about four times.
+const MERGED_FILES: usize = 10;
+/// Every commit writes the list of the snapshots, and every reader loads it.
+pub(crate) const SNAPSHOTS_MAX: usize = 1000;
+
+impl Table<'_> {
+    /// Merges files until no group of them is due.
+    pub(crate) async fn merge(&mut self) -> Result<()> {
+        loop {
+            let manifests = self.manifests().await?;
+            // Another program's deletions name rows by their file, so a copy would bring those rows back.
+            if manifests.iter().any(|it| it.content != 0 && it.live().0 > 0) {
+                return Ok(());
+            }
+            let Some(open) = manifests.iter().find(|it| self.is_open(it)) else { return Ok(()) };
+            let files = self.entries(open).await?.into_iter().map(|it| it.data_file);
+            let Some(group) = self.due_group(files) else { return Ok(()) };
+            let mut merged = None::<NewFile>;
+            for DataFile { file_path: url, .. } in &group {
+                let stored = Stored::open(self.warehouse.read(url).await?).map_err(damaged(url))?;
+                let to = match &mut merged {
+                    Some(file) => file,
+                    None => merged.insert(stored.successor()?),
+                };
+                stored.copy(to, |_| true).map_err(damaged(url))?;
+            }
+            let added = self
+                .store_copy(
+                    merged.expect("a group has files"),
+                    group.iter().map(|it| it.record_count).sum(),
+                )
+                .await?;
+            let removed = group.into_iter().map(|it| it.file_path).collect();
+            self.commit(Change { added, removed }, Update::default()).await?;
+        }
+    }
+
+    /// Stores a file that must have this many rows.
+    pub(crate) async fn store_copy(&self, file: NewFile, rows: u64) -> Result<Vec<DataFile>> {
+        let stored = match file.finish()? {
+            Some(file) => vec![self.store(file).await?],
+            None => Vec::new(),
+        };
+        match stored.first().map_or(0, |it| it.record_count) {
+            found if found == rows => Ok(stored),
+            found => {
+                pause(format!("its data files have {found} rows where the manifest says {rows}"))
+            }
+        }
+    }
+
+    fn due_group(&self, files: impl Iterator<Item = DataFile>) -> Option<Vec<DataFile>> {
+        let mut groups = BTreeMap::<_, Vec<DataFile>>::new();
+        for file in files.filter(|it| it.file_size_in_bytes < SMALL_BYTES) {
+            let Some(columns) = self.own_end(&file.file_path).map(str::to_owned) else { continue };
+            let group =
+                groups.entry((columns, file.file_size_in_bytes.checked_ilog10())).or_default();
+            group.push(file);
+            let bytes: u64 = group.iter().map(|it| it.file_size_in_bytes).sum();
+            if group.len() >= MERGED_FILES || bytes + SMALL_BYTES >= FILE_BYTES_MAX as u64 {
+                return Some(std::mem::take(group));
+            }
+        }
+        None
+    }
+
+    /// Expires the snapshots that were replaced at `before_ms` or earlier, and deletes what no other snapshot has.
+    /// Returns the number of data files that no snapshot has had, and that Kalda has not written for this table.
+    pub(crate) async fn expire(&mut self, before_ms: i64) -> Result<usize> {
+        let own = format!("{}/", self.directory()?);
+        let listed = BTreeSet::from_iter(
+            self.warehouse.bucket.list(&own).await?.into_iter().map(|it| it.key),
+        );
+        let (expired, kept) = self.snapshots_by_age(before_ms);
+        let mut needed = BTreeSet::new();
+        self.add_keys(&kept, &mut needed).await?;
+        // Other programs may add files from elsewhere.
+        let is_elsewhere =
+            |key: &str| key.contains('/') && !key.starts_with(&own) && self.own_end(key).is_none();
+        // If a manifest has a damaged name, the file with the right name looks unused.
+        if let Some(lost) = needed.difference(&listed).find(|key| !is_elsewhere(key)) {
+            return pause(format!("the store has lost {lost}"));
+        }
+        let mut known = needed.clone();
+        // The files of these snapshots may be gone. What is left of them counts as unknown.
+        if let Err(error) = self.add_keys(&expired, &mut known).await {
+            tracing::warn!("the table {}: {error}", self.name);
+        }
+        let unknown = listed.into_iter().filter(|key| !known.contains(key));
+        let (orphans, foreign): (Vec<_>, Vec<_>) =
+            unknown.partition(|key| self.own_end(key).is_some());
+        let update = Update {
+            expired: expired.iter().map(|it| it.snapshot_id).collect(),
+            ..Update::default()
+        };
+        if !orphans.is_empty() {
+            // Another writer may be about to commit them. After this snapshot, it cannot.
+            self.commit(Change::default(), update).await?;
+        } else if !expired.is_empty() {
+            self.update(&update).await?;
+        }
+        if self.version.metadata.snapshots.iter().any(|it| expired.contains(it)) {
+            return pause("the catalog keeps the snapshots that Kalda has expired");
+        }
+        // Another table may share a file that lies elsewhere.
+        for key in known.difference(&needed).chain(&orphans).filter(|key| key.starts_with(&own)) {
+            self.warehouse.bucket.delete(key).await?;
+        }
+        Ok(foreign.iter().filter(|key| key.ends_with(".parquet")).count())
+    }
+
+    /// Those that expire, and the others.
+    fn snapshots_by_age(&self, before_ms: i64) -> (Vec<Snapshot>, Vec<Snapshot>) {
+        let (metadata, mut all) = (&self.version.metadata, self.version.metadata.snapshots.clone());
+        all.sort_by_key(|it| it.sequence_number);
+        let current = metadata.current().map(|it| it.snapshot_id);
+        let held = BTreeSet::from_iter(metadata.other_refs().map(|it| it.1).chain(current));
+        let old = all.iter().skip(1).take_while(|it| it.timestamp_ms <= before_ms).count();
+        let mut kept = all.split_off(old.max(all.len().saturating_sub(SNAPSHOTS_MAX)));
+        kept.extend(all.extract_if(.., |it| held.contains(&it.snapshot_id)));
+        (all, kept)
+    }
+
+    /// Adds the keys of all files of these snapshots, or their URLs if they are outside of the store.
+    async fn add_keys(&self, snapshots: &[Snapshot], keys: &mut BTreeSet<String>) -> Result<()> {
+        let mut add = |url: &str| keys.insert(self.warehouse.key_of(url).unwrap_or(url).to_owned());
+        for snapshot in snapshots {
+            add(&snapshot.manifest_list);
+            for manifest in self.manifests_of(snapshot).await? {
+                if add(&manifest.manifest_path) {
+                    for entry in self.entries(&manifest).await? {
+                        add(&entry.data_file.file_path);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}

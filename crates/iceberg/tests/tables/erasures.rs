@@ -1,0 +1,71 @@
+//! An erasure reaches all tables of a topic.
+
+use kalda_bucket::Fault;
+use kalda_extensions::state::erasure::{Bound, ErasureTarget, Order, SetAside};
+use kalda_iceberg::Erasure;
+
+use super::*;
+
+pub(crate) fn erasure(scene: &Scene, target: ErasureTarget, end: i64) -> Erasure {
+    let bounds = [(0, Bound { end, epoch: 0 })].into();
+    let order =
+        Order { id: 1, time_ms: 0, by: String::new(), target, bounds, set_aside: SetAside::Await };
+    Erasure::new(order, "t", &scene.wish.source_id)
+}
+
+pub(crate) async fn finish(erasure: &mut Erasure, scene: &Scene) -> Result<(), Error> {
+    while !erasure.step(&scene.warehouse()).await? {}
+    Ok(())
+}
+
+/// The footer of a data file and a manifest both have the lowest and the highest value as plain text.
+fn traces(scene: &Scene) -> Vec<String> {
+    let all = scene.bucket.objects().into_iter();
+    all.filter(|it| it.1.windows(7).any(|it| it == b"zsecret")).map(|it| it.0).collect()
+}
+
+#[tokio::test]
+async fn no_object_keeps_a_trace_although_the_erasure_fails_at_any_request() {
+    let mut scene = Scene::new().await;
+    for keys in ["a zsecret b", "zsecret", "c"] {
+        scene.write(0, keys).await;
+        scene.turn().await.unwrap();
+    }
+    assert!(traces(&scene).iter().any(|it| it.ends_with(".avro")));
+    let (before, target) = (scene.bucket.clone(), ErasureTarget::key(b"zsecret", [1; 16]));
+    for fault in [Fault::Unavailable, Fault::LoseResponse] {
+        for step in 0.. {
+            scene.copy(&before).await;
+            scene.bucket.set_fault_after(step, fault);
+            let mut erasure = erasure(&scene, target, 5);
+            let is_whole = finish(&mut erasure, &scene).await.is_ok();
+            scene.bucket.set_fault(None);
+            finish(&mut erasure, &scene).await.unwrap();
+            assert_eq!(
+                (scene.keys().await, traces(&scene)),
+                ("a b c".to_owned(), vec![]),
+                "{fault:?} at {step}"
+            );
+            assert_eq!((erasure.count, erasure.unreached), (2, vec![]));
+            if is_whole {
+                break;
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_a_key_is_found_in_the_table_of_an_earlier_topic() {
+    let mut scene = Scene::new().await;
+    scene.write(0, "a b").await;
+    scene.write(1, "zsecret").await;
+    scene.turn().await.unwrap();
+    finish(&mut erasure(&scene, ErasureTarget::Offset, 2), &scene).await.unwrap();
+    assert_eq!(scene.keys().await, "a zsecret");
+    scene.wish.source_id = "later".to_owned();
+    let mut by_offset = erasure(&scene, ErasureTarget::Offset, 1);
+    finish(&mut by_offset, &scene).await.unwrap();
+    assert!(by_offset.unreached[0].starts_with("the table kalda.t has an earlier topic"));
+    finish(&mut erasure(&scene, ErasureTarget::key(b"zsecret", [1; 16]), 1), &scene).await.unwrap();
+    assert_eq!((scene.keys().await, traces(&scene)), ("a".to_owned(), vec![]));
+}

@@ -1,0 +1,123 @@
+//! Tables of a broker in this process, in a store in memory. `conformance/tables` reads tables with other programs.
+#![allow(clippy::unwrap_used)]
+
+mod catalog;
+mod damage;
+mod erasures;
+mod faults;
+mod logs;
+mod upkeep;
+
+use std::sync::Arc;
+
+use kalda_bucket::{Bucket as _, MemoryBucket};
+use kalda_client::admin::NewTopic;
+use kalda_client::{Admin, Environment, Producer, Record, TopicPartition};
+use kalda_env::ManualClock;
+use kalda_extensions::tables::{Errors, Mode, Name, Settings};
+use kalda_iceberg::{Error, Progress, Warehouse, Wish, Writer};
+use kalda_testing::Broker;
+
+const HOUR_MS: i64 = 3_600_000;
+
+/// The topic `t` with two partitions, and a store.
+struct Scene {
+    broker: Broker,
+    admin: Admin,
+    producer: Producer,
+    bucket: MemoryBucket,
+    clock: Arc<ManualClock>,
+    wish: Wish,
+}
+
+impl Scene {
+    async fn new() -> Self {
+        let broker = Broker::start_with(&[("schema.registry.listener", "127.0.0.1:0")]).await;
+        let client = broker.client().build().unwrap();
+        let (admin, producer) = (client.admin(), client.producer().unwrap());
+        let wish = create(&admin).await;
+        Self {
+            broker,
+            admin,
+            producer,
+            bucket: MemoryBucket::new(),
+            clock: Arc::new(ManualClock::at(HOUR_MS)),
+            wish,
+        }
+    }
+
+    fn warehouse(&self) -> Warehouse {
+        let environment = Environment { clock: self.clock.clone(), ..Environment::default() };
+        Warehouse::new(Arc::new(self.bucket.clone()), "s3://lake/of", None, environment)
+    }
+
+    fn writer(&self) -> Writer {
+        Writer::new(self.broker.client()).unwrap()
+    }
+
+    /// The turn of a writer that has just started.
+    async fn turn(&self) -> Result<Progress, Error> {
+        self.writer().turn(&self.warehouse(), &self.wish).await
+    }
+
+    async fn pause(&self) -> String {
+        match self.turn().await {
+            Err(Error::Paused(why)) => why,
+            other => panic!("the table does not pause: {other:?}"),
+        }
+    }
+
+    async fn write(&self, partition: i32, keys: &str) {
+        write(&self.producer, partition, keys).await;
+    }
+
+    /// The keys of the rows, in the order of their partitions and offsets.
+    async fn keys(&self) -> String {
+        let mut rows = Vec::new();
+        let add = |row: kalda_iceberg::Row<'_>| {
+            rows.push((row.place, String::from_utf8(row.key.unwrap().to_vec()).unwrap()))
+        };
+        self.warehouse().rows(&self.wish.settings.name, add).await.unwrap();
+        rows.sort();
+        Vec::from_iter(rows.into_iter().map(|it| it.1)).join(" ")
+    }
+
+    fn objects(&self, end: &str) -> Vec<String> {
+        self.bucket.objects().into_keys().filter(|it| it.ends_with(end)).collect()
+    }
+
+    /// Continues with a copy of this store.
+    async fn copy(&mut self, store: &MemoryBucket) {
+        self.bucket = MemoryBucket::new();
+        for (key, content) in store.objects() {
+            self.bucket.put(&key, content).await.unwrap();
+        }
+    }
+}
+
+async fn create(admin: &Admin) -> Wish {
+    admin.create_topic(&NewTopic::new("t", 2), false).await.unwrap();
+    let id = admin.describe_topic(&"t".into(), 10).await.unwrap().id.to_string();
+    let name = Name::parse("t").unwrap();
+    let settings = Settings {
+        mode: Mode::Text,
+        name,
+        commit_ms: 60_000,
+        errors: Errors::Keep,
+        retention_ms: HOUR_MS,
+    };
+    Wish { topic: "t".into(), topic_id: id.clone(), source: "t".into(), source_id: id, settings }
+}
+
+/// Each record has its key as its value, too.
+async fn write(producer: &Producer, partition: i32, keys: &str) {
+    let mut sent = Vec::new();
+    for key in keys.split(' ') {
+        let record = Record::to("t").partition(partition).key(key.to_owned()).value(key.to_owned());
+        sent.push(producer.send(record).await.unwrap());
+    }
+    producer.flush().await;
+    for delivery in sent {
+        delivery.await.unwrap();
+    }
+}

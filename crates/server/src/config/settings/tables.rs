@@ -1,0 +1,82 @@
+//! The settings `iceberg.*` of a broker.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use kalda_bucket::Location;
+use kalda_iceberg::Login;
+use kalda_metadata::config::InvalidConfig;
+use kalda_moves::Repository;
+use rustls::ClientConfig;
+
+use super::Reader;
+use super::console::url;
+
+const STORE: &str = "iceberg.store.url";
+const OPTIONS: &str = "iceberg.store.config.file";
+const URI: &str = "iceberg.catalog.uri";
+const TOKEN: &str = "iceberg.catalog.token";
+const CREDENTIAL: &str = "iceberg.catalog.credential";
+const AUTHORITIES: &str = "iceberg.catalog.ca.file";
+
+#[derive(Clone, Debug)]
+pub(crate) struct TableSettings {
+    pub(crate) store: Option<Location>,
+    pub(crate) catalog: Option<CatalogSettings>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct CatalogSettings {
+    pub(crate) uri: String,
+    pub(crate) warehouse: Option<String>,
+    pub(crate) login: Login,
+    pub(crate) tls: Option<Arc<ClientConfig>>,
+}
+
+impl TableSettings {
+    pub(super) fn read(from: &Reader<'_>) -> Result<Self, InvalidConfig> {
+        let text = |name| from.text(name).filter(|it| !it.is_empty());
+        for (given, needed) in
+            [(OPTIONS, STORE), (TOKEN, URI), (CREDENTIAL, URI), (AUTHORITIES, URI)]
+        {
+            if text(given).is_some() && text(needed).is_none() {
+                return Err(from.invalid(needed, &format!("{given} needs it")));
+            }
+        }
+        let store = text(STORE).map(|url| Repository::locate(url, text(OPTIONS).map(Path::new)));
+        let store = store.transpose().map_err(|error| from.invalid(STORE, &error.to_string()))?;
+        let Some(uri) = url(from, URI)? else { return Ok(Self { store, catalog: None }) };
+        let login = match (text(TOKEN), text(CREDENTIAL)) {
+            (None, None) => Login::None,
+            (Some(token), None) => Login::Token(token.to_owned()),
+            (None, Some(credential)) => Login::Client {
+                credential: credential.to_owned(),
+                endpoint: url(from, "iceberg.catalog.oauth2.server.uri")?,
+                scope: text("iceberg.catalog.scope").unwrap_or_default().to_owned(),
+            },
+            (Some(_), Some(_)) => {
+                return Err(from.invalid(URI, &format!("set {TOKEN} or {CREDENTIAL}, not both")));
+            }
+        };
+        let trust = |file: &str| {
+            let setting = |name: &str| match name {
+                "ssl.truststore.type" => Some("PEM".to_owned()),
+                "ssl.truststore.location" => Some(file.to_owned()),
+                _ => None,
+            };
+            kalda_security::tls::client_config(&setting)
+                .map_err(|it| from.invalid(AUTHORITIES, &it.to_string()))
+        };
+        let (tls, warehouse) =
+            (text(AUTHORITIES).map(trust).transpose()?, text("iceberg.catalog.warehouse"));
+        Ok(Self {
+            store,
+            catalog: Some(CatalogSettings {
+                uri,
+                warehouse: warehouse.map(str::to_owned),
+                login,
+                tls,
+            }),
+        })
+    }
+}

@@ -1,0 +1,172 @@
+//! The Iceberg tables that topics ask for, and their state. `services/tables.rs` writes them.
+//!
+//! The leader of a topic's partition 0 has all its tables, also those of its views. So an erasure in them does not
+//! compete with another broker's commits.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kalda_extensions::calls::erase::{ErasurePlace, Kind};
+use kalda_extensions::jobs::{self, JobStatus, State};
+use kalda_extensions::tables::{MODE, Settings};
+use kalda_iceberg::{Error, Warehouse, Wish};
+use kalda_metadata::config::topic_key;
+use kalda_metadata::{ConfigResource, Image, KALDA_TABLES, TopicImage};
+use kalda_model::BrokerId;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::broker::Broker;
+use crate::node::Node;
+
+/// A table whose store, catalog or topic fails for longer needs an operator.
+const FAILING_MS_MAX: i64 = 120_000;
+/// The same for a table that does not reach the end of its topic.
+const BEHIND_MS_MAX: i64 = 900_000;
+
+/// What this broker knows about the tables that it writes.
+#[derive(Debug, Default)]
+pub(crate) struct Tables {
+    warehouse: Mutex<Option<Arc<Warehouse>>>,
+    /// By topic.
+    pub(crate) written: Mutex<BTreeMap<String, Written>>,
+    /// By topic and order, with whether the logs are clean.
+    pub(crate) erasures: Mutex<BTreeMap<(String, u64), (bool, ErasurePlace)>>,
+    pub(crate) requested: Notify,
+}
+
+/// The times are monotonic.
+#[derive(Debug)]
+pub(crate) struct Written {
+    pub(crate) wish: Wish,
+    pub(crate) due_ms: i64,
+    /// When the last turn began that has reached the end, or else the first one.
+    pub(crate) complete_ms: i64,
+    /// The offsets that the last turn has left. `None` before the first.
+    pub(crate) lag: Option<i64>,
+    /// The latest error, and since when turns fail.
+    pub(crate) failure: Option<(Error, i64)>,
+}
+
+impl Tables {
+    /// `None` if this node has no tables, unless they are needed and it can write them.
+    pub(crate) fn warehouse(
+        &self,
+        node: &Node,
+        is_needed: bool,
+    ) -> Result<Option<Arc<Warehouse>>, Error> {
+        let mut known = self.warehouse.lock();
+        if known.is_none() {
+            *known = node.open_warehouse(is_needed)?.map(Arc::new);
+        }
+        Ok(known.clone())
+    }
+
+    pub(crate) fn request_erasure(&self, topic: &str, id: u64) {
+        if let Some((is_due @ false, place)) = self.erasures.lock().get_mut(&(topic.to_owned(), id))
+        {
+            (*is_due, place.waits_for) = (true, "they are being rewritten".to_owned());
+            self.requested.notify_one();
+        }
+    }
+}
+
+/// The broker that has the tables of a topic with records of its own.
+pub(crate) fn writer_of(topic: &TopicImage) -> Option<BrokerId> {
+    Some(topic.partitions.get(&0)?.leader).filter(|it| it.0 >= 0)
+}
+
+/// All tables that topics ask for, each with its writer.
+pub(crate) fn wishes(node: &Node, image: &Image) -> Vec<(Wish, Option<BrokerId>)> {
+    let wish = |(topic, _): (&Arc<TopicImage>, &str)| {
+        let own = image.configs.of(&ConfigResource::topic(&topic.name)).map(Arc::as_ref);
+        let value = |name: &str| node.config_sources(image).topic(topic_key(name)?, own).value;
+        let source =
+            topic.view.as_ref().map_or(Some(topic), |view| image.topics.by_name(&view.source))?;
+        let wish = Wish {
+            settings: Settings::of(&topic.name, value)?,
+            topic: topic.name.to_string(),
+            topic_id: topic.id.to_string(),
+            source: source.name.to_string(),
+            source_id: source.id.to_string(),
+        };
+        Some((wish, writer_of(source)))
+    };
+    image.topics_with(MODE).filter_map(wish).collect()
+}
+
+pub(super) fn jobs(broker: &Broker, image: &Image) -> Vec<JobStatus> {
+    let (written, now_ms) = (broker.tables.written.lock(), broker.node.clock.monotonic_ms().0);
+    let job = |(wish, writer): (Wish, Option<BrokerId>)| {
+        let (state, detail) = match writer.and_then(|it| image.brokers.get(&it)) {
+            None => (State::Running, format!("waits for a leader of {}-0", wish.source)),
+            Some(it) if !it.has_feature(KALDA_TABLES) => (
+                State::Failed,
+                format!("broker {} leads {}-0, and lacks iceberg.store.url", it.id, wish.source),
+            ),
+            Some(_) => written
+                .get(&wish.topic)
+                .filter(|it| it.wish == wish)
+                .map(|it| it.status(now_ms))
+                .unwrap_or_default(),
+        };
+        JobStatus {
+            id: wish.settings.name.to_string(),
+            topic: Some(wish.topic),
+            ..JobStatus::new(jobs::TABLE, state, detail)
+        }
+    };
+    wishes(&broker.node, image).into_iter().map(job).collect()
+}
+
+impl Written {
+    fn status(&self, now_ms: i64) -> (State, String) {
+        let failed_if = |is_late| if is_late { State::Failed } else { State::Running };
+        let age_ms = now_ms - self.complete_ms;
+        let state = failed_if(age_ms - self.wish.settings.commit_ms > BEHIND_MS_MAX);
+        match (&self.failure, self.lag) {
+            (Some((Error::Paused(why), _)), _) => (State::Failed, format!("paused: {why}")),
+            (Some((error, since_ms)), _) => {
+                (failed_if(now_ms - since_ms > FAILING_MS_MAX), format!("waits: {error}"))
+            }
+            (None, None) => (state, "begins".to_owned()),
+            (None, Some(0)) => (state, format!("has all records of {} s ago", age_ms / 1000)),
+            (None, Some(lag)) => {
+                (state, format!("{lag} offsets behind, since {} s", age_ms / 1000))
+            }
+        }
+    }
+}
+
+/// The state of an erasure in the tables of a topic, if the store has any. They stay after `iceberg.mode=off`.
+pub(super) async fn erasure_status(
+    broker: &Broker,
+    topic: &TopicImage,
+    id: u64,
+) -> Option<ErasurePlace> {
+    let (tables, key) = (&broker.tables, (topic.name.to_string(), id));
+    let is_writer = writer_of(topic) == Some(broker.node.id);
+    if !is_writer || !tables.erasures.lock().contains_key(&key) {
+        let listed = match tables.warehouse(&broker.node, false).transpose()? {
+            Ok(warehouse) => warehouse.list(Some(&topic.name)).await,
+            Err(error) => Err(error),
+        };
+        match listed {
+            Ok(listed) if listed.is_empty() => return None,
+            Ok(_) => {}
+            Err(error) => {
+                return Some(ErasurePlace::obstacle(format!("it cannot list the tables: {error}")));
+            }
+        }
+    }
+    let new = ErasurePlace {
+        kind: Kind::Tables,
+        is_earlier: !is_writer,
+        ..ErasurePlace::obstacle("they come last")
+    };
+    Some(if is_writer {
+        tables.erasures.lock().entry(key).or_insert((false, new)).1.clone()
+    } else {
+        new
+    })
+}

@@ -1,0 +1,199 @@
+//! Writes the Iceberg tables of the topics whose partition 0 this broker leads, and erases records in them.
+//!
+//! One thread gives each table a turn when it is due. The thread exists only while there is work. An earlier leader
+//! that still writes does no harm, because only one of two commits succeeds.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kalda_iceberg::{Erasure, Error, Warehouse, Wish, Writer};
+use tokio::time::sleep;
+
+use super::duty;
+use crate::replicas::keys::orders_of;
+use crate::requests::broker::Broker;
+use crate::requests::tables::{Written, wishes, writer_of};
+
+/// The pause between two looks at the metadata.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The longest times until a turn is repeated that has failed, or has paused its table.
+const RETRY_MS: i64 = 2_000;
+const PAUSED_RETRY_MS: i64 = 30_000;
+
+/// The erasures under way, by topic and order, each with the time of its next step.
+type Erasures = BTreeMap<(String, u64), (Erasure, i64)>;
+
+/// Follows the topics until the node stops.
+pub(crate) async fn run(broker: Arc<Broker>) {
+    tokio::select! {
+        biased;
+        () = broker.node.stopping() => {}
+        () = follow(&broker) => {}
+    }
+}
+
+async fn follow(broker: &Arc<Broker>) {
+    let mut published = broker.node.subscribe();
+    loop {
+        let seen = broker.node.image().end_offset;
+        if broker.node.can_write_tables() && has_work(broker, drop) {
+            let own = Arc::clone(broker);
+            let work = async move || {
+                work(&own).await.map_err(|it| kalda_moves::Error::Refused(it.to_string()))
+            };
+            if let Err(error) = duty::on_thread(&broker.node, "kalda-tables", work).await {
+                tracing::error!("the writer of the tables failed: {error}");
+                sleep(Duration::from_millis(RETRY_MS.unsigned_abs())).await;
+            }
+            continue;
+        }
+        tokio::select! {
+            biased;
+            () = broker.tables.requested.notified() => {}
+            () = published.wait_for(|_| broker.node.image().end_offset != seen) => sleep(PAUSE).await,
+        }
+    }
+}
+
+/// Brings the lists of tables and erasures up to the metadata. `ended` gets the tables that leave them.
+fn has_work(broker: &Broker, mut ended: impl FnMut(Wish)) -> bool {
+    let (node, image) = (&broker.node, broker.node.image());
+    let own = wishes(node, &image).into_iter().filter(|it| it.1 == Some(node.id));
+    let own = BTreeMap::from_iter(own.map(|(wish, _)| (wish.topic.clone(), wish)));
+    let (mut written, now_ms) = (broker.tables.written.lock(), node.clock.monotonic_ms().0);
+    written.retain(|topic, it| {
+        let stays = own.get(topic) == Some(&it.wish);
+        if !stays {
+            ended(it.wish.clone());
+        }
+        stays
+    });
+    for (topic, wish) in own {
+        written.entry(topic).or_insert(Written {
+            wish,
+            due_ms: now_ms,
+            complete_ms: now_ms,
+            lag: None,
+            failure: None,
+        });
+    }
+    let mut erasures = broker.tables.erasures.lock();
+    erasures.retain(|(topic, id), _| {
+        image.topics.by_name(topic).and_then(|it| writer_of(it)) == Some(node.id)
+            && orders_of(&image, topic).iter().any(|it| it.id == *id)
+    });
+    !written.is_empty()
+        || erasures.values().any(|(is_due, place)| *is_due && place.done_ms.is_none())
+}
+
+async fn work(broker: &Broker) -> Result<(), Error> {
+    broker.node.loops.give_way();
+    let client =
+        duty::builder(broker, "kalda-tables").map_err(|it| Error::Paused(it.to_string()))?;
+    let (mut writer, mut erasures) = (Writer::new(client)?, Erasures::new());
+    while has_work(broker, |wish| writer.forget(&wish)) {
+        let seen = broker.node.image().end_offset;
+        // The metadata is read again only after a change.
+        while broker.node.image().end_offset == seen {
+            let has_erased = erase(broker, &mut erasures).await;
+            match first_due(broker) {
+                Some((wish, due_ms)) if due_ms <= now_ms(broker) => {
+                    turn(broker, &mut writer, &wish).await
+                }
+                None if erasures.is_empty() => break,
+                _ if has_erased => {}
+                _ => sleep(PAUSE).await,
+            }
+        }
+    }
+    Ok(())
+}
+
+fn first_due(broker: &Broker) -> Option<(Wish, i64)> {
+    broker
+        .tables
+        .written
+        .lock()
+        .values()
+        .min_by_key(|it| it.due_ms)
+        .map(|it| (it.wish.clone(), it.due_ms))
+}
+
+async fn turn(broker: &Broker, writer: &mut Writer, wish: &Wish) {
+    let (begun_ms, Wish { settings, .. }) = (now_ms(broker), wish);
+    let change = |change: &dyn Fn(&mut Written)| {
+        broker.tables.written.lock().get_mut(&wish.topic).map(change)
+    };
+    // Even a turn that panics lets the other tables go first.
+    change(&|it| it.due_ms = begun_ms + settings.commit_ms);
+    let outcome = async { writer.turn(&*warehouse(broker)?, wish).await }.await;
+    let now_ms = now_ms(broker);
+    change(&|it| match &outcome {
+        Ok(progress) => {
+            (it.lag, it.failure) = (Some(progress.lag), None);
+            if progress.lag > 0 { it.due_ms = now_ms } else { it.complete_ms = begun_ms }
+        }
+        Err(error) => {
+            if it.failure.as_ref().is_none_or(|known| known.0 != *error) {
+                tracing::warn!(
+                    "the table {} of {} does not advance: {error}",
+                    settings.name,
+                    wish.topic
+                );
+            }
+            it.failure = Some((error.clone(), it.failure.as_ref().map_or(now_ms, |known| known.1)));
+            it.due_ms = now_ms + retry_ms(error).min(settings.commit_ms);
+        }
+    });
+}
+
+/// Does one step of each erasure that is due. Returns whether one has advanced.
+async fn erase(broker: &Broker, all: &mut Erasures) -> bool {
+    let (due, image, mut has_advanced) = (due_erasures(broker), broker.node.image(), false);
+    all.retain(|key, _| due.contains(key));
+    for key in due {
+        let order = orders_of(&image, &key.0).into_iter().find(|it| it.id == key.1);
+        let Some((order, topic)) = order.zip(image.topics.by_name(&key.0)) else { continue };
+        let new = || (Erasure::new(order, &topic.name, &topic.id.to_string()), i64::MIN);
+        let (erasure, due_ms) = all.entry(key.clone()).or_insert_with(new);
+        if *due_ms > now_ms(broker) {
+            continue;
+        }
+        let outcome = async { erasure.step(&*warehouse(broker)?).await }.await;
+        has_advanced |= outcome.is_ok();
+        let mut places = broker.tables.erasures.lock();
+        let Some((_, place)) = places.get_mut(&key) else { continue };
+        (place.count, place.unreached) = (erasure.count, erasure.unreached.join("; "));
+        match outcome {
+            Ok(is_done) => place.done_ms = is_done.then(|| broker.node.clock.wall_ms().0),
+            Err(error) => {
+                (place.waits_for, *due_ms) = (error.to_string(), now_ms(broker) + retry_ms(&error))
+            }
+        }
+    }
+    has_advanced
+}
+
+fn due_erasures(broker: &Broker) -> Vec<(String, u64)> {
+    let all = broker.tables.erasures.lock();
+    all.iter()
+        .filter(|(_, (is_due, place))| *is_due && place.done_ms.is_none())
+        .map(|it| it.0.clone())
+        .collect()
+}
+
+fn warehouse(broker: &Broker) -> Result<Arc<Warehouse>, Error> {
+    broker
+        .tables
+        .warehouse(&broker.node, true)?
+        .ok_or_else(|| Error::Paused("set iceberg.store.url".to_owned()))
+}
+
+fn retry_ms(error: &Error) -> i64 {
+    if matches!(error, Error::Paused(_)) { PAUSED_RETRY_MS } else { RETRY_MS }
+}
+
+fn now_ms(broker: &Broker) -> i64 {
+    broker.node.clock.monotonic_ms().0
+}
