@@ -37,6 +37,7 @@ mod secured;
 mod sessions;
 mod shares;
 mod subjects;
+mod tables;
 mod throughput;
 mod tiered;
 mod wire;
@@ -104,6 +105,7 @@ const PARTS: &[(&str, &str, Measure)] = &[
     ("shares", "Share groups", shares::measure),
     ("http", "The HTTP API", http::api::measure),
     ("registry", "The schema registry", http::registry::measure),
+    ("tables", "Iceberg tables", tables::measure),
     ("generators", "With other clients", generators::measure),
     ("clients", "Clients", clients::measure),
     ("peers", "Other systems", peers::measure),

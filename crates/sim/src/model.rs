@@ -16,6 +16,7 @@ mod promises;
 mod readers;
 mod reduce;
 mod script;
+mod tables;
 mod topics;
 mod world;
 mod writers;

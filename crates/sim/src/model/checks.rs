@@ -34,6 +34,7 @@ impl Player {
             self.insist("a topic that cannot be read", async || self.look(rack).await).await?;
         self.promises.borrow_mut().compare(&look.records)?;
         self.check_groups(&look).await?;
+        self.check_tables(&look.records).await?;
         self.check_followers().await
     }
 

@@ -8,8 +8,8 @@ use crate::chance::Chance;
 
 const STEPS: usize = 24;
 /// Operators set these up once, and then everything else happens to them. So they often come first.
-const LASTING: [Verb; 5] =
-    [Verb::Compact, Verb::Follow, Verb::Backup, Verb::Schedule, Verb::Snapshot];
+const LASTING: [Verb; 6] =
+    [Verb::Compact, Verb::Follow, Verb::Backup, Verb::Schedule, Verb::Table, Verb::Snapshot];
 
 struct Generator<'a> {
     chance: &'a Chance,

@@ -60,6 +60,8 @@ pub(super) struct History {
     pub(super) has_claimed: bool,
     /// The lives of the topics that have been diskless.
     pub(super) diskless: BTreeSet<u64>,
+    /// For each table, the index of its cluster, its topic or view, and the step that has given the topic its id.
+    pub(super) tables: BTreeMap<String, (usize, String, usize)>,
     /// The records that were restored under another name.
     pub(super) copied: BTreeSet<Id>,
 }
@@ -168,6 +170,7 @@ impl Player {
             Verb::Mirror => self.mirror(step).await,
             Verb::SpoilMirror => self.spoil_mirror(step).await,
             Verb::Switch => self.switch(step).await,
+            Verb::Table => self.table(step).await,
             Verb::Move => self.move_replicas(step).await,
             Verb::Voter => self.change_voters(step).await,
             Verb::Stop => self.stop(step).await,

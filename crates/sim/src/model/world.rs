@@ -46,6 +46,7 @@ pub(super) struct Cluster {
     pub(super) workload: Rc<Workload>,
     pub(super) store_url: String,
     pub(super) backup_url: String,
+    pub(super) tables_url: String,
 }
 
 /// Clusters and nodes are named by their index.
@@ -91,7 +92,9 @@ impl World {
             let (store_url, backup_url) =
                 (format!("file:///store-{first}"), format!("file:///backups-{first}"));
             let (replicas, in_sync) = (script.nodes.to_string(), script.nodes.min(2).to_string());
+            let tables_url = format!("file:///tables-{first}");
             let own = [
+                ("iceberg.store.url", tables_url.clone()),
                 ("rsm.config.storage.url", store_url.clone()),
                 ("allowed.locations", format!("{},{backup_url}", source.open_bootstrap())),
                 ("broker.rack", format!("rack-{NODE}")),
@@ -118,6 +121,7 @@ impl World {
                 machines,
                 store_url,
                 backup_url,
+                tables_url,
             }
         };
         let clusters = [cluster(SOURCE_NUMBERS), cluster(1)];

@@ -1,0 +1,108 @@
+//! Iceberg tables. A table has each readable record once, or its job says why it has paused.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kalda_client::admin::ConfigResource;
+use kalda_extensions::jobs::{JobStatus, TABLE};
+use kalda_extensions::tables::Name;
+use kalda_iceberg::{Row, Warehouse};
+
+use super::player::{Ended, Player};
+use super::promises::{Due, Seen, split};
+use super::script::Step;
+use super::topics::set;
+use super::{Checked, broken};
+
+/// The key of each row, by partition and offset.
+type Rows = BTreeMap<(i32, i64), Vec<String>>;
+
+impl Player {
+    /// Begins another table for a topic or view. Its earlier table stays in the store.
+    pub(super) async fn table(&self, step: &Step) -> Checked<Ended> {
+        let table = format!("kalda.t{}", self.steps.get());
+        let settings = [
+            ("iceberg.mode", Some("bytes")),
+            ("iceberg.table", Some(&*table)),
+            ("iceberg.commit.ms", Some("400")),
+            ("iceberg.snapshot.retention.ms", Some("3000")),
+        ];
+        let resource = ConfigResource::topic(&step.name);
+        let ended =
+            self.command(step, async |admin| set(admin, &resource, &settings).await).await?;
+        Ok(ended.then(|()| {
+            let id_step = self.promises.borrow_mut().topic(&step.name).id_step;
+            self.history
+                .borrow_mut()
+                .tables
+                .insert(table, (self.here.get(), step.name.clone(), id_step));
+        }))
+    }
+
+    /// `read` is what a consumer has just found under each name.
+    pub(super) async fn check_tables(&self, read: &BTreeMap<String, Vec<Seen>>) -> Checked {
+        let tables = self.history.borrow().tables.clone();
+        for (table, (_, name, id_step)) in tables.iter().filter(|it| it.1.0 == self.here.get()) {
+            let topic =
+                self.promises.borrow().of(name).filter(|it| it.id_step == *id_step).cloned();
+            let (Some(topic), Some(read)) = (topic, read.get(name)) else { continue };
+            let has_lost_disks = self.history.borrow().has_lost_disks;
+            let is_excused = |job: &JobStatus| {
+                topic.is_trimmed && job.detail.contains("were deleted before")
+                    || has_lost_disks && job.detail.contains("has lost records")
+            };
+            let complete = async || {
+                let jobs =
+                    kalda_moves::jobs::list(&self.admin()).await.map_err(|it| it.to_string())?.jobs;
+                let job = jobs.into_iter().find(|it| it.kind == TABLE && it.id == *table);
+                let rows = self.rows(table).await?;
+                let lacks = |it: &&Seen| rows.get(&it.place).is_none_or(|keys| keys[0] != it.key);
+                // Retention may have deleted a record after the consumer, and before a new table began.
+                let is_due = |it: &&Seen| {
+                    topic.records.get(&it.id).is_some_and(|it| it.due == Due::Readable)
+                };
+                match job.filter(|it| !is_excused(it)).zip(read.iter().filter(is_due).find(lacks)) {
+                    Some((job, lacking)) => {
+                        Err(format!("{table} of {name} lacks {lacking:?}: {}", job.detail))
+                    }
+                    None => Ok(rows),
+                }
+            };
+            let rows = self.insist("a table that lacks a record", complete).await?;
+            if let Some((place, keys)) = rows.iter().find(|it| it.1.len() > 1) {
+                return broken("a doubled row", format!("{table} has {keys:?} at {place:?}"));
+            }
+            let gone = topic
+                .records
+                .values()
+                .filter(|it| matches!(it.due, Due::Aborted | Due::Erased | Due::ErasedInBackups));
+            // After a loss of disks, another record may have had the same place.
+            for (record, place) in
+                gone.filter_map(|it| Some((it, it.place?))).filter(|_| !has_lost_disks)
+            {
+                if rows.get(&place).is_some_and(|keys| keys[0] == record.key) {
+                    return broken(
+                        "a row that must be gone",
+                        format!("{table} of {} has {record:?}", split(name).0),
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn rows(&self, table: &str) -> Result<Rows, String> {
+        let (url, mut rows) = (&self.cluster().tables_url, Rows::new());
+        let environment = self.admin().environment().clone();
+        let warehouse = Warehouse::new(Arc::new(self.world.store.at(url)), url, None, environment);
+        let add = |Row { place, key }: Row<'_>| {
+            let key = String::from_utf8_lossy(key.unwrap_or_default()).into_owned();
+            rows.entry(place.expect("Kalda has written the row")).or_default().push(key);
+        };
+        warehouse
+            .rows(&Name::parse(table).expect("it is a name"), add)
+            .await
+            .map_err(|it| it.to_string())?;
+        Ok(rows)
+    }
+}
