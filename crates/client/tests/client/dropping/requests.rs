@@ -1,7 +1,9 @@
 //! Single requests: on a connection to a broker, and over HTTP.
 
 use kalda_client::config::ClientConfig;
-use kalda_client::http::{get, get_large, get_with_token, post_json, post_protobuf, request_token};
+use kalda_client::http::{
+    get, get_large, get_with_token, post_json, post_large, post_protobuf, request_token,
+};
 use kalda_client::{Connection, Environment, HostPort, Properties, Result};
 use kalda_protocol::messages::metadata::MetadataRequest;
 use kalda_security::sasl::TokenRequest;
@@ -61,6 +63,8 @@ async fn requests_over_http() {
     let with_token = at_each_wait(async || ended(get_with_token(net, &url, None, "t").await)).await;
     let posted = async || ended(post_json(net, &url, None, "{}".to_owned()).await);
     let posted = at_each_wait(posted).await;
+    let commit = async || ended(post_large(net, &url, None, None, "{}".to_owned()).await);
+    assert_eq!(at_each_wait(commit).await, posted);
     let token = at_each_wait(async || ended(request_token(net, &request).await)).await;
     assert_eq!([got, large, with_token, posted, token], [(); 5].map(|()| Ok("{}".to_owned())));
     let sent = async || {
