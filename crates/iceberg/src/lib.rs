@@ -1,7 +1,7 @@
 //! Topics as tables of Apache Iceberg, in format version 2.
 //!
 //! The writer is a client of the cluster, and the table is its only state. Each commit stores rows and offsets
-//! together, and only if nobody else has committed since the writer loaded the table. So each record is one row,
+//! together, and only if no other writer has committed since the writer loaded the table. So each record is one row,
 //! whichever writers run or fail. See `docs/decisions/0053-a-table-is-its-own-state.md`.
 //!
 //! <https://iceberg.apache.org/spec/>

@@ -75,7 +75,7 @@ async fn put(
         Err(BucketError::Exists(_)) => return Err(Error::Conflict),
         created => created?,
     }
-    // A slow writer can get the number of a version that is deleted already. Nobody reads that file.
+    // A slow writer can create a version whose number was deleted. Readers load only the highest number.
     let all = numbers(warehouse, name).await?;
     if all.iter().max() != Some(&number) {
         return Err(Error::Conflict);
