@@ -111,6 +111,33 @@ impl Cluster {
         kill_process(pid, signal).expect("it runs");
     }
 
+    fn active_controller(&self) -> i32 {
+        let status = self.run("metadata-quorum", &["describe", "--status"]);
+        let id = status.lines().find_map(|line| line.strip_prefix("LeaderId:"));
+        id.and_then(|id| id.trim().parse().ok()).expect("the id of the leader")
+    }
+
+    /// Freezes a node until its partition has another leader, which a probe must have brought about.
+    fn freeze_until_fenced(&self, id: i32) {
+        let others = [id % 3 + 1, (id + 1) % 3 + 1];
+        let replicas = format!("{id}:{}:{}", others[0], others[1]);
+        self.run("topics", &["--create", "--topic", "t", "--replica-assignment", &replicas]);
+        let others = others.map(|id| format!("localhost:{}", i32::from(self.base) + 2 * (id - 1)));
+        let (others, leads) = (others.join(","), format!("Leader: {id}\t"));
+        let described =
+            || output(&["topics", "--describe", "--topic", "t", "--bootstrap-server", &others]);
+        assert!(described().contains(&leads));
+        self.signal_node(id, Signal::STOP);
+        while described().contains(&leads) {}
+        self.signal_node(id, Signal::CONT);
+        // The reason depends on whether the new controller has itself seen the old one fall silent.
+        let reasons =
+            ["accepts connections but does not respond", "has failed as the active controller"];
+        let logs = self.logs();
+        let is_logged = |why: &&str| logs.contains(&format!("broker {id} is fenced: it {why}"));
+        assert!(reasons.iter().any(is_logged), "{logs}");
+    }
+
     /// What all nodes have logged.
     fn logs(&self) -> String {
         let mut logs = String::new();
@@ -272,18 +299,15 @@ fn a_broker_is_drained_and_goes() {
 #[test]
 fn a_frozen_node_is_fenced_before_its_session_expires() {
     let cluster = Cluster::start();
-    cluster.run("topics", &["--create", "--topic", "t", "--replica-assignment", "3:1:2,2:3:1"]);
-    let others = format!("localhost:{},localhost:{}", cluster.base, cluster.base + 1);
-    let described =
-        || output(&["topics", "--describe", "--topic", "t", "--bootstrap-server", &others]);
-    assert!(described().contains("Leader: 3\t"));
-    cluster.signal_node(3, Signal::STOP);
-    while described().contains("Leader: 3\t") {}
-    cluster.signal_node(3, Signal::CONT);
-    // The session had not expired yet.
-    let logs = cluster.logs();
-    let why = "broker 3 is fenced: it accepts connections but does not respond";
-    assert!(logs.contains(why), "{logs}");
+    let follower = cluster.active_controller() % 3 + 1;
+    cluster.freeze_until_fenced(follower);
+    cluster.stop();
+}
+
+#[test]
+fn a_frozen_controller_is_fenced_before_its_session_expires() {
+    let cluster = Cluster::start();
+    cluster.freeze_until_fenced(cluster.active_controller());
     cluster.stop();
 }
 
