@@ -1,5 +1,6 @@
 //! The assertions for the schemas of all formats.
 
+use kalda_schemas::columns::{Cell, Cells};
 use kalda_schemas::{Change, Form, Format, Policy, Schema, Style};
 
 /// The input is a schema, a zero, and something that is used as data, as JSON and as a second schema.
@@ -18,6 +19,19 @@ pub fn exercise(format: Format, input: &[u8]) {
     let other = parse(rest);
     let change = Change { writer: &schema, reader: other.as_ref().unwrap_or(&schema) };
     let _any = Schema::compare(change, Policy::Strict);
+    let mut data = rest;
+    if let Some(Ok(columns)) = schema.message(None, &mut data).map(|it| schema.columns(it)) {
+        let mut row = Cells::default();
+        if schema.read_cells(&columns, data, &mut row).is_ok() {
+            let sizes =
+                row.cells.iter().map(|it| if let Cell::Bytes(size) = it { *size } else { 0 });
+            assert_eq!(
+                sizes.sum::<usize>(),
+                row.bytes.len(),
+                "a table would get another column's bytes"
+            );
+        }
+    }
     for style in [Style::Readable, Style::Standard] {
         let decoded = schema.decode(None, rest, style);
         let json = decoded.as_deref().map_or(String::from_utf8_lossy(rest), Into::into);

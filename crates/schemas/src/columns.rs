@@ -1,5 +1,7 @@
 //! A schema as the columns of a table, and its data as their values. What has no fixed columns becomes JSON text.
 
+use std::collections::BTreeMap;
+
 use crate::avro::columns::Step;
 use crate::limits::{self, VALUES_MAX};
 use crate::{Parsed, Schema};
@@ -196,6 +198,43 @@ impl Cells {
         }
         self.cells.push(cell);
         (self.cells.len() <= VALUES_MAX).then_some(())
+    }
+
+    /// Where the next value begins, in the cells and in the bytes.
+    pub(crate) fn end(&self) -> (usize, usize) {
+        (self.cells.len(), self.bytes.len())
+    }
+
+    /// Leaves only the last entry of each key in the map that has just been read, as the libraries of Avro and
+    /// Protobuf do. `starts` has the [`end`](Self::end) before each entry.
+    pub(crate) fn drop_repeated_keys(&mut self, starts: &[(usize, usize)]) {
+        let [first, _, ..] = *starts else { return };
+        let mut last = BTreeMap::new();
+        for (at, &(cell, byte)) in starts.iter().enumerate() {
+            let key = match self.cells[cell] {
+                Cell::Bytes(len) => (0, &self.bytes[byte..byte + len]),
+                Cell::Integer(number) => (number.into(), &[][..]),
+                Cell::Decimal(number) => (number, &[][..]),
+                _ => return,
+            };
+            last.insert(key, at);
+        }
+        if last.len() == starts.len() {
+            return;
+        }
+        let (mut kept, end, mut to) = (Vec::from_iter(last.into_values()), self.end(), first);
+        kept.sort_unstable();
+        self.cells[first.0 - 1] = Cell::Items(kept.len());
+        self.items -= starts.len() - kept.len();
+        for (from, next) in
+            kept.into_iter().map(|at| (starts[at], *starts.get(at + 1).unwrap_or(&end)))
+        {
+            self.cells.copy_within(from.0..next.0, to.0);
+            self.bytes.copy_within(from.1..next.1, to.1);
+            to = (to.0 + next.0 - from.0, to.1 + next.1 - from.1);
+        }
+        self.cells.truncate(to.0);
+        self.bytes.truncate(to.1);
     }
 
     /// `None` if the bytes are no UTF-8, at which readers of a table would fail.

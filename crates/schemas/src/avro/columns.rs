@@ -168,9 +168,13 @@ impl Avro {
             Step::Enum(symbols) => return out.binary(symbols.get(size(data)?)?.as_bytes()),
             Step::List(step) => return blocks(data, out, |data, out| self.cell(step, data, out)),
             Step::Map(step) => {
-                return blocks(data, out, |data, out| {
+                let mut starts = Vec::new();
+                blocks(data, out, |data, out| {
+                    starts.push(out.end());
                     out.text(bytes(data, None)?).and_then(|()| self.cell(step, data, out))
-                });
+                })?;
+                out.drop_repeated_keys(&starts);
+                return Some(());
             }
             Step::Nullable(steps) => return self.cell(steps.get(size(data)?)?, data, out),
             Step::Union(steps) => return self.branch(steps, data, out),

@@ -7,9 +7,13 @@ use crate::{Format, Style};
 fn read(format: Format, schema: &str, json: &str) -> (Vec<Type>, String) {
     let (schema, mut encoded) = (Schema::parse(format, schema, &[]).unwrap(), Vec::new());
     schema.encode(json, Style::Readable, &mut encoded).unwrap();
-    let (mut data, mut out) = (&encoded[..], Cells::default());
+    read_data(&schema, &encoded).unwrap()
+}
+
+fn read_data(schema: &Schema, mut data: &[u8]) -> Result<(Vec<Type>, String), String> {
+    let mut out = Cells::default();
     let columns = schema.columns(schema.message(None, &mut data).unwrap()).unwrap();
-    schema.read_cells(&columns, data, &mut out).unwrap();
+    schema.read_cells(&columns, data, &mut out)?;
     let mut bytes = &out.bytes[..];
     let show = |cell: &Cell| match cell {
         Cell::Bytes(len) => String::from_utf8_lossy(bytes.split_off(..*len).unwrap()).into_owned(),
@@ -17,7 +21,8 @@ fn read(format: Format, schema: &str, json: &str) -> (Vec<Type>, String) {
         other => format!("{other:?}"),
     };
     let shown = Vec::from_iter(out.cells.iter().map(show)).join(" ");
-    (columns.fields.into_iter().map(|it| it.kind).collect(), shown)
+    assert!(bytes.is_empty());
+    Ok((columns.fields.into_iter().map(|it| it.kind).collect(), shown))
 }
 
 const AVRO: &str = r#"{"type": "record", "name": "A", "fields": [
@@ -47,6 +52,45 @@ fn protobuf_has_zeros_for_implicit_fields_only() {
         shown,
         r#"Decimal(18446744073709551615) Null Items(2) -1 2 Items(1) k {"n":1} 1000000 "#
     );
+}
+
+#[test]
+fn protobuf_data_that_follows_other_data_is_merged_into_it() {
+    let text = r#"syntax = "proto3"; message A { B inner = 1; oneof o { B one = 2; string other = 3; }
+        map<string, string> more = 4; } message B { int32 x = 1; int32 y = 2; }"#;
+    let (schema, mut data) = (Schema::parse(Format::Protobuf, text, &[]).unwrap(), vec![0]);
+    for json in [
+        r#"{"inner":{"x":1,"y":1},"one":{"x":1},"more":{"a":"old"}}"#,
+        r#"{"inner":{"y":2},"other":"gone","more":{"bb":"stays"}}"#,
+        r#"{"one":{"y":3},"more":{"a":"newer"}}"#,
+    ] {
+        let mut part = Vec::new();
+        schema.encode(json, Style::Readable, &mut part).unwrap();
+        data.extend(&part[1..]);
+    }
+    let (_, shown) = read_data(&schema, &data).unwrap();
+    assert_eq!(shown, "Struct 1 2 Struct 0 3 Null Items(2) bb stays a newer");
+}
+
+#[test]
+fn an_avro_map_has_each_key_once() {
+    let schema = Schema::parse(Format::Avro, r#"{"type": "map", "values": "int"}"#, &[]).unwrap();
+    let (_, shown) = read_data(&schema, b"\x04\x02a\x02\x02b\x04\x02\x02a\x06\0").unwrap();
+    assert_eq!(shown, "Items(2) b 2 a 3");
+}
+
+#[test]
+fn a_time_outside_of_a_day_does_not_decode() {
+    let text = r#"{"type": "long", "logicalType": "time-micros"}"#;
+    let schema = Schema::parse(Format::Avro, text, &[]).unwrap();
+    for (micros, fits) in
+        [(-1_i64, false), (0, true), (86_399_999_999, true), (86_400_000_000, false)]
+    {
+        let (plain, mut data) =
+            (Schema::parse(Format::Avro, r#""long""#, &[]).unwrap(), Vec::new());
+        plain.encode(&micros.to_string(), Style::Readable, &mut data).unwrap();
+        assert_eq!(read_data(&schema, &data).is_ok(), fits, "{micros}");
+    }
 }
 
 #[test]

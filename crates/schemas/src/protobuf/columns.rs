@@ -1,4 +1,8 @@
 //! Protobuf data as the values of columns.
+//!
+//! Data may repeat a field: <https://protobuf.dev/programming-guides/encoding/#last-one-wins>
+
+use std::collections::BTreeMap;
 
 use super::Protobuf;
 use super::decode::{self, Raw};
@@ -124,20 +128,39 @@ impl Protobuf {
             (Type::Map(key, value), Kind::Entry(index)) => {
                 let entry = &self.types.messages[index];
                 out.push(Cell::Items(own.len()))?;
-                own.iter().try_for_each(|(_, raw)| {
+                let mut starts = Vec::with_capacity(own.len());
+                for (_, raw) in own {
                     let all = raw_fields(entry, raw.bytes()?)?;
-                    let last = |at| all.iter().rfind(|it| it.0 == at).map(|it| it.1);
-                    self.cell(entry.fields[0].kind, key, last(0), out)?;
-                    self.cell(entry.fields[1].kind, value, last(1), out)
-                })
+                    let (keys, values) = all.split_at(all.partition_point(|it| it.0 == 0));
+                    starts.push(out.end());
+                    self.single(entry.fields[0].kind, key, keys, out)?;
+                    self.single(entry.fields[1].kind, value, values, out)?;
+                }
+                out.drop_repeated_keys(&starts);
+                Some(())
             }
             (Type::List(element), _) => {
                 out.push(Cell::Items(own.len()))?;
                 own.iter().try_for_each(|(_, raw)| self.cell(field.kind, element, Some(*raw), out))
             }
             _ if own.is_empty() && !field.is_implicit => out.push(Cell::Null),
-            _ => self.cell(field.kind, kind, own.last().map(|it| it.1), out),
+            _ => self.single(field.kind, kind, own, out),
         }
+    }
+
+    /// Of several values the last one counts, but messages are merged.
+    fn single(
+        &self,
+        of: Kind,
+        kind: &Type,
+        own: &[(usize, Raw<'_>)],
+        out: &mut Cells,
+    ) -> Option<()> {
+        if let (Kind::Message(index), [_, _, ..]) = (of, own) {
+            let parts: Option<Vec<_>> = own.iter().map(|it| it.1.bytes()).collect();
+            return self.read_cells(index, kind, &parts?.concat(), out);
+        }
+        self.cell(of, kind, own.last().map(|it| it.1), out)
     }
 
     /// A missing value is zero or empty.
@@ -201,8 +224,29 @@ fn raw_fields<'a>(message: &Message, mut data: &'a [u8]) -> Option<Vec<(usize, R
             _ => all.push((at, raw)),
         }
     }
+    if all.len() > VALUES_MAX {
+        return None;
+    }
+    if !message.oneofs.is_empty() {
+        drop_replaced(message, &mut all);
+    }
     all.sort_by_key(|it| it.0);
-    (all.len() <= VALUES_MAX).then_some(all)
+    Some(all)
+}
+
+/// A field of a `oneof` clears the others. `all` is in the order of the data.
+fn drop_replaced(message: &Message, all: &mut Vec<(usize, Raw<'_>)>) {
+    // For each `oneof`: its last field, and whether no other one lies between here and the end.
+    let mut chosen = BTreeMap::new();
+    all.reverse();
+    all.retain(|(at, _)| {
+        message.fields[*at].oneof.is_none_or(|oneof| {
+            let (field, stays) = chosen.entry(oneof).or_insert((*at, true));
+            *stays &= field == at;
+            *stays
+        })
+    });
+    all.reverse();
 }
 
 impl<'a> Raw<'a> {
