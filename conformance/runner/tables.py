@@ -1,19 +1,25 @@
 """Other programs read the Iceberg tables of topics, and find exactly the committed records."""
+import base64
+import http.server
 import json
 import pathlib
 import re
+import signal
 import socket
+import ssl
+import threading
 import time
+import urllib.error
 import urllib.request
 from collections.abc import Sequence
 
 from . import backups, cluster
-from .backups import Scene, call, servers, until
+from .backups import Scene, background, call, servers, until
 from .broker import free_ports
 from .cache import ROOM
 from .check import expect, expect_contains
 from .cluster import Node
-from .keys import SECRET, erase, files_with, write
+from .keys import AUTHORIZER, SECRET, erase, files_with, write
 from .object_stores import seaweedfs, serving
 
 DUCKDB = [f"duckdb{part}==1.5.5" for part in ("", "_extension_avro", "_extension_httpfs", "_extension_iceberg")]
@@ -77,6 +83,11 @@ class Lake:
             expect(rows == records, f"{reader} finds {len(rows)} rows for {len(records)} records: {set(rows) ^ set(records)}")
         return records
 
+    def has_writer(self) -> bool:
+        """Whether the first node has the thread that writes tables."""
+        threads = call(["cat", *pathlib.Path(f"/proc/{self.nodes[0].process.pid}/task").glob("*/comm")], check=False)
+        return "kalda-tables" in threads.stdout
+
     def java(self) -> list[str]:
         jars = self.scene.cache.jars("spark-4.1", SPARK)
         classes = self.scene.cache.compiled("tables", "4.1", jars)
@@ -94,8 +105,10 @@ def one_node(scene: Scene) -> None:
         lake.configure("create", "orders", partitions=3)
         lake.write(100)
         lake.write(50, "-X", "transactional.id=writer")
+        expect(not lake.has_writer() and not lake.directory.exists(), "a node without tables works for them")
         lake.configure("alter", "orders", "iceberg.mode=text", "iceberg.commit.ms=100")
         lake.compare(readers=["pyiceberg", "duckdb", "duckdb-files", "polars"])
+        expect(lake.has_writer(), "the thread of the tables has another name")
         lake.configure("create", "some", "view.source=orders", f"view.filter=key={SECRET}", "iceberg.mode=bytes")
         expect(len(lake.compare("some", ["duckdb"])) == 2, "the view has other records")
         lake.configure("alter", "some", "iceberg.mode=off")
@@ -109,6 +122,102 @@ def one_node(scene: Scene) -> None:
     lake.directory.rename(scene.directory / "unmounted")
     with cluster.running(lake.nodes):
         lake.await_job("orders", "paused: .*data-tables is missing")
+
+
+def empty_store(scene: Scene) -> None:
+    store, away = scene.folder("store"), scene.directory / "away"
+    lake = Lake(scene, 1, f"iceberg.store.url=file://{store}")
+    with cluster.running(lake.nodes):
+        lake.configure("create", "orders", "iceberg.mode=text", "iceberg.commit.ms=100", partitions=1)
+        lake.write(10)
+        lake.await_job("orders", "has all records")
+        lake.compare(readers=[])
+    store.rename(away)
+    store.mkdir()
+    with cluster.running(lake.nodes):
+        lake.await_job("orders", "paused: the table at .*/kalda/orders is missing")
+        health = [scene.binary, "cluster", "health", "-b", servers(lake.nodes)]
+        until("alert", lambda: "JobFailed" in call(health, check=False).stdout)
+        early = erase(scene, lake.nodes, "orders", "--key", SECRET, "--timeout", 3, check=False)
+        expect(early.returncode != 0 and "is missing" in early.stderr, f"the erasure does not wait for the table: {early}")
+        expect(not list(store.iterdir()), "the empty store has got a table")
+        away.replace(store)
+        expect_contains(erase(scene, lake.nodes, "orders", "--resume").stdout, "1 from the Iceberg tables")
+        expect(not files_with(SECRET, store), f"the key is left in {files_with(SECRET, store)}")
+        store.rename(away)
+        store.mkdir()
+        lake.await_job("orders", "is missing")
+        lake.kalda("topic", "alter", "orders", "--unset", "iceberg.locations")
+        lake.compare(readers=["duckdb"])
+
+
+def logins(scene: Scene) -> None:
+    (port,) = free_ports(1)
+    module = "org.apache.kafka.common.security.plain.PlainLoginModule required"
+    lake = Lake(
+        scene,
+        1,
+        f"listeners=PLAINTEXT://127.0.0.1:{{port}},CONTROLLER://127.0.0.1:{{controller}},USERS://127.0.0.1:{port}",
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,USERS:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms=PLAIN",
+        f"listener.name.users.plain.sasl.jaas.config={module} user_alice=secret;",
+        *AUTHORIZER,
+    )
+    alice = scene.directory / "alice"
+    alice.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={module} username=alice password=secret;\n")
+
+    def status(login: bytes) -> int:
+        headers = {"authorization": f"Basic {base64.b64encode(login).decode()}"} if login else {}
+        try:
+            with urllib.request.urlopen(urllib.request.Request(f"{lake.catalog}/v1/namespaces/kalda/tables/orders", headers=headers)):
+                return 200
+        except urllib.error.HTTPError as error:
+            return error.code
+
+    def allow(operation: str) -> None:
+        scene.kalda("acls", lake.nodes, "--add", "--allow-principal", "User:alice", "--operation", operation, "--topic", "orders")
+
+    with cluster.running(lake.nodes):
+        lake.configure("create", "orders", "iceberg.mode=text", "iceberg.commit.ms=100")
+        lake.await_job("orders", "has all records")
+        allow("Describe")
+        found = [status(it) for it in (b"", b"alice:wrong", b"alice:secret")]
+        expect(found == [401, 401, 404], f"without Read, the catalog responds with {found}")
+        allow("Read")
+        until("table for a user with Read", lambda: status(b"alice:secret") == 200)
+        allow("All")
+        alter = [scene.binary, "topic", "alter", "orders", "-b", f"127.0.0.1:{port}", "-F", alice, "--unset"]
+        until("change of a setting", lambda: call([*alter, "iceberg.commit.ms"], check=False).returncode == 0)
+        expect(call([*alter, "iceberg.locations"], check=False).returncode != 0, "a user can hide a table from erasures")
+
+
+def token_over_tls(scene: Scene) -> None:
+    key, certificate = scene.directory / "key.pem", scene.directory / "certificate.pem"
+    new = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=catalog"]
+    extensions = ["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=critical,CA:FALSE"]
+    call([*new, *extensions, "-keyout", key, "-out", certificate])
+    tokens: set[str] = set()
+
+    class Refusing(http.server.BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            tokens.add(self.headers["authorization"])
+            self.send_error(403)
+
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(certificate, key)
+    with http.server.HTTPServer(("127.0.0.1", 0), Refusing) as server:
+        server.socket = tls.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        lake = Lake(scene, 1, f"iceberg.catalog.uri=https://127.0.0.1:{server.server_port}", "iceberg.catalog.token=fixed")
+        with cluster.running(lake.nodes):
+            lake.configure("create", "orders", "iceberg.mode=text")
+            lake.await_job("orders", "the catalog: .*certificate")
+        expect(not tokens, "a catalog with an unknown certificate has got the token")
+        lake.nodes[0].command += ["--override", f"iceberg.catalog.ca.file={certificate}"]
+        with cluster.running(lake.nodes):
+            lake.await_job("orders", "paused: the catalog: .*403")
+        expect(tokens == {"Bearer fixed"}, f"the catalog has got {tokens}")
+        server.shutdown()
 
 
 def values(scene: Scene) -> None:
@@ -137,6 +246,46 @@ def killed(scene: Scene) -> None:
             lake.compare()
             expect_contains(erase(scene, lake.nodes, "orders", "--key", SECRET).stdout, "from the Iceberg tables")
             lake.compare()
+
+
+def frozen(scene: Scene) -> None:
+    store = scene.folder("store")
+    lake = Lake(scene, 3, f"iceberg.store.url=file://{store}")
+    first = lake.nodes[:1]
+
+    def files() -> set[pathlib.Path]:
+        return set(store.glob("kalda/orders/data/*.parquet"))
+
+    def leader() -> int:
+        described = scene.kalda("topics", first, "--describe", "--topic", "orders").stdout
+        return int(re.findall(r"Leader: (\d+)", described)[0])
+
+    def freeze_a_writer() -> bool:
+        """Returns whether the writer has tried to commit after its successor."""
+        cluster.await_whole(scene.binary, lake.nodes)
+        node, before = lake.nodes[leader() - 1], files()
+        with background(["kcat", "-P", "-b", servers(first), "-t", "orders", "-X", "enable.idempotence=true", "-l", lines]):
+            deadline = time.monotonic() + 60
+            while files() <= before:
+                expect(time.monotonic() < deadline, "no data file within a minute")
+            node.process.send_signal(signal.SIGSTOP)
+        try:
+            until("other leader", lambda: leader() != node.id)
+            write(scene, first, "orders", [("k", "v")])
+            lake.await_rows("orders", len(scene.read(servers(first), "orders")))
+        finally:
+            node.process.send_signal(signal.SIGCONT)
+        cluster.await_whole(scene.binary, lake.nodes)
+        return "another program has changed the table" in node.output().read_text()
+
+    lines = scene.directory / "lines"
+    lines.write_text("v\n" * 100)
+    with cluster.running(lake.nodes):
+        settings = ["--config", "iceberg.mode=bytes", "--config", "iceberg.commit.ms=100"]
+        scene.kalda("topics", lake.nodes, "--create", "--topic", "orders", "--replica-assignment", "2:3:1", *settings)
+        lake.await_job("orders", "has all records")
+        expect(any(freeze_a_writer() for _ in range(20)), "no writer was frozen before its commit")
+        lake.compare()
 
 
 def spark_merges(scene: Scene) -> None:
@@ -181,8 +330,12 @@ def other_catalog(scene: Scene) -> None:
 
 CHECKS = {
     "one node: existing records, a view, an erasure, and a topic that is created again": one_node,
+    "one node: an empty store pauses the table and holds up an erasure": empty_store,
+    "one node: the catalog needs a login and Read": logins,
+    "one node: only a trusted catalog gets the token": token_over_tls,
     "values: Avro, Protobuf and JSON Schema equal what pyarrow writes": values,
     "three nodes: each record is one row in S3, while nodes are killed": killed,
+    "three nodes: a frozen writer wakes up after its successor has committed": frozen,
     "Java: Spark reads, merges and expires, and Kalda goes on": spark_merges,
     "Java: another catalog loses responses, ends logins, and is down": other_catalog,
 }

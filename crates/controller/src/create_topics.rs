@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_extensions::settings::ERASE_ORDERS;
+use kalda_extensions::tables::LOCATIONS;
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, Image, PartitionRegistration, ResourceType, TopicImage};
 use kalda_model::{BrokerId, LeaderEpoch, PartitionEpoch, TopicId, validate_topic_name};
@@ -147,8 +148,8 @@ impl Controller<'_> {
                 let text = format!("Null value not supported for topic configs: {}", config.name);
                 return Err(Refusal::new(ErrorCode::InvalidConfig, text));
             };
-            // An erasure belongs to the topic for which it was ordered.
-            if config.name == ERASE_ORDERS {
+            // An erasure and a table belong to the topic from which a tool may have copied these settings.
+            if config.name == ERASE_ORDERS || config.name == LOCATIONS {
                 continue;
             }
             let key = topic_key(&config.name).ok_or_else(|| {

@@ -21,10 +21,12 @@ pub enum Class {
     State,
 }
 
+/// The first prefix that matches counts.
 const PREFIXES: &[(&str, Class)] = &[
     ("diskless.", Class::Store),
     ("erase.", Class::State),
     ("follower.replication.throttled.", Class::Throttle),
+    (crate::tables::LOCATIONS, Class::State),
     ("iceberg.", Class::Table),
     ("leader.replication.throttled.", Class::Throttle),
     ("local.retention.", Class::Store),

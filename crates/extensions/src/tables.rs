@@ -12,6 +12,9 @@ pub const COMMIT_MS: &str = "iceberg.commit.ms";
 pub const ERRORS: &str = "iceberg.errors";
 /// How long readers can use a snapshot after the next one.
 pub const RETENTION_MS: &str = "iceberg.snapshot.retention.ms";
+/// The URLs of the tables that brokers have begun for a topic and its views. A store or a catalog that lacks such a
+/// table must not look like one that has never had it.
+pub const LOCATIONS: &str = "iceberg.locations";
 
 /// The namespace of the tables whose topics name none.
 const NAMESPACE: &str = "kalda";

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicRef;
 use kalda_client::{Client, ClientBuilder};
-use kalda_extensions::tables::Settings;
+use kalda_extensions::tables::{LOCATIONS, Settings};
 use kalda_inspect::schemas::Schemas;
 use tokio::time::Instant;
 
+use crate::catalog::directory;
 use crate::commit::Change;
 use crate::convert::{Converter, own_fields};
 use crate::manifests::DataFile;
@@ -49,6 +50,8 @@ pub struct Wish {
     pub source_id: String,
     /// The settings `iceberg.*` of the topic.
     pub settings: Settings,
+    /// The value of [`LOCATIONS`] of the source.
+    pub locations: Vec<String>,
 }
 
 /// The outcome of a turn.
@@ -226,10 +229,22 @@ impl Rows {
     }
 }
 
+/// The error for one of the [`LOCATIONS`] of `topic` that has no table.
+#[must_use]
+pub fn missing(location: &str, topic: &str) -> Error {
+    Error::Paused(format!(
+        "the table at {location} is missing. Bring it back, or give it up with `kalda topic alter {topic} --unset {LOCATIONS}`"
+    ))
+}
+
 async fn open<'a>(warehouse: &'a Warehouse, wish: &Wish, logs: &Logs) -> Result<Table<'a>> {
     let name = wish.settings.name.clone();
     if let Some(table) = warehouse.open(&name).await? {
         return Ok(table);
+    }
+    let end = format!("/{}", directory(&name));
+    if let Some(location) = wish.locations.iter().find(|it| it.ends_with(&end)) {
+        return Err(missing(location, &wish.source));
     }
     tracing::info!(
         "there is no table {name}; it begins with the records that {} has now",

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use kalda_extensions::state::erasure::{ErasureTarget, Order};
 use kalda_extensions::tables::Name;
 
+use crate::catalog::directory;
 use crate::commit::Change;
 use crate::files::{Row, Stored};
 use crate::manifests::{DataFile, Manifest};
@@ -51,18 +52,22 @@ impl Erasure {
         let Some(name) = listed.map(|it| it.name).find(|it| !self.done.contains(it)) else {
             return Ok(true);
         };
-        let is_done = match warehouse
-            .open(&name)
-            .await?
-            .filter(|it| it.property(SOURCE) == Some(&self.source))
-        {
+        let is_done = match warehouse.open(&name).await? {
+            Some(table) if table.property(SOURCE) != Some(&self.source) => true,
             Some(mut table) => match self.step_in(&mut table).await {
                 Err(Error::Paused(why)) => {
                     return Err(table.explain(Error::Paused(format!("{name}: {why}"))).await);
                 }
                 stepped => stepped?,
             },
-            None => true,
+            None => {
+                // A catalog drops a table without its files.
+                let left = warehouse.bucket.list(&format!("{}/", directory(&name))).await?;
+                if left.iter().any(|it| it.key.ends_with(".parquet")) {
+                    self.unreached.push(format!("the files of the dropped table {name}"));
+                }
+                true
+            }
         };
         if is_done {
             self.done.insert(name);

@@ -20,7 +20,7 @@ mod state;
 mod upkeep;
 mod warehouse;
 
-pub use append::{Progress, Wish, Writer};
+pub use append::{Progress, Wish, Writer, missing};
 pub use catalog::{Login, RestCatalog, serve};
 pub use erase::Erasure;
 pub use files::Row;

@@ -13,9 +13,10 @@ use kalda_bucket::{Bucket, BucketError};
 use kalda_client::Environment;
 use kalda_extensions::tables::Name;
 
-use crate::catalog::{RestCatalog, Version};
+use crate::catalog::{RestCatalog, Version, directory};
 use crate::manifests::{self, Entry, Manifest};
 use crate::metadata::Snapshot;
+use crate::state::SOURCE;
 use crate::{Error, Result, damaged, pause};
 
 /// No namespace has this name.
@@ -74,6 +75,20 @@ impl Warehouse {
             Some(Listed { name: Name::parse(name)?, topic, source })
         };
         Ok(self.bucket.list(&prefix).await?.iter().filter_map(|it| listed(&it.key)).collect())
+    }
+
+    /// The URL of a table, as an item of a list in a setting.
+    #[must_use]
+    pub fn location(&self, name: &Name) -> String {
+        self.url_of(&directory(name)).replace(',', "%2C")
+    }
+
+    /// Whether the table exists, and has records of a topic with the name `source`.
+    ///
+    /// # Errors
+    /// The table cannot be loaded.
+    pub async fn has(&self, name: &Name, source: &str) -> Result<bool> {
+        Ok(self.open(name).await?.is_some_and(|it| it.property(SOURCE) == Some(source)))
     }
 
     pub(crate) async fn mark(&self, Listed { name, topic, source }: &Listed) -> Result<()> {

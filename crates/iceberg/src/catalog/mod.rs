@@ -67,6 +67,6 @@ impl Warehouse {
     }
 }
 
-fn directory(name: &Name) -> String {
+pub(crate) fn directory(name: &Name) -> String {
     format!("{}/{}", name.namespace(), name.table())
 }

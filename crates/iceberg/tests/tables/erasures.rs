@@ -69,3 +69,16 @@ async fn only_a_key_is_found_in_the_table_of_an_earlier_topic() {
     finish(&mut erasure(&scene, ErasureTarget::key(b"zsecret", [1; 16]), 1), &scene).await.unwrap();
     assert_eq!((scene.keys().await, traces(&scene)), ("a".to_owned(), vec![]));
 }
+
+#[tokio::test]
+async fn the_files_of_a_dropped_table_are_named() {
+    let scene = Scene::new().await;
+    scene.write(0, "zsecret").await;
+    scene.turn().await.unwrap();
+    for key in [scene.objects(".json"), scene.objects(".text")].concat() {
+        scene.bucket.delete(&key).await.unwrap();
+    }
+    let mut erasure = erasure(&scene, ErasureTarget::Offset, 1);
+    finish(&mut erasure, &scene).await.unwrap();
+    assert_eq!(erasure.unreached, ["the files of the dropped table kalda.t"]);
+}

@@ -86,3 +86,19 @@ async fn a_lost_or_cut_file_pauses_the_table_and_nothing_is_deleted() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_store_that_lacks_a_noted_table_gets_no_new_one() {
+    let mut scene = Scene::new().await;
+    scene.write(0, "a").await;
+    scene.wish.locations = vec!["s3://lake/of/kalda/not_t".to_owned()];
+    scene.turn().await.unwrap();
+    scene.wish.locations.push(scene.warehouse().location(&scene.wish.settings.name));
+    let whole = std::mem::take(&mut scene.bucket);
+    assert!(scene.pause().await.starts_with("the table at s3://lake/of/kalda/t is missing"));
+    assert!(scene.bucket.objects().is_empty());
+    scene.bucket = whole;
+    scene.write(0, "b").await;
+    scene.turn().await.unwrap();
+    assert_eq!(scene.keys().await, "a b");
+}

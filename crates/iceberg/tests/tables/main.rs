@@ -106,7 +106,14 @@ async fn create(admin: &Admin) -> Wish {
         errors: Errors::Keep,
         retention_ms: HOUR_MS,
     };
-    Wish { topic: "t".into(), topic_id: id.clone(), source: "t".into(), source_id: id, settings }
+    Wish {
+        topic: "t".into(),
+        topic_id: id.clone(),
+        source: "t".into(),
+        source_id: id,
+        settings,
+        locations: Vec::new(),
+    }
 }
 
 /// Each record has its key as its value, too.

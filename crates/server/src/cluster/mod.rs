@@ -6,6 +6,7 @@ pub(crate) mod broker_lifecycle;
 pub(crate) mod client_quotas;
 pub(crate) mod controller_registration;
 pub(crate) mod cordoned;
+pub(crate) mod notes;
 pub(crate) mod peer;
 pub(crate) mod publication;
 pub(crate) mod quorum;

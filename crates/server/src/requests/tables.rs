@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_extensions::jobs::{self, JobStatus, State};
-use kalda_extensions::tables::{MODE, Settings};
-use kalda_iceberg::{Error, Warehouse, Wish};
+use kalda_extensions::tables::{LOCATIONS, MODE, Settings};
+use kalda_iceberg::{Error, Listed, Warehouse, Wish, missing};
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, Image, KALDA_TABLES, TopicImage};
 use kalda_model::BrokerId;
@@ -76,6 +76,11 @@ pub(crate) fn writer_of(topic: &TopicImage) -> Option<BrokerId> {
     Some(topic.partitions.get(&0)?.leader).filter(|it| it.0 >= 0)
 }
 
+fn locations(image: &Image, topic: &TopicImage) -> Vec<String> {
+    let list = image.configs.value(&ConfigResource::topic(&topic.name), LOCATIONS);
+    list.unwrap_or_default().split_terminator(',').map(str::to_owned).collect()
+}
+
 /// All tables that topics ask for, each with its writer.
 pub(crate) fn wishes(node: &Node, image: &Image) -> Vec<(Wish, Option<BrokerId>)> {
     let wish = |(topic, _): (&Arc<TopicImage>, &str)| {
@@ -89,6 +94,7 @@ pub(crate) fn wishes(node: &Node, image: &Image) -> Vec<(Wish, Option<BrokerId>)
             topic_id: topic.id.to_string(),
             source: source.name.to_string(),
             source_id: source.id.to_string(),
+            locations: locations(image, source),
         };
         Some((wish, writer_of(source)))
     };
@@ -144,21 +150,15 @@ pub(super) async fn erasure_status(
     topic: &TopicImage,
     id: u64,
 ) -> Option<ErasurePlace> {
-    let (tables, key) = (&broker.tables, (topic.name.to_string(), id));
-    let is_writer = writer_of(topic) == Some(broker.node.id);
-    if !is_writer || !tables.erasures.lock().contains_key(&key) {
-        let listed = match tables.warehouse(&broker.node, false).transpose()? {
-            Ok(warehouse) => warehouse.list(Some(&topic.name)).await,
-            Err(error) => Err(error),
-        };
-        match listed {
-            Ok(listed) if listed.is_empty() => return None,
-            Ok(_) => {}
-            Err(error) => {
-                return Some(ErasurePlace::obstacle(format!("it cannot list the tables: {error}")));
-            }
+    match has_tables(broker, topic).await {
+        Ok(true) => {}
+        Ok(false) => return None,
+        Err(error) => {
+            return Some(ErasurePlace::obstacle(format!("it cannot reach the tables: {error}")));
         }
     }
+    let (tables, key) = (&broker.tables, (topic.name.to_string(), id));
+    let is_writer = writer_of(topic) == Some(broker.node.id);
     let new = ErasurePlace {
         kind: Kind::Tables,
         is_earlier: !is_writer,
@@ -169,4 +169,19 @@ pub(super) async fn erasure_status(
     } else {
         new
     })
+}
+
+/// Fails if a table of the [`LOCATIONS`] is missing.
+async fn has_tables(broker: &Broker, topic: &TopicImage) -> Result<bool, Error> {
+    let (mut lacking, mut has_any) = (locations(&broker.node.image(), topic), false);
+    if let Some(warehouse) = broker.tables.warehouse(&broker.node, false)? {
+        for Listed { name, .. } in warehouse.list(Some(&topic.name)).await? {
+            has_any = true;
+            let location = warehouse.location(&name);
+            if lacking.contains(&location) && warehouse.has(&name, &topic.name).await? {
+                lacking.retain(|it| *it != location);
+            }
+        }
+    }
+    lacking.first().map_or(Ok(has_any), |it| Err(missing(it, &topic.name)))
 }

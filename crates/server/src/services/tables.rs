@@ -7,10 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_extensions::tables::LOCATIONS;
 use kalda_iceberg::{Erasure, Error, Warehouse, Wish, Writer};
+use kalda_metadata::ConfigResource;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
 use super::duty;
+use crate::cluster::notes::Change;
 use crate::replicas::keys::orders_of;
 use crate::requests::broker::Broker;
 use crate::requests::tables::{Written, wishes, writer_of};
@@ -23,6 +27,13 @@ const PAUSED_RETRY_MS: i64 = 30_000;
 
 /// The erasures under way, by topic and order, each with the time of its next step.
 type Erasures = BTreeMap<(String, u64), (Erasure, i64)>;
+
+/// A location to add to the [`LOCATIONS`] of a topic.
+struct Note {
+    topic: ConfigResource,
+    location: String,
+    done: oneshot::Sender<Result<(), String>>,
+}
 
 /// Follows the topics until the node stops.
 pub(crate) async fn run(broker: Arc<Broker>) {
@@ -38,11 +49,12 @@ async fn follow(broker: &Arc<Broker>) {
     loop {
         let seen = broker.node.image().end_offset;
         if broker.node.can_write_tables() && has_work(broker, drop) {
-            let own = Arc::clone(broker);
+            let (own, (notes, asked)) = (Arc::clone(broker), mpsc::channel(1));
             let work = async move || {
-                work(&own).await.map_err(|it| kalda_moves::Error::Refused(it.to_string()))
+                work(&own, &notes).await.map_err(|it| kalda_moves::Error::Refused(it.to_string()))
             };
-            if let Err(error) = duty::on_thread(&broker.node, "kalda-tables", work).await {
+            let working = duty::on_thread(&broker.node, "kalda-tables", work);
+            if let (Err(error), ()) = tokio::join!(biased; working, send_notes(broker, asked)) {
                 tracing::error!("the writer of the tables failed: {error}");
                 sleep(Duration::from_millis(RETRY_MS.unsigned_abs())).await;
             }
@@ -53,6 +65,14 @@ async fn follow(broker: &Arc<Broker>) {
             () = broker.tables.requested.notified() => {}
             () = published.wait_for(|_| broker.node.image().end_offset != seen) => sleep(PAUSE).await,
         }
+    }
+}
+
+/// The connection to the controller must not come to live on the thread of the tables, which has a low priority.
+async fn send_notes(broker: &Broker, mut asked: mpsc::Receiver<Note>) {
+    while let Some(Note { topic, location, done }) = asked.recv().await {
+        let noted = broker.cluster.note(&topic, LOCATIONS, Change::Append, location).await;
+        let _ended = done.send(noted.map_err(|(_, why)| why));
     }
 }
 
@@ -87,7 +107,7 @@ fn has_work(broker: &Broker, mut ended: impl FnMut(Wish)) -> bool {
         || erasures.values().any(|(is_due, place)| *is_due && place.done_ms.is_none())
 }
 
-async fn work(broker: &Broker) -> Result<(), Error> {
+async fn work(broker: &Broker, notes: &mpsc::Sender<Note>) -> Result<(), Error> {
     broker.node.loops.give_way();
     let client =
         duty::builder(broker, "kalda-tables").map_err(|it| Error::Paused(it.to_string()))?;
@@ -99,7 +119,7 @@ async fn work(broker: &Broker) -> Result<(), Error> {
             let has_erased = erase(broker, &mut erasures).await;
             match first_due(broker) {
                 Some((wish, due_ms)) if due_ms <= now_ms(broker) => {
-                    turn(broker, &mut writer, &wish).await
+                    turn(broker, notes, &mut writer, &wish).await
                 }
                 None if erasures.is_empty() => break,
                 _ if has_erased => {}
@@ -120,14 +140,21 @@ fn first_due(broker: &Broker) -> Option<(Wish, i64)> {
         .map(|it| (it.wish.clone(), it.due_ms))
 }
 
-async fn turn(broker: &Broker, writer: &mut Writer, wish: &Wish) {
+async fn turn(broker: &Broker, notes: &mpsc::Sender<Note>, writer: &mut Writer, wish: &Wish) {
     let (begun_ms, Wish { settings, .. }) = (now_ms(broker), wish);
     let change = |change: &dyn Fn(&mut Written)| {
         broker.tables.written.lock().get_mut(&wish.topic).map(change)
     };
     // Even a turn that panics lets the other tables go first.
     change(&|it| it.due_ms = begun_ms + settings.commit_ms);
-    let outcome = async { writer.turn(&*warehouse(broker)?, wish).await }.await;
+    let outcome = async {
+        let warehouse = warehouse(broker)?;
+        let outcome = writer.turn(&warehouse, wish).await;
+        // A table can have rows although its first turn has paused it.
+        let noted = note_location(notes, &warehouse, wish).await;
+        outcome.and_then(|progress| noted.map(|()| progress))
+    };
+    let outcome = outcome.await;
     let now_ms = now_ms(broker);
     change(&|it| match &outcome {
         Ok(progress) => {
@@ -146,6 +173,24 @@ async fn turn(broker: &Broker, writer: &mut Writer, wish: &Wish) {
             it.due_ms = now_ms + retry_ms(error).min(settings.commit_ms);
         }
     });
+}
+
+/// Adds the table to the [`LOCATIONS`] of its topic, as soon as the table exists.
+async fn note_location(
+    notes: &mpsc::Sender<Note>,
+    warehouse: &Warehouse,
+    wish: &Wish,
+) -> Result<(), Error> {
+    let (name, topic) = (&wish.settings.name, ConfigResource::topic(&wish.source));
+    let location = warehouse.location(name);
+    if wish.locations.contains(&location) || !warehouse.has(name, &wish.source).await? {
+        return Ok(());
+    }
+    let (done, noted) = oneshot::channel();
+    let _stops = notes.send(Note { topic, location, done }).await;
+    let noted = noted.await.unwrap_or_else(|_| Err("the broker stops".to_owned()));
+    noted
+        .map_err(|why| Error::Unavailable(format!("the controller has not noted the table: {why}")))
 }
 
 /// Does one step of each erasure that is due. Returns whether one has advanced.

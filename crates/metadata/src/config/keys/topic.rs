@@ -67,6 +67,7 @@ pub(super) static INTERNAL: &[ConfigKey] = &[
     topic("erase.orders", List, None, Any, &[], "The erasures that are not complete. Brokers set it for kalda topic erase."),
     topic("iceberg.commit.ms", Long, Some("60000"), Between(100, 86_400_000), &[], "Time between two commits to the topic's table. A setting of Kalda."),
     topic("iceberg.errors", String, Some("keep"), OneOf(&["keep", "pause", "continue"]), &[], "Whether a value that does not decode stays in the table as bytes, or pauses the table. With continue, the table also goes on after an incompatible schema or deleted records. A setting of Kalda."),
+    topic("iceberg.locations", List, None, Any, &[], "The URLs of the tables of this topic and of its views. Brokers set it. Remove it only to give up a table that is lost."),
     topic("iceberg.mode", String, Some("off"), OneOf(&["off", "bytes", "text", "schema"]), &[], "Whether the topic is also written to an Iceberg table, and what that has of each value. A setting of Kalda."),
     topic("iceberg.snapshot.retention.ms", Long, Some("3600000"), AtLeast(1000), &[], "How long a snapshot of the table stays readable after the next one. A setting of Kalda."),
     topic("iceberg.table", String, None, Any, &[], "Name of the topic's table, as namespace.table. By default kalda.TOPIC, in lower case and with underscores for dots and hyphens. A setting of Kalda."),

@@ -9,25 +9,20 @@ use std::time::Duration;
 use kalda_bucket::BucketError;
 use kalda_env::random_uuid_bytes;
 use kalda_extensions::state::store::NOTE;
-use kalda_metadata::{Image, ResourceType};
+use kalda_metadata::{ConfigResource, Image};
 use kalda_model::{BrokerId, Offset, Uuid};
 use kalda_protocol::ErrorCode;
-use kalda_protocol::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
 use kalda_tier::{Claimant, Mark, Objection};
 use parking_lot::Mutex;
 
 use super::store::{Pages, json_of};
 use super::{Tier, TierError, topics_in_store};
+use crate::cluster::notes::Change;
 
 /// How long a broker waits for metadata that the writer of the mark has seen.
 const LAG_MAX: Duration = Duration::from_secs(2);
 /// How much of a place without a mark is searched for objects.
 const PAGES_MAX: usize = 100;
-/// The operations of IncrementalAlterConfigs: the first replaces the note, the second only creates it.
-const SET: i8 = 0;
-const APPEND: i8 = 2;
 
 /// What this broker knows about the owner of its store.
 #[derive(Debug, Default)]
@@ -139,7 +134,7 @@ impl Tier {
         let mark =
             found.unwrap_or_else(|| Mark::new(self.random_id().to_string(), who)).claimed(who);
         self.store.put_json(&key, &mark).await?;
-        self.note(&mark.id, SET).await?;
+        self.note(&mark.id, Change::Set).await?;
         tracing::warn!("an operator has made this cluster the only owner of {}", self.place());
         Ok(())
     }
@@ -247,7 +242,7 @@ impl Tier {
         if (renews || notes) && lock.is_none() {
             return Ok(None);
         }
-        if notes && !self.note(&mark.id, APPEND).await? {
+        if notes && !self.note(&mark.id, Change::Append).await? {
             return Ok(Some(self.is_another_store()));
         } else if renews {
             self.store.put_json(&key, &renewed).await?;
@@ -291,36 +286,26 @@ impl Tier {
         Ok(Some(mark))
     }
 
-    /// Writes the id of the mark to the metadata. Returns false if that has another one.
-    async fn note(&self, id: &str, config_operation: i8) -> Result<bool, TierError> {
-        let resource = AlterConfigsResource {
-            resource_type: ResourceType::Broker as i8,
-            resource_name: BrokerId::NONE.to_string(),
-            configs: vec![AlterableConfig {
-                name: NOTE.to_owned(),
-                config_operation,
-                value: Some(id.to_owned()),
-            }],
-        };
-        let request =
-            IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+    /// Writes the id of the mark to the metadata. Returns false if that has another one, which only `Set` replaces.
+    async fn note(&self, id: &str, change: Change) -> Result<bool, TierError> {
         let failed = |why: &dyn std::fmt::Display| {
             TierError::Unavailable(format!("the controller has not noted the object store: {why}"))
         };
-        let response = self.cluster.controller_channel.call(&self.cluster, &request).await;
-        let code =
-            response.map_err(|error| failed(&error))?.responses.first().map(|it| it.error_code);
-        match code.and_then(ErrorCode::from_code).unwrap_or(ErrorCode::UnknownServerError) {
-            ErrorCode::None => {}
+        let resource = ConfigResource::broker(BrokerId::NONE);
+        match self.cluster.note(&resource, NOTE, change, id.to_owned()).await {
+            Ok(()) => {}
             // Apache Kafka and earlier releases keep no such note.
-            ErrorCode::BrokerIdNotRegistered
-            | ErrorCode::InvalidRequest
-            | ErrorCode::ClusterAuthorizationFailed => return Ok(true),
-            code => return Err(failed(&code)),
+            Err((
+                ErrorCode::BrokerIdNotRegistered
+                | ErrorCode::InvalidRequest
+                | ErrorCode::ClusterAuthorizationFailed,
+                _,
+            )) => return Ok(true),
+            Err((_, why)) => return Err(failed(&why)),
         }
         self.node
             .until_seen(|image| {
-                image.store_id().is_some_and(|it| it == id || config_operation == APPEND)
+                image.store_id().is_some_and(|it| it == id || change == Change::Append)
             })
             .await;
         self.node

@@ -316,15 +316,21 @@ impl Authorize for DescribeConfigsRequest {
     }
 }
 
+/// A broker writes an order when it has checked the client's right to erase, and notes its store and its tables.
+const NOTES: [&str; 3] = [
+    kalda_extensions::settings::ERASE_ORDERS,
+    kalda_extensions::state::store::NOTE,
+    kalda_extensions::tables::LOCATIONS,
+];
+
 macro_rules! alter_configs {
     ($($request:ident)*) => {$(
         impl Authorize for $request {
             fn authorize(&mut self, access: &Access<'_>, image: &Image) -> Refused<Self::Response> {
                 let refused = take_refused(&mut self.resources, |resource| {
                     let (kind, name) = (resource.resource_type, &resource.resource_name);
-                    // A broker writes an order when it has checked the client's right to erase, and notes its store.
-                    let is_order = |name: &str| [kalda_extensions::settings::ERASE_ORDERS, kalda_extensions::state::store::NOTE].contains(&name.trim());
-                    if resource.configs.iter().any(|it| is_order(&it.name)) {
+                    let is_note = |name: &str| NOTES.contains(&name.trim());
+                    if resource.configs.iter().any(|it| is_note(&it.name)) {
                         access.cluster(Operation::ClusterAction)?;
                         if resource.configs.len() == 1 && access.is_at_controllers {
                             return Ok(());

@@ -1,6 +1,7 @@
 //! Requests about topics and their records.
 
 use kalda_extensions::settings::{ERASE_ORDERS, is_topic_state};
+use kalda_extensions::tables::LOCATIONS;
 use kalda_metadata::{Image, VIEW_FILTER, VIEW_SOURCE};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_partitions::{
@@ -145,7 +146,8 @@ impl Authorize for CreateTopicsRequest {
         let refused = take_refused(&mut self.topics, |topic| {
             cluster_or_topic(access, Operation::Create, &topic.name)?;
             // Such a topic would be read-only, and in the way of the next mirror or shrink.
-            let is_guarded = |name: &str| is_topic_state(name) && name != ERASE_ORDERS;
+            let is_guarded =
+                |name: &str| is_topic_state(name) && ![ERASE_ORDERS, LOCATIONS].contains(&name);
             if topic.configs.iter().any(|it| is_guarded(&it.name)) {
                 access.cluster(Operation::Alter)?;
             }

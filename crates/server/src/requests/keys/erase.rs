@@ -4,21 +4,15 @@
 use kalda_extensions::calls::erase::{Query, Reply};
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::state::erasure::Order;
-use kalda_metadata::{ConfigResource, Image, ResourceType};
+use kalda_metadata::{ConfigResource, Image};
 use kalda_protocol::ErrorCode;
-use kalda_protocol::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
 use serde_json::json;
 
+use crate::cluster::notes::Change;
 use crate::config::settings::InternalTopic;
 use crate::replicas::keys::orders_of;
 use crate::requests::broker::Broker;
 use crate::requests::dispatch::RequestContext;
-
-/// The operations of IncrementalAlterConfigs on a list.
-const APPEND: i8 = 2;
-const SUBTRACT: i8 = 3;
 
 pub(crate) async fn select(
     cx: &RequestContext,
@@ -55,7 +49,7 @@ async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply
             order.time_ms = broker.node.clock.wall_ms().0;
             let refusal = match has(&image, topic, order.id) {
                 true => None,
-                false => alter(broker, topic, APPEND, order.to_string()).await?,
+                false => alter(broker, topic, Change::Append, order.to_string()).await?,
             };
             if refusal.is_none() {
                 tracing::info!("{} has ordered the erasure {:016x} in {topic}", order.by, order.id);
@@ -86,7 +80,7 @@ pub(crate) async fn close(
     let texts: Vec<&str> = setting.unwrap_or_default().split(',').filter(is_it).collect();
     let refusal = match texts.is_empty() {
         true => None,
-        false => alter(broker, topic, SUBTRACT, texts.join(",")).await?,
+        false => alter(broker, topic, Change::Subtract, texts.join(",")).await?,
     };
     if refusal.is_none() {
         tracing::info!("{by} has closed the erasure {id:016x} in {topic}");
@@ -99,30 +93,16 @@ pub(crate) async fn close(
 async fn alter(
     broker: &Broker,
     topic: &str,
-    operation: i8,
+    change: Change,
     items: String,
 ) -> Result<Option<String>, ErrorCode> {
     if i16::try_from(items.len()).is_err() {
         return Ok(Some(format!("{topic} has too many partitions for one erasure; name one")));
     }
-    let change = AlterableConfig {
-        name: ERASE_ORDERS.into(),
-        config_operation: operation,
-        value: Some(items),
-    };
-    let resource = AlterConfigsResource {
-        resource_type: ResourceType::Topic as i8,
-        resource_name: topic.to_owned(),
-        configs: vec![change],
-    };
-    let request =
-        IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-    let response = broker.cluster.controller_channel.call(&broker.cluster, &request).await;
-    let result = response.ok().and_then(|mut response| response.responses.pop());
-    let result = result.ok_or(ErrorCode::RequestTimedOut)?;
-    let why = result.error_message.unwrap_or_default();
-    match ErrorCode::from_code(result.error_code).unwrap_or(ErrorCode::UnknownServerError) {
-        ErrorCode::None => Ok(None),
+    let noted =
+        broker.cluster.note(&ConfigResource::topic(topic), ERASE_ORDERS, change, items).await;
+    let Err((code, why)) = noted else { return Ok(None) };
+    match code {
         ErrorCode::InvalidConfig if why.contains(ERASE_ORDERS) => Ok(Some(
             "the controller cannot store an erasure: it runs Apache Kafka or an earlier release of Kalda"
                 .to_owned(),
