@@ -175,6 +175,27 @@ async fn users_get_and_lose_rights() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_wrong_address_is_named_without_the_log_of_the_client() {
+    let shell = Shell::start(&[]).await;
+    // It accepts connections, and never responds.
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = silent.local_addr().unwrap();
+    fs::write(
+        shell.home.path().join("quick"),
+        "default.api.timeout.ms=200\nrequest.timeout.ms=200",
+    )
+    .unwrap();
+    for command in ["topic list", "jobs"] {
+        let (code, text) =
+            shell.call(&format!("{command} -b {address} --command-config quick"), "");
+        assert!(
+            code != 0 && text.starts_with(&format!("No broker responds at {address}")),
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_settings_of_a_profile_go_only_to_its_own_address() {
     let shell = Shell::start(&[]).await;
     let address = shell.broker.bootstrap_servers();

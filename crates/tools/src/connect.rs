@@ -1,12 +1,17 @@
 //! Creates a client from a tool's options, and runs the tool's async work.
 
-use kalda_client::{Client, ClientBuilder, Properties};
+use kalda_client::{Client, ClientBuilder, Error, Properties};
 use kalda_security::JvmProperties;
 use kalda_security::sasl::{ALLOWED_URLS, Mechanism};
 use kalda_security::tls::JVM_TRUST_STORE;
+use tracing::subscriber::NoSubscriber;
 
-use crate::failure::{Failure, Outcome};
-use crate::options::Parsed;
+use crate::failure::{Blame, Failure, Outcome, cause};
+use crate::options::{BROKERS, Parsed, SETTINGS};
+use crate::output::complain;
+
+/// How long the first contact may take. A person who has mistyped an address should not wait for a minute.
+const CONTACT_MS: &str = "5000";
 
 /// Runs a tool's work on one thread, so that the tool starts within a few milliseconds.
 pub fn block_on<T>(work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
@@ -61,6 +66,29 @@ pub fn gather(parsed: &Parsed, files: &[&str], pairs: &[&str]) -> Outcome<Proper
 pub(crate) fn admin_client(parsed: &Parsed, client_id: &str) -> Outcome<Client> {
     let properties = gather(parsed, &["command-config", "admin.config"], &[])?;
     client(parsed, properties, client_id)
+}
+
+/// The client of a command for people, after a broker has responded. Kafka's tools try for a minute instead.
+pub(crate) async fn responding_client(parsed: &Parsed, client_id: &str) -> Outcome<Client> {
+    let settings = gather(parsed, &[SETTINGS.0], &[])?;
+    let mut impatient = settings.clone();
+    for name in ["default.api.timeout.ms", "request.timeout.ms"] {
+        impatient.set(name, settings.get(name).unwrap_or(CONTACT_MS));
+    }
+    // The error contains what the client would log.
+    let silence = tracing::subscriber::set_default(NoSubscriber::default());
+    let contact = client(parsed, impatient, client_id)?.admin().nodes().await;
+    drop(silence);
+    match contact {
+        Ok(_) => client(parsed, settings, client_id),
+        Err(Error::Timeout(why)) => {
+            let servers = parsed.values(BROKERS.0).next().unwrap_or_default();
+            complain!("No broker responds at {servers}: {}", cause(&why, servers));
+            complain!("Start one with `kalda start`, or name a cluster with -b or --profile.");
+            Err(Failure::Reported(Blame::Unreachable))
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// A client for `--bootstrap-server` or `--bootstrap-controller`.

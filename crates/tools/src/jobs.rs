@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::backup::{print, time};
 use crate::call::Call;
-use crate::connect::{admin_client, block_on};
+use crate::connect::{block_on, responding_client};
 use crate::failure::{Failure, Outcome};
 use crate::options::{BROKERS, CommandLine, Format, Grammar, PROFILE, SETTINGS};
 use crate::output::complain;
@@ -23,7 +23,7 @@ pub fn run(call: &Call) -> Outcome {
     let format = Format::of(&parsed)?;
     GRAMMAR.require(&parsed, &["bootstrap-server"])?;
     let Listed { jobs, unable } = block_on(async {
-        let admin = admin_client(&parsed, "kalda-jobs")?.admin();
+        let admin = responding_client(&parsed, "kalda-jobs").await?.admin();
         Ok(kalda_moves::jobs::list(&admin).await?)
     })?;
     for id in &unable {

@@ -5,16 +5,12 @@ use std::io::IsTerminal as _;
 use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Admin, Client, Error, ErrorCode};
 use serde_json::Value;
-use tracing::subscriber::NoSubscriber;
 
 use crate::call::Call;
-use crate::connect::{block_on, client, gather};
-use crate::failure::{Blame, Failure, Outcome, cause};
+use crate::connect::{block_on, responding_client};
+use crate::failure::{Failure, Outcome};
 use crate::options::{BROKERS, Format, Parsed, SETTINGS};
-use crate::output::{complain, is_agreed};
-
-/// How long the first contact may take. A person who has mistyped an address should not wait for a minute.
-const CONTACT_MS: &str = "5000";
+use crate::output::is_agreed;
 
 pub(super) struct Request {
     pub(super) parsed: Parsed,
@@ -33,29 +29,7 @@ impl Request {
 
     /// Runs work with a client whose cluster has responded.
     pub(super) fn connected<T>(&self, work: impl AsyncFnOnce(&Client) -> Outcome<T>) -> Outcome<T> {
-        block_on(async { work(&self.connect().await?).await })
-    }
-
-    async fn connect(&self) -> Outcome<Client> {
-        let settings = gather(&self.parsed, &[SETTINGS.0], &[])?;
-        let mut impatient = settings.clone();
-        for name in ["default.api.timeout.ms", "request.timeout.ms"] {
-            impatient.set(name, settings.get(name).unwrap_or(CONTACT_MS));
-        }
-        // The error contains what the client would log.
-        let silence = tracing::subscriber::set_default(NoSubscriber::default());
-        let contact = client(&self.parsed, impatient, "kalda")?.admin().nodes().await;
-        drop(silence);
-        match contact {
-            Ok(_) => client(&self.parsed, settings, "kalda"),
-            Err(Error::Timeout(why)) => {
-                let servers = self.servers();
-                complain!("No broker responds at {servers}: {}", cause(&why, servers));
-                complain!("Start one with `kalda start`, or name a cluster with -b or --profile.");
-                Err(Failure::Reported(Blame::Unreachable))
-            }
-            Err(error) => Err(error.into()),
-        }
+        block_on(async { work(&responding_client(&self.parsed, "kalda").await?).await })
     }
 
     pub(super) fn require_authorizer(&self) -> Outcome {
