@@ -64,12 +64,17 @@ impl Cluster {
             None => commands,
         };
         let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
-        command.args(start.split(' ')).stdin(Stdio::null()).stdout(Stdio::piped());
-        let mut node = command.spawn().unwrap();
+        command.args(start.split(' '));
+        self.serve(command);
+    }
+
+    /// Starts a node, and waits until it serves.
+    fn serve(&mut self, mut command: Command) {
+        let mut node = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(node.stdout.take().unwrap()).lines();
         self.nodes.push(node);
         let serves = lines.find(|line| line.as_ref().unwrap().contains("Kafka Server started"));
-        assert!(serves.is_some(), "{host} ended");
+        assert!(serves.is_some(), "{command:?} ended");
         // The node must be able to write its log.
         std::thread::spawn(move || lines.for_each(drop));
     }
@@ -144,4 +149,31 @@ fn a_tiered_topic_waits_for_its_store_and_is_then_read_by_both_kinds_of_groups()
         let printed = cluster.tool(&first, &read);
         assert!(printed.contains("Processed a total of 50 messages"), "{reader}: {printed}");
     }
+}
+
+/// Such a node has no account for connections to itself.
+#[test]
+fn a_single_node_makes_backups_writes_tables_and_finishes_erasures() {
+    let (mut cluster, host) = (Cluster::new(), host(5));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
+    command.current_dir(cluster.dir.path()).args(["start", "--secure"]);
+    for setting in [&format!("listeners=CLIENT://{host}:9092"), "metrics.listener="] {
+        command.args(["--override", setting]);
+    }
+    cluster.serve(command);
+    // The certificate is for localhost.
+    let login = std::fs::read_to_string(cluster.path("kalda-secure/client.properties")).unwrap();
+    let login = login + "\nssl.endpoint.identification.algorithm=\n";
+    std::fs::write(cluster.path("client.properties"), login).unwrap();
+
+    cluster.tool(&host, "topics --create --topic t --config iceberg.mode=bytes");
+    cluster.until(&host, "jobs", |printed| printed.contains("has all records"));
+    let backups = cluster.path("backups");
+    std::fs::create_dir(&backups).unwrap();
+    cluster.tool(&host, &format!("backup --to file://{backups} --schedule 1h"));
+    cluster.until(&host, "backup status", |printed| printed.contains("The newest is backup 1"));
+    let fill = "producer-perf-test --topic t --num-records 1 --record-size 9 --throughput -1";
+    assert!(cluster.tool(&host, fill).contains("1 records sent"));
+    cluster.tool(&host, "topic erase --topic t --partition 0 --offset 0 --timeout 0");
+    cluster.until(&host, "jobs", |printed| printed.contains("--resume` prints the report"));
 }

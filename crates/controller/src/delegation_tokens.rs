@@ -57,7 +57,9 @@ impl Controller<'_> {
             Some(ErrorCode::DelegationTokenAuthDisabled)
         } else if self.image.metadata_version() < TOKENS_LEVEL {
             Some(ErrorCode::UnsupportedVersion)
-        } else if !request.renewers.iter().all(|renewer| is_user(&renewer.principal_type)) {
+        } else if owner == Principal::node_itself()
+            || !request.renewers.iter().all(|renewer| is_user(&renewer.principal_type))
+        {
             Some(ErrorCode::InvalidPrincipalType)
         } else {
             None

@@ -30,6 +30,12 @@ impl Principal {
         Self::user("ANONYMOUS")
     }
 
+    /// `Node:itself`, as which a single node does its own work within its process. No login yields it.
+    #[must_use]
+    pub fn node_itself() -> Self {
+        Self { kind: "Node".into(), name: "itself".into() }
+    }
+
     /// Whether this is the principal of clients that did not authenticate.
     #[must_use]
     pub fn is_anonymous(&self) -> bool {

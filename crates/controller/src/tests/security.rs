@@ -165,6 +165,15 @@ fn tokens_are_created_renewed_and_expired_by_their_owners() {
     };
     set("delegation.token.secret.key", "key");
     set("delegation.token.expiry.time.ms", "2000");
+    let for_the_node = CreateDelegationTokenRequest {
+        owner_principal_type: Some("Node".to_owned()),
+        owner_principal_name: Some("itself".to_owned()),
+        ..request.clone()
+    };
+    assert_eq!(
+        create(&mut cluster, &for_the_node).error_code,
+        ErrorCode::InvalidPrincipalType.code()
+    );
     let created = create(&mut cluster, &request);
     assert_eq!((created.error_code, &*created.principal_name), (0, "alice"));
     assert_eq!((created.expiry_timestamp_ms, created.max_timestamp_ms), (3000, 6000));

@@ -22,6 +22,7 @@ use crate::requests::client_telemetry::ClientTelemetry;
 use crate::requests::connection::{Peer, RequestMemory};
 use crate::requests::console;
 use crate::requests::handlers::fetch::FetchSessions;
+use crate::requests::inner::InnerPort;
 use crate::requests::metrics::{ConnectionMetrics, RequestMetrics, Traces};
 use crate::requests::registry::SchemaRegistry;
 use crate::requests::reported::Reported;
@@ -51,6 +52,7 @@ pub(crate) struct Broker {
     pub(crate) replicas: Arc<Replicas>,
     pub(crate) coordinators: Arc<Coordinators>,
     pub(crate) clients: Clients,
+    pub(crate) inner_port: InnerPort,
     /// The history and the alerts of this node.
     pub(crate) watch: Arc<Watch>,
     pub(crate) backups: Scheduled,
@@ -127,6 +129,7 @@ impl Broker {
             replicas,
             cluster,
             clients,
+            inner_port: InnerPort::default(),
             registry: SchemaRegistry::default(),
             warned_of_localhost: AtomicBool::new(false),
             node,

@@ -11,6 +11,7 @@ pub(crate) mod controlled;
 pub(crate) mod dispatch;
 pub(crate) mod gate;
 pub(crate) mod handlers;
+pub(crate) mod inner;
 pub(crate) mod jobs;
 pub(crate) mod keys;
 pub(crate) mod message_sets;

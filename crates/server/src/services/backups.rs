@@ -86,7 +86,7 @@ async fn erase(broker: &Arc<Broker>, plan: &BackupSettings) {
     }
 }
 
-async fn back_up(broker: &Broker, plan: &BackupSettings) -> Result<(), Error> {
+async fn back_up(broker: &Arc<Broker>, plan: &BackupSettings) -> Result<(), Error> {
     let keep = plan.keep.as_deref().map(str::parse::<Keep>).transpose().map_err(Error::Refused)?;
     let selection = Selection::new(plan.topics.as_deref(), plan.excluded.as_deref())?;
     let (location, repository) = plan.open(&broker.node)?;

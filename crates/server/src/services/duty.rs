@@ -6,8 +6,9 @@ use std::sync::Arc;
 use kalda_client::{Client, ClientBuilder, Environment, HostPort};
 use kalda_moves::Error;
 use kalda_net::{Listener, Net, Pending, Stream};
+use kalda_security::{Groups, Principal};
 
-use crate::cluster::Cluster;
+use crate::cluster::security::ActingFor;
 use crate::node::Node;
 use crate::requests::broker::Broker;
 use crate::requests::peer_login;
@@ -15,7 +16,9 @@ use crate::requests::peer_login;
 /// Connections on which the client is logged in as this broker.
 #[derive(Debug)]
 struct BrokerNet {
-    cluster: Arc<Cluster>,
+    broker: Arc<Broker>,
+    /// The index of the listener for other brokers.
+    listener: usize,
     /// The advertised address of this broker, and the one at which it reaches itself.
     own: (HostPort, HostPort),
 }
@@ -55,21 +58,34 @@ pub(super) async fn on_thread(
     node.on_own_loop(name, work).await.map_err(|it| it.to_string())?.map_err(|it| it.to_string())
 }
 
-pub(super) fn client(broker: &Broker, id: &str) -> Result<Client, Error> {
+pub(super) fn client(broker: &Arc<Broker>, id: &str) -> Result<Client, Error> {
     Ok(builder(broker, id)?.build()?)
 }
 
-pub(super) fn builder(broker: &Broker, id: &str) -> Result<ClientBuilder, Error> {
-    let (cluster, name) = (Arc::clone(&broker.cluster), &broker.node.config.inter_broker_listener);
-    let bound = cluster.listeners.iter().find(|bound| bound.listener.name == *name);
-    let bound = bound.ok_or_else(|| Error::Refused(format!("there is no listener {name}")))?;
+pub(super) fn builder(broker: &Arc<Broker>, id: &str) -> Result<ClientBuilder, Error> {
+    let (cluster, name) = (&broker.cluster, &broker.node.config.inter_broker_listener);
+    let listener = cluster.listeners.iter().position(|bound| bound.listener.name == *name);
+    let listener =
+        listener.ok_or_else(|| Error::Refused(format!("there is no listener {name}")))?;
+    let bound = &cluster.listeners[listener];
     // A node in a container often cannot reach its own advertised address.
     let ip = bound.address.ip();
     let host = if ip.is_unspecified() { "localhost".to_owned() } else { ip.to_string() };
     let own = (cluster.advertised(bound), HostPort { host, port: bound.address.port() });
     let builder = Client::builder(&own.0.to_string()).client_id(id);
-    let net = Arc::new(BrokerNet { cluster, own });
+    let net = Arc::new(BrokerNet { broker: Arc::clone(broker), listener, own });
     Ok(builder.environment(Environment { net, ..broker.node.client_environment() }))
+}
+
+impl BrokerNet {
+    /// A single node needs no account at its own listener, and need not trust its own certificate.
+    fn may_lack_login(&self) -> bool {
+        let Broker { node, cluster, inner_port, .. } = &*self.broker;
+        let protocol = cluster.listeners[self.listener].security.protocol;
+        node.config.is_alone()
+            && (protocol.has_tls() || protocol.has_sasl())
+            && inner_port.is_open()
+    }
 }
 
 impl Net for BrokerNet {
@@ -77,9 +93,14 @@ impl Net for BrokerNet {
         Box::pin(async move {
             let (advertised, own) = &self.own;
             let is_own = advertised.host == host && advertised.port == port;
+            if is_own && self.may_lack_login() {
+                let (principal, address) = (Principal::node_itself(), [127, 0, 0, 1].into());
+                let user = ActingFor { principal, groups: Groups::default(), address };
+                return self.broker.inner_port.connect(self.listener, user);
+            }
             let (dialled, port) = if is_own { (own.host.as_str(), own.port) } else { (host, port) };
-            let stream = self.cluster.node.net.connect(dialled, port).await?;
-            peer_login::as_broker(&self.cluster, stream, host).await
+            let stream = self.broker.node.net.connect(dialled, port).await?;
+            peer_login::as_broker(&self.broker.cluster, stream, host).await
         })
     }
 

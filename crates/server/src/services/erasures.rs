@@ -42,7 +42,7 @@ pub(crate) async fn run(broker: Arc<Broker>) {
     }
 }
 
-async fn follow(broker: &Broker) {
+async fn follow(broker: &Arc<Broker>) {
     let (mut published, mut all) = (broker.node.subscribe(), BTreeMap::new());
     let mut admin = None;
     loop {

@@ -107,7 +107,7 @@ fn has_work(broker: &Broker, mut ended: impl FnMut(Wish)) -> bool {
         || erasures.values().any(|(is_due, place)| *is_due && place.done_ms.is_none())
 }
 
-async fn work(broker: &Broker, notes: &mpsc::Sender<Note>) -> Result<(), Error> {
+async fn work(broker: &Arc<Broker>, notes: &mpsc::Sender<Note>) -> Result<(), Error> {
     broker.node.loops.give_way();
     let client =
         duty::builder(broker, "kalda-tables").map_err(|it| Error::Paused(it.to_string()))?;

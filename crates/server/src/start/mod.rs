@@ -84,10 +84,7 @@ impl Server {
         threads.extend(endpoint.map(|endpoint| endpoint.serve(&broker)).transpose()?);
         threads.extend(signing_keys::keep_fresh(&broker.cluster)?);
         let begun = run_shards(&broker, first, &mut threads);
-        let begun = begun.and_then(|shards| {
-            let attach = Arc::new(move |connection| shard::attach(&shards, connection));
-            http.serve(&broker, attach).map(|thread| threads.extend(thread))
-        });
+        let begun = begun.and_then(|()| http.serve(&broker).map(|thread| threads.extend(thread)));
         let server = Self { broker, threads, metadata_log, metrics_address, http_urls };
         if let Err(error) = begun {
             // Close what was opened, so that the next start, perhaps of Kafka, finds the data
@@ -270,13 +267,14 @@ fn run_shards(
     broker: &Arc<Broker>,
     first: First,
     threads: &mut Vec<JoinHandle<()>>,
-) -> Result<Vec<ShardHandle>, StartError> {
+) -> Result<(), StartError> {
     let (handles, shards): (Vec<ShardHandle>, Vec<Shard>) =
         (0..event_loops(&broker.node.config)).map(|_| Shard::new()).unzip();
     let (ready, is_ready) = std::sync::mpsc::channel();
     // If the receiver is gone, the node is stopping.
     let ready: Ready = Box::new(move |begun| drop(ready.send(begun)));
     let mut first = Some((first, handles.clone(), ready));
+    broker.inner_port.open(move |connection| shard::attach(&handles, connection));
     for (number, shard) in shards.into_iter().enumerate() {
         let broker = Arc::clone(broker);
         let first = first.take();
@@ -294,7 +292,7 @@ fn run_shards(
         }
     };
     match begun {
-        Ok(Ok(())) => Ok(handles),
+        Ok(Ok(())) => Ok(()),
         Ok(Err(StartError(line))) => {
             // A failed disk has already set a better reason.
             broker.node.stop.ask(Some(line.clone()));

@@ -22,8 +22,8 @@ use crate::config::settings::ClientSettings;
 use crate::replicas::replica_fetcher::NewFetcher;
 use crate::requests::broker::Broker;
 use crate::requests::connection::{Connection, Ended, FrameError, Peer};
+use crate::requests::inner::InnerConnection;
 use crate::requests::metrics::Software;
-use crate::services::http::InnerConnection;
 use crate::start::listener::{ConnectionBounds, ConnectionLimits, ConnectionPlace};
 
 /// The interval of the check for idle and stuck connections.
@@ -79,7 +79,7 @@ pub(crate) fn workers(shards: &[ShardHandle]) -> &[ShardHandle] {
     if shards.len() < SHARDS_WITH_LEADER { shards } else { &shards[1..] }
 }
 
-/// Serves a client of the HTTP API on the shard with the fewest connections.
+/// Serves a client of this process on the shard with the fewest connections.
 pub(crate) fn attach(shards: &[ShardHandle], connection: InnerConnection) {
     if let Some(shard) =
         workers(shards).iter().min_by_key(|it| it.connections.load(Ordering::Relaxed))

@@ -85,7 +85,8 @@ impl AccessControl {
             return Ok(Self { authorizer: None, audit });
         }
         let super_users = parse_super_users(value(SUPER_USERS).unwrap_or_default());
-        let super_users = super_users.map_err(|error| format!("{SUPER_USERS}: {error}"))?;
+        let mut super_users = super_users.map_err(|error| format!("{SUPER_USERS}: {error}"))?;
+        super_users.push(Principal::node_itself());
         let authorizer = Authorizer {
             super_users: super_users.into(),
             allow_everyone_if_no_acl_found: value(OPEN)

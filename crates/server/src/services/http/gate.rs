@@ -13,7 +13,7 @@ use kalda_web::Body;
 use tokio::time::Instant;
 
 use super::catalog;
-use super::node::{Attach, ThisNode};
+use super::node::ThisNode;
 use crate::cluster::security::{
     Caller, HttpLogins, LastAllowed, ListenerSecurity, LoggedIn, OwnRow,
 };
@@ -55,7 +55,7 @@ pub(super) struct Gate {
 
 impl Gate {
     /// `model` is the index of the Kafka listener whose security applies.
-    pub(super) fn new(broker: &Arc<Broker>, model: usize, attach: Attach) -> Self {
+    pub(super) fn new(broker: &Arc<Broker>, model: usize) -> Self {
         let all = &broker.node.config.settings;
         let security = Arc::clone(&broker.cluster.listeners[model].security);
         let settings = Settings {
@@ -69,7 +69,7 @@ impl Gate {
             sites: Sites { hosts: all.http.hosts.clone(), origins: all.http.origins.clone() },
             logins: HttpLogins::new(Arc::clone(&security)),
             memory: UploadMemory::new(all.http.request_bytes_max),
-            api: RestApi::new(settings, Box::new(ThisNode::new(broker, model, attach))),
+            api: RestApi::new(settings, Box::new(ThisNode::new(broker, model))),
             security,
         }
     }

@@ -10,5 +10,4 @@ mod ports;
 mod server;
 
 pub(crate) use endpoint::MetricsEndpoint;
-pub(crate) use node::{Attach, InnerConnection};
 pub(crate) use ports::HttpPorts;

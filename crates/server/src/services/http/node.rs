@@ -3,8 +3,6 @@
 //! A client gets connections on which it already is its user. It reaches this node within the process,
 //! because a node in a container often cannot reach its own advertised address.
 
-use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -13,28 +11,16 @@ use kalda_http::User;
 use kalda_metadata::ConfigResource;
 use kalda_metadata::config::topic_key;
 use kalda_model::BrokerId;
-use kalda_net::{Idle, Listener, Net, Pending, Stream};
+use kalda_net::{Listener, Net, Pending, Stream};
 
 use crate::cluster::security::ActingFor;
 use crate::config::AdvertisedHost;
 use crate::requests::broker::Broker;
 use crate::requests::{metrics, peer_login};
 
-/// The broker's end of a connection within the process.
-pub(crate) struct InnerConnection {
-    pub(crate) stream: Idle,
-    /// The listener whose addresses the client gets.
-    pub(crate) listener: usize,
-    pub(crate) user: ActingFor,
-}
-
-/// Hands a connection to an event loop of the broker.
-pub(crate) type Attach = Arc<dyn Fn(InnerConnection) + Send + Sync>;
-
 #[derive(Clone)]
 pub(super) struct ThisNode {
     broker: Arc<Broker>,
-    attach: Attach,
     /// The index of the listener whose security the HTTP ports have.
     model: usize,
     /// The index of the listener for other brokers, and its address.
@@ -42,12 +28,12 @@ pub(super) struct ThisNode {
 }
 
 impl ThisNode {
-    pub(super) fn new(broker: &Arc<Broker>, model: usize, attach: Attach) -> Self {
+    pub(super) fn new(broker: &Arc<Broker>, model: usize) -> Self {
         let (listeners, name) =
             (&broker.cluster.listeners, &broker.node.config.inter_broker_listener);
         let index = listeners.iter().position(|it| it.listener.name == *name).unwrap_or(model);
         let inter_broker = (index, broker.cluster.advertised(&listeners[index]));
-        Self { broker: Arc::clone(broker), attach, model, inter_broker }
+        Self { broker: Arc::clone(broker), model, inter_broker }
     }
 
     fn is_at(&self, host: &str, port: u16) -> bool {
@@ -111,10 +97,7 @@ impl Net for UserNet {
                 return peer_login::connect(&self.node.broker.cluster, host, port, &self.user)
                     .await;
             }
-            let (of_client, of_broker) = UnixStream::pair()?;
-            let (stream, listener) = (as_stream(of_broker)?.into_idle()?, self.node.inter_broker.0);
-            (self.node.attach)(InnerConnection { stream, listener, user: self.user.clone() });
-            as_stream(of_client)
+            self.node.broker.inner_port.connect(self.node.inter_broker.0, self.user.clone())
         })
     }
 
@@ -127,10 +110,4 @@ impl fmt::Debug for UserNet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.user.fmt(f)
     }
-}
-
-/// A Unix socket takes the same calls as a TCP socket, `sendfile` too. It only has no address.
-fn as_stream(socket: UnixStream) -> io::Result<Stream> {
-    socket.set_nonblocking(true)?;
-    tokio::net::TcpStream::from_std(OwnedFd::from(socket).into()).map(Stream::from)
 }

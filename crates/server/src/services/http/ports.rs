@@ -16,7 +16,7 @@ use kalda_security::SecurityProtocol;
 use tokio::sync::Semaphore;
 
 use super::gate::{Gate, Port, Visitor};
-use super::{Attach, server};
+use super::server;
 use crate::cluster::security::ListenerSettings;
 use crate::config::settings::{HttpAddress, HttpPort};
 use crate::config::{self, BrokerConfig};
@@ -74,11 +74,7 @@ impl HttpPorts {
     }
 
     /// Starts the thread, if there is a port. It ends when the broker stops.
-    pub(crate) fn serve(
-        self,
-        broker: &Arc<Broker>,
-        attach: Attach,
-    ) -> Result<Option<JoinHandle<()>>, StartError> {
+    pub(crate) fn serve(self, broker: &Arc<Broker>) -> Result<Option<JoinHandle<()>>, StartError> {
         self.warnings.iter().for_each(|line| tracing::warn!("{line}"));
         if self.sockets.is_empty() {
             return Ok(None);
@@ -87,7 +83,7 @@ impl HttpPorts {
         let serve = async move || {
             let descriptors = broker.replicas.open_files.shares.limit / DESCRIPTORS_DIVISOR;
             let places = broker.node.config.settings.http.connections_max.min(descriptors.max(1));
-            let gate = Rc::new(Gate::new(&broker, self.model, attach));
+            let gate = Rc::new(Gate::new(&broker, self.model));
             for (port, socket) in self.sockets {
                 spawn_local(accept(Rc::clone(&gate), port, socket, places));
             }
