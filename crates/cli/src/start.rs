@@ -187,7 +187,8 @@ const OPTIONS: &str =
   -daemon               run in the background, and log to a file
   --override NAME=VALUE change a setting, such as listeners=PLAINTEXT://localhost:9192,
                         metrics.listener=localhost:9504 or log.dirs=DIR; can be repeated
-  --secure              create certificates and an administrator, and demand logins
+  --secure              create certificates and an administrator, and demand logins;
+                        the schema registry and the HTTP API are off until you set their listeners
   --nodes N             run a cluster of N processes on this machine
   --base-port PORT      the first port of that cluster
   --temporary           use free ports, and remove the data at the end

@@ -86,6 +86,8 @@ async fn topics_are_created_changed_emptied_and_deleted() {
     shell.ok("topic empty axb --dry-run");
     assert_eq!(shell.ok("consume axb -e -o 1h-ago"), "one");
     shell.ok("topic empty axb");
+    shell.shows("topic describe axb --offsets --json", r#""start":1,"end":1}"#);
+    shell.shows("topic describe copy --offsets --json", r#""start":0,"end":1}"#);
     assert_eq!([shell.ok("consume axb -e"), shell.ok("consume copy -e")], ["", "one"]);
     shell.refuses("topic delete copy a.*", "There is no topic a.*");
     shell.ok("topic delete axb --dry-run");

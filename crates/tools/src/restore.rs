@@ -57,7 +57,7 @@ const GRAMMAR: Grammar = Grammar {
         (
             "skip",
             Arg::Text("parts"),
-            "Do not restore these: groups, settings, quotas, users, acls.",
+            "Do not restore these: groups, settings, quotas, users, acls. A cluster without an authorizer needs --skip acls if the backup has some.",
             Show::Yes,
         ),
         (

@@ -64,7 +64,7 @@ const GRAMMAR: Grammar = Grammar {
         (
             "offset",
             Arg::Text("offset"),
-            "-o: Where to start: beginning, end, an offset, -N for N records before the end, s@MS for a time in milliseconds; e@MS is the time to end at. (default: beginning)",
+            "-o: Where to start: beginning, end, an offset, -N for N records before the end, 1h-ago, s@MS for a time in milliseconds; e@MS is the time to end at. (default: beginning)",
             Show::Yes,
         ),
         ("partition", Arg::Int("partition"), "-p: Only this partition.", Show::Yes),

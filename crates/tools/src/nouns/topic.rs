@@ -6,7 +6,7 @@ use kalda_client::admin::{
     AlterOp, ConfigChange, ConfigResource, NewTopic, Operation, ResourceKind, TopicListing,
     TopicRef,
 };
-use kalda_client::{Admin, Error, ErrorCode};
+use kalda_client::{Admin, Error, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_moves::empty::Emptying;
 use kalda_moves::kinds::{self, is_internal};
 use serde_json::json;
@@ -37,6 +37,8 @@ const UNSET: Opt = (
 );
 const IF_NOT_EXISTS: Opt =
     ("if-not-exists", Arg::None, "Leave a topic that exists as it is.", Show::Yes);
+const OFFSETS: Opt =
+    ("offsets", Arg::None, "Show where each partition begins and ends instead.", Show::Yes);
 const INTERNAL: Opt = ("internal", Arg::None, "Also list internal topics.", Show::Yes);
 
 const VERBS: &[Verb] = &[
@@ -45,7 +47,7 @@ const VERBS: &[Verb] = &[
     cluster_verb!("topic" "list" "", "Lists the topics with their partitions and replicas.",
         " --json", [INTERNAL, JSON], list),
     cluster_verb!("topic" "describe" " TOPIC", "Shows the partitions of a topic, and the settings that are not the default.",
-        " orders", [JSON], describe),
+        " orders --offsets", [OFFSETS, JSON], describe),
     cluster_verb!("topic" "alter" " TOPIC", "Changes settings, or adds partitions. New partitions change where keys go.",
         " orders -c retention.ms=30d", [PARTITIONS, CONFIG, UNSET, DRY_RUN, YES, JSON], alter),
     cluster_verb!("topic" "empty" " TOPIC", "Deletes all records of a topic. The topic and its offsets stay.",
@@ -161,9 +163,29 @@ fn list(request: &Request) -> Outcome {
 
 fn describe(request: &Request) -> Outcome {
     request.connected(async |client| existing(request, &client.admin()).await)?;
+    if request.parsed.has(OFFSETS.0) {
+        return offsets(request);
+    }
     let format = if request.parsed.has(JSON.0) { "--format=json" } else { "--format=table" };
     let topic = format!("--topic={}", regex_lite::escape(request.name()));
     request.hand_over(crate::topics::run, &["--describe", &topic, format], &[])
+}
+
+fn offsets(request: &Request) -> Outcome {
+    let rows = request.connected(async |client| {
+        let admin = client.admin();
+        let count = admin.describe_topic(&request.name().into(), i32::MAX).await?.partitions.len();
+        let all = (0..).take(count).map(|it| TopicPartition::new(request.name(), it));
+        let mut rows = Vec::from_iter(all.clone().map(|it| vec![it.partition.to_string()]));
+        for spec in [OffsetSpec::Earliest, OffsetSpec::Latest] {
+            let listed = admin.list_offsets(&all.clone().map(|it| (it, spec)).collect()).await?;
+            for (row, listed) in rows.iter_mut().zip(listed.into_values()) {
+                row.push(listed?.offset.map_or("-".to_owned(), |it| it.to_string()));
+            }
+        }
+        Ok(rows)
+    })?;
+    print_table(Format::of(&request.parsed)?, &["PARTITION", "START", "END"], &rows)
 }
 
 fn alter(request: &Request) -> Outcome {
