@@ -16,6 +16,7 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 use hyper::client::conn::http1;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
 use hyper::http::request::Builder;
+use hyper::http::uri::Scheme;
 use hyper::{Method, Request, Uri};
 use hyper_util::rt::TokioIo;
 use kalda_net::Net;
@@ -56,7 +57,7 @@ impl HttpError {
     }
 }
 
-/// Gets the text at a URL.
+/// Gets the text at a URL. Without `tls`, a server at `https://` needs a certificate that the system trusts.
 ///
 /// # Errors
 /// The server cannot be reached, does not respond in time, or responds with another status than 200.
@@ -205,6 +206,11 @@ async fn exchange(
 ) -> Result<(hyper::StatusCode, Option<Duration>, String), AnyError> {
     let uri: Uri = url.parse()?;
     let host = uri.host().ok_or("the URL has no host")?.trim_matches(['[', ']']);
+    // Whatever the caller has left out, a request to such a URL must not travel as clear text.
+    let default = (tls.is_none() && uri.scheme() == Some(&Scheme::HTTPS))
+        .then(|| kalda_security::tls::client_config(&|_| None))
+        .transpose()?;
+    let tls = tls.or(default.as_ref());
     let port = uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
     let mut stream = net.connect(host, port).await?;
     if let Some(tls) = tls {
@@ -322,6 +328,18 @@ mod tests {
             String::from_utf8(request[..len].to_vec()).unwrap()
         });
         (url, served)
+    }
+
+    #[tokio::test]
+    async fn https_is_encrypted_also_without_settings() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("https://{}/", listener.local_addr().unwrap());
+        let first_byte = async { listener.accept().await.unwrap().0.read_u8().await.unwrap() };
+        tokio::select! {
+            // The type of a record with a handshake.
+            byte = first_byte => assert_eq!(byte, 22),
+            ended = get_with_token(&SystemNet, &url, None, "secret") => panic!("{ended:?}"),
+        }
     }
 
     #[tokio::test]

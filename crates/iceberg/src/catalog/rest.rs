@@ -126,11 +126,16 @@ impl RestCatalog {
         body: Option<&Value>,
     ) -> Result<String, HttpError> {
         let (net, tls, authorization) =
-            (&*self.environment.net, self.tls.as_ref(), session.authorization.as_deref());
+            (&*self.environment.net, self.tls_for(url), session.authorization.as_deref());
         match body {
             Some(body) => http::post_large(net, url, tls, authorization, body.to_string()).await,
             None => http::get_large(net, url, tls, authorization).await,
         }
+    }
+
+    /// The catalog and its token endpoint may have different schemes.
+    fn tls_for(&self, url: &str) -> Option<&Arc<ClientConfig>> {
+        self.tls.as_ref().filter(|_| url.starts_with("https://"))
     }
 
     async fn log_in(&self) -> Result<Session> {
@@ -155,8 +160,10 @@ impl RestCatalog {
             Login::Client { credential, endpoint, scope } => (credential, endpoint, scope),
         };
         let (id, secret) = credential.split_once(':').unwrap_or(("", credential));
+        let url = endpoint.clone().unwrap_or_else(|| format!("{}/v1/oauth/tokens", self.uri));
         let request = TokenRequest {
-            url: endpoint.clone().unwrap_or_else(|| format!("{}/v1/oauth/tokens", self.uri)),
+            tls: self.tls_for(&url).cloned(),
+            url,
             authorization: String::new(),
             body: form(&[
                 ("grant_type", "client_credentials"),
@@ -164,7 +171,6 @@ impl RestCatalog {
                 ("client_secret", secret),
                 ("scope", scope),
             ]),
-            tls: self.tls.clone(),
         };
         let response = http::request_token(&*self.environment.net, &request)
             .await

@@ -17,6 +17,7 @@ const OPTIONS: &str = "iceberg.store.config.file";
 const URI: &str = "iceberg.catalog.uri";
 const TOKEN: &str = "iceberg.catalog.token";
 const CREDENTIAL: &str = "iceberg.catalog.credential";
+const ENDPOINT: &str = "iceberg.catalog.oauth2.server.uri";
 const AUTHORITIES: &str = "iceberg.catalog.ca.file";
 
 #[derive(Clone, Debug)]
@@ -51,24 +52,28 @@ impl TableSettings {
             (Some(token), None) => Login::Token(token.to_owned()),
             (None, Some(credential)) => Login::Client {
                 credential: credential.to_owned(),
-                endpoint: url(from, "iceberg.catalog.oauth2.server.uri")?,
+                endpoint: url(from, ENDPOINT)?,
                 scope: text("iceberg.catalog.scope").unwrap_or_default().to_owned(),
             },
             (Some(_), Some(_)) => {
                 return Err(from.invalid(URI, &format!("set {TOKEN} or {CREDENTIAL}, not both")));
             }
         };
-        let trust = |file: &str| {
-            let setting = |name: &str| match name {
-                "ssl.truststore.type" => Some("PEM".to_owned()),
-                "ssl.truststore.location" => Some(file.to_owned()),
-                _ => None,
-            };
-            kalda_security::tls::client_config(&setting)
-                .map_err(|it| from.invalid(AUTHORITIES, &it.to_string()))
+        let endpoint = text(ENDPOINT).unwrap_or_default();
+        let has_tls = [&*uri, endpoint].iter().any(|it| it.starts_with("https://"));
+        if text(AUTHORITIES).is_some() && !has_tls {
+            return Err(
+                from.invalid(URI, &format!("{AUTHORITIES} has an effect only with https://"))
+            );
+        }
+        let trust = |name: &str| match name {
+            "ssl.truststore.type" => text(AUTHORITIES).map(|_| "PEM".to_owned()),
+            "ssl.truststore.location" => text(AUTHORITIES).map(str::to_owned),
+            _ => None,
         };
-        let (tls, warehouse) =
-            (text(AUTHORITIES).map(trust).transpose()?, text("iceberg.catalog.warehouse"));
+        let tls = has_tls.then(|| kalda_security::tls::client_config(&trust)).transpose();
+        let tls = tls.map_err(|it| from.invalid(AUTHORITIES, &it.to_string()))?;
+        let warehouse = text("iceberg.catalog.warehouse");
         Ok(Self {
             store,
             catalog: Some(CatalogSettings {
