@@ -2,8 +2,10 @@
 import base64
 import http.server
 import json
+import os
 import pathlib
 import re
+import shutil
 import signal
 import socket
 import ssl
@@ -26,6 +28,11 @@ DUCKDB = [f"duckdb{part}==1.5.5" for part in ("", "_extension_avro", "_extension
 PACKAGES = ["pyiceberg==0.12.0", "pyarrow==27.0.0", "polars==2.2.0", "fastavro==1.14.0", "confluent-kafka==2.16.1", *DUCKDB]
 SPARK = ["org.apache.spark:spark-sql_2.13:4.1.2", "org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0"]
 PLACES = "SELECT _kafka_partition, _kafka_offset, string(_kafka_key) FROM lake.kalda.orders"
+
+
+def pid_of(node: Node) -> int:
+    assert node.process, "the node runs"
+    return int(node.process.pid)
 
 
 class Lake:
@@ -85,7 +92,7 @@ class Lake:
 
     def has_writer(self) -> bool:
         """Whether the first node has the thread that writes tables."""
-        threads = call(["cat", *pathlib.Path(f"/proc/{self.nodes[0].process.pid}/task").glob("*/comm")], check=False)
+        threads = call(["cat", *pathlib.Path(f"/proc/{pid_of(self.nodes[0])}/task").glob("*/comm")], check=False)
         return "kalda-tables" in threads.stdout
 
     def java(self) -> list[str]:
@@ -136,10 +143,10 @@ def empty_store(scene: Scene) -> None:
     store.mkdir()
     with cluster.running(lake.nodes):
         lake.await_job("orders", "paused: the table at .*/kalda/orders is missing")
-        health = [scene.binary, "cluster", "health", "-b", servers(lake.nodes)]
-        until("alert", lambda: "JobFailed" in call(health, check=False).stdout)
         early = erase(scene, lake.nodes, "orders", "--key", SECRET, "--timeout", 3, check=False)
         expect(early.returncode != 0 and "is missing" in early.stderr, f"the erasure does not wait for the table: {early}")
+        health = [scene.binary, "cluster", "health", "-b", servers(lake.nodes)]
+        until("alert", lambda: "alert: the table in orders fails" in call(health, check=False).stdout)
         expect(not list(store.iterdir()), "the empty store has got a table")
         away.replace(store)
         expect_contains(erase(scene, lake.nodes, "orders", "--resume").stdout, "1 from the Iceberg tables")
@@ -149,6 +156,28 @@ def empty_store(scene: Scene) -> None:
         lake.await_job("orders", "is missing")
         lake.kalda("topic", "alter", "orders", "--unset", "iceberg.locations")
         lake.compare(readers=["duckdb"])
+
+
+def compacted_and_unreadable(scene: Scene) -> None:
+    tier = scene.folder("tier")
+    cleaner = ["log.cleaner.backoff.ms=100", "log.initial.task.delay.ms=0"]
+    lake = Lake(scene, 1, *cleaner, "remote.log.storage.system.enable=true", f"rsm.config.storage.url=file://{tier}")
+    compact = ["cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0"]
+    with cluster.running(lake.nodes):
+        lake.configure("create", "orders", *compact, "iceberg.mode=text", "iceberg.commit.ms=86400000")
+        lake.configure("create", "plain", *compact)
+        lake.await_job("orders", "has all records")
+        for topic in ["orders"] * 5 + ["plain"] * 5:
+            write(scene, lake.nodes, topic, [("same", "v")])
+        until("compaction", lambda: len(scene.read(servers(lake.nodes), "plain")) <= 2)
+        lake.configure("alter", "orders", "iceberg.commit.ms=100")
+        expect(len(lake.compare(readers=["duckdb"])) == 5, "compaction has not waited for the table")
+        lake.configure("create", "lost", "diskless.enable=true")
+        write(scene, lake.nodes, "lost", [("k", "v")])
+    shutil.rmtree(tier / "diskless")
+    with cluster.running(lake.nodes):
+        lake.configure("alter", "lost", "iceberg.mode=text")
+        lake.await_job("lost", "waits: offset 0 of lost-0 cannot be read")
 
 
 def logins(scene: Scene) -> None:
@@ -164,12 +193,14 @@ def logins(scene: Scene) -> None:
         *AUTHORIZER,
     )
     alice = scene.directory / "alice"
-    alice.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={module} username=alice password=secret;\n")
+    account = f"{module} username=alice password=secret;"
+    alice.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={account}\n")
+    url = f"{lake.catalog}/v1/namespaces/kalda/tables/orders"
 
     def status(login: bytes) -> int:
         headers = {"authorization": f"Basic {base64.b64encode(login).decode()}"} if login else {}
         try:
-            with urllib.request.urlopen(urllib.request.Request(f"{lake.catalog}/v1/namespaces/kalda/tables/orders", headers=headers)):
+            with urllib.request.urlopen(urllib.request.Request(url, headers=headers)):
                 return 200
         except urllib.error.HTTPError as error:
             return error.code
@@ -202,6 +233,9 @@ def token_over_tls(scene: Scene) -> None:
         def do_GET(self) -> None:
             tokens.add(self.headers["authorization"])
             self.send_error(403)
+
+        def log_message(self, format: str, *arguments: object) -> None:
+            """Prints nothing."""
 
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificate, key)
@@ -268,13 +302,13 @@ def frozen(scene: Scene) -> None:
             deadline = time.monotonic() + 60
             while files() <= before:
                 expect(time.monotonic() < deadline, "no data file within a minute")
-            node.process.send_signal(signal.SIGSTOP)
+            os.kill(pid_of(node), signal.SIGSTOP)
         try:
             until("other leader", lambda: leader() != node.id)
             write(scene, first, "orders", [("k", "v")])
             lake.await_rows("orders", len(scene.read(servers(first), "orders")))
         finally:
-            node.process.send_signal(signal.SIGCONT)
+            os.kill(pid_of(node), signal.SIGCONT)
         cluster.await_whole(scene.binary, lake.nodes)
         return "another program has changed the table" in node.output().read_text()
 
@@ -331,6 +365,7 @@ def other_catalog(scene: Scene) -> None:
 CHECKS = {
     "one node: existing records, a view, an erasure, and a topic that is created again": one_node,
     "one node: an empty store pauses the table and holds up an erasure": empty_store,
+    "one node: compaction waits for the table, and a record that cannot be read is named": compacted_and_unreadable,
     "one node: the catalog needs a login and Read": logins,
     "one node: only a trusted catalog gets the token": token_over_tls,
     "values: Avro, Protobuf and JSON Schema equal what pyarrow writes": values,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicRef;
 use kalda_client::{Client, ClientBuilder};
-use kalda_extensions::tables::{LOCATIONS, Settings};
+use kalda_extensions::tables::Settings;
 use kalda_inspect::schemas::Schemas;
 use tokio::time::Instant;
 
@@ -18,7 +18,7 @@ use crate::reading::{self, Logs, Reading};
 use crate::schema::Schema;
 use crate::state::{self, Position, Positions};
 use crate::upkeep::SNAPSHOTS_MAX;
-use crate::warehouse::Table;
+use crate::warehouse::{Table, missing};
 use crate::{Error, Listed, Result, Warehouse};
 
 /// A turn commits after this time, so that a long backlog does not stop the other tables.
@@ -50,7 +50,7 @@ pub struct Wish {
     pub source_id: String,
     /// The settings `iceberg.*` of the topic.
     pub settings: Settings,
-    /// The value of [`LOCATIONS`] of the source.
+    /// The value of `iceberg.locations` of the source.
     pub locations: Vec<String>,
 }
 
@@ -227,14 +227,6 @@ impl Rows {
         }
         Ok(())
     }
-}
-
-/// The error for one of the [`LOCATIONS`] of `topic` that has no table.
-#[must_use]
-pub fn missing(location: &str, topic: &str) -> Error {
-    Error::Paused(format!(
-        "the table at {location} is missing. Bring it back, or give it up with `kalda topic alter {topic} --unset {LOCATIONS}`"
-    ))
 }
 
 async fn open<'a>(warehouse: &'a Warehouse, wish: &Wish, logs: &Logs) -> Result<Table<'a>> {

@@ -20,11 +20,11 @@ mod state;
 mod upkeep;
 mod warehouse;
 
-pub use append::{Progress, Wish, Writer, missing};
+pub use append::{Progress, Wish, Writer};
 pub use catalog::{Login, RestCatalog, serve};
 pub use erase::Erasure;
 pub use files::Row;
-pub use warehouse::{Listed, Warehouse};
+pub use warehouse::{Listed, Warehouse, missing};
 
 use kalda_bucket::BucketError;
 

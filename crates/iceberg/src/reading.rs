@@ -14,8 +14,8 @@ use crate::{Error, Result, Wish, pause};
 
 /// A poll waits this long also after it has passed the last markers of transactions.
 const POLL_WAIT: Duration = Duration::from_millis(20);
-/// The longest time in which no position advances.
-const STALL_MAX: Duration = Duration::from_secs(20);
+/// The longest time in which no position advances. It is shorter than a turn, which would else end without an error.
+const STALL_MAX: Duration = Duration::from_secs(8);
 
 /// The readable offsets of each partition.
 pub(crate) type Logs = BTreeMap<TopicPartition, Range<i64>>;
@@ -133,10 +133,13 @@ impl Reading {
 
     /// The next records, which may be none. `None` at the end.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<ConsumedRecord>>> {
-        let Some((first, _)) = self.left.first_key_value() else { return Ok(None) };
+        let Some((first, range)) = self.left.first_key_value() else { return Ok(None) };
         let polled = match self.consumer.poll(POLL_WAIT).await {
             Ok(records) if records.is_empty() && self.advanced.elapsed() > STALL_MAX => {
-                return Err(Error::Unavailable(format!("{first} cannot be read")));
+                return Err(Error::Unavailable(format!(
+                    "offset {} of {first} cannot be read",
+                    range.start
+                )));
             }
             Err(kalda_client::Error::LogTruncated { partition, .. }) => {
                 return has_lost(&partition);

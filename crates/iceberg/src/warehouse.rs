@@ -11,12 +11,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kalda_bucket::{Bucket, BucketError};
 use kalda_client::Environment;
-use kalda_extensions::tables::Name;
+use kalda_extensions::tables::{LOCATIONS, Name};
 
 use crate::catalog::{RestCatalog, Version, directory};
 use crate::manifests::{self, Entry, Manifest};
 use crate::metadata::Snapshot;
-use crate::state::SOURCE;
+use crate::state::{SOURCE, TOPIC};
 use crate::{Error, Result, damaged, pause};
 
 /// No namespace has this name.
@@ -91,6 +91,30 @@ impl Warehouse {
         Ok(self.open(name).await?.is_some_and(|it| it.property(SOURCE) == Some(source)))
     }
 
+    /// Returns whether any table has records of `source`. Lists a table of the `locations` again if the store has lost
+    /// its marker, so that erasures find the table.
+    ///
+    /// # Errors
+    /// One of the `locations` has no such table.
+    pub async fn find_all(&self, source: &str, locations: &[String]) -> Result<bool> {
+        let listed = self.list(Some(source)).await?;
+        for location in locations {
+            let mut parts = location.rsplit('/');
+            let name =
+                parts.next().zip(parts.next()).map(|(table, space)| format!("{space}.{table}"));
+            let name =
+                name.and_then(|it| Name::parse(&it)).filter(|it| self.location(it) == *location);
+            let Some(name) = name else { return Err(missing(location, source)) };
+            let table = self.open(&name).await?.filter(|it| it.property(SOURCE) == Some(source));
+            let topic = table.and_then(|it| it.property(TOPIC).map(str::to_owned));
+            let topic = topic.ok_or_else(|| missing(location, source))?;
+            if !listed.iter().any(|it| it.name == name) {
+                self.mark(&Listed { name, topic, source: source.to_owned() }).await?;
+            }
+        }
+        Ok(!listed.is_empty() || !locations.is_empty())
+    }
+
     pub(crate) async fn mark(&self, Listed { name, topic, source }: &Listed) -> Result<()> {
         Ok(self
             .bucket
@@ -141,6 +165,14 @@ impl Warehouse {
     pub(crate) fn random_id(&self) -> i64 {
         self.environment.rng.below(i64::MAX.unsigned_abs()) as i64 + 1
     }
+}
+
+/// The error for one of the [`LOCATIONS`] of `topic` that has no table.
+#[must_use]
+pub fn missing(location: &str, topic: &str) -> Error {
+    Error::Paused(format!(
+        "the table at {location} is missing. Bring it back, or give it up with `kalda topic alter {topic} --unset {LOCATIONS}`"
+    ))
 }
 
 impl std::fmt::Debug for Warehouse {

@@ -2,7 +2,7 @@
 
 use kalda_bucket::Fault;
 use kalda_extensions::state::erasure::{Bound, ErasureTarget, Order, SetAside};
-use kalda_iceberg::Erasure;
+use kalda_iceberg::{Erasure, missing};
 
 use super::*;
 
@@ -81,4 +81,25 @@ async fn the_files_of_a_dropped_table_are_named() {
     let mut erasure = erasure(&scene, ErasureTarget::Offset, 1);
     finish(&mut erasure, &scene).await.unwrap();
     assert_eq!(erasure.unreached, ["the files of the dropped table kalda.t"]);
+}
+
+#[tokio::test]
+async fn a_noted_table_is_found_without_its_marker_and_missed_without_its_metadata() {
+    let scene = Scene::new().await;
+    scene.write(0, "zsecret").await;
+    scene.turn().await.unwrap();
+    let (warehouse, noted) = (scene.warehouse(), ["s3://lake/of/kalda/t".to_owned()]);
+    scene.bucket.delete("topic-tables/of-t/of-t/kalda.t").await.unwrap();
+    assert_eq!(warehouse.find_all("t", &noted).await, Ok(true));
+    finish(&mut erasure(&scene, ErasureTarget::Offset, 1), &scene).await.unwrap();
+    assert_eq!(scene.keys().await, "");
+    let elsewhere = "s3://other/kalda/t".to_owned();
+    assert_eq!(
+        warehouse.find_all("t", std::slice::from_ref(&elsewhere)).await,
+        Err(missing(&elsewhere, "t"))
+    );
+    for key in [scene.objects(".json"), scene.objects(".text")].concat() {
+        scene.bucket.delete(&key).await.unwrap();
+    }
+    assert_eq!(warehouse.find_all("t", &noted).await, Err(missing(&noted[0], "t")));
 }

@@ -39,7 +39,10 @@ impl Planned {
             // Throttles name the brokers of the source.
             if !matches!(Class::of(name), Class::Throttle | Class::State | Class::Table) {
                 new.configs.entry(name.clone()).or_insert_with(|| value.clone());
-            } else if name == tables::MODE && tables::Mode::parse(value).is_some() {
+            } else if name == tables::MODE
+                && tables::Mode::parse(value).is_some()
+                && !new.configs.contains_key(name)
+            {
                 notes(format!(
                     "{} is written to no table. Set {name}, and a new {}.",
                     new.name,

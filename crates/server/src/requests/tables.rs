@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_extensions::jobs::{self, JobStatus, State};
-use kalda_extensions::tables::{LOCATIONS, MODE, Settings};
-use kalda_iceberg::{Error, Listed, Warehouse, Wish, missing};
+use kalda_extensions::tables::{BEHIND_MS_MAX, LOCATIONS, MODE, Settings};
+use kalda_iceberg::{Error, Warehouse, Wish, missing};
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, Image, KALDA_TABLES, TopicImage};
 use kalda_model::BrokerId;
@@ -21,8 +21,6 @@ use crate::node::Node;
 
 /// A table whose store, catalog or topic fails for longer needs an operator.
 const FAILING_MS_MAX: i64 = 120_000;
-/// The same for a table that does not reach the end of its topic.
-const BEHIND_MS_MAX: i64 = 900_000;
 
 /// What this broker knows about the tables that it writes.
 #[derive(Debug, Default)]
@@ -173,15 +171,10 @@ pub(super) async fn erasure_status(
 
 /// Fails if a table of the [`LOCATIONS`] is missing.
 async fn has_tables(broker: &Broker, topic: &TopicImage) -> Result<bool, Error> {
-    let (mut lacking, mut has_any) = (locations(&broker.node.image(), topic), false);
-    if let Some(warehouse) = broker.tables.warehouse(&broker.node, false)? {
-        for Listed { name, .. } in warehouse.list(Some(&topic.name)).await? {
-            has_any = true;
-            let location = warehouse.location(&name);
-            if lacking.contains(&location) && warehouse.has(&name, &topic.name).await? {
-                lacking.retain(|it| *it != location);
-            }
-        }
+    let noted = locations(&broker.node.image(), topic);
+    match (broker.tables.warehouse(&broker.node, false)?, noted.first()) {
+        (Some(warehouse), _) => warehouse.find_all(&topic.name, &noted).await,
+        (None, Some(location)) => Err(missing(location, &topic.name)),
+        (None, None) => Ok(false),
     }
-    lacking.first().map_or(Ok(has_any), |it| Err(missing(it, &topic.name)))
 }

@@ -162,7 +162,8 @@ async fn turn(broker: &Broker, notes: &mpsc::Sender<Note>, writer: &mut Writer, 
             if progress.lag > 0 { it.due_ms = now_ms } else { it.complete_ms = begun_ms }
         }
         Err(error) => {
-            if it.failure.as_ref().is_none_or(|known| known.0 != *error) {
+            let is_new = it.failure.as_ref().is_none_or(|known| known.0 != *error);
+            if is_new {
                 tracing::warn!(
                     "the table {} of {} does not advance: {error}",
                     settings.name,
@@ -170,7 +171,10 @@ async fn turn(broker: &Broker, notes: &mpsc::Sender<Note>, writer: &mut Writer, 
                 );
             }
             it.failure = Some((error.clone(), it.failure.as_ref().map_or(now_ms, |known| known.1)));
-            it.due_ms = now_ms + retry_ms(error).min(settings.commit_ms);
+            // A table that keeps failing slowly leaves most of the time to the others.
+            let rest_ms = if is_new { 0 } else { (now_ms - begun_ms) * 4 };
+            it.due_ms =
+                now_ms + retry_ms(error).min(settings.commit_ms).max(rest_ms.min(PAUSED_RETRY_MS));
         }
     });
 }
