@@ -68,7 +68,7 @@ const GRAMMAR: Grammar = Grammar {
         (
             "schedule",
             Arg::Text("interval or off"),
-            "Let the brokers make a backup in this interval (15m, 6h, 1d). Each of them needs the files and the directory.",
+            "Let the brokers make a backup in this interval (15m, 6h, 1d). Create the directory first, readable only by the brokers. Each of them needs it, and the files that other options name.",
             Show::Yes,
         ),
         (

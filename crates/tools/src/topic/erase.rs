@@ -215,10 +215,9 @@ fn text(report: &ErasureReport) -> String {
         Kind::Tier => format!("None found: in {count} of the partitions in the object store"),
         Kind::Replica | Kind::Broker => format!("None found: in {count} of the replicas"),
     }));
-    if report.places.iter().all(|(_, place)| place.kind != Kind::Backups) {
-        lines
-            .push("Backups:    none are scheduled; other backups and mirrors are unchanged".into());
-    }
+    let is_scheduled = report.places.iter().any(|(_, place)| place.kind == Kind::Backups);
+    let scheduled = if is_scheduled { "" } else { "none are scheduled; " };
+    lines.push(format!("Backups:    {scheduled}other backups and mirrors are unchanged"));
     lines.extend(unreached(report).iter().map(|it| format!("Unchecked:  {it}")));
     lines.join("\n")
 }
