@@ -3,8 +3,10 @@ import base64
 import contextlib
 import dataclasses
 import functools
+import itertools
 import os
 import pathlib
+import random
 import shutil
 import socket
 import struct
@@ -15,6 +17,11 @@ import uuid
 
 READY_SECONDS_MAX = 60
 STOP_SECONDS_MAX = 30
+
+# The kernel gives the ports from 32768 on to clients, also while the node that is to listen there has not started.
+# A random beginning keeps two suites apart.
+PORTS = range(11_000, 18_000)
+NEXT_PORTS = itertools.islice(itertools.cycle(PORTS), random.randrange(len(PORTS)), None)
 
 # Every check creates groups, which would each wait three seconds for their first members. Streams groups
 # would wait 45 seconds for a killed process. Many checks use old timestamps, whose records retention would
@@ -127,12 +134,20 @@ def started(command, directory, bootstrap, environment=None):
 
 
 def free_ports(count):
-    """Free ports. All are held until the last one is found, so that they differ."""
-    with contextlib.ExitStack() as held:
-        sockets = [held.enter_context(socket.socket()) for _ in range(count)]
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
+    """Free ports that no earlier call has returned lately."""
+    ports = list(itertools.islice(filter(is_free, itertools.islice(NEXT_PORTS, len(PORTS))), count))
+    if len(ports) < count:
+        raise BrokerFailed(f"no port from {PORTS[0]} to {PORTS[-1]} is free")
+    return ports
+
+
+def is_free(port: int) -> bool:
+    with socket.socket() as probe:
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+    return True
 
 
 def await_ready(bootstrap, complain_if_ended):
