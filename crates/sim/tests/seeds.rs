@@ -94,7 +94,7 @@ fn tiered_topics_lose_nothing() {
 /// The brokers delete unused objects twice a second, while replicas move and crash.
 #[test]
 fn diskless_topics_lose_nothing() {
-    let outcomes = [11, 14].map(|seed| {
+    let [_, busy] = [11, 14].map(|seed| {
         watched(Options {
             seed,
             seconds: 20,
@@ -104,11 +104,8 @@ fn diskless_topics_lose_nothing() {
             is_verbose: false,
         })
     });
-    // The faults of one seed can keep the producers waiting for most of its run.
-    assert!(
-        outcomes.iter().any(|it| it.diskless_objects > 10 && it.tiered_segments > 5),
-        "{outcomes:?}"
-    );
+    // The faults of seed 11 keep the producers waiting for most of its run.
+    assert!(busy.diskless_objects > 10 && busy.tiered_segments > 5, "{busy:?}");
 }
 
 /// No disk and no object has a record whose erasure was reported, and all other records stay.
