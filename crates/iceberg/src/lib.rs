@@ -1,6 +1,6 @@
 //! Topics as tables of Apache Iceberg, in format version 2.
 //!
-//! The writer is a client of the cluster, and the table is its only state. Each commit stores rows and offsets
+//! The writer is a client of the cluster, and keeps its offsets in the table. Each commit stores rows and offsets
 //! together, and only if no other writer has committed since the writer loaded the table. So each record is one row,
 //! whichever writers run or fail. See `docs/decisions/0053-a-table-is-its-own-state.md`.
 //!

@@ -10,7 +10,7 @@ use crate::failure::{Blame, Failure, Outcome, cause};
 use crate::options::{BROKERS, Parsed, SETTINGS};
 use crate::output::complain;
 
-/// How long the first contact may take. A person who has mistyped an address should not wait for a minute.
+/// The timeout of the first request. It is short, so that a command soon reports a wrong address.
 const CONTACT_MS: &str = "5000";
 
 /// Runs a tool's work on one thread, so that the tool starts within a few milliseconds.
