@@ -118,6 +118,7 @@ impl Controller<'_> {
                 member.broker_epoch == ANY_EPOCH || member.broker_epoch == broker.epoch.0;
             let is_usable = partition.isr.contains(&id)
                 || (broker.has_online(partition.directory_of(id))
+                    && !self.image.is_suspended(id)
                     && !space.is_full(topic, partition, id));
             broker.is_active() && is_same_epoch && is_usable
         })

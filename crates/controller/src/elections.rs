@@ -65,14 +65,17 @@ impl Controller<'_> {
         Decision { records, response }
     }
 
-    /// Elects the preferred leaders that are in sync and have space, at most a thousand per call.
+    /// Elects the preferred leaders that are in sync and have a good disk, at most a thousand per call.
     #[must_use]
     pub fn balance_leaders(&self, sessions: &mut BrokerSessions) -> Decision<()> {
         let (deprioritized, space) = (self.deprioritized(), &sessions.disk_space);
+        let avoided = self.image.avoided_disks();
         let wants = |partition: &PartitionRegistration| {
             let preferred = in_order_of_leading(&partition.replicas, &deprioritized).next();
             let is_wanted = preferred != Some(partition.leader)
-                && !preferred.is_some_and(|id| space.is_short(partition, id));
+                && !preferred.is_some_and(|id| {
+                    space.is_short(partition, id) || avoided.has_replica(partition, id)
+                });
             is_wanted.then_some(Election::Preferred)
         };
         let records = self.change_some(

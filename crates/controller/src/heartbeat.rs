@@ -67,12 +67,8 @@ impl Controller<'_> {
                 next = now;
             }
         }
-        sessions.disk_space.on_heartbeat(request);
-        if !sessions.unsettled.contains_key(&broker.id) {
-            let most = sessions.changes_per_decision.saturating_sub(draft.records.len());
-            let space = &sessions.disk_space;
-            draft.step(|controller| (controller.relieve(broker.id, space, most), ()));
-        }
+        draft.records.extend(self.renew_leases(broker.id, &request.kalda_leases));
+        self.on_disks_reported(request, &mut draft, sessions, now_ms);
         if next == State::ShutdownNow {
             sessions.end(broker.id);
         }
@@ -105,6 +101,32 @@ impl Controller<'_> {
         sessions.end(id);
         sessions.unsettled.insert(id, Goal::Fenced);
         Decision { records: self.settle(sessions), response: () }
+    }
+
+    /// Works around the log directories of a broker that are nearly full or slow.
+    fn on_disks_reported(
+        &self,
+        request: &BrokerHeartbeatRequest,
+        draft: &mut Draft<'_>,
+        sessions: &mut BrokerSessions,
+        now_ms: MonotonicMs,
+    ) {
+        let id = BrokerId(request.broker_id);
+        sessions.disk_space.on_heartbeat(request);
+        draft.records.extend(self.judge_disks(
+            id,
+            &request.kalda_sync_times,
+            &mut sessions.disk_times,
+            now_ms,
+        ));
+        if sessions.unsettled.contains_key(&id) {
+            return;
+        }
+        let (space, changes_max) = (&sessions.disk_space, sessions.changes_per_decision);
+        let most = changes_max.saturating_sub(draft.records.len());
+        draft.step(|controller| (controller.relieve(id, space, most), ()));
+        let most = changes_max.saturating_sub(draft.records.len());
+        draft.step(|controller| (controller.avoid_slow_disks(id, space, most), ()));
     }
 
     fn next_state(

@@ -13,6 +13,7 @@ use kalda_model::{BrokerEpoch, BrokerId, MonotonicMs, Offset};
 use crate::disk_space::DiskSpace;
 use crate::partition_updates::Bookmark;
 use crate::settling::{CHANGES_PER_DECISION, Goal, in_doubt};
+use crate::slow_disks::DiskTimes;
 
 /// The session of a broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -20,6 +21,8 @@ struct Session {
     /// The broker epoch of the session.
     epoch: BrokerEpoch,
     last_contact_ms: MonotonicMs,
+    /// Until when the broker has waited for the response, and so could not send another heartbeat.
+    waited_until_ms: MonotonicMs,
     /// The time of the last metadata fetch. Brokers fetch all the time.
     fetched_ms: Option<MonotonicMs>,
     /// When [`BrokerSessions::take_late`] last returned the broker.
@@ -48,6 +51,9 @@ pub struct BrokerSessions {
     by_broker: BTreeMap<BrokerId, Session>,
     /// The log directories that are short of space.
     pub(crate) disk_space: DiskSpace,
+    /// How long their syncs take.
+    pub(crate) disk_times: DiskTimes,
+
     /// Brokers whose partitions do not match their state yet.
     pub(crate) unsettled: BTreeMap<BrokerId, Goal>,
     /// Where the next decision about each broker continues.
@@ -74,6 +80,7 @@ impl BrokerSessions {
             late_ms: i64::MAX,
             by_broker: BTreeMap::new(),
             disk_space: DiskSpace::default(),
+            disk_times: DiskTimes::default(),
             unsettled: BTreeMap::new(),
             bookmarks: BTreeMap::new(),
             balanced: Bookmark::default(),
@@ -110,7 +117,7 @@ impl BrokerSessions {
             return Some(MonotonicMs(0));
         }
         let running = self.by_broker.values().filter(|session| !session.has_ended);
-        running.map(|session| session.last_contact_ms + self.session_timeout_ms).min()
+        running.map(|session| session.renewed_ms() + self.session_timeout_ms).min()
     }
 
     /// Handles a metadata fetch. It shows that the broker is alive, but only heartbeats extend its
@@ -127,6 +134,13 @@ impl BrokerSessions {
         for session in self.by_broker.values_mut() {
             session.last_contact_ms += ms;
             session.fetched_ms = session.fetched_ms.map(|at| at + ms);
+        }
+    }
+
+    /// A decision of `appended_ms` was not committed before `now_ms`, and later heartbeats have waited for it.
+    pub fn on_commit_awaited(&mut self, appended_ms: MonotonicMs, now_ms: MonotonicMs) {
+        for session in self.by_broker.values_mut().filter(|it| it.last_contact_ms >= appended_ms) {
+            session.waited_until_ms = now_ms;
         }
     }
 
@@ -229,7 +243,7 @@ impl BrokerSessions {
         let timeout_ms = self.session_timeout_ms;
         let mut expired = Vec::new();
         for (id, session) in &mut self.by_broker {
-            let is_over = now_ms >= session.last_contact_ms + timeout_ms;
+            let is_over = now_ms >= session.renewed_ms() + timeout_ms;
             if !session.has_ended && is_over {
                 session.has_ended = true;
                 session.shutdown_offset = None;
@@ -317,11 +331,15 @@ impl BrokerSessions {
     }
 
     fn is_over(&self, session: &Session, now_ms: MonotonicMs) -> bool {
-        now_ms >= session.last_contact_ms + self.session_timeout_ms
+        now_ms >= session.renewed_ms() + self.session_timeout_ms
     }
 }
 
 impl Session {
+    fn renewed_ms(&self) -> MonotonicMs {
+        self.last_contact_ms.max(self.waited_until_ms)
+    }
+
     /// When the last request of the broker came to this controller.
     fn received_ms(&self) -> Option<MonotonicMs> {
         self.fetched_ms.max(self.has_contact.then_some(self.last_contact_ms))
@@ -331,6 +349,7 @@ impl Session {
         Self {
             epoch,
             last_contact_ms: now_ms,
+            waited_until_ms: now_ms,
             fetched_ms: None,
             looked_for_ms: MonotonicMs(i64::MIN),
             has_contact: false,

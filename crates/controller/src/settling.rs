@@ -30,6 +30,8 @@ pub(crate) enum Goal {
     /// The broker leaves all ISRs, because all its log directories failed. Their ids stay in its
     /// registration.
     OutOfSync,
+    /// The broker is silent, and leaves all ISRs but those that it leads under a lease.
+    Suspended,
     /// The broker stays as it is registered: active, stopping, or without some log directories.
     AsRegistered,
 }
@@ -79,6 +81,11 @@ impl Controller<'_> {
         let Some(broker) = self.image.brokers.get(&id).filter(|broker| !broker.fenced) else {
             return (Vec::new(), true);
         };
+        if goal == Goal::Suspended {
+            let records = self.suspend_some(id, bookmark, most);
+            let is_last = records.len() < most;
+            return (records, is_last);
+        }
         let leaves_all = goal != Goal::AsRegistered || broker.in_controlled_shutdown;
         let may_be_empty = self.elr_enabled();
         let mut records = self.update_some(bookmark, most, |partition| {

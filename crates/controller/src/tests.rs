@@ -13,5 +13,6 @@ mod reassignments;
 mod security;
 mod settling;
 mod shrink;
+mod slowness;
 mod topic_rules;
 mod topics;

@@ -4,6 +4,8 @@
 //! Core crates take these as arguments instead of calling the system, so that a simulator can
 //! replace them. This crate does not depend on Kafka's terms.
 
+#[cfg(feature = "disk")]
+pub mod blocking;
 pub mod clock;
 #[cfg(feature = "disk")]
 pub mod disk;

@@ -14,6 +14,7 @@ mod controllers;
 mod delta;
 mod image;
 mod life;
+pub mod liveness;
 mod loader;
 mod opaque;
 mod releases;

@@ -44,6 +44,8 @@ pub struct DataDirectory {
     has_unsaved_start: AtomicBool,
     /// Whether the checkpoints may name deleted partitions.
     has_outdated_names: AtomicBool,
+    /// Whether a flush has begun since the disk was last measured.
+    is_used: AtomicBool,
     is_cordoned: AtomicBool,
     room: Mutex<Room>,
     /// The free space from which there is room again. 0 while there is enough, so that a Produce
@@ -148,6 +150,7 @@ impl DataDirectory {
             has_unsaved_start: AtomicBool::new(false),
             // The previous run may have left some.
             has_outdated_names: AtomicBool::new(true),
+            is_used: AtomicBool::new(false),
             is_cordoned: AtomicBool::new(false),
             room: Mutex::default(),
             enough_from: AtomicU64::new(0),
@@ -291,6 +294,15 @@ impl DataDirectory {
     /// Notes that a partition has files to remove later.
     pub fn note_removal(&self) {
         self.has_removals.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn note_use(&self) {
+        self.is_used.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a flush has begun since the last call.
+    pub fn take_use(&self) -> bool {
+        self.is_used.swap(false, Ordering::Relaxed)
     }
 
     pub(crate) fn note_unsaved_start(&self) {

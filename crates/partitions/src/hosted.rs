@@ -16,6 +16,7 @@ mod follow;
 mod handover;
 mod import;
 mod lead;
+mod lock;
 mod observe;
 mod read;
 mod relocate;
@@ -62,10 +63,12 @@ use crate::damages::Damages;
 use crate::directory::DataDirectory;
 use crate::fetcher_inbox::Inbox;
 use crate::isr_changes::IsrChanges;
+use crate::leases::{Lease, Leases};
 use crate::open_files::PartitionFiles;
 use crate::topic_settings::{TopicSettings, Writer};
 use damage::Damage;
 use handover::Handover;
+use lock::{StateGuard, StateLock};
 use transactions::Verifications;
 use waits::ProduceWait;
 use watch::{Committed, Progress};
@@ -98,7 +101,8 @@ pub struct HostedPartition {
     isr_changes: Arc<IsrChanges>,
     damages: Arc<Damages>,
     me: Weak<Self>,
-    state: Mutex<State>,
+    leases: Arc<Leases>,
+    state: StateLock,
 }
 
 /// The parts of a new [`HostedPartition`].
@@ -125,6 +129,8 @@ pub struct Hosting {
     pub isr_changes: Arc<IsrChanges>,
     /// Receives partitions with a damaged log.
     pub damages: Arc<Damages>,
+    /// Lets the leader acknowledge alone.
+    pub leases: Arc<Leases>,
     /// The monotonic clock.
     pub now_ms: MonotonicMs,
 }
@@ -135,6 +141,8 @@ struct State {
     partition: Partition,
     /// A copy from the settings, so that no append can pass a change of it.
     writer: Writer,
+    /// Set by the first producer with `acks=1`, if there are followers.
+    lease: Option<Arc<Lease>>,
     produce_waits: Vec<ProduceWait>,
     fetch_waits: Vec<Arc<ParkedFetch>>,
     /// Waiting `read_committed` fetches. The end of a transaction can make many records visible to
@@ -187,6 +195,7 @@ impl HostedPartition {
             log,
             partition,
             writer: settings.writer,
+            lease: None,
             produce_waits: Vec::new(),
             fetch_waits: Vec::new(),
             committed_waits: Vec::new(),
@@ -226,7 +235,8 @@ impl HostedPartition {
             isr_changes: hosting.isr_changes,
             damages: hosting.damages,
             me: Weak::clone(me),
-            state: Mutex::new(state),
+            leases: hosting.leases,
+            state: StateLock::new(state, Weak::clone(me)),
         });
         hosted.files.set_holder(&hosted.me);
         hosted.attach(&mut hosted.state.lock().log, &hosted.directory());
@@ -317,7 +327,9 @@ impl HostedPartition {
 
     /// The directory is about to be renamed. A running flush must not treat that as a disk error.
     pub fn on_deleted(&self) {
-        self.state.lock().log.on_deleted();
+        let mut state = self.state.lock();
+        let _at_disk = self.state.at_disk();
+        state.log.on_deleted();
     }
 
     /// Prevents other threads from replacing segments until the returned guard is dropped.
@@ -388,8 +400,8 @@ impl HostedPartition {
     }
 
     #[inline]
-    fn serving(&self) -> Result<MutexGuard<'_, State>, ErrorCode> {
-        let mut state = self.state.lock();
+    fn serving(&self) -> Result<StateGuard<'_>, ErrorCode> {
+        let mut state = self.state.lock_soon().ok_or(ErrorCode::KafkaStorageError)?;
         if let Some(error) = state.gone {
             return Err(error);
         }
@@ -407,8 +419,8 @@ impl State {
         if let Some(high_watermark) = effects.high_watermark {
             self.on_high_watermark(high_watermark);
         }
-        let partition = &self.partition;
-        let is_done = |wait: &ProduceWait| partition.is_acknowledged(wait.end, wait.acks);
+        let (partition, lease) = (&self.partition, self.lease.as_deref());
+        let is_done = |wait: &ProduceWait| is_acknowledged(partition, lease, wait.end, wait.acks);
         if effects.local_end.is_some() || effects.high_watermark.is_some() {
             self.produce_waits.retain(|wait| match is_done(wait) {
                 true => {
@@ -512,6 +524,14 @@ impl State {
         }
         done
     }
+}
+
+/// Whether a producer gets its response for the records below `end`. A leader without a lease may have been
+/// replaced, and acknowledges only what is committed.
+#[inline]
+fn is_acknowledged(partition: &Partition, lease: Option<&Lease>, end: Offset, acks: Acks) -> bool {
+    let is_safe = || partition.high_watermark() >= end || lease.is_some_and(Lease::is_valid);
+    partition.is_acknowledged(end, acks) && (acks != Acks::Leader || is_safe())
 }
 
 /// The error code for a refused request.

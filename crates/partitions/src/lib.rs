@@ -10,6 +10,7 @@ pub mod directory;
 pub mod fetcher_inbox;
 pub mod hosted;
 mod isr_changes;
+pub mod leases;
 pub mod open_files;
 mod room;
 mod table;

@@ -1,6 +1,5 @@
 //! The settings of a topic, as its logs and replicas use them.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use kalda_extensions::state::mirror;
@@ -100,7 +99,7 @@ impl TopicSettings {
                 .parse()
                 .unwrap_or_else(|_| view.unsigned("segment.bytes")),
             segment_ms: view.number("segment.ms"),
-            segment_jitter_ms: view.jitter_ms(topic),
+            segment_jitter_ms: view.number("segment.jitter.ms"),
             segment_index_bytes: view.unsigned("segment.index.bytes"),
             index_interval_bytes: view.unsigned("index.interval.bytes"),
             retention_ms: view.retention("retention.ms"),
@@ -215,18 +214,6 @@ impl View<'_> {
 
     fn flag(&self, name: &str) -> bool {
         self.text(name).trim().eq_ignore_ascii_case("true")
-    }
-
-    /// The part of `segment.jitter.ms` by which the segments of `topic` roll earlier. It is
-    /// constant for a topic, and different for most topics.
-    fn jitter_ms(&self, topic: &str) -> i64 {
-        let max_ms = self.number("segment.jitter.ms").min(self.number("segment.ms"));
-        if max_ms <= 0 {
-            return 0;
-        }
-        let mut hasher = DefaultHasher::new();
-        topic.hash(&mut hasher);
-        (hasher.finish() % max_ms.cast_unsigned()).cast_signed()
     }
 
     /// Kafka's default is the maximum size of a Java array. The default here is smaller, because a
@@ -352,7 +339,7 @@ mod tests {
     fn segments_have_jitter_and_batches_a_maximum_size() {
         let jitter = |value| resolve(&[("log.roll.jitter.ms", value)]).log.segment_jitter_ms;
         assert_eq!(jitter("0"), 0);
-        assert!((0..1000).contains(&jitter("1000")) && jitter("1000") == jitter("1000"));
+        assert_eq!(jitter("1000"), 1000);
         let bound = |settings| resolve(settings).log.max_decompressed_bytes;
         assert_eq!(bound(&[]), 256 * 1024 * 1024);
         assert_eq!(bound(&[("max.decompressed.message.bytes", "1000")]), 1000);

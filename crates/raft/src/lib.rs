@@ -13,7 +13,7 @@ mod snapshot;
 pub use bootstrap::{read_bootstrap, write_bootstrap};
 pub use log::{
     CarryOutError, Committed, MetadataLog, OpenError, Opening, Outcome, SnapshotJob,
-    decision_batches, decode_batches, format,
+    decision_batches, decode_batches, fetched_records, format,
 };
 pub use quorum_state::{QuorumState, QuorumStateError};
 pub use snapshot::SnapshotId;

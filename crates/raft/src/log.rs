@@ -23,8 +23,8 @@ use kalda_storage::{
     AppendError, Log, LogConfig, OpenOptions, ReadError, ReadOptions, StorageError,
 };
 
-pub use batches::decode_batches;
 use batches::{batch_of, data_batch, is_unreadable_for_kafka, records_of};
+pub use batches::{decode_batches, fetched_records};
 pub use carry_out::{CarryOutError, Outcome};
 pub use snapshots::{SnapshotJob, format};
 

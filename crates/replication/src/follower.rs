@@ -72,7 +72,7 @@ impl Partition {
     /// records below it do.
     #[must_use]
     pub fn fetch_position(&self, latest: Option<LeaderEpoch>) -> Option<FetchPosition> {
-        let is_written = match self.settings.durability {
+        let is_written = match self.durability() {
             Durability::Fsync => self.flushed >= self.log_end,
             Durability::PageCache => true,
         };

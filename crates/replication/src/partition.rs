@@ -100,6 +100,8 @@ pub struct Partition {
     /// Consumers read below it. It never goes back while this replica leads.
     pub(crate) high_watermark: Offset,
     pub(crate) settings: Settings,
+    /// Whether the log has records that are not even in the page cache yet.
+    has_backlog: bool,
 }
 
 impl Partition {
@@ -125,6 +127,7 @@ impl Partition {
             flushed: log_end,
             high_watermark: high_watermark.min(log_end),
             settings,
+            has_backlog: false,
         }
     }
 
@@ -287,7 +290,13 @@ impl Partition {
     /// When a record counts as written.
     #[must_use]
     pub fn durability(&self) -> Durability {
-        self.settings.durability
+        if self.has_backlog { Durability::Fsync } else { self.settings.durability }
+    }
+
+    /// While the log keeps records in its own memory, only flushed records count as written. Call it before
+    /// [`Partition::on_append`] and [`Partition::on_flushed`].
+    pub fn set_backlog(&mut self, has_backlog: bool) {
+        self.has_backlog = has_backlog;
     }
 
     /// Whether the ISR is smaller than `min.insync.replicas`. Counts only the ISR that the
@@ -295,6 +304,12 @@ impl Partition {
     #[must_use]
     pub fn is_under_min_isr(&self) -> bool {
         self.isr_against_min().is_lt()
+    }
+
+    /// Whether that ISR lacks a replica.
+    #[must_use]
+    pub fn is_under_replicated(&self) -> bool {
+        self.isr.committed().len() < self.replicas.len()
     }
 
     /// The size of that ISR, compared with `min.insync.replicas`.
@@ -306,7 +321,7 @@ impl Partition {
 
     /// The end of the records that count as written on this replica.
     pub(crate) fn local_end(&self) -> Offset {
-        match self.settings.durability {
+        match self.durability() {
             Durability::Fsync => self.flushed,
             Durability::PageCache => self.log_end,
         }

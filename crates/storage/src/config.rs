@@ -45,7 +45,7 @@ pub struct LogConfig {
     pub segment_bytes: u64,
     /// `segment.ms`.
     pub segment_ms: i64,
-    /// Subtracted from `segment_ms`. The caller chooses it at random, below `segment.jitter.ms`.
+    /// `segment.jitter.ms`: each segment rolls up to this much before `segment_ms`.
     pub segment_jitter_ms: i64,
     /// `segment.index.bytes`.
     pub segment_index_bytes: u64,

@@ -3,6 +3,7 @@
 //! Replication, raft and the server call it. It does not decode batches when it appends or reads
 //! them, read clocks or use sockets: it appends validated batches and returns ranges of files.
 
+mod backlog;
 mod entry_file;
 mod hop;
 mod names;

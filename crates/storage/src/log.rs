@@ -4,7 +4,7 @@
 //! without the lock. Both keep their files open, so they remain valid when retention or a deletion
 //! removes the files. The log does not read a clock: the caller passes `now_ms`.
 //!
-//! Modules: `open`, `recovery` and `torn` (start), `append`, `read`, `lookup` (by time), `check`,
+//! Modules: `open`, `recovery` and `torn` (start), `append`, `roll`, `read`, `lookup` (by time), `check`,
 //! `transactions`, `truncate`, `retention`, `compact`, `indexes` (repair), `keys`, `tier`,
 //! `placeholders`, and for durability `unsynced`, `flush`, `journaled`, `background` and `resume`.
 
@@ -38,6 +38,7 @@ mod read;
 mod recovery;
 mod resume;
 mod retention;
+mod roll;
 mod tier;
 mod torn;
 mod transactions;
@@ -100,6 +101,8 @@ pub struct Log {
     closed_at: Option<i64>,
     /// The lowest end that the log can have after an announced truncation.
     announced_end: Option<Offset>,
+    /// The base offset of a new segment that is named `.swap` and has not replaced the old ones yet.
+    staged_swap: Option<i64>,
     /// Set when the partition is deleted: a flush may then find no directory.
     is_gone: Arc<AtomicBool>,
 }
@@ -235,6 +238,7 @@ impl Log {
         if !self.unsynced.has_no_files(self.log_end) {
             self.unsynced.on_closed(self.log_end);
         }
+        self.home.backlog.close_files();
         self.segments.iter_mut().for_each(Segment::close);
         Ok(())
     }
@@ -243,6 +247,8 @@ impl Log {
     /// concurrent flush then does not report the missing directory as a disk error.
     pub fn on_deleted(&mut self) {
         self.is_gone.store(true, Ordering::Release);
+        // A new partition may get the name of this directory.
+        self.home.backlog.abandon();
         self.attachment.iter().for_each(|it| it.journal.on_departed(it.key));
     }
 
@@ -272,13 +278,19 @@ impl Log {
         self.health == Health::Interrupted || self.home.has_flaws()
     }
 
+    /// Whether the log can be used before [`Self::resume`], because only indexes are damaged.
+    #[must_use]
+    pub fn is_usable(&self) -> bool {
+        self.health != Health::Interrupted
+    }
+
     /// Completes an interrupted change, and rebuilds damaged indexes. The log end offset may
     /// change.
     ///
     /// # Errors
     /// The resource is still missing, or the disk failed.
     pub fn resume(&mut self) -> Result<(), StorageError> {
-        if self.home.has_flaws() {
+        if self.home.has_flaws() && self.home.catch_up().is_ok() {
             self.rebuild_indexes();
         }
         match self.health {
@@ -304,7 +316,8 @@ impl Log {
     fn check_health(&mut self) -> Result<(), StorageError> {
         match self.health {
             Health::Whole => Ok(()),
-            Health::Interrupted => self.reopen(),
+            Health::Interrupted if kalda_env::blocking::is_allowed() => self.reopen(),
+            Health::Interrupted => Err(self.await_flusher()),
             Health::Poisoned => Err(StorageError::Poisoned { path: self.home.dir.clone() }),
         }
     }

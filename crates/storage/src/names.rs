@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kalda_env::Disk;
 
+use crate::backlog::{Backlog, Syncs};
 use crate::error::StorageError;
 
 pub(crate) const LOG: &str = "log";
@@ -31,7 +32,10 @@ pub const PARTITION_METADATA: &str = "partition.metadata";
 /// The directory of a partition.
 #[derive(Clone, Debug)]
 pub(crate) struct Home {
+    /// The disk, with the changes that wait for the flusher.
     pub(crate) disk: Arc<dyn Disk>,
+    /// The same object, to queue such changes.
+    pub(crate) backlog: Arc<Backlog>,
     pub(crate) dir: PathBuf,
     /// Whether a lookup has found a damaged or missing index.
     has_flaws: Arc<AtomicBool>,
@@ -57,7 +61,13 @@ impl At<'_> {
 
 impl Home {
     pub(crate) fn new(disk: Arc<dyn Disk>, dir: PathBuf) -> Self {
-        Self { disk, dir, has_flaws: Arc::default() }
+        let backlog = Backlog::new(disk);
+        Self { disk: Arc::clone(&backlog) as _, backlog, dir, has_flaws: Arc::default() }
+    }
+
+    /// Performs the backlog on this thread.
+    pub(crate) fn catch_up(&self) -> Result<(), StorageError> {
+        self.backlog.perform(&self.dir, self.backlog.end(), Syncs::Own).map(drop)
     }
 
     /// Whether an index must be rebuilt.

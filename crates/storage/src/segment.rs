@@ -243,6 +243,14 @@ impl Segment {
         self.allocated > self.size
     }
 
+    /// The kinds of the index files that [`Segment::seal`] has to create.
+    pub(crate) fn absent_indexes(&self, home: &Home) -> Result<Vec<&'static str>, StorageError> {
+        let offsets = self.offsets.file(home.at(self.base, INDEX))?.is_none().then_some(INDEX);
+        let times =
+            self.times.file(home.at(self.base, TIME_INDEX))?.is_none().then_some(TIME_INDEX);
+        Ok(offsets.into_iter().chain(times).collect())
+    }
+
     /// Writes all index entries in memory, and a last entry of the time index, before a roll or a
     /// clean close. Removes preallocated space. Returns the files to sync.
     pub(crate) fn seal(&mut self, home: &Home) -> Result<Vec<Arc<dyn DiskFile>>, StorageError> {

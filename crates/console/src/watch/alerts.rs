@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde_json::{Value, json};
 
 use super::measured::{Group, Measured};
-use kalda_extensions::calls::node::DISK_IS_SHORT;
+use kalda_extensions::calls::node::{DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW};
 
 /// An alert.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -182,6 +182,14 @@ fn count(partitions: f64) -> String {
 fn disks(measured: &Measured, full_in_s: impl Fn(&str) -> Option<f64>, all: &mut Vec<Alert>) {
     for (path, disk) in &measured.disks {
         let command = "log-dirs --describe".to_owned();
+        if disk.is_slow {
+            all.push(alert(
+                DISK_SLOW,
+                path,
+                format!("the disk of {path} {DISK_IS_SLOW}"),
+                "doctor".to_owned(),
+            ));
+        }
         if disk.is_offline {
             let text = format!("log directory {path} has failed");
             all.push(Alert { is_critical: true, ..alert("DiskFailed", path, text, command) });

@@ -54,6 +54,7 @@ pub(super) struct Disk {
     pub(super) is_offline: bool,
     /// Whether it has less than `log.dir.free.bytes.min`.
     pub(super) is_short: bool,
+    pub(super) is_slow: bool,
     /// The bytes that were deleted before their retention.
     pub(super) early_deleted: f64,
 }
@@ -102,6 +103,7 @@ impl Measured {
                 "kalda_log_dir_total_bytes" => it.disk(label("path")).total = value,
                 "kalda_log_dir_free_bytes" => it.disk(label("path")).free = value,
                 "kalda_log_dir_short" => it.disk(label("path")).is_short = value > 0.0,
+                "kalda_log_dir_slow" => it.disk(label("path")).is_slow = value > 0.0,
                 "kalda_log_dir_offline" => it.disk(label("path")).is_offline = value > 0.0,
                 "kalda_log_dir_early_deleted_bytes_total" => {
                     it.disk(label("path")).early_deleted = value;

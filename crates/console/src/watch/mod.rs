@@ -135,7 +135,10 @@ impl Watch {
                 json!(self.state.lock().before.as_ref().map(|(_, it)| &it.clients))
             }
             // The node itself responds to it.
-            NodeQuery::Activity | NodeQuery::TopicBytes | NodeQuery::ShortDisks => Value::Null,
+            NodeQuery::Activity
+            | NodeQuery::TopicBytes
+            | NodeQuery::ShortDisks
+            | NodeQuery::SlowDisks => Value::Null,
             NodeQuery::Node(hours) => {
                 let all = ["records", "bytes", "requests", "produce", "disk"];
                 named(&all.map(|name| (name, name.to_owned())), *hours)

@@ -141,6 +141,7 @@ impl<'a> Call<'a> {
             | Self::Node(
                 NodeQuery::Alerts
                 | NodeQuery::ShortDisks
+                | NodeQuery::SlowDisks
                 | NodeQuery::Clients
                 | NodeQuery::Activity
                 | NodeQuery::Node(_),

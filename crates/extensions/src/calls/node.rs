@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 /// The end of the text of the alert `DiskFull` when the disk takes no more records.
 pub const DISK_IS_SHORT: &str =
     "has less free space than log.dir.free.bytes.min, and takes no records from producers";
+/// The rule of the alert for a [`SlowDisk`].
+pub const DISK_SLOW: &str = "DiskSlow";
+/// The end of its text.
+pub const DISK_IS_SLOW: &str = "hangs, or is far slower than the other disks";
 /// The query for the ids of the nodes with the controller role, as a JSON array.
 pub const CONTROLLERS_QUERY: &str = "controllers";
 
@@ -25,12 +29,23 @@ pub enum NodeQuery {
     TopicBytes,
     /// The log directories that take no records from producers now. The alerts need the metrics, and come later.
     ShortDisks,
+    /// The slow log directories that the node knows, also of other nodes: a list of [`SlowDisk`].
+    SlowDisks,
     /// The history of the node in the last hours.
     Node(i64),
     /// That of a topic.
     Topic(String, i64),
     /// That of a group.
     Group(String, i64),
+}
+
+/// A log directory whose syncs hang, or take far longer than those of other nodes.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct SlowDisk {
+    /// The id of its node.
+    pub node: i32,
+    /// Its absolute path.
+    pub path: String,
 }
 
 impl NodeQuery {

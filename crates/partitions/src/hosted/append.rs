@@ -11,7 +11,7 @@ use kalda_storage::{AppendError, Appended, Log, Route};
 use super::condition::AppendCondition;
 use super::transactions::VerificationGuard;
 use super::waits::{ProduceWait, ProduceWaits};
-use super::{Count, HostedPartition, State, refused, watch};
+use super::{Count, HostedPartition, State, is_acknowledged, refused, watch};
 use crate::topic_settings::Writer;
 
 /// In page-cache mode, a log is synced in the background after this number of bytes. A start after a crash
@@ -143,7 +143,10 @@ impl HostedPartition {
         let end = appended.last_offset.plus(1);
         let effects = state.on_grown(if appended.is_duplicate { 0 } else { size });
         self.perform(state, effects);
-        if !state.partition.is_acknowledged(end, append.acks) {
+        if append.acks == Acks::Leader && state.partition.has_followers() {
+            self.leases.on_used(state.lease.get_or_insert_with(|| self.leases.of(self.topic_id)));
+        }
+        if !is_acknowledged(&state.partition, state.lease.as_deref(), end, append.acks) {
             let wait = ProduceWait::new(end, append.acks, append.waits, append.slot);
             state.produce_waits.push(wait);
         }
@@ -198,6 +201,7 @@ impl State {
                 watch::on_append(&mut self.replica_watches, size);
             }
         }
+        self.partition.set_backlog(self.log.has_backlog());
         self.partition.on_append(log_end)
     }
 

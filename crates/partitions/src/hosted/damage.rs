@@ -203,6 +203,7 @@ impl HostedPartition {
         now_ms: WallMs,
     ) -> RepairStep {
         let mut state = self.state.lock();
+        let _at_disk = self.state.at_disk();
         if state.gone.is_some() {
             return RepairStep::Nothing;
         }

@@ -3,10 +3,10 @@
 //! This is the only place that decides it. Other code accesses the log through [`HostedPartition::try_log`]
 //! and never sees the error.
 
-use kalda_model::LeaderEpoch;
+use kalda_model::{LeaderEpoch, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_replication::Partition;
-use kalda_storage::{Blame, Log, StorageError};
+use kalda_storage::{Blame, Log, Rewritten, StorageError};
 
 use super::{HostedPartition, State, refused};
 
@@ -19,6 +19,31 @@ impl HostedPartition {
     ) -> Result<T, ErrorCode> {
         let mut state = self.serving()?;
         state.with_log(work).map_err(|error| self.on_error(&mut state, &error))
+    }
+
+    /// Like [`HostedPartition::try_log`], for work that waits for the disk. Not for event loops.
+    pub fn try_log_at_disk<T>(
+        &self,
+        work: impl FnOnce(&mut Log) -> Result<T, StorageError>,
+    ) -> Result<T, ErrorCode> {
+        self.try_log(|log, _| {
+            let _at_disk = self.state.at_disk();
+            work(log)
+        })
+    }
+
+    /// [`Log::swap_in`], with its syncs outside of the lock. The caller holds [`HostedPartition::rewrite`].
+    pub fn swap_in(&self, rewritten: &Rewritten, now_ms: WallMs) -> Result<bool, ErrorCode> {
+        let files = self.with_log(|log, _| log.side_files())?;
+        files.catch_up().map_err(|error| self.on_storage_error(&error))?;
+        if !self.try_log_at_disk(|log| log.stage_swap(rewritten))? {
+            return Ok(false);
+        }
+        let synced = files.sync_names();
+        self.try_log_at_disk(|log| match synced {
+            Ok(()) => log.complete_swap(rewritten, now_ms),
+            Err(error) => log.cancel_swap().and(Err(error)),
+        })
     }
 
     /// Like [`HostedPartition::try_log`], but only on the leader.

@@ -121,13 +121,16 @@ impl Flushable for HostedPartition {
 impl HostedPartition {
     fn on_flush_begun(&self, state: &mut State) {
         state.is_flushing = true;
-        state.flush_begun_us = self.directory().clock.monotonic_us();
+        let directory = self.directory();
+        directory.note_use();
+        state.flush_begun_us = directory.clock.monotonic_us();
     }
 
     /// Notifies producers, consumers and the fetcher of the records that are durable.
     fn on_durable(&self, state: &mut State) {
         // After an interrupted append, the log may be longer than replication knows.
         let flushed = state.log.flushed_offset().min(state.partition.log_end());
+        state.partition.set_backlog(state.log.has_backlog());
         let effects = state.partition.on_flushed(flushed);
         self.perform(state, effects);
         state.notify_fetcher(self);

@@ -52,6 +52,15 @@ pub struct Copied<'a> {
     pub now_ms: WallMs,
 }
 
+impl Copied<'_> {
+    /// Whether the response may truncate the log or begin it again, which no event loop may do.
+    pub fn may_truncate(&self) -> bool {
+        let first = kalda_records::BatchIter::new(self.records).next().and_then(Result::ok);
+        self.diverging.is_some()
+            || first.is_some_and(|batch| batch.base_offset() < self.asked.offset)
+    }
+}
+
 /// The result of a response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Followed {
@@ -89,7 +98,7 @@ pub enum FollowError {
 impl HostedPartition {
     /// The leader that this replica follows, if any.
     pub fn followed(&self) -> Option<BrokerId> {
-        let state = self.serving().ok()?;
+        let state = Some(self.state.lock()).filter(|state| state.gone.is_none())?;
         let leader = state.partition.leader();
         (!state.partition.is_leader() && leader != BrokerId::NONE).then_some(leader)
     }
@@ -106,9 +115,14 @@ impl HostedPartition {
 
     /// The next fetch.
     pub fn next_fetch(self: &Arc<Self>) -> NextFetch {
-        let Ok(mut state) = self.serving() else { return NextFetch::Nothing };
+        let Ok(mut state) = self.serving() else {
+            // The end of the flush brings the fetcher here again, unless the partition is gone.
+            self.queue_flush();
+            return NextFetch::Nothing;
+        };
+        let is_relaxed = state.partition.durability() == Durability::PageCache;
         let is_settled =
-            state.partition.durability() == Durability::PageCache || state.log.is_flushed();
+            is_relaxed && !state.log.has_unflushed_truncation() || state.log.is_flushed();
         match state.partition.fetch_position(state.log.latest_epoch()) {
             _ if state.damage.is_cut() => NextFetch::Nothing,
             Some(position) if is_settled => {
@@ -141,12 +155,14 @@ impl HostedPartition {
         }
         let before = state.log.log_end_offset();
         let epoch = copied.asked.leader_epoch;
+        let at_disk = copied.may_truncate().then(|| self.state.at_disk());
         let appended = if state.erasures.is_empty() {
             state.log.append_fetched(copied.records, epoch, copied.now_ms)
         } else {
             let records = state.without_erased(copied.records);
             state.log.append_fetched(&records, epoch, copied.now_ms)
         };
+        drop(at_disk);
         // If the disk fills up between two segments, the log contains the first records.
         let end = state.log.log_end_offset();
         let has_grown = end > before;
@@ -213,6 +229,7 @@ impl HostedPartition {
         step: NextStep,
         now_ms: WallMs,
     ) -> Result<Followed, FollowError> {
+        let _at_disk = self.state.at_disk();
         let name = format!("{}-{}", self.topic, self.index);
         match step {
             NextStep::Stale => return Ok(Followed::Stale),

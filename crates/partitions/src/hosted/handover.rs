@@ -84,13 +84,13 @@ impl HostedPartition {
 
     /// Whether this replica waits for its successor or for its predecessor.
     pub fn is_in_handover(&self) -> bool {
-        let handover = &self.state.lock().handover;
-        handover.giving.is_some() || handover.taking.is_some()
+        let state = self.state.lock_soon();
+        state.is_none_or(|state| state.handover.giving.is_some() || state.handover.taking.is_some())
     }
 
     /// Whether this replica is elected, and still copies from the former leader.
     pub fn is_taking_over(&self) -> bool {
-        self.state.lock().handover.taking.is_some()
+        self.state.lock_soon().is_some_and(|state| state.handover.taking.is_some())
     }
 
     /// Handles the leader's error for the fetch `asked`. Returns whether the role has changed.
@@ -100,7 +100,7 @@ impl HostedPartition {
         error: ErrorCode,
         now_ms: MonotonicMs,
     ) -> bool {
-        let mut state = self.state.lock();
+        let Some(mut state) = self.state.lock_soon() else { return false };
         // A leader that does not know the epoch yet will know it soon.
         if asked.leader_epoch != state.partition.leader_epoch()
             || error == ErrorCode::UnknownLeaderEpoch
@@ -115,21 +115,26 @@ impl HostedPartition {
 
     /// Stops waiting for `broker`, which cannot be reached. Returns whether the role has changed.
     pub fn on_unreachable(&self, broker: BrokerId, now_ms: MonotonicMs) -> bool {
-        let mut state = self.state.lock();
+        let Some(mut state) = self.state.lock_soon() else { return false };
         state.handover.giving.take_if(|giving| giving.successor == broker);
         state.partition.leader() == broker && self.give_up(&mut state, now_ms)
     }
 
     /// Stops waiting for a broker that is silent or too slow. Returns whether the role has changed.
-    pub fn on_handover_tick(&self, now_ms: MonotonicMs) -> bool {
+    /// `lease_ms` is how long a silent leader may still acknowledge records alone.
+    pub fn on_handover_tick(&self, now_ms: MonotonicMs, lease_ms: i64) -> bool {
+        let silence_ms = lease_ms.max(SILENCE_MS_MAX);
         // An in-sync replica lags by at most this time.
-        let longest_ms = self.settings.read().replication.lag_time_max_ms;
-        let mut state = self.state.lock();
-        state.handover.giving.take_if(|giving| giving.progress.is_overdue(now_ms, longest_ms));
+        let longest_ms = self.settings.read().replication.lag_time_max_ms.max(silence_ms);
+        let is_overdue = |progress: &Progress| {
+            now_ms - progress.moved_ms >= silence_ms || now_ms - progress.begun_ms >= longest_ms
+        };
+        let Some(mut state) = self.state.lock_soon() else { return false };
+        state.handover.giving.take_if(|giving| is_overdue(&giving.progress));
         let log_end = state.log.log_end_offset();
         let Some(taking) = &mut state.handover.taking else { return false };
         taking.progress.on_copied(log_end, now_ms);
-        taking.progress.is_overdue(now_ms, longest_ms) && self.give_up(&mut state, now_ms)
+        is_overdue(&taking.progress) && self.give_up(&mut state, now_ms)
     }
 
     fn succeed(
@@ -236,10 +241,5 @@ impl Progress {
         if end > self.end {
             (self.end, self.moved_ms) = (end, now_ms);
         }
-    }
-
-    fn is_overdue(&self, now_ms: MonotonicMs, longest_ms: i64) -> bool {
-        now_ms - self.moved_ms >= SILENCE_MS_MAX
-            || now_ms - self.begun_ms >= longest_ms.max(SILENCE_MS_MAX)
     }
 }

@@ -20,16 +20,44 @@ impl Brokers for Registered<'_> {
     }
 }
 
+/// The same brokers, without those that stay out of one ISR because they are suspended or their disk is slow.
+/// The high watermark would wait for each attempt to add them.
+pub(super) struct IsrCandidates<'a> {
+    registered: Registered<'a>,
+    sidelined: Vec<BrokerId>,
+}
+
+impl Brokers for IsrCandidates<'_> {
+    fn state(&self, id: BrokerId) -> Option<BrokerState> {
+        let state = self.registered.state(id)?;
+        Some(BrokerState { is_active: state.is_active && !self.sidelined.contains(&id), ..state })
+    }
+}
+
 impl HostedPartition {
+    pub(super) fn isr_candidates<'a>(&self, state: &State, image: &'a Image) -> IsrCandidates<'a> {
+        let sidelined = || {
+            let registration = image.topics.by_id(self.topic_id)?.partitions.get(&self.index)?;
+            let min_insync = self.settings.read().replication.min_insync_replicas;
+            let mut sidelined = image.avoided_disks().sidelined(registration, min_insync);
+            sidelined.extend(registration.replicas.iter().filter(|id| image.is_suspended(**id)));
+            Some(sidelined)
+        };
+        let sidelined =
+            state.partition.is_under_replicated().then(sidelined).flatten().unwrap_or_default();
+        IsrCandidates { registered: Registered(image), sidelined }
+    }
+
     /// Checks which followers lag and which qualify for the ISR, if this replica leads.
-    pub fn on_tick(&self, brokers: &dyn Brokers, now_ms: MonotonicMs) {
+    pub fn on_tick(&self, brokers: &Registered<'_>, now_ms: MonotonicMs) {
         let Ok(mut state) = self.serving() else { return };
         state.produce_waits.retain(|wait| !wait.is_cancelled());
         state.start_waits.retain(|wait| !wait.is_cancelled());
         if !state.partition.has_followers() {
             return;
         }
-        let effects = state.partition.on_tick(brokers, now_ms);
+        let candidates = self.isr_candidates(&state, brokers.0);
+        let effects = state.partition.on_tick(&candidates, now_ms);
         self.perform(&mut state, effects);
         // Do not wait for replicas that are no longer alive.
         state.release_start_waits(brokers);
@@ -37,12 +65,16 @@ impl HostedPartition {
 
     /// The ISR change to send to the controller. `local_epoch` is the broker epoch of this broker.
     pub fn take_proposal(&self, local_epoch: BrokerEpoch) -> Option<Proposal> {
-        self.serving().ok()?.partition.take_proposal(local_epoch)
+        let mut state = self.state.lock();
+        state.gone.is_none().then(|| state.partition.take_proposal(local_epoch))?
     }
 
     /// Handles the controller's response to proposal `number`.
     pub fn on_alter_response(&self, number: u64, response: &AlterResponse) {
-        let Ok(mut state) = self.serving() else { return };
+        let mut state = self.state.lock();
+        if state.gone.is_some() {
+            return;
+        }
         let effects = state.partition.on_alter_response(number, response);
         self.perform(&mut state, effects);
     }

@@ -223,7 +223,8 @@ impl HostedPartition {
 
     /// Removes a fetch that no longer waits.
     pub fn unpark(&self, parked: &Arc<ParkedFetch>) {
-        let mut state = self.state.lock();
+        // Otherwise the next records remove it.
+        let Some(mut state) = self.state.lock_soon() else { return };
         state.fetch_waits.retain(|other| !Arc::ptr_eq(other, parked));
         state.committed_waits.retain(|other| !Arc::ptr_eq(other, parked));
         state.replica_waits.retain(|other| !Arc::ptr_eq(other, parked));
@@ -249,7 +250,8 @@ impl HostedPartition {
         let has_room = want.max_bytes > 0;
         let fetch = ReplicaFetch { replica, broker_epoch, offset, log_start, has_room };
         let brokers = Registered(reading.image);
-        let effects = state.partition.on_replica_fetch(fetch, &brokers, reading.now_ms);
+        let candidates = self.isr_candidates(state, reading.image);
+        let effects = state.partition.on_replica_fetch(fetch, &candidates, reading.now_ms);
         self.perform(state, effects);
         state.release_start_waits(&brokers);
         Ok(())

@@ -24,11 +24,12 @@ impl HostedPartition {
     ) -> Result<bool, StorageError> {
         let mut state = self.state.lock();
         while state.is_flushing {
-            self.flush_ended.wait(&mut state);
+            state.wait(&self.flush_ended);
         }
         if state.gone.is_some() {
             return Ok(false);
         }
+        let _at_disk = self.state.at_disk();
         state.log.close_clean()?;
         target.journal.forget((self.topic_id, self.index))?;
         copy()?;

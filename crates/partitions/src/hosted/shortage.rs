@@ -2,6 +2,7 @@
 //! interrupted changes.
 
 use kalda_env::Disk as _;
+use kalda_env::blocking::Context;
 use kalda_protocol::ErrorCode;
 use kalda_storage::StorageError;
 
@@ -13,7 +14,9 @@ impl HostedPartition {
     /// waits, because the caller may hold the lock of another partition.
     pub fn close_files(&self, which: Closing) -> bool {
         let Some(mut state) = self.state.try_lock() else { return false };
-        if state.is_flushing && !self.files.can_sync_filesystem(state.log.dir()) {
+        if (state.is_flushing || state.log.has_backlog())
+            && !self.files.can_sync_filesystem(state.log.dir())
+        {
             // Closing may have to flush, and only one flush may run at a time.
             return false;
         }
@@ -34,11 +37,17 @@ impl HostedPartition {
 
     /// Continues a change of the log that was interrupted. Returns the error for the client.
     pub(super) fn resume(&self, state: &mut State) -> Result<(), ErrorCode> {
+        if Context::current() == Context::EventLoop {
+            // The flusher does it.
+            self.me.upgrade().inspect(Self::queue_flush);
+            return if state.log.is_usable() { Ok(()) } else { Err(ErrorCode::KafkaStorageError) };
+        }
         self.try_resume(state).map_err(|error| self.on_error(state, &error))
     }
 
     /// Continues a change of the log that was interrupted.
     pub(super) fn try_resume(&self, state: &mut State) -> Result<(), StorageError> {
+        let _at_disk = self.state.at_disk();
         let before = state.log.log_end_offset();
         state.log.resume()?;
         let end = state.log.log_end_offset();

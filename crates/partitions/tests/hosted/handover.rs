@@ -98,7 +98,7 @@ fn neither_broker_waits_long_for_one_that_has_failed() {
     for replica in [&one, &two] {
         elect(replica, TWO, 2);
         for (after_ms, waits) in [(0, true), (2_999, true), (3_000, false)] {
-            replica.hosted.on_handover_tick(MonotonicMs(NOW_MS + after_ms));
+            replica.hosted.on_handover_tick(MonotonicMs(NOW_MS + after_ms), 0);
             assert_eq!(replica.hosted.is_in_handover(), waits);
         }
     }

@@ -128,3 +128,36 @@ fn deleted_records_are_gone_on_the_leader_at_once_and_then_on_its_follower() {
     assert_eq!(leader.hosted.low_watermark(&Registered(&image)), Ok(Offset(2)));
     assert!(is_ready(waiting.done()));
 }
+
+#[test]
+fn a_leader_acknowledges_alone_only_under_a_lease() {
+    let leader = Replica::new(ONE, &led_by(ONE, 0, &[ONE, TWO]));
+    let produce = || {
+        let produced = leader.produce(b"a", Acks::Leader).unwrap();
+        leader.work();
+        produced
+    };
+    let first = produce();
+    assert!(!first.is_done());
+    leader.renew_leases();
+    assert!(produce().is_done() && first.is_done());
+
+    leader.clock.advance(9_000);
+    assert!(!produce().is_done(), "another broker may lead after such a pause");
+}
+
+#[test]
+fn page_cache_mode_acknowledges_no_record_whose_file_is_still_missing() {
+    let leader =
+        Replica::with_settings(ONE, &led_by(ONE, 0, &[ONE]), &[("log.flush.interval.ms", "60000")]);
+    let small = kalda_storage::LogConfig { segment_bytes: 200, ..*leader.hosted.log_config() };
+    leader.hosted.with_log(|log, _| log.set_config(small.into())).unwrap();
+    assert!(leader.produce(&[0; 100], Acks::All).unwrap().is_done());
+    leader.hosted.queue_flush();
+    leader.work();
+
+    let rolled = leader.produce(b"b", Acks::All).unwrap();
+    assert!(!rolled.is_done());
+    leader.work();
+    assert!(rolled.is_done() && leader.produce(b"c", Acks::All).unwrap().is_done());
+}

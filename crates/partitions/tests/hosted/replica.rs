@@ -20,6 +20,7 @@ use kalda_partitions::hosted::{
     NextFetch, ParkedFetch, PendingProduce, ProduceWaits, ReadLimits, Reading, Records, TopicRef,
     VerificationGuard, Wanted, Who,
 };
+use kalda_partitions::leases::Leases;
 use kalda_partitions::open_files::OpenFiles;
 use kalda_partitions::topic_settings::BrokerWide;
 use kalda_partitions::{Damages, DataDirectory, HostedPartition, IsrChanges, TopicSettings};
@@ -44,6 +45,7 @@ pub(crate) struct Replica {
     threads: Arc<ManualThreads>,
     pub(crate) directory: Arc<DataDirectory>,
     pub(crate) damages: Arc<Damages>,
+    pub(crate) leases: Arc<Leases>,
     pub(crate) hosted: Arc<HostedPartition>,
     /// The reasons for which the log directory went offline.
     pub(crate) offline: Arc<Mutex<Vec<String>>>,
@@ -149,6 +151,7 @@ impl Replica {
         let through = Arc::clone(&files) as Arc<dyn Disk>;
         let (path, config) = (Path::new("/data/t-0"), Arc::clone(&settings.log));
         let (isr_changes, damages) = (Arc::<IsrChanges>::default(), Arc::<Damages>::default());
+        let leases = Leases::new(Arc::clone(&clock) as _, 30_000);
         let hosting = Hosting {
             topic: "t".into(),
             index: 0,
@@ -161,13 +164,14 @@ impl Replica {
             settings,
             isr_changes,
             damages: Arc::clone(&damages),
+            leases: Arc::clone(&leases),
             now_ms: MonotonicMs(NOW_MS),
         };
         let hosted = HostedPartition::new(hosting, registration);
         directory.add(&hosted);
         hosted.queue_flush();
         threads.work();
-        Self { id, disk, clock, threads, directory, damages, hosted, offline }
+        Self { id, disk, clock, threads, directory, damages, leases, hosted, offline }
     }
 
     /// Makes every batch begin a new segment.
@@ -175,6 +179,11 @@ impl Replica {
         let settings = settings(&[]);
         let log = Arc::new(LogConfig { segment_bytes: 100, ..*settings.log });
         self.hosted.on_settings(Arc::new(TopicSettings { log, ..(*settings).clone() }));
+    }
+
+    /// A heartbeat gets the leases that producers have needed so far.
+    pub(crate) fn renew_leases(&self) {
+        self.leases.grant(&self.leases.request(), 9_000);
     }
 
     /// Runs the flusher and other background work once.
@@ -234,6 +243,7 @@ impl Replica {
     /// Appends a record and flushes it.
     pub(crate) fn store(&self, value: &[u8]) {
         let produced = self.produce(value, Acks::Leader).unwrap();
+        self.renew_leases();
         self.work();
         assert!(produced.is_done() && produced.failures().is_empty());
     }

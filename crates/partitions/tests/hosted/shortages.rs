@@ -17,6 +17,7 @@ fn an_append_on_a_full_disk_fails_and_the_next_one_succeeds() {
     leader.store(b"a");
     leader.disk.set_faults(FULL);
     let refused = leader.produce(b"b", Acks::Leader).err().unwrap();
+    leader.work();
     assert_eq!(refused.error, ErrorCode::KafkaStorageError);
     assert!(leader.directory.is_full());
     assert_eq!(values(&leader.consume(0).unwrap()), ["a"], "consumers are still served");
@@ -49,6 +50,7 @@ fn a_disk_that_stays_full_stays_online() {
     leader.disk.set_faults(FULL);
     for _ in 0..100 {
         assert!(leader.produce(b"a", Acks::Leader).is_err());
+        leader.work();
         leader.clock.advance(4_000);
     }
     assert!(leader.directory.is_full());
@@ -84,13 +86,16 @@ fn a_follower_continues_after_the_records_that_fit_on_its_disk() {
         follower.set_small_segments();
         follower.disk.set_faults(Faults { short: Some(full_at), ..Faults::default() });
         let first = follower.copy_from(&leader);
-        partly += usize::from((1..3).contains(&follower.offsets().2));
+        let flushed = || follower.hosted.with_state(|log, _| log.flushed_offset().0).unwrap();
+        let is_unflushed = flushed() < 3;
+        partly += usize::from(first.is_ok() && is_unflushed);
         follower.work();
         while follower.offsets().2 < 3 {
             assert_eq!(follower.copy_from(&leader).unwrap(), Followed::Done);
         }
         assert_eq!(*follower.offline.lock().unwrap(), [""; 0]);
-        if first.is_ok() {
+        assert_eq!(flushed(), 3);
+        if first.is_ok() && !is_unflushed {
             break;
         }
     }

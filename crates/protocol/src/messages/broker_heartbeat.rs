@@ -4,7 +4,7 @@
 //! - v1: request adds `offline_log_dirs`.
 //! - v2: request adds `cordoned_log_dirs` (KIP-1066).
 //!
-//! Kalda adds three tagged fields to the request. Apache Kafka's controllers skip them.
+//! Kalda adds tagged fields to both messages. Apache Kafka skips them.
 
 use kalda_model::Uuid;
 
@@ -38,6 +38,25 @@ pub struct BrokerHeartbeatRequest {
     #[tag(10002)]
     #[ignorable]
     pub kalda_loads: Vec<LoadReport>,
+    /// The topics in which the broker wants to acknowledge records that no follower has yet.
+    #[tag(10020)]
+    #[ignorable]
+    pub kalda_leases: Vec<Uuid>,
+    /// One entry for each online log directory.
+    #[tag(10021)]
+    #[ignorable]
+    pub kalda_sync_times: Vec<SyncTimes>,
+}
+
+/// How long a small write and its sync take in a log directory.
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct SyncTimes {
+    pub directory: Uuid,
+    pub path: String,
+    /// What each of the last syncs has needed at least, or the age of one that hangs.
+    pub sustained_ms: i64,
+    /// What the slow syncs of the last half minute have needed.
+    pub peak_ms: i64,
 }
 
 /// The disks and the partitions of a broker.
@@ -69,4 +88,13 @@ pub struct BrokerHeartbeatResponse {
     #[default(true)]
     pub is_fenced: bool,
     pub should_shut_down: bool,
+    /// For how long after the request the broker's leases hold. -1 from a controller without leases.
+    #[tag(10020)]
+    #[ignorable]
+    #[default(-1)]
+    pub kalda_lease_ms: i64,
+    /// The end of the metadata that the broker must apply before it uses them.
+    #[tag(10021)]
+    #[ignorable]
+    pub kalda_metadata_end: i64,
 }

@@ -229,6 +229,16 @@ pub(crate) fn records_of(batch: &BatchView<'_>) -> Result<Vec<MetadataRecord>, S
     Ok(records)
 }
 
+/// The metadata records in a batch of a Fetch response.
+///
+/// # Errors
+/// The batch or one of its records cannot be decoded.
+pub fn fetched_records(batch: &Batch) -> Result<Vec<MetadataRecord>, String> {
+    let bytes = encode(batch, WallMs(0)).map_err(|error| error.to_string())?;
+    let view = BatchView::new(&bytes).map_err(|error| error.to_string())?;
+    if view.is_control() { Ok(Vec::new()) } else { records_of(&view) }
+}
+
 /// Joins encoded batches.
 pub(crate) fn concatenate(batches: &[Bytes]) -> Bytes {
     match batches {

@@ -25,9 +25,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::Cluster;
-use crate::cluster::cordoned;
-use crate::cluster::peer::{Link, PeerError, ask_active};
+use crate::cluster::peer::{ControllerChannel, Link, PeerError, ask_active};
 use crate::cluster::publication::Publication;
+use crate::cluster::{cordoned, leases};
 use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::{MIGRATING, StartError};
 use crate::node::{Node, locations};
@@ -148,7 +148,7 @@ pub(crate) async fn begin(
         until_published(&cluster.node).await;
     }
     loop {
-        match heartbeat(cluster, Wish::Serve).await {
+        match heartbeat(cluster, &cluster.controller_channel, Wish::Serve).await {
             Ok(response) if response.error_code == 0 && !response.is_fenced => {
                 // Clients get this node's metadata, which must have a broker.
                 let is_active = |image: &Image| {
@@ -237,6 +237,8 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
     let mut wish = cluster.lifecycle.wish.subscribe();
     let (mut is_fenced, mut is_unregistered) = (false, false);
     let log_limit = LogLimit::default();
+    // The shared connection may belong to an event loop whose write blocks.
+    let channel = ControllerChannel::default();
     loop {
         let now = *wish.borrow_and_update();
         let pause = match now {
@@ -249,20 +251,23 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
             () = cluster.node.stopping() => return,
             _ = wish.changed() => {}
             () = cluster.lifecycle.news.notified() => {}
+            () = cluster.leases.wanted() => {}
             () = sleep(pause) => {}
         }
         let now = *wish.borrow_and_update();
         let response = tokio::select! {
             biased;
             () = cluster.node.stopping() => return,
-            response = heartbeat(&cluster, now) => response,
+            response = heartbeat(&cluster, &channel, now) => response,
         };
         match response {
             Ok(response) if response.error_code == 0 => {
                 if response.is_fenced && !is_fenced && now == Wish::Serve {
-                    tracing::warn!(
-                        "this broker is fenced: the controller did not receive its heartbeats in time"
-                    );
+                    let why = match cluster.disk_watch.is_stuck(&cluster.node) {
+                        true => "one of its event loops is blocked",
+                        false => "the controller did not receive its heartbeats in time",
+                    };
+                    tracing::warn!("this broker is fenced: {why}");
                 } else if is_fenced && !response.is_fenced {
                     tracing::info!("this broker is unfenced");
                 }
@@ -334,6 +339,7 @@ fn unopened(node: &Node) -> Vec<DirectoryId> {
 
 async fn heartbeat(
     cluster: &Arc<Cluster>,
+    channel: &ControllerChannel,
     wish: Wish,
 ) -> Result<BrokerHeartbeatResponse, PeerError> {
     let offline =
@@ -341,20 +347,25 @@ async fn heartbeat(
             directory.storage.is_offline() && directory.id != DirectoryId::ZERO
         });
     let unopened = cluster.lifecycle.unopened.get().into_iter().flatten().copied();
+    let leases = cluster.leases.request();
     let request = BrokerHeartbeatRequest {
         broker_id: cluster.node.id.0,
         broker_epoch: cluster.node.epoch().0,
         // The offset of the last record that this node has applied.
         current_metadata_offset: cluster.node.published_end().0 - 1,
-        want_fence: false,
+        want_fence: cluster.disk_watch.is_stuck(&cluster.node),
         want_shut_down: wish == Wish::End,
         offline_log_dirs: offline.map(|directory| directory.id).chain(unopened).collect(),
         cordoned_log_dirs: cordoned::for_controller(&cluster.node),
         kalda_short_log_dirs: with_room(&cluster.node, Room::Short),
         kalda_full_log_dirs: with_room(&cluster.node, Room::Full),
         kalda_loads: cluster.balancing.outgoing.lock().take().into_iter().collect(),
+        kalda_leases: leases.topics.clone(),
+        kalda_sync_times: cluster.disk_watch.sync_times(),
     };
-    cluster.controller_channel.call(cluster, &request).await
+    let response = channel.call(cluster, &request).await?;
+    leases::on_response(cluster, leases, &response);
+    Ok(response)
 }
 
 /// The online log directories with this room, so that the controller moves their leaderships.

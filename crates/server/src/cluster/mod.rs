@@ -6,6 +6,8 @@ pub(crate) mod broker_lifecycle;
 pub(crate) mod client_quotas;
 pub(crate) mod controller_registration;
 pub(crate) mod cordoned;
+pub(crate) mod disk_watch;
+mod leases;
 pub(crate) mod notes;
 pub(crate) mod peer;
 pub(crate) mod publication;
@@ -18,12 +20,14 @@ use std::sync::Arc;
 use kalda_client::HostPort;
 use kalda_metadata::{BrokerRegistration, Endpoint};
 use kalda_metrics::{Counter, Durations};
+use kalda_partitions::leases::Leases;
 
 use crate::config::{AdvertisedHost, Listener};
 use crate::node::Node;
 use balancing::Balancing;
 use broker_lifecycle::Lifecycle;
 use client_quotas::ClientQuotas;
+use disk_watch::DiskWatch;
 use peer::{ActiveController, ControllerChannel, Peers};
 use quorum::wire::Traffic;
 use quorum::{ControllerHandle, QuorumHandle};
@@ -61,6 +65,8 @@ pub(crate) struct Cluster {
     /// The connections to other brokers.
     pub(crate) peers: Peers,
     pub(crate) lifecycle: Arc<Lifecycle>,
+    pub(crate) disk_watch: DiskWatch,
+    pub(crate) leases: Arc<Leases>,
     pub(crate) balancing: Balancing,
     /// Leaders that this node elected as the active controller although they may lack records.
     pub(crate) unclean_elections: Counter,
@@ -74,6 +80,7 @@ pub(crate) struct Cluster {
 pub(crate) struct ClusterParts {
     pub(crate) node: Arc<Node>,
     pub(crate) listeners: Vec<BoundListener>,
+    pub(crate) disk_watch: DiskWatch,
     pub(crate) access_control: AccessControl,
     pub(crate) peer_security: PeerSecurity,
     pub(crate) quorum: QuorumHandle,
@@ -96,6 +103,11 @@ impl Cluster {
             peer_security: parts.peer_security,
             peers: Peers::default(),
             lifecycle: parts.lifecycle,
+            disk_watch: parts.disk_watch,
+            leases: Leases::new(
+                Arc::clone(&parts.node.clock),
+                config.settings.broker_wide.lag_time_max_ms,
+            ),
             balancing: Balancing::default(),
             unclean_elections: Counter::default(),
             commits: Durations::default(),

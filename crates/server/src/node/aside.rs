@@ -3,10 +3,16 @@
 use std::fmt::Debug;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::Node;
+
+/// The pause after the system could not start a thread.
+const RETRY: Duration = Duration::from_millis(100);
 
 /// Creates a task on the thread that runs it.
 pub type Task = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = ()>>> + Send>;
@@ -69,6 +75,39 @@ impl Node {
         let (sender, result) = oneshot::channel();
         self.threads.run(name, Box::new(move || drop(sender.send(work()))))?;
         result.await.map_err(|_| ThreadError::Failed)
+    }
+
+    /// Like [`Node::aside`], for work that changes a log directory and cannot be left out. The logs are not
+    /// closed while it runs. Once they are, the work does not begin, and this future does not end.
+    pub(crate) async fn on_disk<T: Send + 'static>(
+        &self,
+        name: &str,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let waiting = Arc::new(Mutex::new(Some(work)));
+        loop {
+            let (waiting, are_closed) = (Arc::clone(&waiting), Arc::clone(&self.are_logs_closed));
+            let attempt = move || {
+                let are_closed = are_closed.read();
+                let work = waiting.lock().take().filter(|_| !*are_closed)?;
+                Some(work())
+            };
+            match self.aside(name, attempt).await {
+                Ok(Some(result)) => return result,
+                Err(ThreadError::NotStarted(_)) => {
+                    tokio::time::sleep(RETRY).await;
+                    continue;
+                }
+                Err(error) => self.stop.ask(Some(error.to_string())),
+                Ok(None) => {}
+            }
+            return std::future::pending().await;
+        }
+    }
+
+    /// Waits for the work of [`Node::on_disk`], and lets no further one begin.
+    pub(crate) fn finish_disk_work(&self) {
+        *self.are_logs_closed.write() = true;
     }
 
     /// Like [`Node::aside`], for work that also waits. The work ends when this future is dropped.

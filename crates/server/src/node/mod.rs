@@ -51,6 +51,8 @@ pub(crate) struct Node {
     /// The directories in `log.dirs`. Some may be offline.
     pub(crate) directories: Vec<Arc<DataDirectory>>,
     pub(crate) stop: Stop,
+    /// Read-locked by work that changes a log directory.
+    are_logs_closed: Arc<RwLock<bool>>,
     image: RwLock<Arc<Image>>,
     /// The end of the metadata that this node has applied.
     published: Watched<Offset>,
@@ -83,6 +85,7 @@ impl Node {
             buckets,
             directories,
             stop,
+            are_logs_closed: Arc::default(),
             image: RwLock::default(),
             published: Watched::default(),
             published_ms: AtomicI64::new(0),

@@ -43,6 +43,8 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
             biased;
             () = replicas.node.stopping() => return,
             () = replicas.isr_changes.changed() => {}
+            // The check also acknowledges the producers that have waited for a lease.
+            () = replicas.cluster.leases.granted() => look_at = Instant::now(),
             () = tokio::time::sleep_until(look_at) => {}
         }
         let is_asked = replicas.isr_changes.take_look_due();

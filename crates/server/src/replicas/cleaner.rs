@@ -191,7 +191,7 @@ impl Rounds {
         while let Some(rewritten) = rewriting.rewrite_next(&mut pace)? {
             let (before, after) = rewritten.bytes();
             let now_ms = self.replicas.node.clock.wall_ms();
-            if partition.try_log(|log, _| log.swap_in(rewritten, now_ms)) != Ok(true) {
+            if partition.swap_in(&rewritten, now_ms) != Ok(true) {
                 return Ok(done);
             }
             // A batch may grow, because it gets a delete horizon.

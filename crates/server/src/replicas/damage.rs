@@ -29,7 +29,12 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
                 damaged.push(new);
             }
         }
-        damaged.retain(|partition| repair(&replicas, partition));
+        if !damaged.is_empty() {
+            let owner = Arc::clone(&replicas);
+            let step =
+                move || damaged.into_iter().filter(|partition| repair(&owner, partition)).collect();
+            damaged = replicas.node.on_disk("kalda-repair", step).await;
+        }
         tokio::select! {
             biased;
             () = replicas.node.stopping() => return,

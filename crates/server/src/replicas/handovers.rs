@@ -44,11 +44,18 @@ pub(crate) fn succession(
         let broker = id.and_then(|id| image.brokers.get(&id));
         broker.is_some_and(|it| runs(it) && it.has_feature(KALDA_HANDOVER))
     };
+    // A silent or slow leader may not respond. Without a lease, it has acknowledged nothing alone.
+    let has_nothing = || {
+        let Some((from, partition)) = from.zip(topic.partitions.get(&index)) else { return false };
+        (image.is_suspended(from) || image.avoided_disks().has_replica(partition, from))
+            && !image.is_leased(topic.id)
+    };
     // Coordinators wait for all in-sync replicas, and expect to lead as soon as the metadata says so.
     let is_planned = from != to
         && takes_part(from)
         && takes_part(to)
-        && InternalTopic::named(&topic.name).is_none();
+        && InternalTopic::named(&topic.name).is_none()
+        && !has_nothing();
     if is_planned { Succession::Planned } else { Succession::Abrupt }
 }
 
@@ -107,9 +114,12 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
             () = handovers.begun.notified(), if !handovers.has_open() => continue,
         }
         let now_ms = replicas.node.clock.monotonic_ms();
+        let (image, session_ms) =
+            (replicas.node.image(), replicas.node.config.settings.controller.session_timeout_ms);
         let mut open = handovers.open.lock();
         open.retain(|hosted| {
-            if hosted.on_handover_tick(now_ms) {
+            let lease_ms = if image.is_leased(hosted.topic_id) { session_ms } else { 0 };
+            if hosted.on_handover_tick(now_ms, lease_ms) {
                 replicas.on_taken_over(hosted);
             }
             hosted.is_in_handover()

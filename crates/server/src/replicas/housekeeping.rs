@@ -68,7 +68,7 @@ impl Housekeeper {
             () = node.stopping() => None,
         };
         // The thread may have ended.
-        outcome.unwrap_or_else(|| write_everywhere(node, Checkpoint::LogStart))
+        outcome.unwrap_or_else(|| Unwritten(node.directories.clone()))
     }
 
     /// Starts the same write for followers that have moved their start, and does not wait.

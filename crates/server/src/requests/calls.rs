@@ -1,13 +1,14 @@
 //! Passes each of Kalda's own calls to its handler. `authorization/calls.rs` has checked its right.
 
 use kalda_extensions::calls::Call;
-use kalda_extensions::calls::node::NodeQuery;
+use kalda_extensions::calls::node::{NodeQuery, SlowDisk};
 use kalda_partitions::Room;
 use kalda_protocol::ErrorCode;
 
 use super::dispatch::RequestContext;
 use super::metrics::{clients, topic_bytes};
 use super::{backup, jobs, keys, registry};
+use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::replicas::tier;
 
@@ -28,8 +29,18 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),
         Call::Node(NodeQuery::Activity) => Ok(clients::json(&broker.clients.metrics.activities)),
         Call::Node(NodeQuery::ShortDisks) => Ok(short_disks(&broker.node)),
+        Call::Node(NodeQuery::SlowDisks) => Ok(slow_disks(&broker.cluster)),
         Call::Node(query) => Ok(broker.watch.select(query).await),
     }
+}
+
+fn slow_disks(cluster: &Cluster) -> String {
+    let (image, slow) =
+        (cluster.node.image(), |node: i32, path: &str| SlowDisk { node, path: path.to_owned() });
+    let own = cluster.disk_watch.disks.iter().filter(|disk| disk.is_slow());
+    let own = own.map(|disk| slow(cluster.node.id.0, disk.directory.shown_path()));
+    let judged = image.slow_disks().map(|(disk, path)| slow(disk.broker.0, path));
+    serde_json::json!(own.chain(judged).collect::<Vec<_>>()).to_string()
 }
 
 /// The registration of a controller outlives its role, so a node speaks for itself.

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use kalda_env::blocking::Context;
 use kalda_net::task::spawn_local;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -33,13 +34,20 @@ impl LocalServer {
         environment: Environment,
         on_begin: impl FnOnce(Observer),
     ) -> Result<Self, StartError> {
-        let Prepared { broker, metadata_log, first } = super::prepare(config, environment)?;
+        // A real node opens and closes its logs on the main thread.
+        let Prepared { broker, metadata_log, first, control } = {
+            let _main_thread = Context::Worker.enter();
+            super::prepare(config, environment)?
+        };
         on_begin(Observer::of(&broker));
         let (handle, shard) = Shard::new();
         let (sender, outcome) = oneshot::channel();
         let ready = Box::new(move |begun| drop(sender.send(begun)));
         spawn_local(run_first(Arc::clone(&broker), first, vec![handle], ready));
-        let mut shard = spawn_local(shard.run(Arc::clone(&broker)));
+        let (control, shard) = (control.run(Arc::clone(&broker)), shard.run(Arc::clone(&broker)));
+        let mut shard = spawn_local(async {
+            tokio::join!(control, shard);
+        });
         let begun = tokio::select! {
             biased;
             begun = outcome => begun,
@@ -75,6 +83,7 @@ impl LocalServer {
         if self.shard.await.is_err() {
             self.broker.node.stop.ask(Some("the event loop of the node panicked".to_owned()));
         }
+        let _main_thread = Context::Worker.enter();
         let closed = stop::close(&self.broker, &self.metadata_log);
         match self.broker.node.stop.failure() {
             Some(line) => Err(StartError(line)),

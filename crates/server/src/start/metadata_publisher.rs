@@ -33,9 +33,6 @@ use crate::replicas::tier::{Beginning, recovery_of};
 use crate::requests::broker::Broker;
 use crate::start;
 
-/// The number of partitions to create before other tasks get a turn.
-const PARTITIONS_PER_TURN: usize = 64;
-
 /// MIGRATING and UNASSIGNED: the controller does not know the directory.
 const RESERVED_DIRECTORIES: [DirectoryId; 2] = [DirectoryId::ZERO, DirectoryId::ONE];
 
@@ -143,37 +140,16 @@ async fn host_all(
 
 /// Applies `changes`, which lead to `image`, to this broker, and then publishes the image.
 async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offset) {
-    // A topic can be deleted and created again in the same changes. The old directories must be
-    // renamed first.
-    for change in changes.topics.values() {
-        if let TopicChange::Removed(topic) = change {
-            delete_topic(broker, topic);
-        }
-    }
-    let (mut made, mut new_logs) = (0, NewLogs::default());
     let before = broker.node.image();
-    for (id, change) in &changes.topics {
-        let TopicChange::Changed(indexes) = change else { continue };
-        let Some(topic) = image.topics.by_id(*id) else { continue };
-        let settings = settings(&broker.node, image, &topic.name);
-        broker.replicas.tier.iter().for_each(|tier| tier.on_partitions_changed(topic));
-        for index in indexes {
-            let succession = handovers::succession(&before, image, topic, *index);
-            apply_partition(broker, image, (topic, *index), &settings, succession, &mut new_logs);
-            made += 1;
-            if made % PARTITIONS_PER_TURN == 0 {
-                tokio::task::yield_now().await;
-            }
-        }
+    if !changes.topics.is_empty() || !changes.configs.is_empty() || changes.brokers_changed {
+        let (owner, image, changes) = (Arc::clone(broker), image.clone(), changes.clone());
+        broker.node.on_disk("kalda-publish", move || apply_to_logs(&owner, &image, &changes)).await;
     }
-    drop(new_logs);
-    let is_replica = |(id, index)| {
-        let partition = image.topics.by_id(id).and_then(|topic| topic.partitions.get(&index));
-        partition.is_some_and(|it| it.replicas.contains(&broker.node.id))
-    };
-    broker.node.directories.iter().for_each(|it| it.journal.retain_unopened(is_replica));
-    apply_settings(broker, image, changes);
     broker.publish(image.clone(), end);
+    let has_resumed = |id: &BrokerId| before.is_suspended(*id) && !image.is_suspended(*id);
+    if before.avoided_disks() != image.avoided_disks() || image.brokers.keys().any(has_resumed) {
+        broker.replicas.isr_changes.on_brokers_changed();
+    }
     if changes.brokers_changed {
         broker.replicas.isr_changes.on_brokers_changed();
         // A broker in controlled shutdown can stop as soon as the controller knows that all brokers
@@ -195,6 +171,39 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
         broker.coordinators.groups.on_topics_deleted(&broker.coordinators, &deleted);
         broker.coordinators.shares.on_topics_deleted(&broker.coordinators, changes);
     }
+}
+
+/// Creates, deletes and reconfigures logs, and gives them their roles. All of that can wait for a disk.
+fn apply_to_logs(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
+    // A topic can be deleted and created again in the same changes. The old directories must be
+    // renamed first.
+    for change in changes.topics.values() {
+        if let TopicChange::Removed(topic) = change {
+            delete_topic(broker, topic);
+        }
+    }
+    let mut new_logs = NewLogs::default();
+    let before = broker.node.image();
+    for (id, change) in &changes.topics {
+        let TopicChange::Changed(indexes) = change else { continue };
+        let Some(topic) = image.topics.by_id(*id) else { continue };
+        let settings = settings(&broker.node, image, &topic.name);
+        broker.replicas.tier.iter().for_each(|tier| tier.on_partitions_changed(topic));
+        for index in indexes {
+            let succession = handovers::succession(&before, image, topic, *index);
+            apply_partition(broker, image, (topic, *index), &settings, succession, &mut new_logs);
+            if broker.node.is_stopping() {
+                return;
+            }
+        }
+    }
+    drop(new_logs);
+    let is_replica = |(id, index)| {
+        let partition = image.topics.by_id(id).and_then(|topic| topic.partitions.get(&index));
+        partition.is_some_and(|it| it.replicas.contains(&broker.node.id))
+    };
+    broker.node.directories.iter().for_each(|it| it.journal.retain_unopened(is_replica));
+    apply_settings(broker, image, changes);
 }
 
 fn apply_settings(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
@@ -275,6 +284,10 @@ pub(crate) fn apply_partition(
     }
     let wish = broker.replicas.wished_directories.take(&topic.name, index);
     let Some(directory) = home_of(broker, registration, settings, wish) else { return };
+    // The metadata for all other partitions would wait too.
+    if broker.cluster.disk_watch.hangs(directory) {
+        return broker.replicas.pending_logs.add(topic.id, index);
+    }
     match make(broker, directory, topic, index, settings, beginning) {
         Ok(hosted) => {
             new_logs.add(&hosted);
@@ -448,6 +461,7 @@ pub(crate) fn host(
         settings,
         isr_changes: Arc::clone(&broker.replicas.isr_changes),
         damages: Arc::clone(&broker.replicas.damages),
+        leases: Arc::clone(&broker.cluster.leases),
         now_ms: broker.node.clock.monotonic_ms(),
     };
     let hosted = HostedPartition::new(hosting, &topic.partitions[&index]);

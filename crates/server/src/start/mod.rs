@@ -1,6 +1,7 @@
 //! Starts a broker from its settings, and stops it.
 
 mod cluster_id;
+mod control;
 mod directories;
 pub(crate) mod listener;
 mod local;
@@ -26,15 +27,16 @@ use std::thread::JoinHandle;
 
 use kalda_coordinator::GroupShard;
 use kalda_coordinator::share::ShareStateShard;
-use kalda_net::Listener;
+use kalda_env::blocking::Context;
 use kalda_net::task::spawn_local;
-use kalda_partitions::open_files::Shares;
-use tokio::sync::mpsc;
+
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
 use crate::cluster::broker_lifecycle::Lifecycle;
+use crate::cluster::disk_watch::DiskWatch;
 use crate::cluster::publication::Publication;
-use crate::cluster::quorum::{QuorumHandle, QuorumLoop, QuorumParts, SharedMetadataLog};
+use crate::cluster::quorum::{QuorumHandle, QuorumParts, SharedMetadataLog};
 use crate::cluster::security::{AccessControl, ListenerSecurity, PeerSecurity};
 use crate::cluster::security::{reload, signing_keys};
 use crate::cluster::{BoundListener, Cluster, ClusterParts, balancing};
@@ -55,6 +57,7 @@ use crate::replicas::{
 use crate::requests::broker::Broker;
 use crate::requests::metrics;
 use crate::services::http::{HttpPorts, MetricsEndpoint};
+use crate::start::control::{Control, Socket};
 use crate::start::listener::{ConnectionLimits, bind_all};
 use crate::start::shard::{Shard, ShardHandle};
 
@@ -78,12 +81,13 @@ impl Server {
         let metrics_address = endpoint.as_ref().map(MetricsEndpoint::address);
         let http = HttpPorts::bind(&config).map_err(StartError)?;
         let http_urls = http.urls();
-        let Prepared { broker, metadata_log, first } = prepare(config, Environment::default())?;
+        let Prepared { broker, metadata_log, first, control } =
+            prepare(config, Environment::default())?;
         let mut threads = Vec::new();
         // It reports from now on why the node is not ready.
         threads.extend(endpoint.map(|endpoint| endpoint.serve(&broker)).transpose()?);
         threads.extend(signing_keys::keep_fresh(&broker.cluster)?);
-        let begun = run_shards(&broker, first, &mut threads);
+        let begun = run_shards(&broker, first, control, &mut threads);
         let begun = begun.and_then(|()| http.serve(&broker).map(|thread| threads.extend(thread)));
         let server = Self { broker, threads, metadata_log, metrics_address, http_urls };
         if let Err(error) = begun {
@@ -199,6 +203,7 @@ struct Prepared {
     broker: Arc<Broker>,
     metadata_log: Arc<SharedMetadataLog>,
     first: First,
+    control: Control,
 }
 
 /// Binds the listeners, opens the log directories and the metadata log, and creates the broker.
@@ -238,6 +243,7 @@ fn prepare(config: BrokerConfig, environment: Environment) -> Result<Prepared, S
     let directories = opened.for_partitions().map(|one| Arc::clone(&one.directory)).collect();
     let node = Node::new(config, opened.cluster_id.clone(), environment, directories, stop);
     let broker = Broker::new(Cluster::new(ClusterParts {
+        disk_watch: DiskWatch::new(&node, &metadata.directory),
         node,
         listeners,
         access_control,
@@ -255,8 +261,13 @@ fn prepare(config: BrokerConfig, environment: Environment) -> Result<Prepared, S
         events,
         publications: publications.clone(),
     };
-    let first = First { sockets, quorum, opened, publications, published };
-    Ok(Prepared { broker, metadata_log, first })
+    let is_controllers =
+        |(number, _): &Socket| broker.cluster.listeners[*number].listener.is_controllers;
+    let (of_controller, sockets) = sockets.into_iter().enumerate().partition(is_controllers);
+    let (serves, serving) = oneshot::channel();
+    let control = Control { sockets: of_controller, quorum, serving };
+    let first = First { sockets, serves, opened, publications, published };
+    Ok(Prepared { broker, metadata_log, first, control })
 }
 
 /// The maximum number of concurrent reads from the disk per shard.
@@ -266,6 +277,7 @@ const COLD_READERS: usize = 8;
 fn run_shards(
     broker: &Arc<Broker>,
     first: First,
+    control: Control,
     threads: &mut Vec<JoinHandle<()>>,
 ) -> Result<(), StartError> {
     let (handles, shards): (Vec<ShardHandle>, Vec<Shard>) =
@@ -275,13 +287,17 @@ fn run_shards(
     let ready: Ready = Box::new(move |begun| drop(ready.send(begun)));
     let mut first = Some((first, handles.clone(), ready));
     broker.inner_port.open(move |connection| shard::attach(&handles, connection));
+    threads.push(start_loop(broker, "kalda-quorum".to_owned(), |broker| control.run(broker))?);
     for (number, shard) in shards.into_iter().enumerate() {
-        let broker = Arc::clone(broker);
         let first = first.take();
-        let run = move || run_shard(broker, shard, first);
-        let thread = std::thread::Builder::new().name(format!("kalda-{number}")).spawn(run);
-        threads
-            .push(thread.map_err(|error| StartError(format!("cannot start a thread: {error}")))?);
+        let run = move |broker: Arc<Broker>| {
+            if let Some((first, handles, ready)) = first {
+                spawn_local(stop::on_signal(Arc::clone(&broker)));
+                spawn_local(run_first(Arc::clone(&broker), first, handles, ready));
+            }
+            shard.run(broker)
+        };
+        threads.push(start_loop(broker, format!("kalda-{number}"), run)?);
     }
     let begun = loop {
         match is_ready.recv_timeout(service_manager::EVERY) {
@@ -305,10 +321,10 @@ fn run_shards(
     }
 }
 
-/// The parts that only the first shard runs: the quorum, the acceptors and the housekeeping.
+/// The parts that only the first shard runs: the metadata publisher, the acceptors and the housekeeping.
 struct First {
-    sockets: Vec<Box<dyn Listener>>,
-    quorum: QuorumParts,
+    sockets: Vec<Socket>,
+    serves: oneshot::Sender<()>,
     opened: OpenedDirectories,
     publications: mpsc::UnboundedSender<Publication>,
     published: mpsc::UnboundedReceiver<Publication>,
@@ -317,7 +333,21 @@ struct First {
 /// Called once, when the node serves requests or has failed.
 type Ready = Box<dyn FnOnce(Result<(), StartError>) + Send>;
 
-fn run_shard(broker: Arc<Broker>, shard: Shard, first: Option<(First, Vec<ShardHandle>, Ready)>) {
+/// Starts a thread with an event loop, which ends with `main`.
+fn start_loop<F: Future<Output = ()> + 'static>(
+    broker: &Arc<Broker>,
+    name: String,
+    main: impl FnOnce(Arc<Broker>) -> F + Send + 'static,
+) -> Result<JoinHandle<()>, StartError> {
+    let broker = Arc::clone(broker);
+    let thread = std::thread::Builder::new().name(name).spawn(move || run_loop(broker, main));
+    thread.map_err(|error| StartError(format!("cannot start a thread: {error}")))
+}
+
+fn run_loop<F: Future<Output = ()> + 'static>(
+    broker: Arc<Broker>,
+    main: impl FnOnce(Arc<Broker>) -> F,
+) {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     // These threads read uncached data from the disk, so that the event loop does not wait.
     runtime.enable_all().max_blocking_threads(COLD_READERS);
@@ -327,43 +357,27 @@ fn run_shard(broker: Arc<Broker>, shard: Shard, first: Option<(First, Vec<ShardH
             return broker.node.stop.ask(Some(format!("cannot start an event loop: {error}")));
         }
     };
+    let _context = Context::EventLoop.enter();
     LocalSet::new().block_on(&runtime, async move {
-        if let Some((first, handles, ready)) = first {
-            spawn_local(stop::on_signal(Arc::clone(&broker)));
-            spawn_local(run_first(Arc::clone(&broker), first, handles, ready));
-        }
         // The runtime polls this future after every event, and a task only when it is woken.
-        if let Err(ended) = spawn_local(shard.run(broker)).await {
+        if let Err(ended) = spawn_local(main(broker)).await {
             std::panic::resume_unwind(ended.into_panic());
         }
     });
 }
 
 async fn run_first(broker: Arc<Broker>, first: First, shards: Vec<ShardHandle>, ready: Ready) {
-    let First { sockets, quorum, opened, publications, published } = first;
-    // The controller comes first: all brokers, this one included, need it to start.
+    let First { sockets, serves, opened, publications, published } = first;
     spawn_essential(
         &broker,
         "the reload of certificates",
         reload::run(Arc::clone(&broker.cluster)),
     );
-    // Connections of other nodes to the controller are not limited by the number of clients.
-    let shares = broker.replicas.open_files.shares;
-    let (of_clients, of_nodes) =
-        (ConnectionLimits::new(shares), ConnectionLimits::new(Shares::of(usize::MAX)));
-    let mut for_clients = Vec::new();
-    for (number, socket) in sockets.into_iter().enumerate() {
-        let is_controllers = broker.cluster.listeners[number].listener.is_controllers;
-        let limits = Arc::clone(if is_controllers { &of_nodes } else { &of_clients });
-        let accept = shard::accept(Arc::clone(&broker), number, socket, limits, shards.clone());
-        if is_controllers {
-            spawn_essential(&broker, "an acceptor of the controller", accept);
-        } else {
-            for_clients.push(accept);
-        }
-    }
-    let run = QuorumLoop::run(Arc::clone(&broker.cluster), quorum);
-    spawn_essential(&broker, "the metadata quorum", run);
+    let limits = ConnectionLimits::new(broker.replicas.open_files.shares);
+    let accept = |(number, socket)| {
+        shard::accept(Arc::clone(&broker), number, socket, Arc::clone(&limits), shards.clone())
+    };
+    let for_clients = sockets.into_iter().map(accept).collect();
     let publish = metadata_publisher::run(Arc::clone(&broker), published);
     spawn_essential(&broker, "the metadata publisher", publish);
     if broker.node.config.roles.controller {
@@ -395,6 +409,7 @@ async fn run_first(broker: Arc<Broker>, first: First, shards: Vec<ShardHandle>, 
     };
     let has_begun = begun.is_ok();
     if has_begun {
+        let _no_broker = serves.send(());
         serve_clients(&broker, for_clients);
     }
     ready(begun);
@@ -403,8 +418,6 @@ async fn run_first(broker: Arc<Broker>, first: First, shards: Vec<ShardHandle>, 
 /// Starts the background tasks, and then accepts clients.
 fn serve_clients(broker: &Arc<Broker>, acceptors: Vec<impl Future<Output = ()> + 'static>) {
     if broker.node.config.roles.broker {
-        let run = broker_lifecycle::run(Arc::clone(&broker.cluster));
-        spawn_essential(broker, "the broker's heartbeat", run);
         spawn_essential(
             broker,
             "the groups",

@@ -71,7 +71,7 @@ impl ShardHandle {
 }
 
 /// From this number of shards on, the first one has no clients and copies no replicas, because it
-/// runs the controller and the acceptors.
+/// runs the acceptors and the background tasks.
 const SHARDS_WITH_LEADER: usize = 4;
 
 /// The shards that serve clients and copy replicas.
@@ -294,7 +294,9 @@ async fn sweep(broker: Arc<Broker>, open: Rc<OpenConnections>) {
     let ClientSettings { idle_ms_max, stuck_ms_max, .. } = broker.node.config.settings.clients;
     let idle_max = Duration::from_millis(u64::try_from(idle_ms_max).unwrap_or(u64::MAX));
     let every = SWEEP_EVERY.min(idle_max).max(SWEEP_EVERY_MIN);
+    let pulse = broker.cluster.disk_watch.add_pulse();
     loop {
+        pulse.beat(every);
         tokio::time::sleep(every).await;
         let now_ms = broker.node.clock.monotonic_ms();
         for peer in open.peers.borrow().values() {

@@ -108,6 +108,7 @@ pub(super) fn close(
     metadata: &SharedMetadataLog,
 ) -> Result<(), StorageError> {
     let mut first_error = None;
+    broker.node.finish_disk_work();
     // The cleaner stops first, because a move may be waiting for it.
     broker.replicas.cleaner.finish();
     broker.replicas.keys.finish();

@@ -5,10 +5,8 @@
 //! fails too, the log is unusable until it is opened again. The state in memory changes only after
 //! the write.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
-use kalda_env::DiskFile;
+
 use kalda_model::{LeaderEpoch, Offset, WallMs};
 use kalda_records::{
     BatchError, BatchHeader, BatchIter, BatchView, EndTxnMarker, MalformedBatch, TimestampType,
@@ -19,7 +17,7 @@ use crate::config::PREALLOCATED_BYTES;
 use crate::error::{AppendError, StorageError};
 use crate::names::{LOG, SNAPSHOT};
 use crate::producers::{Admission, Claim, snapshot};
-use crate::segment::Segment;
+
 use crate::tail::TailBatch;
 
 use super::Log;
@@ -217,18 +215,6 @@ impl Log {
         self.truncate_fully_and_start_at(first.base_offset(), now_ms)
     }
 
-    /// Rolls the active segment if it is older than `segment.ms`.
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn roll_if_needed(&mut self, now_ms: WallMs) -> Result<bool, StorageError> {
-        let is_old = self.active().size > 0 && self.age(now_ms, now_ms)? > self.roll_ms();
-        if is_old {
-            self.roll_at(self.log_end, now_ms)?;
-        }
-        Ok(is_old)
-    }
-
     fn append_batch(
         &mut self,
         batch: &mut ValidBatch<'_>,
@@ -282,7 +268,7 @@ impl Log {
     ) -> Result<(), StorageError> {
         self.check_health()?;
         self.closed_at = None;
-        self.settle_cut()?;
+        self.check_backlog()?;
         let home = &self.home;
         let segment = self.segments.last_mut().expect("a log has a segment");
         segment.prepare(home)?;
@@ -303,6 +289,7 @@ impl Log {
             segment.allocated = 0;
             let path = home.path(segment.base, LOG);
             self.unsynced.on_taken_back();
+            self.unsynced.wants_flush = true;
             if let Err(error) = taken_back {
                 self.note_half_done(&StorageError::disk(&path)(error));
             }
@@ -364,98 +351,8 @@ impl Log {
         self.segments[index].on_aborted(&self.home, aborted)
     }
 
-    #[inline]
-    fn must_roll(
-        &self,
-        header: &BatchHeader,
-        waiting: u64,
-        now_ms: WallMs,
-    ) -> Result<bool, StorageError> {
-        let active = self.active();
-        let used = active.size + waiting;
-        let fits_index = header.last_offset().0 - active.base <= i64::from(i32::MAX);
-        if used == 0 {
-            return Ok(!fits_index);
-        }
-        // Positions in the index have 32 bits.
-        let room = self.config.segment_bytes.min(i32::MAX as u64);
-        if !fits_index || used + header.size as u64 > room {
-            return Ok(true);
-        }
-        if active.has_full_index(&self.home, self.config.segment_index_bytes)? {
-            return Ok(true);
-        }
-        Ok(active.size > 0 && self.age(WallMs(header.max_timestamp), now_ms)? > self.roll_ms())
-    }
-
-    fn roll_ms(&self) -> i64 {
-        let segment_ms = match self.config.cleanup_policy.compact {
-            // Records of the active segment are not compacted.
-            true => self.config.segment_ms.min(self.config.max_compaction_lag_ms),
-            false => self.config.segment_ms,
-        };
-        segment_ms.saturating_sub(self.config.segment_jitter_ms)
-    }
-
-    /// The age of the active segment: the difference between `newest` and the first timestamp, or
-    /// the time since its creation if the first batch has no timestamp.
-    #[inline]
-    fn age(&self, newest: WallMs, now_ms: WallMs) -> Result<i64, StorageError> {
-        Ok(match self.active().first_timestamp(&self.home)? {
-            first if first >= 0 => newest - WallMs(first),
-            _ => now_ms - self.active().created_ms,
-        })
-    }
-
-    /// Closes the active segment and creates the next one with the base offset `base`.
-    pub(super) fn roll_at(&mut self, base: i64, now_ms: WallMs) -> Result<(), StorageError> {
-        assert!(base >= self.active().base, "segments are in the order of their offsets");
-        self.check_health()?;
-        self.closed_at = None;
-        self.settle_cut()?;
-        let home = self.home.clone();
-        // The only segment stays before a gap, even without records, because it has the log start offset.
-        let has_start = self.segments.len() == 1 && base > self.log_end;
-        let is_replaced = self.active().size == 0 && !has_start;
-        if !is_replaced {
-            let is_cut = self.active().is_preallocated();
-            let files = self.active_mut().seal(&home)?;
-            self.sync_before_roll(&files, is_cut)?;
-            self.unsynced.on_files(files);
-            self.take_snapshot()?;
-        }
-        let segment = Segment::create(&home, base, now_ms)?;
-        let empty = is_replaced.then(|| self.segments.pop()).flatten();
-        self.segments.push(segment);
-        self.unsynced.on_names_changed();
-        self.tail.clear();
-        match empty.filter(|old| old.base != base) {
-            Some(old) => self.delete_segment(&old, now_ms),
-            None => Ok(()),
-        }
-    }
-
-    /// Recovery takes a segment's existence as proof that all earlier ones are complete, and a file
-    /// system may make its name durable at any time. So the old segment is synced before the next
-    /// is created: at most a few mebibytes, which were only in the journal. Its indexes are synced too,
-    /// because the recovery point may be at its end already.
-    ///
-    /// Unsynced records in page-cache mode need neither: recovery reads their segment, and the replica
-    /// catches up after a crash anyway. `is_cut` says that preallocated space was removed, which must
-    /// also be durable.
-    fn sync_before_roll(
-        &mut self,
-        files: &[Arc<dyn DiskFile>],
-        is_cut: bool,
-    ) -> Result<(), StorageError> {
-        let (synced, journaled) = (self.unsynced.synced.offset, self.unsynced.journaled_end);
-        // The topic may have been relaxed since the journal took its records.
-        if !is_cut && self.config.is_relaxed && (journaled..self.log_end).contains(&synced) {
-            return Ok(());
-        }
-        let synced = files.iter().try_for_each(|file| file.sync_data());
-        let synced = synced.map_err(StorageError::disk(&self.home.dir));
-        synced.inspect_err(|error| self.note_failure(error))
+    pub(super) fn needs_snapshot(&self) -> bool {
+        self.log_end != self.log_start || !self.producers.is_empty()
     }
 
     /// Writes the state of the producers to a snapshot file for the log end offset.
@@ -463,7 +360,7 @@ impl Log {
     /// # Errors
     /// The disk failed.
     pub fn take_snapshot(&mut self) -> Result<(), StorageError> {
-        if self.log_end == self.log_start && self.producers.is_empty() {
+        if !self.needs_snapshot() {
             return Ok(());
         }
         let path = self.home.path(self.log_end, SNAPSHOT);

@@ -1,7 +1,6 @@
 //! A sync of the active segment that no request waits for: for a checkpoint of the journal, and for a new
 //! resume point. It may run beside a flush.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,6 +10,7 @@ use super::resume::RESUME_BYTES_MIN;
 use super::unsynced::SyncedIn;
 use super::{Flushed, Health, Log};
 use crate::error::{Blame, StorageError};
+use crate::names::Home;
 
 /// What the caller of [`Log::begin_background`] will sync.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,7 +26,7 @@ pub enum Reach {
 pub struct BackgroundSync {
     /// `None` if only a sync of the file system covers the log.
     files: Option<Vec<Arc<dyn DiskFile>>>,
-    dir: PathBuf,
+    home: Home,
     done: Flushed,
     /// The resume point to store afterwards.
     resume: Option<Vec<u8>>,
@@ -38,11 +38,16 @@ impl BackgroundSync {
     /// # Errors
     /// The disk failed.
     pub(crate) fn perform(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        let synced = match &self.files {
-            Some(files) => files.iter().try_for_each(|file| file.sync_data()),
-            None => disk.sync_filesystem(&self.dir),
+        let dir = &self.home.dir;
+        let Some(files) = &self.files else {
+            return disk.sync_filesystem(dir).map_err(StorageError::disk(dir));
         };
-        synced.map_err(StorageError::disk(&self.dir))
+        // The backlog syncs the earlier segments.
+        self.home.catch_up()?;
+        match files.iter().try_for_each(|file| file.sync_data()) {
+            Err(_) if self.is_gone.load(Ordering::Acquire) => Ok(()),
+            synced => synced.map_err(StorageError::disk(dir)),
+        }
     }
 }
 
@@ -72,12 +77,11 @@ impl Log {
         }
         let is_whole = reach == Reach::FileSystem || self.unsynced.has_closed_files();
         if !is_whole {
-            // A roll has synced the earlier segments.
             files.push(Arc::clone(self.active().file(&self.home)?));
         }
         Ok(Some(BackgroundSync {
             files: (!is_whole).then_some(files),
-            dir: self.home.dir.clone(),
+            home: self.home.clone(),
             done: self.plan_flush(SyncedIn::Segment),
             resume,
             is_gone: Arc::clone(&self.is_gone),

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use kalda_env::{Disk, DiskFile, OpenMode};
 use kalda_model::Offset;
 
+use crate::backlog::{Backlog, Position, Syncs};
 use crate::checkpoint::write_epochs;
 use crate::error::StorageError;
 use crate::journal::Journal;
@@ -25,6 +26,9 @@ use super::{Flushed, Health, Log};
 /// The syncs of one flush. They run without the partition's lock.
 #[derive(Debug)]
 pub struct FlushWork {
+    /// Its steps before `backlog_end` come first.
+    backlog: Arc<Backlog>,
+    backlog_end: Position,
     files: Vec<Arc<dyn DiskFile>>,
     small_files: Vec<PathBuf>,
     /// Whether to sync the whole file system instead of these files.
@@ -82,6 +86,7 @@ impl FlushWork {
     }
 
     fn sync(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.backlog.perform(&self.dir, self.backlog_end, Syncs::Own)?;
         if self.is_whole {
             disk.sync_filesystem(&self.dir).map_err(StorageError::disk(&self.dir))?;
         }
@@ -121,6 +126,7 @@ pub fn perform_all(works: &[FlushWork], disk: &dyn Disk) -> Result<Vec<Flushed>,
         return works.iter().map(|work| work.perform(disk)).collect();
     };
     let sync = || disk.sync_filesystem(&first.dir).map_err(StorageError::disk(&first.dir));
+    perform_backlogs(works.iter().filter(|work| work.dir.parent() == first.dir.parent()), sync)?;
     let mut renames = Vec::new();
     for work in works {
         // Its partition has moved to another log directory since it was marked.
@@ -147,7 +153,61 @@ pub fn perform_all(works: &[FlushWork], disk: &dyn Disk) -> Result<Vec<Flushed>,
     Ok(works.iter().map(|work| work.done).collect())
 }
 
+/// Performs the backlogs of many logs, which share each `sync` of their file system.
+fn perform_backlogs<'a>(
+    works: impl Iterator<Item = &'a FlushWork> + Clone,
+    sync: impl Fn() -> Result<(), StorageError>,
+) -> Result<(), StorageError> {
+    loop {
+        let mut waiting = Vec::new();
+        for work in works.clone() {
+            let performed = work.backlog.perform(&work.dir, work.backlog_end, Syncs::Shared);
+            waiting.extend(work.unless_gone(performed)?.flatten().map(|at| (work, at)));
+        }
+        if waiting.is_empty() {
+            return Ok(());
+        }
+        sync()?;
+        waiting.into_iter().for_each(|(work, at)| work.backlog.on_done(at));
+    }
+}
+
 impl Log {
+    /// Whether the log has left work to the flusher since the last call. The owner must then queue a flush.
+    #[inline]
+    pub fn take_flush_request(&mut self) -> bool {
+        std::mem::take(&mut self.unsynced.wants_flush)
+    }
+
+    /// Whether the newest records may be only in the memory of this process, until the next flush.
+    #[inline]
+    #[must_use]
+    pub fn has_backlog(&self) -> bool {
+        self.home.backlog.has_steps()
+    }
+
+    /// Whether a truncation must be flushed before the next append.
+    #[must_use]
+    pub fn has_unflushed_truncation(&self) -> bool {
+        self.unsynced.has_cuts()
+    }
+
+    /// Called before new bytes or a new segment. Fails while the flusher has to go first.
+    #[inline]
+    pub(super) fn check_backlog(&mut self) -> Result<(), StorageError> {
+        if self.has_backlog() && self.home.backlog.is_overfull() {
+            return Err(self.await_flusher());
+        }
+        self.settle_cut()
+    }
+
+    /// The error for a change that can be repeated after the next flush.
+    #[cold]
+    pub(super) fn await_flusher(&mut self) -> StorageError {
+        self.unsynced.wants_flush = true;
+        StorageError::Interrupted { path: self.home.dir.clone() }
+    }
+
     /// Lists the unsynced changes; `None` if there are none or the partition is being deleted.
     ///
     /// # Errors
@@ -178,6 +238,8 @@ impl Log {
         }
         let attachment = self.attachment.as_ref().filter(|_| self.unsynced.has_cuts());
         let mut work = FlushWork {
+            backlog: Arc::clone(&self.home.backlog),
+            backlog_end: self.home.backlog.end(),
             files,
             small_files,
             is_whole,
@@ -212,6 +274,9 @@ impl Log {
     pub(super) fn settle_cut(&mut self) -> Result<(), StorageError> {
         if !self.unsynced.has_cuts() {
             return Ok(());
+        }
+        if !kalda_env::blocking::is_allowed() {
+            return Err(self.await_flusher());
         }
         self.settle_journal().inspect_err(|error| self.note_failure(error))?;
         let (file, dir) = (self.active().file(&self.home)?, &self.home.dir);

@@ -17,7 +17,7 @@ use crate::names::LOG;
 
 /// From this size on, writing the batches twice costs more than a sync of their segment.
 const PIECE_BYTES_MAX: u64 = 32 << 10;
-/// The most that a segment has only in the journal. A roll syncs this under the partition's lock.
+/// The most that a segment has only in the journal. The first records after a roll wait for its sync.
 const UNSYNCED_BYTES_MAX: u64 = 4 << 20;
 /// The kernel drops only whole pages from its cache, and small appends have pages of up to this size.
 const PAGE_BYTES_MAX: u64 = 128 << 10;

@@ -95,6 +95,7 @@ impl Log {
             health: Health::Whole,
             closed_at: None,
             announced_end: None,
+            staged_swap: None,
             is_gone: Arc::default(),
         })
     }
@@ -181,6 +182,7 @@ impl Log {
             health: Health::Whole,
             closed_at: None,
             announced_end: None,
+            staged_swap: None,
             is_gone: Arc::default(),
         };
         let epochs_on_disk = log.read_epochs(listing.has_epochs)?;
@@ -247,6 +249,10 @@ impl Log {
     /// Reads the files again, as after a crash of the process, because a resource ran out in the
     /// middle of a change. The caller of that change repeats it.
     pub(super) fn reopen(&mut self) -> Result<(), StorageError> {
+        match self.home.catch_up() {
+            Err(error) if error.blame() == Blame::Files => self.home.backlog.abandon(),
+            caught_up => caught_up?,
+        }
         let options = OpenOptions {
             clean_shutdown: false,
             recovery_point: Offset(self.unsynced.synced.offset),

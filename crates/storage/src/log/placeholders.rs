@@ -184,7 +184,14 @@ impl Log {
             // The mark must be durable before the first placeholder is.
             let (home, path) = (&self.home, self.home.dir.join(PLACEHOLDERS));
             home.disk.open(&path, OpenMode::Create).map_err(StorageError::disk(&path))?;
-            home.disk.sync_dir(&home.dir).map_err(StorageError::disk(&home.dir))?;
+            if kalda_env::blocking::is_allowed() {
+                home.disk.sync_dir(&home.dir).map_err(StorageError::disk(&home.dir))?;
+            } else {
+                // Only a new segment can wait for the backlog.
+                home.backlog.queue_sync_dir();
+                self.unsynced.on_backlog();
+                self.roll_at(self.log_end.max(self.active().base), now_ms)?;
+            }
             self.segments.iter_mut().for_each(|segment| segment.tallied = Tallied::Nothing);
             self.has_placeholders = true;
         }
@@ -275,6 +282,7 @@ impl Log {
         let is_free = |segment: &Segment| matches!(segment.tallied, Tallied::Nothing);
         if self.has_placeholders && self.segments.iter().all(is_free) {
             // No replaced segment may come back after a crash.
+            self.home.catch_up()?;
             let (home, path) = (&self.home, self.home.dir.join(PLACEHOLDERS));
             home.disk.sync_dir(&home.dir).map_err(StorageError::disk(&home.dir))?;
             home.disk.remove_file(&path).map_err(StorageError::disk(&path))?;

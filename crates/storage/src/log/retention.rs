@@ -1,6 +1,6 @@
 //! Retention: removes segments by age, by size, or below the log start offset.
 //!
-//! The files are renamed to `.deleted` at once, and removed after `file.delete.delay.ms` by a later
+//! The files are renamed to `.deleted` first, and removed after `file.delete.delay.ms` by a later
 //! call. Readers can continue with their open files.
 
 use std::fmt;
@@ -188,7 +188,7 @@ impl Log {
     /// Removes the first segment, unless its files cannot be renamed.
     fn drop_oldest(&mut self, now_ms: WallMs) -> Result<Segment, StorageError> {
         let segment = self.segments.remove(0);
-        match self.delete_segment(&segment, now_ms) {
+        match self.retire_segment(&segment, self.segments[0].base, now_ms) {
             Ok(()) => Ok(segment),
             Err(error) => {
                 self.segments.insert(0, segment);
@@ -197,21 +197,46 @@ impl Log {
         }
     }
 
-    /// Renames the files of a segment, which are removed later.
+    /// Like [`Log::delete_segment`], through the backlog if this thread must not wait. `successor` is the base
+    /// offset of the next segment.
+    pub(super) fn retire_segment(
+        &mut self,
+        segment: &Segment,
+        successor: i64,
+        now_ms: WallMs,
+    ) -> Result<(), StorageError> {
+        self.cancel_swap()?;
+        if kalda_env::blocking::is_allowed() {
+            self.home.catch_up()?;
+            return self.delete_segment(segment, now_ms);
+        }
+        let (due_ms, successor) =
+            (now_ms + self.config.file_delete_delay_ms, self.home.path(successor, LOG));
+        for path in self.files_of(segment) {
+            self.deleted_files
+                .push(DeletedFile { path: with_suffix(&path, DELETED_SUFFIX), due_ms });
+            self.home.backlog.queue_delete(path, &successor);
+        }
+        self.unsynced.on_backlog();
+        Ok(())
+    }
+
+    /// Renames the files of a segment, which are removed later. The backlog must be empty.
     pub(super) fn delete_segment(
         &mut self,
         segment: &Segment,
         now_ms: WallMs,
     ) -> Result<(), StorageError> {
-        for kind in [LOG, INDEX, TIME_INDEX, TXN_INDEX, SNAPSHOT] {
-            // After a truncation, the snapshot at the base offset of a removed segment is still
-            // needed.
-            if kind == SNAPSHOT && segment.base > self.segments.first().map_or(0, |s| s.base) {
-                continue;
-            }
-            self.delete_file(&self.home.path(segment.base, kind), now_ms)?;
-        }
-        Ok(())
+        self.files_of(segment).iter().try_for_each(|path| self.delete_file(path, now_ms))
+    }
+
+    /// The files that go with a segment that has left the list.
+    fn files_of(&self, segment: &Segment) -> Vec<PathBuf> {
+        // After a truncation, the snapshot at the base offset of a removed segment is still needed.
+        let was_first = segment.base <= self.segments.first().map_or(0, |first| first.base);
+        let kinds =
+            [LOG, INDEX, TIME_INDEX, TXN_INDEX].into_iter().chain(was_first.then_some(SNAPSHOT));
+        kinds.map(|kind| self.home.path(segment.base, kind)).collect()
     }
 
     /// Renames a file if it exists, so that it is removed later.
@@ -236,7 +261,10 @@ impl Log {
     /// [`LogDirectory::remove_due_file`](crate::LogDirectory::remove_due_file). Files that are left at
     /// the end of the process are removed at the next open.
     pub fn take_due_files(&mut self, now_ms: WallMs) -> Vec<PathBuf> {
-        let due = self.deleted_files.extract_if(.., |file| file.due_ms <= now_ms);
+        let pending = self.home.backlog.pending_deletions();
+        let is_due =
+            |file: &mut DeletedFile| file.due_ms <= now_ms && !pending.contains(&file.path);
+        let due = self.deleted_files.extract_if(.., is_due);
         due.map(|file| file.path).collect()
     }
 }

@@ -8,6 +8,7 @@ use super::*;
 use crate::fault_disk::{Cut, FaultDisk, Faults};
 
 mod append;
+mod backlog;
 mod compact;
 mod compact_life;
 mod crash;

@@ -31,6 +31,8 @@ pub(super) struct Unsynced {
     pub(super) small_files: Vec<(PathBuf, u64)>,
     /// The log end offset and the value of `changes` when files were closed that needed a sync.
     closed_at: Option<(i64, u64)>,
+    /// Whether the log needs a flush that no append will request.
+    pub(super) wants_flush: bool,
     /// Increases with every truncation.
     generation: u64,
     /// Increases with every change of leader epochs or directory entries.
@@ -129,6 +131,12 @@ impl Unsynced {
     /// Files were created or renamed.
     pub(super) fn on_names_changed(&mut self) {
         self.changes += 1;
+    }
+
+    /// The backlog has new steps, which the next flush performs.
+    pub(super) fn on_backlog(&mut self) {
+        self.changes += 1;
+        self.wants_flush = true;
     }
 
     pub(super) fn on_files(&mut self, files: Vec<Arc<dyn DiskFile>>) {

@@ -2,11 +2,11 @@
 //!
 //! A broker that does not respond is an alert itself. A failed request is never good news.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::admin::BrokerEndpoint;
 use kalda_client::{Admin, Error};
-use kalda_extensions::calls::node::{DISK_IS_SHORT, NodeQuery};
+use kalda_extensions::calls::node::{DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW, NodeQuery, SlowDisk};
 use kalda_model::BrokerId;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use crate::failure::cause;
 
 /// Alerts about the current state, which the report contains already.
-const CURRENT: &[&str] = &["LeaderlessPartitions", "UnderMinIsr"];
+const CURRENT: &[&str] = &["LeaderlessPartitions", "UnderMinIsr", DISK_SLOW];
 /// The rule of a broker that does not respond to this client.
 const UNREACHABLE: &str = "UnreachableBroker";
 /// The rule of a disk with little free space.
@@ -49,8 +49,7 @@ pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Valu
             Ok(with_short_disks(parse(&alerts), &short))
         }
     });
-    let results = results.await;
-    let mut alerts = Vec::new();
+    let (results, mut alerts) = tokio::join!(results, slow_disks(admin, brokers));
     for broker in brokers {
         match results.get(&broker.node.id) {
             Some(Ok(found)) => alerts.extend_from_slice(found),
@@ -59,6 +58,21 @@ pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Valu
         }
     }
     alerts
+}
+
+/// An alert for each slow disk. Every broker knows them, so it does not matter if one cannot respond.
+async fn slow_disks(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Value> {
+    let results = from_each(brokers, |id| {
+        let admin = admin.clone();
+        async move { admin.query_kalda(id, &NodeQuery::SlowDisks.to_string()).await }
+    });
+    let known = |result: String| serde_json::from_str::<Vec<SlowDisk>>(&result).unwrap_or_default();
+    let disks: BTreeSet<SlowDisk> = results.await.into_values().flatten().flat_map(known).collect();
+    let alert = |SlowDisk { node, path }| {
+        let text = format!("the disk of {path} on node {node} {DISK_IS_SLOW}");
+        json!({"rule": DISK_SLOW, "subject": path, "isCritical": false, "text": text, "command": "doctor"})
+    };
+    disks.into_iter().map(alert).collect()
 }
 
 fn parse(result: &str) -> Vec<Value> {
@@ -102,13 +116,16 @@ pub(super) fn is_unreachable(alerts: &[Value], broker: BrokerId) -> bool {
     alerts.iter().any(|it| it["rule"] == UNREACHABLE && it["subject"] == subject.as_str())
 }
 
-/// The texts of the alerts that make the cluster degraded: a disk refuses producers, or clients cannot connect
+/// The texts of the alerts that make the cluster degraded: a disk is slow or refuses producers, or clients cannot connect
 /// to a broker, or will not within a day.
 pub(super) fn refused_clients(alerts: &[Value]) -> impl Iterator<Item = &str> {
     let is_refused = |alert: &&Value| {
         let is_of = |rule| alert["rule"].as_str() == Some(rule);
         let is_short = alert["refusesProducers"] == true;
-        is_short || is_of(UNREACHABLE) || (is_of(CERTIFICATE) && alert["isCritical"] == true)
+        is_short
+            || is_of(DISK_SLOW)
+            || is_of(UNREACHABLE)
+            || (is_of(CERTIFICATE) && alert["isCritical"] == true)
     };
     alerts.iter().filter(is_refused).filter_map(|alert| alert["text"].as_str())
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::Admin;
 use kalda_client::admin::{DisklessReplica, LogDir, TieredReplica};
+use kalda_extensions::calls::node::DISK_SLOW;
 use kalda_model::{BrokerId, TopicPartition};
 use serde_json::Value;
 
@@ -87,10 +88,13 @@ pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding>
         ));
     }
     if !lacking.is_empty() {
+        let is_disk =
+            slow_disks(state).next().is_some() && state.brokers.iter().all(|it| !it.is_fenced);
+        let remedy = if is_disk { "Repair the slow disk" } else { "Start the missing brokers" };
         findings.push(Finding::new(
             format!("Partitions with replicas that are not in sync: {}.", some_of(&lacking)),
             format!(
-                "Start the missing brokers: {}",
+                "{remedy}: {}",
                 target.command("topics", "--describe --under-replicated-partitions")
             ),
         ));
@@ -118,6 +122,7 @@ pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding>
 /// Whether all log directories work and have free space, and whether records went before their time.
 pub(super) async fn disks(admin: &Admin, state: &ClusterState, target: &Target) -> Vec<Finding> {
     let mut findings = early_deletions(state, target);
+    findings.extend(slow_disks(state));
     for broker in state.brokers.iter().filter(|broker| !broker.is_fenced) {
         let id = broker.node.id;
         match admin.describe_log_dirs(&[id]).await {
@@ -186,6 +191,12 @@ fn failing_copies(broker: BrokerId, tiered: &[TieredReplica], target: &Target) -
             target.command("log-dirs", "--describe")
         ),
     ))
+}
+
+fn slow_disks(state: &ClusterState) -> impl Iterator<Item = Finding> {
+    state.alerts.iter().filter(|alert| alert["rule"] == DISK_SLOW).map(|alert| Finding::new(
+format!("A slow disk: {}.", alert["text"].as_str().unwrap_or_default()),
+"Check the volume and its limits, or replace it. Its replicas return by themselves when it is well."))
 }
 
 /// The alerts of the last hour about records that were deleted before their retention.

@@ -75,7 +75,7 @@ impl ControllerChannel {
             let is_moved = R::error_of(&response) == ErrorCode::NotController.code();
             Ok((!is_moved).then_some(response))
         };
-        Ok(ask_active(cluster, here, there).await?.response)
+        Ok(ask_over(self, cluster, here, there).await?.response)
     }
 
     async fn link(&self, cluster: &Cluster, address: &HostPort) -> Result<Link, PeerError> {
@@ -117,6 +117,15 @@ pub(crate) async fn ask_active<A>(
     here: impl AsyncFn() -> Option<A>,
     there: impl AsyncFn(Link) -> Result<Option<A>, PeerError>,
 ) -> Result<Outcome<A>, PeerError> {
+    ask_over(&cluster.controller_channel, cluster, here, there).await
+}
+
+async fn ask_over<A>(
+    channel: &ControllerChannel,
+    cluster: &Cluster,
+    here: impl AsyncFn() -> Option<A>,
+    there: impl AsyncFn(Link) -> Result<Option<A>, PeerError>,
+) -> Result<Outcome<A>, PeerError> {
     let mut attempt = Attempt::new(cluster);
     let mut is_repeated = false;
     loop {
@@ -129,7 +138,7 @@ pub(crate) async fn ask_active<A>(
             }
             Active::At(_, address) => {
                 let asked = async {
-                    let link = cluster.controller_channel.link(cluster, &address).await?;
+                    let link = channel.link(cluster, &address).await?;
                     is_asked = true;
                     there(link).await
                 };

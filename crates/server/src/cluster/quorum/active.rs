@@ -11,6 +11,7 @@ use kalda_protocol::stored::metadata::MetadataRecord;
 
 use super::handle::{Completion, Unavailable};
 use crate::cluster::Cluster;
+use crate::cluster::disk_watch::Samples;
 
 /// The first records of a new cluster: those of the formatted directory, or else the defaults of
 /// this binary.
@@ -33,6 +34,12 @@ pub(super) struct Active {
     pub(super) loader: MetadataLoader,
     pub(super) sessions: BrokerSessions,
     pending: VecDeque<Pending>,
+    /// When the newest committed decision was appended.
+    pub(super) confirmed_ms: MonotonicMs,
+    /// How long commits take. With a slow disk here, these are the sync times of the other voters.
+    pub(super) commits: Samples,
+    /// Since when the disk of this node has been far slower than that.
+    pub(super) slow_since_ms: Option<MonotonicMs>,
     /// When to check for preferred leaders next.
     pub(super) balance_at: MonotonicMs,
     /// When to check for partitions without a leader next.
@@ -79,6 +86,9 @@ impl Active {
             loader,
             sessions,
             pending,
+            confirmed_ms: unset,
+            commits: Samples::default(),
+            slow_since_ms: None,
             balance_at: unset,
             unclean_at: unset,
             noop_at: unset,
@@ -89,6 +99,11 @@ impl Active {
 
     pub(super) fn image(&self) -> &Image {
         self.loader.image()
+    }
+
+    /// When the oldest decision that is not committed was appended.
+    pub(super) fn waiting_since_ms(&self) -> Option<MonotonicMs> {
+        self.pending.front().map(|oldest| MonotonicMs(oldest.appended_us / 1000))
     }
 
     /// Adds a decision that was appended and replayed.

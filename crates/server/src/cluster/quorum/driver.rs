@@ -12,10 +12,10 @@ use kalda_metadata::{Changes, MetadataLoader};
 use kalda_model::{BrokerId, LeaderEpoch, MonotonicMs, Offset};
 use kalda_partitions::DataDirectory;
 use kalda_raft::quorum::{
-    Correlation, Effect, Fault, Input, Quorum, Request, RequestId, Restored, RoleName,
+    Correlation, Fault, Input, Quorum, Request, RequestId, Restored, RoleName,
 };
-use kalda_raft::{CarryOutError, Outcome};
-use kalda_storage::Checkpoint;
+use kalda_raft::{CarryOutError, Committed, Outcome};
+
 use tokio::sync::{mpsc, oneshot};
 
 use super::active::Active;
@@ -25,10 +25,10 @@ use super::handle::{Description, Event, Events, QuorumResponse, Unavailable};
 use super::links::Links;
 use super::settings::settings;
 use super::shared_log::SharedMetadataLog;
+use super::writes::Step;
 use crate::cluster::Cluster;
 use crate::cluster::peer;
 use crate::cluster::publication::Publication;
-use crate::node::checkpoints::write_checkpoint;
 
 /// The maximum number of events before the loop checks the timers again.
 const EVENTS_PER_TURN: usize = 256;
@@ -57,7 +57,7 @@ pub(crate) struct QuorumLoop {
     pub(super) quorum: Quorum,
     events: mpsc::UnboundedReceiver<Event>,
     addresses: Addresses,
-    links: Links,
+    pub(super) links: Links,
     /// Requests of other nodes that wait for their responses.
     waiting: BTreeMap<RequestId, oneshot::Sender<QuorumResponse>>,
     next_request: u64,
@@ -67,7 +67,11 @@ pub(crate) struct QuorumLoop {
     pub(super) committed_epoch: LeaderEpoch,
     publications: mpsc::UnboundedSender<Publication>,
     /// Effects that are not performed yet, in order.
-    pending_effects: VecDeque<Effect>,
+    pub(super) steps: VecDeque<Step>,
+    /// Whether another thread performs the step before them.
+    pub(super) is_writing: bool,
+    /// Whether a fetch is on its way that bypasses the log.
+    pub(super) is_reading_ahead: bool,
     /// When to retry after a temporary shortage. Until then this node sends no responses, like a
     /// node with a slow disk.
     pub(super) retry_at: Option<MonotonicMs>,
@@ -82,7 +86,7 @@ pub(crate) struct QuorumLoop {
     /// Nodes of other clusters. An error is logged once for each.
     foreign: BTreeSet<HostPort>,
     has_warned_of_withheld_votes: bool,
-    has_failed: bool,
+    pub(super) has_failed: bool,
 }
 
 impl QuorumLoop {
@@ -106,7 +110,9 @@ impl QuorumLoop {
             loader,
             committed_end,
             publications,
-            pending_effects: VecDeque::new(),
+            steps: VecDeque::new(),
+            is_writing: false,
+            is_reading_ahead: false,
             retry_at: None,
             last_dead: None,
             elected: None,
@@ -173,7 +179,9 @@ impl QuorumLoop {
                 .min(active.shrinks_at)
         });
         let retry_at = self.retry_at.unwrap_or(MonotonicMs::NEVER);
-        self.quorum.wake_at().min(active).min(retry_at).min(self.now_ms() + 3_600_000)
+        // A node that cannot send must not conclude that the leader is silent.
+        let quorum = if self.is_writing { MonotonicMs::NEVER } else { self.quorum.wake_at() };
+        quorum.min(active).min(retry_at).min(self.now_ms() + 3_600_000)
     }
 
     /// Extends broker sessions after the process or the machine was suspended.
@@ -189,9 +197,11 @@ impl QuorumLoop {
     fn on_time(&mut self) {
         if self.retry_at.is_some_and(|until| until <= self.now_ms()) {
             self.retry_at = None;
-            self.perform_pending();
+            self.perform_steps();
         }
-        self.handle(Input::Tick);
+        if !self.is_writing {
+            self.handle(Input::Tick);
+        }
         self.manage();
     }
 
@@ -231,6 +241,9 @@ impl QuorumLoop {
             Event::Address { node, address } => self.addresses.learn(node, address),
             Event::Flushed(end) => self.handle(Input::Flushed(end)),
             Event::DiskFailed => self.fail(Unavailable::Disk("its directory is offline".into())),
+            Event::Written(written) => self.on_written(*written),
+            Event::SlowSync => self.on_slow_sync(),
+            Event::ReadAhead(response) => self.on_read_ahead(response),
             Event::Decide(command) => self.decide(command),
             Event::Describe(responder) => {
                 let _gone = responder.send(self.describe());
@@ -276,7 +289,7 @@ impl QuorumLoop {
     fn after_events(&mut self) {
         self.advance();
         let is_leading = self.quorum.role() == RoleName::Leader;
-        if !is_leading || self.quorum.log().voters().len() < 2 {
+        if !is_leading && !self.is_writing || self.quorum.log().voters().len() < 2 {
             for waiting in self.resigning.drain(..) {
                 let _gone = waiting.send(());
             }
@@ -303,7 +316,7 @@ impl QuorumLoop {
         }
     }
 
-    fn address(&self, node: BrokerId) -> Option<HostPort> {
+    pub(super) fn address(&self, node: BrokerId) -> Option<HostPort> {
         if node == self.cluster.node.id {
             return self.cluster.controller_address();
         }
@@ -319,42 +332,18 @@ impl QuorumLoop {
         self.perform(effects);
     }
 
-    pub(super) fn perform(&mut self, effects: Vec<Effect>) {
-        self.pending_effects.extend(effects);
-        if self.retry_at.is_none() {
-            self.perform_pending();
+    /// This node is no longer the leader.
+    pub(super) fn deactivate(&mut self) {
+        self.elected = None;
+        if let Some(active) = self.active.take() {
+            tracing::info!("this node is no longer the active controller (epoch {})", active.epoch);
+            active.fail(&Unavailable::NotActive);
         }
-    }
-
-    fn perform_pending(&mut self) {
-        while !self.has_failed
-            && let Some(effect) = self.pending_effects.pop_front()
-        {
-            let wall_ms = self.cluster.node.clock.wall_ms();
-            let done = self.lower_recovery_point(&effect);
-            let done = done.and_then(|()| self.log.log.lock().carry_out(&effect, wall_ms));
-            let done = done.and_then(|outcome| match outcome {
-                Some(outcome) => Ok(self.act(outcome)?),
-                None => Ok(()),
-            });
-            if let Err(error) = done
-                && self.retry_later(error)
-            {
-                return self.pending_effects.push_front(effect);
-            }
-        }
-    }
-
-    /// A node does not start if its metadata log ends below the recovery point in the checkpoint.
-    fn lower_recovery_point(&self, before: &Effect) -> Result<(), CarryOutError> {
-        let Effect::Truncate(to) = before else { return Ok(()) };
-        self.log.log.lock().log_mut().announce_truncation(*to);
-        Ok(write_checkpoint(&self.directory, Checkpoint::RecoveryPoint)?)
     }
 
     /// Handles a failed effect. Returns whether to retry it later. If not, the node cannot
     /// continue.
-    fn retry_later(&mut self, error: CarryOutError) -> bool {
+    pub(super) fn retry_later(&mut self, error: CarryOutError) -> bool {
         let text = error.to_string();
         let is_passing = match error.into_storage() {
             Ok(error) => {
@@ -375,7 +364,7 @@ impl QuorumLoop {
         is_passing
     }
 
-    fn act(&mut self, outcome: Outcome) -> Result<(), CarryOutError> {
+    pub(super) fn act(&mut self, outcome: Outcome) -> Result<(), CarryOutError> {
         match outcome {
             Outcome::Send { to, correlation, request } => self.send(to, correlation, request),
             Outcome::Respond { request, response, records } => {
@@ -386,17 +375,11 @@ impl QuorumLoop {
                     responder.send(QuorumResponse { response, records, leader_address, log_start });
             }
             Outcome::Appended => self.directory.flusher.mark_dirty(Arc::clone(&self.log) as _),
-            Outcome::Truncated => write_checkpoint(&self.directory, Checkpoint::RecoveryPoint)?,
+            Outcome::Truncated => {}
             Outcome::BecameLeader { epoch, epoch_start } => {
                 self.elected = Some((epoch, epoch_start));
             }
-            Outcome::Resigned { epoch } => {
-                self.elected = None;
-                if let Some(active) = self.active.take() {
-                    tracing::info!("this node is no longer the active controller (epoch {epoch})");
-                    active.fail(&Unavailable::NotActive);
-                }
-            }
+            Outcome::Resigned { .. } => self.deactivate(),
             Outcome::Following { leader, epoch } => {
                 tracing::info!("following controller {leader} in epoch {epoch}");
             }
@@ -410,7 +393,8 @@ impl QuorumLoop {
             Outcome::Report(input) => {
                 self.on_report(&input)?;
                 let rng = Arc::clone(&self.cluster.node.rng);
-                self.pending_effects.extend(self.quorum.handle(input, self.now_ms(), &*rng));
+                let effects = self.quorum.handle(input, self.now_ms(), &*rng);
+                self.steps.extend(effects.into_iter().map(Step::Effect));
             }
         }
         Ok(())
@@ -421,7 +405,10 @@ impl QuorumLoop {
     fn on_report(&mut self, input: &Input) -> Result<(), CarryOutError> {
         let Input::SnapshotInstalled(view) = input else { return Ok(()) };
         let read = self.log.log.lock().newest_snapshot_records()?;
-        let Some((id, records)) = read else { return Ok(()) };
+        // The node may have read further ahead.
+        let Some((id, records)) = read.filter(|(id, _)| id.end_offset >= self.committed_end) else {
+            return Ok(());
+        };
         let before = self.loader.image().clone();
         let mut loader = MetadataLoader::default();
         if let Err(error) = loader.replay(&records, id.end_offset, id.epoch) {
@@ -446,12 +433,17 @@ impl QuorumLoop {
 
     /// Applies the records that are committed now. Activates the controller when the first record
     /// of its epoch is committed.
-    fn advance(&mut self) {
+    pub(super) fn advance(&mut self) {
         let to = self.quorum.high_watermark();
         if let Some(active) = &mut self.active {
             if let Some(committed) = active.commit(to) {
                 let us = self.cluster.node.clock.monotonic_us() - committed.appended_us;
                 self.cluster.commits.record_us(us.max(0).cast_unsigned());
+                active.confirmed_ms = MonotonicMs(committed.appended_us / 1000);
+                active
+                    .sessions
+                    .on_commit_awaited(active.confirmed_ms, active.confirmed_ms + us / 1000);
+                active.commits.add(us / 1000, active.confirmed_ms);
                 self.loader = committed.loader;
                 self.committed_epoch = active.epoch;
                 self.committed_end = committed.end;
@@ -460,8 +452,11 @@ impl QuorumLoop {
                     completion(Ok(end));
                 }
             }
-        } else if self.committed_end < to {
+        } else if self.committed_end < to && self.is_log_current() {
             self.replay_to(to);
+        }
+        if !self.is_log_current() {
+            return;
         }
         self.snapshot_if_due();
         if let Some((epoch, _)) = self.elected.take_if(|(_, start)| *start < to) {
@@ -483,21 +478,29 @@ impl QuorumLoop {
                 }
             };
             for batch in batches {
-                self.committed_end = batch.end_offset;
-                self.committed_epoch = batch.epoch;
-                match self.loader.replay(&batch.records, batch.end_offset, batch.epoch) {
-                    Ok(news) => changes.extend(news.unwrap_or_default()),
-                    Err(error) => {
-                        let text = format!("the metadata at offset {}: {error}", batch.end_offset);
-                        return self.fail(Unavailable::Disk(text));
-                    }
-                }
+                let Some(news) = self.replay(&batch) else { return };
+                changes.extend(news);
             }
         }
         self.publish(changes);
     }
 
-    fn publish(&self, changes: Changes) {
+    /// Applies the next committed batch. `None` if the node cannot continue.
+    pub(super) fn replay(&mut self, batch: &Committed) -> Option<Changes> {
+        (self.committed_end, self.committed_epoch) = (batch.end_offset, batch.epoch);
+        match self.loader.replay(&batch.records, batch.end_offset, batch.epoch) {
+            Ok(news) => Some(news.unwrap_or_default()),
+            Err(error) => {
+                self.fail(Unavailable::Disk(format!(
+                    "the metadata at offset {}: {error}",
+                    batch.end_offset
+                )));
+                None
+            }
+        }
+    }
+
+    pub(super) fn publish(&self, changes: Changes) {
         let image = self.loader.image().clone();
         // The send fails only if the publisher has ended, because the node stops.
         let end = self.committed_end;

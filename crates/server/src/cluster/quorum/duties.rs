@@ -31,6 +31,7 @@ impl QuorumLoop {
             .with_heartbeats_every(settings.heartbeat_interval_ms);
         sessions.on_became_active(self.loader.image(), self.now_ms());
         let mut active = Active::new(epoch, self.loader.clone(), sessions);
+        active.confirmed_ms = self.now_ms();
         active.balance_at = self.next_balance();
         active.unclean_at = self.next_unclean();
         active.noop_at = self.next_noop(&active);
@@ -81,6 +82,10 @@ impl QuorumLoop {
             (command.decide)(None);
             return;
         };
+        // Without no-op records, an idle controller has no proof, and relies on the fetches of the voters.
+        let has_proof =
+            self.quorum.log().voters().len() > 1 && active.noop_at != MonotonicMs::NEVER;
+        let confirmed_ms = if has_proof { active.confirmed_ms } else { now_ms };
         let mut deciding = Deciding {
             controller: self.cluster.node.controller_on(active.loader.image()),
             sessions: &mut active.sessions,
@@ -93,6 +98,7 @@ impl QuorumLoop {
             quorum: &self.quorum,
             kraft_version_rises_to: None,
             next_offset: end,
+            confirmed_ms,
             now_ms,
             wall_ms: self.cluster.node.clock.wall_ms(),
         };
@@ -199,6 +205,11 @@ impl QuorumLoop {
             return;
         }
         let now_ms = self.now_ms();
+        if let Some(active) = &mut self.active
+            && let Some(since_ms) = active.waiting_since_ms()
+        {
+            active.sessions.on_commit_awaited(since_ms, now_ms);
+        }
         let due = |at: Option<MonotonicMs>| at.is_some_and(|at| at <= now_ms);
         let active = self.active.as_ref();
         let expiry = active.and_then(|active| active.sessions.next_expiry_ms());
@@ -297,7 +308,7 @@ impl QuorumLoop {
     }
 }
 
-/// Whether a record changes a setting, and not a note of the balancer.
+/// Whether a record changes a setting, and not the state that controllers keep in settings.
 fn is_setting(record: &MetadataRecord) -> bool {
-    matches!(record, MetadataRecord::Config(it) if BalanceNote::parse(&it.name).is_none())
+    matches!(record, MetadataRecord::Config(it) if *it.resource_name != *BalanceNote::resource().name)
 }

@@ -48,7 +48,7 @@ impl QuorumLoop {
         let Some((id, at)) = self.last_dead.take() else { return };
         let known = self.active.as_ref().and_then(|active| active.image().brokers.get(&id));
         if known.is_some_and(|broker| !broker.fenced) && self.now_ms() - at < DEAD_MS_MAX {
-            self.fence(id, &"it has failed as the active controller");
+            self.on_silent(id, &"it has failed as the active controller");
         }
     }
 
@@ -64,7 +64,10 @@ impl QuorumLoop {
             }
         };
         if is_down && image.brokers.get(&id).is_some_and(|it| it.epoch == epoch && !it.fenced) {
-            self.fence(id, &why);
+            match why {
+                Gone::Refuses => self.fence(id, &why),
+                Gone::Silent | Gone::Unreachable => self.on_silent(id, &why),
+            }
         }
     }
 
@@ -78,6 +81,20 @@ impl QuorumLoop {
                     "broker {id} is fenced: it sent no heartbeat for {timeout_ms} ms (broker.session.timeout.ms). Its partitions get new leaders"
                 );
             }
+        }
+    }
+
+    /// Handles a broker that may only have paused.
+    fn on_silent(&mut self, id: BrokerId, why: &dyn std::fmt::Display) {
+        let Some(active) = &self.active else { return };
+        if !self.cluster.node.controller_on(active.image()).leads_under_lease(id) {
+            return self.fence(id, why);
+        }
+        if self.decide_alone(|controller, sessions, _| controller.suspend_broker(sessions, id)) > 0
+        {
+            tracing::warn!(
+                "broker {id} leaves the ISRs: {why}. It keeps leading topics with acks=1 producers until its session expires"
+            );
         }
     }
 

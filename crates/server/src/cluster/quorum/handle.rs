@@ -17,6 +17,7 @@ use kalda_storage::StorageError;
 use tokio::sync::{mpsc, oneshot};
 
 use super::failures::Lost;
+use super::writes::Written;
 use super::{ControllerRequest, Deciding};
 use crate::cluster::security::Caller;
 
@@ -37,6 +38,12 @@ pub(super) enum Event {
     Address { node: BrokerId, address: HostPort },
     /// The log is durable up to this position.
     Flushed(OffsetAndEpoch),
+    /// Another thread has performed a change of the log.
+    Written(Box<Written>),
+    /// A sync in the log directory takes long.
+    SlowSync,
+    /// The leader's response to a fetch that bypasses the log, if it has sent one.
+    ReadAhead(Option<Response>),
     /// The log directory is offline.
     DiskFailed,
     /// A request for a decision of the controller.
@@ -173,6 +180,11 @@ impl QuorumHandle {
     /// Reports that the connection of a broker to this controller broke.
     pub(crate) fn broker_disconnected(&self, broker: BrokerId, epoch: BrokerEpoch) {
         self.send(Event::BrokerDisconnected { broker, epoch });
+    }
+
+    /// Reports that the disk of the metadata log may be slow.
+    pub(crate) fn on_slow_sync(&self) {
+        self.send(Event::SlowSync);
     }
 
     /// Transfers the leadership to another node. Returns when this node is not the leader.

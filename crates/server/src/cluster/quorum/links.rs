@@ -64,7 +64,7 @@ impl Links {
         });
     }
 
-    async fn open(
+    pub(super) async fn open(
         &self,
         cluster: &Cluster,
         to: BrokerId,

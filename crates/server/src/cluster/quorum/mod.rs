@@ -14,8 +14,10 @@ mod links;
 mod request;
 mod settings;
 mod shared_log;
+mod slow_disk;
 mod snapshots;
 pub(crate) mod wire;
+mod writes;
 
 pub(crate) use driver::{QuorumLoop, QuorumParts};
 pub(crate) use handle::{

@@ -32,6 +32,8 @@ pub(crate) struct Deciding<'a> {
     pub(crate) kraft_version_rises_to: Option<i16>,
     /// The offset of the decision's first record.
     pub(crate) next_offset: Offset,
+    /// The last moment at which no other controller can have been active.
+    pub(crate) confirmed_ms: MonotonicMs,
     /// Monotonic time.
     pub(crate) now_ms: MonotonicMs,
     pub(crate) wall_ms: WallMs,

@@ -9,12 +9,14 @@ use kalda_storage::StorageError;
 
 use super::driver::QuorumLoop;
 use super::handle::Event;
+use super::writes::Step;
 
 impl QuorumLoop {
     /// Starts to write a snapshot of the committed metadata if enough bytes were appended since the
     /// last one.
     pub(super) fn snapshot_if_due(&mut self) {
-        if self.is_writing_snapshot || self.loader.is_in_transaction() {
+        let is_ahead_of_log = self.committed_end > self.quorum.high_watermark();
+        if self.is_writing_snapshot || is_ahead_of_log || self.loader.is_in_transaction() {
             return;
         }
         let every_bytes = self.cluster.node.config.settings.controller.snapshot_bytes;
@@ -39,13 +41,15 @@ impl QuorumLoop {
 
     pub(super) fn on_snapshot_written(&mut self, written: Result<SnapshotId, StorageError>) {
         self.is_writing_snapshot = false;
-        let finish = |id: SnapshotId| Ok((id, self.log.log.lock().finish_snapshot(id)?));
-        match written.and_then(finish) {
-            Ok((id, is_newest)) => {
+        match written {
+            Ok(id) => {
                 tracing::info!("wrote metadata snapshot {id}");
-                if is_newest {
+                // Responses that are queued already may still need the records before the snapshot.
+                self.steps.push_back(Step::FinishSnapshot(id));
+                if id.end_offset > self.quorum.log().start_offset() {
                     self.handle(Input::SnapshotTaken(id));
                 }
+                self.perform_steps();
             }
             Err(error) => self.directory.fail(&error),
         }

@@ -123,7 +123,7 @@ fn sweep_segment(
     }
     let rewritten = sweep.rewrite(&*it.selection, &mut it.erased, &mut pace)?;
     files.write_receipt(it.id, &it.erased)?;
-    let is_swapped = hosted.try_log(|log, _| log.swap_in(rewritten, clock.wall_ms()));
+    let is_swapped = hosted.swap_in(&rewritten, clock.wall_ms());
     // The next segment needs the room.
     files.remove_old_segments()?;
     hosted.directory().note_removal();

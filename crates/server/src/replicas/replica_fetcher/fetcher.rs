@@ -9,17 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_model::{LeaderEpoch, Offset, TopicId};
+use kalda_model::TopicId;
 use kalda_partitions::fetcher_inbox::{Inbox, News};
-use kalda_partitions::hosted::{
-    Copied, FollowError, Followed, HostedPartition, NextFetch, ToFetch,
-};
+use kalda_partitions::hosted::{FollowError, Followed, HostedPartition, NextFetch, ToFetch};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState};
-use kalda_replication::{FetchPosition, OutOfRange};
+use kalda_replication::OutOfRange;
 use tokio::time::{Instant, sleep_until};
 
-use super::round::Round;
+use super::round::{self, Evidence, Mismatch, Resolved, Round};
 use super::session::Session;
 use super::{Key, Slot, error_of, leader_offsets};
 use crate::cluster::peer::{Link, PeerError, PeerListener};
@@ -426,13 +424,9 @@ impl Fetcher {
         if !round.out_of_range.is_empty() {
             self.on_out_of_range(&mut round).await;
         }
-        // The recovery points on disk are lowered before a truncation, and set to the new ends after it.
-        round.write_recovery_points();
-        for (key, hosted, asked, to) in std::mem::take(&mut round.truncations) {
-            let followed = hosted.truncate(&asked, to, self.replicas.node.clock.wall_ms());
-            self.on_followed(key, asked, followed, &mut round);
+        if !round.mismatches.is_empty() {
+            self.resolve(round.mismatches).await;
         }
-        round.write_recovery_points();
         self.replicas.housekeeper.save_followed_starts(&self.replicas.node);
         let until = Instant::now() + FULL_PAUSE;
         for key in std::mem::take(&mut self.full) {
@@ -486,47 +480,51 @@ impl Fetcher {
                 return self.pause(key, &error.to_string());
             }
         }
-        let diverging = (data.diverging_epoch.epoch >= 0).then_some((
-            LeaderEpoch(data.diverging_epoch.epoch),
-            Offset(data.diverging_epoch.end_offset),
-        ));
+
         space::announce(&self.replicas, data.records.as_deref().map_or(0, <[u8]>::len));
         let has_room = self.has_room(&partition.hosted);
         if !has_room {
             self.full.insert(key);
         }
-        let records = data.records.as_deref().filter(|_| has_room).unwrap_or_default();
-        let copied = Copied {
-            asked: &asked,
-            diverging,
-            high_watermark: Offset(data.high_watermark),
-            log_start: Offset(data.log_start_offset),
-            records,
-            now_ms: self.replicas.node.clock.wall_ms(),
-        };
+        let mut copied = round::copied(&asked, data, self.replicas.node.clock.wall_ms());
+        if !has_room {
+            copied.records = &[];
+        }
         let quotas = &self.replicas.replication_quotas;
         if let Some(quota) = quotas.of_follower(&self.replicas.node, &partition.hosted) {
             quota.on_passed(copied.records.len(), now_ms);
         }
+        if copied.may_truncate() {
+            let (hosted, evidence) =
+                (Arc::clone(&partition.hosted), Evidence::Fetched(Box::new(data.clone())));
+            return round.mismatches.push(Mismatch { hosted, asked, evidence });
+        }
         let followed = partition.hosted.on_copied(&copied);
-        self.on_followed(key, asked, followed, round);
+        self.on_followed(key, followed);
     }
 
-    fn on_followed(
-        &mut self,
-        key: Key,
-        asked: FetchPosition,
-        followed: Result<Followed, FollowError>,
-        round: &mut Round,
-    ) {
+    async fn resolve(&mut self, mismatches: Vec<Mismatch>) {
+        let now_ms = self.replicas.node.clock.wall_ms();
+        let resolved = self
+            .replicas
+            .node
+            .on_disk("kalda-truncate", move || round::resolve(mismatches, now_ms))
+            .await;
+        for Resolved { mismatch, followed } in resolved {
+            let key = (mismatch.hosted.topic_id, mismatch.hosted.index);
+            match (mismatch.evidence, followed) {
+                (Evidence::Range(_), Ok(Followed::Done)) => {
+                    self.pause(key, "the leader rejected an offset that is in its range")
+                }
+                (_, followed) => self.on_followed(key, followed),
+            }
+        }
+    }
+
+    fn on_followed(&mut self, key: Key, followed: Result<Followed, FollowError>) {
         let Some(partition) = self.partitions.get_mut(&key) else { return };
         match followed {
-            Ok(Followed::MustTruncate(to)) => {
-                round.on_recovery_point_changed(&partition.hosted);
-                round.truncations.push((key, Arc::clone(&partition.hosted), asked, to));
-            }
-            Ok(Followed::Truncated) => round.on_recovery_point_changed(&partition.hosted),
-            Ok(Followed::Done | Followed::Stale) => partition.backoff = BACKOFF_MIN,
+            Ok(_) => partition.backoff = BACKOFF_MIN,
             Err(FollowError::CommittedAtRisk(error)) => {
                 let (topic, index) = (&partition.hosted.topic, partition.hosted.index);
                 tracing::error!(
@@ -579,13 +577,8 @@ impl Fetcher {
                 partition.hosted.index,
                 position.offset
             );
-            let now_ms = self.replicas.node.clock.wall_ms();
-            let followed = partition.hosted.on_out_of_range(&position, found, now_ms);
-            let is_same = matches!(followed, Ok(Followed::Done));
-            self.on_followed(key, position, followed, round);
-            if is_same {
-                self.pause(key, "the leader rejected an offset that is in its range");
-            }
+            let (hosted, evidence) = (Arc::clone(&partition.hosted), Evidence::Range(found));
+            round.mismatches.push(Mismatch { hosted, asked: position, evidence });
         }
     }
 }

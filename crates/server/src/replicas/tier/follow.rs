@@ -34,8 +34,12 @@ pub(crate) fn start_after_tier(
             counts.continuations += 1;
             counts.continuation_errors += u64::from(result.is_err());
         });
+        let (at, now_ms) = (result?, tier.node.clock.wall_ms());
         // If this fails, the leader sends the same error again.
-        let _repeated = hosted.on_moved_to_tier(&asked, result?, tier.node.clock.wall_ms());
+        let _repeated = tier
+            .node
+            .on_disk("kalda-tier", move || hosted.on_moved_to_tier(&asked, at, now_ms))
+            .await;
         Ok(())
     });
 }

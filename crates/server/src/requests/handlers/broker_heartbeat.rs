@@ -10,7 +10,14 @@ use crate::requests::controlled::Controlled;
 
 impl ControllerRequest for BrokerHeartbeatRequest {
     fn decide(&self, with: &mut Deciding<'_>, _version: i16) -> Decision<BrokerHeartbeatResponse> {
-        let decision = with.controller.broker_heartbeat(self, with.sessions, with.now_ms);
+        let mut decision = with.controller.broker_heartbeat(self, with.sessions, with.now_ms);
+        if !self.kalda_leases.is_empty() {
+            // A later controller begins with full sessions, and none was active before `confirmed_ms`.
+            let lease_end_ms =
+                with.confirmed_ms + with.config.settings.controller.session_timeout_ms;
+            decision.response.kalda_lease_ms = (lease_end_ms - with.now_ms).max(0);
+            decision.response.kalda_metadata_end = with.controller.image.end_offset.0;
+        }
         if let Some(report) = self.kalda_loads.last()
             && decision.response.error_code == ErrorCode::None.code()
         {

@@ -166,6 +166,10 @@ families! { ALL;
         "Free space for this process in that file system.";
     DISK_OFFLINE: Gauge "kalda_log_dir_offline" ["path"] "boolean",
         "1 if the log directory has failed.";
+    DISK_SLOW: Gauge "kalda_log_dir_slow" ["path"] "boolean",
+        "1 if a sync in the log directory hangs, or its syncs take far longer than those of the other replicas.";
+    DISK_SYNC: Gauge "kalda_log_dir_sync_seconds" ["path"] "seconds",
+        "How long the last small write and its sync took, or the age of one that has not ended.";
     DISK_SHORT: Gauge "kalda_log_dir_short" ["path"] "boolean",
         "1 if the file system has less free space than log.dir.free.bytes.min, so that producers may be refused.";
     EARLY_DELETED: Counter "kalda_log_dir_early_deleted_bytes_total" ["path"] "bytes",

@@ -11,10 +11,11 @@ use rustix::process::{Resource, getrlimit};
 
 use super::families::{
     BACKUP_FAILED, BACKUP_TIME, CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE, DISK_OFFLINE,
-    DISK_SHORT, DISK_TOTAL, EARLY_DELETED, FAILED_JOBS, FLUSH_SECONDS, JOURNAL_BYTES, MEMORY,
-    MIRROR_LAG, MIRROR_PROBLEMS, MIRROR_TIME, OPEN_FILES, OPEN_FILES_MAX, START_TIME,
-    THREAD_SECONDS,
+    DISK_SHORT, DISK_SLOW, DISK_SYNC, DISK_TOTAL, EARLY_DELETED, FAILED_JOBS, FLUSH_SECONDS,
+    JOURNAL_BYTES, MEMORY, MIRROR_LAG, MIRROR_PROBLEMS, MIRROR_TIME, OPEN_FILES, OPEN_FILES_MAX,
+    START_TIME, THREAD_SECONDS,
 };
+use crate::cluster::disk_watch::{DiskWatch, Samples, WatchedDisk};
 use crate::node::Node;
 use crate::requests::broker::Broker;
 
@@ -53,6 +54,7 @@ pub(super) fn write(broker: &Broker, page: &mut Page) {
         }
     }
     write_disks(&broker.node, page);
+    write_sync_times(&broker.cluster.disk_watch, page);
 }
 
 fn write_jobs(broker: &Broker, page: &mut Page) {
@@ -78,6 +80,18 @@ fn write_mirror(broker: &Broker, page: &mut Page) {
     page.family(&MIRROR_LAG);
     for (topic, lag) in survey.topics.iter().filter_map(|it| Some((&*it.name, it.lag?))) {
         page.value(&Labels::new([("topic", topic)]), lag);
+    }
+}
+
+fn write_sync_times(watch: &DiskWatch, page: &mut Page) {
+    let labels = |disk: &WatchedDisk| Labels::new([("path", disk.directory.shown_path())]);
+    page.family(&DISK_SLOW);
+    for disk in &watch.disks {
+        page.value(&labels(disk), disk.is_slow());
+    }
+    page.family(&DISK_SYNC);
+    for disk in &watch.disks {
+        page.value(&labels(disk), disk.read(Samples::latest_ms) as f64 / 1000.0);
     }
 }
 

@@ -175,6 +175,22 @@ impl Sweep {
 }
 
 impl SideFiles {
+    /// Creates and renames the files that the log has left to its flusher.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn catch_up(&self) -> Result<(), StorageError> {
+        self.0.catch_up()
+    }
+
+    /// Makes the names in the directory durable.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn sync_names(&self) -> Result<(), StorageError> {
+        self.0.disk.sync_dir(&self.0.dir).map_err(StorageError::disk(&self.0.dir))
+    }
+
     /// What the erasure `id` has removed before a restart. A damaged receipt counts as empty.
     #[must_use]
     pub fn receipt(&self, id: u64) -> Erased {
@@ -237,12 +253,12 @@ impl SideFiles {
     }
 
     fn remove(&self, names: &[String]) -> Result<(), StorageError> {
-        let home = &self.0;
-        names.iter().try_for_each(|name| remove(home, name))?;
-        home.disk.sync_dir(&home.dir).map_err(StorageError::disk(&home.dir))
+        names.iter().try_for_each(|name| remove(&self.0, name))?;
+        self.sync_names()
     }
 
     fn named(&self, suffixes: &[&str]) -> Result<Vec<String>, StorageError> {
+        self.0.catch_up()?;
         let entries = self.0.disk.list(&self.0.dir).map_err(StorageError::disk(&self.0.dir))?;
         let names = entries.into_iter().map(|entry| entry.name);
         Ok(names.filter(|name| suffixes.iter().any(|suffix| name.ends_with(suffix))).collect())

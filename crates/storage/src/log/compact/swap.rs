@@ -35,12 +35,63 @@ impl Log {
     /// The disk failed in the middle of the swap. The log refuses all changes until it is opened
     /// again, which completes or reverts the swap.
     pub fn swap_in(&mut self, rewritten: Rewritten, now_ms: WallMs) -> Result<bool, StorageError> {
-        let Some(first) = self.place_of(&rewritten) else {
-            CleanedSegment::remove(&self.home, rewritten.sources[0].base);
+        let files = self.side_files();
+        files.catch_up()?;
+        if !self.stage_swap(&rewritten)? {
             return Ok(false);
+        }
+        files.sync_names().inspect_err(|error| self.note_half_done(error))?;
+        self.complete_swap(&rewritten, now_ms)
+    }
+
+    /// The first half of [`Log::swap_in`], between [`SideFiles::catch_up`](crate::SideFiles::catch_up) and
+    /// [`SideFiles::sync_names`](crate::SideFiles::sync_names), which need no lock.
+    ///
+    /// # Errors
+    /// As [`Log::swap_in`].
+    pub fn stage_swap(&mut self, rewritten: &Rewritten) -> Result<bool, StorageError> {
+        let (home, base) = (self.home.clone(), rewritten.sources[0].base);
+        self.cancel_swap()?;
+        if self.place_of(rewritten).is_none() {
+            CleanedSegment::remove(&home, base);
+            return Ok(false);
+        }
+        (self.closed_at, self.staged_swap) = (None, Some(base));
+        let stage =
+            |kind: &&str| rename(&home, &home.path(base, kind), CLEANED_SUFFIX, SWAP_SUFFIX);
+        let staged = rewritten.kinds.iter().try_for_each(stage);
+        staged.inspect_err(|error| self.note_half_done(error)).map(|()| true)
+    }
+
+    /// The second half. Returns false if the log has lost segments since the first.
+    ///
+    /// # Errors
+    /// As [`Log::swap_in`].
+    pub fn complete_swap(
+        &mut self,
+        rewritten: &Rewritten,
+        now_ms: WallMs,
+    ) -> Result<bool, StorageError> {
+        let Some(first) = self.staged_swap.and_then(|_| self.place_of(rewritten)) else {
+            return self.cancel_swap().map(|()| false);
         };
-        let swapped = self.swap(first, &rewritten, now_ms);
+        self.staged_swap = None;
+        let swapped = self.swap(first, rewritten, now_ms);
         swapped.inspect_err(|error| self.note_half_done(error)).map(|()| true)
+    }
+
+    /// Removes the files of a staged swap. After a crash, they would bring back segments that are removed next.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn cancel_swap(&mut self) -> Result<(), StorageError> {
+        let Some(base) = self.staged_swap else { return Ok(()) };
+        for kind in KINDS.iter().rev() {
+            remove(&self.home, &format!("{}{SWAP_SUFFIX}", file_name(base, kind)))?;
+        }
+        self.staged_swap = None;
+        self.unsynced.on_names_changed();
+        Ok(())
     }
 
     /// Handles the end of a compaction, after all new segments were swapped in.
@@ -75,11 +126,7 @@ impl Log {
         let home = self.home.clone();
         let base = rewritten.sources[0].base;
         self.closed_at = None;
-        for kind in &rewritten.kinds {
-            let path = home.path(base, kind);
-            rename(&home, &path, CLEANED_SUFFIX, SWAP_SUFFIX)?;
-        }
-        home.disk.sync_dir(&home.dir).map_err(StorageError::disk(&home.dir))?;
+
         let after = first + rewritten.sources.len();
         for index in first..after {
             let old = self.segments[index].base;

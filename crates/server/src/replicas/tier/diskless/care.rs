@@ -87,7 +87,14 @@ impl Reader {
             });
             let Some(planned) = next? else {
                 self.note_converted().await?;
-                if hosted.try_log(|log, _| log.forget_placeholders())? {
+                let converted = Arc::clone(hosted);
+                if tier
+                    .node
+                    .on_disk("kalda-tier", move || {
+                        converted.try_log_at_disk(|log| log.forget_placeholders())
+                    })
+                    .await?
+                {
                     tracing::info!("{}-{} has all its records on disk", hosted.topic, hosted.index);
                 }
                 break;
@@ -124,7 +131,7 @@ impl Reader {
             let failed = |error: StorageError| TierError::Unavailable(error.to_string());
             let rewritten = planned.write(&batches, len).map_err(failed)?;
             // A log must not change after it is closed.
-            let swapped = hosted.try_log(|log, _| match node.is_stopping() {
+            let swapped = hosted.try_log_at_disk(|log| match node.is_stopping() {
                 true => Ok(false),
                 false => log.swap_in(rewritten, node.clock.wall_ms()),
             });

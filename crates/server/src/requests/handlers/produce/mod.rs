@@ -50,6 +50,9 @@ const ZSTD: i16 = 7;
 /// From this version on, the response names the current leader after NOT_LEADER_OR_FOLLOWER.
 const CURRENT_LEADER: i16 = 10;
 
+/// How long a request with `acks=1` may wait at least: for the disk, or without a lease for the followers.
+const LEADER_TIMEOUT_MIN: Duration = Duration::from_secs(30);
+
 /// Only clients with this client id may write to internal topics (`AdminUtils.ADMIN_CLIENT_ID`).
 const ADMIN_CLIENT: &str = "__admin_client";
 
@@ -149,26 +152,23 @@ struct Wait {
 
 impl Wait {
     async fn respond(mut self, admitted: &Admitted) -> Result<Option<EncodedResponse>, Refusal> {
-        let done = self.pending.done();
-        match self.acks {
-            // There is no response, but the client's next request must see the records.
-            Some(Acks::None) => {
-                done.await;
-                return Ok(None);
+        // As in Kafka, a short `timeout_ms` does not apply to the leader's own disk.
+        let timeout = if self.acks == Some(Acks::All) {
+            self.timeout
+        } else {
+            self.timeout.max(LEADER_TIMEOUT_MIN)
+        };
+        // The records may still be committed. Only idempotent producers can retry safely.
+        if tokio::time::timeout(timeout, self.pending.done()).await.is_err() {
+            self.pending.give_up();
+            for (_, position) in &self.positions {
+                admitted.on_error(ErrorCode::RequestTimedOut.code());
+                position.fail(&mut self.encoded, ErrorCode::RequestTimedOut);
             }
-            // As in Kafka, `timeout_ms` applies only to the followers, not to the leader's own
-            // disk.
-            Some(Acks::Leader) => done.await,
-            // The records may still be committed. Only idempotent producers can retry safely.
-            _ => {
-                if tokio::time::timeout(self.timeout, done).await.is_err() {
-                    self.pending.give_up();
-                    for (_, position) in &self.positions {
-                        admitted.on_error(ErrorCode::RequestTimedOut.code());
-                        position.fail(&mut self.encoded, ErrorCode::RequestTimedOut);
-                    }
-                }
-            }
+        }
+        // There is no response, but the client's next request must see the records.
+        if self.acks == Some(Acks::None) {
+            return Ok(None);
         }
         for (slot, outcome) in self.pending.outcomes() {
             let Ok(at) = self.positions.binary_search_by_key(&slot, |it| it.0) else { continue };
