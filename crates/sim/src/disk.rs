@@ -24,6 +24,7 @@ use content::Content;
 pub(crate) use snapshot::Snapshot;
 
 use crate::chance::Chance;
+use crate::threads::{Sickness, assert_may_sync};
 use crate::trace::Trace;
 
 /// The faults of a disk.
@@ -35,6 +36,7 @@ pub(crate) struct Faults {
     pub(crate) is_broken: bool,
     /// The longest sync of records in milliseconds, if above the usual time.
     pub(crate) sync_ms_max: u64,
+    pub(crate) sickness: Sickness,
     /// The number of writes and syncs after which the power fails. From 0 on, nothing reaches the disk.
     pub(crate) power_for: Option<u64>,
 }
@@ -474,6 +476,7 @@ impl Disk for SimDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        assert_may_sync();
         self.check_write()?;
         let dir = self.machine_disk.dir(path)?;
         let mut entries = dir.0.lock();
@@ -482,6 +485,7 @@ impl Disk for SimDisk {
     }
 
     fn sync_filesystem(&self, _path: &Path) -> io::Result<()> {
+        assert_may_sync();
         self.check_write()?;
         self.machine_disk.shared.root.lock().sync_all();
         Ok(())
@@ -538,6 +542,7 @@ impl DiskFile for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        assert_may_sync();
         self.disk.check_write()?;
         self.disk.note("sync", &[]);
         self.content.lock().sync();

@@ -27,6 +27,7 @@ mod oracle;
 mod panics;
 mod secrets;
 mod shape;
+mod slowness;
 mod store;
 mod threads;
 mod trace;
@@ -48,6 +49,7 @@ use workload::{Phase, Workload};
 
 pub use moves::{Moves, run_mirror, run_shrinks};
 pub use oracle::{Counts, SEEDS_FOR_ALL, SEEDS_FOR_MOST};
+pub use slowness::run_slowness;
 
 /// Events on different nodes within one tick count as simultaneous.
 const TICK: Duration = Duration::from_millis(2);
@@ -185,7 +187,7 @@ impl Run<'_> {
         self.sim.elapsed().as_millis() as u64
     }
 
-    fn step(&mut self) {
+    fn advance(&mut self) {
         self.trace.at(self.now_ms());
         panics::on_tick();
         if let Err(error) = self.sim.step() {
@@ -193,6 +195,10 @@ impl Run<'_> {
         }
         panics::assert_none();
         self.machines.iter().for_each(|machine| machine.clean_up(&mut self.sim));
+    }
+
+    fn step(&mut self) {
+        self.advance();
         let now_ms = self.now_ms();
         self.watch.check(&self.machines, now_ms);
         let erased = &self.workload.secrets.borrow().erased;

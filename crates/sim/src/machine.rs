@@ -380,6 +380,7 @@ impl Shared {
 
 /// Creates the data directory if it is missing.
 fn format(disk: &crate::disk::SimDisk) -> std::io::Result<()> {
+    let _operator = kalda_env::blocking::Context::Worker.enter();
     if disk
         .open(DATA.as_ref(), OpenMode::Read)
         .is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)

@@ -23,7 +23,7 @@ pub(crate) fn on_tick() {
     CALLS.set(0);
 }
 
-/// Records the panics of this thread from now on.
+/// Records the panics of this thread from now on, and lets each sync of an event loop cause one.
 pub(crate) fn watch() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -36,6 +36,8 @@ pub(crate) fn watch() {
         }));
     });
     PANICKED.set(None);
+    // Every task of the simulation runs on this thread, until the test ends.
+    std::mem::forget(kalda_env::blocking::Context::EventLoop.enter());
 }
 
 /// The first panic since [`watch`].

@@ -4,13 +4,50 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Wake, Waker};
+use std::time::Duration;
 
+use kalda_env::blocking::Context;
 use kalda_env::{Ended, Job, Next, Pass, Threads, Worker};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::chance::Chance;
 use crate::disk::MachineDisk;
+
+/// How a disk delays the threads that use it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Sickness {
+    #[default]
+    None,
+    /// Each sync takes this much longer.
+    Slow(Duration),
+    /// No sync of records ends.
+    SyncsHang,
+    /// No write to the metadata log ends either.
+    WritesHang,
+}
+
+/// # Panics
+/// The caller is an event loop of a node, or holds a lock for which these wait.
+pub(crate) fn assert_may_sync() {
+    assert_eq!(Context::current(), Context::Worker, "this thread must not wait for a sync");
+}
+
+/// Lets a task that has a thread of its own on a real system wait for the disk.
+pub(crate) async fn as_worker<T>(task: impl Future<Output = T>) -> T {
+    let mut task = std::pin::pin!(task);
+    std::future::poll_fn(|context| {
+        let _own_thread = Context::Worker.enter();
+        task.as_mut().poll(context)
+    })
+    .await
+}
+
+async fn until_well(machine_disk: &MachineDisk, hangs: &[Sickness]) {
+    while hangs.contains(&machine_disk.faults().sickness) {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
 
 /// The threads of one process.
 #[derive(Debug)]
@@ -27,13 +64,13 @@ pub(crate) struct SimLoops;
 
 impl kalda_server::EventLoops for SimLoops {
     fn run(&self, _name: &str, task: kalda_server::Task) -> io::Result<()> {
-        tokio::task::spawn_local(task());
+        tokio::task::spawn_local(as_worker(task()));
         Ok(())
     }
 }
 
 impl Threads for SimThreads {
-    fn run(&self, _name: &str, job: Job) -> io::Result<Box<dyn Worker>> {
+    fn run(&self, name: &str, job: Job) -> io::Result<Box<dyn Worker>> {
         let mut job = Some(job);
         let pass = move || {
             if let Some(job) = job.take() {
@@ -41,10 +78,10 @@ impl Threads for SimThreads {
             }
             Next::Never
         };
-        self.repeat("", Box::new(pass))
+        self.repeat(name, Box::new(pass))
     }
 
-    fn repeat(&self, _name: &str, pass: Pass) -> io::Result<Box<dyn Worker>> {
+    fn repeat(&self, name: &str, pass: Pass) -> io::Result<Box<dyn Worker>> {
         let work = Arc::new(Work {
             pass: Mutex::new(Some(pass)),
             is_woken: AtomicBool::new(true),
@@ -53,7 +90,13 @@ impl Threads for SimThreads {
         });
         if !work.has_ended.load(Ordering::Relaxed) {
             let (machine_disk, chance) = (self.machine_disk.clone(), Arc::clone(&self.chance));
-            tokio::spawn(Arc::clone(&work).run(machine_disk, chance));
+            let (work, is_metadata) = (Arc::clone(&work), name == "kalda-metadata");
+            tokio::spawn(async move {
+                if is_metadata {
+                    until_well(&machine_disk, &[Sickness::WritesHang]).await;
+                }
+                work.run(machine_disk, chance).await;
+            });
         }
         Ok(Box::new(SimWorker(work)))
     }
@@ -79,7 +122,13 @@ impl Work {
             self.is_woken.store(false, Ordering::Relaxed);
             match self.pass_once() {
                 // Other threads sync meanwhile, and each takes its own time.
-                Next::Now => tokio::time::sleep(machine_disk.sync_time(&chance)).await,
+                Next::Now => {
+                    tokio::time::sleep(machine_disk.sync_time(&chance)).await;
+                    if let Sickness::Slow(longer) = machine_disk.faults().sickness {
+                        tokio::time::sleep(longer).await;
+                    }
+                    until_well(&machine_disk, &[Sickness::SyncsHang, Sickness::WritesHang]).await;
+                }
                 Next::Never => return,
                 Next::WhenWoken => self.woken.notified().await,
                 Next::After(time) => {
@@ -97,7 +146,9 @@ impl Work {
         }
         // Taken out during the pass, because a pass may end its own worker.
         let Some(mut pass) = self.pass.lock().take() else { return Next::Never };
+        let own_thread = Context::Worker.enter();
         let next = pass();
+        drop(own_thread);
         if next != Next::Never {
             *self.pass.lock() = Some(pass);
         }

@@ -141,3 +141,17 @@ fn the_same_seed_gives_the_same_run() {
     let other = watched(Options { seed: 8, ..options });
     assert_ne!(first.digest, other.digest);
 }
+
+/// The default seeds have both modes of durability, both kinds of hanging disk, and separate controllers.
+#[test]
+fn slow_nodes_lose_nothing_and_delay_no_other() {
+    log_nodes();
+    if let Some(seed) = number("KALDA_SIM_SEED") {
+        return kalda_sim::run_slowness(seed, true);
+    }
+    let first = number("KALDA_SIM_FIRST_SEED").unwrap_or(0);
+    for seed in first..first + number("KALDA_SIM_SEEDS").unwrap_or(4) {
+        println!("KALDA_SIM_SEED={seed}");
+        kalda_sim::run_slowness(seed, false);
+    }
+}
