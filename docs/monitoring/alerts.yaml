@@ -80,6 +80,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.path }} at {{ $labels.instance }} has no space for the records of producers"
           action: "Delete records or topics. `kalda log-dirs --describe` shows the largest partitions."
+      - alert: KaldaDiskSlow
+        expr: kalda_log_dir_slow > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.path }} at {{ $labels.instance }} hangs, or is far slower than the other disks"
+          action: "Check the volume and its limits, or replace it. kalda_log_dir_sync_seconds shows the time of a sync."
       - alert: KaldaGroupLags
         expr: max by (consumergroup, topic) (kalda_consumergroup_lag_seconds) > 300
         for: 10m
