@@ -135,6 +135,7 @@ impl MetadataLog {
             directory: opening.directory_id,
             quorum_state,
             copied_state: QuorumState::load_copy(disk, dir)?,
+            committed: view.start_offset(),
             log: view,
         };
         Ok((opened, restored))

@@ -52,7 +52,7 @@ impl Quorum {
     }
 
     fn grants(&self, vote: &VoteRequest) -> bool {
-        if self.is_excluded || self.is_outsider(vote) {
+        if self.is_excluded || self.is_outsider(vote) || self.objects_to(vote) {
             return false;
         }
         let is_up_to_date = self.is_up_to_date(vote.last);
@@ -90,7 +90,9 @@ impl Quorum {
     pub(super) fn count_votes(&mut self, at: Moment<'_>) {
         let voters = self.log.voters();
         match &self.role {
-            Role::Prospective(election) if election.is_won(voters) => self.become_candidate(at),
+            Role::Prospective(election) if self.is_pre_vote_won(election, at) => {
+                self.become_candidate(at);
+            }
             Role::Prospective(election) if election.is_lost(voters) => self.abandon_election(at),
             Role::Candidate(election) if election.is_won(voters) => {
                 let granting = election.granted.iter().copied().collect();
@@ -115,6 +117,8 @@ impl Quorum {
         if at.now >= deadline {
             if is_candidate {
                 self.become_prospective(at)
+            } else if self.is_pre_vote_won(election, at) {
+                self.become_candidate(at)
             } else {
                 self.abandon_election(at)
             }

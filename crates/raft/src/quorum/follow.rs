@@ -138,7 +138,8 @@ impl Quorum {
             replica: self.fetches_as(),
             epoch: self.epoch(),
             end: self.log.flushed_end(),
-            high_watermark: self.high_watermark,
+            // An empty voter must see that records were committed. A higher value would delay the leader's response.
+            high_watermark: self.high_watermark.max(self.committed_before.min(Offset(1))),
             wait_ms_max: self.settings.fetch_wait_ms_max,
         })
     }
@@ -200,10 +201,15 @@ impl Quorum {
         following.reported_end == Some(self.log.end_offset())
     }
 
+    /// The end of the records that no leader may remove.
+    fn committed(&self) -> Offset {
+        self.high_watermark.max(self.committed_before)
+    }
+
     fn truncate_diverging(&mut self, from: BrokerId, diverging: OffsetAndEpoch, at: Moment<'_>) {
         let to = self.log.truncation_offset(diverging);
-        if to < self.high_watermark {
-            let high_watermark = self.high_watermark;
+        let high_watermark = self.committed();
+        if to < high_watermark {
             self.effects.push(Effect::Fault(Fault::BelowHighWatermark { to, high_watermark }));
             self.peers.pause(from, self.retry_at(at));
         } else if to < self.log.end_offset() {
@@ -239,8 +245,8 @@ impl Quorum {
     }
 
     fn begin_snapshot(&mut self, from: BrokerId, id: SnapshotId, at: Moment<'_>) {
-        if id.end_offset < self.high_watermark {
-            let (to, high_watermark) = (id.end_offset, self.high_watermark);
+        if id.end_offset < self.committed() {
+            let (to, high_watermark) = (id.end_offset, self.committed());
             self.effects.push(Effect::Fault(Fault::BelowHighWatermark { to, high_watermark }));
             self.peers.pause(from, self.retry_at(at));
         } else if let Role::Follower(following) = &mut self.role {

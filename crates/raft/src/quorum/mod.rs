@@ -32,6 +32,7 @@ use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, MonotonicMs, Offset};
 
 pub use append::Decision;
 pub use effect::{AppendRefused, Correlation, Effect, Fault, Input, ReplicaProgress, RequestId};
+use founding::Objection;
 pub use kraft_version::UpgradeRefused;
 pub use log_view::{LogView, OffsetAndEpoch};
 pub use message::{
@@ -63,6 +64,8 @@ pub struct Restored {
     pub copied_state: Option<QuorumState>,
     /// The log.
     pub log: LogView,
+    /// An earlier run knew that all records below this offset are committed.
+    pub committed: Offset,
 }
 
 /// The time and the random numbers for one event.
@@ -84,6 +87,10 @@ pub struct Quorum {
     log: LogView,
     /// All records below it are committed. It never decreases.
     high_watermark: Offset,
+    /// Records below it were committed before the start. They are not applied before a leader confirms them.
+    committed_before: Offset,
+    /// The last node with committed records that fetched from this empty log.
+    objection: Option<Objection>,
     peers: Peers,
     /// What this voter knows of the others while it is a newcomer.
     voter_states: BTreeMap<BrokerId, VoterState>,
@@ -135,6 +142,8 @@ impl Quorum {
             role: Role::Unattached { deadline: now_ms + settings.random_election_ms(rng) },
             settings,
             election,
+            committed_before: restored.committed.min(restored.log.end_offset()),
+            objection: None,
             log: restored.log,
             high_watermark,
             peers: Peers::default(),
@@ -162,6 +171,7 @@ impl Quorum {
     /// Handles an event and returns the effects, in order.
     pub fn handle(&mut self, input: Input, now_ms: MonotonicMs, rng: &dyn Rng) -> Vec<Effect> {
         let at = Moment { now: now_ms, rng };
+        self.expire_objection(at);
         match input {
             Input::Tick => {}
             Input::Request { id, request } => self.on_request(id, request, at),
@@ -169,7 +179,9 @@ impl Quorum {
                 self.on_response(from, correlation, response, at);
             }
             Input::SendFailed { to, correlation } => {
-                self.peers.on_response(to, correlation, self.retry_at(at));
+                if self.peers.on_response(to, correlation, self.retry_at(at)) {
+                    self.on_absent(to, at);
+                }
             }
             Input::Gone(node) => self.on_gone(node, at),
             Input::Flushed(up_to) => {
@@ -272,6 +284,7 @@ impl Quorum {
         match response.body {
             // A voter whose disk was replaced refuses a vote for the old disk. That is not a vote.
             ResponseBody::Vote { granted } => {
+                self.note_refusal(from, response.refusal);
                 self.on_vote_response(from, granted && !is_refused, at);
             }
             ResponseBody::Fetch(fetch) if !is_refused => self.on_fetch_response(from, fetch, at),

@@ -12,8 +12,8 @@
 //! acknowledged.
 //!
 //! While no voter is known to have records, a newcomer votes normally, because a new cluster could
-//! not start otherwise. After that vote it is a normal voter. If two of three disks are empty, this
-//! always looks like a first start.
+//! not start otherwise. After that vote it is a normal voter. [`founding`](super::founding) keeps two
+//! empty disks of three from electing each other while the third voter runs.
 
 use kalda_model::{BrokerId, LeaderEpoch, Offset};
 

@@ -54,6 +54,8 @@ pub(super) struct Election {
     pub(super) deadline: MonotonicMs,
     pub(super) granted: BTreeSet<BrokerId>,
     pub(super) rejected: BTreeSet<BrokerId>,
+    /// The voters that could not be asked. Only a pre-vote for an empty log collects them.
+    pub(super) absent: BTreeSet<BrokerId>,
 }
 
 impl Election {

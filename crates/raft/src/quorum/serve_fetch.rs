@@ -23,6 +23,7 @@ impl Quorum {
         let is_sane = fetch.end.offset >= Offset::ZERO && fetch.replica.id != self.local.id;
         if is_sane {
             self.note_end(fetch.replica.id, fetch.epoch, fetch.end);
+            self.note_objection(fetch, at);
         }
         let refusal = self.leader_refusal(fetch.epoch);
         if let Some(refusal) = refusal.or((!is_sane).then_some(Refusal::InvalidRequest)) {

@@ -157,6 +157,7 @@ impl Quorum {
             deadline: at.now + self.settings.random_election_ms(at.rng),
             granted: BTreeSet::from([self.local.id]),
             rejected: BTreeSet::new(),
+            absent: BTreeSet::new(),
         }
     }
 

@@ -1,5 +1,6 @@
 //! Bugs of other implementations and of Kalda, each with a test.
 
+mod founding;
 mod newcomers;
 mod one;
 mod static_voters;
@@ -71,6 +72,7 @@ fn kafka_17067_and_17333_every_role_adopts_a_newer_epoch() {
         ("candidate", |one| {
             one.wait_for_election();
             one.grant(2);
+            one.grant(3);
         }),
         ("follower", |one| {
             one.request(begin(2, 1, 1));
@@ -110,6 +112,7 @@ fn kafka_18345_a_candidate_that_lost_waits_for_its_own_random_time() {
     let mut one = One::new(1, voters(3));
     one.wait_for_election();
     one.grant(2);
+    one.grant(3);
     assert_eq!(one.quorum.role(), RoleName::Candidate);
     let (epoch, begun) = (one.quorum.epoch(), one.now);
     one.reject(2);

@@ -74,9 +74,14 @@ impl One {
         settings: QuorumSettings,
     ) -> Self {
         let directory = key(id).directory.unwrap();
-        let state = quorum_state.clone();
-        let copied_state = None;
-        let restored = Restored { id: BrokerId(id), directory, quorum_state, copied_state, log };
+        let (copied_state, committed) = (None, Offset::ZERO);
+        let restored =
+            Restored { id: BrokerId(id), directory, quorum_state, copied_state, log, committed };
+        Self::of(restored, now, settings)
+    }
+
+    pub(crate) fn of(restored: Restored, now: i64, settings: QuorumSettings) -> Self {
+        let state = restored.quorum_state.clone();
         let (quorum, effects) = Quorum::new(restored, settings, MonotonicMs(now), &Shortest);
         let sent = BTreeMap::new();
         let mut one = Self { quorum, now, state, sent, requests: 0 };

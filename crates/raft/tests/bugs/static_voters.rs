@@ -147,6 +147,7 @@ fn a_voter_whose_configuration_was_edited_stops_at_its_start() {
             quorum_state: one.state.clone(),
             copied_state: one.state.clone(),
             log,
+            committed: Offset::ZERO,
         }
     };
     assert_eq!(edited(3).check_voters(), Ok(()));
@@ -170,7 +171,14 @@ fn the_last_election_in_the_log_names_the_voters() {
     };
     let directory = key(3).directory.unwrap();
     let quorum_state = Some(state);
-    let restored = Restored { id: BrokerId(3), directory, quorum_state, copied_state: None, log };
+    let restored = Restored {
+        id: BrokerId(3),
+        directory,
+        quorum_state,
+        copied_state: None,
+        log,
+        committed: Offset::ZERO,
+    };
     assert_eq!(restored.check_voters().unwrap_err().quorum, Some(ids(3)));
     assert_eq!(Restored { id: BrokerId(9), ..restored }.check_voters(), Ok(()), "it does not vote");
 }

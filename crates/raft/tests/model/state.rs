@@ -376,7 +376,14 @@ fn start(
     now: i64,
 ) -> (Quorum, Vec<Effect>) {
     let directory = directory(index);
-    let restored = Restored { id: id(index), directory, quorum_state, copied_state: None, log };
+    let restored = Restored {
+        id: id(index),
+        directory,
+        quorum_state,
+        copied_state: None,
+        log,
+        committed: Offset::ZERO,
+    };
     Quorum::new(restored, QuorumSettings::default(), MonotonicMs(now), &Shortest)
 }
 

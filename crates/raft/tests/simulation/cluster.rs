@@ -498,6 +498,7 @@ impl Cluster {
             quorum_state: node.disk.quorum_state.clone(),
             copied_state: node.disk.copied_state.clone(),
             log,
+            committed: Offset::ZERO,
         };
         // Only static voters send their endpoints to the leader.
         let endpoints = (self.kraft_version == 0).then(|| endpoint(index)).into_iter().collect();

@@ -36,6 +36,10 @@ impl Cluster {
         self.network.delay_ms_max = 10;
         self.network.flush_ms_max = 10;
         for index in 0..self.nodes.len() {
+            if self.nodes[index].is_edited() && self.nodes[index].live.is_some() {
+                // A corrected file counts from the next start.
+                self.crash_for_a_while(index);
+            }
             self.correct_voters(index);
             self.nodes[index].will_crash = false;
             if self.nodes[index].live.is_none() {
