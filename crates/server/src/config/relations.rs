@@ -36,8 +36,10 @@ pub(super) fn useless_listener_settings(config: &BrokerConfig) -> impl Iterator<
             let right = format!("listener.name.{}.{setting}", listener.to_ascii_lowercase());
             return Some(format!("`{full_name}` has no effect; did you mean `{right}`?"));
         }
-        let similar = nearest(setting).or_else(|| nearest(setting.split_once('.')?.1));
-        let similar = similar.filter(|_| listener_key(&full_name).is_none())?;
+        if listener_key(&full_name).is_some() {
+            return None;
+        }
+        let similar = nearest(setting).or_else(|| nearest(setting.split_once('.')?.1))?;
         Some(format!("`{full_name}` has no effect; did you mean `{}`?", similar.name))
     })
 }
