@@ -340,6 +340,9 @@ impl Controller<'_> {
                 records = self.forget_eligible(resource);
             }
         }
+        if let Some(orders) = changes.get(ERASE_ORDERS) {
+            records.extend(self.remember_closed_erasures(resource, orders.as_deref()));
+        }
         records.extend(changes.into_iter().map(|(name, value)| {
             MetadataRecord::Config(ConfigRecord {
                 resource_type: resource.kind as i8,

@@ -92,7 +92,10 @@ impl Controller<'_> {
             if !broker.has_online(directory) {
                 change.isr.retain(|id| *id != broker.id);
             }
-            if is_lost {
+            // A replica cannot move out of a missing directory, so this is another copy.
+            let before = partition.directory_of(broker.id);
+            let was_missing = !broker.has_online(before) && partition.replicas.len() > 1;
+            if is_lost || (was_missing && before != directory) {
                 change.lossy = Some(broker.id);
             }
         }))

@@ -73,6 +73,8 @@ impl Controller<'_> {
             let space = &sessions.disk_space;
             draft.step(|controller| (controller.relieve(broker.id, space, most), ()));
         }
+        draft.step(|controller| (controller.prefer_longest_logs(request, sessions), ()));
+        draft.step(|controller| (Vec::from_iter(controller.store_stamps(request)), ()));
         if next == State::ShutdownNow {
             sessions.end(broker.id);
         }

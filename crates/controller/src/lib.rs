@@ -23,6 +23,7 @@ mod elections;
 mod features;
 mod heartbeat;
 mod life;
+mod longest_log;
 mod mirrored_epochs;
 mod partition_change;
 mod partition_updates;
@@ -39,6 +40,7 @@ mod tiered_topics;
 mod topic_rules;
 mod update_features;
 mod views;
+mod volumes;
 
 use std::collections::BTreeMap;
 

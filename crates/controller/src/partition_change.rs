@@ -67,6 +67,9 @@ pub(crate) struct PartitionChange<'a> {
     pub(crate) election: Election,
     /// A replica that may have lost acknowledged records.
     pub(crate) lossy: Option<BrokerId>,
+    /// Replicas whose log directory is missing. They stay eligible only while no other replica leads: after that, their
+    /// brokers must be free to copy them again.
+    pub(crate) missing: Vec<BrokerId>,
     /// Whether to increase the leader epoch even if the leader stays.
     pub(crate) new_leader_epoch: bool,
     /// Replicas with a new log directory.
@@ -99,6 +102,7 @@ impl<'a> PartitionChange<'a> {
             leader_recovery_state: partition.leader_recovery_state,
             election: Election::Online,
             lossy: None,
+            missing: Vec::new(),
             new_leader_epoch: false,
             moved: BTreeMap::new(),
             elr: partition.elr.clone(),
@@ -192,6 +196,7 @@ impl<'a> PartitionChange<'a> {
             record.leader = leader.0;
         }
         let Some(elected) = elected else { return };
+        self.elr.retain(|id| *id == leader || !self.missing.contains(id));
         if !elected.is_clean {
             // Records that only other replicas have are lost.
             record.leader = leader.0;
@@ -226,7 +231,7 @@ impl<'a> PartitionChange<'a> {
         let may_lead = |id: &&BrokerId| (self.rules.may_lead)(**id);
         let is_replica = |id: &&BrokerId| self.replicas.contains(id);
         let last = self.partition.last_known_elr.iter().find(|id| is_replica(id) && may_lead(id));
-        let last = last.filter(|_| self.isr.is_empty() && self.elr.is_empty());
+        let last = last.filter(|_| self.isr.is_empty());
         let leader = *last.or_else(|| self.replicas.iter().find(may_lead))?;
         Some(Elected { leader, is_clean: false })
     }

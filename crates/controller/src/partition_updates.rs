@@ -25,7 +25,7 @@ pub(crate) enum BrokerChange<'a> {
     /// records. `None` if it was unregistered.
     MayHaveLost(BrokerId, Option<&'a [DirectoryId]>),
     /// It restarted after a clean shutdown with these log directories. Replicas in other
-    /// directories are lost.
+    /// directories are missing.
     Returns(BrokerId, &'a [DirectoryId]),
     /// It can lead again.
     MayLead(BrokerId),
@@ -148,6 +148,11 @@ impl Controller<'_> {
             new_directory: &new_directory,
         };
         let mut change = PartitionChange::of(partition, topic.id, index, rules);
+        if partition.leader == BrokerId::NONE {
+            change.missing.extend(partition.elr.iter().filter(|id| {
+                !self.has_online_replica(partition, **id) && self.is_stamped(partition, **id)
+            }));
+        }
         request(&mut change);
         change.build().map(MetadataRecord::PartitionChange)
     }
@@ -251,7 +256,12 @@ impl Controller<'_> {
                 return;
             }
             wanted.isr.retain(|member| *member != id);
-            if change.may_lack_records(partition) {
+            let may_return = change.lacks_directory(partition)
+                && !is_only_replica(partition, id)
+                && self.is_stamped(partition, id);
+            if may_return {
+                wanted.missing.push(id);
+            } else if change.may_lack_records(partition) {
                 wanted.lossy = Some(id);
             }
         })
@@ -299,20 +309,24 @@ impl BrokerChange<'_> {
     /// directory is gone. Otherwise an only replica is trusted, because no other one can have more
     /// records.
     fn may_lack_records(self, partition: &PartitionRegistration) -> bool {
-        let id = self.broker();
-        let is_gone = |online: &[DirectoryId]| {
-            let directory = partition.directory_of(id);
-            directory == DirectoryId::LOST_DIRECTORY
-                || (directory.0 > DirectoryId::LOST_DIRECTORY.0 && !online.contains(&directory))
-        };
         match self {
             Self::Leaves(_) | Self::MayLead(_) => false,
             Self::MayHaveLost(_, None) => true,
-            Self::MayHaveLost(_, Some(online)) => {
-                is_gone(online) || !is_only_replica(partition, id)
+            Self::MayHaveLost(id, Some(_)) => {
+                self.lacks_directory(partition) || !is_only_replica(partition, id)
             }
-            Self::Returns(_, online) => is_gone(online),
+            Self::Returns(..) => self.lacks_directory(partition),
         }
+    }
+
+    /// Whether the broker has restarted without the log directory of its replica.
+    fn lacks_directory(self, partition: &PartitionRegistration) -> bool {
+        let (Self::MayHaveLost(id, Some(online)) | Self::Returns(id, online)) = self else {
+            return false;
+        };
+        let directory = partition.directory_of(id);
+        directory == DirectoryId::LOST_DIRECTORY
+            || (directory.0 > DirectoryId::LOST_DIRECTORY.0 && !online.contains(&directory))
     }
 }
 

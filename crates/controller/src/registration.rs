@@ -189,6 +189,12 @@ impl Controller<'_> {
             let text = format!("{id} is not a valid broker id.");
             return Err(Refusal::new(ErrorCode::InvalidRegistration, text));
         }
+        if self.image.is_decommissioned(id) {
+            let text = format!(
+                "Broker {id} was decommissioned. `kalda broker undrain {id}` takes it back."
+            );
+            return Err(Refusal::new(ErrorCode::InvalidRegistration, text));
+        }
         if request.is_migrating_zk_broker {
             let text = "Brokers that migrate from ZooKeeper cannot register here.";
             return Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, text));

@@ -11,6 +11,7 @@ use kalda_metadata::Image;
 use kalda_model::{BrokerEpoch, BrokerId, MonotonicMs, Offset};
 
 use crate::disk_space::DiskSpace;
+use crate::longest_log::LogEnds;
 use crate::partition_updates::Bookmark;
 use crate::settling::{CHANGES_PER_DECISION, Goal, in_doubt};
 
@@ -48,6 +49,8 @@ pub struct BrokerSessions {
     by_broker: BTreeMap<BrokerId, Session>,
     /// The log directories that are short of space.
     pub(crate) disk_space: DiskSpace,
+    /// How long the replicas of partitions without a leader are.
+    pub(crate) log_ends: LogEnds,
     /// Brokers whose partitions do not match their state yet.
     pub(crate) unsettled: BTreeMap<BrokerId, Goal>,
     /// Where the next decision about each broker continues.
@@ -74,6 +77,7 @@ impl BrokerSessions {
             late_ms: i64::MAX,
             by_broker: BTreeMap::new(),
             disk_space: DiskSpace::default(),
+            log_ends: LogEnds::default(),
             unsettled: BTreeMap::new(),
             bookmarks: BTreeMap::new(),
             balanced: Bookmark::default(),

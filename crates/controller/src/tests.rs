@@ -15,3 +15,4 @@ mod settling;
 mod shrink;
 mod topic_rules;
 mod topics;
+mod volumes;

@@ -3,6 +3,9 @@
 /// The topic setting with the open erasures. Only brokers change it.
 pub const ERASE_ORDERS: &str = "erase.orders";
 
+/// The setting of all brokers with the ids that must not register again. No copy carries it to another cluster.
+pub const DECOMMISSIONED: &str = "broker.decommissioned.list";
+
 /// What a setting of a topic is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Class {

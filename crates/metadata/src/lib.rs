@@ -21,6 +21,7 @@ pub mod shrink;
 pub mod topic_rules;
 mod topics;
 mod views;
+mod volumes;
 
 pub use balance::BalanceNote;
 pub use brokers::{BrokerRegistration, Endpoint, SupportedFeature};
@@ -35,3 +36,4 @@ pub use releases::{
 };
 pub use topics::{DISKLESS_ENABLE, PartitionRegistration, TopicImage, TopicsImage};
 pub use views::{VIEW_FILTER, VIEW_SOURCE, View};
+pub use volumes::VolumeNote;

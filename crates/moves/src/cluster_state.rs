@@ -110,6 +110,7 @@ impl ClusterState {
         let mut of_brokers = self.defaults.clone();
         // The target must not write to the place of the source's backups, nor run its mirror.
         of_brokers.retain(|name, _| !kalda_extensions::settings::is_of_backup_or_mirror(name));
+        of_brokers.remove(kalda_extensions::settings::DECOMMISSIONED);
         let mut all = [
             vec![(defaults(), of_brokers)],
             of_kind(ResourceType::Group, &self.group_settings),

@@ -19,9 +19,11 @@ pub use config::{
 };
 pub use kalda_controller::SUPPORTED_FEATURES;
 pub use kalda_partitions::hosted::ObservedPartition;
+pub use node::history_file::RejoinPartitions;
 pub use node::log_levels::{LogLevels, ROOT as ROOT_LOGGER, manage_log_levels};
 pub use node::start_error::StartError;
 pub use node::{Environment, EventLoops, Task};
 pub use start::{
-    LocalServer, Observer, ProcessState, Server, existing_cluster_id, last_process_state,
+    LocalServer, Observer, ProcessState, Rejoin, RejoinMetadata, Server, existing_cluster_id,
+    last_process_state,
 };

@@ -20,9 +20,11 @@ use crate::names;
 mod clean_shutdown;
 mod inspection;
 mod meta_properties;
+mod strays;
 
 pub use inspection::{Inspection, inspect};
 pub use meta_properties::{MalformedMeta, MetaProperties};
+pub use strays::Stray;
 
 const LOCK: &str = ".lock";
 const META_PROPERTIES: &str = "meta.properties";

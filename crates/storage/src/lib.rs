@@ -26,7 +26,7 @@ pub mod producers;
 pub mod reserve;
 
 pub use config::{CleanupPolicy, LogConfig, Tiering};
-pub use directory::{Checkpoint, Inspection, LogDirectory, MetaProperties, inspect};
+pub use directory::{Checkpoint, Inspection, LogDirectory, MetaProperties, Stray, inspect};
 pub use epochs::EpochCache;
 pub use error::{AppendError, Blame, ReadError, StorageError};
 pub use flusher::{Flushable, Flusher, Route, Together};

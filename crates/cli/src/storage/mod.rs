@@ -7,6 +7,7 @@
 mod format;
 mod info;
 mod leftovers;
+mod rejoin;
 mod voters;
 
 use kalda_server::BrokerConfig;
@@ -21,7 +22,7 @@ use crate::node_file;
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kafka-storage {info,format,version-mapping,feature-dependencies,random-uuid,leftovers}\nA single node and the controllers in controller.quorum.voters need no formatting: `kalda start` does it.",
+        about: "usage: kafka-storage {info,format,version-mapping,feature-dependencies,random-uuid,leftovers,rejoin}\nA single node and the controllers in controller.quorum.voters need no formatting: `kalda start` does it.",
         options: &[
             (
                 "add-scram",
@@ -33,7 +34,7 @@ const TOOL: Commands = Commands {
             (
                 "config",
                 Arg::Text("file"),
-                "format, info, leftovers: REQUIRED: The node's configuration file.",
+                "format, info, leftovers, rejoin: REQUIRED: The node's configuration file.",
                 Show::Yes,
             ),
             (
@@ -58,9 +59,21 @@ const TOOL: Commands = Commands {
             ),
             ("keep", Arg::Text("directory"), "leftovers: Move them to this directory.", Show::Yes),
             (
+                "metadata",
+                Arg::Text("directory"),
+                "rejoin: Replace the metadata of this stopped node with a copy of another node's __cluster_metadata-0, or `fetch` it from the controllers.",
+                Show::Yes,
+            ),
+            (
                 "no-initial-controllers",
                 Arg::None,
                 "format: The node will find the controllers with controller.quorum.bootstrap.servers.",
+                Show::Yes,
+            ),
+            (
+                "partitions",
+                Arg::Text("choice"),
+                "rejoin: `keep` the partitions that belong to another history of the cluster, or `set-aside` to copy them again.",
                 Show::Yes,
             ),
             (
@@ -85,6 +98,7 @@ const TOOL: Commands = Commands {
         "feature-dependencies",
         "random-uuid",
         "leftovers",
+        "rejoin",
     ],
     shorts: &[
         ("-c", "--config"),
@@ -121,6 +135,10 @@ pub(crate) fn run(call: &Call) -> Outcome {
         "leftovers" => {
             require(&["config"])?;
             leftovers::run(&parsed, &config(&parsed)?)
+        }
+        "rejoin" => {
+            require(&["config"])?;
+            rejoin::run(&parsed, &config(&parsed)?)
         }
         "info" => {
             require(&["config"])?;

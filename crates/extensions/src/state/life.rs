@@ -98,6 +98,21 @@ impl Life {
             _ => Relation::Past,
         }
     }
+
+    /// Whether the two cannot be moments of one metadata log.
+    #[must_use]
+    pub fn contradicts(&self, other: &Self) -> bool {
+        if self.id != other.id {
+            return !self.may_succeed(other) && !other.may_succeed(self);
+        }
+        self.relation_to(&other.stamp()) == Relation::Undone
+            || other.relation_to(&self.stamp()) == Relation::Undone
+    }
+
+    /// Controllers of Apache Kafka need not keep the note. After them, the same log gets another life.
+    fn may_succeed(&self, earlier: &Self) -> bool {
+        self.is_inherited && self.terms.first().is_some_and(|(first, _)| *first >= earlier.offset)
+    }
 }
 
 #[cfg(test)]
@@ -130,6 +145,24 @@ mod tests {
         assert_eq!(run(&snapshot, 3, 5).relation_to(&lost.stamp()), Relation::Undone);
         let other = run(&Life::new("b".into(), false), 1, 100);
         assert_eq!(other.relation_to(&snapshot.stamp()), Relation::Foreign);
+    }
+
+    #[test]
+    fn a_node_that_lags_contradicts_nobody() {
+        let snapshot = run(&Life::new("a".into(), false), 1, 100);
+        let real = run(&snapshot, 2, 10);
+        let inherited = |offset| run(&Life { offset, ..Life::new("b".into(), true) }, 7, 1);
+        for (other, expected) in [
+            (snapshot.clone(), false),
+            (run(&real, 3, 5), false),
+            (inherited(500), false),
+            (inherited(50), true),
+            (run(&snapshot, 3, 1), true),
+            (run(&snapshot, 3, 1_000), true),
+            (run(&Life::new("b".into(), false), 1, 1_000), true),
+        ] {
+            assert_eq!([real.contradicts(&other), other.contradicts(&real)], [expected; 2]);
+        }
     }
 
     #[test]

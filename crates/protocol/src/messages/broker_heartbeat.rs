@@ -4,7 +4,7 @@
 //! - v1: request adds `offline_log_dirs`.
 //! - v2: request adds `cordoned_log_dirs` (KIP-1066).
 //!
-//! Kalda adds three tagged fields to the request. Apache Kafka's controllers skip them.
+//! Kalda adds tagged fields to the request. Apache Kafka's controllers skip them.
 
 use kalda_model::Uuid;
 
@@ -38,6 +38,33 @@ pub struct BrokerHeartbeatRequest {
     #[tag(10002)]
     #[ignorable]
     pub kalda_loads: Vec<LoadReport>,
+    /// The offset of the metadata that each log directory has stored. An old copy of it has a lower one.
+    #[tag(10010)]
+    #[ignorable]
+    pub kalda_stamps: Vec<DirectoryStamp>,
+    /// The replicas of partitions without a leader, so that an unclean election finds the longest log.
+    #[tag(10011)]
+    #[ignorable]
+    pub kalda_log_ends: Vec<LogEnd>,
+}
+
+/// One of [`BrokerHeartbeatRequest::kalda_stamps`].
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct DirectoryStamp {
+    pub directory_id: Uuid,
+    pub metadata_offset: i64,
+}
+
+/// One of [`BrokerHeartbeatRequest::kalda_log_ends`].
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct LogEnd {
+    pub topic_id: Uuid,
+    pub partition_index: i32,
+    /// The epoch in which the partition has no leader.
+    pub current_leader_epoch: i32,
+    /// The leader epoch of the last record; -1 without records.
+    pub last_epoch: i32,
+    pub end_offset: i64,
 }
 
 /// The disks and the partitions of a broker.

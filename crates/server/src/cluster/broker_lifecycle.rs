@@ -16,7 +16,9 @@ use kalda_metadata::{
 use kalda_model::{BrokerEpoch, CLUSTER_METADATA_TOPIC, DirectoryId, Offset, Uuid};
 use kalda_partitions::Room;
 use kalda_protocol::ErrorCode;
-use kalda_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use kalda_protocol::messages::broker_heartbeat::{
+    BrokerHeartbeatRequest, BrokerHeartbeatResponse, LogEnd,
+};
 use kalda_protocol::messages::broker_registration::{BrokerRegistrationRequest, Feature, Listener};
 use kalda_protocol::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, RequestPartitionData, RequestTopicData,
@@ -25,9 +27,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::Cluster;
-use crate::cluster::cordoned;
 use crate::cluster::peer::{Link, PeerError, ask_active};
 use crate::cluster::publication::Publication;
+use crate::cluster::{cordoned, history, standing};
 use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::{MIGRATING, StartError};
 use crate::node::{Node, locations};
@@ -35,6 +37,8 @@ use crate::node::{Node, locations};
 /// How long a stopping broker waits until its leaderships are moved. Docker kills a container ten seconds after the
 /// signal, and the rest of that time is for closing the logs.
 const HAND_OVER_MAX: Duration = Duration::from_secs(7);
+/// How long it waits for its disks before that.
+const LAST_STAMP_MAX: Duration = Duration::from_millis(500);
 
 /// The pause after the controller refused a registration that it may accept later.
 const REGISTRATION_RETRY: Duration = Duration::from_millis(100);
@@ -70,6 +74,15 @@ pub(crate) struct Lifecycle {
     news: tokio::sync::Notify,
     /// The ids of log directories that could not be opened. Set before the registration.
     unopened: OnceLock<Vec<DirectoryId>>,
+    /// The logs of partitions without a leader. Each heartbeat repeats them, because the controller may be new.
+    pub(crate) log_ends: parking_lot::Mutex<Vec<LogEnd>>,
+}
+
+/// What a node does after its start.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Begun {
+    Broker,
+    OnlyController,
 }
 
 impl Default for Lifecycle {
@@ -79,6 +92,7 @@ impl Default for Lifecycle {
             is_over: watch::Sender::new(false),
             news: tokio::sync::Notify::new(),
             unopened: OnceLock::new(),
+            log_ends: parking_lot::Mutex::default(),
         }
     }
 }
@@ -86,9 +100,14 @@ impl Default for Lifecycle {
 impl Lifecycle {
     /// Asks the controller to move this broker's leaderships. Returns when that is done, or after a
     /// timeout.
-    pub(crate) async fn end(&self, node: &Node) {
+    pub(crate) async fn end(&self, cluster: &Cluster) {
+        let node = &cluster.node;
         if node.epoch().0 < 0 || !node.config.settings.lifecycle.has_controlled_shutdown {
             return;
+        }
+        if history::has_other_brokers(node) {
+            // So no copy from this run can pass for the stopped broker.
+            let _slow_disk = timeout(LAST_STAMP_MAX, history::report(cluster)).await;
         }
         let mut over = self.is_over.subscribe();
         self.wish.send_replace(Wish::End);
@@ -111,9 +130,9 @@ impl Lifecycle {
 /// Registers this broker and opens its logs. Returns once it is unfenced.
 pub(crate) async fn begin(
     cluster: &Arc<Cluster>,
-    opened: OpenedDirectories,
+    mut opened: OpenedDirectories,
     publications: &mpsc::UnboundedSender<Publication>,
-) -> Result<(), StartError> {
+) -> Result<Begun, StartError> {
     // Only the recovery of the logs shows whether a crash lost records. The logs are opened
     // according to the metadata, which must contain this registration first. So the first
     // registration assumes that no records were lost.
@@ -121,12 +140,15 @@ pub(crate) async fn begin(
     if cluster.node.image().is_migrating_from_zookeeper() {
         return Err(StartError(MIGRATING.to_owned()));
     }
+    if cluster.node.image().is_decommissioned(cluster.node.id) {
+        return stay_out(&cluster.node);
+    }
+    standing::judge(&cluster.node, &mut opened).await?;
     let known = cluster.node.image().brokers.get(&cluster.node.id).cloned();
     if known.as_ref().is_some_and(|known| !known.has_feature(KALDA_ALLOWED_LOCATIONS)) {
         locations::keep_those_in_use(&cluster.node);
     }
-    let known = known.map(|known| known.epoch);
-    let previous = opened.previous_epoch().filter(|epoch| epoch.0 >= 0).or(known);
+    let previous = opened.complete_for(known.map(|known| known.epoch));
     let mut registration = registration(cluster, previous);
     register(cluster, &mut registration).await?;
     until_published(&cluster.node).await;
@@ -147,6 +169,26 @@ pub(crate) async fn begin(
         register(cluster, &mut registration).await?;
         until_published(&cluster.node).await;
     }
+    history::on_registered(cluster).await;
+    until_unfenced(cluster, registration).await.map(|()| Begun::Broker)
+}
+
+fn stay_out(node: &Node) -> Result<Begun, StartError> {
+    let id = node.id;
+    let line = format!(
+        "broker {id} was decommissioned: to take it back, run `kalda broker undrain {id}` and start it again"
+    );
+    if !node.config.roles.controller {
+        return Err(StartError(line));
+    }
+    tracing::warn!("{line}. This node continues as a controller");
+    Ok(Begun::OnlyController)
+}
+
+async fn until_unfenced(
+    cluster: &Arc<Cluster>,
+    mut registration: BrokerRegistrationRequest,
+) -> Result<(), StartError> {
     loop {
         match heartbeat(cluster, Wish::Serve).await {
             Ok(response) if response.error_code == 0 && !response.is_fenced => {
@@ -177,12 +219,7 @@ pub(crate) async fn begin(
 /// named an older one, the controller would assume that it lost records. A node that is also a
 /// controller waits without a timeout, because the others need it to elect a leader.
 async fn until_metadata_is_current(cluster: &Cluster) -> Result<(), StartError> {
-    let partition = RequestPartitionData { partition_index: 0 };
-    let topic = RequestTopicData {
-        topic_name: CLUSTER_METADATA_TOPIC.to_owned(),
-        partitions: vec![partition],
-    };
-    let request = DescribeQuorumRequest { topics: vec![topic] };
+    let request = describe_quorum();
     let here = async || {
         let description = cluster.quorum.describe().await?;
         let own = description.replicas.iter().find(|it| it.replica.id == cluster.node.id);
@@ -199,6 +236,8 @@ async fn until_metadata_is_current(cluster: &Cluster) -> Result<(), StartError> 
             Ok::<_, PeerError>(())
         };
         let why = match timeout(patience, known).await {
+            // A node that refuses the leader's metadata must not register either.
+            Ok(Ok(())) if cluster.node.is_stopping() => PeerError::NoController,
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => error,
             Err(_) => PeerError::NoController,
@@ -216,6 +255,12 @@ async fn until_metadata_is_current(cluster: &Cluster) -> Result<(), StartError> 
         let named = named.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ");
         tracing::info!("waiting for a majority of the controllers to elect a leader: {named}");
     }
+}
+
+pub(super) fn describe_quorum() -> DescribeQuorumRequest {
+    let partitions = vec![RequestPartitionData { partition_index: 0 }];
+    let topic = RequestTopicData { topic_name: CLUSTER_METADATA_TOPIC.to_owned(), partitions };
+    DescribeQuorumRequest { topics: vec![topic] }
 }
 
 /// The end of the leader's log, if the response is from the leader.
@@ -273,7 +318,13 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
                 }
             }
             Ok(response) if response.error_code == ErrorCode::StaleBrokerEpoch.code() => {
-                if cluster.node.image().brokers.contains_key(&cluster.node.id) {
+                let known = cluster.node.image().brokers.get(&cluster.node.id).map(|it| it.epoch);
+                if known == Some(cluster.node.epoch()) {
+                    // The next fetch of the metadata shows the cause, which may be another history.
+                    is_fenced = true;
+                    continue;
+                }
+                if known.is_some() {
                     cluster.node.stop.ask(Some(format!(
                         "another process was registered as node {}: give each its own node.id",
                         cluster.node.id
@@ -305,7 +356,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
 fn on_unregistered(cluster: &Cluster) {
     if cluster.node.config.roles.controller {
         tracing::info!(
-            "broker {} was removed from the cluster; this node continues as a controller. Restart it to add the broker again",
+            "broker {0} was removed from the cluster; this node continues as a controller. To add the broker again, restart it, after `kalda broker undrain {0}` if it was decommissioned",
             cluster.node.id
         );
     } else {
@@ -353,6 +404,8 @@ async fn heartbeat(
         kalda_short_log_dirs: with_room(&cluster.node, Room::Short),
         kalda_full_log_dirs: with_room(&cluster.node, Room::Full),
         kalda_loads: cluster.balancing.outgoing.lock().take().into_iter().collect(),
+        kalda_stamps: cluster.history.reported(),
+        kalda_log_ends: cluster.lifecycle.log_ends.lock().clone(),
     };
     cluster.controller_channel.call(cluster, &request).await
 }

@@ -6,11 +6,13 @@ pub(crate) mod broker_lifecycle;
 pub(crate) mod client_quotas;
 pub(crate) mod controller_registration;
 pub(crate) mod cordoned;
+pub(crate) mod history;
 pub(crate) mod notes;
 pub(crate) mod peer;
 pub(crate) mod publication;
 pub(crate) mod quorum;
 pub(crate) mod security;
+mod standing;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,6 +26,7 @@ use crate::node::Node;
 use balancing::Balancing;
 use broker_lifecycle::Lifecycle;
 use client_quotas::ClientQuotas;
+use history::History;
 use peer::{ActiveController, ControllerChannel, Peers};
 use quorum::wire::Traffic;
 use quorum::{ControllerHandle, QuorumHandle};
@@ -61,6 +64,7 @@ pub(crate) struct Cluster {
     /// The connections to other brokers.
     pub(crate) peers: Peers,
     pub(crate) lifecycle: Arc<Lifecycle>,
+    pub(crate) history: History,
     pub(crate) balancing: Balancing,
     /// Leaders that this node elected as the active controller although they may lack records.
     pub(crate) unclean_elections: Counter,
@@ -79,6 +83,7 @@ pub(crate) struct ClusterParts {
     pub(crate) quorum: QuorumHandle,
     pub(crate) controller: ControllerHandle,
     pub(crate) lifecycle: Arc<Lifecycle>,
+    pub(crate) history: History,
 }
 
 impl Cluster {
@@ -96,6 +101,7 @@ impl Cluster {
             peer_security: parts.peer_security,
             peers: Peers::default(),
             lifecycle: parts.lifecycle,
+            history: parts.history,
             balancing: Balancing::default(),
             unclean_elections: Counter::default(),
             commits: Durations::default(),

@@ -3,6 +3,7 @@
 mod aside;
 pub(crate) mod checkpoints;
 mod environment;
+pub(crate) mod history_file;
 pub(crate) mod in_order;
 pub(crate) mod locations;
 pub(crate) mod log_levels;

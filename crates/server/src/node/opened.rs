@@ -7,6 +7,8 @@ use kalda_model::{BrokerEpoch, ClusterId, Offset, TopicPartition};
 use kalda_partitions::directory::DataDirectory;
 use kalda_storage::journal;
 
+use super::history_file::HistoryFile;
+
 /// All log directories of a broker.
 pub(crate) struct OpenedDirectories {
     pub(crate) cluster_id: ClusterId,
@@ -25,6 +27,23 @@ pub(crate) struct OpenedDirectory {
     pub(crate) journaled: journal::Found,
     /// Whether it is in `log.dirs`, and not only `metadata.log.dir`.
     pub(crate) is_for_partitions: bool,
+    pub(crate) has_partitions: bool,
+    pub(crate) history: HistoryFile,
+    /// Known once the broker has the current metadata.
+    pub(crate) standing: Standing,
+}
+
+/// What a log directory is to the cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Standing {
+    /// Nothing shows that it is not as the last run left it.
+    Current,
+    /// It is as an earlier run left it, and the last run did not have it.
+    Returned,
+    /// It may lack records that the cluster expects in it, as an old copy does.
+    Outdated,
+    /// It has served another history, which the operator has given up.
+    Abandoned,
 }
 
 impl OpenedDirectories {
@@ -39,5 +58,21 @@ impl OpenedDirectories {
         let usable = self.for_partitions().filter(|one| !one.directory.storage.is_offline());
         let epochs: Option<Vec<_>> = usable.map(|one| one.clean_epoch).collect();
         epochs?.into_iter().max()
+    }
+
+    /// The broker epoch of the run whose acknowledged records the directories have, unless the recovery of their logs
+    /// finds otherwise. `registered` is the last one that the cluster knows.
+    pub(crate) fn complete_for(&self, registered: Option<BrokerEpoch>) -> Option<BrokerEpoch> {
+        let mut epochs = Vec::new();
+        for one in self.for_partitions().filter(|one| !one.directory.storage.is_offline()) {
+            match one.standing {
+                Standing::Current => epochs.push(one.clean_epoch),
+                // The runs since its own have written nothing to it.
+                Standing::Returned => {}
+                Standing::Outdated | Standing::Abandoned => return None,
+            }
+        }
+        let closed = epochs.into_iter().collect::<Option<Vec<_>>>().into_iter().flatten().max();
+        closed.filter(|epoch| epoch.0 >= 0).or(registered)
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod handovers;
 pub(crate) mod housekeeping;
 pub(crate) mod keys;
 pub(crate) mod load_report;
+pub(crate) mod log_ends;
 pub(crate) mod pending;
 pub(crate) mod replica_fetcher;
 pub(crate) mod replication_quotas;

@@ -23,7 +23,7 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Erase(topic, query) => Box::pin(keys::erase::select(cx, &topic, query)).await,
         Call::Store(query) => Ok(Box::pin(tier::serve(&broker.replicas, query)).await),
         Call::Jobs => Ok(serde_json::json!(jobs::shown(cx)).to_string()),
-        Call::Life => Ok(serde_json::json!(broker.node.image().life()).to_string()),
+        Call::Life => Ok(serde_json::json!(broker.cluster.history.life(&broker.node)).to_string()),
         Call::Controllers => Ok(controllers(&broker.node)),
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),
         Call::Node(NodeQuery::Activity) => Ok(clients::json(&broker.clients.metrics.activities)),

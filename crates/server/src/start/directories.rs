@@ -13,7 +13,8 @@ use kalda_storage::{Journal, JournalParts, journal};
 use super::owner;
 use crate::cluster::broker_lifecycle::Lifecycle;
 use crate::config::BrokerConfig;
-use crate::node::opened::{OpenedDirectories, OpenedDirectory};
+use crate::node::history_file::HistoryFile;
+use crate::node::opened::{OpenedDirectories, OpenedDirectory, Standing};
 use crate::node::start_error::StartError;
 use crate::node::{Environment, Stop};
 
@@ -87,6 +88,9 @@ pub(super) fn open(
             high_watermarks: previous.high_watermarks,
             cleaner_offsets: previous.cleaner_offsets,
             journaled,
+            has_partitions,
+            history: previous.history,
+            standing: Standing::Current,
         });
     }
     Ok(OpenedDirectories { cluster_id, all })
@@ -159,6 +163,7 @@ struct PreviousRun {
     log_starts: BTreeMap<TopicPartition, Offset>,
     high_watermarks: BTreeMap<TopicPartition, Offset>,
     cleaner_offsets: BTreeMap<TopicPartition, Offset>,
+    history: HistoryFile,
 }
 
 impl PreviousRun {
@@ -169,6 +174,8 @@ impl PreviousRun {
             log_starts: storage.checkpoint(Checkpoint::LogStart)?,
             high_watermarks: storage.checkpoint(Checkpoint::HighWatermark)?,
             cleaner_offsets: storage.checkpoint(Checkpoint::Cleaner)?,
+            history: HistoryFile::load(&**storage.disk(), storage.path())
+                .map_err(|source| StorageError::Disk { path: storage.path().into(), source })?,
         })
     }
 }
@@ -259,6 +266,13 @@ fn identify(
         node_id: config.node_id,
         directory_id: Some(id),
     })?;
+    // The directory may be new, and a power failure would remove it with all its records.
+    let above = directory.path().ancestors().skip(1);
+    for parent in above.map(|it| if it.as_os_str().is_empty() { Path::new(".") } else { it }) {
+        if let Err(error) = environment.disk.sync_dir(parent) {
+            tracing::debug!("cannot sync {}: {error}", parent.display());
+        }
+    }
     Ok(id)
 }
 

@@ -19,10 +19,12 @@ use kalda_storage::{AppendError, Blame, Log, OpenOptions, RecoveryReport, Replay
 use parking_lot::Mutex;
 
 use super::directories::unusable;
+use super::{restored, strays};
 use crate::config::BrokerConfig;
 use crate::node::Environment;
 use crate::node::Node;
 use crate::node::checkpoints;
+use crate::node::history_file::HistoryFile;
 use crate::node::opened::{OpenedDirectories, OpenedDirectory};
 use crate::node::start_error::StartError;
 use crate::requests::broker::Broker;
@@ -34,6 +36,7 @@ pub(super) struct OpenedMetadata {
     pub(super) restored: Restored,
     pub(super) directory: Arc<DataDirectory>,
     pub(super) loader: MetadataLoader,
+    pub(super) history: HistoryFile,
 }
 
 /// Opens the metadata log.
@@ -62,7 +65,8 @@ pub(super) fn open(
         static_voters: static_voters(config),
     };
     let cannot = |error| cannot_open(home.directory.path(), error);
-    let (log, restored) = MetadataLog::open(&opening).map_err(cannot)?;
+    let (log, mut restored) = MetadataLog::open(&opening).map_err(cannot)?;
+    let history = restored::with_history(config, &*environment.disk, &mut restored)?;
     let mut loader = MetadataLoader::default();
     if let Some((id, records)) = log.newest_snapshot_records().map_err(cannot)? {
         loader.replay(&records, id.end_offset, id.epoch).map_err(|error| {
@@ -71,7 +75,7 @@ pub(super) fn open(
     }
     check_voters(config, &restored)?;
     restored.check_voters().map_err(|other| StartError(other.to_string()))?;
-    Ok(OpenedMetadata { log, restored, directory: Arc::clone(&home.directory), loader })
+    Ok(OpenedMetadata { log, restored, directory: Arc::clone(&home.directory), loader, history })
 }
 
 /// The voters if the metadata log does not contain them: the configured ones, or this node if it is
@@ -135,19 +139,27 @@ pub(crate) fn host_partitions(
         opened,
         hosted: Mutex::default(),
     });
-    for (index, one) in hosting.opened.all.iter().enumerate() {
-        if one.is_for_partitions
-            && !one.directory.storage.is_offline()
-            && let Err(error) = host_directory(&hosting, index)
-        {
-            continue_without(&broker.node, &one.directory, &error)?;
+    for pass in [host_directory, host_strays] {
+        for (index, one) in hosting.opened.all.iter().enumerate() {
+            if one.is_for_partitions
+                && !one.directory.storage.is_offline()
+                && let Err(error) = pass(&hosting, index)
+            {
+                continue_without(&broker.node, &one.directory, &error)?;
+            }
         }
+    }
+    let hosted = std::mem::take(&mut *hosting.hosted.lock());
+    let is_damaged = hosting.opened.all.iter().any(|one| one.journaled.damage().is_some());
+    let has_lost = hosted.has_lost || is_damaged || has_crashed && hosted.has_relaxed;
+    if has_lost {
+        restored::remember_loss(&*broker.node.disk, &hosting.opened);
     }
     // The journal of a directory that has failed stays as it is: its flusher does nothing more.
     hosting.opened.all.iter().for_each(|one| one.directory.set_loaded());
-    let hosted = std::mem::take(&mut *hosting.hosted.lock());
     create_missing(broker, &hosted.partitions);
-    if has_crashed {
+    crate::replicas::log_ends::on_start(&broker.replicas, &hosting.image);
+    if has_crashed || hosted.has_strays {
         // The logs were just read and synced. With new checkpoints, a crash soon after does not
         // repeat that work. This also makes directories durable that the previous run created but
         // did not sync.
@@ -158,8 +170,6 @@ pub(crate) fn host_partitions(
             }
         }
     }
-    let is_damaged = hosting.opened.all.iter().any(|one| one.journaled.damage().is_some());
-    let has_lost = hosted.has_lost || is_damaged || has_crashed && hosted.has_relaxed;
     Ok(if has_lost { LastShutdown::Unclean } else { LastShutdown::Clean })
 }
 
@@ -180,6 +190,8 @@ struct Hosted {
     has_lost: bool,
     /// Whether a topic acknowledges records before they are on disk.
     has_relaxed: bool,
+    /// Whether stray directories were taken back, which the checkpoints do not know.
+    has_strays: bool,
 }
 
 /// Takes a failed directory offline. Returns an error if the broker needs it.
@@ -204,13 +216,6 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     let storage = &one.directory.storage;
     super::shrunk::rename_found(&*broker.node.rng, &hosting.image, &one.directory)?;
     let found = storage.partitions()?;
-    if let Some(first) = found.set_aside.first() {
-        tracing::warn!(
-            "{} directories are leftovers of moves or of unknown topics and are not used, such as {}. `kalda storage leftovers -c server.properties` lists, keeps or removes them",
-            found.set_aside.len(),
-            first.display()
-        );
-    }
     hosting.hosted.lock().has_lost |= lacks_logs(hosting, one, &found.present);
     let is_synced = one.clean_epoch.is_none() && storage.sync_after_crash(found.present.len())?;
     let threads = broker.node.config.settings.housekeeping.opening_threads;
@@ -241,6 +246,20 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
         Some(error) => Err(error),
         None => Ok(()),
     }
+}
+
+/// Opens the stray directories whose topics are back.
+fn host_strays(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageError> {
+    let (broker, image, one) = (&hosting.broker, &hosting.image, &hosting.opened.all[index]);
+    for (topic, name) in strays::take_back(&broker.replicas, image, one)? {
+        let settings = metadata_publisher::settings(&broker.node, image, &topic.name);
+        let end = host_one(broker, &strays::without_state(one), false, topic, &name, &settings)?;
+        let mut hosted = hosting.hosted.lock();
+        hosted.has_lost |= end == Some(LastShutdown::Unclean);
+        hosted.partitions.extend(end.map(|_| name));
+        hosted.has_strays = true;
+    }
+    Ok(())
 }
 
 /// Whether the journal has records of a replica of this broker whose directory is gone. `present` is sorted.
@@ -307,6 +326,10 @@ impl Share {
             let reason = "belongs to no topic in the metadata";
             return set_aside(&*broker.node.rng, &one.directory, name, reason);
         };
+        if let Some(reason) = strays::why_superseded(&broker.node, image, one, topic, name) {
+            complete_stray(&broker.node, one, name)?;
+            return set_aside(&*broker.node.rng, &one.directory, name, reason);
+        }
         let mut hosted = hosting.hosted.lock();
         let settings = hosted.settings.entry(topic.id);
         let settings = settings

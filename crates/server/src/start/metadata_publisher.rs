@@ -27,9 +27,9 @@ use crate::node::Node;
 use crate::node::checkpoints;
 use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::StartError;
-use crate::replicas::handovers;
 use crate::replicas::keys::orders_of;
 use crate::replicas::tier::{Beginning, recovery_of};
+use crate::replicas::{handovers, log_ends};
 use crate::requests::broker::Broker;
 use crate::start;
 
@@ -105,6 +105,7 @@ pub(crate) async fn run(
                 } else {
                     broker.publish(image, end);
                 }
+                broker.cluster.history.on_changes(&changes);
                 if let Some(Publication::Host { opened, hosted }) = then {
                     is_hosting |= host_all(&broker, opened, hosted).await;
                 }
@@ -174,6 +175,7 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
     broker.node.directories.iter().for_each(|it| it.journal.retain_unopened(is_replica));
     apply_settings(broker, image, changes);
     broker.publish(image.clone(), end);
+    log_ends::on_changes(&broker.replicas, image, changes);
     if changes.brokers_changed {
         broker.replicas.isr_changes.on_brokers_changed();
         // A broker in controlled shutdown can stop as soon as the controller knows that all brokers

@@ -8,15 +8,19 @@ mod metadata;
 pub(crate) mod metadata_publisher;
 mod observed;
 mod owner;
+mod rejoin;
+mod restored;
 mod service_manager;
 pub(crate) mod shard;
 mod shrunk;
 mod stop;
+mod strays;
 
 pub use cluster_id::existing_cluster_id;
 pub use local::LocalServer;
 pub(crate) use metadata::host_partitions;
 pub use observed::Observer;
+pub use rejoin::{Rejoin, RejoinMetadata};
 pub use service_manager::{State as ProcessState, last_state as last_process_state};
 
 use std::net::SocketAddr;
@@ -32,7 +36,8 @@ use kalda_partitions::open_files::Shares;
 use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 
-use crate::cluster::broker_lifecycle::Lifecycle;
+use crate::cluster::broker_lifecycle::{Begun, Lifecycle};
+use crate::cluster::history::{self, History};
 use crate::cluster::publication::Publication;
 use crate::cluster::quorum::{QuorumHandle, QuorumLoop, QuorumParts, SharedMetadataLog};
 use crate::cluster::security::{AccessControl, ListenerSecurity, PeerSecurity};
@@ -238,6 +243,7 @@ fn prepare(config: BrokerConfig, environment: Environment) -> Result<Prepared, S
     let directories = opened.for_partitions().map(|one| Arc::clone(&one.directory)).collect();
     let node = Node::new(config, opened.cluster_id.clone(), environment, directories, stop);
     let broker = Broker::new(Cluster::new(ClusterParts {
+        history: History::new(&node, metadata.history),
         node,
         listeners,
         access_control,
@@ -366,6 +372,7 @@ async fn run_first(broker: Arc<Broker>, first: First, shards: Vec<ShardHandle>, 
     spawn_essential(&broker, "the metadata quorum", run);
     let publish = metadata_publisher::run(Arc::clone(&broker), published);
     spawn_essential(&broker, "the metadata publisher", publish);
+    spawn_essential(&broker, "the history files", history::run(Arc::clone(&broker.cluster)));
     if broker.node.config.roles.controller {
         let register = controller_registration::run(Arc::clone(&broker.cluster));
         spawn_essential(&broker, "the controller's registration", register);
@@ -391,18 +398,18 @@ async fn run_first(broker: Arc<Broker>, first: First, shards: Vec<ShardHandle>, 
     }
     let begun = match broker.node.config.roles.broker {
         true => broker_lifecycle::begin(&broker.cluster, opened, &publications).await,
-        false => Ok(()),
+        false => Ok(Begun::OnlyController),
     };
-    let has_begun = begun.is_ok();
-    if has_begun {
-        serve_clients(&broker, for_clients);
-    }
-    ready(begun);
+    ready(begun.map(|begun| serve_clients(&broker, begun, for_clients)));
 }
 
 /// Starts the background tasks, and then accepts clients.
-fn serve_clients(broker: &Arc<Broker>, acceptors: Vec<impl Future<Output = ()> + 'static>) {
-    if broker.node.config.roles.broker {
+fn serve_clients(
+    broker: &Arc<Broker>,
+    begun: Begun,
+    acceptors: Vec<impl Future<Output = ()> + 'static>,
+) {
+    if begun == Begun::Broker {
         let run = broker_lifecycle::run(Arc::clone(&broker.cluster));
         spawn_essential(broker, "the broker's heartbeat", run);
         spawn_essential(
@@ -439,7 +446,7 @@ fn serve_clients(broker: &Arc<Broker>, acceptors: Vec<impl Future<Output = ()> +
     }
     spawn_essential(broker, "the traces", metrics::send_traces(Arc::clone(broker)));
     spawn_essential(broker, "the housekeeping", housekeeping::run(Arc::clone(&broker.replicas)));
-    for accept in acceptors {
+    for accept in acceptors.into_iter().filter(|_| begun == Begun::Broker) {
         spawn_essential(broker, "an acceptor", accept);
     }
 }

@@ -46,7 +46,7 @@ pub(super) async fn on_signal(broker: Arc<Broker>) {
 /// Moves the leaderships to other nodes first, so that clients are hardly interrupted.
 pub(super) async fn hand_over(broker: &Arc<Broker>) {
     if broker.node.config.roles.broker {
-        broker.cluster.lifecycle.end(&broker.cluster.node).await;
+        broker.cluster.lifecycle.end(&broker.cluster).await;
         tokio::select! {
             biased;
             () = broker.replicas.handovers.until_none_is_open() => {}
@@ -113,6 +113,7 @@ pub(super) fn close(
     broker.replicas.keys.finish();
     broker.replicas.housekeeper.finish();
     broker.replicas.moves.finish();
+    broker.cluster.history.close(&broker.node);
     // From here on, closing a log flushes it. The flusher must not do that at the same time.
     for directory in &broker.node.directories {
         directory.flusher.finish();

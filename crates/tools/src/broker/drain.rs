@@ -8,6 +8,7 @@ use kalda_client::admin::{
     AlterOp, BrokerEndpoint, ConfigChange, ConfigResource, ElectionType, FactorChange,
     QuorumReplica, ResourceType,
 };
+use kalda_extensions::settings::DECOMMISSIONED;
 use kalda_model::{BrokerId, TopicPartition};
 use kalda_protocol::ErrorCode;
 use tokio::time::sleep;
@@ -64,8 +65,8 @@ impl Work {
                 stuck.len()
             ));
         }
-        if !self.deprioritized().await?.contains(&id.0) {
-            self.alter_deprioritized(AlterOp::Append).await?;
+        if !self.listed(DEPRIORITIZED).await?.contains(&id.0) {
+            self.alter(DEPRIORITIZED, AlterOp::Append).await?;
         }
         self.move_leaders().await?;
         self.end(&format!(
@@ -74,10 +75,20 @@ impl Work {
     }
 
     /// Allows the broker to lead again, and moves the partitions back for which it is the preferred
-    /// leader.
+    /// leader. Allows a decommissioned broker to register again.
     pub(super) async fn undrain(&self) -> Outcome {
         let id = self.broker;
-        self.registered().await?;
+        if let Err(unknown) = self.registered().await {
+            if !self.listed(DECOMMISSIONED).await?.contains(&id.0) {
+                return Err(unknown);
+            }
+            if self.is_dry {
+                return self
+                    .end(&format!("Broker {id} would be allowed to join the cluster again."));
+            }
+            self.unlist(DECOMMISSIONED).await?;
+            return self.end(&format!("Broker {id} joins the cluster again at its next start."));
+        }
         let all = self.look().await?;
         let preferred = all.into_iter().filter(|it| it.replicas.first() == Some(&id.0));
         let away = preferred.filter(|it| it.leader != Some(id.0));
@@ -85,7 +96,8 @@ impl Work {
         if self.is_dry {
             return self.end(&format!("Broker {id} would lead {} more partitions.", away.len()));
         }
-        self.prioritize().await?;
+        self.unlist(DEPRIORITIZED).await?;
+        self.unlist(DECOMMISSIONED).await?;
         for some in away.chunks(self.batch) {
             self.elect(some).await?;
         }
@@ -95,28 +107,28 @@ impl Work {
         ))
     }
 
-    /// The drained brokers, in the order in which they were drained.
-    async fn deprioritized(&self) -> Outcome<Vec<i32>> {
+    /// The brokers in a setting, in the order in which they were added.
+    async fn listed(&self, setting: &str) -> Outcome<Vec<i32>> {
         let configs = self.admin.describe_configs(&all_brokers()).await?;
-        let listed = configs.into_iter().find(|config| config.name == DEPRIORITIZED);
+        let listed = configs.into_iter().find(|config| config.name == setting);
         let listed = listed.and_then(|config| config.value).unwrap_or_default();
         Ok(listed.split(',').filter_map(|id| id.trim().parse().ok()).collect())
     }
 
-    async fn prioritize(&self) -> Outcome {
-        let listed = self.deprioritized().await?;
+    async fn unlist(&self, setting: &str) -> Outcome {
+        let listed = self.listed(setting).await?;
         if listed == [self.broker.0] {
-            self.alter_deprioritized(AlterOp::Delete).await
+            self.alter(setting, AlterOp::Delete).await
         } else if listed.contains(&self.broker.0) {
-            self.alter_deprioritized(AlterOp::Subtract).await
+            self.alter(setting, AlterOp::Subtract).await
         } else {
             Ok(())
         }
     }
 
-    async fn alter_deprioritized(&self, op: AlterOp) -> Outcome {
+    async fn alter(&self, setting: &str, op: AlterOp) -> Outcome {
         let value = Some(self.broker.to_string());
-        let change = ConfigChange { name: DEPRIORITIZED.to_owned(), value, op };
+        let change = ConfigChange { name: setting.to_owned(), value, op };
         Ok(self.admin.alter_configs(&all_brokers(), &[change]).await?)
     }
 
@@ -147,12 +159,19 @@ impl Work {
             ));
         }
         // The balancer gives a drained broker nothing. Apache Kafka has no such setting, and no balancer.
-        if let Err(error) = self.alter_deprioritized(AlterOp::Append).await {
+        if let Err(error) = self.alter(DEPRIORITIZED, AlterOp::Append).await {
             tracing::debug!("broker {id} is not drained first: {error:?}");
         }
         self.move_replicas(&targets).await?;
+        // Apache Kafka and earlier releases have no such setting.
+        match self.alter(DECOMMISSIONED, AlterOp::Append).await {
+            Err(Failure::Client(error)) if error.code().is_some_and(is_refusal) => complain!(
+                "The controllers cannot keep broker {id} out ({error}). Make sure that nothing restarts it."
+            ),
+            listed => listed?,
+        }
         self.admin.unregister_broker(id).await?;
-        self.prioritize().await?;
+        self.unlist(DEPRIORITIZED).await?;
         let Some(voter) = voter else {
             return self.end(&format!(
                 "Broker {id} has no replicas left and is no longer registered; its process ends."
@@ -329,6 +348,15 @@ impl Work {
             sleep(LOOK_EVERY).await;
         }
     }
+}
+
+fn is_refusal(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::InvalidConfig
+            | ErrorCode::InvalidRequest
+            | ErrorCode::ClusterAuthorizationFailed
+    )
 }
 
 fn join(ids: &[i32]) -> String {

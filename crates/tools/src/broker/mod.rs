@@ -17,7 +17,7 @@ use crate::options::{Arg, BROKERS, Chosen, Commands, Format, Grammar, PROFILE, S
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda broker {drain,undrain,decommission} ID\n\n  drain         moves every leader away from the broker and keeps them away; it keeps its replicas\n  undrain       gives the broker its leaders back\n  decommission  moves every replica away from the broker, and ends its registration\n\nExample: kalda broker drain 2",
+        about: "usage: kalda broker {drain,undrain,decommission} ID\n\n  drain         moves every leader away from the broker and keeps them away; it keeps its replicas\n  undrain       gives the broker its leaders back, or takes a decommissioned broker back\n  decommission  moves every replica away from the broker, and ends its registration\n\nExample: kalda broker drain 2",
         options: &[
             BROKERS,
             SETTINGS,

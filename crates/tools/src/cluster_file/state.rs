@@ -194,6 +194,7 @@ impl fmt::Display for Subject {
 pub(super) fn is_temporary(key: &str) -> bool {
     let others = [
         "leader.deprioritized.list",
+        kalda_extensions::settings::DECOMMISSIONED,
         "cordoned.log.dirs",
         "replica.alter.log.dirs.io.max.bytes.per.second",
     ];

@@ -451,6 +451,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
 /// the properties file, and are listed only where they are set.
 #[rustfmt::skip]
 pub(super) static THROTTLES: &[ConfigKey] = &[
+    broker("broker.decommissioned.list", List, Some(""), Any, ClusterWide, "Ids of brokers that cannot register again. `kalda broker decommission` adds to it, and `kalda broker undrain` takes a broker back."),
     broker("follower.replication.throttled.rate", Long, Some("9223372036854775807"), AtLeast(0), ClusterWide, "Maximum number of bytes per second that this broker replicates as a follower, for the replicas in follower.replication.throttled.replicas."),
     broker("leader.deprioritized.list", List, Some(""), Any, ClusterWide, "Ids of brokers that lead only if no other in-sync replica can (KIP-491). `kalda broker drain` adds to it."),
     broker("leader.replication.throttled.rate", Long, Some("9223372036854775807"), AtLeast(0), ClusterWide, "Maximum number of bytes per second that this broker sends as a leader, for the replicas in leader.replication.throttled.replicas."),

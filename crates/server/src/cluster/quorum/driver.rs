@@ -20,15 +20,16 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::active::Active;
 use super::addresses::Addresses;
-use super::failures;
 use super::handle::{Description, Event, Events, QuorumResponse, Unavailable};
 use super::links::Links;
 use super::settings::settings;
 use super::shared_log::SharedMetadataLog;
+use super::{failures, other_history};
 use crate::cluster::Cluster;
 use crate::cluster::peer;
 use crate::cluster::publication::Publication;
 use crate::node::checkpoints::write_checkpoint;
+use crate::node::start_error::RUNBOOK;
 
 /// The maximum number of events before the loop checks the timers again.
 const EVENTS_PER_TURN: usize = 256;
@@ -82,6 +83,7 @@ pub(crate) struct QuorumLoop {
     /// Nodes of other clusters. An error is logged once for each.
     foreign: BTreeSet<HostPort>,
     has_warned_of_withheld_votes: bool,
+    has_warned_of_objection: bool,
     has_failed: bool,
 }
 
@@ -115,6 +117,7 @@ impl QuorumLoop {
             is_writing_snapshot: false,
             foreign: BTreeSet::new(),
             has_warned_of_withheld_votes: false,
+            has_warned_of_objection: false,
             has_failed: false,
             cluster,
         };
@@ -241,6 +244,7 @@ impl QuorumLoop {
                 self.handle(Input::Gone(node));
             }
             Event::Foreign(address) => self.on_foreign(&address),
+            Event::OtherHistory(address) => self.refuse(&format!("their leader is {address}")),
             Event::BrokerDisconnected { broker, epoch } => {
                 if let Some(active) = &mut self.active {
                     active.sessions.on_connection_lost(broker, epoch);
@@ -283,6 +287,12 @@ impl QuorumLoop {
         }
         self.cluster.node.set_kraft_version(self.quorum.log().kraft_version());
         self.cluster.active_controller.set(self.active_controller());
+        if let Some(node) = self.quorum.objector().filter(|_| !self.has_warned_of_objection) {
+            self.has_warned_of_objection = true;
+            tracing::warn!(
+                "the metadata directory of this controller is empty, but node {node} has metadata of its cluster: it begins no new cluster. Mount its volume, or give it a copy of that node's metadata with `kalda storage rejoin --metadata` ({RUNBOOK})"
+            );
+        }
         if self.quorum.withholds_votes() && !self.has_warned_of_withheld_votes {
             self.has_warned_of_withheld_votes = true;
             tracing::warn!(
@@ -403,10 +413,14 @@ impl QuorumLoop {
             Outcome::RejectedLeader(rejected) => tracing::error!("{rejected}"),
             Outcome::Fault(fault @ (Fault::OtherVoters(_) | Fault::SecondQuorum)) => {
                 // The configuration is wrong, not the disk.
+                if fault == Fault::SecondQuorum {
+                    // The next start might not reach the other controllers.
+                    self.cluster.history.refuse_for_good(fault.to_string());
+                }
                 self.has_failed = true;
                 self.cluster.node.stop.ask(Some(fault.to_string()));
             }
-            Outcome::Fault(fault) => self.fail(Unavailable::Disk(fault.to_string())),
+            Outcome::Fault(fault) => self.refuse(&fault.to_string()),
             Outcome::Report(input) => {
                 self.on_report(&input)?;
                 let rng = Arc::clone(&self.cluster.node.rng);
@@ -520,6 +534,12 @@ impl QuorumLoop {
             now_ms: self.now_ms(),
             addresses,
         }
+    }
+
+    /// Stops the node, because the other controllers contradict its committed metadata.
+    fn refuse(&mut self, sign: &str) {
+        self.cluster.node.stop.ask(Some(other_history::refusal(&self.cluster, sign)));
+        self.fail(Unavailable::Stopping);
     }
 
     /// Stops the node: it may have acknowledged records that it has lost.

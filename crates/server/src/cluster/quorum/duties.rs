@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kalda_controller::{BrokerSessions, Controller, Decision};
-use kalda_metadata::BalanceNote;
+use kalda_metadata::{BalanceNote, VolumeNote};
 use kalda_model::{LeaderEpoch, MonotonicMs};
 use kalda_protocol::stored::metadata::{AbortTransactionRecord, MetadataRecord, NoOpRecord};
 use kalda_raft::decision_batches;
@@ -297,7 +297,7 @@ impl QuorumLoop {
     }
 }
 
-/// Whether a record changes a setting, and not a note of the balancer.
+/// Whether a record changes a setting, and not a note of the balancer or about volumes.
 fn is_setting(record: &MetadataRecord) -> bool {
-    matches!(record, MetadataRecord::Config(it) if BalanceNote::parse(&it.name).is_none())
+    matches!(record, MetadataRecord::Config(it) if BalanceNote::parse(&it.name).is_none() && VolumeNote::parse(&it.name).is_none())
 }

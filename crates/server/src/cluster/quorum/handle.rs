@@ -49,6 +49,8 @@ pub(super) enum Event {
     Gone(BrokerId),
     /// The node at this address belongs to another cluster.
     Foreign(HostPort),
+    /// The leader at this address has another history of this cluster.
+    OtherHistory(HostPort),
     /// A broker's connection to the controller broke.
     BrokerDisconnected { broker: BrokerId, epoch: BrokerEpoch },
     /// A broker is dead.

@@ -1,24 +1,32 @@
 //! Sends the requests of the quorum to other nodes. Each response or failure returns to the loop as an event.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use kalda_client::HostPort;
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, LeaderEpoch};
 use kalda_net::task::spawn_local;
 use kalda_protocol::ErrorCode;
 use kalda_raft::quorum::{Correlation, Request};
 
 use super::handle::Event;
+use super::other_history::{self, Compared};
 use super::wire;
 use crate::cluster::Cluster;
 use crate::cluster::peer::{self, Gone, Link, PeerError, PeerListener};
 
 /// The connections to other nodes. Ordered, so that every run closes them in the same order.
 #[derive(Clone, Default)]
-pub(super) struct Links(Rc<RefCell<BTreeMap<BrokerId, Link>>>);
+pub(super) struct Links(Rc<RefCell<BTreeMap<BrokerId, Peer>>>);
+
+#[derive(Clone)]
+struct Peer {
+    link: Link,
+    /// The epoch in which the process at the other end has shown that it has this node's history.
+    compared_in: Rc<Cell<Option<LeaderEpoch>>>,
+}
 
 impl Links {
     /// Sends a request in its own task.
@@ -34,8 +42,11 @@ impl Links {
         spawn_local(async move {
             let handle = &cluster.quorum;
             let (result, is_probed) = match links.open(&cluster, to, &address).await {
-                Ok(link) => {
-                    let response = wire::send(&cluster, &link, to, &request);
+                Ok(peer) => {
+                    let response = async {
+                        peer.check_history(&cluster, &address, &request).await?;
+                        wire::send(&cluster, &peer.link, to, &request).await
+                    };
                     match is_fetch {
                         true => {
                             let on_gone = || handle.send(Event::Gone(to));
@@ -69,14 +80,44 @@ impl Links {
         cluster: &Cluster,
         to: BrokerId,
         HostPort { host, port }: &HostPort,
-    ) -> Result<Link, PeerError> {
+    ) -> Result<Peer, PeerError> {
         let known = self.0.borrow().get(&to).cloned();
-        if let Some(link) = known.filter(|link| link.is_open() && link.leads_to(host, *port)) {
-            return Ok(link);
+        if let Some(peer) = known.filter(|it| it.link.is_open() && it.link.leads_to(host, *port)) {
+            return Ok(peer);
         }
         let timeout = cluster.node.config.settings.peers.quorum_timeout;
         let link = Link::open_for(cluster, host, *port, PeerListener::Controllers, timeout).await?;
-        self.0.borrow_mut().insert(to, link.clone());
-        Ok(link)
+        let peer = Peer { link, compared_in: Rc::default() };
+        self.0.borrow_mut().insert(to, peer.clone());
+        Ok(peer)
+    }
+}
+
+impl Peer {
+    /// Fails if `request` would fetch metadata of another history.
+    async fn check_history(
+        &self,
+        cluster: &Cluster,
+        address: &HostPort,
+        request: &Request,
+    ) -> Result<(), PeerError> {
+        let epoch = match request {
+            Request::Fetch(fetch) => fetch.epoch,
+            Request::FetchSnapshot(fetch) => fetch.epoch,
+            _ => return Ok(()),
+        };
+        if self.compared_in.get() == Some(epoch) {
+            return Ok(());
+        }
+        match other_history::compare(cluster, &self.link).await? {
+            Compared::Settled => self.compared_in.set(Some(epoch)),
+            Compared::Open => {}
+            Compared::Other => return Err(PeerError::NoController),
+            Compared::OtherLeads => {
+                cluster.quorum.send(Event::OtherHistory(address.clone()));
+                return Err(PeerError::NoController);
+            }
+        }
+        Ok(())
     }
 }

@@ -179,6 +179,12 @@ controlled! {
 
 impl Authorize for DescribeClusterRequest {
     fn authorize(&mut self, access: &Access<'_>, _: &Image) -> Refused<DescribeClusterResponse> {
+        // A node asks for the life before it fetches the metadata that contains it.
+        let is_of_node =
+            access.is_at_controllers && self.kalda_query == kalda_extensions::state::life::QUERY;
+        if is_of_node && access.cluster(Operation::ClusterAction).is_ok() {
+            return Refused::Nothing;
+        }
         let allowed =
             if access.is_at_controllers { access.cluster(Operation::Alter) } else { Ok(()) };
         if allowed.is_ok() && !self.kalda_query.is_empty() {
