@@ -81,7 +81,11 @@ pub(super) fn run(parsed: &Parsed) -> Outcome {
             properties.set(key, TIMEOUT_MS);
         }
     }
-    let admin = client(parsed, properties, "adminclient-1")?.admin();
+    if let Some(servers) = parsed.value("bootstrap-server")? {
+        properties.set("bootstrap.servers", servers);
+    }
+    let admin = client(parsed, properties.clone(), "adminclient-1")?.admin();
+    let mut disagreements = Vec::new();
     // The report contains what the client would log.
     let silence = tracing::subscriber::set_default(NoSubscriber::default());
     let state = block_on(async {
@@ -89,6 +93,7 @@ pub(super) fn run(parsed: &Parsed) -> Outcome {
         if HealthReport::of(&state).health != Health::Healthy {
             return Ok(state);
         }
+        disagreements = super::agreement::disagreements(&admin, &properties, &state).await;
         Ok(ClusterState { silent: voters::silent(&admin).await?, ..state })
     });
     drop(silence);
@@ -97,7 +102,8 @@ pub(super) fn run(parsed: &Parsed) -> Outcome {
         Err(Failure::Client(error)) => return unreachable(format, &error),
         Err(failure) => return Err(failure),
     };
-    let report = HealthReport::of(&state);
+    let mut report = HealthReport::of(&state);
+    disagreements.into_iter().for_each(|why| report.add(Health::Unavailable, why));
     match format {
         Format::Text => print_line(&report.text(&state))?,
         Format::Data(encoding) => encoding.print(&report.json(&state))?,

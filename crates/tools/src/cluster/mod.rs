@@ -1,6 +1,7 @@
 //! `cluster`: shows the cluster id, the nodes and the health of the cluster, and unregisters
 //! brokers and controllers, as `kafka-cluster` does. `health` is not part of Kafka's tool.
 
+pub(crate) mod agreement;
 mod alerts;
 mod endpoints;
 mod health;

@@ -10,13 +10,13 @@ mod work;
 
 use std::path::{Path, PathBuf};
 
-use kalda_client::Client;
+use kalda_client::{Client, Properties};
 use kalda_env::{Clock as _, SystemClock};
 use serde_json::json;
 use tracing::subscriber::NoSubscriber;
 
 use crate::call::Call;
-use crate::cluster::{fetch_state, is_forbidden};
+use crate::cluster::{agreement, fetch_state, is_forbidden};
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome, cause};
 use crate::options::{BROKERS, CommandLine, Format, Grammar, PROFILE, Parsed, SETTINGS};
@@ -84,11 +84,12 @@ pub fn run(call: &Call, read: ReadLogDirs) -> Outcome {
         }
     }
     properties.set("bootstrap.servers", &target.bootstrap);
-    let client = client(&parsed, properties, "doctor")?;
+    let client = client(&parsed, properties.clone(), "doctor")?;
     // The findings contain what the client would log.
     let silence = tracing::subscriber::set_default(NoSubscriber::default());
     let mut notes = Vec::new();
-    let mut checked = block_on(async { Ok(examine(&client, &target, &mut notes).await) })?;
+    let mut checked =
+        block_on(async { Ok(examine(&client, &properties, &target, &mut notes).await) })?;
     drop(silence);
     let service = systemd::check(Path::new("/"), read);
     checked.extend(service.map(|findings| ("The service on this machine", findings)));
@@ -112,7 +113,12 @@ pub fn run(call: &Call, read: ReadLogDirs) -> Outcome {
 }
 
 /// `notes` gets what an operator should know, but need not fix.
-async fn examine(client: &Client, target: &Target, notes: &mut Vec<String>) -> Vec<Checked> {
+async fn examine(
+    client: &Client,
+    properties: &Properties,
+    target: &Target,
+    notes: &mut Vec<String>,
+) -> Vec<Checked> {
     let admin = client.admin();
     let machine = ("This machine", machine::check());
     let now_ms = SystemClock::new().wall_ms().0;
@@ -146,6 +152,11 @@ async fn examine(client: &Client, target: &Target, notes: &mut Vec<String>) -> V
         ("Transactions", work::transactions(&admin, &state, target).await),
         ("Groups", work::groups(&admin, target, now_ms).await),
     ];
+    let split = agreement::disagreements(&admin, properties, &state).await.into_iter();
+    let finding = |why| Finding::new(format!("The nodes disagree: {why}."), agreement::FIX);
+    checked.extend(
+        Some(("One cluster", Vec::from_iter(split.map(finding)))).filter(|it| !it.1.is_empty()),
+    );
     checked.extend(work::jobs(&admin, target).await.map(|findings| ("Jobs", findings)));
     checked.push(machine);
     checked
