@@ -69,6 +69,8 @@ impl Controller<'_> {
         }
         draft.records.extend(self.renew_leases(broker.id, &request.kalda_leases));
         self.on_disks_reported(request, &mut draft, sessions, now_ms);
+        draft.step(|controller| (controller.prefer_longest_logs(request, sessions), ()));
+        draft.step(|controller| (Vec::from_iter(controller.store_stamps(request)), ()));
         if next == State::ShutdownNow {
             sessions.end(broker.id);
         }

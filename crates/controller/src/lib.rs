@@ -24,6 +24,7 @@ mod features;
 mod heartbeat;
 mod leases;
 mod life;
+mod longest_log;
 mod mirrored_epochs;
 mod partition_change;
 mod partition_updates;
@@ -41,6 +42,7 @@ mod tiered_topics;
 mod topic_rules;
 mod update_features;
 mod views;
+mod volumes;
 
 use std::collections::BTreeMap;
 

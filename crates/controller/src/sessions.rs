@@ -11,6 +11,7 @@ use kalda_metadata::Image;
 use kalda_model::{BrokerEpoch, BrokerId, MonotonicMs, Offset};
 
 use crate::disk_space::DiskSpace;
+use crate::longest_log::LogEnds;
 use crate::partition_updates::Bookmark;
 use crate::settling::{CHANGES_PER_DECISION, Goal, in_doubt};
 use crate::slow_disks::DiskTimes;
@@ -53,7 +54,8 @@ pub struct BrokerSessions {
     pub(crate) disk_space: DiskSpace,
     /// How long their syncs take.
     pub(crate) disk_times: DiskTimes,
-
+    /// How long the replicas of partitions without a leader are.
+    pub(crate) log_ends: LogEnds,
     /// Brokers whose partitions do not match their state yet.
     pub(crate) unsettled: BTreeMap<BrokerId, Goal>,
     /// Where the next decision about each broker continues.
@@ -81,6 +83,7 @@ impl BrokerSessions {
             by_broker: BTreeMap::new(),
             disk_space: DiskSpace::default(),
             disk_times: DiskTimes::default(),
+            log_ends: LogEnds::default(),
             unsettled: BTreeMap::new(),
             bookmarks: BTreeMap::new(),
             balanced: Bookmark::default(),

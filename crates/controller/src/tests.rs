@@ -16,3 +16,4 @@ mod shrink;
 mod slowness;
 mod topic_rules;
 mod topics;
+mod volumes;

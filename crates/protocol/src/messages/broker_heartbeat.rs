@@ -38,6 +38,14 @@ pub struct BrokerHeartbeatRequest {
     #[tag(10002)]
     #[ignorable]
     pub kalda_loads: Vec<LoadReport>,
+    /// The offset of the metadata that each log directory has stored. An old copy of it has a lower one.
+    #[tag(10010)]
+    #[ignorable]
+    pub kalda_stamps: Vec<DirectoryStamp>,
+    /// The replicas of partitions without a leader, so that an unclean election finds the longest log.
+    #[tag(10011)]
+    #[ignorable]
+    pub kalda_log_ends: Vec<LogEnd>,
     /// The topics in which the broker wants to acknowledge records that no follower has yet.
     #[tag(10020)]
     #[ignorable]
@@ -57,6 +65,25 @@ pub struct SyncTimes {
     pub sustained_ms: i64,
     /// What the slow syncs of the last half minute have needed.
     pub peak_ms: i64,
+}
+
+/// One of [`BrokerHeartbeatRequest::kalda_stamps`].
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct DirectoryStamp {
+    pub directory_id: Uuid,
+    pub metadata_offset: i64,
+}
+
+/// One of [`BrokerHeartbeatRequest::kalda_log_ends`].
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct LogEnd {
+    pub topic_id: Uuid,
+    pub partition_index: i32,
+    /// The epoch in which the partition has no leader.
+    pub current_leader_epoch: i32,
+    /// The leader epoch of the last record; -1 without records.
+    pub last_epoch: i32,
+    pub end_offset: i64,
 }
 
 /// The disks and the partitions of a broker.

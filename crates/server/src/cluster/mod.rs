@@ -7,12 +7,14 @@ pub(crate) mod client_quotas;
 pub(crate) mod controller_registration;
 pub(crate) mod cordoned;
 pub(crate) mod disk_watch;
+pub(crate) mod history;
 mod leases;
 pub(crate) mod notes;
 pub(crate) mod peer;
 pub(crate) mod publication;
 pub(crate) mod quorum;
 pub(crate) mod security;
+mod standing;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -28,6 +30,7 @@ use balancing::Balancing;
 use broker_lifecycle::Lifecycle;
 use client_quotas::ClientQuotas;
 use disk_watch::DiskWatch;
+use history::History;
 use peer::{ActiveController, ControllerChannel, Peers};
 use quorum::wire::Traffic;
 use quorum::{ControllerHandle, QuorumHandle};
@@ -67,6 +70,7 @@ pub(crate) struct Cluster {
     pub(crate) lifecycle: Arc<Lifecycle>,
     pub(crate) disk_watch: DiskWatch,
     pub(crate) leases: Arc<Leases>,
+    pub(crate) history: History,
     pub(crate) balancing: Balancing,
     /// Leaders that this node elected as the active controller although they may lack records.
     pub(crate) unclean_elections: Counter,
@@ -86,6 +90,7 @@ pub(crate) struct ClusterParts {
     pub(crate) quorum: QuorumHandle,
     pub(crate) controller: ControllerHandle,
     pub(crate) lifecycle: Arc<Lifecycle>,
+    pub(crate) history: History,
 }
 
 impl Cluster {
@@ -108,6 +113,7 @@ impl Cluster {
                 Arc::clone(&parts.node.clock),
                 config.settings.broker_wide.lag_time_max_ms,
             ),
+            history: parts.history,
             balancing: Balancing::default(),
             unclean_elections: Counter::default(),
             commits: Durations::default(),

@@ -51,7 +51,7 @@ impl Control {
         );
         spawn_essential(&broker, "the watch over the disks", disk_watch::run(Arc::clone(&cluster)));
         spawn_essential(&broker, "the broker's heartbeat", async move {
-            if cluster.node.config.roles.broker && self.serving.await.is_ok() {
+            if self.serving.await.is_ok() {
                 broker_lifecycle::run(cluster).await;
             }
         });

@@ -17,7 +17,7 @@ use kalda_raft::quorum::{
 
 use super::driver::QuorumLoop;
 use super::handle::Event;
-use super::wire;
+
 use crate::cluster::disk_watch::Samples;
 
 /// The controller first moves the partitions on its disk, and lets the brokers see that.
@@ -90,16 +90,8 @@ impl QuorumLoop {
         });
         let (cluster, links) = (Arc::clone(&self.cluster), self.links.clone());
         spawn_local(async move {
-            let fetch = async {
-                wire::send(
-                    &cluster,
-                    &links.open(&cluster, leader, &address).await?,
-                    leader,
-                    &request,
-                )
-                .await
-            };
-            cluster.quorum.send(Event::ReadAhead(fetch.await.ok().map(|(response, _)| response)));
+            let response = links.call(&cluster, (leader, &address), &request).await;
+            cluster.quorum.send(Event::ReadAhead(response.ok()));
         });
     }
 
@@ -125,6 +117,7 @@ impl QuorumLoop {
             let Some(news) = self.replay(&committed) else { return };
             changes.extend(news);
         }
+        self.cluster.history.set_ahead_of_log(true);
         self.publish(changes);
     }
 }
