@@ -67,8 +67,7 @@ assert not producer.flush(30)"""
     for disk in cluster.disks.values():
         disk.set_latency(1)
     compare(producers, (rolled - 46, rolled - 1), (rolled - 20, rolled + 25))
-    segments = len(list(cluster.disks[1].path.glob("data/rolling-*/*.log")))
-    expect(segments == 1000, f"a broker has {segments} segments")
+    until("all have rolled", lambda: len(list(cluster.disks[1].path.glob("data/rolling-*/*.log"))) == 1000)
     verdicts = cluster.logged("is fenced|leaves the ISRs|is slow")
     expect(verdicts == before, "\n".join(verdicts))
 

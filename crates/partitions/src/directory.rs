@@ -16,6 +16,7 @@ use kalda_storage::{Blame, Checkpoint, Flusher, Journal, LogDirectory, StorageEr
 use parking_lot::Mutex;
 
 use crate::hosted::HostedPartition;
+use crate::roller::Roller;
 use crate::room::Room;
 
 /// One entry of `log.dirs`.
@@ -62,6 +63,7 @@ pub struct DataDirectory {
     /// was clean.
     is_loaded: AtomicBool,
     shortages: Shortages,
+    pub(crate) roller: Arc<Roller>,
     /// How long the syncs of its logs took.
     pub flushes: Durations,
     pub(crate) clock: Arc<dyn Clock>,
@@ -159,6 +161,7 @@ impl DataDirectory {
             clean_epoch: parts.clean_epoch,
             is_loaded: AtomicBool::new(false),
             shortages: Shortages::default(),
+            roller: Roller::new(Arc::clone(&parts.clock), Arc::clone(&threads)),
             flushes: Durations::default(),
             clock: parts.clock,
             threads,

@@ -12,6 +12,7 @@ pub mod hosted;
 mod isr_changes;
 pub mod leases;
 pub mod open_files;
+mod roller;
 mod room;
 mod table;
 pub mod topic_settings;

@@ -77,6 +77,12 @@ pub trait Flushable: Send + Sync {
 
     /// Call [`crate::Log::end_background`] under the lock, then notify waiting requests.
     fn end_background(&self, _work: BackgroundSync) {}
+
+    /// The log itself calls this, under the lock, when its segment is too old. Returns whether the owner will call
+    /// [`crate::Log::roll_postponed`] soon. If not, the log rolls now.
+    fn postpone_roll(&self) -> bool {
+        false
+    }
 }
 
 /// A marked log.

@@ -97,6 +97,10 @@ impl Flushable for HostedPartition {
         }
     }
 
+    fn postpone_roll(&self) -> bool {
+        self.directory().roller.postpone(&self.me)
+    }
+
     fn on_put_off(&self) {
         self.state.lock().is_flushing = false;
         self.flush_ended.notify_all();

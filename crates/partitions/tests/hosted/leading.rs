@@ -161,3 +161,21 @@ fn page_cache_mode_acknowledges_no_record_whose_file_is_still_missing() {
     leader.work();
     assert!(rolled.is_done() && leader.produce(b"c", Acks::All).unwrap().is_done());
 }
+
+#[test]
+fn many_rolls_in_one_second_are_left_to_a_thread() {
+    let leader = Replica::with_settings(ONE, &led_by(ONE, 0, &[ONE]), &[("log.roll.ms", "100")]);
+    let rolls_at_age = |age_ms: i64| {
+        leader.store(b"a");
+        leader
+            .hosted
+            .try_log(|log, _| log.roll_if_needed(WallMs(crate::replica::NOW_MS + age_ms)))
+            .unwrap()
+    };
+    let segments = || leader.hosted.with_state(|log, _| log.segments().len()).unwrap();
+    assert!((0..16).all(|_| rolls_at_age(101)));
+    assert!(!rolls_at_age(101) && segments() == 17);
+    leader.work();
+    assert_eq!(segments(), 18);
+    assert!(rolls_at_age(300), "a segment of twice its age does not wait");
+}

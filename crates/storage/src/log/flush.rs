@@ -352,6 +352,7 @@ impl Log {
     /// # Errors
     /// The disk failed.
     pub fn begin_close(&mut self) -> Result<Option<FlushWork>, StorageError> {
+        self.postponed_roll = None;
         self.check_health()?;
         if self.closed_at == Some(self.log_end) && self.unsynced.is_clean(self.log_end) {
             return Ok(None);

@@ -27,7 +27,7 @@ const PAGE_BYTES_MAX: u64 = 128 << 10;
 pub(super) struct Attachment {
     pub(super) journal: Arc<Journal>,
     pub(super) key: Key,
-    owner: Weak<dyn Flushable>,
+    pub(super) owner: Weak<dyn Flushable>,
 }
 
 /// The result of [`Log::take_for_journal`].

@@ -96,6 +96,7 @@ impl Log {
             closed_at: None,
             announced_end: None,
             staged_swap: None,
+            postponed_roll: None,
             is_gone: Arc::default(),
         })
     }
@@ -183,6 +184,7 @@ impl Log {
             closed_at: None,
             announced_end: None,
             staged_swap: None,
+            postponed_roll: None,
             is_gone: Arc::default(),
         };
         let epochs_on_disk = log.read_epochs(listing.has_epochs)?;

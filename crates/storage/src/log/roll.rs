@@ -16,7 +16,7 @@ impl Log {
     /// # Errors
     /// The disk failed.
     pub fn roll_if_needed(&mut self, now_ms: WallMs) -> Result<bool, StorageError> {
-        let is_old = self.active().size > 0 && self.is_too_old(self.age(now_ms, now_ms)?);
+        let is_old = self.active().size > 0 && self.rolls_at_age(self.age(now_ms, now_ms)?);
         if is_old {
             self.roll_at(self.log_end, now_ms)?;
         }
@@ -25,7 +25,7 @@ impl Log {
 
     #[inline]
     pub(super) fn must_roll(
-        &self,
+        &mut self,
         header: &BatchHeader,
         waiting: u64,
         now_ms: WallMs,
@@ -44,7 +44,34 @@ impl Log {
         if active.has_full_index(&self.home, self.config.segment_index_bytes)? {
             return Ok(true);
         }
-        Ok(active.size > 0 && self.is_too_old(self.age(WallMs(header.max_timestamp), now_ms)?))
+        Ok(active.size > 0 && self.rolls_at_age(self.age(WallMs(header.max_timestamp), now_ms)?))
+    }
+
+    /// Segments that began together get old together. So the owner may postpone such a roll, until the segment
+    /// has twice its age.
+    fn rolls_at_age(&mut self, age_ms: i64) -> bool {
+        if !self.is_too_old(age_ms) {
+            return false;
+        }
+        if self.is_too_old(age_ms / 2) {
+            return true;
+        }
+        let owner = || self.attachment.as_ref()?.owner.upgrade();
+        let is_postponed =
+            self.postponed_roll.is_some() || owner().is_some_and(|it| it.postpone_roll());
+        self.postponed_roll = is_postponed.then_some(self.active().base);
+        !is_postponed
+    }
+
+    /// Performs the roll that [`crate::Flushable::postpone_roll`] has taken over, if it is still needed.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn roll_postponed(&mut self, now_ms: WallMs) -> Result<(), StorageError> {
+        if self.postponed_roll.take() == Some(self.active().base) && self.active().size > 0 {
+            self.roll_at(self.log_end, now_ms)?;
+        }
+        Ok(())
     }
 
     fn is_too_old(&self, age_ms: i64) -> bool {
