@@ -5,6 +5,7 @@
 //! path. This crate does not depend on Kafka's terms.
 
 mod carrier;
+mod names;
 mod stream;
 mod system;
 pub mod task;
@@ -18,6 +19,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 
 pub use carrier::Carrier;
+pub use names::{Connected, Names, OnResolved, Resolver};
 pub use stream::{Idle, ReadHalf, Stream, WriteHalf};
 pub use system::{SystemNet, address_to_bind, listen};
 
@@ -31,6 +33,19 @@ pub trait Net: Send + Sync + Debug {
     /// # Errors
     /// The name has no address, or the error of the last address that was tried.
     fn connect<'a>(&'a self, host: &'a str, port: u16) -> Pending<'a, Stream>;
+
+    /// Connects to an address from [`Net::names`].
+    ///
+    /// # Errors
+    /// The address refuses, or cannot be reached.
+    fn connect_to(&self, address: SocketAddr) -> Pending<'_, Stream> {
+        Box::pin(async move { self.connect(&address.ip().to_string(), address.port()).await })
+    }
+
+    /// The host names that this network has looked up, if it does that itself.
+    fn names(&self) -> Option<&Names> {
+        None
+    }
 
     /// Binds an address. Port 0 stands for any free port, an empty host or `0.0.0.0` for all
     /// addresses of the machine.

@@ -2,11 +2,26 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::sync::LazyLock;
 
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpStream};
 
-use crate::{Listener, Net, Pending, Stream};
+use crate::{Listener, Names, Net, OnResolved, Pending, Resolver, Stream};
+
+static NAMES: LazyLock<Names> = LazyLock::new(|| Names::new(SystemResolver));
+
+/// Gives each lookup a thread, because `getaddrinfo` blocks and cannot be cancelled.
+#[derive(Debug)]
+struct SystemResolver;
+
+impl Resolver for SystemResolver {
+    fn start(&self, host: &str, on_resolved: OnResolved) -> io::Result<()> {
+        let name = (host.to_owned(), 0);
+        let look_up = move || on_resolved(name.to_socket_addrs().map(Vec::from_iter));
+        std::thread::Builder::new().name("kalda-lookup".to_owned()).spawn(look_up).map(drop)
+    }
+}
 
 /// The sockets of this machine.
 #[derive(Clone, Copy, Debug, Default)]
@@ -14,20 +29,15 @@ pub struct SystemNet;
 
 impl Net for SystemNet {
     fn connect<'a>(&'a self, host: &'a str, port: u16) -> Pending<'a, Stream> {
-        Box::pin(async move {
-            let addresses = lookup_host((host, port)).await.map_err(|error| {
-                let text = format!("the host name cannot be resolved: {error}");
-                io::Error::new(error.kind(), text)
-            })?;
-            let mut refusal = io::Error::other("the host name has no address");
-            for address in addresses {
-                match TcpStream::connect(address).await {
-                    Ok(stream) => return Ok(stream.into()),
-                    Err(error) => refusal = error,
-                }
-            }
-            Err(refusal)
-        })
+        Box::pin(NAMES.connect(self, host, port))
+    }
+
+    fn connect_to(&self, address: SocketAddr) -> Pending<'_, Stream> {
+        Box::pin(async move { Ok(TcpStream::connect(address).await?.into()) })
+    }
+
+    fn names(&self) -> Option<&Names> {
+        Some(&NAMES)
     }
 
     fn bind(&self, host: &str, port: u16, backlog: i32) -> io::Result<Box<dyn Listener>> {

@@ -17,6 +17,7 @@ mod groups;
 mod guest;
 mod journal;
 mod lines;
+mod lookups;
 mod machine;
 pub mod model;
 mod movers;
@@ -46,6 +47,7 @@ use store::SimStore;
 use watch::Watch;
 use workload::{Phase, Workload};
 
+pub use lookups::failover_ms;
 pub use moves::{Moves, run_mirror, run_shrinks};
 pub use oracle::{Counts, SEEDS_FOR_ALL, SEEDS_FOR_MOST};
 
@@ -126,6 +128,7 @@ pub fn run(options: Options) -> Outcome {
     }
     let mut faults = FaultInjector::new(options, &shape, &cuts, &run.trace, run.now_ms());
     store.set_faults(true);
+    lookups::slow_down(seed, &run.machines, &run.trace);
     let end_ms = run.now_ms() + seconds * 1000;
     while run.now_ms() < end_ms {
         run.step();
@@ -134,6 +137,7 @@ pub fn run(options: Options) -> Outcome {
     }
     faults.end(&mut run.sim, &run.machines);
     store.set_faults(false);
+    run.machines.iter().for_each(|machine| machine.set_lookup_ms(0));
     workload.phase.set(Phase::Healed);
     run.trace.log("the faults end");
     let most_ms = run.now_ms() + END_MAX_MS;

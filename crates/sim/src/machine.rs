@@ -6,7 +6,7 @@ use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use kalda_env::{Disk as _, OpenMode};
 use kalda_metadata::Image;
@@ -17,6 +17,7 @@ use turmoil::Sim;
 use crate::chance::Chance;
 use crate::clock::SimClock;
 use crate::disk::MachineDisk;
+use crate::lookups::NamedNet;
 use crate::network::{Cuts, SimNet};
 use crate::shape::{MachineConfig, Shape};
 use crate::store::{self, SimStore};
@@ -102,6 +103,7 @@ struct Shared {
     journal_bytes: u64,
     trace: Trace,
     skew_ms: Arc<AtomicI64>,
+    lookup_ms: Arc<AtomicU64>,
     desired: Cell<Process>,
     lives: Cell<u64>,
     /// Set when the current process ends.
@@ -144,6 +146,7 @@ impl Machine {
             journal_bytes: if shape.erases { 4 << 20 } else { 128 << 10 },
             trace: trace.clone(),
             skew_ms: Arc::default(),
+            lookup_ms: Arc::default(),
             desired: Cell::new(Process::Up),
             lives: Cell::new(0),
             has_ended: RefCell::default(),
@@ -245,6 +248,11 @@ impl Machine {
         self.shared.skew_ms.store(skew_ms, Ordering::Relaxed);
     }
 
+    /// Sets how long the lookup of a host name takes.
+    pub(crate) fn set_lookup_ms(&self, lookup_ms: u64) {
+        self.shared.lookup_ms.store(lookup_ms, Ordering::Relaxed);
+    }
+
     fn end_life(&self) {
         self.shared.has_ended.borrow().store(true, Ordering::Relaxed);
         self.shared.desired.set(Process::Down);
@@ -318,7 +326,10 @@ impl Shared {
             clock: Arc::new(SimClock::new(Arc::clone(&self.skew_ms))),
             rng: Arc::clone(&chance) as Arc<_>,
             disk: Arc::new(disk),
-            net: Arc::new(SimNet { here: self.name.clone(), cuts: Arc::clone(&self.cuts) }),
+            net: Arc::new(NamedNet::new(
+                SimNet { here: self.name.clone(), cuts: Arc::clone(&self.cuts) },
+                &self.lookup_ms,
+            )),
             threads: Arc::new(SimThreads {
                 machine_disk: self.machine_disk.clone(),
                 chance,

@@ -362,6 +362,8 @@ async fn run_first(broker: Arc<Broker>, first: First, shards: Vec<ShardHandle>, 
             for_clients.push(accept);
         }
     }
+    let look_up = crate::cluster::peer::lookups::run(Arc::clone(&broker.cluster));
+    spawn_essential(&broker, "the lookups of other nodes", look_up);
     let run = QuorumLoop::run(Arc::clone(&broker.cluster), quorum);
     spawn_essential(&broker, "the metadata quorum", run);
     let publish = metadata_publisher::run(Arc::clone(&broker), published);

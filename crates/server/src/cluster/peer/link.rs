@@ -1,12 +1,13 @@
 //! A connection to another node.
 
 use std::io;
-use std::sync::Arc;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kalda_client::config::ClientConfig;
 use kalda_client::{Connection, HostPort, Properties};
-use kalda_net::{Listener, Net, Pending, Stream};
+use kalda_net::{Listener, Names, Net, Pending, Stream};
 use kalda_protocol::Request;
 
 use super::PeerError;
@@ -28,15 +29,31 @@ const SILENCES: u32 = 3;
 
 /// The network as nodes use it among themselves.
 #[derive(Debug)]
-struct PeerNet<'a> {
+pub(super) struct PeerNet<'a> {
     net: &'a dyn Net,
     silence: Duration,
+    /// Set if a connection has used the address from an earlier lookup.
+    unconfirmed: OnceLock<IpAddr>,
+}
+
+impl<'a> PeerNet<'a> {
+    pub(super) fn of(cluster: &'a Cluster) -> Self {
+        let silence = cluster.node.config.settings.lifecycle.session_timeout / SILENCES;
+        Self { net: &*cluster.node.net, silence, unconfirmed: OnceLock::new() }
+    }
 }
 
 impl Net for PeerNet<'_> {
     fn connect<'a>(&'a self, host: &'a str, port: u16) -> Pending<'a, Stream> {
         Box::pin(async move {
-            let stream = self.net.connect(host, port).await?;
+            let stream = match self.net.names() {
+                Some(names) => {
+                    let connected = names.connect_to_peer(self.net, host, port).await?;
+                    let _set_once = connected.unconfirmed.map(|ip| self.unconfirmed.set(ip));
+                    connected.stream
+                }
+                None => self.net.connect(host, port).await?,
+            };
             if let Err(error) = stream.close_after(self.silence) {
                 tracing::debug!("a broken connection to {host}:{port} is noticed late: {error}");
             }
@@ -54,6 +71,8 @@ impl Net for PeerNet<'_> {
 pub(crate) struct Link {
     connection: Arc<Connection>,
     to: HostPort,
+    /// The address, if no lookup had confirmed it. Pods take over the addresses of other pods.
+    unconfirmed: Option<(Names, IpAddr)>,
 }
 
 impl Link {
@@ -87,13 +106,11 @@ impl Link {
         let (mut config, _) =
             ClientConfig::from_properties(&properties).map_err(kalda_client::Error::from)?;
         config.security = cluster.peer_security.of(listener);
-        let net = PeerNet {
-            net: &*cluster.node.net,
-            silence: cluster.node.config.settings.lifecycle.session_timeout / SILENCES,
-        };
+        let net = PeerNet::of(cluster);
         let connection = Connection::open(&net, &to, &config).await?;
         cluster.peers.on_reached(&to.host);
-        Ok(Self { connection, to })
+        let unconfirmed = cluster.node.net.names().cloned().zip(net.unconfirmed.get().copied());
+        Ok(Self { connection, to, unconfirmed })
     }
 
     /// Sends a request in the newest version that both nodes support. Responses come in the order
@@ -115,9 +132,10 @@ impl Link {
         Some((feature.min_version, feature.max_version))
     }
 
-    /// Whether requests can still be sent.
+    /// Whether requests can still be sent, and reach the right node.
     pub(crate) fn is_open(&self) -> bool {
-        self.connection.is_open()
+        let has_left = |(names, ip): &(Names, IpAddr)| names.has_left(&self.to.host, *ip);
+        self.connection.is_open() && !self.unconfirmed.as_ref().is_some_and(has_left)
     }
 
     /// Whether the connection was opened to this address.

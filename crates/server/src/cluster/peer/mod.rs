@@ -6,6 +6,7 @@
 
 mod channel;
 mod link;
+pub(crate) mod lookups;
 mod probe;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,6 +56,7 @@ pub(crate) struct Peers {
     links: parking_lot::Mutex<BTreeMap<BrokerId, Arc<Mutex<Option<Link>>>>>,
     /// The hosts of nodes to which this node has had a connection.
     reached: parking_lot::Mutex<BTreeSet<String>>,
+    lookups: lookups::Lookups,
 }
 
 impl Peers {

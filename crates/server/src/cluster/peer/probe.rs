@@ -14,7 +14,8 @@ use kalda_model::BrokerId;
 use kalda_net::Net;
 use tokio::time::{sleep, timeout};
 
-use super::{Link, PeerListener};
+use super::link::PeerNet;
+use super::{Link, PeerListener, lookups};
 use crate::cluster::Cluster;
 
 /// The pause between two attempts.
@@ -59,6 +60,9 @@ pub(crate) async fn look_at(
     address: &HostPort,
     listener: PeerListener,
 ) -> Option<Gone> {
+    if !lookups::has_current_address(cluster, node, &address.host).await {
+        return None;
+    }
     let gone = probe(cluster, address, listener).await?;
     let counts = match gone {
         Gone::Refuses => return Some(gone),
@@ -105,7 +109,7 @@ async fn probe(cluster: &Cluster, address: &HostPort, listener: PeerListener) ->
     let attempts = (patience_ms / PAUSE.as_millis()).max(ATTEMPTS_MIN);
     let (mut greetings, mut has_responded) = (Vec::new(), false);
     for probe in 0..attempts {
-        if let Err(gone) = connect(&*cluster.node.net, address, attempts).await {
+        if let Err(gone) = connect(&PeerNet::of(cluster), address, attempts).await {
             return (gone == Gone::Refuses || !has_responded).then_some(gone);
         }
         if !has_responded && probe % PROBES_PER_GREETING == 0 {
