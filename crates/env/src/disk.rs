@@ -4,7 +4,7 @@
 //! cuts. Names from client requests must be validated before they become part of a path.
 
 use std::fmt::Debug;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, IoSlice, IoSliceMut, Read as _};
 use std::mem::MaybeUninit;
 use std::num::NonZeroU64;
@@ -14,16 +14,14 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 
-use rustix::fs::{
-    Advice, AtFlags, FileType, FlockOperation, Mode, OFlags, RawDir, fadvise, flock, statat,
-    statvfs,
-};
+use rustix::fs::{Advice, AtFlags, FileType, Mode, OFlags, RawDir, fadvise, statat, statvfs};
 use rustix::io::{Errno, ReadWriteFlags, retry_on_intr};
 use rustix::process::{Resource, getrlimit};
 
 use crate::shortage::sync_failed;
 
 mod delay;
+mod lock;
 
 pub use delay::BENCH_SYNC_MS;
 
@@ -281,7 +279,7 @@ impl Disk for FsDisk {
         let locked = locked_above(path).ok_or_else(|| {
             io::Error::other(format!("{} is not in a locked directory", path.display()))
         })?;
-        locked.sync(|file| Ok(rustix::fs::syncfs(file)?))
+        locked.sync(|file| syncfs(file, &rustix::system::uname().release().to_string_lossy()))
     }
 
     fn can_sync_filesystem(&self, path: &Path) -> bool {
@@ -297,20 +295,13 @@ impl Disk for FsDisk {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Arc<dyn DiskFile>>> {
-        let file =
-            OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
-        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => {
-                let file = Arc::new(FsFile::new(file));
-                let mut locked = LOCKED.lock().unwrap_or_else(PoisonError::into_inner);
-                locked.retain(|(_, file)| file.strong_count() > 0);
-                let dir = path.parent().unwrap_or(Path::new("")).to_owned();
-                locked.push((dir, Arc::downgrade(&file)));
-                Ok(Some(file))
-            }
-            Err(rustix::io::Errno::WOULDBLOCK) => Ok(None),
-            Err(error) => Err(error.into()),
-        }
+        let Some(file) = lock::exclusive(path)? else { return Ok(None) };
+        let file = Arc::new(FsFile::new(file));
+        let mut locked = LOCKED.lock().unwrap_or_else(PoisonError::into_inner);
+        locked.retain(|(_, file)| file.strong_count() > 0);
+        let dir = path.parent().unwrap_or(Path::new("")).to_owned();
+        locked.push((dir, Arc::downgrade(&file)));
+        Ok(Some(file))
     }
 }
 
@@ -366,9 +357,24 @@ const WITH_SAFE_SYNCFS: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
 
 /// Whether `syncfs` reports failed writes: since Linux 5.8.
 fn has_syncfs_errors(release: &str) -> bool {
-    let mut numbers = release.split(|c: char| !c.is_ascii_digit()).map(str::parse::<u32>);
-    let version = (numbers.next().and_then(Result::ok), numbers.next().and_then(Result::ok));
-    version >= (Some(5), Some(8))
+    version(release) >= [5, 8]
+}
+
+/// Before Linux 5.17, `syncfs` drops the errors of the file system's own journal, and of the flush of the
+/// disk's cache. A release does not show whether it has the backport. So there the empty lock file is changed and
+/// synced too, which repeats both steps and reports them. <https://github.com/torvalds/linux/commit/5679897eb104>
+fn syncfs(lock: &File, release: &str) -> io::Result<()> {
+    rustix::fs::syncfs(lock)?;
+    if version(release) < [5, 17] {
+        lock.set_len(0)?;
+        lock.sync_all()?;
+    }
+    Ok(())
+}
+
+fn version(release: &str) -> [u32; 2] {
+    let mut numbers = release.split(|c: char| !c.is_ascii_digit());
+    [(); 2].map(|()| numbers.next().and_then(|it| it.parse().ok()).unwrap_or(0))
 }
 
 #[derive(Debug)]

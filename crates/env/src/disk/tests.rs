@@ -121,3 +121,11 @@ fn a_lock_is_held_once() {
     drop(held);
     assert!(FsDisk.lock(&path).unwrap().is_some());
 }
+
+/// A pipe passes `syncfs` and fails the second step, like an aborted file system on an old kernel.
+#[test]
+fn syncfs_alone_is_trusted_since_linux_5_17() {
+    let pipe = File::from(OwnedFd::from(io::pipe().unwrap().1));
+    assert!(syncfs(&pipe, "5.17.0").is_ok() && syncfs(&pipe, "5.15.0-1").is_err());
+    syncfs(&tempfile::tempfile_in("/dev/shm").unwrap(), "5.15.0-1").unwrap();
+}
