@@ -83,6 +83,10 @@ pub trait Disk: Send + Sync + Debug {
     fn can_sync_filesystem(&self, _path: &Path) -> bool {
         true
     }
+    /// Whether a sync costs nothing at this path, because the file system is in memory.
+    fn has_free_syncs(&self, _path: &Path) -> bool {
+        false
+    }
     /// The size and free space of the file system that contains a path.
     fn space(&self, path: &Path) -> io::Result<Space>;
     /// Takes an exclusive lock on a file until the file is dropped. Creates the file if needed.
@@ -289,6 +293,11 @@ impl Disk for FsDisk {
         *REPORTS.get_or_init(reports) && kind().is_some_and(|it| WITH_SAFE_SYNCFS.contains(&it))
     }
 
+    fn has_free_syncs(&self, path: &Path) -> bool {
+        let kind = rustix::fs::statfs(path).map(|it| it.f_type as u32);
+        kind.is_ok_and(|it| IN_MEMORY.contains(&it)) && std::env::var_os(BENCH_SYNC_MS).is_none()
+    }
+
     fn space(&self, path: &Path) -> io::Result<Space> {
         let stat = statvfs(path)?;
         Ok(Space { total: stat.f_blocks * stat.f_frsize, usable: stat.f_bavail * stat.f_frsize })
@@ -354,6 +363,8 @@ fn locked_above(path: &Path) -> Option<Arc<FsFile>> {
 /// <https://man7.org/linux/man-pages/man2/statfs.2.html>, <https://github.com/openzfs/zfs/issues/17416>,
 /// `fuse_sync_fs` in <https://github.com/torvalds/linux/blob/master/fs/fuse/inode.c>
 const WITH_SAFE_SYNCFS: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+/// The types of tmpfs and ramfs.
+const IN_MEMORY: [u32; 2] = [0x0102_1994, 0x8584_58f6];
 
 /// Whether `syncfs` reports failed writes: since Linux 5.8.
 fn has_syncfs_errors(release: &str) -> bool {

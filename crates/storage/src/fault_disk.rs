@@ -42,6 +42,8 @@ pub struct Faults {
     /// The number of opens, writes, truncations, renames and removals that still succeed. The next
     /// one fails because the disk is full. Later ones succeed.
     pub short: Option<u32>,
+    /// The free space that the disk reports.
+    pub usable: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -324,7 +326,7 @@ impl Disk for FaultDisk {
     }
 
     fn space(&self, _: &Path) -> io::Result<Space> {
-        Ok(Space { total: 1 << 40, usable: 1 << 40 })
+        Ok(Space { total: 1 << 40, usable: self.lock().faults.usable.unwrap_or(1 << 40) })
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Arc<dyn DiskFile>>> {

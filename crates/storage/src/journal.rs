@@ -26,6 +26,7 @@ mod found;
 mod state;
 mod writer;
 
+pub use files::{FileName, is_in};
 pub(crate) use format::Piece;
 pub use found::Found;
 pub(crate) use found::Saved;
@@ -48,8 +49,6 @@ pub struct JournalParts {
     pub dir: PathBuf,
     /// The size of all files together. With 0, the journal takes no records, and only replays old files.
     pub bytes_max: u64,
-    /// Whether the directory has the marker of a clean shutdown.
-    pub clean_shutdown: bool,
 }
 
 /// The journal of one log directory.
@@ -72,17 +71,13 @@ impl Journal {
     ///
     /// # Errors
     /// The disk failed, or a later release wrote the files.
-    pub fn open(parts: JournalParts) -> Result<(Arc<Self>, Found), StorageError> {
-        let clean_shutdown = parts.clean_shutdown;
+    pub fn open(mut parts: JournalParts) -> Result<(Arc<Self>, Found), StorageError> {
+        if parts.disk.has_free_syncs(&parts.dir) {
+            parts.bytes_max = 0;
+        }
         let journal = Self::without_files(parts);
         let found = journal.take_over_files()?;
-        if !clean_shutdown {
-            return Ok((journal, found));
-        }
-        // A clean stop of this release leaves no journal, so another program has used the logs since.
-        journal.keep_old_files();
-        journal.remove_files()?;
-        Ok((journal, Found::default()))
+        Ok((journal, found))
     }
 
     /// A journal that does not read the directory, for one that is offline.

@@ -26,6 +26,15 @@ pub fn release(disk: &dyn Disk, dir: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
+/// Fails like a full disk if `bytes` would leave less than half of a released reserve.
+pub(crate) fn check_room(disk: &dyn Disk, dir: &Path, bytes: u64) -> io::Result<()> {
+    // Some file systems report no sizes.
+    match disk.space(dir).is_ok_and(|it| it.total > 0 && it.usable < bytes + BYTES as u64 / 2) {
+        true => Err(io::ErrorKind::StorageFull.into()),
+        false => Ok(()),
+    }
+}
+
 /// Writes the file, unless it is complete or the disk would then have less free space than
 /// `free_min`. A file with other content is replaced, because it may take no space.
 ///

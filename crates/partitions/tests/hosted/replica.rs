@@ -137,7 +137,6 @@ impl Replica {
                 rng: Arc::new(kalda_env::SeededRng::new(0)),
                 dir: "/data".into(),
                 bytes_max: 1 << 20,
-                clean_shutdown: false,
             }),
             id: DirectoryId::ONE,
             clean_epoch: None,

@@ -9,7 +9,8 @@ use kalda_storage::fault_disk::Faults;
 
 use crate::replica::{ONE, Replica, TWO, led_by, values};
 
-const FULL: Faults = Faults { write: Some(0), sync: None, set_len: None, any: None, short: None };
+const FULL: Faults =
+    Faults { write: Some(0), sync: None, set_len: None, any: None, short: None, usable: None };
 
 #[test]
 fn an_append_on_a_full_disk_fails_and_the_next_one_succeeds() {

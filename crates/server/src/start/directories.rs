@@ -62,7 +62,7 @@ pub(super) fn open(
             false => identify(config, environment, &storage, meta, &cluster_id)
                 .map_err(|error| unusable(&path, &error))?,
         };
-        let (journal, journaled) = open_journal(config, environment, &storage, &previous)?;
+        let (journal, journaled) = open_journal(config, environment, &storage)?;
         let on_offline = on_offline(config, stop, lifecycle, &live, &path);
         let directory = DataDirectory::start(DirectoryParts {
             disk: Arc::clone(&environment.disk),
@@ -97,14 +97,12 @@ fn open_journal(
     config: &BrokerConfig,
     environment: &Environment,
     storage: &LogDirectory,
-    previous: &PreviousRun,
 ) -> Result<(Arc<Journal>, journal::Found), StartError> {
     let parts = JournalParts {
         disk: Arc::clone(&environment.disk),
         rng: Arc::clone(&environment.rng),
         dir: storage.path().to_owned(),
         bytes_max: config.settings.housekeeping.journal_bytes_max,
-        clean_shutdown: previous.clean_epoch.is_some(),
     };
     if storage.is_offline() {
         return Ok((Journal::without_files(parts), journal::Found::default()));
@@ -163,8 +161,9 @@ struct PreviousRun {
 
 impl PreviousRun {
     fn read(storage: &LogDirectory) -> Result<Self, StorageError> {
+        let has_journal = journal::is_in(&**storage.disk(), storage.path())?;
         Ok(Self {
-            clean_epoch: storage.clean_shutdown()?,
+            clean_epoch: storage.clean_shutdown()?.filter(|_| !has_journal),
             recovery_points: storage.checkpoint(Checkpoint::RecoveryPoint)?,
             log_starts: storage.checkpoint(Checkpoint::LogStart)?,
             high_watermarks: storage.checkpoint(Checkpoint::HighWatermark)?,

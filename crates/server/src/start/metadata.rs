@@ -356,7 +356,9 @@ fn host_one(
         log.set_topic_id(topic.id)?;
     }
     report_recovery(name, &report);
-    if report.missing.is_some() {
+    // A reader reports damaged records.
+    let displaced = log.displaced(&one.journaled, (topic.id, name.partition)).unwrap_or_default();
+    if report.missing.is_some() || displaced.is_some() {
         one.directory.journal.keep_old_files();
     }
     log.close_idle_files();
@@ -385,7 +387,13 @@ fn host_one(
 /// Leaves a partition alone whose files cannot be used, and starts without it. The controller elects
 /// other leaders, as for a failed directory.
 fn leave_closed(broker: &Broker, topic: &TopicImage, name: &TopicPartition, error: &StorageError) {
-    tracing::error!("{name} is not served: {error}. Repair it, then restart the broker");
+    let remedy = match error.shortage() {
+        Some(Shortage::Space) => {
+            "Free some space, then restart the broker. Do not remove the files kalda-journal-*: they have its newest records"
+        }
+        _ => "Repair it, then restart the broker",
+    };
+    tracing::error!("{name} is not served: {error}. {remedy}");
     let lost = DirectoryId::LOST_DIRECTORY;
     broker.replicas.directory_assignments.add(topic.id, name.partition, lost);
 }
@@ -474,7 +482,11 @@ fn complete_stray(
     let replay = Replay { found: &one.journaled, topic_id: None, partition: name.partition };
     let path = one.directory.storage.partition_dir(name);
     match Log::open_and_replay(&node.disk, &path, Arc::default(), options, replay) {
-        Err(error) if error.blame() == Blame::Files => one.directory.journal.keep_old_files(),
+        Err(error)
+            if error.blame() == Blame::Files || error.shortage() == Some(Shortage::Space) =>
+        {
+            one.directory.journal.keep_old_files()
+        }
         opened => drop(opened?),
     }
     Ok(())

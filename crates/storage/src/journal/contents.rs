@@ -2,11 +2,11 @@
 //!
 //! It works on bytes, and keeps only their positions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::Key;
-use super::format::{self, Entry, Group, Header, Piece};
+use super::format::{self, Entry, Group, Groups, Header, Piece};
 
 /// The contents of all files.
 #[derive(Debug, Default)]
@@ -49,19 +49,24 @@ impl Contents {
     pub fn read<E>(files: impl IntoIterator<Item = Result<Vec<u8>, E>>) -> Result<Self, E> {
         let mut contents = Self::default();
         let mut groups: Vec<(usize, Group)> = Vec::new();
+        let mut broken = BTreeSet::new();
         for (index, file) in files.into_iter().enumerate() {
             let file = file?;
             let header = format::read_header(&file);
             let found = match header {
                 Header::Salt(salt) => format::groups(&file, salt),
-                Header::Blank | Header::Version(_) | Header::Damaged => Vec::new(),
+                Header::Blank | Header::Version(_) | Header::Damaged => Groups::default(),
             };
             if header == Header::Damaged {
                 contents.damage = Some("the header of a file is damaged".to_owned());
             }
-            let last = found.last().map(|group| (group.sequence, group.next));
+            if found.has_hole {
+                contents.damage = Some("a group before intact ones is damaged".to_owned());
+            }
+            broken.extend(found.broken);
+            let last = found.intact.last().map(|group| (group.sequence, group.next));
             contents.files.push(FileUse { header, has_groups: format::has_group(&file), last });
-            groups.extend(found.into_iter().map(|group| (index, group)));
+            groups.extend(found.intact.into_iter().map(|group| (index, group)));
         }
         // A write that was repeated has the sequence of the failed one, and at least its entries.
         groups.sort_by_key(|(_, group)| (group.sequence, group.entries.len()));
@@ -70,6 +75,10 @@ impl Contents {
         if let Some(pair) = groups.windows(2).find(is_gap) {
             let (before, after) = (pair[0].1.sequence, pair[1].1.sequence);
             contents.damage = Some(format!("it lacks the groups between {before} and {after}"));
+        }
+        broken.retain(|sequence| groups.last().is_none_or(|(_, last)| *sequence > last.sequence));
+        if broken.len() > 1 {
+            contents.damage = Some(format!("its last {} groups are damaged", broken.len()));
         }
         for (file, group) in groups {
             contents.sequence = group.sequence.wrapping_add(1);
@@ -83,6 +92,17 @@ impl Contents {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.logs.is_empty()
+    }
+
+    /// Why acknowledged records may be missing.
+    #[must_use]
+    pub fn damage(&self) -> Option<&str> {
+        self.damage.as_deref()
+    }
+
+    /// The logs that have batches.
+    pub fn logs(&self) -> impl Iterator<Item = Key> {
+        self.logs.keys().copied()
     }
 
     /// The batches of a log, the oldest first.

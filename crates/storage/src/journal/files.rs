@@ -5,10 +5,10 @@
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Weak;
 
-use kalda_env::{DiskFile, OpenMode};
+use kalda_env::{Disk, DiskFile, OpenMode};
 use kalda_model::{MonotonicMs, TopicId};
 
 use super::Journal;
@@ -25,6 +25,40 @@ const PREFIX: &str = "kalda-journal-";
 const LIST: &str = ".kalda_journal";
 /// Zeros are synced in pieces of this size, so that a group does not wait for a whole file.
 const ZEROS_BYTES: u64 = 1 << 20;
+
+/// What the name of a journal's file says.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum FileName {
+    /// The node uses it, or replays it at its next start.
+    InUse,
+    /// It was renamed for the operator. The files of one journal share the number.
+    Quarantined(u64),
+}
+
+impl FileName {
+    /// `None` for other files.
+    #[must_use]
+    pub fn of(path: &Path) -> Option<Self> {
+        let rest = path.file_name()?.to_str()?.strip_prefix(PREFIX)?;
+        match rest.strip_suffix(QUARANTINE_SUFFIX) {
+            Some(rest) => {
+                u64::from_str_radix(rest.split_once('.')?.1, 16).ok().map(Self::Quarantined)
+            }
+            None => rest.parse::<u32>().is_ok().then_some(Self::InUse),
+        }
+    }
+}
+
+/// Whether a log directory has a journal, or should have one. A clean stop leaves none. So a marker of a clean
+/// shutdown beside it is from an older copy or from another program, and must not count.
+///
+/// # Errors
+/// The disk failed.
+pub fn is_in(disk: &dyn Disk, dir: &Path) -> Result<bool, StorageError> {
+    let entries = disk.list(dir).map_err(StorageError::disk(dir))?;
+    let mut files = entries.iter().filter(|it| !it.is_dir);
+    Ok(files.any(|it| it.name == LIST || FileName::of(it.name.as_ref()) == Some(FileName::InUse)))
+}
 
 impl Journal {
     /// The files of earlier journals that were renamed for the operator, if one has an entry of this topic.
@@ -155,10 +189,11 @@ impl Journal {
             unless_gone(self.disk.remove_file(&list)).map_err(StorageError::disk(list))?;
             self.sync_dir()?;
         }
+        let unique = are_kept.then(|| self.rng.below(u64::MAX));
         for slot in &files {
             let path = self.path(slot.number);
-            if slot.is_used && are_kept {
-                self.rename_aside(*slot)?;
+            if let Some(unique) = unique.filter(|_| slot.is_used) {
+                self.rename_aside(*slot, unique)?;
                 continue;
             }
             if slot.is_used {
@@ -189,9 +224,8 @@ impl Journal {
         }
     }
 
-    fn rename_aside(&self, slot: Slot) -> Result<(), StorageError> {
+    fn rename_aside(&self, slot: Slot, unique: u64) -> Result<(), StorageError> {
         let path = self.path(slot.number);
-        let unique = self.rng.below(u64::MAX);
         let aside = with_suffix(&path, &format!(".{unique:016x}{QUARANTINE_SUFFIX}"));
         if unless_gone(self.disk.rename(&path, &aside)).map_err(StorageError::disk(&path))? {
             tracing::warn!(

@@ -134,13 +134,29 @@ pub(super) fn has_group(start: &[u8]) -> bool {
     start.chunks(BLOCK).skip(1).any(|block| block.get(4..12) == Some(&salt.to_be_bytes()))
 }
 
-/// All intact groups of a file, also those behind a damaged one.
-pub(super) fn groups(file: &[u8], salt: u64) -> Vec<Group> {
-    let (mut groups, mut position) = (Vec::new(), BLOCK);
+/// The groups of a file's current use.
+#[derive(Debug, Default)]
+pub(super) struct Groups {
+    /// Also those behind a damaged one.
+    pub(super) intact: Vec<Group>,
+    /// Whether an intact group follows a broken one.
+    pub(super) has_hole: bool,
+    /// The sequences that the broken groups claim.
+    pub(super) broken: Vec<u64>,
+}
+
+pub(super) fn groups(file: &[u8], salt: u64) -> Groups {
+    let (mut groups, mut position) = (Groups::default(), BLOCK);
     while position < file.len() {
-        let group = group_at(file, position, salt);
-        position = group.as_ref().map_or(position + BLOCK, |group| group.next);
-        groups.extend(group);
+        if let Some(group) = group_at(file, position, salt) {
+            position = group.next;
+            groups.has_hole |= !groups.broken.is_empty();
+            groups.intact.push(group);
+            continue;
+        }
+        let head = file.get(position + 4..).and_then(|it| it.strip_prefix(&salt.to_be_bytes()));
+        groups.broken.extend(head.and_then(|mut rest| take(&mut rest)).map(u64::from_be_bytes));
+        position += BLOCK;
     }
     groups
 }

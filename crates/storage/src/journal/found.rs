@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kalda_env::{DiskFile, OpenMode};
-use kalda_model::TopicId;
+use kalda_model::{Offset, TopicId};
 
 use super::contents::{Contents, Stored};
 use super::format::{self, BLOCK, Header};
@@ -29,7 +29,7 @@ impl Found {
     /// Why acknowledged records may be missing, in logs that are not known.
     #[must_use]
     pub fn damage(&self) -> Option<&str> {
-        self.contents.damage.as_deref()
+        self.contents.damage()
     }
 
     /// Whether there are no records.
@@ -40,7 +40,13 @@ impl Found {
 
     /// The logs that have records.
     pub fn logs(&self) -> impl Iterator<Item = Key> {
-        self.contents.logs.keys().copied()
+        self.contents.logs()
+    }
+
+    /// The offset behind the last record of a log.
+    #[must_use]
+    pub fn end_of(&self, key: Key) -> Option<Offset> {
+        self.contents.of(key).last().map(|it| Offset(it.end))
     }
 
     pub(crate) fn saved(&self, topic: TopicId, partition: i32) -> Option<Saved<'_>> {

@@ -203,7 +203,6 @@ fn parts(disk: &FaultDisk) -> JournalParts {
         rng: Arc::new(SeededRng::new(1)),
         dir: DIR.into(),
         bytes_max: BYTES_MAX,
-        clean_shutdown: false,
     }
 }
 

@@ -1,6 +1,7 @@
 //! A log and the journal of its directory: copying new batches to it, voiding them after a truncation, and
 //! taking them back after a power failure.
 
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
@@ -12,8 +13,9 @@ use super::{Flushed, Health, Log};
 use crate::error::{AppendError, StorageError};
 use crate::flusher::{Flushable, Route};
 use crate::journal::contents::Stored;
-use crate::journal::{Journal, Key, Piece, Saved};
+use crate::journal::{Found, Journal, Key, Piece, Saved};
 use crate::names::LOG;
+use crate::reserve;
 
 /// From this size on, writing the batches twice costs more than a sync of their segment.
 const PIECE_BYTES_MAX: u64 = 32 << 10;
@@ -21,6 +23,8 @@ const PIECE_BYTES_MAX: u64 = 32 << 10;
 const UNSYNCED_BYTES_MAX: u64 = 4 << 20;
 /// The kernel drops only whole pages from its cache, and small appends have pages of up to this size.
 const PAGE_BYTES_MAX: u64 = 128 << 10;
+/// A replay looks at the free space again after this much, because other threads replay too.
+const CHECK_ROOM_BYTES: u64 = 64 << 10;
 
 /// The journal of a log.
 #[derive(Clone, Debug)]
@@ -127,12 +131,21 @@ impl Log {
         self.log_start = log_start.min(self.log_end);
         self.epochs.truncate_from_end(Offset(self.log_end));
         let pieces = if self.ends_otherwise(saved)? { &[] } else { saved.pieces };
+        let lacking = pieces.iter().filter(|it| it.end > self.log_end);
+        let mut bytes_left: u64 = lacking.map(|it| it.bytes.len() as u64).sum();
+        let mut check_at = bytes_left;
         for stored in pieces {
             if stored.end <= self.log_end {
                 continue;
             }
             let bytes = saved.read(stored).map_err(StorageError::disk(&self.home.dir))?;
             let Some(missing) = self.continuation(stored, &bytes) else { break };
+            if bytes_left <= check_at {
+                let room = reserve::check_room(&*self.home.disk, &self.home.dir, bytes_left);
+                room.map_err(StorageError::disk(&self.home.dir))?;
+                check_at = bytes_left.saturating_sub(CHECK_ROOM_BYTES);
+            }
+            bytes_left -= bytes.len() as u64;
             match self.append_as_follower(missing, now_ms) {
                 Ok(_) => {}
                 Err(AppendError::Storage(error)) => return Err(error),
@@ -141,6 +154,37 @@ impl Log {
         }
         self.log_start = log_start;
         Ok(saved.pieces.iter().map(|it| it.end).max().unwrap_or(0))
+    }
+
+    /// The offsets at which the journal has other records than the log: another program has continued the log
+    /// without them.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn displaced(
+        &self,
+        found: &Found,
+        key: Key,
+    ) -> Result<Option<Range<Offset>>, StorageError> {
+        let Some(saved) = found.saved(key.0, key.1) else { return Ok(None) };
+        let mut first = None;
+        'pieces: for stored in saved.pieces.iter().rev().filter(|it| it.piece.after < self.log_end)
+        {
+            let bytes = saved.read(stored).map_err(StorageError::disk(&self.home.dir))?;
+            let headers: Vec<_> = BatchIter::new(&bytes).flatten().map(|it| it.header()).collect();
+            let end = stored.end.min(self.log_end);
+            for header in headers.iter().rev().filter(|it| it.base_offset.0 < end) {
+                let base = header.base_offset;
+                let own = self.segments[self.segment_index(base.0)].find(&self.home, base.0)?;
+                // Retention and compaction remove batches, but never change their epochs.
+                let own = own.map(|it| it.header).filter(|it| it.base_offset <= base);
+                if own.is_none_or(|it| it.leader_epoch == header.leader_epoch) {
+                    break 'pieces;
+                }
+                first = Some(base);
+            }
+        }
+        Ok(first.zip(found.end_of(key)).map(|(first, end)| first..end))
     }
 
     /// Whether the journal has another batch where the log ends. An earlier release may have appended in the

@@ -224,13 +224,76 @@ fn old_records_leave_the_files_under_a_light_load() {
 }
 
 #[test]
-fn a_journal_beside_the_mark_of_a_clean_stop_is_set_aside() {
+fn a_directory_has_a_journal_until_its_files_are_removed_or_renamed() {
     let disk = with_groups(1).disk.after(Cut::Forget);
-    let (journal, found) =
-        Journal::open(JournalParts { clean_shutdown: true, ..parts(&disk) }).unwrap();
-    assert!(found.is_empty() && journal.is_removed());
-    let disk = disk.after(Cut::Forget);
-    assert_eq!((names(&disk, "journal"), names(&disk, ".quarantine")), (1, 1));
+    assert!(is_in(&disk, DIR.as_ref()).unwrap());
+    let (journal, _) = Journal::open(parts(&disk)).unwrap();
+    journal.keep_old_files();
+    journal.remove_files().unwrap();
+    disk.create_dir_all(&journal.path(0)).unwrap();
+    assert!(!is_in(&disk, DIR.as_ref()).unwrap(), "that is a topic named kalda-journal");
+    assert_eq!(names(&disk, ".quarantine"), 1);
+}
+
+#[test]
+fn only_the_last_group_can_be_torn() {
+    for (broken, is_damage) in
+        [(&[3][..], false), (&[2, 3], true), (&[0], true), (&[0, 1, 2, 3], true)]
+    {
+        let mut file = format::header(5);
+        for sequence in 0..4 {
+            let mut group = vec![0; GROUP_HEAD];
+            format::push_cut(&mut group, key(0), 7);
+            format::seal(&mut group, 5, sequence);
+            group[GROUP_HEAD + 3] ^= u8::from(broken.contains(&sequence));
+            file.extend(group);
+        }
+        let contents = Contents::read([Ok::<_, ()>(file)]).unwrap();
+        assert_eq!(contents.damage().is_some(), is_damage, "{broken:?}");
+    }
+}
+
+#[test]
+fn records_whose_offsets_another_program_has_used_are_found() {
+    for (cut, expected) in [(Cut::Forget, Some(Offset(1)..Offset(4))), (Cut::Kill, None)] {
+        let disk = with_groups(3).disk.after(cut);
+        let shared: Arc<dyn Disk> = Arc::new(disk.clone());
+        let options = crate::log::tests::after_crash(0);
+        let (mut log, _) = Log::open(&shared, &dir(0), Arc::default(), options).unwrap();
+        let batch = ValidBatch::own(crate::log::tests::batch(9, 10, 77)).unwrap();
+        log.append_as_leader(batch, LeaderEpoch(1), WallMs(0)).unwrap();
+        let (_, found) = Journal::open(parts(&disk)).unwrap();
+        assert_eq!(log.displaced(&found, key(0)).unwrap(), expected);
+    }
+}
+
+#[test]
+fn a_file_system_in_memory_gets_no_journal() {
+    let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+    let real = JournalParts {
+        disk: Arc::new(kalda_env::FsDisk),
+        dir: dir.path().into(),
+        ..parts(&rig(1).disk)
+    };
+    let (journal, _) = Journal::open(real).unwrap();
+    journal.on_space(u64::MAX, 0);
+    (0..100).for_each(|_| journal.on_missed(MonotonicMs(0)));
+    assert_eq!(journal.next_chore(MonotonicMs(0)), Chore::Rest(MonotonicMs::NEVER));
+}
+
+#[test]
+fn a_replay_leaves_the_last_space_to_the_metadata() {
+    let disk = with_groups(3).disk.after(Cut::Forget);
+    let (_, found) = Journal::open(parts(&disk)).unwrap();
+    disk.set_faults(Faults { usable: Some(4 << 20), ..Faults::default() });
+    let shared: Arc<dyn Disk> = Arc::new(disk.clone());
+    let replay = Replay { found: &found, topic_id: Some(TOPIC), partition: 0 };
+    let options = crate::log::tests::after_crash(0);
+    let refused =
+        Log::open_and_replay(&shared, &dir(0), Arc::default(), options, replay).unwrap_err();
+    assert_eq!(refused.shortage(), Some(kalda_env::Shortage::Space));
+    disk.set_faults(Faults::default());
+    assert_eq!(open(&disk, &found, 0).0.len(), 4);
 }
 
 #[test]
