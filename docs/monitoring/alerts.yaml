@@ -116,6 +116,13 @@ groups:
         annotations:
           summary: "The {{ $labels.kind }} {{ $labels.topic }} fails on {{ $labels.instance }}"
           action: "`kalda jobs` shows the cause."
+      - alert: KaldaTooManyProducerIds
+        expr: kalda_producer_state_bytes / kalda_producer_state_max_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is about to refuse new producers"
+          action: "Let applications reuse their producers, raise `producer.state.max.bytes`, or lower `producer.id.expiration.ms`."
       - alert: KaldaEventLoopBusy
         expr: rate(kalda_thread_cpu_seconds_total{thread=~"kalda-[0-9]+"}[5m]) > 0.9
         for: 10m

@@ -9,6 +9,7 @@ mod condition;
 mod damage;
 mod diskless;
 mod erase;
+mod expiry;
 mod fault;
 mod fetched;
 mod flush;
@@ -44,6 +45,7 @@ pub use condition::AppendCondition;
 pub use damage::RepairStep;
 pub use diskless::Gathered;
 pub use erase::Erasure;
+pub use expiry::retention_end;
 pub use fetched::{FetchedRecords, Records};
 pub use follow::{Copied, FollowError, Followed, NextFetch, ToFetch};
 pub use handover::Succession;
@@ -141,10 +143,10 @@ struct State {
     /// them at once.
     committed_waits: Vec<Arc<ParkedFetch>>,
     /// The fetch sessions of consumers that contain this partition.
-    watches: Vec<Arc<Watch>>,
+    watches: Vec<Watch>,
     /// Waiting fetches and fetch sessions of replicas. They read up to the log end offset.
     replica_waits: Vec<Arc<ParkedFetch>>,
-    replica_watches: Vec<Arc<Watch>>,
+    replica_watches: Vec<Watch>,
     /// Requests that wait until the log start offset has moved on all replicas.
     start_waits: Vec<ProduceWait>,
     /// The log start offset in the checkpoint, while this follower has a later one.
@@ -156,6 +158,7 @@ struct State {
     stable_seen: Offset,
     is_settled: bool,
     verifications: Verifications,
+    producer_expiry: expiry::ProducerExpiry,
     handover: Handover,
     /// The number of reads from the tier that have ended.
     tier_reads: u32,
@@ -199,6 +202,7 @@ impl HostedPartition {
             stable_seen: Offset::ZERO,
             is_settled: true,
             verifications: Verifications::default(),
+            producer_expiry: expiry::ProducerExpiry::default(),
             handover: Handover::default(),
             tier_reads: 0,
             damage: Damage::default(),

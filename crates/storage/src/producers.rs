@@ -5,7 +5,7 @@
 //! [`Producers::check`] validates a batch before it is appended. [`Producers::on_batch`] and
 //! [`Producers::on_marker`] update the state afterwards.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 
 use kalda_model::{Offset, ProducerEpoch, ProducerId, WallMs};
 use kalda_records::{BatchHeader, EndTxnMarker, NO_SEQUENCE, NO_TIMESTAMP, sequence_plus};
@@ -13,11 +13,16 @@ use kalda_records::{BatchHeader, EndTxnMarker, NO_SEQUENCE, NO_TIMESTAMP, sequen
 use crate::error::AppendError;
 use crate::index::AbortedTxn;
 
+mod batches;
 pub mod snapshot;
+
+pub use batches::Batches;
 
 /// The number of batches to remember per producer: as many as an idempotent client can have in
 /// flight.
 pub const BATCHES_MAX: usize = 5;
+/// An entry with the overhead of the allocator, and its part of a tree whose nodes are half full.
+const ENTRY_BYTES: usize = size_of::<ProducerEntry>() + 16 + 36;
 
 /// The data of a batch that was appended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,13 +70,15 @@ pub struct ProducerEntry {
     /// The producer epoch.
     pub epoch: ProducerEpoch,
     /// The last batches in this epoch, oldest first.
-    pub batches: VecDeque<RememberedBatch>,
+    pub batches: Batches,
     /// The epoch of the coordinator that wrote the last marker; -1 if there is none.
     pub coordinator_epoch: i32,
     /// The timestamp of the last batch or marker.
     pub last_timestamp: i64,
     /// The first offset of the open transaction.
     pub current_txn_first_offset: Option<Offset>,
+    /// Whether it comes from a snapshot, which contains only the last batch.
+    is_half_known: bool,
 }
 
 impl Default for ProducerEntry {
@@ -79,10 +86,11 @@ impl Default for ProducerEntry {
     fn default() -> Self {
         Self {
             epoch: ProducerEpoch::NONE,
-            batches: VecDeque::new(),
+            batches: Batches::default(),
             coordinator_epoch: -1,
             last_timestamp: NO_TIMESTAMP,
             current_txn_first_offset: None,
+            is_half_known: false,
         }
     }
 }
@@ -150,8 +158,8 @@ pub struct Producers {
     /// Transactions whose marker is not below the high watermark yet: the marker's offset by first
     /// offset.
     unreplicated: BTreeMap<i64, i64>,
-    /// Producers from a snapshot, which contains only the last batch of each.
-    half_known: BTreeSet<i64>,
+    /// The allocations of all [`Batches`]. Those of recalled batches count from the next expiry on.
+    batches_bytes: usize,
 }
 
 impl Producers {
@@ -181,6 +189,12 @@ impl Producers {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
+    }
+
+    /// The memory of all producers, in bytes.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        self.entries.len() * ENTRY_BYTES + self.batches_bytes
     }
 
     /// Checks a client's batch before it is appended.
@@ -232,13 +246,13 @@ impl Producers {
 
     /// Notes that all producers come from a snapshot.
     pub(crate) fn on_snapshot_loaded(&mut self) {
-        self.half_known = self.entries.keys().copied().collect();
+        self.entries.values_mut().for_each(|entry| entry.is_half_known = true);
     }
 
     /// The state of the producer if only its last batch is known. Returns it once.
     pub(crate) fn take_half_known(&mut self, id: ProducerId) -> Option<&mut ProducerEntry> {
-        let is_half_known = self.half_known.remove(&id.0);
-        self.entries.get_mut(&id.0).filter(|_| is_half_known).map(|entry| &mut **entry)
+        let entry = &mut **self.entries.get_mut(&id.0)?;
+        std::mem::take(&mut entry.is_half_known).then_some(entry)
     }
 
     /// Checks a marker of a transaction coordinator before it is appended.
@@ -298,11 +312,10 @@ impl Producers {
         }
         let entry = self.entries.entry(id).or_default();
         entry.enter_epoch(header.producer_epoch);
-        if entry.batches.len() == BATCHES_MAX {
-            entry.batches.pop_front();
-        }
         if header.base_sequence != NO_SEQUENCE {
+            let before = entry.batches.heap_bytes();
             entry.batches.push_back(RememberedBatch::of(header));
+            self.batches_bytes += entry.batches.heap_bytes() - before;
         }
         entry.last_timestamp = header.max_timestamp;
         if header.is_transactional() && entry.current_txn_first_offset.is_none() {
@@ -380,15 +393,21 @@ impl Producers {
 
     /// Removes producers that have not written for `expiration_ms` and have no open transaction.
     pub fn expire(&mut self, now_ms: WallMs, expiration_ms: i64) {
-        self.entries.retain(|_, entry| {
-            entry.current_txn_first_offset.is_some()
-                || now_ms - WallMs(entry.last_timestamp) < expiration_ms
-        });
+        self.keep_open_and(|entry| now_ms - WallMs(entry.last_timestamp) < expiration_ms);
     }
 
     /// Removes all producers without an open transaction.
     pub fn keep_only_open(&mut self) {
-        self.entries.retain(|_, entry| entry.current_txn_first_offset.is_some());
+        self.keep_open_and(|_| false);
+    }
+
+    fn keep_open_and(&mut self, stays: impl Fn(&ProducerEntry) -> bool) {
+        self.batches_bytes = 0;
+        self.entries.retain(|_, entry| {
+            let stays = entry.current_txn_first_offset.is_some() || stays(entry);
+            self.batches_bytes += if stays { entry.batches.heap_bytes() } else { 0 };
+            stays
+        });
     }
 
     /// Handles a new log start offset: transactions with markers below it are complete.

@@ -87,6 +87,7 @@ impl Rules {
         self.early_deletions(now_ms, measured, &mut all);
         certificates(now_ms, measured, &mut all);
         all.extend(tier(measured));
+        all.extend(producer_ids(measured));
         all.extend(measured.failed_jobs.iter().map(failed_job));
         self.groups.retain(|name, _| measured.groups.contains_key(name));
         for (name, group) in &measured.groups {
@@ -145,6 +146,15 @@ fn tier(measured: &Measured) -> Option<Alert> {
             measured.copy_lag / f64::from(1 << 20)
         );
         alert("TierFailing", "", text, "doctor".to_owned())
+    })
+}
+
+fn producer_ids(measured: &Measured) -> Option<Alert> {
+    const PERCENT_MAX: f64 = 80.0;
+    let percent = measured.producer_bytes / measured.producer_bytes_max * 100.0;
+    (percent > PERCENT_MAX).then(|| {
+        let text = format!("producer ids use {percent:.0} % of producer.state.max.bytes, above which new producers are refused");
+        Alert { is_critical: percent > 100.0, ..alert("ProducerIds", "", text, "doctor".to_owned()) }
     })
 }
 
@@ -322,6 +332,15 @@ mod tests {
         ] {
             assert_eq!(fires(40, |_| Measured::of(page)), expected, "{page}");
         }
+    }
+
+    #[test]
+    fn producer_ids_are_an_alert_before_their_limit() {
+        let page = |used| {
+            format!("kalda_producer_state_bytes {used}\nkalda_producer_state_max_bytes 10\n")
+        };
+        assert_eq!(fires(4, |_| Measured::of(&page(9))), ["ProducerIds"]);
+        assert_eq!(fires(4, |_| Measured::of(&page(7))), [""; 0]);
     }
 
     #[test]

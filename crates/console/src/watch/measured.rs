@@ -22,6 +22,9 @@ pub(super) struct Measured {
     pub(super) is_tier_failing: bool,
     /// The bytes that wait for their copy.
     pub(super) copy_lag: f64,
+    /// The memory of producer ids, and its limit.
+    pub(super) producer_bytes: f64,
+    pub(super) producer_bytes_max: f64,
     /// The kind and the topic of each job that fails.
     pub(super) failed_jobs: Vec<(String, String)>,
     pub(super) disks: BTreeMap<String, Disk>,
@@ -91,6 +94,8 @@ impl Measured {
                 "kalda_failed_jobs" if value > 0.0 => {
                     it.failed_jobs.push((label("kind"), label("topic")))
                 }
+                "kalda_producer_state_bytes" => it.producer_bytes = value,
+                "kalda_producer_state_max_bytes" => it.producer_bytes_max = value,
                 "kalda_requests_total" => it.requests += value,
                 "kalda_request_bytes_total" if label("api") == "Produce" => it.bytes_in = value,
                 "kalda_request_duration_seconds_sum" if label("api") == "Produce" => {

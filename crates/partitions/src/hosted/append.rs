@@ -116,6 +116,7 @@ impl HostedPartition {
         state.check_condition(condition)?;
         state.check_writable(append.acks)?;
         state.check_verified(batch.facts(), append.guard)?;
+        state.check_producer_limit(batch.facts())?;
         let (count, producer_id) = (batch.facts().count, batch.facts().producer_id);
         let epoch = state.partition.leader_epoch();
         let appended = write(&mut state.log, batch, epoch)

@@ -79,7 +79,7 @@ pub struct Wanted {
     /// The maximum size of the records. A follower without space for records sends 0.
     pub max_bytes: usize,
     /// Connects the partition to the client's fetch session, if there is one.
-    pub watch: Option<Arc<Watch>>,
+    pub watch: Option<Watch>,
 }
 
 /// The parameters that are the same for all partitions of a fetch.

@@ -5,7 +5,6 @@
 //! changes. The session takes the marked watches. The partition is locked while it marks them, so
 //! marking must not take the lock of a partition or of a session.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use kalda_model::Uuid;
@@ -46,59 +45,91 @@ pub enum TopicRef {
 pub struct FetchSignals {
     /// Whether the session belongs to a replica.
     is_of_replica: bool,
-    marked: Mutex<Vec<Arc<Watch>>>,
+    marked: Mutex<Marks>,
     parked: Mutex<Option<(Arc<ParkedFetch>, Isolation)>>,
+    /// The partition that has the watch of each slot. A topic that was deleted and created again has a new
+    /// one. Locked before a partition.
+    hosted: Mutex<Vec<Weak<HostedPartition>>>,
 }
 
-/// One partition in one session.
-#[derive(Debug)]
+/// One partition in one session. A broker can have millions, so it has no allocation of its own.
+#[derive(Clone, Debug)]
 pub struct Watch {
-    /// The topic, as the client requested it.
-    pub topic: TopicRef,
-    /// The index of the partition.
-    pub partition: i32,
-    is_of_replica: bool,
     signals: Weak<FetchSignals>,
-    is_marked: AtomicBool,
-    /// The partition that has this watch. A topic that was deleted and created again has a new one.
-    hosted: Mutex<Weak<HostedPartition>>,
+    /// The session's number for the partition.
+    pub slot: u32,
+}
+
+/// A set of slots that is read without a look at the unmarked ones.
+#[derive(Debug, Default)]
+struct Marks {
+    bits: Vec<u64>,
+    /// The indexes of the words that are not zero.
+    words: Vec<u32>,
 }
 
 impl FetchSignals {
-    /// The changes for a new session.
-    pub fn new(is_of_replica: bool) -> Arc<Self> {
-        Arc::new(Self { is_of_replica, ..Self::default() })
+    /// What a slot costs here and in its partition, in bytes.
+    pub const SLOT_BYTES: usize = size_of::<Weak<HostedPartition>>() + size_of::<Watch>() * 9 / 8;
+
+    /// The changes for a new session with this number of partitions.
+    pub fn new(is_of_replica: bool, slots: usize) -> Arc<Self> {
+        let hosted = Mutex::new(Vec::with_capacity(slots));
+        Arc::new(Self { is_of_replica, hosted, ..Self::default() })
     }
 
-    /// Creates a watch for a partition. It is marked, because the session has not read the
-    /// partition yet.
-    pub fn watch(self: &Arc<Self>, topic: TopicRef, partition: i32) -> Arc<Watch> {
-        let watch = Arc::new(Watch {
-            topic,
-            partition,
-            is_of_replica: self.is_of_replica,
-            signals: Arc::downgrade(self),
-            is_marked: AtomicBool::new(false),
-            hosted: Mutex::default(),
-        });
-        watch.mark();
-        watch
+    /// The watch of a slot.
+    pub fn watch(self: &Arc<Self>, slot: u32) -> Watch {
+        Watch { signals: Arc::downgrade(self), slot }
     }
 
-    /// Takes the marked watches. The caller must read the partitions after this call: later changes
-    /// mark them again.
-    pub fn take_marked(&self) -> Vec<Arc<Watch>> {
-        let marked = std::mem::take(&mut *self.marked.lock());
-        for watch in &marked {
-            watch.is_marked.store(false, Ordering::Release);
+    /// Makes the next fetch read this partition.
+    pub fn mark(&self, slot: u32) {
+        let Marks { bits, words } = &mut *self.marked.lock();
+        let word = slot / u64::BITS;
+        bits.resize(bits.len().max(word as usize + 1), 0);
+        if bits[word as usize] == 0 {
+            words.push(word);
         }
-        marked
+        bits[word as usize] |= 1 << (slot % u64::BITS);
+    }
+
+    /// Takes the marked slots. The caller must read the partitions after this call: later changes
+    /// mark them again.
+    pub fn take_marked(&self) -> Vec<u32> {
+        let Marks { bits, words } = &mut *self.marked.lock();
+        let mut slots = Vec::new();
+        for word in words.drain(..) {
+            let mut rest = std::mem::take(&mut bits[word as usize]);
+            while rest != 0 {
+                slots.push(word * u64::BITS + rest.trailing_zeros());
+                rest &= rest - 1;
+            }
+        }
+        slots
+    }
+
+    /// Removes the watch of a slot from its partition.
+    pub fn end(&self, slot: u32) {
+        let mut all = self.hosted.lock();
+        let hosted = all.get_mut(slot as usize).and_then(|it| std::mem::take(it).upgrade());
+        let Some(hosted) = hosted else { return };
+        let mut state = hosted.state.lock();
+        let watches = self.watches_in(&mut state);
+        watches.retain(|it| it.slot != slot || !std::ptr::eq(it.signals.as_ptr(), self));
+        if watches.capacity() > 2 * watches.len() + 4 {
+            watches.shrink_to_fit();
+        }
+    }
+
+    fn watches_in<'a>(&self, state: &'a mut State) -> &'a mut Vec<Watch> {
+        if self.is_of_replica { &mut state.replica_watches } else { &mut state.watches }
     }
 
     /// Registers a fetch that waits for more. Returns `false` if there is more already.
     pub fn park(&self, parked: &Arc<ParkedFetch>, isolation: Isolation) -> bool {
         *self.parked.lock() = Some((Arc::clone(parked), isolation));
-        self.marked.lock().is_empty()
+        self.marked.lock().words.is_empty()
     }
 
     /// Removes a fetch that no longer waits.
@@ -140,73 +171,56 @@ impl FetchSignals {
     }
 }
 
-impl Watch {
-    /// Makes the next fetch read this partition.
-    pub fn mark(self: &Arc<Self>) {
-        if let Some(signals) = self.signals.upgrade()
-            && !self.is_marked.swap(true, Ordering::AcqRel)
-        {
-            signals.marked.lock().push(Arc::clone(self));
-        }
-    }
-
-    /// Removes the watch from its partition.
-    pub fn end(self: &Arc<Self>) {
-        if let Some(hosted) = self.hosted.lock().upgrade() {
-            let mut state = hosted.state.lock();
-            let State { watches, replica_watches, .. } = &mut *state;
-            let watches = if self.is_of_replica { replica_watches } else { watches };
-            watches.retain(|other| !Arc::ptr_eq(other, self));
-        }
-    }
-}
-
 impl HostedPartition {
     /// Adds `watch` to this partition, so that it is marked after each change.
-    pub fn tell(self: &Arc<Self>, watch: &Arc<Watch>) {
-        let mut hosted = watch.hosted.lock();
-        if std::ptr::eq(hosted.as_ptr(), Arc::as_ptr(self)) {
+    pub fn tell(self: &Arc<Self>, watch: &Watch) {
+        let Some(signals) = watch.signals.upgrade() else { return };
+        let (mut hosted, slot) = (signals.hosted.lock(), watch.slot as usize);
+        if slot >= hosted.len() {
+            hosted.resize(slot + 1, Weak::new());
+        }
+        if std::ptr::eq(hosted[slot].as_ptr(), Arc::as_ptr(self)) {
             return;
         }
-        *hosted = Arc::downgrade(self);
-        drop(hosted);
+        hosted[slot] = Arc::downgrade(self);
         let mut state = self.state.lock();
-        if watch.is_of_replica {
-            state.replica_watches.push(Arc::clone(watch));
-            return;
-        }
-        if state.committed_waits.is_empty() && state.watches.is_empty() {
+        if !signals.is_of_replica && state.committed_waits.is_empty() && state.watches.is_empty() {
             state.note_stable();
         }
-        state.watches.push(Arc::clone(watch));
+        let watches = signals.watches_in(&mut state);
+        if watches.len() == watches.capacity() {
+            // Doubling would waste a fifth of what a session costs.
+            watches.reserve_exact(watches.len() / 8 + 2);
+        }
+        watches.push(watch.clone());
     }
 }
 
 /// Marks all watches after a change of the high watermark, and removes those of closed sessions.
-pub(super) fn on_progress(watches: &mut Vec<Arc<Watch>>, progress: Progress) {
+pub(super) fn on_progress(watches: &mut Vec<Watch>, progress: Progress) {
     each(watches, |signals| signals.on_progress(progress));
 }
 
 /// Marks all watches, which belong to replicas, after an append.
-pub(super) fn on_append(watches: &mut Vec<Arc<Watch>>, bytes: usize) {
+pub(super) fn on_append(watches: &mut Vec<Watch>, bytes: usize) {
     each(watches, |signals| signals.on_append(bytes));
 }
 
 /// Marks all watches, which belong to replicas, after a change of the high watermark.
-pub(super) fn hurry(watches: &mut Vec<Arc<Watch>>) {
+pub(super) fn hurry(watches: &mut Vec<Watch>) {
     each(watches, FetchSignals::hurry);
 }
 
 /// Marks all watches and ends their waits: after a change of leader or log start, and when the
 /// partition is removed.
-pub(super) fn on_change(watches: &mut Vec<Arc<Watch>>) {
+pub(super) fn on_change(watches: &mut Vec<Watch>) {
     each(watches, FetchSignals::wake);
 }
 
-fn each(watches: &mut Vec<Arc<Watch>>, notify: impl Fn(&FetchSignals)) {
+fn each(watches: &mut Vec<Watch>, notify: impl Fn(&FetchSignals)) {
     watches.retain(|watch| {
         let Some(signals) = watch.signals.upgrade() else { return false };
-        watch.mark();
+        signals.mark(watch.slot);
         notify(&signals);
         true
     });

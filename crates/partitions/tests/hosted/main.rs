@@ -6,6 +6,7 @@
 mod aliases;
 mod damage;
 mod erasing;
+mod expiry;
 mod files;
 mod following;
 mod handover;

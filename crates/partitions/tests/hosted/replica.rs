@@ -213,7 +213,7 @@ impl Replica {
         appended.map(drop).map_err(|it| it.error)
     }
 
-    fn append(
+    pub(crate) fn append(
         &self,
         options: BatchOptions,
         value: &[u8],

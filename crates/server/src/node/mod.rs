@@ -6,6 +6,7 @@ mod environment;
 pub(crate) mod in_order;
 pub(crate) mod locations;
 pub(crate) mod log_levels;
+pub(crate) mod memory;
 pub(crate) mod opened;
 pub(crate) mod start_error;
 mod stop;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kalda_env::{Ended, Next, Worker};
 use kalda_model::{MonotonicMs, WallMs};
-use kalda_partitions::hosted::HostedPartition;
+use kalda_partitions::hosted::{HostedPartition, retention_end};
 use kalda_partitions::{DataDirectory, Room};
 use kalda_protocol::ErrorCode;
 use kalda_storage::Checkpoint;
@@ -212,10 +212,10 @@ fn tick(replicas: &Arc<Replicas>, due: &mut Due) {
         due.producers_ms = now_ms + settings.producers_interval_ms;
         let now_ms = replicas.node.clock.wall_ms();
         for partition in replicas.partitions.all() {
-            // Deleted partitions have no producers.
-            let _retired = partition.with_log(|log, _| log.expire_producers(now_ms));
+            partition.expire_producers(now_ms);
         }
     }
+    super::producer_state::watch(replicas);
     remove_files(replicas);
 }
 
@@ -255,7 +255,7 @@ fn clean(replicas: &Arc<Replicas>) {
                 // Compacted logs remove only the segments that DeleteRecords has made obsolete.
                 return Ok(Vec::new());
             }
-            log.retain(now_ms, state.high_watermark())
+            log.retain(now_ms, retention_end(log, state))
         });
         // Deleted partitions and those of failed directories are left out.
         let Ok(gone) = cleaned else { continue };

@@ -10,6 +10,7 @@ pub(crate) mod housekeeping;
 pub(crate) mod keys;
 pub(crate) mod load_report;
 pub(crate) mod pending;
+pub(crate) mod producer_state;
 pub(crate) mod replica_fetcher;
 pub(crate) mod replication_quotas;
 mod scrub;
@@ -32,6 +33,7 @@ use handovers::Handovers;
 use housekeeping::Housekeeper;
 use keys::Keys;
 use pending::PendingLogs;
+use producer_state::ProducerState;
 use replica_fetcher::Fetchers;
 use replication_quotas::ReplicationQuotas;
 use space::Space;
@@ -57,6 +59,7 @@ pub(crate) struct Replicas {
     pub(crate) moves: Moves,
     pub(crate) cleaner: Cleaner,
     pub(crate) keys: Keys,
+    pub(crate) producer_state: ProducerState,
     pub(crate) housekeeper: Housekeeper,
     pub(crate) space: Space,
     /// `None` without `remote.log.storage.system.enable`.
@@ -81,6 +84,7 @@ impl Replicas {
             moves: Moves::default(),
             cleaner: Cleaner::default(),
             keys: Keys::default(),
+            producer_state: ProducerState::default(),
             housekeeper: Housekeeper::default(),
             space: Space::default(),
             tier: Tier::new(cluster),

@@ -14,8 +14,8 @@ use crate::cluster::Cluster;
 use crate::config::AdvertisedHost;
 use crate::config::connections::{event_loops, known_hosts};
 use crate::coordinators::Coordinators;
-use crate::node::Node;
 use crate::node::watched::Watched;
+use crate::node::{Node, memory};
 use crate::replicas::Replicas;
 use crate::requests::backup::Scheduled;
 use crate::requests::client_telemetry::ClientTelemetry;
@@ -31,8 +31,6 @@ use crate::requests::views::Views;
 
 /// The maximum number of fetches that search for consoles at the same time.
 const SEARCHES_MAX: usize = 2;
-/// The default of `queued.max.request.bytes`.
-const REQUEST_MEMORY_DEFAULT: usize = 512 * 1024 * 1024;
 
 /// Limits for every request.
 #[derive(Clone, Copy, Debug)]
@@ -95,8 +93,9 @@ impl Broker {
         let traces = config.settings.metrics.traces.clone();
         let traces = Traces::new(traces, Arc::clone(&node.clock), Arc::clone(&node.rng));
         let clock = Arc::clone(&node.clock);
-        let sessions = FetchSessions::new(settings.fetch_sessions_max, Arc::clone(&node.rng));
-        let request_memory_max = settings.queued_bytes_max.unwrap_or(REQUEST_MEMORY_DEFAULT);
+        let sessions = FetchSessions::new(settings.fetch_sessions_max, Arc::clone(&node.rng))
+            .with_bytes_max(memory::for_fetch_sessions());
+        let request_memory_max = settings.queued_bytes_max.unwrap_or_else(memory::for_requests);
         let clients = Clients {
             limits: Limits {
                 frame_len_max: settings.request_bytes_max,

@@ -225,7 +225,8 @@ fn apply_settings(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
 
 /// The settings of a topic in `image`.
 pub(crate) fn settings(node: &Node, image: &Image, topic: &str) -> Arc<TopicSettings> {
-    let wide = node.config.settings.broker_wide;
+    let mut wide = node.config.settings.broker_wide;
+    wide.producer_id_expiration_ms = crate::replicas::producer_state::expiration_ms(node, image);
     TopicSettings::resolve(image, node.config_sources(image), topic, wide)
 }
 

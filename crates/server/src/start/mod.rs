@@ -436,6 +436,8 @@ fn serve_clients(broker: &Arc<Broker>, acceptors: Vec<impl Future<Output = ()> +
         spawn_essential(broker, "the mirror", mirror);
         spawn_essential(broker, "the erasures", crate::services::erasures::run(Arc::clone(broker)));
         spawn_essential(broker, "the tables", crate::services::tables::run(Arc::clone(broker)));
+        let expire = crate::requests::handlers::fetch::expire_sessions(Arc::clone(broker));
+        spawn_essential(broker, "the fetch sessions", expire);
         Cleaner::start(&broker.replicas);
         crate::replicas::keys::Keys::start(&broker.replicas);
     }

@@ -11,6 +11,7 @@ use kalda_records::{BatchIter, Compression, TimestampType};
 
 use crate::broker::rig::Rig;
 use crate::client::{Batch, NOON, batch, fetch_request, only, produce_request, records};
+use crate::cluster::rig::await_some;
 
 #[test]
 fn every_version_of_produce_is_read_back_by_every_version_of_fetch() {
@@ -226,4 +227,23 @@ fn page_cache_mode_acknowledges_before_the_disk_and_survives_a_kill() {
     client.alter("t", &[("flush.messages", "1")]);
     assert_eq!(client.produce_ok("t", 0, batch(["durable"])), 50);
     assert_eq!(rig.restart().client().read_all("t", 0, 0).len(), 51);
+}
+
+#[test]
+fn the_limit_and_the_expiry_of_producer_ids_change_while_the_broker_runs() {
+    let rig = Rig::start(&[("producer.id.expiration.check.interval.ms", "100")]);
+    let mut client = rig.client();
+    client.create("busy", 1, &[]);
+    client.create("quiet", 1, &[]);
+    client.alter_broker("producer.state.max.bytes", "1000");
+    let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+    let (mut sender, mut ids) = (rig.client(), 0..);
+    let mut takes_new_id = |topic| {
+        let batch = Batch { first_timestamp: now_ms, ..Batch::of(ids.next().unwrap(), 0, 0) };
+        sender.produce(topic, 0, batch.build(["v"])).error_code == 0
+    };
+    await_some("a refusal", || (!takes_new_id("busy")).then_some(()));
+    assert!(takes_new_id("quiet"));
+    client.alter_broker("producer.id.expiration.ms", "1");
+    await_some("room for a producer", || takes_new_id("busy").then_some(()));
 }

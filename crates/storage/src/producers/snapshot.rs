@@ -1,13 +1,12 @@
 //! The `.snapshot` file: the state of the producers at the offset in its name (Kafka's
 //! `ProducerSnapshot`, version 1). It contains only the last batch of each producer.
 
-use std::collections::VecDeque;
 use std::fmt;
 
 use kalda_model::{Offset, ProducerEpoch, ProducerId};
 use kalda_records::{NO_SEQUENCE, crc32c};
 
-use super::{ProducerEntry, Producers, RememberedBatch};
+use super::{Batches, ProducerEntry, Producers, RememberedBatch};
 
 const VERSION: i16 = 1;
 /// The end of the version and the CRC. The CRC covers all bytes after it.
@@ -101,7 +100,7 @@ fn decode_entry(rest: &mut &[u8]) -> Result<(ProducerId, ProducerEntry), Malform
     let timestamp = i64::from_be_bytes(take(rest)?);
     let coordinator_epoch = i32::from_be_bytes(take(rest)?);
     let first_txn_offset = i64::from_be_bytes(take(rest)?);
-    let mut batches = VecDeque::with_capacity(1);
+    let mut batches = Batches::default();
     if last_offset >= 0 && last_sequence > NO_SEQUENCE && offset_delta >= 0 {
         let last_offset = Offset(last_offset);
         batches.push_back(RememberedBatch { last_sequence, last_offset, offset_delta, timestamp });
@@ -112,6 +111,7 @@ fn decode_entry(rest: &mut &[u8]) -> Result<(ProducerId, ProducerEntry), Malform
         coordinator_epoch,
         last_timestamp: timestamp,
         current_txn_first_offset: (first_txn_offset >= 0).then_some(Offset(first_txn_offset)),
+        is_half_known: false,
     };
     Ok((id, entry))
 }

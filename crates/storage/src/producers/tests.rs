@@ -138,3 +138,15 @@ fn a_coordinator_appends_for_a_producer_without_sequences() {
     assert_eq!(producers.check(&claim(2)).unwrap(), Admission::New);
     assert!(producers.check(&claim(1)).is_err(), "not for a fenced producer");
 }
+
+#[test]
+fn the_size_follows_the_batches_and_the_expiry() {
+    let mut producers = Producers::default();
+    let sizes = [0, 1, 2].map(|sequence| {
+        producers.on_batch(&header(1, 0, sequence, sequence.into(), 1));
+        producers.size_bytes()
+    });
+    assert_eq!(sizes, [116, 244, 244], "the manual has these numbers");
+    producers.expire(WallMs(501), 1);
+    assert_eq!(producers.size_bytes(), 0);
+}

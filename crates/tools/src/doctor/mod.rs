@@ -147,6 +147,7 @@ async fn examine(client: &Client, target: &Target, notes: &mut Vec<String>) -> V
         ("Groups", work::groups(&admin, target, now_ms).await),
     ];
     checked.extend(work::jobs(&admin, target).await.map(|findings| ("Jobs", findings)));
+    checked.extend(work::producers(&state, target).map(|findings| ("Producers", findings)));
     checked.push(machine);
     checked
 }

@@ -64,6 +64,17 @@ pub(super) async fn jobs(admin: &Admin, target: &Target) -> Option<Vec<Finding>>
     }
 }
 
+/// `None` unless a broker is short of memory for producer ids.
+pub(super) fn producers(state: &ClusterState, target: &Target) -> Option<Vec<Finding>> {
+    let text = state.alerts.iter().find(|it| it["rule"] == "ProducerIds")?["text"].as_str()?;
+    let lower = "--alter --entity-type brokers --entity-default --add-config producer.id.expiration.ms=3600000";
+    let fix = format!(
+        "Let applications reuse their producers, or raise the limit. If no producer retries for an hour: {}",
+        target.command("configs", lower)
+    );
+    Some(vec![Finding::new(format!("Too many producers: {text}."), fix)])
+}
+
 /// Whether consumer groups keep up.
 pub(super) async fn groups(admin: &Admin, target: &Target, now_ms: i64) -> Vec<Finding> {
     let listed = match admin.list_groups().await {

@@ -286,6 +286,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     broker("process.roles", List, None, ListOf(&["broker", "controller"]), ReadOnly, "Roles of this node: broker, controller, or both."),
     broker("producer.id.expiration.ms", Int, Some("86400000"), AtLeast(1), ClusterWide, "Idle time after which the state of an idempotent producer is removed."),
     broker("producer.purgatory.purge.interval.requests", Int, Some("1000"), Any, ReadOnly, "Number of completed produce requests after which they are removed from the purgatory."),
+    broker("producer.state.max.bytes", Long, None, AtLeast(1), ClusterWide, "Memory for the state of idempotent producers. Above it, the partitions with the most producers refuse new ones. The default is a quarter of the memory of the container or machine. A setting of Kalda."),
     broker("queued.max.request.bytes", Long, Some("-1"), Any, ReadOnly, "Maximum number of bytes of waiting requests; -1 for no limit."),
     broker("queued.max.requests", Int, Some("500"), AtLeast(1), ReadOnly, "Maximum number of waiting requests."),
     broker("quota.window.num", Int, Some("11"), AtLeast(1), ReadOnly, "Number of samples for client quotas."),

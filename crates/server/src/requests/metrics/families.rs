@@ -183,6 +183,18 @@ families! { ALL;
         "CPU time of threads by their name. The event loops are kalda-0, kalda-1 and so on.";
     MEMORY: Gauge "process_resident_memory_bytes" [] "bytes",
         "Memory of the process, without what is swapped out.";
+    MEMORY_LIMIT: Gauge "kalda_memory_limit_bytes" [] "bytes",
+        "Memory limit of the container or systemd unit at the start, or else the memory of the machine.";
+    FETCH_SESSIONS: Gauge "kalda_fetch_sessions" [] "sessions",
+        "Fetch sessions of consumers and followers.";
+    FETCH_SESSION_BYTES: Gauge "kalda_fetch_session_bytes" [] "bytes",
+        "Memory of the fetch sessions. At most a sixteenth of the memory limit.";
+    PRODUCER_IDS: Gauge "kalda_producer_ids" [] "producers",
+        "Idempotent producers that the replicas remember. A producer counts once for each partition.";
+    PRODUCER_BYTES: Gauge "kalda_producer_state_bytes" [] "bytes",
+        "Memory of these producers.";
+    PRODUCER_BYTES_MAX: Gauge "kalda_producer_state_max_bytes" [] "bytes",
+        "The value of producer.state.max.bytes. Above it, some partitions refuse new producers.";
     OPEN_FILES: Gauge "process_open_fds" [] "files",
         "Open file descriptors, with sockets.";
     OPEN_FILES_MAX: Gauge "process_max_fds" [] "files",

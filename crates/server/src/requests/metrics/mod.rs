@@ -11,6 +11,7 @@ mod groups;
 pub(crate) mod health;
 mod lag;
 mod machine;
+mod memory;
 pub(crate) mod page;
 mod requests;
 mod software;

@@ -28,6 +28,7 @@ use kalda_security::Operation;
 pub(crate) use session::FetchSessions;
 pub(crate) use view::Gaps;
 
+use crate::requests::broker::Broker;
 use crate::requests::connection::EncodedResponse;
 use crate::requests::dispatch::{Refusal, RequestContext};
 use crate::requests::gate::Admitted;
@@ -148,6 +149,14 @@ pub(crate) async fn serve(
     changed.iter().for_each(|one| one.count(admitted, is_replica));
     let throttle = |len| quota.charge(&cx, admitted, len, thread_us);
     Ok(encode::response(cx.version, session.id(), &changed, out, throttle)?)
+}
+
+/// Frees the sessions of departed clients, until the broker stops.
+pub(crate) async fn expire_sessions(broker: Arc<Broker>) {
+    const EVERY: std::time::Duration = std::time::Duration::from_secs(15);
+    while tokio::time::timeout(EVERY, broker.node.stopping()).await.is_err() {
+        broker.clients.fetch_sessions.remove_abandoned(broker.node.clock.monotonic_ms()).await;
+    }
 }
 
 /// Reads until there are enough records, or until the deadline. Adds the time of the reads to `thread_us`.

@@ -3,24 +3,26 @@
 //!
 //! A fetch reads only marked partitions ([`FetchSignals`]): those that the request names, those
 //! with new records, those with unread records, and those whose last response had an error.
-//! `max.incremental.fetch.session.cache.slots` limits the number of sessions. Clients without a
-//! session get full responses.
+//! `max.incremental.fetch.session.cache.slots` limits the number of sessions, and the memory of the
+//! node their size. Clients without a session get full responses.
+
+mod slots;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
-use indexmap::IndexMap;
 use kalda_env::Rng;
 use kalda_model::MonotonicMs;
-use kalda_partitions::hosted::{FetchSignals, Watch};
+use kalda_partitions::hosted::FetchSignals;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest};
 use parking_lot::Mutex;
 
 use super::{Fetched, TopicRef, Wanted, replica};
+use slots::{Sent, Slots};
 
-/// A session must be unused for this long before another may replace it
+/// A session must be unused for this long before it is removed
 /// (`min.incremental.fetch.session.eviction.ms`).
 const EVICTION_MS_MIN: i64 = 120_000;
 /// A replica fetches all the time. After this time without a fetch, it has given up its session.
@@ -33,36 +35,15 @@ const INITIAL: i32 = 0;
 /// From this version on, topics have ids instead of names.
 const TOPIC_IDS: i16 = 13;
 
-type Key = (TopicRef, i32);
-
-/// The state of a partition in the last response.
-#[derive(Clone, PartialEq, Debug)]
-struct Sent {
-    high_watermark: i64,
-    log_start_offset: i64,
-    had_error: bool,
-}
-
 impl Sent {
     fn of(fetched: &Fetched) -> Self {
+        if fetched.error != ErrorCode::None {
+            return Self::ERROR;
+        }
         Self {
             high_watermark: fetched.records.high_watermark.0,
             log_start_offset: fetched.records.log_start_offset.0,
-            had_error: fetched.error != ErrorCode::None,
         }
-    }
-}
-
-#[derive(Debug)]
-struct Remembered {
-    wanted: Wanted,
-    sent: Option<Sent>,
-    watch: Arc<Watch>,
-}
-
-impl Drop for Remembered {
-    fn drop(&mut self) {
-        self.watch.end();
     }
 }
 
@@ -79,12 +60,13 @@ struct Session {
     /// The expected epoch of the next request.
     next_epoch: i32,
     kind: Kind,
-    partitions: IndexMap<Key, Remembered>,
+    partitions: Slots,
     /// The partition that comes first in the next response. It changes, so that every partition
     /// gets its turn.
-    first: usize,
+    first: u32,
     used_ms: MonotonicMs,
-    signals: Arc<FetchSignals>,
+    /// Its part of [`FetchSessions::bytes`]; `None` after its removal.
+    bytes: Option<usize>,
 }
 
 /// The number of tables. Event loops rarely wait for the same one.
@@ -94,11 +76,14 @@ const TABLES: usize = 16;
 #[derive(Debug)]
 pub(crate) struct FetchSessions {
     slots: usize,
+    bytes_max: usize,
     rng: Arc<dyn Rng>,
     /// The sessions by id, each in the table of its id.
     tables: [Mutex<BTreeMap<i32, Arc<Mutex<Session>>>>; TABLES],
     /// The number of sessions in all tables.
     count: AtomicUsize,
+    /// Their size.
+    bytes: AtomicUsize,
     /// Before this time, no session can be replaced by that of a consumer. So a full table costs one
     /// look.
     full_until_ms: AtomicI64,
@@ -119,19 +104,34 @@ pub(super) struct SessionHandle {
     /// Whether the response has only changes.
     is_incremental: bool,
     /// Marks that this request took. They are set again if there is no response.
-    taken_marks: Vec<Arc<Watch>>,
+    taken_marks: Vec<u32>,
 }
 
 impl Drop for SessionHandle {
     fn drop(&mut self) {
-        self.taken_marks.iter().for_each(Watch::mark);
+        if let Some(signals) = &self.signals {
+            self.taken_marks.iter().for_each(|slot| signals.mark(*slot));
+        }
     }
 }
 
 impl FetchSessions {
     pub(crate) fn new(slots: usize, rng: Arc<dyn Rng>) -> Self {
         let (count, full_until_ms) = (AtomicUsize::new(0), AtomicI64::new(i64::MIN));
-        Self { slots, rng, tables: Default::default(), count, full_until_ms }
+        let (bytes, bytes_max) = (AtomicUsize::new(0), usize::MAX);
+        Self { slots, bytes_max, rng, tables: Default::default(), count, bytes, full_until_ms }
+    }
+
+    pub(crate) fn with_bytes_max(self, bytes_max: usize) -> Self {
+        Self { bytes_max, ..self }
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.count.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
     }
 
     fn table(&self, id: i32) -> &Mutex<BTreeMap<i32, Arc<Mutex<Session>>>> {
@@ -139,24 +139,52 @@ impl FetchSessions {
     }
 
     fn remove(&self, id: i32) -> bool {
-        let is_removed = self.table(id).lock().remove(&id).is_some();
-        if is_removed {
-            self.count.fetch_sub(1, Ordering::Relaxed);
-        }
-        is_removed
+        let Some(session) = self.table(id).lock().remove(&id) else { return false };
+        self.count.fetch_sub(1, Ordering::Relaxed);
+        self.bytes.fetch_sub(session.lock().bytes.take().unwrap_or(0), Ordering::Relaxed);
+        true
     }
 
-    /// Frees the sessions that replicas have left behind, for example at a restart. Each can contain a
-    /// third of all partitions.
-    fn remove_abandoned(&self, now_ms: MonotonicMs) {
+    /// The sessions that clients have left behind, for example at a restart.
+    fn abandoned(&self, now_ms: MonotonicMs) -> Vec<(i32, Kind)> {
+        let mut found = Vec::new();
         for table in &self.tables {
-            table.lock().retain(|_, session| {
-                let session = session.lock();
-                let stays = !session.kind.is_of_replica || now_ms - session.used_ms < ABANDONED_MS;
-                self.count.fetch_sub(usize::from(!stays), Ordering::Relaxed);
-                stays
-            });
+            // A fetch that waits has a reference.
+            for (id, session) in table.lock().iter().filter(|(_, it)| Arc::strong_count(it) == 1) {
+                let Session { kind, used_ms, .. } = *session.lock();
+                let idle_ms_max = if kind.is_of_replica { ABANDONED_MS } else { EVICTION_MS_MIN };
+                found.extend((now_ms - used_ms >= idle_ms_max).then_some((*id, kind)));
+            }
         }
+        found
+    }
+
+    /// Frees them. A client that was only paused opens a new session.
+    pub(crate) async fn remove_abandoned(&self, now_ms: MonotonicMs) {
+        for (id, _) in self.abandoned(now_ms) {
+            self.remove(id);
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Counts the current size of a session. Returns whether it has grown.
+    fn measure(&self, session: &mut Session) -> bool {
+        let size = size_of::<(Session, FetchSignals)>() + session.partitions.size_bytes();
+        let Some(counted) = session.bytes.filter(|counted| *counted != size) else { return false };
+        self.bytes.fetch_add(size, Ordering::Relaxed);
+        self.bytes.fetch_sub(counted, Ordering::Relaxed);
+        session.bytes = Some(size);
+        size > counted
+    }
+
+    /// Whether `more` bytes fit, if necessary instead of other sessions.
+    fn make_room(&self, more: usize, kind: Kind, now_ms: MonotonicMs) -> bool {
+        while self.size_bytes() + more > self.bytes_max {
+            if more > self.bytes_max || !self.replace_oldest(kind, now_ms) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Takes a slot for a new session, if necessary that of another one.
@@ -212,7 +240,8 @@ impl FetchSessions {
             let kind = Kind { by_topic_id, is_of_replica: replica(request, version).is_some() };
             let created = if wants_session { self.create(&mut wanted, kind, now_ms) } else { None };
             let (id, session) = created.map_or((0, None), |(id, session)| (id, Some(session)));
-            let signals = session.as_ref().map(|session| Arc::clone(&session.lock().signals));
+            let signals =
+                session.as_ref().map(|session| Arc::clone(&session.lock().partitions.signals));
             // This request reads all partitions, so it takes all marks.
             let taken_marks = signals.as_ref().map(|signals| signals.take_marked());
             let taken_marks = taken_marks.unwrap_or_default();
@@ -234,17 +263,21 @@ impl FetchSessions {
         held.next_epoch = held.next_epoch.checked_add(1).unwrap_or(1);
         held.used_ms = now_ms;
         for want in named() {
-            let key = (want.topic.clone(), want.partition);
-            held.remember(key, want);
+            held.partitions.remember(&want);
         }
         for forgotten in &request.forgotten_topics_data {
             let topic = topic_ref(&forgotten.topic, forgotten.topic_id, version);
             for partition in &forgotten.partitions {
-                held.partitions.swap_remove(&(topic.clone(), *partition));
+                held.partitions.forget(&topic, *partition);
             }
         }
-        let signals = Arc::clone(&held.signals);
+        let signals = Arc::clone(&held.partitions.signals);
+        let (has_grown, kind) = (self.measure(&mut held), held.kind);
         drop(held);
+        if has_grown && !self.make_room(0, kind, now_ms) {
+            self.remove(request.session_id);
+            return Opening::Refused(ErrorCode::FetchSessionIdNotFound);
+        }
         let mut session = SessionHandle {
             id: request.session_id,
             session: Some(session),
@@ -264,23 +297,28 @@ impl FetchSessions {
         now_ms: MonotonicMs,
     ) -> Option<(i32, Arc<Mutex<Session>>)> {
         if kind.is_of_replica {
-            self.remove_abandoned(now_ms);
+            // Each can contain a third of all partitions.
+            for (id, _) in self.abandoned(now_ms).iter().filter(|(_, it)| it.is_of_replica) {
+                self.remove(*id);
+            }
         }
-        if wanted.is_empty() || !self.reserve(kind, now_ms) {
+        // Refused clients try again with each fetch, which must cost little.
+        let fits = || self.make_room(wanted.len() * Slots::PARTITION_BYTES, kind, now_ms);
+        if wanted.is_empty() || !fits() || !self.reserve(kind, now_ms) {
             return None;
         }
-        let mut session = Session {
-            next_epoch: 1,
-            kind,
-            partitions: IndexMap::new(),
-            first: 0,
-            used_ms: now_ms,
-            signals: FetchSignals::new(kind.is_of_replica),
-        };
+        let signals = FetchSignals::new(kind.is_of_replica, wanted.len());
+        let mut partitions = Slots::new(Arc::clone(&signals), wanted.len());
         for want in wanted {
-            let key = (want.topic.clone(), want.partition);
-            want.watch = Some(session.remember(key, want.clone()));
+            want.watch = Some(signals.watch(partitions.remember(want)));
         }
+        if !self.make_room(partitions.size_bytes(), kind, now_ms) {
+            self.count.fetch_sub(1, Ordering::Relaxed);
+            return None;
+        }
+        let mut session =
+            Session { next_epoch: 1, kind, partitions, first: 0, used_ms: now_ms, bytes: Some(0) };
+        self.measure(&mut session);
         let session = Arc::new(Mutex::new(session));
         loop {
             let id = i32::try_from(self.rng.below(i32::MAX as u64)).unwrap_or(0);
@@ -290,23 +328,6 @@ impl FetchSessions {
                 return Some((id, session));
             }
         }
-    }
-}
-
-impl Session {
-    /// Adds a partition, or replaces its fetch parameters, and marks it for the next read.
-    fn remember(&mut self, key: Key, mut wanted: Wanted) -> Arc<Watch> {
-        if let Some(known) = self.partitions.get_mut(&key) {
-            wanted.watch = Some(Arc::clone(&known.watch));
-            known.wanted = wanted;
-            known.watch.mark();
-            return Arc::clone(&known.watch);
-        }
-        let watch = self.signals.watch(key.0.clone(), key.1);
-        wanted.watch = Some(Arc::clone(&watch));
-        let remembered = Remembered { wanted, sent: None, watch: Arc::clone(&watch) };
-        self.partitions.insert(key, remembered);
-        watch
     }
 }
 
@@ -326,21 +347,15 @@ impl SessionHandle {
     pub(super) fn add_marked(&mut self, wanted: &mut Vec<Wanted>) {
         let (Some(session), Some(signals)) = (&self.session, &self.signals) else { return };
         let session = session.lock();
-        let count = session.partitions.len();
-        let known: HashSet<*const Watch> =
-            wanted.iter().flat_map(|known| &known.watch).map(Arc::as_ptr).collect();
-        let mut added = Vec::new();
-        for watch in signals.take_marked() {
-            if known.contains(&Arc::as_ptr(&watch)) {
-                continue;
-            }
-            let found = session.partitions.get_full(&(watch.topic.clone(), watch.partition));
-            let Some((index, _, known)) = found else { continue };
-            added.push(((index + count - session.first % count) % count, known.wanted.clone()));
-            self.taken_marks.push(watch);
-        }
-        added.sort_unstable_by_key(|(turn, _)| *turn);
-        wanted.extend(added.into_iter().map(|(_, wanted)| wanted));
+        let count = session.partitions.count();
+        let known: HashSet<u32> =
+            wanted.iter().flat_map(|it| &it.watch).map(|it| it.slot).collect();
+        let mut added = signals.take_marked();
+        added.retain(|slot| !known.contains(slot));
+        added.sort_unstable_by_key(|slot| (slot + count - session.first) % count);
+        wanted.reserve(added.len());
+        wanted.extend(added.iter().filter_map(|slot| session.partitions.wanted(*slot)));
+        self.taken_marks.append(&mut added);
     }
 
     /// The session id for the response; 0 without a session.
@@ -351,10 +366,10 @@ impl SessionHandle {
     /// Whether a high watermark or log start offset differs from the last response.
     pub(super) fn has_changes(&self, fetched: &[Fetched]) -> bool {
         let Some(session) = &self.session else { return false };
-        let session = session.lock();
+        let mut session = session.lock();
         fetched.iter().any(|one| {
-            let known = session.partitions.get(&(one.topic.clone(), one.partition));
-            known.is_some_and(|known| known.sent.as_ref() != Some(&Sent::of(one)))
+            let known = session.partitions.find(&one.topic, one.partition);
+            known.is_some_and(|(_, known)| Sent::of(one) != { known.sent })
         })
     }
 
@@ -368,24 +383,21 @@ impl SessionHandle {
         let mut response = Vec::with_capacity(fetched.len());
         for one in fetched {
             let sending = Sent::of(&one);
-            let found = session.partitions.get_full_mut(&(one.topic.clone(), one.partition));
-            let Some((index, _, known)) = found else { continue };
+            let found = session.partitions.find(&one.topic, one.partition);
+            let Some((index, known)) = found else { continue };
             let has_records = !one.records.is_empty()
                 || one.records.diverging.is_some()
                 || one.records.preferred_read_replica.is_some();
             if has_records {
                 last_with_records = Some(index);
             }
-            let is_changed =
-                has_records || sending.had_error || known.sent.as_ref() != Some(&sending);
+            let has_news = has_records || sending == Sent::ERROR;
+            let is_changed = has_news || sending != { known.sent };
+            known.sent = sending;
             // Read the partition again: the client may not use these records, or more did not fit.
-            if has_records
-                || sending.had_error
-                || known.wanted.fetch_offset < one.records.readable_end.0
-            {
-                known.watch.mark();
+            if has_news || known.fetch_offset < one.records.readable_end.0 {
+                session.partitions.signals.mark(index);
             }
-            known.sent = Some(sending);
             if is_changed || !self.is_incremental {
                 response.push(one);
             }

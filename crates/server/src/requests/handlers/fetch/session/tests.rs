@@ -53,7 +53,7 @@ fn a_session_keeps_its_partitions_and_returns_only_changes() {
         ..Default::default()
     }];
     let (_, wanted) = opened(sessions.open(&forget, 12, MonotonicMs(0)));
-    assert_eq!(wanted, [2, 1]);
+    assert_eq!(wanted, [1, 2]);
 }
 
 #[test]
@@ -77,9 +77,7 @@ fn only_marked_partitions_are_read_and_stay_marked_without_a_response() {
     let (session, wanted) = opened(sessions.open(&request(id, 4, &[]), 12, MonotonicMs(0)));
     assert!(wanted.is_empty());
     assert!(!session.is_empty());
-    let watch = Arc::clone(&session.session.as_ref().unwrap().lock().partitions[0].watch);
-    watch.mark();
-    watch.mark();
+    (0..2).for_each(|_| session.signals().unwrap().mark(0));
     let (mut session, mut wanted) = (session, Vec::new());
     session.add_marked(&mut wanted);
     session.add_marked(&mut wanted);
@@ -138,4 +136,37 @@ fn a_new_session_of_a_replica_frees_those_that_replicas_have_abandoned() {
         [false, true, true, true]
     );
     assert_eq!(sessions.count.load(Ordering::Relaxed), 3);
+}
+
+#[tokio::test]
+async fn sessions_are_small_limited_in_bytes_and_freed_when_idle() {
+    let sessions = FetchSessions::new(1000, Arc::new(OsRng)).with_bytes_max(400_000);
+    let (now_ms, many) = (MonotonicMs(0), Vec::from_iter(0..2000));
+    let open = |request: FetchRequest| opened(sessions.open(&request, 12, now_ms)).0;
+    assert_eq!([(); 3].map(|()| open(request(0, 0, &many)).id() > 0), [true, true, false]);
+    assert!(sessions.size_bytes() <= 4000 * 92, "Kafka needs 92 bytes for a partition");
+    let grown = sessions.open(&request(open(request(0, 0, &[0])).id(), 1, &many), 12, now_ms);
+    assert!(matches!(grown, Opening::Refused(ErrorCode::FetchSessionIdNotFound)));
+    let waiting = open(FetchRequest { replica_id: 2, ..request(0, 0, &many) });
+    assert!(waiting.id() > 0 && sessions.count() == 2, "a replica replaces a consumer");
+    sessions.remove_abandoned(now_ms + EVICTION_MS_MIN).await;
+    assert_eq!(sessions.count(), 1);
+    drop(waiting);
+    sessions.remove_abandoned(now_ms + EVICTION_MS_MIN).await;
+    assert_eq!((sessions.count(), sessions.size_bytes()), (0, 0));
+}
+
+#[test]
+fn topics_that_come_and_go_leave_nothing_behind() {
+    let mut slots = Slots::new(FetchSignals::new(true, 0), 0);
+    let topic = |number: i32| TopicRef::Name(number.to_string().into());
+    for number in 0..5000 {
+        slots.remember(&want(&topic(number), &FetchPartition::default()));
+        slots.forget(&topic(number - 100), 0);
+    }
+    let marked = slots.signals.take_marked().into_iter();
+    let mut left: Vec<_> = marked.filter_map(|slot| Some(slots.wanted(slot)?.topic)).collect();
+    left.sort();
+    assert_eq!(left, Vec::from_iter((4900..5000).map(topic)));
+    assert!(slots.size_bytes() < 40_000);
 }

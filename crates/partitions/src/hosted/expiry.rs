@@ -1,0 +1,74 @@
+//! What a replica forgets with time, and what it does when producers take too much memory.
+//!
+//! A follower does not trust its wall clock: it would stay in the ISR without what it has deleted. No producer
+//! is forgotten before `producer.id.expiration.ms`, because its next retry would become a duplicate. At the
+//! limit, the leader refuses new producers instead.
+
+use kalda_model::{MonotonicMs, Offset, WallMs};
+use kalda_protocol::ErrorCode;
+use kalda_records::{BatchFacts, NO_SEQUENCE};
+use kalda_replication::Partition;
+use kalda_storage::Log;
+
+use super::{AppendRefused, HostedPartition, State};
+
+#[derive(Debug, Default)]
+pub(super) struct ProducerExpiry {
+    refuses_new: bool,
+    /// The log end offset at the last expiry, and since when it is known.
+    idle: Option<(Offset, MonotonicMs)>,
+}
+
+/// The offset below which retention may remove segments. A follower waits for its leader's log start
+/// offset, except for segments that it leaves to the tier.
+#[must_use]
+pub fn retention_end(log: &Log, partition: &Partition) -> Offset {
+    match partition.is_leader() || log.config().tiering.is_some_and(|it| it.is_copying) {
+        true => partition.high_watermark(),
+        false => partition.high_watermark().min(log.log_start_offset()),
+    }
+}
+
+impl HostedPartition {
+    /// Removes the producers that have not written for `producer.id.expiration.ms`.
+    pub fn expire_producers(&self, mut now_ms: WallMs) {
+        let monotonic_ms = self.directory().now_ms();
+        let Ok(mut state) = self.serving() else { return };
+        if !state.partition.is_leader() {
+            // It is at least as late as the newest record plus the time since it came.
+            let end = state.log.log_end_offset();
+            let idle = state.producer_expiry.idle.filter(|(known, _)| *known == end);
+            let (_, since_ms) =
+                *state.producer_expiry.idle.insert(idle.unwrap_or((end, monotonic_ms)));
+            let newest = state.log.producers().iter().map(|(_, it)| it.last_timestamp).max();
+            now_ms =
+                now_ms.min(WallMs(newest.unwrap_or(0).saturating_add(monotonic_ms - since_ms)));
+        }
+        state.log.expire_producers(now_ms);
+    }
+
+    /// Refuses new producers until the next call, if the known ones have more than `bytes_max`. Returns whether
+    /// it does.
+    pub fn limit_producers(&self, bytes_max: usize) -> bool {
+        let mut state = self.state.lock();
+        state.producer_expiry.refuses_new = state.log.producers().size_bytes() > bytes_max;
+        state.producer_expiry.refuses_new
+    }
+}
+
+impl State {
+    /// Batches without a sequence pass: those of plain producers, and the offsets in a transaction.
+    #[inline]
+    pub(super) fn check_producer_limit(&self, batch: &BatchFacts) -> Result<(), AppendRefused> {
+        if !self.producer_expiry.refuses_new
+            || batch.producer_id.0 < 0
+            || batch.base_sequence == NO_SEQUENCE
+            || self.log.producers().entry(batch.producer_id).is_some()
+        {
+            return Ok(());
+        }
+        let text = "The partition takes no new producer ids: the broker has reached producer.state.max.bytes.";
+        // Every client repeats a batch after this error, and knows that nothing was written.
+        Err(AppendRefused { message: Some(text.to_owned()), ..ErrorCode::NotEnoughReplicas.into() })
+    }
+}

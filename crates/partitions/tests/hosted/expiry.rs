@@ -1,0 +1,56 @@
+//! A follower with a wrong clock, and a leader with too many producers.
+
+use kalda_model::{ProducerEpoch, ProducerId, WallMs};
+use kalda_partitions::hosted::retention_end;
+use kalda_protocol::ErrorCode;
+use kalda_records::{BatchOptions, Producer};
+use kalda_replication::Acks;
+
+use crate::replica::{NOW_MS, ONE, Replica, TWO, led_by};
+
+const MONTH_MS: i64 = 30 * 86_400_000;
+
+fn send(leader: &Replica, id: i64, base_sequence: i32) -> Result<(), ErrorCode> {
+    let producer = Producer { id: ProducerId(id), epoch: ProducerEpoch(0), base_sequence };
+    let options = BatchOptions { producer, ..BatchOptions::default() };
+    let appended = leader.append(options, b"v", Acks::Leader, None, WallMs(NOW_MS));
+    leader.work();
+    appended.map(drop).map_err(|it| it.error)
+}
+
+/// Returns whether records are left on the disk, and whether producers are.
+fn expire_a_month_later(replica: &Replica) -> [bool; 2] {
+    let now_ms = WallMs(NOW_MS + MONTH_MS);
+    replica.hosted.expire_producers(now_ms);
+    // A roll may need a flush before its segment can go.
+    for _ in 0..2 {
+        replica.hosted.try_log(|log, state| log.retain(now_ms, retention_end(log, state))).unwrap();
+        replica.work();
+    }
+    replica.hosted.with_log(|log, _| [log.size_bytes() > 0, !log.producers().is_empty()]).unwrap()
+}
+
+#[test]
+fn a_follower_whose_clock_is_ahead_keeps_records_and_producers() {
+    let [leader, follower] = [ONE, TWO].map(|id| Replica::new(id, &led_by(ONE, 0, &[ONE, TWO])));
+    send(&leader, 7, 0).unwrap();
+    (0..3).for_each(|_| _ = follower.copy_from(&leader).unwrap());
+    assert_eq!((expire_a_month_later(&follower), follower.offsets()), ([true; 2], (0, 1, 1)));
+    follower.clock.advance(MONTH_MS);
+    assert_eq!(expire_a_month_later(&leader), [false; 2]);
+    follower.copy_from(&leader).unwrap();
+    assert_eq!(expire_a_month_later(&follower), [false; 2]);
+}
+
+#[test]
+fn at_the_limit_new_producers_wait_and_known_ones_stay_idempotent() {
+    let leader = Replica::new(ONE, &led_by(ONE, 0, &[ONE]));
+    send(&leader, 7, 0).unwrap();
+    assert!(leader.hosted.limit_producers(1));
+    assert_eq!(send(&leader, 8, 0), Err(ErrorCode::NotEnoughReplicas));
+    assert_eq!([0, 1].map(|sequence| send(&leader, 7, sequence)), [Ok(()); 2]);
+    leader.store(b"without an id");
+    assert_eq!(leader.offsets().2, 3);
+    assert!(!leader.hosted.limit_producers(1000));
+    send(&leader, 8, 0).unwrap();
+}

@@ -1,0 +1,21 @@
+//! The memory that the node keeps for clients, also for departed ones.
+
+use kalda_metrics::Page;
+
+use super::families::{
+    FETCH_SESSION_BYTES, FETCH_SESSIONS, MEMORY_LIMIT, PRODUCER_BYTES, PRODUCER_BYTES_MAX,
+    PRODUCER_IDS,
+};
+use crate::node::memory;
+use crate::replicas::producer_state;
+use crate::requests::broker::Broker;
+
+pub(super) fn write(broker: &Broker, page: &mut Page) {
+    page.single(&MEMORY_LIMIT, memory::limit());
+    page.single(&FETCH_SESSIONS, broker.clients.fetch_sessions.count());
+    page.single(&FETCH_SESSION_BYTES, broker.clients.fetch_sessions.size_bytes());
+    let producers = *broker.replicas.producer_state.lock();
+    page.single(&PRODUCER_IDS, producers.ids);
+    page.single(&PRODUCER_BYTES, producers.bytes);
+    page.single(&PRODUCER_BYTES_MAX, producer_state::bytes_max(&broker.node));
+}
