@@ -123,6 +123,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is about to refuse new producers"
           action: "Let applications reuse their producers, raise `producer.state.max.bytes`, or lower `producer.id.expiration.ms`."
+      - alert: KaldaLostRecords
+        expr: kalda_loss_timestamp_seconds > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} has lost {{ $labels.offsets }}"
+          action: "`kalda doctor` says where the records may still be. `kalda cluster accept-loss` ends the alert."
       - alert: KaldaEventLoopBusy
         expr: rate(kalda_thread_cpu_seconds_total{thread=~"kalda-[0-9]+"}[5m]) > 0.9
         for: 10m

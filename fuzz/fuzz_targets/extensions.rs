@@ -64,6 +64,7 @@ fn call(text: &str) {
         Call::Find(hash, topic) => calls::find(*hash, topic),
         Call::Erase(topic, query) => query.text(topic),
         Call::Store(query) => query.text(),
+        Call::Losses(query) => query.text(),
         Call::Node(query) => query.to_string(),
         Call::Registry(_) | Call::Controllers | Call::Jobs | Call::Life => return,
     };

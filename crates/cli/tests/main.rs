@@ -17,6 +17,7 @@ mod faults;
 mod full_disk;
 mod groups;
 mod kill;
+mod losses;
 mod nouns;
 mod records;
 mod released;

@@ -28,6 +28,7 @@ pub mod get_offsets;
 pub mod groups;
 pub mod input;
 pub mod jobs;
+mod journal;
 pub mod leader_election;
 pub mod log_dirs;
 pub mod metadata_quorum;

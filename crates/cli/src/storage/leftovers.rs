@@ -1,6 +1,6 @@
 //! `storage leftovers`: lists, keeps or removes the directories of partitions that a node does not
-//! use: those that the metadata does not contain, and those of interrupted moves. The node may be
-//! running.
+//! use: those that the metadata does not contain, and those of interrupted moves. It does the same for
+//! quarantined journals. The node may be running.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,6 +9,7 @@ use std::sync::Arc;
 use kalda_env::FsDisk;
 use kalda_model::TopicPartition;
 use kalda_server::BrokerConfig;
+use kalda_storage::journal::FileName;
 use kalda_storage::{LogDirectory, StorageError};
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::options::{Format, Parsed};
@@ -16,16 +17,15 @@ use kalda_tools::output::print_line;
 use kalda_tools::set_aside::{FUTURE, partition_of};
 use serde_json::json;
 
-/// The end of the name if the metadata does not contain the partition.
-/// The end of the name of a copy that is being made on another disk. A running node may use it.
 /// The argument of `--remove` for all of them.
 const ALL: &str = "all";
 
-/// A directory that was set aside.
+/// A directory or file that was set aside.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Leftover {
     path: PathBuf,
-    partition: TopicPartition,
+    /// `None` for a file of a journal.
+    partition: Option<TopicPartition>,
     bytes: u64,
 }
 
@@ -34,7 +34,7 @@ pub(super) fn run(parsed: &Parsed, config: &BrokerConfig) -> Outcome {
     let found = find(config)?;
     if let Some(name) = parsed.value("remove")? {
         for leftover in select(&found, name)? {
-            fs::remove_dir_all(&leftover.path).map_err(|error| failed(&leftover.path, &error))?;
+            remove(&leftover.path).map_err(|error| failed(&leftover.path, &error))?;
             print_line(&format!("Removed {}.", leftover.path.display()))?;
         }
         return Ok(());
@@ -45,7 +45,8 @@ pub(super) fn run(parsed: &Parsed, config: &BrokerConfig) -> Outcome {
     match Format::of(parsed)? {
         Format::Data(encoding) => {
             let one = |it: &Leftover| {
-                let (path, partition) = (it.path.display().to_string(), it.partition.to_string());
+                let (path, partition) =
+                    (it.path.display().to_string(), it.partition.as_ref().map(ToString::to_string));
                 json!({ "path": path, "partition": partition, "bytes": it.bytes })
             };
             encoding.print(&found.iter().map(one).collect())
@@ -56,14 +57,27 @@ pub(super) fn run(parsed: &Parsed, config: &BrokerConfig) -> Outcome {
 
 fn list(found: &[Leftover]) -> Outcome {
     for Leftover { path, partition, bytes } in found {
-        print_line(&format!("{}: {partition}, {bytes} bytes", path.display()))?;
+        let what = partition.as_ref().map_or("a journal".to_owned(), ToString::to_string);
+        print_line(&format!("{}: {what}, {bytes} bytes", path.display()))?;
     }
-    let Some(first) = found.first() else {
+    if found.is_empty() {
         return Ok(print_line("There are no leftovers.")?);
-    };
+    }
+    let import = "kalda topic import --bootstrap-server HOST:PORT --log-dir";
+    if let Some(first) = found.iter().find(|it| it.partition.is_some()) {
+        print_line(&format!(
+            "The cluster does not use them. To write the records to a topic: {import} {}",
+            first.path.display()
+        ))?;
+    }
+    if let Some(first) = found.iter().find(|it| it.partition.is_none()) {
+        print_line(&format!(
+            "A journal may have records that the partitions lack. To write them to a topic: {import} {} --quarantined --to-topic NAME",
+            first.path.with_file_name("TOPIC-PARTITION").display()
+        ))?;
+    }
     Ok(print_line(&format!(
-        "The cluster does not use them. To write the records to a topic: kalda topic import --bootstrap-server HOST:PORT --log-dir {}\nTo move all to another directory: --keep DIRECTORY. To delete them: --remove {ALL}, or the name of one.",
-        first.path.display()
+        "To move all to another directory: --keep DIRECTORY. To delete them: --remove {ALL}, or the name of one."
     ))?)
 }
 
@@ -74,16 +88,25 @@ fn find(config: &BrokerConfig) -> Outcome<Vec<Leftover>> {
         let is_running = matches!(opened, Err(StorageError::Locked { .. }));
         for entry in fs::read_dir(dir).map_err(|error| failed(dir, &error))? {
             let path = entry.map_err(|error| failed(dir, &error))?.path();
+            if let Some(FileName::Quarantined(_)) = FileName::of(&path) {
+                let bytes = path.metadata().map_err(|error| failed(&path, &error))?.len();
+                found.push(Leftover { path, partition: None, bytes });
+                continue;
+            }
             let Some(partition) = partition_of(&path).filter(|_| path.is_dir()) else { continue };
             if is_running && path.to_string_lossy().ends_with(FUTURE) {
                 continue;
             }
             let bytes = size(&path).map_err(|error| failed(&path, &error))?;
-            found.push(Leftover { path, partition, bytes });
+            found.push(Leftover { path, partition: Some(partition), bytes });
         }
     }
     found.sort_by(|a, b| a.path.cmp(&b.path));
     Ok(found)
+}
+
+fn remove(path: &Path) -> std::io::Result<()> {
+    if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
 }
 
 fn size(dir: &Path) -> std::io::Result<u64> {
@@ -103,7 +126,7 @@ fn select<'a>(found: &'a [Leftover], name: &str) -> Outcome<Vec<&'a Leftover>> {
     }
 }
 
-/// Moves a directory, also to another file system.
+/// Moves a leftover, also to another file system.
 fn keep(leftover: &Leftover, to: &Path) -> Outcome {
     let from = &leftover.path;
     let target = to.join(from.file_name().unwrap_or_default());
@@ -113,14 +136,19 @@ fn keep(leftover: &Leftover, to: &Path) -> Outcome {
     }
     if fs::rename(from, &target).is_err() {
         copy(from, &target).map_err(|error| failed(&target, &error))?;
-        fs::remove_dir_all(from).map_err(|error| failed(from, &error))?;
+        remove(from).map_err(|error| failed(from, &error))?;
     }
     Ok(print_line(&format!("Moved {} to {}.", from.display(), target.display()))?)
 }
 
-/// Copies the files of a directory. It gets its name when all of them are on disk.
+/// Copies a file, or those of a directory. The copy gets its name when all of them are on disk.
 fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
     let part = to.with_extension("part");
+    if from.is_file() {
+        fs::copy(from, &part)?;
+        fs::File::open(&part)?.sync_all()?;
+        return fs::rename(&part, to);
+    }
     fs::create_dir_all(&part)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
@@ -157,7 +185,7 @@ mod tests {
         fs::create_dir(&path).unwrap();
         fs::write(path.join("0.log"), "x").unwrap();
         let leftover =
-            Leftover { path: path.clone(), partition: TopicPartition::new("a", 0), bytes: 1 };
+            Leftover { path: path.clone(), partition: Some(TopicPartition::new("a", 0)), bytes: 1 };
         let to = dir.path().join("kept");
         keep(&leftover, &to).unwrap();
         assert!(!path.exists());

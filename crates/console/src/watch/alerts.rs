@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde_json::{Value, json};
 
 use super::measured::{Group, Measured};
+use kalda_extensions::calls::losses;
 use kalda_extensions::calls::node::DISK_IS_SHORT;
 
 /// An alert.
@@ -87,6 +88,7 @@ impl Rules {
         self.early_deletions(now_ms, measured, &mut all);
         certificates(now_ms, measured, &mut all);
         all.extend(tier(measured));
+        all.extend(lost_records(measured));
         all.extend(producer_ids(measured));
         all.extend(measured.failed_jobs.iter().map(failed_job));
         self.groups.retain(|name, _| measured.groups.contains_key(name));
@@ -155,6 +157,15 @@ fn producer_ids(measured: &Measured) -> Option<Alert> {
     (percent > PERCENT_MAX).then(|| {
         let text = format!("producer ids use {percent:.0} % of producer.state.max.bytes, above which new producers are refused");
         Alert { is_critical: percent > 100.0, ..alert("ProducerIds", "", text, "doctor".to_owned()) }
+    })
+}
+
+fn lost_records(measured: &Measured) -> Option<Alert> {
+    (measured.losses > 0.0).then(|| {
+        let more = (measured.losses > 1.0).then(|| format!(" and {} more", measured.losses - 1.0));
+        let text =
+            format!("records are lost in {}{}", measured.first_loss, more.unwrap_or_default());
+        Alert { is_critical: true, ..alert(losses::ALERT, "", text, "cluster losses".to_owned()) }
     })
 }
 
@@ -341,6 +352,19 @@ mod tests {
         };
         assert_eq!(fires(4, |_| Measured::of(&page(9))), ["ProducerIds"]);
         assert_eq!(fires(4, |_| Measured::of(&page(7))), [""; 0]);
+    }
+
+    #[test]
+    fn a_loss_is_an_alert_with_its_offsets() {
+        let page = "kalda_unaccepted_losses 2\n\
+            kalda_loss_timestamp_seconds{topic=\"t\",partition=\"1\",offsets=\"offsets 3 to 9\"} 5\n";
+        assert_eq!(fires(4, |_| Measured::of(page)), ["LostRecords"]);
+        assert!(
+            lost_records(&Measured::of(page))
+                .unwrap()
+                .text
+                .ends_with("t-1 (offsets 3 to 9) and 1 more")
+        );
     }
 
     #[test]

@@ -25,6 +25,9 @@ pub(super) struct Measured {
     /// The memory of producer ids, and its limit.
     pub(super) producer_bytes: f64,
     pub(super) producer_bytes_max: f64,
+    /// The number of losses that wait for an operator, and the partition and offsets of the first.
+    pub(super) losses: f64,
+    pub(super) first_loss: String,
     /// The kind and the topic of each job that fails.
     pub(super) failed_jobs: Vec<(String, String)>,
     pub(super) disks: BTreeMap<String, Disk>,
@@ -96,6 +99,11 @@ impl Measured {
                 }
                 "kalda_producer_state_bytes" => it.producer_bytes = value,
                 "kalda_producer_state_max_bytes" => it.producer_bytes_max = value,
+                "kalda_unaccepted_losses" => it.losses = value,
+                "kalda_loss_timestamp_seconds" if it.first_loss.is_empty() => {
+                    it.first_loss =
+                        format!("{}-{} ({})", label("topic"), label("partition"), label("offsets"));
+                }
                 "kalda_requests_total" => it.requests += value,
                 "kalda_request_bytes_total" if label("api") == "Produce" => it.bytes_in = value,
                 "kalda_request_duration_seconds_sum" if label("api") == "Produce" => {

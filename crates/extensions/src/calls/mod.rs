@@ -5,6 +5,7 @@
 
 pub mod backup;
 pub mod erase;
+pub mod losses;
 pub mod node;
 pub mod store;
 
@@ -30,6 +31,8 @@ pub enum Call<'a> {
     Erase(String, erase::Query),
     /// A query about the object store of tiered and diskless topics.
     Store(store::Query),
+    /// Lists or accepts lost records.
+    Losses(losses::Query),
     /// Returns the ids of the nodes with the controller role.
     Controllers,
     /// Returns the open and the failed jobs.
@@ -86,6 +89,8 @@ impl<'a> Call<'a> {
             erase::Query::parse(rest).map(|(topic, query)| Self::Erase(topic, query))
         } else if let Some(rest) = text.strip_prefix(store::PREFIX) {
             store::Query::parse(rest).map(Self::Store)
+        } else if let Some(rest) = text.strip_prefix(losses::PREFIX) {
+            losses::Query::parse(rest).map(Self::Losses)
         } else if text == crate::jobs::QUERY {
             Some(Self::Jobs)
         } else if text == crate::state::life::QUERY {
@@ -106,6 +111,8 @@ impl<'a> Call<'a> {
             Self::Find(..) => "FindKey",
             Self::Erase(..) => "Erase",
             Self::Store(_) => "Store",
+            Self::Losses(losses::Query::List) => "ListLosses",
+            Self::Losses(losses::Query::Accept(_)) => "AcceptLosses",
             Self::Life => "DescribeLife",
             Self::Controllers => "ListControllers",
             Self::Jobs => "ListJobs",
@@ -131,6 +138,8 @@ impl<'a> Call<'a> {
                 Right::AlterCluster
             }
             Self::Store(Store::Status) => Right::DescribeCluster,
+            Self::Losses(losses::Query::List) => Right::DescribeCluster,
+            Self::Losses(losses::Query::Accept(_)) => Right::AlterCluster,
             Self::Find(_, topic) => Right::ReadTopic(topic),
             Self::Erase(topic, Erase::Place(_) | Erase::Close(_)) => Right::Erase(topic),
             Self::Erase(topic, Erase::List | Erase::Status { .. }) => Right::WatchErasure(topic),

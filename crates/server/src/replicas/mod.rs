@@ -9,6 +9,7 @@ pub(crate) mod handovers;
 pub(crate) mod housekeeping;
 pub(crate) mod keys;
 pub(crate) mod load_report;
+pub(crate) mod losses;
 pub(crate) mod pending;
 pub(crate) mod producer_state;
 pub(crate) mod replica_fetcher;
@@ -32,6 +33,7 @@ use directory_move::Moves;
 use handovers::Handovers;
 use housekeeping::Housekeeper;
 use keys::Keys;
+use losses::Losses;
 use pending::PendingLogs;
 use producer_state::ProducerState;
 use replica_fetcher::Fetchers;
@@ -59,6 +61,7 @@ pub(crate) struct Replicas {
     pub(crate) moves: Moves,
     pub(crate) cleaner: Cleaner,
     pub(crate) keys: Keys,
+    pub(crate) losses: Losses,
     pub(crate) producer_state: ProducerState,
     pub(crate) housekeeper: Housekeeper,
     pub(crate) space: Space,
@@ -84,6 +87,7 @@ impl Replicas {
             moves: Moves::default(),
             cleaner: Cleaner::default(),
             keys: Keys::default(),
+            losses: Losses::default(),
             producer_state: ProducerState::default(),
             housekeeper: Housekeeper::default(),
             space: Space::default(),

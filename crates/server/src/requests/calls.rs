@@ -1,6 +1,7 @@
 //! Passes each of Kalda's own calls to its handler. `authorization/calls.rs` has checked its right.
 
 use kalda_extensions::calls::Call;
+use kalda_extensions::calls::losses::{Query, Reply};
 use kalda_extensions::calls::node::NodeQuery;
 use kalda_partitions::Room;
 use kalda_protocol::ErrorCode;
@@ -9,7 +10,7 @@ use super::dispatch::RequestContext;
 use super::metrics::{clients, topic_bytes};
 use super::{backup, jobs, keys, registry};
 use crate::node::Node;
-use crate::replicas::tier;
+use crate::replicas::{losses, tier};
 
 /// The result of the call with this text; empty for one of a later release.
 pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, ErrorCode> {
@@ -22,6 +23,7 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Find(hash, topic) => Box::pin(keys::find::select(cx, hash, topic)).await,
         Call::Erase(topic, query) => Box::pin(keys::erase::select(cx, &topic, query)).await,
         Call::Store(query) => Ok(Box::pin(tier::serve(&broker.replicas, query)).await),
+        Call::Losses(query) => Ok(serde_json::json!(Box::pin(losses(cx, query)).await).to_string()),
         Call::Jobs => Ok(serde_json::json!(jobs::shown(cx)).to_string()),
         Call::Life => Ok(serde_json::json!(broker.node.image().life()).to_string()),
         Call::Controllers => Ok(controllers(&broker.node)),
@@ -30,6 +32,19 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Node(NodeQuery::ShortDisks) => Ok(short_disks(&broker.node)),
         Call::Node(query) => Ok(broker.watch.select(query).await),
     }
+}
+
+async fn losses(cx: &RequestContext, query: Query) -> Reply {
+    let control = &cx.broker.cluster.access_control;
+    let mut found = match query {
+        Query::List => losses::list(&cx.broker.replicas),
+        Query::Accept(topic) => losses::accept(&cx.broker.replicas, topic).await?,
+    };
+    // The cluster must not look healthy to a user who may not see the topic.
+    for loss in found.iter_mut().filter(|it| !control.shows_topic(&cx.caller, &it.topic)) {
+        loss.topic = "(hidden)".to_owned();
+    }
+    Ok(found)
 }
 
 /// The registration of a controller outlives its role, so a node speaks for itself.

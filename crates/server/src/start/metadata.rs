@@ -19,6 +19,7 @@ use kalda_storage::{AppendError, Blame, Log, OpenOptions, RecoveryReport, Replay
 use parking_lot::Mutex;
 
 use super::directories::unusable;
+use super::losses::Recovered;
 use crate::config::BrokerConfig;
 use crate::node::Environment;
 use crate::node::Node;
@@ -202,6 +203,7 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     let broker = &hosting.broker;
     let one = &hosting.opened.all[index];
     let storage = &one.directory.storage;
+    broker.replicas.losses.load(&*broker.node.disk, storage.path())?;
     super::shrunk::rename_found(&*broker.node.rng, &hosting.image, &one.directory)?;
     let found = storage.partitions()?;
     if let Some(first) = found.set_aside.first() {
@@ -237,10 +239,9 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     for worker in workers {
         assert!(worker.join() == Ended::Done, "a thread that opened logs panicked");
     }
-    match share.failed.lock().take() {
-        Some(error) => Err(error),
-        None => Ok(()),
-    }
+    let saved = broker.replicas.losses.on_opened(&*broker.node.disk, storage.path());
+    hosting.hosted.lock().has_lost |= broker.replicas.losses.awaits_copies();
+    share.failed.lock().take().map_or(saved, Err)
 }
 
 /// Whether the journal has records of a replica of this broker whose directory is gone. `present` is sorted.
@@ -255,6 +256,11 @@ fn lacks_logs(hosting: &Hosting, one: &OpenedDirectory, present: &[TopicPartitio
     for name in &lacking {
         let path = one.directory.shown_path();
         tracing::error!("{name} is not in {path}, whose journal has its newest records");
+        if let Some(topic) = hosting.image.topics.by_name(&name.topic) {
+            let (replicas, start) = (&hosting.broker.replicas, one.log_starts.get(name).copied());
+            Recovered { replicas, home: one, topic, index: name.partition }
+                .on_absent(start.unwrap_or(Offset::ZERO));
+        }
         one.directory.journal.keep_old_files();
     }
     !lacking.is_empty()
@@ -372,6 +378,8 @@ fn host_one(
         }
         set_aside(&*broker.node.rng, &twin.directory(), name, reason)?;
     }
+    Recovered { replicas: &broker.replicas, home: one, topic, index: name.partition }
+        .on_opened(&log, &report, displaced);
     let is_whole = report.missing.is_none() && report.quarantined.is_empty();
     let settings = Arc::clone(settings);
     let high_watermark = one.high_watermarks.get(name).copied().unwrap_or(Offset::ZERO);

@@ -4,6 +4,7 @@ mod cluster_id;
 mod directories;
 pub(crate) mod listener;
 mod local;
+mod losses;
 mod metadata;
 pub(crate) mod metadata_publisher;
 mod observed;
@@ -438,6 +439,8 @@ fn serve_clients(broker: &Arc<Broker>, acceptors: Vec<impl Future<Output = ()> +
         spawn_essential(broker, "the tables", crate::services::tables::run(Arc::clone(broker)));
         let expire = crate::requests::handlers::fetch::expire_sessions(Arc::clone(broker));
         spawn_essential(broker, "the fetch sessions", expire);
+        let losses = crate::replicas::losses::run(Arc::clone(&broker.replicas));
+        spawn_essential(broker, "the lost records", losses);
         Cleaner::start(&broker.replicas);
         crate::replicas::keys::Keys::start(&broker.replicas);
     }

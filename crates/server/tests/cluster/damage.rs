@@ -105,3 +105,20 @@ fn damage_is_repaired_although_no_client_reads_it() {
     flip(&cluster.log_file(damaged, "t-0"));
     assert_repaired(&cluster, damaged);
 }
+
+#[test]
+fn a_loss_that_other_replicas_make_good_is_not_reported() {
+    let mut cluster = Cluster::start(3, &[]);
+    let node = with_records(&cluster, &[2, 1, 3]);
+    cluster.stop_node(node);
+    let log = cluster.log_file(node, "t-0");
+    let dir = log.ancestors().nth(2).unwrap();
+    std::fs::write(&log, "").unwrap();
+    std::fs::remove_file(dir.join(".kafka_cleanshutdown")).unwrap();
+    cluster.start_node(node);
+    // Only a start that has found a loss writes the file.
+    await_some("the end of the loss", || {
+        (std::fs::read(dir.join(".kalda_losses")).unwrap() == b"[]").then_some(())
+    });
+    assert_eq!(records(&std::fs::read(log).unwrap().into()).len(), BATCHES);
+}

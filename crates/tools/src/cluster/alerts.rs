@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::BrokerEndpoint;
 use kalda_client::{Admin, Error};
+use kalda_extensions::calls::losses::ALERT as LOST_RECORDS;
 use kalda_extensions::calls::node::{DISK_IS_SHORT, NodeQuery};
 use kalda_model::BrokerId;
 use serde_json::{Value, json};
@@ -14,7 +15,7 @@ use tokio::task::JoinSet;
 use crate::failure::cause;
 
 /// Alerts about the current state, which the report contains already.
-const CURRENT: &[&str] = &["LeaderlessPartitions", "UnderMinIsr"];
+const CURRENT: &[&str] = &["LeaderlessPartitions", "UnderMinIsr", LOST_RECORDS];
 /// The rule of a broker that does not respond to this client.
 const UNREACHABLE: &str = "UnreachableBroker";
 /// The rule of a disk with little free space.
@@ -46,7 +47,8 @@ pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Valu
         async move {
             let alerts = admin.query_kalda(id, &NodeQuery::Alerts.to_string()).await?;
             let short = admin.query_kalda(id, &NodeQuery::ShortDisks.to_string()).await?;
-            Ok(with_short_disks(parse(&alerts), &short))
+            let lost = super::losses::alerts(&admin, id).await?;
+            Ok([with_short_disks(parse(&alerts), &short), lost].concat())
         }
     });
     let results = results.await;
@@ -111,6 +113,11 @@ pub(super) fn refused_clients(alerts: &[Value]) -> impl Iterator<Item = &str> {
         is_short || is_of(UNREACHABLE) || (is_of(CERTIFICATE) && alert["isCritical"] == true)
     };
     alerts.iter().filter(is_refused).filter_map(|alert| alert["text"].as_str())
+}
+
+/// The texts of the alerts about lost records.
+pub(super) fn lost_records(alerts: &[Value]) -> impl Iterator<Item = &str> {
+    alerts.iter().filter(|it| it["rule"] == LOST_RECORDS).filter_map(|it| it["text"].as_str())
 }
 
 #[cfg(test)]

@@ -250,7 +250,8 @@ impl HealthReport {
         if let Ok(quorum) = &state.quorum {
             self.add_reasons_of_quorum(state, quorum);
         }
-        for why in alerts::refused_clients(&state.alerts) {
+        for why in alerts::refused_clients(&state.alerts).chain(alerts::lost_records(&state.alerts))
+        {
             self.add(Health::Degraded, why.to_owned());
         }
         if !self.under_replicated.is_empty() {

@@ -1,9 +1,11 @@
 //! `cluster`: shows the cluster id, the nodes and the health of the cluster, and unregisters
-//! brokers and controllers, as `kafka-cluster` does. `health` is not part of Kafka's tool.
+//! brokers and controllers, as `kafka-cluster` does. `health`, `losses` and `accept-loss` are not part of
+//! Kafka's tool.
 
 mod alerts;
 mod endpoints;
 mod health;
+mod losses;
 mod voters;
 
 pub(crate) use alerts::from_each;
@@ -25,7 +27,7 @@ use crate::output::print_line;
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kafka-cluster {cluster-id,unregister,unregister-controller,list-endpoints,api-versions,health} (--bootstrap-server HOST:PORT | --bootstrap-controller HOST:PORT)",
+        about: "usage: kafka-cluster {cluster-id,unregister,unregister-controller,list-endpoints,api-versions,health,losses,accept-loss} (--bootstrap-server HOST:PORT | --bootstrap-controller HOST:PORT)",
         options: &[
             BOOTSTRAP_SERVER,
             BOOTSTRAP_CONTROLLER,
@@ -45,6 +47,8 @@ const TOOL: Commands = Commands {
                 "list-endpoints: also show fenced brokers.",
                 Show::Yes,
             ),
+            ("topic", Arg::Text("topic"), "losses, accept-loss: only this topic.", Show::Yes),
+            ("all", Arg::None, "accept-loss: all topics.", Show::Yes),
         ],
     },
     names: &[
@@ -54,6 +58,8 @@ const TOOL: Commands = Commands {
         "list-endpoints",
         "api-versions",
         "health",
+        "losses",
+        "accept-loss",
     ],
     shorts: &[
         ("-b", "--bootstrap-server"),
@@ -65,7 +71,7 @@ const TOOL: Commands = Commands {
 };
 
 /// The help under the name `kalda cluster`.
-const OWN_HELP: &str = "usage: kalda cluster {health,cluster-id,list-endpoints,api-versions,unregister,unregister-controller}\n\n  health  shows the nodes, the partitions that need attention, and the alerts\n\nThe other commands are those of Kafka's tool. They need -b or --profile.\n\nExample: kalda cluster health";
+const OWN_HELP: &str = "usage: kalda cluster {health,losses,accept-loss,cluster-id,list-endpoints,api-versions,unregister,unregister-controller}\n\n  health       shows the nodes, the partitions that need attention, and the alerts\n  losses       lists the records that brokers have lost\n  accept-loss  ends the reports of a loss, and deletes nothing\n\nThe other commands are those of Kafka's tool. They need -b or --profile.\n\nExample: kalda cluster health";
 
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
@@ -77,7 +83,8 @@ pub fn run(call: &Call) -> Outcome {
     }
     let Some(Chosen { command, mut parsed, .. }) = TOOL.parse(call)? else { return Ok(()) };
     // The other commands are Kafka's, which have no default address.
-    if !parsed.has("bootstrap-controller") && (command == "health" || parsed.has("profile")) {
+    let is_own = ["health", "losses", "accept-loss"].contains(&command);
+    if !parsed.has("bootstrap-controller") && (is_own || parsed.has("profile")) {
         crate::profile::apply(&mut parsed)?;
     }
     TOOL.check_servers(&call.name, &parsed)?;
@@ -89,6 +96,8 @@ pub fn run(call: &Call) -> Outcome {
         }
         "api-versions" => broker_api_versions::print(&parsed),
         "list-endpoints" => endpoints::list(&parsed),
+        "losses" => losses::list(&parsed),
+        "accept-loss" => losses::accept(&parsed),
         _ => health::run(&parsed),
     }
 }

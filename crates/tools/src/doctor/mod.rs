@@ -3,6 +3,7 @@
 //! It connects as clients do, to the address that each broker advertises. It changes nothing.
 
 mod data;
+mod losses;
 mod machine;
 mod nodes;
 mod systemd;
@@ -148,6 +149,7 @@ async fn examine(client: &Client, target: &Target, notes: &mut Vec<String>) -> V
     ];
     checked.extend(work::jobs(&admin, target).await.map(|findings| ("Jobs", findings)));
     checked.extend(work::producers(&state, target).map(|findings| ("Producers", findings)));
+    checked.extend(losses::check(&state, target).map(|findings| ("Lost records", findings)));
     checked.push(machine);
     checked
 }

@@ -4,6 +4,7 @@
 
 pub(crate) mod group_json;
 mod index;
+mod journal;
 mod metadata_json;
 pub(crate) mod remote_log;
 pub(crate) mod segment;
@@ -15,6 +16,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
 use std::path::Path;
+
+use kalda_storage::journal::FileName;
 
 use crate::call::Call;
 use crate::failure::{Blame, Failure, Outcome};
@@ -34,7 +37,7 @@ const GRAMMAR: Grammar = Grammar {
         (
             "files",
             Arg::Text("file1, file2, ..."),
-            "REQUIRED: The files, separated by commas: .log, .checkpoint, .index, .timeindex, .txnindex, .snapshot.",
+            "REQUIRED: The files, separated by commas: .log, .checkpoint, .index, .timeindex, .txnindex, .snapshot, kalda-journal-N.",
             Show::Yes,
         ),
         ("index-sanity-check", Arg::None, "Only check the size of an index.", Show::Yes),
@@ -197,6 +200,7 @@ fn dump(
         "timeindex" => index::dump_times(path, mode, output, findings),
         "txnindex" => snapshot::dump_aborted(path, output),
         "snapshot" => snapshot::dump_producers(path, output),
+        _ if FileName::of(path).is_some() => journal::dump(path, depth, output),
         _ => {
             output.flush()?;
             complain!("Ignoring unknown file {file}");

@@ -110,7 +110,7 @@ fn time_name(batch: &BatchView<'_>) -> &'static str {
     }
 }
 
-fn batch_line(batch: &BatchView<'_>, position: u64) -> String {
+pub(super) fn batch_line(batch: &BatchView<'_>, position: u64) -> String {
     let horizon = batch.delete_horizon_ms();
     let horizon =
         horizon.map_or_else(|| "OptionalLong.empty".to_owned(), |ms| format!("OptionalLong[{ms}]"));
@@ -135,7 +135,7 @@ fn batch_line(batch: &BatchView<'_>, position: u64) -> String {
     )
 }
 
-fn dump_records(
+pub(super) fn dump_records(
     batch: &BatchView<'_>,
     depth: Depth,
     output: &mut impl Write,

@@ -7,6 +7,7 @@ mod dead_letters;
 mod erase;
 mod erase_preview;
 mod file;
+mod journaled;
 mod line;
 mod placement;
 mod replica;
@@ -31,6 +32,7 @@ use crate::progress::Progress;
 use crate::whole_file::{Readers, WholeFile};
 
 use file::Export;
+use journaled::Part;
 use line::{Count, Entry, Shape};
 use replica::Replica;
 pub(crate) use settings::VIEW_SOURCE;
@@ -65,6 +67,12 @@ const TOOL: Commands = Commands {
                 "log-dir",
                 Arg::Text("directory"),
                 "Import: the directory of a replica, such as one that a node has set aside, instead of a file.",
+                Show::Yes,
+            ),
+            (
+                "quarantined",
+                Arg::None,
+                "Import: only the records of --log-dir that its segments lack and a quarantined journal has.",
                 Show::Yes,
             ),
             (
@@ -154,10 +162,14 @@ pub fn run(call: &Call) -> Outcome {
 fn refuse_unused(call: &Call, chosen: &Chosen) -> Outcome {
     let Chosen { command, operand, parsed } = chosen;
     let (unused, hint): (&[&str], _) = match *command {
-        "copy" => {
-            (&["file", "log-dir"], "it reads --topic, and writes to --to-topic or --to-server")
-        }
-        "export" => (&["log-dir", "to-server", "to-topic"], "it reads --topic, and writes --file"),
+        "copy" => (
+            &["file", "log-dir", "quarantined"],
+            "it reads --topic, and writes to --to-topic or --to-server",
+        ),
+        "export" => (
+            &["log-dir", "quarantined", "to-server", "to-topic"],
+            "it reads --topic, and writes --file",
+        ),
         _ => (&["to-server"], "it reads --file or --log-dir, and writes to --bootstrap-server"),
     };
     let option = unused.iter().find(|name| parsed.has(name)).map(|name| format!("--{name}"));
@@ -266,8 +278,12 @@ impl Source {
 
 async fn import(to: &Client, parsed: &Parsed) -> Outcome {
     TOOL.grammar.forbid(parsed, "log-dir", &["file"])?;
+    let part = if parsed.has("quarantined") { Part::Quarantined } else { Part::Whole };
+    if part == Part::Quarantined {
+        TOOL.grammar.require(parsed, &["log-dir"])?;
+    }
     let mut source = match parsed.value("log-dir")? {
-        Some(dir) => Source::Replica(Replica::open(dir)?),
+        Some(dir) => Source::Replica(Replica::open(dir, part)?),
         None => Source::Export(Export::open(parsed.value("file")?)?),
     };
     let (mut shape, records) = match &source {

@@ -12,6 +12,7 @@ use kalda_client::Record;
 use kalda_model::TopicPartition;
 use kalda_records::{BatchView, ControlType, RecordIter};
 
+use super::journaled::{Journaled, Part};
 use super::line::{Entry, Shape};
 use crate::dump_log::segment::{Reader, payload};
 use crate::failure::{Failure, Outcome};
@@ -25,6 +26,9 @@ pub(super) struct Replica {
     partition: TopicPartition,
     segments: IntoIter<PathBuf>,
     current: Option<Reader<BufReader<File>>>,
+    /// The number of batches to read from the segments, and those that follow them.
+    stored_left: u64,
+    journaled: IntoIter<Vec<u8>>,
     aborted: Aborted,
     batch: IntoIter<Entry>,
     pub(super) records: u64,
@@ -32,7 +36,7 @@ pub(super) struct Replica {
 
 impl Replica {
     /// Opens the directory, and finds the transactions that were not committed.
-    pub(super) fn open(dir: &str) -> Outcome<Self> {
+    pub(super) fn open(dir: &str, part: Part) -> Outcome<Self> {
         let path = Path::new(dir);
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let partition = partition_of(path).or_else(|| TopicPartition::from_directory_name(name));
@@ -45,21 +49,41 @@ impl Replica {
             paths.filter(|path| path.extension().is_some_and(|kind| kind == "log")).collect();
         // Their names are their first offsets, with leading zeros.
         segments.sort();
+        let journaled = Journaled::read(path, partition.partition, part);
+        let mut journaled = journaled.map_err(|error| failed(path, &error))?;
         let mut scan = Scan::default();
         for segment in &segments {
             let mut reader = open(segment)?;
             while let Some(bytes) = reader.next_batch().map_err(|error| failed(segment, &error))? {
-                let Ok(batch) = BatchView::new(&bytes) else { break };
-                if batch.header().is_placeholder() {
-                    return Err(is_diskless(&partition));
+                let batch = BatchView::new(&bytes)
+                    .map_err(|error| Failure::Message(format!("{partition}: {error}")))?;
+                // A power failure tears the end that the journal has.
+                if Some(segment) == segments.last()
+                    && journaled.continues_at(scan.end)
+                    && !batch.is_intact()
+                {
+                    break;
                 }
-                scan.add(&batch)?;
+                journaled.on_stored(&batch);
+                scan.add(&batch, &partition)?;
             }
+        }
+        if part == Part::Quarantined {
+            scan = Scan::default();
+        }
+        let (stored_left, journaled) = (scan.batches, journaled.finish(part));
+        for batch in journaled.iter().flat_map(|bytes| BatchView::new(bytes)) {
+            if batch.base_offset().0 != scan.end {
+                scan.on_gap();
+            }
+            scan.add(&batch, &partition)?;
         }
         Ok(Self {
             partition,
             segments: segments.into_iter(),
             current: None,
+            stored_left,
+            journaled: journaled.into_iter(),
             records: scan.records,
             aborted: scan.finish(),
             batch: Vec::new().into_iter(),
@@ -79,13 +103,21 @@ impl Replica {
             if let Some(entry) = self.batch.next() {
                 return Ok(Some(entry));
             }
+            if self.stored_left == 0 {
+                let Some(bytes) = self.journaled.next() else { return Ok(None) };
+                self.batch = self.entries(&bytes)?.into_iter();
+                continue;
+            }
             let Some(reader) = &mut self.current else {
                 let Some(segment) = self.segments.next() else { return Ok(None) };
                 self.current = Some(open(&segment)?);
                 continue;
             };
             match reader.next_batch()? {
-                Some(bytes) => self.batch = self.entries(&bytes)?.into_iter(),
+                Some(bytes) => {
+                    self.stored_left -= 1;
+                    self.batch = self.entries(&bytes)?.into_iter();
+                }
                 None => self.current = None,
             }
         }
@@ -124,13 +156,20 @@ impl Replica {
 /// Finds the transactions whose records a reader of committed records does not see.
 #[derive(Default)]
 struct Scan {
+    batches: u64,
+    /// The offset behind the last batch.
+    end: i64,
     records: u64,
     open: BTreeMap<i64, i64>,
     aborted: Aborted,
 }
 
 impl Scan {
-    fn add(&mut self, batch: &BatchView<'_>) -> Outcome {
+    fn add(&mut self, batch: &BatchView<'_>, partition: &TopicPartition) -> Outcome {
+        if batch.header().is_placeholder() {
+            return Err(is_diskless(partition));
+        }
+        (self.batches, self.end) = (self.batches + 1, batch.next_offset().0);
         let (producer, at) = (batch.producer_id().0, batch.base_offset().0);
         if !batch.is_control() {
             self.records += u64::try_from(batch.count()).unwrap_or_default();
@@ -147,6 +186,12 @@ impl Scan {
             self.aborted.push((producer, begun, at));
         }
         Ok(())
+    }
+
+    /// The missing batches may have aborted the open transactions.
+    fn on_gap(&mut self) {
+        let open = std::mem::take(&mut self.open).into_iter();
+        self.aborted.extend(open.map(|(producer, at)| (producer, at, self.end)));
     }
 
     /// Transactions without an end were not committed.

@@ -171,6 +171,11 @@ families! { ALL;
     EARLY_DELETED: Counter "kalda_log_dir_early_deleted_bytes_total" ["path"] "bytes",
         "Size of segments that were deleted before their retention because of log.retention.total.bytes.";
 
+    LOSSES: Gauge "kalda_unaccepted_losses" [] "losses",
+        "Losses of records in the partitions of this broker that no replica has made good and no operator has accepted.";
+    LOSS_TIME: Gauge "kalda_loss_timestamp_seconds" ["topic", "partition", "offsets"] "seconds",
+        "When the broker found such a loss, for the first 100. kalda cluster losses lists all.";
+
     JOURNAL_BYTES: Gauge "kalda_log_dir_journal_bytes" ["path"] "bytes",
         "Size of the files of the journal. 0 while the log directory needs none.";
 

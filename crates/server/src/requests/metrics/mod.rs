@@ -10,6 +10,7 @@ mod families;
 mod groups;
 pub(crate) mod health;
 mod lag;
+mod losses;
 mod machine;
 mod memory;
 pub(crate) mod page;

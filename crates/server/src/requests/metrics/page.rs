@@ -15,7 +15,7 @@ use super::groups::Groups;
 use super::lag::Lags;
 use super::machine;
 use super::topics::Topics;
-use super::{memory, tier, views};
+use super::{losses, memory, tier, views};
 use crate::requests::broker::Broker;
 use crate::requests::console;
 
@@ -83,6 +83,7 @@ impl Pages {
         broker.clients.connections.write(broker, &mut page);
         clients::write(&broker.clients.metrics.activities, &mut page);
         machine::write(broker, &mut page);
+        losses::write(&broker.replicas, &mut page);
         memory::write(broker, &mut page);
         cluster::write_quorum(broker, quorum.as_ref(), &mut page);
         if is_reporter {

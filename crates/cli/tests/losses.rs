@@ -1,0 +1,117 @@
+//! What operators do to a journal after a power failure, and what the tools then say.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use kalda_protocol::messages::produce::PartitionProduceData;
+use tempfile::TempDir;
+
+use crate::client::{batch, produce_request};
+use crate::process::Broker;
+
+/// Enough small syncs at once for a journal, also on a slow disk.
+const BUSY_PARTITIONS: i32 = 20;
+
+/// A log directory in which `t-0` has one record in its segment, and five only in the journal.
+struct Crashed(TempDir);
+
+impl Crashed {
+    fn new() -> Self {
+        // The usual directory may be in memory, and then gets no journal.
+        let home = Self(tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap());
+        let broker = home.start("a");
+        let mut client = broker.client();
+        client.create("t", 1, &[]);
+        client.create("busy", BUSY_PARTITIONS, &[]);
+        client.produce_ok("t", 0, batch(["value 0"]));
+        let segment = home.path("a/t-0/00000000000000000000.log");
+        let synced = fs::read(&segment).unwrap();
+        let mut busy = produce_request("busy", 0, -1, batch(["warming"]));
+        let all = &mut busy.topic_data[0].partition_data;
+        *all = (0..BUSY_PARTITIONS)
+            .map(|index| PartitionProduceData { index, ..all[0].clone() })
+            .collect();
+        let has_journal = (0..5_000).any(|_| {
+            client.call(9, &busy);
+            home.path("a/kalda-journal-1").exists()
+        });
+        assert!(has_journal);
+        (1..6).for_each(|n| _ = client.produce_ok("t", 0, batch([format!("value {n}")])));
+        broker.kill();
+        fs::write(segment, synced).unwrap();
+        home
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn start(&self, dir: &str) -> Broker {
+        let settings = [("log.retention.ms", "-1")];
+        Broker::start(self.path(dir).to_str().unwrap(), &self.path("output"), &settings)
+    }
+
+    /// Runs a tool, checks its exit code, and returns its output.
+    fn run(&self, line: &str, code: i32) -> String {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
+        let output = command.current_dir(&self.0).args(line.split(' ')).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    fn ask(&self, broker: &Broker, line: &str, code: i32) -> String {
+        self.run(&format!("{line} --bootstrap-server {}", broker.address), code)
+    }
+}
+
+#[test]
+fn an_old_marker_of_a_clean_shutdown_does_not_overrule_the_journal() {
+    let home = Crashed::new();
+    fs::write(home.path("a/.kafka_cleanshutdown"), r#"{"version":0,"brokerEpoch":1}"#).unwrap();
+    let broker = home.start("a");
+    assert_eq!(broker.client().read_all("t", 0, 0).len(), 6);
+    home.ask(&broker, "cluster losses", 0);
+}
+
+#[test]
+fn the_tools_read_the_journal_of_a_crash_image() {
+    let home = Crashed::new();
+    let dumped =
+        home.run("dump-log --print-data-log --files a/kalda-journal-0,a/kalda-journal-1", 0);
+    assert!(dumped.contains("payload: value 5"), "{dumped}");
+    let other = home.start("b");
+    home.ask(&other, "topic import --log-dir a/t-0", 0);
+    assert_eq!(other.client().read_all("t", 0, 0).len(), 6);
+}
+
+#[test]
+fn a_loss_is_reported_across_restarts_until_it_is_accepted() {
+    let home = Crashed::new();
+    for file in ["a/kalda-journal-0", "a/kalda-journal-1"].map(|name| home.path(name)) {
+        let mut bytes = fs::read(&file).unwrap();
+        if let Some(at) = bytes.windows(7).position(|it| it == b"value 2") {
+            bytes[at] ^= 1;
+            fs::write(file, bytes).unwrap();
+        }
+    }
+    let broker = home.start("a");
+    broker.client().produce_ok("t", 0, batch(["new"; 10]));
+    broker.stop();
+    let broker = home.start("a");
+    for tool in ["doctor", "cluster health", "cluster losses"] {
+        let said = home.ask(&broker, tool, 1);
+        assert!(said.contains("t-0 (offsets 2 to 5)"), "{said}");
+    }
+    home.ask(&broker, "topic import --log-dir a/t-0 --quarantined --to-topic rescued", 0);
+    let rescued = broker.client().read_all("rescued", 0, 0);
+    assert_eq!((rescued.len(), &rescued[0].value[..]), (3, &b"value 3"[..]));
+    fs::write(home.path("node.properties"), "log.dirs=a").unwrap();
+    assert!(home.run("storage leftovers -c node.properties", 0).contains(".quarantine: a journal"));
+    home.run("storage leftovers -c node.properties --remove all", 0);
+    home.ask(&broker, "cluster accept-loss --topic busy", 0);
+    home.ask(&broker, "cluster health", 1);
+    home.ask(&broker, "cluster accept-loss --all", 0);
+    broker.kill();
+    home.ask(&home.start("a"), "cluster health", 0);
+}

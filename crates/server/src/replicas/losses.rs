@@ -1,0 +1,202 @@
+//! Remembers lost records until other replicas have made the loss good, or an operator accepts it.
+//!
+//! The start finds the losses, and writes them to their log directory before the evidence goes. A replica
+//! that rejoins the ISR under another leader has lost nothing. One that leads makes its loss final.
+
+mod entry;
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use kalda_env::Disk;
+use kalda_extensions::calls::losses::{Loss, Reply};
+use kalda_model::Offset;
+use kalda_storage::StorageError;
+use parking_lot::Mutex;
+
+use crate::replicas::Replicas;
+pub(crate) use entry::Entry;
+use entry::{Role, Seen};
+
+/// A JSON array of entries. Kafka and earlier releases ignore the file.
+const FILE: &str = ".kalda_losses";
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
+
+type ByDirectory = BTreeMap<PathBuf, Vec<Entry>>;
+
+/// The losses of this broker.
+#[derive(Debug, Default)]
+pub(crate) struct Losses {
+    current: Mutex<ByDirectory>,
+    /// What the files have. Locked first, and during a write, so no event loop may wait for it.
+    saved: Mutex<ByDirectory>,
+}
+
+impl Losses {
+    /// Reads the losses of earlier runs.
+    pub(crate) fn load(&self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+        let path = dir.join(FILE);
+        let bytes = match disk.read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            read => read.map_err(|source| StorageError::Disk { path: path.clone(), source })?,
+        };
+        let entries: Vec<Entry> = serde_json::from_slice(&bytes).unwrap_or_else(|error| {
+            tracing::error!(
+                "records were lost earlier, but their list {} is damaged: {error}",
+                path.display()
+            );
+            Vec::new()
+        });
+        self.saved.lock().insert(dir.to_owned(), entries.clone());
+        self.current.lock().insert(dir.to_owned(), entries);
+        Ok(())
+    }
+
+    /// Adds a loss that this start has found.
+    pub(crate) fn add(&self, dir: &Path, entry: Entry) {
+        self.current.lock().entry(dir.to_owned()).or_default().push(entry);
+    }
+
+    /// Stores the losses of a directory whose logs are open. It waits for the disk.
+    pub(crate) fn on_opened(&self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+        // A start that was interrupted has found the same.
+        if let Some(entries) = self.current.lock().get_mut(dir) {
+            entries.sort_by(|one, other| one.key().cmp(&other.key()));
+            entries.dedup_by(|one, other| one.key() == other.key());
+        }
+        self.save(disk, dir, |_| false).map(drop)
+    }
+
+    /// Whether a replica has yet to copy what it has lost. Then the broker must not count as clean.
+    pub(crate) fn awaits_copies(&self) -> bool {
+        self.current.lock().values().flatten().any(|it| !it.loss.is_final())
+    }
+
+    /// Writes the file without the accepted losses, and only then forgets and returns them.
+    fn save(
+        &self,
+        disk: &dyn Disk,
+        dir: &Path,
+        is_accepted: impl Fn(&Loss) -> bool,
+    ) -> Result<Vec<Loss>, StorageError> {
+        let mut saved = self.saved.lock();
+        let Some(mut entries) = self.current.lock().get(dir).cloned() else {
+            return Ok(Vec::new());
+        };
+        let accepted: Vec<_> = entries.extract_if(.., |it| is_accepted(&it.loss)).collect();
+        if saved.get(dir) != Some(&entries) {
+            let path = dir.join(FILE);
+            let written = disk.replace(&path, serde_json::json!(entries).to_string().as_bytes());
+            written.map_err(|source| StorageError::Disk { path, source })?;
+            saved.insert(dir.to_owned(), entries);
+        }
+        if let Some(current) = self.current.lock().get_mut(dir) {
+            current.retain(|it| {
+                accepted.binary_search_by(|other| other.key().cmp(&it.key())).is_err()
+            });
+        }
+        Ok(accepted.into_iter().map(|it| it.loss).collect())
+    }
+}
+
+/// Follows the losses until none is left. It begins when the broker has registered with them.
+pub(crate) async fn run(replicas: Arc<Replicas>) {
+    let (losses, mut logged) = (&replicas.losses, 0);
+    let mut published = replicas.node.subscribe();
+    loop {
+        let seen = replicas.node.published_end();
+        let all = list(&replicas);
+        let lost: Vec<_> = all.iter().filter(|it| it.is_final()).collect();
+        if lost.len() > std::mem::replace(&mut logged, lost.len()) {
+            tracing::warn!(
+                "{} partitions continue without lost records, such as {}. `kalda doctor` says what to do",
+                lost.len(),
+                lost[0]
+            );
+        }
+        let is_saved = losses.saved.try_lock().is_some_and(|it| *it == *losses.current.lock());
+        if is_saved && all.is_empty() {
+            return;
+        }
+        if !is_saved && let Err(error) = save_all(&replicas, |_| false).await {
+            tracing::debug!("the list of lost records is written later: {error}");
+        }
+        // An election must be on disk soon, so it is not left to the timer.
+        tokio::select! {
+            biased;
+            () = replicas.node.stopping() => return,
+            () = published.wait_for(|end| *end > seen), if lost.len() < all.len() => {}
+            () = tokio::time::sleep(LOOK_AGAIN) => {}
+        }
+    }
+}
+
+/// The losses that no other replica has made good so far. Only a broker that serves clients may call it.
+pub(crate) fn list(replicas: &Replicas) -> Vec<Loss> {
+    let mut current = replicas.losses.current.lock();
+    let (image, id) = (replicas.node.image(), replicas.node.id);
+    let stays = |entry: &mut Entry| {
+        let Some(topic) = entry.topic_id().and_then(|it| image.topics.by_id(it)) else {
+            return false;
+        };
+        let Some(partition) = topic.partitions.get(&entry.loss.partition) else { return false };
+        let hosted = replicas.partitions.find(topic.id, entry.loss.partition);
+        let last = Offset(entry.loss.last_offset.unwrap_or(entry.loss.first_offset));
+        let epoch_of_last = hosted.and_then(|hosted| {
+            let epoch = hosted.with_log(|log, _| {
+                log.epochs().epoch_at(last).filter(|_| last < log.log_end_offset())
+            });
+            epoch.ok().flatten()
+        });
+        let is_lost = entry.review(Seen { role: Role::of(partition, id), epoch_of_last });
+        if !is_lost {
+            tracing::info!(
+                "{}: nothing is lost, because other replicas had the records",
+                entry.loss
+            );
+        }
+        is_lost
+    };
+    current.values_mut().for_each(|entries| entries.retain_mut(stays));
+    current.values().flatten().map(|it| it.loss.clone()).collect()
+}
+
+/// The losses that no replica can be expected to make good.
+pub(crate) fn finals(replicas: &Replicas) -> Vec<Loss> {
+    let current = replicas.losses.current.lock();
+    current.values().flatten().map(|it| &it.loss).filter(|it| it.is_final()).cloned().collect()
+}
+
+/// Forgets the final losses in one topic or in all, durably.
+pub(crate) async fn accept(replicas: &Arc<Replicas>, topic: Option<String>) -> Reply {
+    let is_meant =
+        move |it: &Loss| it.is_final() && topic.as_ref().is_none_or(|name| *name == it.topic);
+    if !list(replicas).iter().any(&is_meant) {
+        return Ok(Vec::new());
+    }
+    save_all(replicas, is_meant).await
+}
+
+async fn save_all(
+    replicas: &Arc<Replicas>,
+    is_accepted: impl Fn(&Loss) -> bool + Send + 'static,
+) -> Reply {
+    let shared = Arc::clone(replicas);
+    let save = move || {
+        let (mut accepted, mut failure) = (Vec::new(), None);
+        for directory in &shared.node.directories {
+            match shared.losses.save(&*shared.node.disk, directory.path(), &is_accepted) {
+                Ok(losses) => accepted.extend(losses),
+                Err(error) => failure = Some(error.to_string()),
+            }
+        }
+        accepted
+            .iter()
+            .for_each(|loss| tracing::warn!("an operator has accepted the loss in {loss}"));
+        failure.map_or(Ok(accepted), Err)
+    };
+    replicas.node.aside("kalda-losses", save).await.map_err(|error| error.to_string())?
+}
