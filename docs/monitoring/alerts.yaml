@@ -123,6 +123,20 @@ groups:
         annotations:
           summary: "The {{ $labels.kind }} {{ $labels.topic }} fails on {{ $labels.instance }}"
           action: "`kalda jobs` shows the cause."
+      - alert: KaldaTooManyProducerIds
+        expr: kalda_producer_state_bytes / kalda_producer_state_max_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is about to refuse new producers"
+          action: "Let applications reuse their producers, raise `producer.state.max.bytes`, or lower `producer.id.expiration.ms`."
+      - alert: KaldaLostRecords
+        expr: kalda_loss_timestamp_seconds > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} has lost {{ $labels.offsets }}"
+          action: "`kalda doctor` says where the records may still be. `kalda cluster accept-loss` ends the alert."
       - alert: KaldaEventLoopBusy
         expr: rate(kalda_thread_cpu_seconds_total{thread=~"kalda-[0-9]+"}[5m]) > 0.9
         for: 10m

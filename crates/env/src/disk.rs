@@ -4,7 +4,7 @@
 //! cuts. Names from client requests must be validated before they become part of a path.
 
 use std::fmt::Debug;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, IoSlice, IoSliceMut, Read as _};
 use std::mem::MaybeUninit;
 use std::num::NonZeroU64;
@@ -14,16 +14,14 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 
-use rustix::fs::{
-    Advice, AtFlags, FileType, FlockOperation, Mode, OFlags, RawDir, fadvise, flock, statat,
-    statvfs,
-};
+use rustix::fs::{Advice, AtFlags, FileType, Mode, OFlags, RawDir, fadvise, statat, statvfs};
 use rustix::io::{Errno, ReadWriteFlags, retry_on_intr};
 use rustix::process::{Resource, getrlimit};
 
 use crate::shortage::sync_failed;
 
 mod delay;
+mod lock;
 
 pub use delay::BENCH_SYNC_MS;
 
@@ -84,6 +82,10 @@ pub trait Disk: Send + Sync + Debug {
     /// sync each file before it is closed.
     fn can_sync_filesystem(&self, _path: &Path) -> bool {
         true
+    }
+    /// Whether a sync costs nothing at this path, because the file system is in memory.
+    fn has_free_syncs(&self, _path: &Path) -> bool {
+        false
     }
     /// The size and free space of the file system that contains a path.
     fn space(&self, path: &Path) -> io::Result<Space>;
@@ -281,7 +283,7 @@ impl Disk for FsDisk {
         let locked = locked_above(path).ok_or_else(|| {
             io::Error::other(format!("{} is not in a locked directory", path.display()))
         })?;
-        locked.sync(|file| Ok(rustix::fs::syncfs(file)?))
+        locked.sync(|file| syncfs(file, &rustix::system::uname().release().to_string_lossy()))
     }
 
     fn can_sync_filesystem(&self, path: &Path) -> bool {
@@ -291,26 +293,24 @@ impl Disk for FsDisk {
         *REPORTS.get_or_init(reports) && kind().is_some_and(|it| WITH_SAFE_SYNCFS.contains(&it))
     }
 
+    fn has_free_syncs(&self, path: &Path) -> bool {
+        let kind = rustix::fs::statfs(path).map(|it| it.f_type as u32);
+        kind.is_ok_and(|it| IN_MEMORY.contains(&it)) && std::env::var_os(BENCH_SYNC_MS).is_none()
+    }
+
     fn space(&self, path: &Path) -> io::Result<Space> {
         let stat = statvfs(path)?;
         Ok(Space { total: stat.f_blocks * stat.f_frsize, usable: stat.f_bavail * stat.f_frsize })
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Arc<dyn DiskFile>>> {
-        let file =
-            OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
-        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => {
-                let file = Arc::new(FsFile::new(file));
-                let mut locked = LOCKED.lock().unwrap_or_else(PoisonError::into_inner);
-                locked.retain(|(_, file)| file.strong_count() > 0);
-                let dir = path.parent().unwrap_or(Path::new("")).to_owned();
-                locked.push((dir, Arc::downgrade(&file)));
-                Ok(Some(file))
-            }
-            Err(rustix::io::Errno::WOULDBLOCK) => Ok(None),
-            Err(error) => Err(error.into()),
-        }
+        let Some(file) = lock::exclusive(path)? else { return Ok(None) };
+        let file = Arc::new(FsFile::new(file));
+        let mut locked = LOCKED.lock().unwrap_or_else(PoisonError::into_inner);
+        locked.retain(|(_, file)| file.strong_count() > 0);
+        let dir = path.parent().unwrap_or(Path::new("")).to_owned();
+        locked.push((dir, Arc::downgrade(&file)));
+        Ok(Some(file))
     }
 }
 
@@ -363,12 +363,29 @@ fn locked_above(path: &Path) -> Option<Arc<FsFile>> {
 /// <https://man7.org/linux/man-pages/man2/statfs.2.html>, <https://github.com/openzfs/zfs/issues/17416>,
 /// `fuse_sync_fs` in <https://github.com/torvalds/linux/blob/master/fs/fuse/inode.c>
 const WITH_SAFE_SYNCFS: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+/// The types of tmpfs and ramfs.
+const IN_MEMORY: [u32; 2] = [0x0102_1994, 0x8584_58f6];
 
 /// Whether `syncfs` reports failed writes: since Linux 5.8.
 fn has_syncfs_errors(release: &str) -> bool {
-    let mut numbers = release.split(|c: char| !c.is_ascii_digit()).map(str::parse::<u32>);
-    let version = (numbers.next().and_then(Result::ok), numbers.next().and_then(Result::ok));
-    version >= (Some(5), Some(8))
+    version(release) >= [5, 8]
+}
+
+/// Before Linux 5.17, `syncfs` drops the errors of the file system's own journal, and of the flush of the
+/// disk's cache. A release does not show whether it has the backport. So there the empty lock file is changed and
+/// synced too, which repeats both steps and reports them. <https://github.com/torvalds/linux/commit/5679897eb104>
+fn syncfs(lock: &File, release: &str) -> io::Result<()> {
+    rustix::fs::syncfs(lock)?;
+    if version(release) < [5, 17] {
+        lock.set_len(0)?;
+        lock.sync_all()?;
+    }
+    Ok(())
+}
+
+fn version(release: &str) -> [u32; 2] {
+    let mut numbers = release.split(|c: char| !c.is_ascii_digit());
+    [(); 2].map(|()| numbers.next().and_then(|it| it.parse().ok()).unwrap_or(0))
 }
 
 #[derive(Debug)]

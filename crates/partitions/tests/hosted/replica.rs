@@ -139,7 +139,6 @@ impl Replica {
                 rng: Arc::new(kalda_env::SeededRng::new(0)),
                 dir: "/data".into(),
                 bytes_max: 1 << 20,
-                clean_shutdown: false,
             }),
             id: DirectoryId::ONE,
             clean_epoch: None,
@@ -223,7 +222,7 @@ impl Replica {
         appended.map(drop).map_err(|it| it.error)
     }
 
-    fn append(
+    pub(crate) fn append(
         &self,
         options: BatchOptions,
         value: &[u8],

@@ -10,7 +10,9 @@ pub(crate) mod housekeeping;
 pub(crate) mod keys;
 pub(crate) mod load_report;
 pub(crate) mod log_ends;
+pub(crate) mod losses;
 pub(crate) mod pending;
+pub(crate) mod producer_state;
 pub(crate) mod replica_fetcher;
 pub(crate) mod replication_quotas;
 mod scrub;
@@ -32,7 +34,9 @@ use directory_move::Moves;
 use handovers::Handovers;
 use housekeeping::Housekeeper;
 use keys::Keys;
+use losses::Losses;
 use pending::PendingLogs;
+use producer_state::ProducerState;
 use replica_fetcher::Fetchers;
 use replication_quotas::ReplicationQuotas;
 use space::Space;
@@ -58,6 +62,8 @@ pub(crate) struct Replicas {
     pub(crate) moves: Moves,
     pub(crate) cleaner: Cleaner,
     pub(crate) keys: Keys,
+    pub(crate) losses: Losses,
+    pub(crate) producer_state: ProducerState,
     pub(crate) housekeeper: Housekeeper,
     pub(crate) space: Space,
     /// `None` without `remote.log.storage.system.enable`.
@@ -82,6 +88,8 @@ impl Replicas {
             moves: Moves::default(),
             cleaner: Cleaner::default(),
             keys: Keys::default(),
+            losses: Losses::default(),
+            producer_state: ProducerState::default(),
             housekeeper: Housekeeper::default(),
             space: Space::default(),
             tier: Tier::new(cluster),

@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use super::listener::ConnectionLimits;
 use super::shard::{self, Shard};
 use super::spawn_essential;
+use crate::cluster::peer::lookups;
 use crate::cluster::quorum::{QuorumLoop, QuorumParts};
 use crate::cluster::{broker_lifecycle, disk_watch};
 use crate::requests::broker::Broker;
@@ -44,6 +45,7 @@ impl Control {
             spawn_essential(&broker, "an acceptor of the controller", accept);
         }
         let cluster = Arc::clone(&broker.cluster);
+        spawn_essential(&broker, "the lookups of other nodes", lookups::run(Arc::clone(&cluster)));
         spawn_essential(
             &broker,
             "the metadata quorum",

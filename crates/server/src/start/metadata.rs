@@ -19,6 +19,7 @@ use kalda_storage::{AppendError, Blame, Log, OpenOptions, RecoveryReport, Replay
 use parking_lot::Mutex;
 
 use super::directories::unusable;
+use super::losses::Recovered;
 use super::{restored, strays};
 use crate::config::BrokerConfig;
 use crate::node::Environment;
@@ -214,6 +215,7 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     let broker = &hosting.broker;
     let one = &hosting.opened.all[index];
     let storage = &one.directory.storage;
+    broker.replicas.losses.load(&*broker.node.disk, storage.path())?;
     super::shrunk::rename_found(&*broker.node.rng, &hosting.image, &one.directory)?;
     let found = storage.partitions()?;
     hosting.hosted.lock().has_lost |= lacks_logs(hosting, one, &found.present);
@@ -242,10 +244,9 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     for worker in workers {
         assert!(worker.join() == Ended::Done, "a thread that opened logs panicked");
     }
-    match share.failed.lock().take() {
-        Some(error) => Err(error),
-        None => Ok(()),
-    }
+    let saved = broker.replicas.losses.on_opened(&*broker.node.disk, storage.path());
+    hosting.hosted.lock().has_lost |= broker.replicas.losses.awaits_copies();
+    share.failed.lock().take().map_or(saved, Err)
 }
 
 /// Opens the stray directories whose topics are back.
@@ -274,6 +275,11 @@ fn lacks_logs(hosting: &Hosting, one: &OpenedDirectory, present: &[TopicPartitio
     for name in &lacking {
         let path = one.directory.shown_path();
         tracing::error!("{name} is not in {path}, whose journal has its newest records");
+        if let Some(topic) = hosting.image.topics.by_name(&name.topic) {
+            let (replicas, start) = (&hosting.broker.replicas, one.log_starts.get(name).copied());
+            Recovered { replicas, home: one, topic, index: name.partition }
+                .on_absent(start.unwrap_or(Offset::ZERO));
+        }
         one.directory.journal.keep_old_files();
     }
     !lacking.is_empty()
@@ -379,7 +385,9 @@ fn host_one(
         log.set_topic_id(topic.id)?;
     }
     report_recovery(name, &report);
-    if report.missing.is_some() {
+    // A reader reports damaged records.
+    let displaced = log.displaced(&one.journaled, (topic.id, name.partition)).unwrap_or_default();
+    if report.missing.is_some() || displaced.is_some() {
         one.directory.journal.keep_old_files();
     }
     log.close_idle_files();
@@ -393,6 +401,8 @@ fn host_one(
         }
         set_aside(&*broker.node.rng, &twin.directory(), name, reason)?;
     }
+    Recovered { replicas: &broker.replicas, home: one, topic, index: name.partition }
+        .on_opened(&log, &report, displaced);
     let is_whole = report.missing.is_none() && report.quarantined.is_empty();
     let settings = Arc::clone(settings);
     let high_watermark = one.high_watermarks.get(name).copied().unwrap_or(Offset::ZERO);
@@ -408,7 +418,13 @@ fn host_one(
 /// Leaves a partition alone whose files cannot be used, and starts without it. The controller elects
 /// other leaders, as for a failed directory.
 fn leave_closed(broker: &Broker, topic: &TopicImage, name: &TopicPartition, error: &StorageError) {
-    tracing::error!("{name} is not served: {error}. Repair it, then restart the broker");
+    let remedy = match error.shortage() {
+        Some(Shortage::Space) => {
+            "Free some space, then restart the broker. Do not remove the files kalda-journal-*: they have its newest records"
+        }
+        _ => "Repair it, then restart the broker",
+    };
+    tracing::error!("{name} is not served: {error}. {remedy}");
     let lost = DirectoryId::LOST_DIRECTORY;
     broker.replicas.directory_assignments.add(topic.id, name.partition, lost);
 }
@@ -497,7 +513,11 @@ fn complete_stray(
     let replay = Replay { found: &one.journaled, topic_id: None, partition: name.partition };
     let path = one.directory.storage.partition_dir(name);
     match Log::open_and_replay(&node.disk, &path, Arc::default(), options, replay) {
-        Err(error) if error.blame() == Blame::Files => one.directory.journal.keep_old_files(),
+        Err(error)
+            if error.blame() == Blame::Files || error.shortage() == Some(Shortage::Space) =>
+        {
+            one.directory.journal.keep_old_files()
+        }
         opened => drop(opened?),
     }
     Ok(())

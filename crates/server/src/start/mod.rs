@@ -5,6 +5,7 @@ mod control;
 mod directories;
 pub(crate) mod listener;
 mod local;
+mod losses;
 mod metadata;
 pub(crate) mod metadata_publisher;
 mod observed;
@@ -456,6 +457,10 @@ fn serve_clients(
         spawn_essential(broker, "the mirror", mirror);
         spawn_essential(broker, "the erasures", crate::services::erasures::run(Arc::clone(broker)));
         spawn_essential(broker, "the tables", crate::services::tables::run(Arc::clone(broker)));
+        let expire = crate::requests::handlers::fetch::expire_sessions(Arc::clone(broker));
+        spawn_essential(broker, "the fetch sessions", expire);
+        let losses = crate::replicas::losses::run(Arc::clone(&broker.replicas));
+        spawn_essential(broker, "the lost records", losses);
         Cleaner::start(&broker.replicas);
         crate::replicas::keys::Keys::start(&broker.replicas);
     }

@@ -3,6 +3,7 @@
 //! It connects as clients do, to the address that each broker advertises. It changes nothing.
 
 mod data;
+mod losses;
 mod machine;
 mod nodes;
 mod systemd;
@@ -158,6 +159,8 @@ async fn examine(
         Some(("One cluster", Vec::from_iter(split.map(finding)))).filter(|it| !it.1.is_empty()),
     );
     checked.extend(work::jobs(&admin, target).await.map(|findings| ("Jobs", findings)));
+    checked.extend(work::producers(&state, target).map(|findings| ("Producers", findings)));
+    checked.extend(losses::check(&state, target).map(|findings| ("Lost records", findings)));
     checked.push(machine);
     checked
 }
