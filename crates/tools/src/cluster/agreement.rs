@@ -48,7 +48,9 @@ pub(crate) async fn disagreements(
         let mut own = properties.clone();
         own.set("bootstrap.servers", address);
         let Ok(admin) = client_of(own, "kalda-agreement").map(|it| it.admin()) else { continue };
-        let Ok(Ok(mut seen)) = timeout(PATIENCE, admin.endpoints(false)).await else { continue };
+        // The client learns the addresses of brokers only from the first request.
+        let describe = async { admin.nodes().await.and(admin.endpoints(false).await) };
+        let Ok(Ok(mut seen)) = timeout(PATIENCE, describe).await else { continue };
         if seen.cluster_id != state.cluster_id {
             let (theirs, ours) = (&seen.cluster_id, &state.cluster_id);
             found.push(format!("{address} belongs to cluster {theirs}, and other nodes to {ours}"));
