@@ -27,3 +27,4 @@ mod security;
 mod single_node;
 mod store;
 mod transactions;
+mod volumes;

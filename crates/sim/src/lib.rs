@@ -32,6 +32,7 @@ mod slowness;
 mod store;
 mod threads;
 mod trace;
+pub mod volumes;
 mod watch;
 mod workload;
 

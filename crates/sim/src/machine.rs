@@ -243,6 +243,11 @@ impl Machine {
         *self.shared.last_image.borrow_mut() = last_image;
     }
 
+    /// The configuration of its node, for tools that run on the machine.
+    pub(crate) fn config(&self) -> BrokerConfig {
+        self.shared.config()
+    }
+
     /// Sets the error of the wall clock.
     pub(crate) fn set_skew_ms(&self, skew_ms: i64) {
         self.shared.skew_ms.store(skew_ms, Ordering::Relaxed);

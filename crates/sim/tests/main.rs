@@ -6,6 +6,7 @@ mod lookups;
 mod model;
 mod moves;
 mod seeds;
+mod volumes;
 
 /// The value of an environment variable.
 fn number(name: &str) -> Option<u64> {

@@ -15,6 +15,17 @@ impl MachineDisk {
         Snapshot(self.shared.root.lock().synced())
     }
 
+    /// Replaces the top directory `name` with that of `snapshot`, or removes it. The machine must be off.
+    pub(crate) fn mount(&self, name: &str, snapshot: &Snapshot) {
+        self.remove(&format!("/{name}"));
+        if let Some(volume) = snapshot.0.synced().0.into_inner().durable.remove(name) {
+            let root = self.shared.root.lock();
+            let mut entries = root.0.lock();
+            entries.now.insert(name.to_owned(), volume.clone());
+            entries.durable.insert(name.to_owned(), volume);
+        }
+    }
+
     /// Replaces the disk. Its machine must be off.
     pub(crate) fn replace_with(&self, snapshot: &Snapshot) {
         self.wipe();

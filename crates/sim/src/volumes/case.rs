@@ -1,0 +1,135 @@
+//! The cases: what has happened to each volume, and in which order the nodes start.
+
+use crate::shape::{MachineConfig, Roles, Shape};
+
+/// The nodes and their volumes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Layout {
+    /// Three combined nodes.
+    Combined,
+    /// One controller and three brokers.
+    OneController,
+    /// Three controllers and three brokers.
+    Separate,
+    /// Three combined nodes with two log directories each. The first has the metadata.
+    TwoDirectories,
+}
+
+/// How the cluster went down.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Outage {
+    /// One node after the other, the brokers first.
+    Stop,
+    /// All at once.
+    PowerCut,
+}
+
+/// What a node finds in the place of a volume. Later ones have more records in the end.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Fate {
+    Empty,
+    /// A snapshot from while the node ran.
+    Old,
+    /// Empty at first, and intact after a restart.
+    Late,
+    Intact,
+}
+
+const FATES: [Fate; 4] = [Fate::Intact, Fate::Empty, Fate::Old, Fate::Late];
+
+/// One way for a cluster to come back.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Case {
+    /// For each node, the fates of its volumes.
+    pub(super) fates: Vec<Vec<Fate>>,
+    /// The indexes of the nodes.
+    pub(super) order: Vec<usize>,
+}
+
+impl Layout {
+    /// All layouts.
+    pub const ALL: [Self; 4] =
+        [Self::Combined, Self::OneController, Self::Separate, Self::TwoDirectories];
+
+    /// The number of combinations of fates and orders.
+    #[must_use]
+    pub fn cases(self) -> usize {
+        let nodes = self.roles().len();
+        FATES.len().pow((nodes * self.volumes().len()) as u32) * (1..=nodes).product::<usize>()
+    }
+
+    /// The case with a number below [`Self::cases`].
+    #[must_use]
+    pub fn case(self, mut number: usize) -> Case {
+        let mut digit = |base: usize| {
+            let digit = number % base;
+            number /= base;
+            digit
+        };
+        let mut nodes = Vec::from_iter(0..self.roles().len());
+        let of_node = |_| self.volumes().iter().map(|_| FATES[digit(FATES.len())]).collect();
+        let fates = nodes.iter().map(of_node).collect();
+        let order = (1..=nodes.len()).rev().map(|left| nodes.remove(digit(left))).collect();
+        Case { fates, order }
+    }
+
+    pub(super) fn volumes(self) -> &'static [&'static str] {
+        if self == Self::TwoDirectories { &["data", "more"] } else { &["data"] }
+    }
+
+    pub(super) fn shape(self) -> Shape {
+        let places = (1..).zip(self.roles()).map(|(number, roles)| MachineConfig { number, roles });
+        let log_dirs = Vec::from_iter(self.volumes().iter().map(|name| format!("/{name}")));
+        let settings = vec![
+            ("log.dirs", log_dirs.join(",")),
+            ("auto.create.topics.enable", "false".to_owned()),
+            // The first round of retention fills the reserve, which takes longer than a whole case.
+            ("log.initial.task.delay.ms", "300000".to_owned()),
+            ("balance.interval.ms", "600000".to_owned()),
+        ];
+        Shape { places: places.collect(), sync_ms: 2, is_tiered: false, erases: false, settings }
+    }
+
+    fn roles(self) -> Vec<Roles> {
+        match self {
+            Self::Combined | Self::TwoDirectories => vec![Roles::Both; 3],
+            Self::OneController => [&[Roles::Controller][..], &[Roles::Broker; 3]].concat(),
+            Self::Separate => [[Roles::Controller; 3], [Roles::Broker; 3]].concat(),
+        }
+    }
+}
+
+impl Fate {
+    fn letter(self) -> char {
+        match self {
+            Self::Empty => 'E',
+            Self::Old => 'O',
+            Self::Late => 'L',
+            Self::Intact => 'I',
+        }
+    }
+}
+
+impl Case {
+    /// Reads a text such as `E,O,I 312`: the initials of the fates on each node, and the ids in the order of their starts.
+    ///
+    /// # Panics
+    /// It has another form.
+    #[must_use]
+    pub fn parse(text: &str) -> Self {
+        let (fates, order) = text.split_once(' ').unwrap();
+        let fate = |letter| FATES.into_iter().find(|it| it.letter() == letter).unwrap();
+        Self {
+            fates: fates.split(',').map(|node| node.chars().map(fate).collect()).collect(),
+            order: order.bytes().map(|id| usize::from(id - b'1')).collect(),
+        }
+    }
+}
+
+impl std::fmt::Display for Case {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let letters = |node: &Vec<Fate>| String::from_iter(node.iter().map(|it| it.letter()));
+        let order = String::from_iter(self.order.iter().map(|index| (index + 1).to_string()));
+        write!(out, "{} {order}", Vec::from_iter(self.fates.iter().map(letters)).join(","))
+    }
+}
