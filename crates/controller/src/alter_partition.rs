@@ -77,6 +77,13 @@ impl Controller<'_> {
     ) -> Result<PartitionRegistration, ErrorCode> {
         let index = wanted.partition_index;
         let partition = topic.partitions.get(&index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        if wanted.kalda_replaces_leader {
+            check_epochs(partition.leader, partition, wanted)?;
+            let record = self.replace_stale_leader(topic, index, rules, sender.leader)?;
+            let changed = merged(partition, &record);
+            records.push(record);
+            return Ok(changed);
+        }
         let leader = sender.leader;
         let isr = wanted_isr(wanted, sender.version);
         check_epochs(leader, partition, wanted)?;

@@ -34,6 +34,7 @@ mod scram_credentials;
 mod sessions;
 mod settling;
 mod shrink;
+mod stale_leaders;
 mod tables;
 mod tiered_topics;
 mod topic_rules;

@@ -67,6 +67,8 @@ pub(crate) struct PartitionChange<'a> {
     pub(crate) election: Election,
     /// A replica that may have lost acknowledged records.
     pub(crate) lossy: Option<BrokerId>,
+    /// Whether all replicas that leave the ISR may lack acknowledged records.
+    pub(crate) is_isr_lossy: bool,
     /// Whether to increase the leader epoch even if the leader stays.
     pub(crate) new_leader_epoch: bool,
     /// Replicas with a new log directory.
@@ -99,6 +101,7 @@ impl<'a> PartitionChange<'a> {
             leader_recovery_state: partition.leader_recovery_state,
             election: Election::Online,
             lossy: None,
+            is_isr_lossy: false,
             new_leader_epoch: false,
             moved: BTreeMap::new(),
             elr: partition.elr.clone(),
@@ -176,7 +179,7 @@ impl<'a> PartitionChange<'a> {
             return;
         }
         for id in &self.partition.isr {
-            if !self.elr.contains(id) {
+            if !self.elr.contains(id) && !self.is_isr_lossy {
                 self.elr.push(*id);
             }
         }

@@ -13,5 +13,6 @@ mod reassignments;
 mod security;
 mod settling;
 mod shrink;
+mod stale_leaders;
 mod topic_rules;
 mod topics;

@@ -189,6 +189,15 @@ impl Partition {
         matches!(&self.role, Role::Follower(following) if following.is_stopped)
     }
 
+    /// Follows again if the topic now allows the loss of committed records. Returns whether it does.
+    pub fn resume_if_loss_is_allowed(&mut self) -> bool {
+        let resumes = self.is_stopped() && self.settings.unclean_leader_election;
+        if resumes {
+            self.role = Role::Follower(Following::default());
+        }
+        resumes
+    }
+
     /// Whether the next fetch would be the same as `requested`: same leader, epoch and position
     /// (KAFKA-18991).
     #[must_use]

@@ -94,6 +94,11 @@ impl HostedPartition {
         (!state.partition.is_leader() && leader != BrokerId::NONE).then_some(leader)
     }
 
+    /// Follows a leader that lacks committed records, if the topic now allows that. Returns whether it does.
+    pub fn resume_if_loss_is_allowed(&self) -> bool {
+        self.state.lock().partition.resume_if_loss_is_allowed()
+    }
+
     /// Sets the fetcher that copies for this partition and is notified after each flush.
     pub fn set_fetcher(&self, fetcher: Weak<Inbox>) {
         self.state.lock().fetcher = fetcher;

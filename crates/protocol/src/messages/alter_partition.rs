@@ -35,6 +35,10 @@ pub struct RequestPartitionData {
     pub new_isr_with_epochs: Vec<BrokerState>,
     pub leader_recovery_state: i8,
     pub partition_epoch: i32,
+    /// The sender is a follower with committed records that the leader lacks, and asks to lead. Apache Kafka
+    /// skips this field, and refuses the request of a follower.
+    #[tag(10000)]
+    pub kalda_replaces_leader: bool,
 }
 
 /// One of [`RequestPartitionData::new_isr_with_epochs`].

@@ -9,18 +9,21 @@ pub(crate) mod handovers;
 pub(crate) mod housekeeping;
 pub(crate) mod keys;
 pub(crate) mod load_report;
+mod other_replica;
 pub(crate) mod pending;
 pub(crate) mod replica_fetcher;
 pub(crate) mod replication_quotas;
 mod scrub;
 pub(crate) mod space;
+mod stale_leader;
 pub(crate) mod tier;
 pub(crate) mod wished_directories;
 
 use std::sync::Arc;
 
+use kalda_metadata::PartitionRegistration;
 use kalda_partitions::open_files::OpenFiles;
-use kalda_partitions::{Damages, IsrChanges, PartitionTable};
+use kalda_partitions::{Damages, HostedPartition, IsrChanges, PartitionTable};
 
 use crate::cluster::Cluster;
 use crate::config::connections::event_loops;
@@ -87,5 +90,10 @@ impl Replicas {
             node: Arc::clone(node),
             cluster: Arc::clone(cluster),
         })
+    }
+
+    /// The newest metadata of a partition, unless it was deleted.
+    fn registration_of(&self, hosted: &HostedPartition) -> Option<Arc<PartitionRegistration>> {
+        self.node.image().topics.by_id(hosted.topic_id)?.partitions.get(&hosted.index).cloned()
     }
 }

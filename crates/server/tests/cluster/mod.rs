@@ -8,6 +8,7 @@ mod lost_responses;
 mod near;
 mod replicas;
 pub(crate) mod rig;
+mod stale_leaders;
 mod throttles;
 mod tiered;
 mod voters;

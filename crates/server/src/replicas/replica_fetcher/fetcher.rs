@@ -23,7 +23,7 @@ use super::round::Round;
 use super::session::Session;
 use super::{Key, Slot, error_of, leader_offsets};
 use crate::cluster::peer::{Link, PeerError, PeerListener};
-use crate::replicas::{Replicas, space, tier};
+use crate::replicas::{Replicas, space, stale_leader, tier};
 
 /// How often partitions on a full disk look for space, and for records that the leader has deleted.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
@@ -528,11 +528,7 @@ impl Fetcher {
             Ok(Followed::Truncated) => round.on_recovery_point_changed(&partition.hosted),
             Ok(Followed::Done | Followed::Stale) => partition.backoff = BACKOFF_MIN,
             Err(FollowError::CommittedAtRisk(error)) => {
-                let (topic, index) = (&partition.hosted.topic, partition.hosted.index);
-                tracing::error!(
-                    "{topic}-{index} is no longer copied from broker {}: {error}. If those records may be lost, set unclean.leader.election.enable=true for the topic",
-                    self.slot.0
-                );
+                stale_leader::replace(&self.replicas, &partition.hosted, asked, error);
             }
             Err(error) => self.pause(key, &error.to_string()),
         }
