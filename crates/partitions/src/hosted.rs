@@ -41,7 +41,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
 pub use append::{AppendRefused, Appending};
 pub use condition::AppendCondition;
-pub use damage::RepairStep;
+pub use damage::{LeaderCopy, RepairStep};
 pub use diskless::Gathered;
 pub use erase::Erasure;
 pub use fetched::{FetchedRecords, Records};

@@ -40,6 +40,7 @@ pub use log::{
     perform_all,
 };
 pub use log::{BackgroundSync, Reach, Replay, Taken};
+pub use log::{DamagedBytes, DamagedSegment, Patch};
 pub use log::{KeyAbsence, KeyIndexes, Keyless, SideFiles, Sweep};
 pub use log::{Replacement, Tally, TallyWork};
 pub use names::PARTITION_METADATA;

@@ -4,18 +4,18 @@
 //! checksums. A reader that gets damaged records fetches the same offset again, so the broker
 //! checks offsets that are read repeatedly, and `scrub.rs` slowly checks all others. An invalid
 //! header is detected at the first read. From then on the replica serves only the records before and
-//! after the damage, and `crates/server/src/replicas/damage.rs` asks the controller to remove the
-//! replica from the ISR. The replica truncates its log only when another broker leads and this replica
-//! is in neither the ISR nor the ELR. A sole replica keeps its log, because there is no better copy.
+//! after the damage, and `crates/server/src/replicas/damage.rs` overwrites it with an intact copy. If
+//! none fits, the replica truncates its log, but only when it is in neither the ISR nor the ELR, and
+//! the leader has shown that it has all those records intact.
 
 use std::ops::Range;
 use std::path::PathBuf;
 
 use kalda_metadata::PartitionRegistration;
-use kalda_model::{BrokerId, DirectoryId, Offset, WallMs};
+use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, Offset, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchIter, MalformedBatch};
-use kalda_storage::{LogSlice, StorageError};
+use kalda_storage::{DamagedBytes, LogSlice, Patch, StorageError};
 
 use super::{HostedPartition, State};
 
@@ -43,6 +43,21 @@ pub(super) struct Damage {
     is_unusable: bool,
     /// The log was truncated. Copying must wait until the recovery point on disk is lowered.
     is_cut: bool,
+    /// What the leader has sent intact.
+    verified: Option<Box<LeaderCopy>>,
+    /// The number of patches so far.
+    patches: u32,
+}
+
+/// Records that a truncation removes, and the leader from which they would be copied again.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LeaderCopy {
+    /// The leader.
+    pub leader: BrokerId,
+    /// Its epoch.
+    pub leader_epoch: LeaderEpoch,
+    /// The offsets.
+    pub offsets: Range<Offset>,
 }
 
 /// The next step to repair a damaged replica.
@@ -52,6 +67,8 @@ pub enum RepairStep {
     LeaveIsr,
     /// There is no other in-sync replica, or the controller has not responded yet.
     Wait,
+    /// Read these records from the leader. If they are intact, call [`HostedPartition::on_leader_verified`].
+    VerifyLeader(LeaderCopy),
     /// The log is about to be truncated. Write the recovery points of its directory first.
     LowerRecoveryPoint,
     /// The log was truncated. Lower the recovery point on disk, and report the log directory to the
@@ -82,7 +99,8 @@ impl Damage {
 
     /// Forgets all damage.
     fn reset(&mut self) {
-        let withheld = std::mem::take(self).withheld;
+        let Self { withheld, patches, .. } = std::mem::take(self);
+        self.patches = patches;
         self.withhold(withheld);
     }
 
@@ -157,12 +175,10 @@ impl HostedPartition {
             return;
         }
         let remedy = match state.has_others() {
-            true => {
-                "another replica will become leader, and this broker will copy the records from it"
-            }
+            true => "this broker will copy them from another replica",
             false => {
-                "no other replica is in sync: the other records are served; restore the partition's \
-                 directory from a backup, or delete the records up to the end of the damage"
+                "no other replica is in sync: the other records are served; unless another replica or \
+                 the object store has a copy, restore the partition's directory from a backup, or delete the records up to the end of the damage"
             }
         };
         tracing::error!(
@@ -225,6 +241,14 @@ impl HostedPartition {
             return RepairStep::Wait;
         }
         let begin = damaged.filter(|_| !state.damage.is_unusable);
+        let offsets = begin.unwrap_or(log_start)..log_end;
+        let (leader, leader_epoch) = (registration.leader, registration.leader_epoch);
+        // Records beyond the verified ones have come from this leader since.
+        let covers =
+            |it: &LeaderCopy| it.leader_epoch == leader_epoch && it.offsets.start <= offsets.start;
+        if !state.damage.verified.as_deref().is_some_and(covers) {
+            return RepairStep::VerifyLeader(LeaderCopy { leader, leader_epoch, offsets });
+        }
         if state.log.announce_truncation(begin.unwrap_or(log_start)) {
             return RepairStep::LowerRecoveryPoint;
         }
@@ -247,6 +271,56 @@ impl HostedPartition {
         );
         self.directory().note_removal();
         RepairStep::Cut
+    }
+
+    /// The leader has sent these records intact, so the log may be truncated.
+    pub fn on_leader_verified(&self, copy: LeaderCopy) {
+        self.state.lock().damage.verified = Some(Box::new(copy));
+    }
+
+    /// The damaged offsets, in ascending order.
+    #[must_use]
+    pub fn damaged_parts(&self) -> Vec<Range<Offset>> {
+        self.state.lock().damage.found.clone()
+    }
+
+    /// Changes when damaged records have become readable again.
+    #[must_use]
+    pub fn patches(&self) -> u32 {
+        self.state.lock().damage.patches
+    }
+
+    /// Finds the bytes of a damaged part, if a patch can replace them. Waits for the disk.
+    pub fn locate_damage(&self, part: &Range<Offset>) -> Option<DamagedBytes> {
+        let segment = self.try_log(|log, _| log.damaged_segment(part.start)).ok()??;
+        // The read has no lock, so a truncation can make it fail.
+        segment.locate(part).ok()?
+    }
+
+    /// Overwrites the bytes of `part`, and serves them again. Returns the file with the old bytes, or `None` if
+    /// the log has changed or is being rewritten. Waits for the disk.
+    pub fn patch(
+        &self,
+        part: &Range<Offset>,
+        damaged: &DamagedBytes,
+        patch: &Patch,
+    ) -> Result<Option<PathBuf>, ErrorCode> {
+        let Some(_alone) = self.try_rewrite() else { return Ok(None) };
+        if !self.with_log(|log, _| log.is_current(damaged.life()))? {
+            return Ok(None);
+        }
+        let kept = damaged.keep().map_err(|error| self.on_storage_error(&error))?;
+        let Some(file) = self.try_log(|log, _| log.patch(damaged, patch))? else { return Ok(None) };
+        file.sync_data().map_err(|source| {
+            let path = self.directory().path().into();
+            self.on_storage_error(&StorageError::Disk { path, source })
+        })?;
+        let (mut state, Range { start, end }) = (self.serving()?, damaged.offsets.clone());
+        state.damage.found.retain(|it| it != part && (it.start < start || it.end > end));
+        state.damage.close();
+        state.damage.patches = state.damage.patches.wrapping_add(1);
+        state.on_change();
+        Ok(Some(kept))
     }
 
     /// The recovery point on disk is as low as the end of the truncated log, so copying can
@@ -275,7 +349,7 @@ impl State {
             .any(|members| members.contains(&node));
         let is_led = ![BrokerId::NONE, node].contains(&registration.leader)
             && self.partition.leader() == registration.leader
-            && !self.partition.is_leader();
+            && self.partition.is_following();
         is_led && !is_counted_on
     }
 

@@ -59,6 +59,8 @@ pub enum Who<'a> {
         /// The broker epoch; -1 if the request has none.
         epoch: BrokerEpoch,
     },
+    /// Another replica that has damaged batches. Followers serve it too, and its offset confirms nothing.
+    Repairer,
 }
 
 /// A requested partition.
@@ -124,6 +126,10 @@ impl HostedPartition {
                     return Ok(state.bounds(isolation));
                 }
             }
+            Who::Repairer if state.is_only_in_tier(Offset(want.fetch_offset)) => {
+                return Err(ErrorCode::OffsetMovedToTieredStorage);
+            }
+            Who::Repairer => {}
             Who::Consumer { rack } => {
                 let nearest = rack.and_then(|rack| state.nearest(want, rack, reading));
                 if nearest.is_some() {
@@ -289,7 +295,7 @@ impl State {
             Who::Replica { id, epoch } => {
                 self.partition.check_replica(known, id, epoch, &Registered(reading.image))
             }
-            Who::Consumer { rack: Some(_) } => self.partition.check_epoch(known),
+            Who::Consumer { rack: Some(_) } | Who::Repairer => self.partition.check_epoch(known),
             Who::Consumer { rack: None } => self.partition.check_leader(known),
         };
         checked.map_err(refused)

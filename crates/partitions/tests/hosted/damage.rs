@@ -37,6 +37,10 @@ fn a_damaged_replica_truncates_its_log_only_after_another_one_leads() {
     let after = PartitionRegistration { directories, ..led_by(TWO, 2, &[TWO]) };
     one.hosted.on_metadata(&after, MonotonicMs(0));
     two.hosted.on_metadata(&after, MonotonicMs(0));
+    let RepairStep::VerifyLeader(copy) = step(&after) else { panic!("the leader may be damaged") };
+    assert_eq!((copy.leader, &copy.offsets), (TWO, &(Offset(1)..Offset(2))));
+    assert!(matches!(step(&after), RepairStep::VerifyLeader(_)));
+    one.hosted.on_leader_verified(copy);
     assert!(matches!(step(&after), RepairStep::LowerRecoveryPoint));
     assert!(matches!(step(&after), RepairStep::Cut));
     assert_eq!(one.hosted.next_fetch(), NextFetch::Nothing, "the recovery point is too high");

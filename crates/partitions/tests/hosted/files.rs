@@ -63,6 +63,8 @@ fn a_replica_with_a_missing_file_is_copied_again() {
     let after = PartitionRegistration { directories, ..led_by(TWO, 2, &[TWO]) };
     one.hosted.on_metadata(&after, MonotonicMs(0));
     two.hosted.on_metadata(&after, MonotonicMs(0));
+    let RepairStep::VerifyLeader(copy) = step(&after) else { panic!("the leader may be damaged") };
+    one.hosted.on_leader_verified(copy);
     assert!(matches!(step(&after), RepairStep::LowerRecoveryPoint));
     assert!(matches!(step(&after), RepairStep::Cut));
     one.hosted.on_recovery_point_lowered();

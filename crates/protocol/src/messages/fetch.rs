@@ -72,6 +72,12 @@ pub struct FetchRequest {
     #[versions(12..)]
     #[ignorable]
     pub kalda_search: String,
+    /// A broker repairs its replica. Any replica returns its local batches as they are, up to its log end.
+    /// Other brokers skip this field, and serve a consumer.
+    #[tag(10001)]
+    #[versions(12..)]
+    #[ignorable]
+    pub kalda_repairs: bool,
 }
 
 /// The value of [`FetchRequest::replica_state`].

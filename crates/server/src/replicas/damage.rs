@@ -1,92 +1,195 @@
-//! Repairs replicas with a damaged log: another replica becomes leader, and this broker copies the
-//! records from it.
+//! Repairs replicas with a damaged log. `crates/partitions/src/hosted/damage.rs` detects the damage.
 //!
-//! `crates/partitions/src/hosted/damage.rs` detects the damage. The broker reports a damaged replica
-//! as being in a lost directory (AssignReplicasToDirs, KIP-858). The controller then removes it from
-//! the ISR and elects another leader, and allows it back after the broker has reported its real
-//! directory. The controller does not remove the last member of the ISR.
+//! The broker overwrites damaged batches with intact copies (`patch.rs`). If none fits, it reports the replica
+//! as being in a lost directory (AssignReplicasToDirs, KIP-858). The controller then removes it from the ISR,
+//! unless it is the last member. The broker verifies the leader's records, truncates its log, and reports its
+//! real directory again. See `docs/decisions/0017-a-damaged-replica-is-copied-again.md`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_model::DirectoryId;
-use kalda_partitions::hosted::{HostedPartition, RepairStep};
+use kalda_model::{DirectoryId, Offset};
+use kalda_partitions::hosted::{HostedPartition, LeaderCopy, RepairStep};
 use kalda_storage::Checkpoint;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use super::other_replica::OtherReplica;
+use super::{Replicas, patch};
 use crate::node::checkpoints;
-use crate::replicas::Replicas;
 
-/// The pause between two checks of damaged partitions.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+/// The name of the threads that wait for the disk.
+pub(super) const THREAD: &str = "kalda-repair";
+/// The first pause between two attempts. It doubles up to the longest.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(8);
+/// The number of partitions that use a thread or hold batches at a time.
+const AT_ONCE: usize = 4;
+
+/// The repair of one replica.
+struct Repair {
+    replicas: Arc<Replicas>,
+    hosted: Arc<HostedPartition>,
+    permits: Arc<Semaphore>,
+    /// The last verification that failed, and the offset that it reached.
+    unverified: Option<(LeaderCopy, Offset)>,
+}
+
+/// What follows a step.
+enum Next {
+    Step,
+    Pause,
+    End,
+}
 
 /// Runs until the broker stops.
 pub(crate) async fn run(replicas: Arc<Replicas>) {
-    let mut damaged: Vec<Arc<HostedPartition>> = Vec::new();
+    let (permits, mut repairs) = (Arc::new(Semaphore::new(AT_ONCE)), JoinSet::new());
+    // By the address of the partition. One that reports more damage during its repair gets another.
+    let (mut running, mut waiting) = (Vec::new(), Vec::<Arc<HostedPartition>>::new());
     loop {
         for new in replicas.damages.take() {
-            if !damaged.iter().any(|known| Arc::ptr_eq(known, &new)) {
-                damaged.push(new);
+            if !waiting.iter().any(|known| Arc::ptr_eq(known, &new)) {
+                waiting.push(new);
             }
         }
-        damaged.retain(|partition| repair(&replicas, partition));
+        let due: Vec<_> =
+            waiting.extract_if(.., |it| !running.contains(&Arc::as_ptr(it))).collect();
+        for hosted in due {
+            running.push(Arc::as_ptr(&hosted));
+            let (replicas, permits) = (Arc::clone(&replicas), Arc::clone(&permits));
+            repairs.spawn_local(Repair { replicas, hosted, permits, unverified: None }.run());
+        }
         tokio::select! {
             biased;
             () = replicas.node.stopping() => return,
             () = replicas.damages.changed() => {}
-            () = sleep(LOOK_AGAIN), if !damaged.is_empty() => {}
+            Some(ended) = repairs.join_next() => {
+                let hosted = ended.expect("a repair that panics stops the broker");
+                running.retain(|it| *it != Arc::as_ptr(&hosted));
+            }
         }
     }
 }
 
-/// Performs the next step of the repair. Returns whether the partition must be checked again.
-fn repair(replicas: &Arc<Replicas>, partition: &Arc<HostedPartition>) -> bool {
-    let image = replicas.node.image();
-    let topic = image.topics.by_id(partition.topic_id);
-    let Some(registration) = topic.and_then(|topic| topic.partitions.get(&partition.index)) else {
-        return false;
-    };
-    let assign = |directory| {
-        replicas.directory_assignments.add(partition.topic_id, partition.index, directory);
-    };
-    match partition.next_repair_step(registration, replicas.node.id, replicas.node.clock.wall_ms())
-    {
-        RepairStep::Wait => true,
-        RepairStep::Nothing => {
-            // The broker may have reported the replica as lost already.
-            assign(partition.directory().id);
-            false
+impl Repair {
+    async fn run(mut self) -> Arc<HostedPartition> {
+        // A leader steps down first, so that its readers do not wait for the search.
+        let has_successor = self.hosted.with_state(|_, it| it.is_leader() && it.isr().len() > 1);
+        if has_successor != Some(true) {
+            self.patch().await;
         }
-        RepairStep::LeaveIsr => {
-            assign(DirectoryId::LOST_DIRECTORY);
-            true
-        }
-        RepairStep::Failed(error) => {
-            partition.on_storage_error(&error);
-            error.is_passing()
-        }
-        RepairStep::LowerRecoveryPoint => {
-            let directory = partition.directory();
-            if let Err(error) = checkpoints::write_checkpoint(&directory, Checkpoint::RecoveryPoint)
-            {
-                directory.fail(&error);
+        let mut pause = PAUSE_MIN;
+        loop {
+            match self.step().await {
+                Next::Step => continue,
+                Next::Pause => sleep(pause).await,
+                Next::End => return self.hosted,
             }
-            repair(replicas, partition)
+            pause = PAUSE_MAX.min(pause * 2);
+            self.patch().await;
         }
-        RepairStep::Cut => {
-            let directory = partition.directory();
-            // The recovery point must be lowered before new records are appended after the
-            // truncation, so that a recovery checks all of them.
-            if let Err(error) = checkpoints::write_checkpoint(&directory, Checkpoint::RecoveryPoint)
-            {
-                directory.fail(&error);
-                return error.is_passing();
+    }
+
+    async fn patch(&self) {
+        let _permit = self.permits.acquire().await;
+        patch::patch_all(&self.replicas, &self.hosted).await;
+    }
+
+    async fn step(&mut self) -> Next {
+        let Some(known) = self.replicas.registration_of(&self.hosted) else { return Next::End };
+        let (id, now_ms) = (self.replicas.node.id, self.replicas.node.clock.wall_ms());
+        match self.aside(move |hosted| hosted.next_repair_step(&known, id, now_ms)).await {
+            None | Some(RepairStep::Wait) => Next::Pause,
+            Some(RepairStep::Nothing) => {
+                // The broker may have reported the replica as lost already.
+                self.assign(self.hosted.directory().id);
+                Next::End
             }
-            partition.on_recovery_point_lowered();
-            partition.queue_flush();
-            assign(directory.id);
-            replicas.fetchers.on_partitions_changed(&[Arc::clone(partition)]);
-            false
+            Some(RepairStep::LeaveIsr) => {
+                self.assign(DirectoryId::LOST_DIRECTORY);
+                Next::Pause
+            }
+            Some(RepairStep::VerifyLeader(copy)) => self.verify(copy).await,
+            Some(RepairStep::Failed(error)) => {
+                self.hosted.on_storage_error(&error);
+                if error.is_passing() { Next::Pause } else { Next::End }
+            }
+            Some(RepairStep::LowerRecoveryPoint) => {
+                // The truncation frees space, so a full disk does not hold it up.
+                self.write_recovery_points().await;
+                Next::Step
+            }
+            // A recovery must check all records that are appended after the truncation.
+            Some(RepairStep::Cut) if !self.write_recovery_points().await => Next::Pause,
+            Some(RepairStep::Cut) => {
+                self.hosted.on_recovery_point_lowered();
+                self.hosted.queue_flush();
+                self.assign(self.hosted.directory().id);
+                self.replicas.fetchers.on_partitions_changed(&[Arc::clone(&self.hosted)]);
+                Next::End
+            }
         }
+    }
+
+    /// Allows the truncation if the leader has intact what it removes.
+    async fn verify(&mut self, copy: LeaderCopy) -> Next {
+        let earlier = self.unverified.take().filter(|(it, _)| {
+            it.leader_epoch == copy.leader_epoch && it.offsets.start == copy.offsets.start
+        });
+        let mut next = earlier.as_ref().map_or(copy.offsets.start, |(_, reached)| *reached);
+        let Err(why) = self.read_leader(&copy, &mut next).await else {
+            self.hosted.on_leader_verified(copy);
+            return Next::Step;
+        };
+        if earlier.is_none() {
+            tracing::warn!(
+                "{}-{} keeps its damaged log until the leader, broker {}, can send offset {next}: {why}",
+                self.hosted.topic,
+                self.hosted.index,
+                copy.leader
+            );
+        }
+        self.unverified = Some((copy, next));
+        Next::Pause
+    }
+
+    /// Moves `next` over the leader's intact batches.
+    async fn read_leader(&self, copy: &LeaderCopy, next: &mut Offset) -> Result<(), String> {
+        let (cluster, hosted) = (&*self.replicas.cluster, &*self.hosted);
+        let leader =
+            OtherReplica { cluster, hosted, broker: copy.leader, leader_epoch: copy.leader_epoch };
+        // Earlier records are deleted or in the tier, and later ones were never committed.
+        *next = leader.local_start().await?.max(*next);
+        let end = leader.log_end().await?.min(copy.offsets.end);
+        while *next < end {
+            let _permit = self.permits.acquire().await;
+            let Some(intact) = leader.read(*next).await? else { break };
+            *next = intact.end;
+        }
+        Ok(())
+    }
+
+    /// Returns whether they are on disk.
+    async fn write_recovery_points(&self) -> bool {
+        let written = self.aside(|hosted| {
+            let directory = hosted.directory();
+            let written = checkpoints::write_checkpoint(&directory, Checkpoint::RecoveryPoint);
+            written.inspect_err(|error| directory.fail(error)).is_ok()
+        });
+        written.await == Some(true)
+    }
+
+    async fn aside<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&HostedPartition) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (_permit, hosted) = (self.permits.acquire().await, Arc::clone(&self.hosted));
+        self.replicas.node.aside(THREAD, move || work(&hosted)).await.ok()
+    }
+
+    fn assign(&self, directory: DirectoryId) {
+        self.replicas.directory_assignments.add(self.hosted.topic_id, self.hosted.index, directory);
     }
 }

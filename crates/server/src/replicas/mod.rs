@@ -10,6 +10,7 @@ pub(crate) mod housekeeping;
 pub(crate) mod keys;
 pub(crate) mod load_report;
 mod other_replica;
+mod patch;
 pub(crate) mod pending;
 pub(crate) mod replica_fetcher;
 pub(crate) mod replication_quotas;

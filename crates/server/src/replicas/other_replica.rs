@@ -1,16 +1,32 @@
 //! Requests to another replica of a hosted partition, beside those of the fetchers.
 
+use bytes::Bytes;
 use kalda_model::{BrokerId, LeaderEpoch, Offset};
 use kalda_partitions::HostedPartition;
+use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use kalda_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use kalda_protocol::{ErrorCode, Request};
+use kalda_records::BatchIter;
 
 use crate::cluster::Cluster;
 
 /// `ListOffsetsRequest.LATEST_TIMESTAMP`.
 const LATEST: i64 = -1;
+/// `ListOffsetsRequest.EARLIEST_LOCAL_TIMESTAMP`.
+const EARLIEST_LOCAL: i64 = -4;
+/// The size of a Fetch response. The connection is shared, so it is small.
+const FETCH_BYTES: i32 = 1 << 20;
+/// A broker checks its batches when they are read this often, and then repairs them too.
+const READS: usize = 3;
+
+/// Batches with the right checksums and ascending offsets.
+pub(super) struct Intact {
+    pub(super) batches: Bytes,
+    /// The offset after them.
+    pub(super) end: Offset,
+}
 
 /// The replica of `hosted` on `broker`. Errors are texts for the log.
 #[derive(Clone, Copy)]
@@ -26,6 +42,58 @@ impl OtherReplica<'_> {
     /// The log end offset of a leader.
     pub(super) async fn log_end(&self) -> Result<Offset, String> {
         self.offset(LATEST).await
+    }
+
+    /// The first offset on the disk of a leader.
+    pub(super) async fn local_start(&self) -> Result<Offset, String> {
+        self.offset(EARLIEST_LOCAL).await
+    }
+
+    /// Some batches from `from` on; `None` at the end of its log.
+    pub(super) async fn read(&self, from: Offset) -> Result<Option<Intact>, String> {
+        for _ in 0..READS {
+            let Some(bytes) = self.fetch(from).await? else { return Ok(None) };
+            let (mut len, mut end) = (0, from);
+            let mut before = (len, end);
+            for batch in BatchIter::new(&bytes).map_while(Result::ok) {
+                if !batch.is_intact() {
+                    break;
+                } else if len > 0 && batch.base_offset() < end {
+                    // The checksum does not cover the base offset. Either batch may have the wrong one.
+                    (len, end) = before;
+                    break;
+                }
+                before = (len, end);
+                (len, end) = (len + batch.size(), batch.next_offset());
+            }
+            if end > from {
+                return Ok(Some(Intact { batches: bytes.slice(..len), end }));
+            }
+        }
+        Err("its batch is damaged".to_owned())
+    }
+
+    async fn fetch(&self, from: Offset) -> Result<Option<Bytes>, String> {
+        let partition = FetchPartition {
+            partition: self.hosted.index,
+            current_leader_epoch: self.leader_epoch.0,
+            fetch_offset: from.0,
+            partition_max_bytes: FETCH_BYTES,
+            ..FetchPartition::default()
+        };
+        let (topic, topic_id) = (self.hosted.topic.to_string(), self.hosted.topic_id);
+        let request = FetchRequest {
+            max_bytes: FETCH_BYTES,
+            topics: vec![FetchTopic { topic, topic_id, partitions: vec![partition] }],
+            kalda_repairs: true,
+            ..FetchRequest::default()
+        };
+        let response = self.call(&request).await?;
+        let found = response.responses.into_iter().flat_map(|it| it.partitions);
+        match only(found, |it| it.error_code)?.records.filter(|it| !it.is_empty()) {
+            None if response.throttle_time_ms > 0 => Err("a quota delays the read".to_owned()),
+            records => Ok(records),
+        }
     }
 
     async fn offset(&self, timestamp: i64) -> Result<Offset, String> {

@@ -334,7 +334,7 @@ fn host_one(
     settings: &Arc<TopicSettings>,
 ) -> Result<Option<LastShutdown>, StorageError> {
     let files = broker.replicas.open_files.of_partition();
-    let opened = open_log(&broker.node, one, is_synced, (topic.id, name), (&files, settings));
+    let opened = open_log(&broker.node, one, is_synced, (topic, name), (&files, settings));
     let (mut log, report) = match opened {
         Ok(opened) => opened,
         Err(error) => {
@@ -376,6 +376,7 @@ fn host_one(
     let opened = metadata_publisher::OpenedLog { log, files, high_watermark };
     let partition =
         metadata_publisher::host(broker, &one.directory, topic, name.partition, opened, settings);
+    report.damaged.iter().for_each(|at| partition.report_damage(*at, &"found after a crash"));
     broker.replicas.partitions.insert(Arc::clone(&partition));
     metadata_publisher::report_directory(broker, &partition, &topic.partitions[&name.partition]);
     broker.replicas.fetchers.on_partitions_changed(&[partition]);
@@ -430,7 +431,7 @@ fn open_log(
     node: &Node,
     one: &OpenedDirectory,
     is_synced: bool,
-    (topic_id, name): (TopicId, &TopicPartition),
+    (topic, name): (&TopicImage, &TopicPartition),
     (files, settings): (&Arc<PartitionFiles>, &TopicSettings),
 ) -> Result<(Log, RecoveryReport), StorageError> {
     let known = |offsets: &std::collections::BTreeMap<TopicPartition, Offset>| {
@@ -447,8 +448,13 @@ fn open_log(
     };
     let path = one.directory.storage.partition_dir(name);
     let disk = Arc::clone(files) as Arc<dyn Disk>;
-    let replay =
-        Replay { found: &one.journaled, topic_id: Some(topic_id), partition: name.partition };
+    let is_replicated = topic.partitions[&name.partition].replicas.len() > 1;
+    let replay = Replay {
+        found: &one.journaled,
+        topic_id: Some(topic.id),
+        partition: name.partition,
+        replicated_end: if is_replicated { known(&one.high_watermarks) } else { Offset::ZERO },
+    };
     let config = Arc::clone(&settings.log);
     let (mut log, report) = Log::open_and_replay(&disk, &path, config, options, replay)?;
     log.set_cleaner_offset(known(&one.cleaner_offsets));
@@ -471,7 +477,12 @@ fn complete_stray(
         now_ms: node.clock.wall_ms(),
         is_synced: false,
     };
-    let replay = Replay { found: &one.journaled, topic_id: None, partition: name.partition };
+    let replay = Replay {
+        found: &one.journaled,
+        topic_id: None,
+        partition: name.partition,
+        replicated_end: Offset::ZERO,
+    };
     let path = one.directory.storage.partition_dir(name);
     match Log::open_and_replay(&node.disk, &path, Arc::default(), options, replay) {
         Err(error) if error.blame() == Blame::Files => one.directory.journal.keep_old_files(),

@@ -8,6 +8,7 @@ use kalda_protocol::ErrorCode;
 use crate::client::{batch, records};
 use crate::cluster::replicas::{await_leader, create_on, in_sync, produce, read_near};
 use crate::cluster::rig::{Cluster, await_some};
+use crate::tier_rig::{LATEST_TIERED, Store, TIERED, await_offset, expect, fill, until};
 
 /// The number of batches in each log. Each has one record, and all have the same size.
 const BATCHES: usize = 10;
@@ -26,9 +27,13 @@ fn with_records(cluster: &Cluster, replicas: &[i32]) -> usize {
 
 /// Flips a bit of a record in the log file.
 fn flip(log: &Path) {
+    flip_at(log, usize::try_from(DAMAGED).unwrap());
+}
+
+fn flip_at(log: &Path, offset: usize) {
     let bytes = std::fs::read(log).unwrap();
     let len = bytes.len() / BATCHES;
-    let at = len * usize::try_from(DAMAGED).unwrap() + len - 2;
+    let at = len * offset + len - 2;
     let file = std::fs::OpenOptions::new().write(true).open(log).unwrap();
     file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
 }
@@ -104,4 +109,76 @@ fn damage_is_repaired_although_no_client_reads_it() {
     let damaged = (with_records(&cluster, &[1, 2, 3]) + 1) % 3;
     flip(&cluster.log_file(damaged, "t-0"));
     assert_repaired(&cluster, damaged);
+}
+
+fn await_content(log: &Path, whole: &[u8]) {
+    until("the repair", || std::fs::read(log).is_ok_and(|bytes| bytes == whole));
+}
+
+#[test]
+fn replicas_that_are_all_damaged_repair_each_other() {
+    let cluster = Cluster::start(3, &[("log.scrub.interval.ms", "1")]);
+    with_records(&cluster, &[1, 2, 3]);
+    let whole = std::fs::read(cluster.log_file(0, "t-0")).unwrap();
+    // Each of three batches has one intact copy.
+    for (node, offset) in [(0, 2), (0, 3), (1, 3), (1, 7), (2, 2), (2, 7)] {
+        flip_at(&cluster.log_file(node, "t-0"), offset);
+    }
+    (0..3).for_each(|node| await_content(&cluster.log_file(node, "t-0"), &whole));
+    await_leader(&cluster, 0, "t", 3);
+}
+
+#[test]
+fn replicas_that_all_find_damage_after_a_crash_repair_each_other() {
+    let mut cluster = Cluster::start(3, &[]);
+    with_records(&cluster, &[2, 3]);
+    let whole = std::fs::read(cluster.log_file(1, "t-0")).unwrap();
+    for node in 1..3 {
+        until("the commit", || {
+            read_near(&mut cluster.client(node), "t", 0, "").high_watermark == 10
+        });
+        cluster.stop_node(node);
+        let log = cluster.log_file(node, "t-0");
+        std::fs::remove_file(log.parent().unwrap().with_file_name(".kafka_cleanshutdown")).unwrap();
+        flip_at(&log, 3 * node);
+    }
+    (1..3).for_each(|node| cluster.start_node(node));
+    (1..3).for_each(|node| await_content(&cluster.log_file(node, "t-0"), &whole));
+}
+
+#[test]
+fn a_replica_is_truncated_only_after_the_leader_has_its_intact_records() {
+    let mut cluster = Cluster::start(3, &[]);
+    with_records(&cluster, &[2, 3]);
+    let [of_leader, of_follower] = [1, 2].map(|node| cluster.log_file(node, "t-0"));
+    let whole = std::fs::read(&of_leader).unwrap();
+    cluster.stop_node(2);
+    // A batch has lost a byte, so no copy fits in its place.
+    let mut shorter = whole.clone();
+    shorter.remove(3 * whole.len() / BATCHES - 2);
+    std::fs::write(&of_follower, shorter).unwrap();
+    flip_at(&of_leader, 7);
+    cluster.start_node(2);
+    until("the damage to be detected", || {
+        read_near(&mut cluster.client(2), "t", 2, "").error_code != 0
+    });
+    await_content(&of_leader, &whole);
+    await_content(&of_follower, &whole);
+    await_leader(&cluster, 0, "t", 2);
+}
+
+#[test]
+fn a_sole_replica_is_repaired_from_the_tier() {
+    let store = Store::new();
+    let cluster = Cluster::start(1, &store.settings(&[("log.scrub.interval.ms", "1")]));
+    create_on(&cluster, "t", &[1], &[TIERED[0], TIERED[1], TIERED[3]]);
+    let mut leader = cluster.client(await_leader(&cluster, 0, "t", 1));
+    fill(&mut leader, 0..6);
+    await_offset(&mut leader, LATEST_TIERED, 3);
+    let log = cluster.log_file(0, "t-0");
+    let whole = std::fs::read(&log).unwrap();
+    flip_at(&log, 7);
+    await_content(&log, &whole);
+    until("the batch", || leader.fetch("t", 0, 1).error_code == 0);
+    expect(&mut leader, 0..6);
 }

@@ -224,7 +224,12 @@ fn open(disk: &FaultDisk, found: &Found, index: usize) -> (Vec<i64>, RecoveryRep
         now_ms: WallMs(0),
         is_synced: false,
     };
-    let replay = Replay { found, topic_id: Some(TOPIC), partition: index as i32 };
+    let replay = Replay {
+        found,
+        topic_id: Some(TOPIC),
+        partition: index as i32,
+        replicated_end: Offset::ZERO,
+    };
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let opened = Log::open_and_replay(&disk, &dir(index), Arc::default(), options, replay);
     let (log, report) = opened.unwrap();

@@ -50,6 +50,8 @@ pub struct Replay<'a> {
     pub topic_id: Option<TopicId>,
     /// The partition in that name.
     pub partition: i32,
+    /// Other replicas have the records below this offset, so damage there can be repaired in place.
+    pub replicated_end: Offset,
 }
 
 impl Log {
@@ -207,7 +209,8 @@ impl Log {
                     let id = replay.topic_id.filter(|id| log.belongs_to(*id)).or(log.topic_id)?;
                     replay.found.saved(id, replay.partition)
                 });
-                log.recover(options, !listing.snapshots.is_empty(), saved)?
+                let replicated_end = replay.map_or(Offset::ZERO, |it| it.replicated_end);
+                log.recover(options, !listing.snapshots.is_empty(), saved, replicated_end)?
             }
         };
         log.log_start = log.log_start.min(log.log_end);

@@ -2,7 +2,8 @@
 //!
 //! A torn tail is removed. If intact batches follow the torn one, the removed bytes are kept in
 //! `.cut` files. All other damage, and any damage below the recovery point, is moved to
-//! `.quarantine` files and reported. The module `torn` tells the two cases apart. Indexes and
+//! `.quarantine` files and reported. The module `torn` tells the two cases apart. Damage that
+//! other replicas can repair stays in the log, with the batches after it. Indexes and
 //! producers are rebuilt. Then the log takes from the journal what it lacks.
 
 use std::ops::Range;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 
 use kalda_env::OpenMode;
 use kalda_model::Offset;
+use kalda_records::BatchIter;
 
 use crate::config::PREALLOCATED_BYTES;
 use crate::error::StorageError;
@@ -18,7 +20,7 @@ use crate::hop::{Damage, Scan};
 use crate::journal::Saved;
 use crate::names::{CUT_SUFFIX, INDEX, LOG, QUARANTINE_SUFFIX, TIME_INDEX, TXN_INDEX, with_suffix};
 use crate::segment::Segment;
-use crate::walk::next_intact;
+use crate::walk::{Found, next_intact};
 
 use super::torn::DamagePosition;
 use super::{Log, OpenOptions};
@@ -32,6 +34,8 @@ pub struct RecoveryReport {
     pub torn: Option<TornTail>,
     /// The damaged parts that were moved to other files.
     pub quarantined: Vec<Quarantined>,
+    /// The first offset of each damaged part that is still in the log. The caller must start its repair.
+    pub damaged: Vec<Offset>,
     /// The offsets that the log has taken from the journal.
     pub restored: Option<Range<Offset>>,
     /// Offsets that were durable and are missing: from the log end offset to the recovery point, or
@@ -77,20 +81,46 @@ impl Log {
         options: OpenOptions,
         has_snapshots: bool,
         saved: Option<Saved<'_>>,
+        replicated_end: Offset,
     ) -> Result<RecoveryReport, StorageError> {
         let mut report = RecoveryReport::default();
         let recovery_point = options.recovery_point.0;
         saved.map(|saved| self.distrust_cache(saved)).transpose()?;
         let (first, mut start) = self.begin_recovery(recovery_point, has_snapshots)?;
-        for index in first..self.segments.len() {
+        let mut index = first;
+        while index < self.segments.len() {
             let damage = self.scan_segment(index, std::mem::take(&mut start), &mut report)?;
-            if let Some((position, damage)) = damage {
-                if !self.cut_preallocated(index, position, recovery_point)? {
-                    let good_at = self.batch_after(index, position, self.log_end)?;
-                    let place = DamagePosition { index, position, damage, good_at };
-                    self.set_aside(place, recovery_point, saved, &mut report)?;
-                }
+            let Some((position, damage)) = damage else {
+                index += 1;
+                continue;
+            };
+            if self.cut_preallocated(index, position, recovery_point)? {
                 break;
+            }
+            let next = self.batch_after(index, position, self.log_end)?;
+            let place =
+                DamagePosition { index, position, damage, good_at: next.map(|it| it.position) };
+            let next_segment = self
+                .segments
+                .get(index + 1)
+                .map(|it| Found { position: self.segments[index].size, base: it.base });
+            let is_replicated =
+                |it: &Found| (self.log_end + 1..=replicated_end.0).contains(&it.base);
+            let mut next = next.or(next_segment).filter(is_replicated);
+            if next.is_some() && self.log_end >= recovery_point && self.is_torn(place)? {
+                next = None;
+            }
+            match next {
+                Some(next) if self.patch_from_journal(place, next, saved)? => start = position,
+                Some(next) if self.can_skip(place)? => {
+                    report.damaged.push(Offset(self.log_end));
+                    self.segments[index].on_damage_skipped();
+                    start = next.position;
+                }
+                _ => {
+                    self.set_aside(place, recovery_point, saved, &mut report)?;
+                    break;
+                }
             }
         }
         let own_end = self.log_end;
@@ -175,6 +205,63 @@ impl Log {
         Ok(stopped)
     }
 
+    /// Overwrites the damage before `next`, if the journal has exactly these batches. Returns whether it has.
+    fn patch_from_journal(
+        &self,
+        place: DamagePosition,
+        next: Found,
+        saved: Option<Saved<'_>>,
+    ) -> Result<bool, StorageError> {
+        let Some(saved) = saved else { return Ok(false) };
+        let (mut batches, mut end) = (Vec::new(), self.log_end);
+        for stored in
+            saved.pieces.iter().filter(|it| it.end > self.log_end && it.piece.after < next.base)
+        {
+            let bytes = saved.read(stored).map_err(StorageError::disk(&self.home.dir))?;
+            for batch in BatchIter::new(&bytes).map_while(Result::ok) {
+                let continues = batch.is_intact()
+                    && batch.base_offset().0 == end
+                    && (end + 1..=next.base.min(stored.end)).contains(&batch.next_offset().0)
+                    && self.epochs.epoch_at(Offset(end)) == Some(batch.header().leader_epoch);
+                if continues {
+                    batches.extend_from_slice(batch.bytes());
+                    end = batch.next_offset().0;
+                }
+            }
+        }
+        let segment = &self.segments[place.index];
+        let fits = end == next.base && place.position + batches.len() as u64 == next.position;
+        if !fits || self.log_end < segment.base {
+            return Ok(false);
+        }
+        let kept = self.copy_aside(
+            place.index,
+            place.position..next.position,
+            self.log_end,
+            QUARANTINE_SUFFIX,
+        )?;
+        let file = segment.file(&self.home)?;
+        let written = file.write_all_at(&batches, place.position).and_then(|()| file.sync_data());
+        written.map_err(|error| self.home.at(segment.base, LOG).failed(error))?;
+        tracing::warn!(
+            "repaired damaged records from the journal; their bytes are kept in {}",
+            kept.display()
+        );
+        Ok(true)
+    }
+
+    /// Whether the batches after damage can stay in the log until it is repaired.
+    fn can_skip(&self, place: DamagePosition) -> Result<bool, StorageError> {
+        // Without the first batch or the marker of a transaction, aborted records could count as committed.
+        let has_transactions = self
+            .producers
+            .iter()
+            .any(|(_, it)| it.current_txn_first_offset.is_some() || it.coordinator_epoch >= 0);
+        let segment = &self.segments[place.index];
+        let first = segment.hops(&self.home, place.position)?.next();
+        Ok(!has_transactions && !matches!(first, Ok(Some(it)) if it.header.is_transactional()))
+    }
+
     /// Removes the space that was preallocated after the last batch. Returns `false` if there is
     /// something else.
     fn cut_preallocated(
@@ -220,7 +307,9 @@ impl Log {
         if from_offset.0 >= recovery_point && self.is_torn(place)? {
             // Batches that the journal restores need no copy.
             let unsaved_at = match saved.filter(|_| good_at.is_some()) {
-                Some(saved) => self.batch_after(index, position, saved.reach(from_offset.0))?,
+                Some(saved) => self
+                    .batch_after(index, position, saved.reach(from_offset.0))?
+                    .map(|it| it.position),
                 None => good_at,
             };
             let has_good_behind = later.iter().any(|it| it.size > 0) || unsaved_at.is_some();
@@ -257,18 +346,17 @@ impl Log {
         Ok(())
     }
 
-    /// The position of an intact batch after a damaged one.
+    /// The first intact batch after a damaged one.
     fn batch_after(
         &self,
         index: usize,
         position: u64,
         expected: i64,
-    ) -> Result<Option<u64>, StorageError> {
+    ) -> Result<Option<Found>, StorageError> {
         let segment = &self.segments[index];
         let at = self.home.at(segment.base, LOG);
         let file = segment.file(&self.home)?;
-        let next = next_intact(at, &**file, position + 1..segment.size, expected)?;
-        Ok(next.map(|next| next.position))
+        next_intact(at, &**file, position + 1..segment.size, expected)
     }
 
     /// Copies a part of a segment to a new file. `offset` becomes part of its name.

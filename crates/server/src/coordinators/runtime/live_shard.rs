@@ -125,7 +125,7 @@ impl<C: Hosted> LiveShard<C> {
             return shard;
         }
         let (done, loaded) = oneshot::channel();
-        let wanted = Arc::clone(&shard);
+        let (wanted, patches) = (Arc::clone(&shard), shard.partition.patches());
         C::shards(coordinators).loads.submit(&*coordinators.node.threads, move || {
             let loaded = load::replay(&wanted.partition, empty, || !wanted.is_closed());
             // The send fails if the broker has stopped or the coordinator was closed.
@@ -146,7 +146,11 @@ impl<C: Hosted> LiveShard<C> {
             }
             let broken =
                 || Err("the thread that loads it panicked; see the log above".to_owned().into());
+            let has_failed = matches!(loaded, Ok(Err(_)));
             loading.on_loaded(&coordinators, loaded.unwrap_or_else(|_| broken()));
+            if has_failed && load::until_patched(&loading.partition, patches).await {
+                C::shards(&coordinators).reload(&coordinators, &loading);
+            }
         });
         shard
     }

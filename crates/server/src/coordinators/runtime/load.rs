@@ -85,6 +85,15 @@ pub(super) fn replay<C: Coordinator>(
     Ok(Loaded { shard, end })
 }
 
+/// Waits while a partition is damaged and leads. Returns whether it has more than `patches` by then.
+pub(super) async fn until_patched(partition: &HostedPartition, patches: u32) -> bool {
+    let leads = || partition.with_state(|_, state| state.is_leader()) == Some(true);
+    while leads() && !partition.damaged_parts().is_empty() {
+        tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+    }
+    leads() && partition.patches() != patches
+}
+
 fn damaged(partition: &HostedPartition, at: Offset, why: &dyn std::fmt::Display) -> NotLoaded {
     partition.report_damage(at, why);
     format!("the batch at offset {at} is damaged: {why}").into()

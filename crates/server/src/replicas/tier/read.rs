@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
 use kalda_model::{LeaderEpoch, Offset, ProducerId};
 use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::{FetchedRecords, Isolation, ReadLimits, Reading, Records, Wanted};
@@ -12,7 +13,7 @@ use kalda_tier::{Cached, Lineage, Segment, Selected, Urgency, Weight};
 
 use super::diskless::Restored;
 use super::loads::{BlockKey, Loaded, Opened, Reader, Want};
-use super::{TierError, key_of};
+use super::{Tier, TierError, key_of};
 use crate::replicas::Replicas;
 
 /// The number of blocks that are requested before a consumer needs them.
@@ -65,6 +66,28 @@ impl Replicas {
             }
         }
         Ok(found)
+    }
+}
+
+impl Tier {
+    /// Some batches from `from` on in the store, even if the disk has them too.
+    pub(crate) async fn stored_batches(
+        self: &Arc<Self>,
+        hosted: &Arc<HostedPartition>,
+        from: Offset,
+    ) -> Option<Bytes> {
+        self.try_current_catalog(self.catalog_index(key_of(hosted))).await.ok()?;
+        let reader = Reader { tier: Arc::clone(self), hosted: Arc::clone(hosted) };
+        let located = reader.locate(from)?;
+        let options = ReadOptions { max_bytes: 1 << 20, upper: located.end, min_one_batch: true };
+        let request =
+            Request { located: &located, from, options, isolation: Isolation::ReadUncommitted };
+        let attempt = || {
+            Ok(Some(reader.serve_stored(&request)?).filter(|it| !matches!(it, Attempt::Loading)))
+        };
+        let read = tokio::time::timeout(self.lookup_timeout(), reader.until(attempt)).await;
+        let Ok(Ok(Attempt::Served(Served::Batches { records, .. }))) = read else { return None };
+        self.aside(move || records.read()).await.ok()?.ok()
     }
 }
 

@@ -38,6 +38,22 @@ fn small_appends_to_many_logs_need_one_sync() {
 }
 
 #[test]
+fn a_damaged_batch_of_a_replica_is_repaired_from_the_journal() {
+    let disk = with_groups(3).disk.after(Cut::Kill);
+    let path = dir(0).join("00000000000000000000.log");
+    let whole = disk.read(&path).unwrap();
+    disk.damage(&path, 200, |byte| byte ^ 1);
+    let (_journal, found) = Journal::open(parts(&disk)).unwrap();
+    let replay =
+        Replay { found: &found, topic_id: Some(TOPIC), partition: 0, replicated_end: Offset(4) };
+    let (disk, options) = (Arc::new(disk) as Arc<dyn Disk>, crate::log::tests::after_crash(0));
+    let (_, report) =
+        Log::open_and_replay(&disk, &dir(0), Arc::default(), options, replay).unwrap();
+    assert!(report.quarantined.is_empty() && report.damaged.is_empty(), "{report:?}");
+    assert_eq!(disk.read(&path).unwrap(), whole);
+}
+
+#[test]
 fn a_large_append_is_not_written_twice() {
     let mut rig = rig(1);
     rig.append(0, 32 << 10);

@@ -208,3 +208,67 @@ fn missing_files_cost_only_what_was_in_them() {
         }
     }
 }
+
+#[test]
+fn a_patch_restores_a_batch_with_any_flipped_byte() {
+    let rig = filled();
+    let path = rig.path(0, LOG);
+    let whole = rig.disk.read(&path).unwrap();
+    let mut position = 0;
+    for batch in BatchIter::new(&whole).map(Result::unwrap) {
+        let offsets = batch.base_offset()..batch.next_offset();
+        // A wrong base offset can put the blame on a neighbour.
+        for at in position + 8..position + batch.size() {
+            let mut flipped = rig.flipped(&path, at, 4);
+            let segment = flipped.log.damaged_segment(offsets.start).unwrap().unwrap();
+            let (damaged, mut patch) =
+                (segment.locate(&offsets).unwrap().unwrap(), Patch::default());
+            assert!(flipped.log.patch(&damaged, &patch).unwrap().is_none());
+            assert!(damaged.extend(&mut patch, &whole[position..]), "{at}");
+            assert!(flipped.log.patch(&damaged, &patch).unwrap().is_some(), "{at}");
+            assert_eq!(flipped.disk.read(&path).unwrap(), whole, "{at}");
+        }
+        position += batch.size();
+    }
+}
+
+#[test]
+fn a_patch_takes_no_other_history_and_no_damage_and_leaves_a_truncated_log_alone() {
+    let rig = filled();
+    let path = rig.path(0, LOG);
+    let whole = rig.disk.read(&path).unwrap();
+    let mut rig = rig.flipped(&path, 70, 1);
+    let segment = rig.log.damaged_segment(Offset(0)).unwrap().unwrap();
+    let damaged = segment.locate(&(Offset(0)..Offset(2))).unwrap().unwrap();
+    let mut patch = Patch::default();
+    for (what, at) in [("base offset", 7), ("leader epoch", 15), ("record", 80)] {
+        let mut other = whole.clone();
+        other[at] ^= 1;
+        assert!(!damaged.extend(&mut patch, &other), "{what}");
+    }
+    assert!(damaged.extend(&mut patch, &whole));
+    rig.log.truncate_to(Offset(0), WallMs(0)).unwrap();
+    rig.append(&batch(2, 40, 5));
+    assert!(rig.log.patch(&damaged, &patch).unwrap().is_none());
+}
+
+#[test]
+fn recovery_keeps_damage_only_in_replicated_records_outside_of_transactions() {
+    let rig = filled();
+    let path = rig.path(0, LOG);
+    let whole = rig.disk.read(&path).unwrap();
+    let is_kept = |batch: usize, replicated_end| {
+        let end: usize = BatchIter::new(&whole).take(batch + 1).map(|it| it.unwrap().size()).sum();
+        let disk = rig.disk.after(Cut::Kill);
+        disk.damage(&path, end - 2, |byte| byte ^ 1);
+        let (found, config) = (&crate::journal::Found::default(), Arc::clone(&rig.config));
+        let replay = Replay { found, topic_id: None, partition: 0, replicated_end };
+        let opened =
+            Log::open_and_replay(&as_disk(&disk), DIR.as_ref(), config, after_crash(0), replay);
+        let (log, report) = opened.unwrap();
+        assert_ne!(report.damaged.is_empty(), report.quarantined.is_empty());
+        log.log_end_offset() == rig.log.log_end_offset()
+    };
+    assert_eq!([0, 1, 2, 3].map(|batch| is_kept(batch, Offset(40))), [true, true, false, false]);
+    assert!(!is_kept(1, Offset(2)));
+}

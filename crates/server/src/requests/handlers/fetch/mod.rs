@@ -80,6 +80,7 @@ pub(crate) async fn serve(
     let now_ms = cx.broker.node.clock.monotonic_ms();
     let (who, isolation) = match replica(&request, cx.version) {
         Some((id, epoch)) => (Who::Replica { id, epoch }, Isolation::LogEnd),
+        None if request.kalda_repairs => (Who::Repairer, Isolation::LogEnd),
         None => {
             let rack = (cx.version >= FOLLOWERS).then_some(request.rack_id.as_str());
             (Who::Consumer { rack }, Isolation::from_wire(request.isolation_level))
@@ -95,7 +96,7 @@ pub(crate) async fn serve(
         };
     let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
     let max_bytes = max_bytes.min(cx.broker.clients.limits.fetch_max_bytes);
-    let is_replica = matches!(who, Who::Replica { .. });
+    let is_replica = matches!(who, Who::Replica { .. } | Who::Repairer);
     let quota = ConsumerQuota::of(&cx, is_replica);
     let max_bytes = max_bytes.min(quota.bytes_max);
     let access = cx.access();

@@ -103,7 +103,7 @@ impl Read<'_> {
                 let quota = &self.broker.replicas.replication_quotas.leader;
                 quota.available(self.broker.node.clock.monotonic_ms())
             }
-            Who::Consumer { .. } => None,
+            Who::Consumer { .. } | Who::Repairer => None,
         }
     }
 
@@ -166,7 +166,7 @@ impl Read<'_> {
         if self.is_refused {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
-        if matches!(self.who, Who::Replica { .. }) || !self.access.is_limited() {
+        if matches!(self.who, Who::Replica { .. } | Who::Repairer) || !self.access.is_limited() {
             return Ok(());
         }
         let name = match topic {
