@@ -29,7 +29,7 @@ use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::StartError;
 use crate::replicas::handovers;
 use crate::replicas::keys::orders_of;
-use crate::replicas::tier::{Beginning, recovery_of};
+use crate::replicas::tier::{Beginning, continues_in_store, recovery_of};
 use crate::requests::broker::Broker;
 use crate::start;
 
@@ -265,7 +265,10 @@ pub(crate) fn apply_partition(
         None => {}
     }
     let mut beginning = None;
-    if recovery_of(image, topic).is_some() {
+    let is_given_up = continues_in_store(image, topic, registration)
+        && lacks_directory(&broker.node, registration)
+        && home_of(broker, registration, settings, None).is_some();
+    if recovery_of(image, topic).is_some() || is_given_up {
         // An empty log would give new records the offsets of the tiered ones.
         beginning =
             broker.replicas.tier.as_ref().and_then(|it| it.take_beginning((topic.id, index)));

@@ -6,8 +6,8 @@ use crate::client::{Batch, Client, list_offsets_request};
 use crate::cluster::replicas::{await_leader, create_on, in_sync, move_to, produce};
 use crate::cluster::rig::Cluster;
 use crate::tier_rig::{
-    EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, Store, TIERED, await_offset, expect, fill, first_at,
-    until, value,
+    DISKLESS, EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, Store, TIERED, await_offset, expect, fill,
+    first_at, until, value,
 };
 
 const ANY_REPLICA: i32 = -2;
@@ -164,4 +164,36 @@ fn leaders_change_while_the_store_is_down_and_the_last_one_copies_each_segment_o
     await_offset(&mut leader, EARLIEST_LOCAL, 18);
     expect(&mut leader, 0..20);
     assert_eq!(store.objects(".log").len(), 9);
+}
+
+/// Replaces the disk of the only replica, broker 2, and accepts the loss.
+fn lose_only_replica(cluster: &mut Cluster) -> Client {
+    cluster.stop_node(1);
+    cluster.replace_disk(1);
+    cluster.client(0).alter("t", &[("unclean.leader.election.enable", "true")]);
+    cluster.start_node(1);
+    cluster.client(await_leader(cluster, 0, "t", 1))
+}
+
+#[test]
+fn a_lost_only_replica_continues_after_its_tiered_records() {
+    let store = Store::new();
+    let mut cluster = Cluster::start(2, &store.settings(&[]));
+    let mut leader = create(&cluster, &[2], &TIERED);
+    fill(&mut leader, 0..10);
+    await_offset(&mut leader, EARLIEST_LOCAL, 8);
+    let mut leader = lose_only_replica(&mut cluster);
+    fill(&mut leader, 8..14);
+    await_offset(&mut leader, EARLIEST_LOCAL, 12);
+    expect(&mut leader, 0..14);
+}
+
+#[test]
+fn a_lost_only_replica_of_a_diskless_topic_loses_nothing() {
+    let store = Store::new();
+    let mut cluster = Cluster::start(2, &store.settings(&[]));
+    fill(&mut create(&cluster, &[2], &DISKLESS), 0..5);
+    let mut leader = lose_only_replica(&mut cluster);
+    fill(&mut leader, 5..7);
+    expect(&mut leader, 0..7);
 }

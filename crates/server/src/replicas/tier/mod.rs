@@ -50,7 +50,7 @@ use tokio::sync::{Notify, Semaphore};
 pub(crate) use calls::serve;
 pub(crate) use follow::start_after_tier;
 pub(crate) use lookup::{Search, Sought};
-pub(crate) use recover::recovery_of;
+pub(crate) use recover::{continues_in_store, recovery_of};
 pub(crate) use recovered::Beginning;
 pub(crate) use round::run;
 pub(crate) use work::{Counts, Usage};

@@ -2,6 +2,7 @@
 //!
 //! A recovered topic has its old id and the setting `store.recovery`. Each replica lists the tiered segments in
 //! `__remote_log_metadata`, and creates its log after the last one, with the placeholders that follow. No record is copied.
+//! An only replica whose disk is lost begins in the same way.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,8 +11,8 @@ use std::sync::Arc;
 
 use kalda_extensions::calls::store::{Finding, StoredTopic, Wanted};
 use kalda_extensions::state::store::{RECOVERY, Recovery};
-use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, TopicImage};
-use kalda_model::{LeaderEpoch, Offset, TopicId, WallMs};
+use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, PartitionRegistration, TopicImage};
+use kalda_model::{BrokerId, LeaderEpoch, Offset, TopicId, WallMs};
 use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_tier::{
     Description, Layout, METADATA_TOPIC, Manifest, Named, PartitionKey, PartitionTier, Segment,
@@ -24,7 +25,7 @@ use super::owner::Aim;
 use super::recovered::Beginning;
 use super::store::{Pages, unreadable};
 use super::work::Job;
-use super::{Tier, TierError, describe, is_on};
+use super::{TIER_ENABLE, Tier, TierError, describe, is_on};
 use crate::node::in_order::in_order;
 
 /// The number of manifests that are read at a time.
@@ -52,6 +53,23 @@ pub(crate) fn recovery_of(image: &Image, topic: &TopicImage) -> Option<Recovery>
     Recovery::parse(value).filter(|it| it.topic_id == topic.id)
 }
 
+/// Whether a new log of this partition can get its records only from the store.
+pub(crate) fn continues_in_store(
+    image: &Image,
+    topic: &TopicImage,
+    partition: &PartitionRegistration,
+) -> bool {
+    partition.replicas.len() == 1
+        && partition.leader == BrokerId::NONE
+        && [TIER_ENABLE, DISKLESS_ENABLE].iter().any(|it| is_on(image, topic, it))
+}
+
+/// The first leader epoch of the log that continues after the records in the store.
+fn first_new_epoch(image: &Image, topic: &TopicImage, index: i32) -> Option<LeaderEpoch> {
+    let lost = topic.partitions.get(&index).filter(|it| continues_in_store(image, topic, it));
+    lost.map(|it| it.leader_epoch).or_else(|| Some(recovery_of(image, topic)?.leader_epoch))
+}
+
 impl Tier {
     /// How a new replica of a recovered partition begins. After `None`, the caller asks again.
     pub(crate) fn take_beginning(&self, key: PartitionKey) -> Option<Beginning> {
@@ -70,17 +88,14 @@ pub(super) fn start(tier: &Arc<Tier>) {
     let (image, mut wanted) = (tier.node.image(), Vec::new());
     tier.awaited.0.lock().retain(|key, found| {
         let topic = image.topics.by_id(key.0);
-        let Some((topic, recovery)) = topic.and_then(|it| Some((it, recovery_of(&image, it)?)))
+        let Some((topic, below)) =
+            topic.and_then(|it| Some((it, first_new_epoch(&image, it, key.1)?)))
         else {
             return false;
         };
         let name = TopicIdPartition { name: topic.name.to_string(), id: key.0, partition: key.1 };
         let is_diskless = is_on(&image, topic, DISKLESS_ENABLE);
-        wanted.extend(found.is_none().then_some(Sought {
-            name,
-            is_diskless,
-            below: recovery.leader_epoch,
-        }));
+        wanted.extend(found.is_none().then_some(Sought { name, is_diskless, below }));
         true
     });
     if wanted.is_empty() {
@@ -116,7 +131,20 @@ impl Sought {
         tier: &Arc<Tier>,
         listed: &mut Lists,
     ) -> Result<(PartitionTier, Beginning), TierError> {
-        let found = find(tier, &self.name, |it| it.last_epoch() < self.below).await?;
+        let is_wanted = |it: &Segment| it.last_epoch() < self.below;
+        let is_known = tier.node.image().topics.by_id(self.name.id).is_some();
+        let found = if tier.settings.layout == Layout::Files && is_known {
+            // This layout has no manifests, so only the catalog knows the segments.
+            let metadata = tier.try_current_catalog(tier.catalog_index(self.key())).await?;
+            let catalog = metadata.catalog.lock();
+            let copied = catalog
+                .of(self.key())
+                .segments()
+                .filter(|it| it.state == State::CopyFinished && is_wanted(it));
+            PartitionTier::of_found(copied.map(|it| (it.clone(), it.newest_ms)).collect())
+        } else {
+            find(tier, &self.name, is_wanted).await?
+        };
         let listed = listed.remove(&self.key()).unwrap_or_default();
         let beginning = Beginning::after(tier, &self.name, &found, listed).await?;
         Ok((found, beginning))
