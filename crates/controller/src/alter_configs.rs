@@ -254,6 +254,7 @@ impl Controller<'_> {
         self.check_table(&resource.name, old, &new)?;
         self.check_segments_stay_listed(&resource.name, old, &new)?;
         self.check_tiering(old, &new)?;
+        self.check_replicas_have_store(&resource.name, &new)?;
         let first =
             self.image.topics.by_name(&resource.name).and_then(|it| it.partitions.values().next());
         let (replicas, none) = (first.map_or(1, |it| it.replication_factor()), BTreeMap::new());

@@ -125,6 +125,7 @@ impl Controller<'_> {
                 member.broker_epoch == ANY_EPOCH || member.broker_epoch == broker.epoch.0;
             let is_usable = partition.isr.contains(&id)
                 || (broker.has_online(partition.directory_of(id))
+                    && self.can_use(id, self.storage_of(topic))
                     && !space.is_full(topic, partition, id));
             broker.is_active() && is_same_epoch && is_usable
         })

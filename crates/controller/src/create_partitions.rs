@@ -87,7 +87,7 @@ impl Controller<'_> {
             let new_replicas = self.new_replicas(asked, topic, wanted.saturating_sub(current))?;
             for (index, replicas) in (current..).zip(new_replicas) {
                 let index = i32::try_from(index).unwrap_or(i32::MAX);
-                let partition = self.new_partition(replicas)?;
+                let partition = self.new_partition(replicas, self.storage_of(topic))?;
                 records.push(MetadataRecord::Partition(partition.to_record(topic.id, index)));
             }
         }

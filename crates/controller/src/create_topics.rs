@@ -17,6 +17,7 @@ use kalda_protocol::stored::metadata::{ConfigRecord, MetadataRecord, TopicRecord
 
 use crate::partition_change::in_order_of_leading;
 use crate::placement::{directories, place};
+use crate::store_access::{Storage, lacks_store};
 use crate::topic_rules::Policy;
 use crate::{Controller, Decision, Refusal};
 
@@ -119,7 +120,10 @@ impl Controller<'_> {
             let leader_epoch = recovery.map_or(LeaderEpoch(0), |it| it.leader_epoch);
             partitions.insert(
                 index,
-                PartitionRegistration { leader_epoch, ..self.new_partition(replicas)? },
+                PartitionRegistration {
+                    leader_epoch,
+                    ..self.new_partition(replicas, Storage::of(&settings))?
+                },
             );
         }
         let id = recovery.map_or_else(|| self.id_of_new(&settings), |it| it.topic_id);
@@ -276,12 +280,17 @@ impl Controller<'_> {
     pub(crate) fn new_partition(
         &self,
         replicas: Vec<BrokerId>,
+        storage: Storage,
     ) -> Result<PartitionRegistration, Refusal> {
         let active = |id: &BrokerId| {
             let broker = self.image.brokers.get(id);
             broker.is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
         };
-        let isr: Vec<_> = replicas.iter().copied().filter(active).collect();
+        let (isr, unable): (Vec<_>, Vec<_>) =
+            replicas.iter().copied().filter(active).partition(|id| self.can_use(*id, storage));
+        if let ([], [first, ..]) = (&isr[..], &unable[..]) {
+            return Err(lacks_store(*first));
+        }
         let leader = in_order_of_leading(&isr, &self.deprioritized()).next().ok_or_else(|| {
             let text = "All brokers specified in the manual partition assignment are fenced or in controlled shutdown.";
             Refusal::new(ErrorCode::InvalidReplicaAssignment, text)

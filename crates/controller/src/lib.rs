@@ -35,6 +35,7 @@ mod sessions;
 mod settling;
 mod shrink;
 mod stale_leaders;
+mod store_access;
 mod tables;
 mod tiered_topics;
 mod topic_rules;

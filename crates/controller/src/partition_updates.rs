@@ -15,6 +15,7 @@ use crate::Controller;
 use crate::features::ELIGIBLE_LEADER_REPLICAS_VERSION;
 use crate::partition_change::{Election, PartitionChange, Rules};
 use crate::placement::directory_of_new_replica;
+use crate::store_access::Storage;
 
 /// A change of a broker's state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,6 +49,7 @@ pub(crate) struct TopicRules<'a> {
 pub(crate) struct OneTopicRules {
     pub(crate) min_insync: MinInsyncReplicas,
     pub(crate) unclean_allowed: bool,
+    pub(crate) storage: Storage,
 }
 
 const DEPRIORITIZED: &str = "leader.deprioritized.list";
@@ -74,6 +76,7 @@ impl<'a> TopicRules<'a> {
                 .map_or(self.min_insync, |value| MinInsyncReplicas::from_value(Some(value))),
             unclean_allowed: set(UNCLEAN_ELECTION)
                 .map_or(self.unclean_allowed, |value| value == "true"),
+            storage: self.controller.storage_of(topic),
         }
     }
 }
@@ -143,7 +146,7 @@ impl Controller<'_> {
             elr_enabled: self.elr_enabled(),
             metadata_version: self.image.metadata_version(),
             min_insync: rules.min_insync,
-            may_lead,
+            may_lead: &|id| may_lead(id) && self.can_use(id, rules.storage),
             deprioritized: &deprioritized,
             new_directory: &new_directory,
         };

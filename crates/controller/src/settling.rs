@@ -79,6 +79,10 @@ impl Controller<'_> {
         let Some(broker) = self.image.brokers.get(&id).filter(|broker| !broker.fenced) else {
             return (Vec::new(), true);
         };
+        let unserved = self.leave_unserved(id, most);
+        if !unserved.is_empty() {
+            return (unserved, false);
+        }
         let leaves_all = goal != Goal::AsRegistered || broker.in_controlled_shutdown;
         let may_be_empty = self.elr_enabled();
         let mut records = self.update_some(bookmark, most, |partition| {

@@ -14,5 +14,6 @@ mod security;
 mod settling;
 mod shrink;
 mod stale_leaders;
+mod store_access;
 mod topic_rules;
 mod topics;

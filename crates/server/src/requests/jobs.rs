@@ -32,6 +32,7 @@ pub(crate) fn list(broker: &Broker) -> Vec<JobStatus> {
         .chain(shrinks(&image))
         .chain(super::tables::jobs(broker, &image))
         .chain(of_store)
+        .chain(broker.replicas.unserved_job(&image))
         .collect()
 }
 

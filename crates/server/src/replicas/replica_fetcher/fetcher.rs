@@ -240,7 +240,7 @@ impl Fetcher {
     }
 
     fn has_room(&self, hosted: &HostedPartition) -> bool {
-        !self.replicas.space.refuses_copies(hosted)
+        !self.replicas.space.refuses_copies(hosted) && !self.replicas.waits_for_store(hosted)
     }
 
     /// When a partition can be fetched again that waits for the follower quota.

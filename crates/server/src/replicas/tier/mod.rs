@@ -10,6 +10,7 @@ mod owner;
 mod peers;
 mod store;
 mod trouble;
+mod unserved;
 mod work;
 
 mod copy;

@@ -59,7 +59,7 @@ impl Tier {
 
 /// Runs until the broker stops.
 pub(crate) async fn run(replicas: Arc<Replicas>) {
-    let Some(tier) = &replicas.tier else { return report_unserved(&replicas) };
+    let Some(tier) = &replicas.tier else { return replicas.report_unserved() };
     tier.on_settings(&tier.node.image());
     loop {
         probe(&replicas, tier);
@@ -73,15 +73,6 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
             () = tier.due.notified() => tokio::time::sleep(GATHER.min(tier.settings.interval)).await,
             () = tokio::time::sleep(tier.settings.interval) => {}
         }
-    }
-}
-
-fn report_unserved(replicas: &Replicas) {
-    if let Some(tiered) = replicas.partitions.all().iter().find(|it| it.is_tiered()) {
-        tracing::error!(
-            "{} has remote.storage.enable, and this broker lacks remote.log.storage.system.enable. It serves only the local records of such topics, and keeps them all",
-            tiered.topic
-        );
     }
 }
 
