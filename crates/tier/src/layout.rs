@@ -113,6 +113,12 @@ impl Layout {
         self.own("owner.json")
     }
 
+    /// The key of the mark as the last claim has written it. No renewal writes there.
+    #[must_use]
+    pub fn claim(&self) -> String {
+        self.own("claim.json")
+    }
+
     /// If this is the key of the mark of a longer prefix: what that prefix adds to this one.
     #[must_use]
     pub fn neighbour_at<'a>(&self, key: &'a str) -> Option<&'a str> {

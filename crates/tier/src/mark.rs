@@ -108,6 +108,12 @@ impl Mark {
         Self { id: self.id, claims, is_shared: false, owners: BTreeMap::new() }.renewed(owner)
     }
 
+    /// Whether this is a later claim than `other` knows of.
+    #[must_use]
+    pub fn overrules(&self, other: &Self) -> bool {
+        self.id == other.id && self.claims > other.claims
+    }
+
     /// Whether an operator has ever given the place to a cluster. It may have objects that the owner does not know.
     #[must_use]
     pub fn was_claimed(&self) -> bool {

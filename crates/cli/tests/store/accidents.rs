@@ -69,3 +69,19 @@ async fn no_topic_loses_records_to_the_total_limit_for_a_conversion() {
     rig.expect("diskless convert --topic t", 1, "log.retention.total.bytes");
     rig.expect("configs --describe --topic t", 0, "diskless.enable=true");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_renewal_of_the_former_owner_does_not_undo_a_claim() {
+    let home = tempfile::tempdir().unwrap();
+    let former = Rig::filled(&home, &[]).await;
+    let (path, renewal) = former.files("owner.json").pop_first().unwrap();
+    let rig = Rig::start(&home, &[]).await;
+    rig.expect("store claim", 0, "may use");
+    let late = home.path().join("late");
+    fs::write(&late, &renewal).and_then(|()| fs::rename(&late, &path)).unwrap();
+    former.expect("store status", 1, "neither writes nor deletes");
+    rig.expect("store status", 0, "may use");
+    assert_ne!(fs::read(&path).unwrap(), renewal, "earlier releases read only this object");
+    former.expect("store claim", 0, "may use");
+    rig.expect("store status", 1, "neither writes nor deletes");
+}

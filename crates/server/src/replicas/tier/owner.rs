@@ -2,6 +2,9 @@
 //! name that mark.
 //!
 //! A broker that may not write also deletes nothing, and keeps its local segments. It still reads.
+//!
+//! A renewal reads the mark and writes it back, so it can overwrite a claim in between. Not every store has
+//! conditional writes, and earlier releases use none. So a claim also writes a copy, which overrules an older mark.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -123,6 +126,10 @@ impl Tier {
             Err(error @ BucketError::Unavailable(_)) => return Err(error.into()),
             read => read.ok().and_then(|text| serde_json::from_slice(&text).ok()),
         };
+        let found = match found {
+            Some(mark) => Some(self.later_claim(&mark).await?.unwrap_or(mark)),
+            None => None,
+        };
         if let Some(Objection::Undone | Objection::Ahead(_)) =
             found.as_ref().and_then(|it: &Mark| it.objection(who))
         {
@@ -133,6 +140,7 @@ impl Tier {
         }
         let mark =
             found.unwrap_or_else(|| Mark::new(self.random_id().to_string(), who)).claimed(who);
+        self.store.put_json(&self.settings.layout.claim(), &mark).await?;
         self.store.put_json(&key, &mark).await?;
         self.note(&mark.id, Change::Set).await?;
         tracing::warn!("an operator has made this cluster the only owner of {}", self.place());
@@ -229,6 +237,8 @@ impl Tier {
             }
             Err(error) => return Err(error.into()),
         };
+        let claim = self.later_claim(&mark).await?;
+        let (is_overruled, mark) = (claim.is_some(), claim.unwrap_or(mark));
         if noted.as_ref().is_some_and(|id| *id != mark.id) {
             return Ok(Some(self.is_another_store()));
         } else if let Some(objection) = self.objection_of(&mark).await {
@@ -238,7 +248,8 @@ impl Tier {
         let who = Claimant { cluster_id: &self.node.cluster_id, life: life.as_ref() };
         let renewed = mark.clone().renewed(who);
         let is_due = aim == Aim::Renew && !self.node.is_stopping() || mark.lacks_term_of(who);
-        let (renews, notes) = (is_due && renewed != mark, noted.is_none() && life.is_some());
+        let renews = is_overruled || is_due && renewed != mark;
+        let notes = noted.is_none() && life.is_some();
         if (renews || notes) && lock.is_none() {
             return Ok(None);
         }
@@ -246,9 +257,25 @@ impl Tier {
             return Ok(Some(self.is_another_store()));
         } else if renews {
             self.store.put_json(&key, &renewed).await?;
+            if self.later_claim(&renewed).await?.is_some() {
+                return Ok(None);
+            }
         }
         self.ownership.was_claimed.store(mark.was_claimed(), Ordering::Relaxed);
         Ok(Some(Standing::Own(mark.tenure())))
+    }
+
+    /// The claim that a renewal has overwritten with `mark`, if there is one.
+    async fn later_claim(&self, mark: &Mark) -> Result<Option<Mark>, TierError> {
+        let key = self.settings.layout.claim();
+        match self.store.raw(async |bucket| bucket.read(&key).await).await {
+            Ok(text) => {
+                Ok(serde_json::from_slice(&text).ok().filter(|it: &Mark| it.overrules(mark)))
+            }
+            // S3 refuses a missing object to a login that may not list the bucket.
+            Err(BucketError::Missing(_) | BucketError::Refused(_)) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
     }
 
     async fn objection_of(&self, mark: &Mark) -> Option<Objection> {
