@@ -37,6 +37,8 @@ mod sessions;
 mod settling;
 mod shrink;
 pub mod slow_disks;
+mod stale_leaders;
+mod store_access;
 mod tables;
 mod tiered_topics;
 mod topic_rules;

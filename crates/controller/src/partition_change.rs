@@ -70,6 +70,8 @@ pub(crate) struct PartitionChange<'a> {
     /// Replicas whose log directory is missing. They stay eligible only while no other replica leads: after that, their
     /// brokers must be free to copy them again.
     pub(crate) missing: Vec<BrokerId>,
+    /// Whether all replicas that leave the ISR may lack acknowledged records.
+    pub(crate) is_isr_lossy: bool,
     /// Whether to increase the leader epoch even if the leader stays.
     pub(crate) new_leader_epoch: bool,
     /// Replicas with a new log directory.
@@ -103,6 +105,7 @@ impl<'a> PartitionChange<'a> {
             election: Election::Online,
             lossy: None,
             missing: Vec::new(),
+            is_isr_lossy: false,
             new_leader_epoch: false,
             moved: BTreeMap::new(),
             elr: partition.elr.clone(),
@@ -180,7 +183,7 @@ impl<'a> PartitionChange<'a> {
             return;
         }
         for id in &self.partition.isr {
-            if !self.elr.contains(id) {
+            if !self.elr.contains(id) && !self.is_isr_lossy {
                 self.elr.push(*id);
             }
         }

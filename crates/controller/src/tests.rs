@@ -14,6 +14,8 @@ mod security;
 mod settling;
 mod shrink;
 mod slowness;
+mod stale_leaders;
+mod store_access;
 mod topic_rules;
 mod topics;
 mod volumes;

@@ -228,6 +228,7 @@ impl Comeback<'_> {
             partitions: Some(partitions),
         };
         for machine in &self.site.machines {
+            let _operator = kalda_env::blocking::Context::Worker.enter();
             let disk: Arc<dyn Disk> = Arc::new(machine.machine_disk.of_life(u64::MAX));
             disk.create_dir_all(copy).unwrap();
             for (name, bytes) in &best {

@@ -23,6 +23,8 @@ pub struct ObservedPartition {
     pub last_stable_offset: Offset,
     /// The end of this node's log.
     pub log_end_offset: Offset,
+    /// Whether the newest segment may be in memory only.
+    pub has_backlog: bool,
 }
 
 impl HostedPartition {
@@ -38,6 +40,7 @@ impl HostedPartition {
             high_watermark,
             last_stable_offset: state.log.last_stable_offset(high_watermark),
             log_end_offset: state.log.log_end_offset(),
+            has_backlog: state.log.has_backlog(),
         })
     }
 }

@@ -11,19 +11,23 @@ pub(crate) mod keys;
 pub(crate) mod load_report;
 pub(crate) mod log_ends;
 pub(crate) mod losses;
+mod other_replica;
+mod patch;
 pub(crate) mod pending;
 pub(crate) mod producer_state;
 pub(crate) mod replica_fetcher;
 pub(crate) mod replication_quotas;
 mod scrub;
 pub(crate) mod space;
+mod stale_leader;
 pub(crate) mod tier;
 pub(crate) mod wished_directories;
 
 use std::sync::Arc;
 
+use kalda_metadata::PartitionRegistration;
 use kalda_partitions::open_files::OpenFiles;
-use kalda_partitions::{Damages, IsrChanges, PartitionTable};
+use kalda_partitions::{Damages, HostedPartition, IsrChanges, PartitionTable};
 
 use crate::cluster::Cluster;
 use crate::config::connections::event_loops;
@@ -96,5 +100,10 @@ impl Replicas {
             node: Arc::clone(node),
             cluster: Arc::clone(cluster),
         })
+    }
+
+    /// The newest metadata of a partition, unless it was deleted.
+    fn registration_of(&self, hosted: &HostedPartition) -> Option<Arc<PartitionRegistration>> {
+        self.node.image().topics.by_id(hosted.topic_id)?.partitions.get(&hosted.index).cloned()
     }
 }

@@ -68,11 +68,19 @@ impl MetadataWatch {
             let name = &machine.name;
             assert!(end > seen.end, "{name}: its metadata went back from {} to {end}", seen.end);
             if end > self.log.end() {
-                self.grow(machine, end);
+                // A majority can commit a batch that this node still has in memory only.
+                let source =
+                    [machine].into_iter().chain(machines).find(|it| has_written(it, &image));
+                self.grow(source.unwrap_or(machine), end);
                 assert_is_on_majority(machines, &self.log);
             }
             let to = self.log.position(end);
-            self.compare(machine, View::Now, (seen.compared, to));
+            let to = match self.compare_log(machine, View::Now, (seen.compared, to)) {
+                Ok(()) => to,
+                // A later check covers these batches.
+                Err(_) if !has_written(machine, &image) => seen.compared,
+                Err(why) => panic!("{why}"),
+            };
             if let Some(known) = self.images.get(&end) {
                 assert!(
                     *known == *image,
@@ -262,4 +270,13 @@ fn check_change(at: &str, before: Option<&PartitionRegistration>, after: &Partit
     let is_known = |member| before.isr.contains(member) || before.elr.contains(member);
     let is_led = before.leader.0 >= 0;
     assert!(is_led || after.isr.iter().all(is_known), "{}", change());
+}
+
+/// Whether the metadata log in the files of `machine` has the last batch of `image`.
+fn has_written(machine: &Machine, image: &Image) -> bool {
+    let is_last = |it: BatchView<'_>| {
+        it.next_offset() == image.end_offset && it.leader_epoch() == image.epoch
+    };
+    let has_it = |_, bytes: &[u8]| BatchIter::new(bytes).map_while(Result::ok).any(is_last);
+    machine.machine_disk.with_log(&directory(), View::Now, has_it) == Some(true)
 }

@@ -54,7 +54,8 @@ impl PartitionWatch {
                 if seen.is_leader {
                     self.on_leader(machine, &at, &seen);
                 }
-                if at.0 != SECRETS.name {
+                // A follower outside the ISR can know that records are committed before it has written them.
+                if at.0 != SECRETS.name && (seen.is_leader || !seen.has_backlog) {
                     self.on_high_watermark(machine, &at, seen.high_watermark.0);
                 }
             }

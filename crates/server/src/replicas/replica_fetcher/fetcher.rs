@@ -21,7 +21,7 @@ use super::round::{self, Evidence, Mismatch, Resolved, Round};
 use super::session::Session;
 use super::{Key, Slot, error_of, leader_offsets};
 use crate::cluster::peer::{Link, PeerError, PeerListener};
-use crate::replicas::{Replicas, space, tier};
+use crate::replicas::{Replicas, space, stale_leader, tier};
 
 /// How often partitions on a full disk look for space, and for records that the leader has deleted.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
@@ -238,7 +238,7 @@ impl Fetcher {
     }
 
     fn has_room(&self, hosted: &HostedPartition) -> bool {
-        !self.replicas.space.refuses_copies(hosted)
+        !self.replicas.space.refuses_copies(hosted) && !self.replicas.waits_for_store(hosted)
     }
 
     /// When a partition can be fetched again that waits for the follower quota.
@@ -526,11 +526,7 @@ impl Fetcher {
         match followed {
             Ok(_) => partition.backoff = BACKOFF_MIN,
             Err(FollowError::CommittedAtRisk(error)) => {
-                let (topic, index) = (&partition.hosted.topic, partition.hosted.index);
-                tracing::error!(
-                    "{topic}-{index} is no longer copied from broker {}: {error}. If those records may be lost, set unclean.leader.election.enable=true for the topic",
-                    self.slot.0
-                );
+                stale_leader::replace(&self.replicas, &partition.hosted, asked, error);
             }
             Err(error) => self.pause(key, &error.to_string()),
         }

@@ -294,6 +294,10 @@ impl Fetch<'_> {
                     left_bytes = left_bytes.saturating_sub(fetched.len());
                     Ok(fetched)
                 }
+                // The topic may have been deleted since `check`.
+                Err(_) if broker.node.image().topics.by_id(partition.0).is_none() => {
+                    Err(ErrorCode::UnknownTopicId)
+                }
                 Err(error) => Err(error),
             };
             found.has_results = true;
