@@ -311,7 +311,7 @@ impl HostedPartition {
             return Ok(None);
         }
         let kept = damaged.keep().map_err(|error| self.on_storage_error(&error))?;
-        let Some(file) = self.try_log_at_disk(|log, _| log.patch(damaged, patch))? else {
+        let Some(file) = self.try_log_at_disk(|log| log.patch(damaged, patch))? else {
             return Ok(None);
         };
         file.sync_data().map_err(|source| {

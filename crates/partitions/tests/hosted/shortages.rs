@@ -81,26 +81,23 @@ fn a_follower_continues_after_the_records_that_fit_on_its_disk() {
     for value in [b"a", b"b", b"c"] {
         leader.store(value);
     }
-    let mut partly = 0;
-    for full_at in 0.. {
+    let mut in_flusher = 0;
+    for full_at in 0..64 {
         let follower = Replica::new(TWO, &registration);
         follower.set_small_segments();
         follower.disk.set_faults(Faults { short: Some(full_at), ..Faults::default() });
         let first = follower.copy_from(&leader);
         let flushed = || follower.hosted.with_state(|log, _| log.flushed_offset().0).unwrap();
-        let is_unflushed = flushed() < 3;
-        partly += usize::from(first.is_ok() && is_unflushed);
         follower.work();
         while follower.offsets().2 < 3 {
             assert_eq!(follower.copy_from(&leader).unwrap(), Followed::Done);
         }
+        in_flusher += usize::from(first.is_ok() && flushed() < 3);
+        follower.work();
         assert_eq!(*follower.offline.lock().unwrap(), [""; 0]);
         assert_eq!(flushed(), 3);
-        if first.is_ok() && !is_unflushed {
-            break;
-        }
     }
-    assert!(partly > 0, "some faults are between two segments");
+    assert!((1..32).contains(&in_flusher), "{in_flusher} faults are between two segments");
 }
 
 #[test]

@@ -27,6 +27,9 @@ const RULES: Record<string, [string, (subject: string) => string]> = {
   TierFailing: ["brokers cannot use their object store", () => LARGEST],
   JobFailed: ["backups, erasures, mirrors or tables fail", () => "/jobs"],
   DiskFailed: ["log directories have failed", () => "#brokers"],
+  DiskSlow: ["disks are slow or hang", () => "#brokers"],
+  LostRecords: ["brokers have lost records", () => "/topics?internal=1"],
+  ProducerIds: ["brokers run out of memory for producer ids", () => "#brokers"],
   CertificateExpiry: ["certificates expire soon", () => "/settings?search=keystore"],
 };
 

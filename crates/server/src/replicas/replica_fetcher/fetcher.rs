@@ -14,6 +14,7 @@ use kalda_partitions::fetcher_inbox::{Inbox, News};
 use kalda_partitions::hosted::{FollowError, Followed, HostedPartition, NextFetch, ToFetch};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState};
+use kalda_replication::FetchPosition;
 use kalda_replication::OutOfRange;
 use tokio::time::{Instant, sleep_until};
 
@@ -500,7 +501,7 @@ impl Fetcher {
             return round.mismatches.push(Mismatch { hosted, asked, evidence });
         }
         let followed = partition.hosted.on_copied(&copied);
-        self.on_followed(key, followed);
+        self.on_followed(key, asked, followed);
     }
 
     async fn resolve(&mut self, mismatches: Vec<Mismatch>) {
@@ -516,12 +517,17 @@ impl Fetcher {
                 (Evidence::Range(_), Ok(Followed::Done)) => {
                     self.pause(key, "the leader rejected an offset that is in its range")
                 }
-                (_, followed) => self.on_followed(key, followed),
+                (_, followed) => self.on_followed(key, mismatch.asked, followed),
             }
         }
     }
 
-    fn on_followed(&mut self, key: Key, followed: Result<Followed, FollowError>) {
+    fn on_followed(
+        &mut self,
+        key: Key,
+        asked: FetchPosition,
+        followed: Result<Followed, FollowError>,
+    ) {
         let Some(partition) = self.partitions.get_mut(&key) else { return };
         match followed {
             Ok(_) => partition.backoff = BACKOFF_MIN,

@@ -303,7 +303,8 @@ fn a_replay_leaves_the_last_space_to_the_metadata() {
     let (_, found) = Journal::open(parts(&disk)).unwrap();
     disk.set_faults(Faults { usable: Some(4 << 20), ..Faults::default() });
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-    let replay = Replay { found: &found, topic_id: Some(TOPIC), partition: 0 };
+    let replay =
+        Replay { replicated_end: Offset::ZERO, found: &found, topic_id: Some(TOPIC), partition: 0 };
     let options = crate::log::tests::after_crash(0);
     let refused =
         Log::open_and_replay(&shared, &dir(0), Arc::default(), options, replay).unwrap_err();
