@@ -63,7 +63,7 @@ fn the_third_voter_refuses_the_cluster_of_two_empty_ones_at_every_start() {
 #[test]
 fn brokers_refuse_a_controller_without_its_volume() {
     let mut nodes = with_records(&SEPARATE, "a", "2:3:4");
-    nodes.await_text("2a/kalda-history", r#""topics":1"#);
+    nodes.await_text("2a/kalda-stamp", r#""topics":1"#);
     nodes.kill(&[1]);
     nodes.rename("1a", "volume");
     nodes.start(&[1]);

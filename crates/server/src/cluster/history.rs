@@ -193,7 +193,7 @@ async fn stamp(cluster: &Cluster) -> Vec<DirectoryStamp> {
     let log_dirs: Vec<_> = online.map(|it| (it.id, it.path().to_owned())).collect();
     let (writer, cluster_id) = (Arc::clone(&cluster.history.writer), node.cluster_id.clone());
     let write = move || writer.lock().stamp(&HistoryFile::of(&cluster_id, &image), &log_dirs);
-    node.aside("kalda-history", write).await.unwrap_or_default()
+    node.aside("kalda-stamp", write).await.unwrap_or_default()
 }
 
 impl Writer {

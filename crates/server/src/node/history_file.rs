@@ -1,4 +1,4 @@
-//! `kalda-history`: the newest committed metadata that a directory was used with (decision 55).
+//! `kalda-stamp`: the newest committed metadata that a directory was used with (decision 55).
 //!
 //! Each log directory has one for its partitions. The metadata log has its own, which travels with its copies. Apache
 //! Kafka and earlier releases leave the file as it is, so it may be older than the directory, but never newer.
@@ -12,7 +12,7 @@ use kalda_metadata::Image;
 use kalda_model::CLUSTER_METADATA_TOPIC;
 use serde::{Deserialize, Serialize};
 
-const NAME: &str = "kalda-history";
+const NAME: &str = "kalda-stamp";
 
 /// The content of the file.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
