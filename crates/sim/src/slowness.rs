@@ -86,6 +86,7 @@ pub fn run_slowness(seed: u64, is_verbose: bool) {
     script.slow_all_disks();
     workload.phase.set(Phase::Healed);
     script.until("all records are read", |_| workload.phase.get() == Phase::Done);
+    script.elect_with_slow_voters();
 }
 
 impl Script<'_> {
@@ -144,6 +145,17 @@ impl Script<'_> {
             before,
             "nothing moves when all disks are slow"
         );
+    }
+
+    /// A kill may lose `acks=1` records, so this comes after they are read.
+    fn elect_with_slow_voters(&mut self) {
+        let killed = self.controller().unwrap();
+        self.run.machines[killed].kill(&mut self.run.sim);
+        let slow = Sickness::SlowVotes(Duration::from_millis(2_500));
+        (0..self.run.machines.len()).for_each(|index| self.set_sickness(index, slow));
+        self.until("slow voters elect a controller", |this| {
+            this.controller().is_some_and(|it| it != killed)
+        });
     }
 
     /// A leader with `acks=1` producers. It is often the active controller too, if there is such a node.

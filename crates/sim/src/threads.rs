@@ -21,6 +21,8 @@ pub(crate) enum Sickness {
     None,
     /// Each sync takes this much longer.
     Slow(Duration),
+    /// A change of `quorum-state`, which needs many syncs, takes this long.
+    SlowVotes(Duration),
     /// No sync of records ends.
     SyncsHang,
     /// No write to the metadata log ends either.
@@ -90,8 +92,13 @@ impl Threads for SimThreads {
         });
         if !work.has_ended.load(Ordering::Relaxed) {
             let (machine_disk, chance) = (self.machine_disk.clone(), Arc::clone(&self.chance));
-            let (work, is_metadata) = (Arc::clone(&work), name == "kalda-metadata");
+            let is_vote = name == "kalda-vote";
+            let (work, is_metadata) = (Arc::clone(&work), is_vote || name == "kalda-metadata");
             tokio::spawn(async move {
+                if let (true, Sickness::SlowVotes(time)) = (is_vote, machine_disk.faults().sickness)
+                {
+                    tokio::time::sleep(time).await;
+                }
                 if is_metadata {
                     until_well(&machine_disk, &[Sickness::WritesHang]).await;
                 }

@@ -22,6 +22,9 @@ impl Quorum {
             self.persist(QuorumState { voted, is_newcomer, ..self.election.clone() });
             self.elects_in = is_newcomer.then_some(vote.epoch);
             self.abandon_election(at);
+            if let Role::Unattached { deadline } = &mut self.role {
+                *deadline += self.patience_ms;
+            }
         }
         self.respond(id, refusal, ResponseBody::Vote { granted });
     }

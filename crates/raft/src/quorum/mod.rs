@@ -104,6 +104,8 @@ pub struct Quorum {
     rejected_in: Option<LeaderEpoch>,
     /// The voters of this node are not those of the quorum, so it must not vote.
     is_excluded: bool,
+    /// See [`Quorum::set_patience`].
+    patience_ms: i64,
     wake_at: MonotonicMs,
     effects: Vec<Effect>,
 }
@@ -153,6 +155,7 @@ impl Quorum {
             installing: None,
             rejected_in: None,
             is_excluded: other_voters.is_some(),
+            patience_ms: 0,
             wake_at: now_ms,
             effects: Vec::new(),
         };
@@ -195,6 +198,12 @@ impl Quorum {
             Input::Resign => self.on_resign(),
         }
         self.finish(at)
+    }
+
+    /// Adds this many election timeouts to each step of an election in which a voter waits for its disk. With fixed
+    /// times, the next epoch would void every vote of a slow voter before it arrives.
+    pub fn set_patience(&mut self, timeouts: i64) {
+        self.patience_ms = self.settings.election_timeout_ms * timeouts;
     }
 
     /// When [`Input::Tick`] is due, unless another event comes first.

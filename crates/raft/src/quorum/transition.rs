@@ -121,7 +121,7 @@ impl Quorum {
     pub(super) fn follow(&mut self, leader: BrokerId, at: Moment<'_>) {
         self.enter(Role::Follower(Following {
             leader,
-            fetch_deadline: at.now + self.settings.fetch_timeout_ms,
+            fetch_deadline: at.now + self.settings.fetch_timeout_ms + self.patience_ms,
             has_fetched: false,
             is_complete: false,
             reported_end: None,
@@ -148,7 +148,11 @@ impl Quorum {
             voted: Some((self.local.id, directory)),
             ..self.election.clone()
         });
-        self.enter(Role::Candidate(self.own_vote(at)));
+        let vote = self.own_vote(at);
+        self.enter(Role::Candidate(Election {
+            deadline: vote.deadline + self.patience_ms,
+            ..vote
+        }));
         self.count_votes(at);
     }
 

@@ -70,7 +70,9 @@ impl Quorum {
             others.map(|voter| leading.last_fetch_at(leading.progress_of(voter))).collect();
         fetched.sort_unstable_by(|a, b| b.cmp(a));
         match needed.checked_sub(1).and_then(|last| fetched.get(last)) {
-            Some(last) => *last.max(&leading.since) + self.settings.check_quorum_ms(),
+            Some(last) => {
+                (leading.since + self.patience_ms).max(*last) + self.settings.check_quorum_ms()
+            }
             None => MonotonicMs::NEVER,
         }
     }

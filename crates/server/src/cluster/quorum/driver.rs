@@ -66,6 +66,8 @@ pub(crate) struct QuorumLoop {
     pub(super) loader: MetadataLoader,
     pub(super) committed_end: Offset,
     pub(super) committed_epoch: LeaderEpoch,
+    /// The epoch of the quorum when this node started.
+    pub(super) start_epoch: LeaderEpoch,
     publications: mpsc::UnboundedSender<Publication>,
     /// Effects that are not performed yet, in order.
     pub(super) steps: VecDeque<Step>,
@@ -103,6 +105,7 @@ impl QuorumLoop {
             addresses: Addresses::new(cluster.node.config.quorum.clone()),
             log,
             directory,
+            start_epoch: quorum.epoch(),
             quorum,
             events: events.0,
             links: Links::default(),
@@ -292,6 +295,7 @@ impl QuorumLoop {
     /// Updates the rest of the node after a batch of events.
     fn after_events(&mut self) {
         self.advance();
+        self.adjust_patience();
         let is_leading = self.quorum.role() == RoleName::Leader;
         if !is_leading && !self.is_writing || self.quorum.log().voters().len() < 2 {
             for waiting in self.resigning.drain(..) {

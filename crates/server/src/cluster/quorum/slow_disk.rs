@@ -26,7 +26,19 @@ const RESIGN_AFTER_MS: i64 = 1_000;
 /// From this time for a sync on, the node does not wait for its log.
 const READ_AHEAD_MS: i64 = 500;
 
+/// The election timeouts that each sign of slow voters adds, and their limit.
+const PATIENCE_STEP: i64 = 3;
+const PATIENCE_MAX: i64 = 12;
+
 impl QuorumLoop {
+    /// Gives an election more time if a disk is known to be slow, and after each epoch without a commit.
+    pub(super) fn adjust_patience(&mut self) {
+        let failed = self.quorum.epoch().0 - self.committed_epoch.max(self.start_epoch).0;
+        let is_slow = self.active.is_none() && self.loader.image().slow_disks().next().is_some();
+        let signs = i64::from(failed.max(0)) + i64::from(is_slow);
+        self.quorum.set_patience(PATIENCE_MAX.min(signs * PATIENCE_STEP));
+    }
+
     pub(super) fn on_slow_sync(&mut self) {
         self.resign_if_slow();
         if self.cluster.disk_watch.of_metadata().read(Samples::latest_ms) >= READ_AHEAD_MS {

@@ -50,6 +50,10 @@ impl QuorumLoop {
             && self.retry_at.is_none()
             && let Some(step) = self.steps.pop_front()
         {
+            // The later state contains the earlier one, and no message lies between them.
+            if step.persists() && self.steps.front().is_some_and(Step::persists) {
+                continue;
+            }
             let wall_ms = self.cluster.node.clock.wall_ms();
             if !step.writes() {
                 let outcome = step.perform(&self.log, &self.directory, wall_ms);
@@ -57,13 +61,14 @@ impl QuorumLoop {
                 continue;
             }
             self.is_writing = true;
+            let thread = if step.persists() { "kalda-vote" } else { "kalda-metadata" };
             let (log, directory) = (Arc::clone(&self.log), Arc::clone(&self.directory));
             let write = move || Written { outcome: step.perform(&log, &directory, wall_ms), step };
             let cluster = Arc::clone(&self.cluster);
             spawn_local(async move {
-                cluster.quorum.send(Event::Written(Box::new(
-                    cluster.node.on_disk("kalda-metadata", write).await,
-                )));
+                cluster
+                    .quorum
+                    .send(Event::Written(Box::new(cluster.node.on_disk(thread, write).await)));
             });
         }
     }
@@ -87,6 +92,10 @@ impl QuorumLoop {
 }
 
 impl Step {
+    fn persists(&self) -> bool {
+        matches!(self, Self::Effect(Effect::Persist(_)))
+    }
+
     fn writes(&self) -> bool {
         use Effect::{Append, Persist, Truncate, WriteSnapshot};
         matches!(
