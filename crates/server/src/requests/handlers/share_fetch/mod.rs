@@ -294,7 +294,15 @@ impl Fetch<'_> {
                     left_bytes = left_bytes.saturating_sub(fetched.len());
                     Ok(fetched)
                 }
-                // The topic may have been deleted since `check`.
+                // The logs of a deleted topic close before the image changes.
+                Err(ErrorCode::UnknownTopicOrPartition)
+                    if image
+                        .topics
+                        .by_id(partition.0)
+                        .is_some_and(|it| it.partitions.contains_key(&partition.1)) =>
+                {
+                    Err(ErrorCode::UnknownTopicId)
+                }
                 Err(_) if broker.node.image().topics.by_id(partition.0).is_none() => {
                     Err(ErrorCode::UnknownTopicId)
                 }
