@@ -12,7 +12,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use kalda_metadata::PartitionRegistration;
-use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, Offset, WallMs};
+use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, MonotonicMs, Offset, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchIter, MalformedBatch};
 use kalda_storage::{DamagedBytes, LogSlice, Patch, StorageError};
@@ -33,6 +33,8 @@ pub(super) struct Damage {
     /// Recently read offsets, and how often each was read.
     places: [(Offset, u8); PLACES],
     oldest: usize,
+    /// The second in which `oldest` was last replaced.
+    aged_in: i64,
     /// The damaged offsets, in ascending order.
     found: Vec<Range<Offset>>,
     /// The offsets that wait for an erasure.
@@ -128,13 +130,20 @@ impl Damage {
     }
 
     /// Records a read at `from`. Returns whether the records there must be checked.
-    pub(super) fn is_suspect(&mut self, from: Offset) -> bool {
+    pub(super) fn is_suspect(&mut self, from: Offset, now_ms: MonotonicMs) -> bool {
         if let Some((_, times)) = self.places.iter_mut().find(|(place, _)| *place == from) {
             *times = (*times + 1) % ROUND;
             return *times == LOOK_AT;
         }
-        self.places[self.oldest] = (from, 1);
-        self.oldest = (self.oldest + 1) % PLACES;
+        // The many reads at the log end replace each other, and not a reader that is stuck further back.
+        let least_useful =
+            (0..PLACES).max_by_key(|it| (self.places[*it].1 == 0, self.places[*it].0));
+        let (mut index, second) = (least_useful.unwrap_or(0), now_ms.0 / 1000);
+        if self.places[index].1 > 0 && std::mem::replace(&mut self.aged_in, second) != second {
+            index = self.oldest;
+            self.oldest = (index + 1) % PLACES;
+        }
+        self.places[index] = (from, 1);
         false
     }
 }
@@ -404,12 +413,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_stuck_reader_is_noticed_among_readers_at_the_log_end() {
+        let mut damage = Damage::default();
+        let is_checked = |ms: i64| {
+            assert!(!damage.is_suspect(Offset(100 + ms), MonotonicMs(ms)));
+            ms % 500 == 250 && damage.is_suspect(Offset(7), MonotonicMs(ms))
+        };
+        assert!((0..5_000).any(is_checked));
+    }
+
+    #[test]
     fn records_that_are_read_repeatedly_are_checked() {
         let mut damage = Damage::default();
         let mut looked_at = Vec::new();
         for round in 0..20 {
             for place in [5, 7, 9] {
-                if damage.is_suspect(Offset(place)) {
+                if damage.is_suspect(Offset(place), MonotonicMs(0)) {
                     looked_at.push((round, place));
                 }
             }
@@ -423,6 +442,6 @@ mod tests {
                 .collect::<Vec<_>>()
         );
         // A reader that advances causes no check.
-        assert!((100..200).all(|place| !damage.is_suspect(Offset(place))));
+        assert!((100..200).all(|place| !damage.is_suspect(Offset(place), MonotonicMs(0))));
     }
 }

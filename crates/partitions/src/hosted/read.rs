@@ -186,7 +186,7 @@ impl HostedPartition {
         if state.log.has_placeholders() && matches!(reading.who, Who::Consumer { .. }) {
             found.tier_reads = Some(state.tier_reads);
         }
-        let is_suspect = state.damage.is_suspect(from);
+        let is_suspect = state.damage.is_suspect(from, reading.now_ms);
         drop(state);
         if is_suspect {
             self.check_suspect(&slice)?;
