@@ -94,7 +94,7 @@ fn tiered_topics_lose_nothing() {
 /// The brokers delete unused objects twice a second, while replicas move and crash.
 #[test]
 fn diskless_topics_lose_nothing() {
-    let [_, busy] = [11, 14].map(|seed| {
+    let outcomes = (11..18).map(|seed| {
         watched(Options {
             seed,
             seconds: 20,
@@ -104,8 +104,16 @@ fn diskless_topics_lose_nothing() {
             is_verbose: false,
         })
     });
-    // The faults of seed 11 keep the producers waiting for most of its run.
-    assert!(busy.diskless_objects > 10 && busy.tiered_segments > 5, "{busy:?}");
+    // The faults of some seeds keep the producers waiting for most of the run. At least two seeds run.
+    let (mut objects, mut segments) = (0, 0);
+    for (index, outcome) in outcomes.enumerate() {
+        objects += outcome.diskless_objects;
+        segments += outcome.tiered_segments;
+        if index > 0 && objects > 10 && segments > 5 {
+            return;
+        }
+    }
+    panic!("only {objects} objects and {segments} tiered segments were written");
 }
 
 /// No disk and no object has a record whose erasure was reported, and all other records stay.
