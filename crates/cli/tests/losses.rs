@@ -115,3 +115,14 @@ fn a_loss_is_reported_across_restarts_until_it_is_accepted() {
     broker.kill();
     home.ask(&home.start("a"), "cluster health", 0);
 }
+
+#[test]
+fn a_damaged_list_of_losses_accepts_nothing() {
+    let home = Crashed::new();
+    for (list, code) in [("\u{feff}[]\r\n", 0), ("[{", 1)] {
+        fs::write(home.path("a/.kalda_losses"), list).unwrap();
+        let broker = home.start("a");
+        home.ask(&broker, "cluster losses", code);
+        broker.stop();
+    }
+}

@@ -104,6 +104,19 @@ fn a_broker_from_a_snapshot_does_not_lead() {
 }
 
 #[test]
+fn an_only_replica_from_a_snapshot_reports_its_loss() {
+    let mut nodes = with_records(&SEPARATE, "a", "4");
+    nodes.snapshot(4, "snapshot");
+    nodes.write("gh");
+    nodes.stop(&[2, 3, 4]);
+    nodes.rename("snapshot", "4a");
+    nodes.start(&[2, 3, 4]);
+    eventually("the loss", || {
+        nodes.try_tool("cluster health").text.contains("t-0 (any offsets from 6 on)")
+    });
+}
+
+#[test]
 fn second_volumes_that_were_not_mounted_lead_again() {
     let mut nodes = with_records(&SEPARATE, "ab", "2:3:4,3:4:2");
     for (from, to) in [("b", "away"), ("away", "b")] {

@@ -46,7 +46,7 @@ fn in_own_history(node: &Node, image: &Image, one: &OpenedDirectory) -> Standing
                 "{} is an old copy: it was last used at offset {found} of the metadata, but the cluster has seen it at {expected}. This broker must catch up before it leads partitions that have other replicas",
                 one.directory.shown_path()
             );
-            Standing::Outdated
+            Standing::OldCopy
         }
         _ if one.history.has_lost => Standing::Outdated,
         // Another broker may keep records that this metadata knows nothing of.

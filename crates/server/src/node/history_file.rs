@@ -69,7 +69,8 @@ impl HistoryFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
             read => read?,
         };
-        Ok(serde_json::from_slice(&bytes).unwrap_or_else(|error| {
+        let json = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+        Ok(serde_json::from_slice(json).unwrap_or_else(|error| {
             tracing::warn!("{} is damaged, and is ignored: {error}", path.display());
             Self::default()
         }))

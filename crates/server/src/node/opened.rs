@@ -40,7 +40,9 @@ pub(crate) enum Standing {
     Current,
     /// It is as an earlier run left it, and the last run did not have it.
     Returned,
-    /// It may lack records that the cluster expects in it, as an old copy does.
+    /// The cluster has seen a later state of it.
+    OldCopy,
+    /// It may lack records for another reason.
     Outdated,
     /// It has served another history, which the operator has given up.
     Abandoned,
@@ -69,7 +71,7 @@ impl OpenedDirectories {
                 Standing::Current => epochs.push(one.clean_epoch),
                 // The runs since its own have written nothing to it.
                 Standing::Returned => {}
-                Standing::Outdated | Standing::Abandoned => return None,
+                Standing::OldCopy | Standing::Outdated | Standing::Abandoned => return None,
             }
         }
         let closed = epochs.into_iter().collect::<Option<Vec<_>>>().into_iter().flatten().max();

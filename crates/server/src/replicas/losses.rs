@@ -33,6 +33,8 @@ pub(crate) struct Losses {
     current: Mutex<ByDirectory>,
     /// What the files have. Locked first, and during a write, so no event loop may wait for it.
     saved: Mutex<ByDirectory>,
+    /// The directories whose file was damaged. Any of their partitions may have been in it.
+    unreadable: Mutex<Vec<PathBuf>>,
 }
 
 impl Losses {
@@ -43,16 +45,23 @@ impl Losses {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             read => read.map_err(|source| StorageError::Disk { path: path.clone(), source })?,
         };
-        let entries: Vec<Entry> = serde_json::from_slice(&bytes).unwrap_or_else(|error| {
-            tracing::error!(
-                "records were lost earlier, but their list {} is damaged: {error}",
-                path.display()
-            );
-            Vec::new()
-        });
+        let entries: Vec<Entry> =
+            serde_json::from_str(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}'))
+                .unwrap_or_else(|error| {
+                    tracing::error!(
+                        "records were lost earlier, but their list {} is damaged: {error}",
+                        path.display()
+                    );
+                    self.unreadable.lock().push(dir.to_owned());
+                    Vec::new()
+                });
         self.saved.lock().insert(dir.to_owned(), entries.clone());
         self.current.lock().insert(dir.to_owned(), entries);
         Ok(())
+    }
+
+    pub(crate) fn was_unreadable(&self, dir: &Path) -> bool {
+        self.unreadable.lock().iter().any(|it| it == dir)
     }
 
     /// Adds a loss that this start has found.

@@ -7,7 +7,7 @@ use kalda_metadata::TopicImage;
 use kalda_model::Offset;
 use kalda_storage::{Log, RecoveryReport};
 
-use crate::node::opened::OpenedDirectory;
+use crate::node::opened::{OpenedDirectory, Standing};
 use crate::replicas::Replicas;
 use crate::replicas::losses::Entry;
 
@@ -28,6 +28,13 @@ impl Recovered<'_> {
         displaced: Option<Range<Offset>>,
     ) {
         let (dir, end) = (self.home.directory.shown_path(), log.log_end_offset());
+        if self.replicas.losses.was_unreadable(self.home.directory.path()) {
+            let cause = format!("the list of earlier losses in {dir} was damaged");
+            self.add(Loss {
+                led_in_epoch: Some(0),
+                ..self.loss(log.log_start_offset(), None, cause)
+            });
+        }
         // With more replicas, the other program has taken its records from their leader.
         let is_alone = self.topic.partitions[&self.index].replicas.len() == 1;
         if let Some(offsets) = displaced.filter(|_| is_alone) {
@@ -44,6 +51,8 @@ impl Recovered<'_> {
             format!("segments in {dir} were damaged")
         } else if known_end.is_some() {
             format!("segments in {dir} lack records that were synced")
+        } else if is_alone && self.home.standing == Standing::OldCopy {
+            format!("{dir} is an old copy; mount the right volume if it still exists")
         } else {
             return;
         };
