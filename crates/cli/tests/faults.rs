@@ -129,7 +129,8 @@ fn a_full_disk_rejects_writes_until_there_is_space_and_loses_nothing_acknowledge
     let unguarded = [("log.dir.free.bytes.min", "0")];
     let broker = Broker::start(&home.dirs(&["a"]), &home.path("output"), &unguarded);
     let mut client = broker.client();
-    client.create("t", 2, &[("segment.bytes", "1048576")]);
+    // The disk fills in the middle of a segment. The first record of a new one would wait for its file instead.
+    client.create("t", 2, &[("segment.bytes", "1500000")]);
     let mut acknowledged = [0_i64; 2];
     let refused = 'full: loop {
         for index in 0..2 {

@@ -46,6 +46,22 @@ fn a_flush_that_a_shortage_interrupts_is_repeated() {
 }
 
 #[test]
+fn a_record_waits_for_its_new_segment_on_a_full_disk_and_later_ones_are_refused() {
+    let leader = Replica::new(ONE, &led_by(ONE, 1, &[ONE]));
+    leader.set_small_segments();
+    leader.store(b"a");
+    let held = leader.produce(b"b", Acks::All).unwrap();
+    leader.disk.set_faults(FULL);
+    leader.work();
+    assert!(!held.is_done());
+    assert_eq!(leader.produce(b"c", Acks::All).err().unwrap().error, ErrorCode::KafkaStorageError);
+    leader.disk.set_faults(Faults::default());
+    leader.work();
+    assert!(held.is_done() && held.failures().is_empty());
+    assert_eq!(values(&leader.consume(1).unwrap()), ["b"]);
+}
+
+#[test]
 fn a_disk_that_stays_full_stays_online() {
     let leader = Replica::new(ONE, &led_by(ONE, 1, &[ONE]));
     leader.disk.set_faults(FULL);
