@@ -97,7 +97,8 @@ fn an_elected_leader_does_not_wait_for_the_next_interval() {
     let mut cluster = Cluster::start(3, &store.settings(&rarely));
     fill(&mut create(&cluster, &[2, 3], &TIERED), 0..6);
     cluster.stop_node(1);
-    until("the copies", || store.objects(".log").len() == 2);
+    // The first leader may have left an interrupted upload, so the number of objects proves nothing.
+    await_offset(&mut cluster.client(await_leader(&cluster, 0, "t", 1)), LATEST_TIERED, 3);
 }
 
 #[test]
