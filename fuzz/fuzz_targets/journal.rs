@@ -86,7 +86,8 @@ fn open_log(disk: &Arc<dyn Disk>, found: &Found) -> Option<Log> {
         now_ms: WallMs(0),
         is_synced: false,
     };
-    let replay = Replay { found, topic_id: Some(TOPIC), partition: 0 };
+    let replay =
+        Replay { found, topic_id: Some(TOPIC), partition: 0, replicated_end: Offset::ZERO };
     Some(Log::open_and_replay(disk, "/data/t-0".as_ref(), Arc::default(), options, replay).ok()?.0)
 }
 
@@ -123,7 +124,6 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         rng: Arc::new(SeededRng::new(1)),
         dir: "/data".into(),
         bytes_max: 0,
-        clean_shutdown: false,
     }) else {
         return;
     };
