@@ -21,7 +21,7 @@ pub(super) fn exclusive(path: &Path) -> io::Result<Option<File>> {
         if !take_both(&file)? {
             return Ok(None);
         }
-        // Kafka removes the file when it stops, and nobody sees the lock of a removed file. Some file systems
+        // Kafka removes the file when it stops, and no process sees a lock on a removed file. Some file systems
         // count no links at all.
         if file.metadata()?.nlink() > 0 || path.metadata().is_ok_and(|it| it.nlink() == 0) {
             return Ok(Some(file));

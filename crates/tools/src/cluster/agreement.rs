@@ -16,7 +16,7 @@ use crate::connect::client_of;
 /// What to do about a disagreement.
 pub(crate) const FIX: &str = "Check the addresses. If they are right, look for nodes that have started without their volumes: docs/operations.md#nodes-have-different-histories";
 
-/// How long an address may take. One that is down contradicts nobody.
+/// The timeout for each bootstrap address. The check skips an address that does not respond.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Kubernetes restarts a container after five minutes at most.
 const REFUSED_MS: i64 = 360_000;
