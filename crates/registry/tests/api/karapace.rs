@@ -1,4 +1,4 @@
-//! Compares with Karapace. `conformance/python/registry_record.py` has recorded its responses, and
+//! Compares with Karapace. `conformance/clients/python/registry_record.py` has recorded its responses, and
 //! `topic.tsv` is its `_schemas` after them. `differences.txt` has what Kalda responds instead, and why.
 
 use std::collections::BTreeMap;

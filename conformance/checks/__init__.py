@@ -1,0 +1,1 @@
+"""What the tests do with clients and clusters, and what they expect."""

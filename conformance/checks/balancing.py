@@ -1,0 +1,91 @@
+"""Three nodes become five and three again while clients work, without a command for any partition.
+
+The new brokers must get their share within the throttle. No client may see an error.
+"""
+import argparse
+import json
+import os
+import pathlib
+import subprocess
+import tempfile
+import time
+
+from fixtures.broker import BrokerFailed
+from fixtures.cache import ROOM, Cache
+from fixtures.cluster import create, running
+
+from .upgrade import CONFLUENT, problem_of
+
+RATE = 2_000_000
+SETTINGS = ["balance.interval.ms=1000", "broker.heartbeat.interval.ms=500", f"balance.bytes.per.second={RATE}", "metrics.listener="]
+SECONDS_MAX = 300
+
+
+def await_share(kalda, count: int) -> list[dict]:
+    """What each broker has when `count` brokers are balanced."""
+    deadline = time.monotonic() + SECONDS_MAX
+    while time.monotonic() < deadline:
+        status = json.loads(kalda("balance", "--json"))
+        brokers = status["brokers"]
+        if len(brokers) == count and not status["moving"] and all(it["before"] == it["after"] for it in brokers):
+            has = [it["before"] for it in brokers]
+            sizes = [it["bytes"] + (it["replicas"] << 20) for it in has]
+            if any(abs(size * count / sum(sizes) - 1) > 0.1 for size in sizes) or not all(it["leaders"] for it in has):
+                raise BrokerFailed(f"the balancer has ended too early:\n{kalda('balance')}")
+            print(kalda("balance"), flush=True)
+            return has
+        time.sleep(0.5)
+    raise BrokerFailed(f"not balanced after {SECONDS_MAX} s:\n{kalda('balance')}")
+
+
+def grow_and_shrink(binary: str, directory: pathlib.Path, python: str) -> dict:
+    """What the clients saw."""
+    nodes = create(binary, directory, 5, SETTINGS, controllers=3)
+    bootstrap = ",".join(node.bootstrap for node in nodes[:3])
+
+    def kalda(*arguments: str, lines: str = "") -> str:
+        done = subprocess.run([binary, *arguments, "--bootstrap-server", bootstrap], input=lines, capture_output=True, text=True, timeout=SECONDS_MAX)
+        if done.returncode != 0:
+            raise BrokerFailed(f"{arguments}:\n{done.stdout}{done.stderr}")
+        return done.stdout
+
+    program = [python, ROOM / "clients/python" / "during_upgrade.py", bootstrap, "steady"]
+    with running(nodes[:3]), subprocess.Popen(program, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=(directory / "clients.log").open("w"), text=True) as clients:
+        clients.stdout.readline()
+        kalda("topics", "--create", "--topic", "history", "--partitions", "60")
+        kalda("console-producer", "--topic", "history", "--property", "parse.key=true", lines="".join(f"{key}\t{'x' * 10_000}\n" for key in range(6_000)))
+        begun = time.monotonic()
+        try:
+            for node in nodes[3:]:
+                node.start()
+            rate = await_share(kalda, 5)[-1]["bytes"] / (time.monotonic() - begun)
+            if rate > 1.2 * RATE:
+                raise BrokerFailed(f"a broker has copied {rate:.0f} bytes per second, with a limit of {RATE}")
+            for node in nodes[3:]:
+                kalda("broker", "decommission", str(node.id))
+            await_share(kalda, 3)
+        finally:
+            for node in nodes[3:]:
+                node.stop()
+        held = json.loads(kalda("balance", "--json"))["held"]
+        if held:
+            raise BrokerFailed(f"the removal of brokers has taken {held} from the balancer")
+        seen = clients.communicate("")[0]
+        if clients.returncode != 0:
+            raise BrokerFailed(f"the clients failed:\n{(directory / 'clients.log').read_text()}")
+        return {**json.loads(seen), "copied bytes/s": round(rate)}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--kalda", required=True, metavar="BINARY")
+    binary = str(pathlib.Path(parser.parse_args().kalda).resolve())
+    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
+    with tempfile.TemporaryDirectory(prefix="kalda-balancing-") as directory:
+        try:
+            seen = grow_and_shrink(binary, pathlib.Path(directory), cache.python([CONFLUENT]))
+            problem = "a client saw an error" if seen["errors"] else problem_of(seen)
+        except BrokerFailed as failure:
+            seen, problem = "", str(failure)
+    print(f"{'FAIL' if problem else 'ok'}  three nodes, five, three  {seen}  {problem or ''}")
+    return 1 if problem else 0

@@ -1,0 +1,171 @@
+"""Three brokers, each on an imitated cloud disk whose latency can be changed, and producers that run all along."""
+import contextlib
+import dataclasses
+import os
+import pathlib
+import re
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+
+from fixtures.broker import free_ports
+from fixtures.check import expect
+
+BROKERS = [1, 2, 3]
+
+
+def call(*command: str | pathlib.Path) -> str:
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
+def until(what: str, holds: Callable[[], bool], seconds: float = 120) -> None:
+    end = time.monotonic() + seconds
+    while not holds():
+        expect(time.monotonic() < end, f"not within {seconds} s: {what}")
+        time.sleep(0.5)
+
+
+@contextlib.contextmanager
+def started(command: list[str], output: pathlib.Path) -> Iterator[subprocess.Popen[str]]:
+    environment = {**os.environ, "CLUSTER_ID": "a2FsZGEtYmVuY2htYXJrcw"}
+    with output.open("w") as out, output.with_suffix(".err").open("w") as errors:
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=out, stderr=errors, env=environment, text=True) as process:
+            try:
+                yield process
+            finally:
+                process.kill()
+
+
+@dataclasses.dataclass(frozen=True)
+class Shape:
+    has_own_controllers: bool
+    file_system: str
+    writes_per_second: int = 3000
+    mib_per_second: int = 125
+    settings: tuple[str, ...] = ()
+
+
+class Disk:
+    """It has no volatile cache, and its contents are in memory."""
+
+    def __init__(self, stack: contextlib.ExitStack, program: pathlib.Path, home: pathlib.Path, shape: Shape) -> None:
+        fuse, self.path = home / "fuse", home / "disk"
+        fuse.mkdir(parents=True)
+        self.path.mkdir()
+        limits = ["2500", "1", str(shape.writes_per_second), str(shape.mib_per_second)]
+        self.server = stack.enter_context(started(["nice", "-n", "-15", str(program), str(fuse), *limits], home / "server"))
+        until("the disk is ready", lambda: "ready" in (home / "server").read_text())
+        stack.callback(call, "umount", "-l", fuse)
+        loop = call("losetup", "--find", "--show", "--direct-io=on", fuse / "disk")
+        stack.callback(call, "losetup", "-d", loop)
+        cache = pathlib.Path("/sys/block", os.path.basename(loop), "queue/write_cache")
+        cache.write_text("write through")
+        stack.callback(cache.write_text, "write back")
+        options = ["-K"] if shape.file_system == "xfs" else ["-E", "nodiscard,lazy_itable_init=0"]
+        call(f"mkfs.{shape.file_system}", "-q", *options, loop)
+        call("mount", loop, self.path)
+        stack.callback(call, "umount", self.path)
+
+    def set_latency(self, ms: float) -> None:
+        print(ms, file=self.server.stdin, flush=True)
+
+
+class Cluster:
+    def __init__(self, stack: contextlib.ExitStack, binary: str, directory: pathlib.Path, shape: Shape) -> None:
+        self.binary, self.directory = binary, directory
+        voters = [4, 5, 6] if shape.has_own_controllers else BROKERS
+        free = iter(free_ports(12))
+        clients, controllers = {id: next(free) for id in BROKERS}, {id: next(free) for id in voters}
+        self.metrics = {id: next(free) for id in sorted({*BROKERS, *voters})}
+        self.bootstrap = ",".join(f"127.0.0.1:{port}" for port in clients.values())
+        program = directory / "cloud_disk"
+        call("cc", "-O2", "-o", program, pathlib.Path(__file__).with_name("cloud_disk.c"))
+        self.disks = {id: Disk(stack, program, directory / str(id), shape) for id in self.metrics}
+        self.processes: dict[int, subprocess.Popen[str]] = {}
+        for id, disk in self.disks.items():
+            own = [it for it in [("broker", "PLAINTEXT", clients), ("controller", "CONTROLLER", controllers)] if id in it[2]]
+            settings = [
+                f"node.id={id}",
+                "process.roles=" + ",".join(role for role, _, _ in own),
+                "listeners=" + ",".join(f"{name}://127.0.0.1:{ports[id]}" for _, name, ports in own),
+                "controller.listener.names=CONTROLLER",
+                "controller.quorum.voters=" + ",".join(f"{voter}@127.0.0.1:{port}" for voter, port in controllers.items()),
+                f"metrics.listener=127.0.0.1:{self.metrics[id]}",
+                f"log.dirs={disk.path / 'data'}",
+                "min.insync.replicas=2",
+                "http.listener=",
+                "schema.registry.listener=",
+                *shape.settings,
+            ]
+            command = [binary, "start", *(part for setting in settings for part in ("--override", setting))]
+            self.processes[id] = stack.enter_context(started(command, directory / str(id) / "log"))
+        until("three brokers serve", lambda: "3 of 3" in self.kalda("cluster", "health").stdout)
+
+    def kalda(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run([self.binary, *arguments, "--bootstrap-server", self.bootstrap], capture_output=True, text=True)
+
+    def create(self, topic: str, partitions: int, *settings: str) -> None:
+        configs = (part for setting in settings for part in ("--config", setting))
+        sizes = ["--partitions", str(partitions), "--replication-factor", "3"]
+        created = self.kalda("topics", "--create", "--topic", topic, *sizes, *configs)
+        expect(created.returncode == 0, created.stderr)
+
+    def settle(self) -> None:
+        """Waits until all replicas are in sync, and gives each broker its partitions back."""
+        until("the cluster is healthy", lambda: self.kalda("cluster", "health").returncode == 0)
+        self.kalda("leader-election", "--election-type", "preferred", "--all-topic-partitions")
+
+    def logged(self, pattern: str) -> list[str]:
+        """The matching lines of all nodes, each after the id of its node."""
+        lines = (f"{log.parent.name} {line}" for log in self.directory.glob("*/log*") for line in log.read_text().splitlines())
+        return [line for line in lines if re.search(pattern, line)]
+
+    def controller(self) -> int:
+        elections = self.logged(r"is the active controller \(epoch")
+        return int(max(elections, key=lambda line: int(re.findall(r"epoch (\d+)", line)[0])).split()[0])
+
+
+@dataclasses.dataclass(frozen=True)
+class Acknowledged:
+    key: str
+    sent: float
+    acknowledged: float
+
+
+@dataclasses.dataclass(frozen=True)
+class Load:
+    topic: str
+    partitions: int
+    acks: str
+    rate: int = 100
+    size: int = 100
+
+
+class Producer:
+    def __init__(self, stack: contextlib.ExitStack, cluster: Cluster, client: str, program: list[str], load: Load) -> None:
+        self.cluster, self.load, self.name = cluster, load, f"{client}-{load.topic}-acks-{load.acks}"
+        self.output = cluster.directory / self.name
+        arguments = [cluster.bootstrap, load.topic, load.partitions, load.acks, load.rate, self.name, load.size]
+        self.process = stack.enter_context(started([*program, *map(str, arguments)], self.output))
+
+    def records(self) -> list[Acknowledged]:
+        lines = [line.split() for line in self.output.read_text().split("\n")[:-1]]
+        failed = [line for line in lines if line[0] == "failed"]
+        expect(not failed, f"{self.name}: {len(failed)} records {failed[:1]}")
+        return [Acknowledged(key, float(sent), float(acknowledged)) for key, sent, acknowledged in lines]
+
+    def latency(self, begin: float, end: float) -> str:
+        """Of the records that were sent in this time."""
+        times = sorted(1000 * (it.acknowledged - it.sent) for it in self.records() if begin <= it.sent < end) or [float("nan")]
+        return f"p50 {times[len(times) // 2]:.1f}, p99 {times[len(times) * 99 // 100]:.1f}, max {times[-1]:.0f} ms"
+
+    def stop(self) -> None:
+        self.process.communicate("\n", timeout=180)
+        expect(self.process.returncode == 0, f"{self.name} has failed: {self.output.with_suffix('.err').read_text()[-1000:]}")
+
+    def check(self) -> None:
+        """The topic has every acknowledged record."""
+        keys = {it.key for it in self.records()}
+        stored = call("kcat", "-C", "-q", "-e", "-f", "%k\n", "-b", self.cluster.bootstrap, "-t", self.load.topic).split()
+        lost = keys.difference(stored)
+        expect(keys and not lost, f"{self.name}: {len(lost)} of {len(keys)} acknowledged records are lost")
