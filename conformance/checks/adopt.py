@@ -1,25 +1,19 @@
 """Apache Kafka, Kalda in its place on the same directories, and Apache Kafka again: all nodes at once, or one after
 the other while clients go on. After each step everything that the cluster holds is compared with what it held.
 """
-import argparse
 import base64
 import contextlib
 import dataclasses
-import functools
-import os
-import pathlib
 import re
 import signal
 import subprocess
-import tempfile
 import time
 import uuid
 
 from fixtures.broker import BrokerFailed, await_ready, free_ports
-from fixtures.cache import ROOM, Cache, Unprepared, contents, install
+from fixtures.cache import ROOM, contents, install
 from fixtures.check import Failed, expect
 
-from . import zookeeper
 from .mixed import eventually
 
 VERSIONS = ["3.9.2", "4.1.2", "4.4.0"]
@@ -75,10 +69,6 @@ def scenarios():
         yield Scenario(version, 3, "dynamic", "kill -9")
         yield Scenario(version, 3, "static", "rolling")
         yield Scenario(version, 3, "dynamic", "rolling")
-
-
-# What the gate has time for.
-QUICK = [Scenario("4.4.0", 1, "dynamic", "clean stop"), Scenario("4.1.2", 3, "dynamic", "rolling")]
 
 
 class Place:
@@ -336,66 +326,3 @@ class Rolling(Filled):
             ("node by node to kalda", self.to_kalda),
             ("node by node to kafka again", self.to_kafka),
         ]
-
-
-def run(name, make, home):
-    """Runs the steps of one scenario; they build upon each other, so the first that fails ends them."""
-    passed = 0
-    line = f"{name}  begins"
-    with contextlib.ExitStack() as ending:
-        try:
-            subject = make(home)
-            ending.callback(subject.end)
-            for what, step in subject.steps():
-                began = time.monotonic()
-                line = f"{name}  {what}"
-                step()
-                passed += 1
-                print(f"ok  {line}  ({time.monotonic() - began:.0f} s)", flush=True)
-            return passed, 0
-        except (Failed, BrokerFailed, Unprepared, subprocess.TimeoutExpired) as problem:
-            print(f"FAIL  {line}\n    {str(problem).strip()[-4000:]}", flush=True)
-            for log in sorted(home.glob("node-*/log")):
-                tail = log.read_text(errors="replace").splitlines()[-15:]
-                print(f"    --- {log.parent.name}\n" + "\n".join(f"    {entry[:300]}" for entry in tail), flush=True)
-            return passed, 1
-
-
-def arguments():
-    parser = argparse.ArgumentParser(prog="conformance/adopt", description="Kalda takes over directories of Apache Kafka, and gives them back.")
-    parser.add_argument("--kalda", metavar="BINARY", required=True, help="the Kalda binary")
-    parser.add_argument("--only", metavar="REGEX", default="", help="only scenarios whose name matches")
-    parser.add_argument("--quick", action="store_true", help="two scenarios that stand for the others")
-    parser.add_argument("--list", action="store_true", help="name the scenarios without running them")
-    parser.add_argument("--keep", action="store_true", help="keep the directories, and say where they are")
-    return parser.parse_args()
-
-
-def main():
-    options = arguments()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    binary = os.path.abspath(options.kalda)
-    makes = {}
-    for scenario in QUICK if options.quick else scenarios():
-        kind = Rolling if scenario.how == "rolling" else Takeover
-        makes[scenario.name()] = functools.partial(kind, scenario, cache, binary)
-    if not options.quick:
-        makes[zookeeper.NAME] = functools.partial(zookeeper.FromZookeeper, cache, binary)
-    selected = [name for name in makes if re.search(options.only, name)]
-    if options.list:
-        print("\n".join(selected))
-        return 0
-    started = time.monotonic()
-    passed = failed = 0
-    with contextlib.ExitStack() as stack:
-        directory = tempfile.mkdtemp(prefix="kalda-adopt-") if options.keep else stack.enter_context(tempfile.TemporaryDirectory(prefix="kalda-adopt-"))
-        if options.keep:
-            print(directory)
-        for number, name in enumerate(selected):
-            home = pathlib.Path(directory) / str(number)
-            home.mkdir()
-            more = run(name, makes[name], home)
-            passed, failed = passed + more[0], failed + more[1]
-    print(f"{passed} passed, {failed} failed in {time.monotonic() - started:.0f} s")
-    return 1 if failed or passed == 0 else 0

@@ -1,19 +1,15 @@
 """Backups and restores with foreign clients: kcat writes and reads, and Java applications run transactions."""
-import argparse
 import contextlib
 import json
 import os
 import pathlib
-import re
 import shutil
 import subprocess
-import tempfile
 import time
 
 from fixtures import cluster
-from fixtures.broker import BrokerFailed, apache_broker
-from fixtures.cache import Cache, Unprepared
-from fixtures.check import Failed, expect, expect_contains
+from fixtures.broker import apache_broker
+from fixtures.check import Full, expect, expect_contains
 from fixtures.object_stores import seaweedfs
 
 from .checks import KAFKA_CLIENTS, KAFKA_TOOLS
@@ -28,9 +24,9 @@ COPIERS = dict(zip(["old", "new"], KAFKA_CLIENTS))
 class Scene:
     """The programs and the directory of one check."""
 
-    def __init__(self, options, cache, directory):
-        self.binary = os.path.abspath(shutil.which(options.kalda) or options.kalda)
-        self.megabytes = options.megabytes
+    def __init__(self, binary, megabytes, cache, directory):
+        self.binary = binary
+        self.megabytes = megabytes
         self.cache = cache
         self.directory = pathlib.Path(directory)
         (self.directory / "key").write_text(os.urandom(32).hex())
@@ -277,30 +273,8 @@ def with_apache_kafka(scene):
 
 
 CHECKS = {
-    "under load: transactions and groups survive a backup to S3 and a restore, while nodes are killed": under_load,
+    "under load: transactions and groups survive a backup to S3 and a restore, while nodes are killed": Full(under_load),
     "schedule: brokers with logins repeat backups and take over; a user comes back with password and ACL": scheduled,
     "lost disk: a node with the same id leaves its backups alone, is restored, and goes on after a take-over": lost_disk,
-    "Apache Kafka: is saved, and starts on the directory of the restore": with_apache_kafka,
+    "Apache Kafka: is saved, and starts on the directory of the restore": Full(with_apache_kafka),
 }
-
-
-def main(name="backup", description=__doc__, checks=CHECKS):
-    parser = argparse.ArgumentParser(prog=f"conformance/{name}", description=description)
-    parser.add_argument("--kalda", metavar="BINARY", required=True)
-    parser.add_argument("--only", metavar="REGEX", default="", help="run only checks whose line matches")
-    parser.add_argument("--megabytes", metavar="N", type=int, default=100, help="further data in the check under load (default %(default)s)")
-    options = parser.parse_args()
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    passed = []
-    for line, check in checks.items():
-        if not re.search(options.only, line):
-            continue
-        began, problem = time.monotonic(), ""
-        try:
-            with tempfile.TemporaryDirectory(prefix=f"kalda-{name}-") as directory:
-                check(Scene(options, cache, directory))
-        except (Failed, BrokerFailed, Unprepared, subprocess.TimeoutExpired) as failure:
-            problem = str(failure)
-        print(f"{'FAIL' if problem else 'ok'}  {line} ({time.monotonic() - began:.0f} s)\n{problem}".rstrip(), flush=True)
-        passed.append(not problem)
-    return 0 if passed and all(passed) else 1

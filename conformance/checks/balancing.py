@@ -2,19 +2,15 @@
 
 The new brokers must get their share within the throttle. No client may see an error.
 """
-import argparse
 import json
-import os
 import pathlib
 import subprocess
-import tempfile
 import time
 
 from fixtures.broker import BrokerFailed
-from fixtures.cache import ROOM, Cache
+from fixtures.cache import ROOM
 from fixtures.cluster import create, running
 
-from .upgrade import CONFLUENT, problem_of
 
 RATE = 2_000_000
 SETTINGS = ["balance.interval.ms=1000", "broker.heartbeat.interval.ms=500", f"balance.bytes.per.second={RATE}", "metrics.listener="]
@@ -74,18 +70,3 @@ def grow_and_shrink(binary: str, directory: pathlib.Path, python: str) -> dict:
         if clients.returncode != 0:
             raise BrokerFailed(f"the clients failed:\n{(directory / 'clients.log').read_text()}")
         return {**json.loads(seen), "copied bytes/s": round(rate)}
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--kalda", required=True, metavar="BINARY")
-    binary = str(pathlib.Path(parser.parse_args().kalda).resolve())
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    with tempfile.TemporaryDirectory(prefix="kalda-balancing-") as directory:
-        try:
-            seen = grow_and_shrink(binary, pathlib.Path(directory), cache.python([CONFLUENT]))
-            problem = "a client saw an error" if seen["errors"] else problem_of(seen)
-        except BrokerFailed as failure:
-            seen, problem = "", str(failure)
-    print(f"{'FAIL' if problem else 'ok'}  three nodes, five, three  {seen}  {problem or ''}")
-    return 1 if problem else 0

@@ -1,4 +1,6 @@
 """The list of all checks, with the exact versions of all clients."""
+from fixtures.check import full
+
 from . import connect, containers, flink, go_clients, group_tools, hostile_frames, java_clients, kafka_tools, kcat_client, logins, metrics, node_clients, old_clients, python_clients, rust_client, schema_registry, security, share_groups, streams, transaction_tools, web_console
 
 # Apache Kafka's broker and tools.
@@ -29,13 +31,13 @@ def all_checks():
         *java_clients.checks(KAFKA_CLIENTS),
         *share_groups.checks(KAFKA_CLIENTS[-1], FRANZ_GO, CONFLUENT_KAFKA),
         *streams.checks(KAFKA_TOOLS, KAFKA_CLIENTS[-1]),
-        *connect.checks(KAFKA_CONNECT, KAFKA_TOOLS),
-        *flink.checks(FLINK_CONNECTOR, KAFKA_TOOLS),
-        *kafka_tools.checks(KAFKA_TOOLS),
-        *group_tools.checks(KAFKA_TOOLS),
-        *transaction_tools.checks(KAFKA_TOOLS),
+        *full(connect.checks(KAFKA_CONNECT, KAFKA_TOOLS)),
+        *full(flink.checks(FLINK_CONNECTOR, KAFKA_TOOLS)),
+        *full(kafka_tools.checks(KAFKA_TOOLS)),
+        *full(group_tools.checks(KAFKA_TOOLS)),
+        *full(transaction_tools.checks(KAFKA_TOOLS)),
         *kcat_client.checks(),
-        *rust_client.checks(KAFKA_TOOLS),
+        *full(rust_client.checks(KAFKA_TOOLS)),
         *python_clients.confluent(CONFLUENT_KAFKA),
         *python_clients.kafka_python(KAFKA_PYTHON),
         *python_clients.aiokafka(AIOKAFKA),

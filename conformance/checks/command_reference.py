@@ -13,7 +13,7 @@ HEAD = """# Commands
 This page lists every command with its options, as `kalda COMMAND --help` prints them. [Tools](tools.md) helps you choose
 a command, and describes the options that they share. The tables leave out `--help` and `--version`.
 
-<!-- Written by `conformance/documents --kalda BINARY --rewrite`. To change a text, change the help of the command. -->
+<!-- Written by `conformance/run -k test_reference --rewrite`. To change a text, change the help of the command. -->
 """
 SHARED = ("--help", "--version")
 # It takes its first argument for the name of a class, even `--help`.
@@ -86,7 +86,7 @@ def check(binary: pathlib.Path) -> bool:
     if shown == printed:
         print(f"ok  {NAME}: equals the help")
         return True
-    print(f"FAIL  {NAME}: differs from the help; run conformance/documents --kalda BINARY --rewrite")
+    print(f"FAIL  {NAME}: differs from the help; run conformance/run -k test_reference --rewrite")
     for line in difflib.unified_diff(shown, printed, "shown", "printed", lineterm="", n=1):
         print(f"    {line}")
     return False

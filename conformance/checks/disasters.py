@@ -2,16 +2,12 @@
 
 kcat writes and compares every record. The objects are listed through S3, without Kalda.
 """
-import argparse
-import os
 import pathlib
 import re
 import shlex
 import shutil
 import signal
 import subprocess
-import tempfile
-import time
 import urllib.parse
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -19,7 +15,6 @@ from typing import Any
 
 from fixtures import object_stores
 from fixtures.broker import free_ports
-from fixtures.cache import Cache
 from fixtures.check import expect, expect_contains
 
 from . import mixed
@@ -267,23 +262,3 @@ class Drills:
         self.back_up()
         self.expect_objects(objects)
         expect(self.tool("jobs").returncode == 0, "a job has failed")
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="conformance/disasters", description="The runbooks for disasters, with a real store.")
-    parser.add_argument("--kalda", metavar="BINARY", required=True, help="the Kalda binary")
-    binary = os.path.abspath(parser.parse_args().kalda)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    # No request may leave the machine, even if a login is missing.
-    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
-    started = time.monotonic()
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    with (
-        tempfile.TemporaryDirectory(prefix="kalda-disasters-") as home,
-        object_stores.seaweedfs(cache, home, "anonymous") as store,
-    ):
-        def make(cluster: Any, directory: pathlib.Path) -> Drills:
-            return Drills(cluster, directory, cache.program("kcat"), store.options["endpoint"])
-        passed, failed = mixed.run("disasters", "disasters", make, cache, binary, pathlib.Path(home))
-    print(f"{passed} passed, {failed} failed in {time.monotonic() - started:.0f} s")
-    return 1 if failed or passed == 0 else 0

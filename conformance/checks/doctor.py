@@ -38,7 +38,7 @@ def checks(scene):
         "a cluster that uses old features": old_features,
     }
     for what, work in faults.items():
-        yield Check("kalda doctor", f"names {what}", functools.partial(lambda work, _: work(ward), work), alone=True)
+        yield Check("kalda doctor", f"names {what}", functools.partial(lambda work, _: work(ward), work))
 
 
 class Ward:

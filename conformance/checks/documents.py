@@ -5,17 +5,14 @@ commands of one document run in one shell and one empty directory, with a networ
 that port 9092 is free and `kalda stop` stops no other broker. Commands of cargo are skipped: the runner gets the
 binary that they build.
 """
-import argparse
 import difflib
 import os
 import pathlib
 import re
 import signal
 import subprocess
-import sys
 import tempfile
 
-from . import command_reference
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 DOCUMENTS = ["README.md", "docs/tutorial.md", "docs/tutorial-with-kafkas-scripts.md", "docs/security.md"]
@@ -89,19 +86,3 @@ def check(name, binary):
     if held:
         print(f"ok  {name}: {len(pairs)} commands")
     return held
-
-
-def main():
-    parser = argparse.ArgumentParser(prog="conformance/documents", description=__doc__.splitlines()[0])
-    parser.add_argument("--kalda", metavar="BINARY", required=True, type=lambda path: pathlib.Path(path).resolve())
-    parser.add_argument("--rewrite", action="store_true", help=f"only write {command_reference.NAME} from the help")
-    options = parser.parse_args()
-    if options.rewrite:
-        command_reference.rewrite(options.kalda)
-        return 0
-    outcomes = [check(name, options.kalda) for name in DOCUMENTS] + [command_reference.check(options.kalda)]
-    return 0 if all(outcomes) else 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -2,22 +2,16 @@
 
 The pauses are printed, and not checked: they depend on the machine.
 """
-import argparse
 import collections
 import contextlib
 import json
-import os
 import pathlib
 import subprocess
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 
 from fixtures.broker import BrokerFailed
-from fixtures.cache import ROOM, Cache
-from fixtures.cluster import create, running
-
-from .checks import CONFLUENT_KAFKA, SARAMA
+from fixtures.cluster import create
 
 CLIENTS = ("sarama", "librdkafka")
 PARTITIONS = 3
@@ -125,27 +119,3 @@ def check(cluster: Cluster, programs: dict[str, list[str]], change: Callable[[in
         )
         cluster.kalda("topics", "--delete", "--topic", client)
     return is_whole
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description="Leaders change on purpose while producers use acks=1.")
-    parser.add_argument("--kalda", required=True, metavar="BINARY")
-    parser.add_argument("--restarts", type=int, default=3, help="restarts of one node (default: 3)")
-    parser.add_argument("--moves", type=int, default=6, help="moves of all leaders, in each of three ways (default: 6)")
-    options = parser.parse_args()
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    programs = {
-        "sarama": [str(cache.go("handover", None, SARAMA[-1]))],
-        "librdkafka": [str(cache.python([f"confluent-kafka=={CONFLUENT_KAFKA}"])), str(ROOM / "clients/python" / "handover.py")],
-    }
-    with tempfile.TemporaryDirectory(prefix="kalda-handover-") as directory:
-        cluster = Cluster(str(pathlib.Path(options.kalda).resolve()), pathlib.Path(directory))
-        moves = [cluster.move_by_election, cluster.move_by_reassignment, cluster.drain]
-        changes = [(cluster.restart, options.restarts), *((move, options.moves) for move in moves)]
-        try:
-            with running(cluster.nodes):
-                results = [check(cluster, programs, change, count) for change, count in changes if count]
-        except BrokerFailed as failure:
-            print(f"FAIL  {failure}")
-            return 1
-    return 0 if all(results) else 1

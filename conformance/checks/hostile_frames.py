@@ -1,4 +1,4 @@
-"""Runs the cases of conformance/clients/hostile.py as checks, one at a time."""
+"""Runs the cases of conformance/clients/hostile.py as checks."""
 import sys
 
 from clients import hostile
@@ -17,4 +17,4 @@ def hostile_check(name, title, apache_differs):
         rig.call([sys.executable, "-B", ROOM / "clients/hostile.py", rig.bootstrap.split(",")[0], "--case", name, *pid])
 
     known = ((0,), apache_differs) if apache_differs else None
-    return Check("hostile frames", title, work, apache_differs=known, alone=True, needs_one_node="it connects to one node, which must lead all partitions")
+    return Check("hostile frames", title, work, apache_differs=known, needs_one_node="it connects to one node, which must lead all partitions")

@@ -1,23 +1,15 @@
 """Programs that start Kafka in a container, with the image of Kalda: only its name is changed."""
-import argparse
 import os
-import pathlib
 import re
 import shutil
-import signal
 import subprocess
-import tempfile
-import time
 
-from fixtures.broker import Broker
-from fixtures.cache import ROOM, Cache, Unprepared, contents, install
-from fixtures.check import Check, Failed, expect
-from fixtures.engine import Engine
+from fixtures.cache import ROOM, contents, install
+from fixtures.check import Check, Failed, Full, expect, full
 
 from . import checks, compose, cramped, replaced, strimzi
 from .containers import Client
 from .kcat_client import kcat
-from .report import Report
 
 JAVA = "2.0.5"
 GO = "0.40.0"
@@ -44,19 +36,19 @@ class Scene:
 
 def all_checks(scene):
     for name in JAVA_CLASSES:
-        yield Check(f"testcontainers-java {JAVA}", name, again(java, scene, name))
+        yield Check(f"testcontainers-java {JAVA}", name, Full(again(java, scene, name)))
     for name in ("kafka", "redpanda"):
-        yield Check(f"testcontainers-go {GO}", f"{name}.Run", again(go, scene, name))
+        yield Check(f"testcontainers-go {GO}", f"{name}.Run", Full(again(go, scene, name)))
     for name in PYTHON_CLASSES:
         yield Check(PYTHON[0].replace("==", "-python "), name, again(python, scene, name))
-    yield Check(f"testcontainers-node {NODE}", "KafkaContainer", again(node, scene, None))
-    yield Check(f"testcontainers-rust {RUST}", "kafka::apache::Kafka", again(rust, scene, None))
+    yield Check(f"testcontainers-node {NODE}", "KafkaContainer", Full(again(node, scene, None)))
+    yield Check(f"testcontainers-rust {RUST}", "kafka::apache::Kafka", Full(again(rust, scene, None)))
     for name in compose.FILES:
-        yield Check("compose file", name, compose.serves(scene.engine, scene.image, name))
+        yield Check("compose file", name, Full(compose.serves(scene.engine, scene.image, name)))
     yield from replaced.checks(scene.engine, scene.image)
-    yield from cramped.checks(scene.engine, scene.image)
-    yield Check("strimzi 1.2", "a node with its Secrets, probes and agent", strimzi.serves(scene.engine, scene.image))
-    yield Check("strimzi 1.2", "a controller", strimzi.controls(scene.engine, scene.image))
+    yield from full(cramped.checks(scene.engine, scene.image))
+    yield Check("strimzi 1.2", "a node with its Secrets, probes and agent", Full(strimzi.serves(scene.engine, scene.image)))
+    yield Check("strimzi 1.2", "a controller", Full(strimzi.controls(scene.engine, scene.image)))
 
 
 def again(work, scene, name):
@@ -120,31 +112,3 @@ def rust(rig, scene, _):
             expect(read == "one\ntwo\n", f"consumed:\n{read}")
         _, errors = process.communicate()
     expect(address and process.returncode == 0, errors)
-
-
-def arguments():
-    parser = argparse.ArgumentParser(prog="conformance/images", description="Programs for Kafka's container images with those of Kalda.")
-    parser.add_argument("--image", metavar="FILE", required=True, type=pathlib.Path, help="the archive of the image kalda-kafka, from `cargo xtask dist`")
-    parser.add_argument("--only", metavar="REGEX", default="", help="run only checks whose line matches")
-    parser.add_argument("--figures", action="store_true", help="only measure the start and the idle memory")
-    return parser.parse_args()
-
-
-def main():
-    options = arguments()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    report = Report(time.monotonic())
-    with tempfile.TemporaryDirectory(prefix="kalda-images-") as directory:
-        try:
-            engine = Engine(cache, directory)
-            image = engine.load(options.image)
-            if options.figures:
-                return cramped.figures(engine, image)
-            with engine.service() as variables:
-                selected = [check for check in all_checks(Scene(cache, engine, image, variables)) if re.search(options.only, check.line())]
-                report.run(selected, cache, Broker(None), directory, 2)
-        except (Failed, Unprepared) as problem:
-            report.fail("podman", str(problem))
-    report.summarise()
-    return 1 if report.failed or not report.passed else 0

@@ -2,23 +2,17 @@
 
 Classes of conformance/clients/java/kafka_tests take the place of those that start Kafka's nodes.
 """
-import argparse
 import collections
-import concurrent.futures
-import os
 import pathlib
 import re
 import subprocess
 import tempfile
-import time
 import xml.etree.ElementTree
 
-from fixtures.cache import ROOM, Cache, Unprepared
+from fixtures.cache import ROOM
 
-from . import checks
 
 CLASSES = ROOM / "data/kafka_tests.txt"
-PARALLEL = 2
 CLASS_SECONDS_MAX = 1800
 ONLY_IN_JAVA = "only in Java: "
 # A reason that begins like this keeps the test from running at all.
@@ -65,13 +59,13 @@ def class_path(cache, version):
     return ":".join(map(str, [compiled, *used])), jars
 
 
-def run_class(name, known, options, path, logging):
+def run_class(name, known, binary, path, logging):
     """The test cases of a class: the name, and None or why it failed."""
     with tempfile.TemporaryDirectory(prefix="kalda-kafka-tests-") as directory:
         command = [
             "java", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+EnableDynamicAgentLoading", "-Dhttp.keepAlive=false",
             "-Djunit.jupiter.extensions.autodetection.enabled=true", f"-Djava.io.tmpdir={directory}",
-            f"-Dkalda={options.kalda.resolve()}", f"-Dlog4j2.configurationFile={logging}", "-cp", path,
+            f"-Dkalda={binary}", f"-Dlog4j2.configurationFile={logging}", "-cp", path,
             "org.junit.platform.console.ConsoleLauncher", "execute", "--disable-banner", "--details=none",
             f"--reports-dir={directory}", f"--select-class={name}",
             *(f"--exclude-methodname=.*#{pattern.pattern}.*" for pattern, reason in known if reason.startswith(NOT_RUN)),
@@ -112,30 +106,3 @@ def judge(name, known, cases):
         lines.append(f"FAIL  {name}  no longer a difference: {reason}")
     print(f"ok  {name}  {results['ok']} of {len(cases)}", *lines, sep="\n", flush=True)
     return results
-
-
-def main():
-    parser = argparse.ArgumentParser(prog="conformance/kafka-tests", description="Apache Kafka's integration tests with Kalda.")
-    parser.add_argument("--kalda", metavar="BINARY", type=pathlib.Path, required=True, help="Kalda's binary")
-    parser.add_argument("--only", metavar="REGEX", type=re.compile, default=re.compile(""), help="only classes whose name matches")
-    options = parser.parse_args()
-    started = time.monotonic()
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    try:
-        path, jars = class_path(cache, checks.KAFKA_TOOLS)
-    except Unprepared as problem:
-        print(f"FAIL  {problem}")
-        return 1
-    chosen = {name: known for name, known in read_classes().items() if options.only.search(name)}
-    results = collections.Counter()
-    with concurrent.futures.ThreadPoolExecutor(PARALLEL) as pool:
-        running = {pool.submit(run_class, name, known, options, path, jars / "tools.properties"): name for name, known in chosen.items()}
-        for done in concurrent.futures.as_completed(running):
-            name = running[done]
-            results += judge(name, chosen[name], done.result())
-    seconds = time.monotonic() - started
-    print(
-        f"{results['ok']} tests passed, {results['java']} need the inside of a Java node, "
-        f"{results['known']} have expected differences, {results['FAIL']} failed, in {seconds:.0f} s",
-    )
-    return 1 if results["FAIL"] else 0

@@ -9,7 +9,7 @@ import urllib.request
 
 from fixtures import cluster
 from fixtures.broker import apache_broker, free_ports
-from fixtures.check import expect, expect_contains
+from fixtures.check import Full, expect, expect_contains
 
 from . import backups
 from .backups import background, call, servers, until
@@ -354,16 +354,12 @@ def node_on(scene, data):
 
 
 CHECKS = {
-    "find: the tool, the HTTP API and the console read at most 2 % of a topic": reads_little,
+    "find: the tool, the HTTP API and the console read at most 2 % of a topic": Full(reads_little),
     "find: a compacted topic has the current value of a key": current_value,
     "erase: from three replicas, the tier and the backups, with a node that is down and one that is killed": everywhere,
-    "erase: a node that is killed again and again serves no erased record, and loses no other": while_killed,
+    "erase: a node that is killed again and again serves no erased record, and loses no other": Full(while_killed),
     "erase: a diskless topic is searched, and erased after its conversion": diskless,
     "erase: needs an ACL of its own, and refuses bad input": rights,
     "resend: the tool and the console send copies, and a read-only console does not": send_again,
-    "Apache Kafka: starts after erasures, is searched, refuses to erase, and leaves no wrong index": with_apache_kafka,
+    "Apache Kafka: starts after erasures, is searched, refuses to erase, and leaves no wrong index": Full(with_apache_kafka),
 }
-
-
-def main():
-    return backups.main("keys", __doc__, CHECKS)

@@ -2,23 +2,19 @@
 
 `certificates/*.sh` make them as different instructions do. The accounts are in a JAAS file that `KAFKA_OPTS` names.
 """
-import argparse
 import contextlib
 import functools
 import os
 import pathlib
-import re
 import subprocess
-import sys
 import tempfile
 import time
 
-from fixtures.broker import BrokerFailed, free_ports
-from fixtures.cache import ROOM, Cache, Unprepared
+from fixtures.broker import free_ports
+from fixtures.cache import ROOM
 from fixtures.check import Check, Failed, expect
 
 from .java_clients import java
-from .report import Report
 
 PLAIN, SCRAM = "org.apache.kafka.common.security.plain.PlainLoginModule", "org.apache.kafka.common.security.scram.ScramLoginModule"
 ACCOUNTS = f"""
@@ -287,29 +283,3 @@ def matrix(franz, kafkajs_version):
             yield check(name, f"certificates/{instruction}.sh", instruction, everything(log_in, mechanisms, has_clear))
     for instruction in INSTRUCTIONS:
         yield check("kcat", f"certificates/{instruction}.sh, three nodes restart twice", instruction, restarts, 3)
-
-
-def main():
-    from fixtures.broker import kalda_broker
-    from .checks import FRANZ_GO, KAFKAJS
-
-    parser = argparse.ArgumentParser(prog="conformance/logins", description=__doc__.split("\n")[0])
-    parser.add_argument("--kalda", metavar="BINARY", required=True, help="the binary to test")
-    parser.add_argument("--only", metavar="REGEX", default="", help="run only checks whose line matches")
-    parser.add_argument("--jobs", metavar="N", type=int, default=2, help="the number of parallel checks (default %(default)s)")
-    options = parser.parse_args()
-    selected = [check for check in matrix(FRANZ_GO, KAFKAJS) if re.search(options.only, check.line())]
-    report = Report(time.monotonic())
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    with tempfile.TemporaryDirectory(prefix="kalda-logins-") as directory:
-        try:
-            with kalda_broker(options.kalda, directory) as broker:
-                report.run(selected, cache, broker, directory, options.jobs)
-        except (BrokerFailed, Unprepared) as problem:
-            report.fail("broker", str(problem))
-    report.summarise()
-    return 1 if report.failed else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

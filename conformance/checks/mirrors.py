@@ -12,7 +12,7 @@ import urllib.request
 from fixtures import cluster
 from fixtures.broker import apache_broker, free_ports, started
 from fixtures.cache import ROOM
-from fixtures.check import expect, expect_contains
+from fixtures.check import Full, expect, expect_contains
 
 from . import backups, replicated_sources, slow_source
 from .applications import Application
@@ -348,18 +348,15 @@ def over_tls(scene):
 
 
 CHECKS = {
-    **{f"Apache Kafka {it}: applications move with their transactions and offsets": functools.partial(from_apache, it) for it in (KAFKA_TOOLS, "3.9.2", *UNDER_ZOOKEEPER)},
-    **{f"Apache Kafka {it}: a fenced switch while a producer and ten groups of each type run": functools.partial(running_from_apache, it) for it in (KAFKA_TOOLS, "3.9.2", *UNDER_ZOOKEEPER)},
+    f"Apache Kafka {KAFKA_TOOLS}: applications move with their transactions and offsets": functools.partial(from_apache, KAFKA_TOOLS),
+    **{f"Apache Kafka {it}: applications move with their transactions and offsets": Full(functools.partial(from_apache, it)) for it in ("3.9.2", *UNDER_ZOOKEEPER)},
+    **{f"Apache Kafka {it}: a fenced switch while a producer and ten groups of each type run": Full(functools.partial(running_from_apache, it)) for it in (KAFKA_TOOLS, "3.9.2", *UNDER_ZOOKEEPER)},
     **replicated_sources.CHECKS,
-    "slow store: empty responses below the high watermark get a longer wait, and then are a problem": slow_source.with_a_slow_store,
-    "fence with kills: the tool and a node of each cluster are killed during the switch": running_with_kills,
-    "no restart: a Java producer and consumers follow their bootstrap address to the target": without_restart,
+    "slow store: empty responses below the high watermark get a longer wait, and then are a problem": Full(slow_source.with_a_slow_store),
+    "fence with kills: the tool and a node of each cluster are killed during the switch": Full(running_with_kills),
+    "no restart: a Java producer and consumers follow their bootstrap address to the target": Full(without_restart),
     "TLS: a source that needs a certificate; the lag is a metric": over_tls,
-    "kills: the same between two Kalda clusters, while a node of each is killed": with_kills,
-    "groups: share, classic and consumer groups move first; Apache Kafka starts on the directory of a running mirror": groups_and_back,
+    "kills: the same between two Kalda clusters, while a node of each is killed": Full(with_kills),
+    "groups: share, classic and consumer groups move first; Apache Kafka starts on the directory of a running mirror": Full(groups_and_back),
     "logins: a wrong password and missing rights are named; ACLs move; no password is shown": with_logins,
 }
-
-
-def main():
-    return backups.main("mirror", __doc__, CHECKS)

@@ -1,25 +1,20 @@
 """Mixed clusters: three Kalda nodes with one Apache Kafka broker, and one Kalda broker with an Apache Kafka
 controller.
 
-Prints one line per check. The checks of a cluster depend on the earlier ones. All processes are stopped at
+The checks of a cluster depend on the earlier ones. All processes are stopped at
 the end, and all data is in its own directory.
 """
-import argparse
 import base64
-import contextlib
 import os
 import pathlib
 import re
 import signal
 import subprocess
-import tempfile
 import time
 
-from fixtures.broker import BrokerFailed, free_ports
-from fixtures.cache import Cache, Unprepared
+from fixtures.broker import free_ports
 from fixtures.check import Failed, expect, expect_contains
 
-from . import checks
 
 KAFKA = 4
 READY_SECONDS_MAX = 60
@@ -373,62 +368,3 @@ def content(path):
             break
         end += 12 + length
     return written[:end]
-
-
-def arguments():
-    parser = argparse.ArgumentParser(prog="conformance/mixed", description="Apache Kafka and Kalda in one cluster.")
-    parser.add_argument("--kalda", metavar="BINARY", required=True, help="the Kalda binary")
-    parser.add_argument("--only", metavar="REGEX", default="", help="only clusters whose name matches: kalda-static, kalda-dynamic, kafka-static, kafka-dynamic")
-    parser.add_argument("--keep", action="store_true", help="keep the directories and print their paths")
-    return parser.parse_args()
-
-
-def run(name, subject, make, cache, binary, directory):
-    """Runs the checks of one cluster and stops at the first failure, because they depend on each other."""
-    cluster = Cluster(cache.kafka_jars(checks.KAFKA_TOOLS), binary)
-    passed = 0
-    line = f"{subject}  starts"
-    try:
-        for what, work in make(cluster, directory).checks():
-            line = f"{subject}  {what}"
-            work()
-            passed += 1
-            print(f"ok  {line}", flush=True)
-        return passed, 0
-    except (Failed, BrokerFailed, Unprepared, subprocess.TimeoutExpired) as problem:
-        print(f"FAIL  {line}\n    {str(problem).strip()[-2000:]}", flush=True)
-        for node in cluster.nodes.values():
-            tail = node.output().splitlines()[-15:] if (node.home / "log").exists() else []
-            print(f"    --- node {node.number} of {name}\n" + "\n".join(f"    {entry[:300]}" for entry in tail), flush=True)
-        return passed, 1
-    finally:
-        cluster.end()
-
-
-def main():
-    options = arguments()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    started = time.monotonic()
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    binary = os.path.abspath(options.kalda)
-    version = checks.KAFKA_TOOLS
-    clusters = [
-        ("kalda-static", f"kafka {version} under kalda, static voters", lambda cluster, at: KaldaControllers(cluster, binary, at, False)),
-        ("kalda-dynamic", f"kafka {version} under kalda, dynamic voters, SASL_SSL between nodes", lambda cluster, at: KaldaControllers(cluster, binary, at, True)),
-        ("kafka-static", f"kalda under kafka {version}, static voters", lambda cluster, at: KafkaController(cluster, binary, at, False)),
-        ("kafka-dynamic", f"kalda under kafka {version}, dynamic voters", lambda cluster, at: KafkaController(cluster, binary, at, True)),
-    ]
-    passed = failed = 0
-    with contextlib.ExitStack() as stack:
-        directory = tempfile.mkdtemp(prefix="kalda-mixed-") if options.keep else stack.enter_context(tempfile.TemporaryDirectory(prefix="kalda-mixed-"))
-        if options.keep:
-            print(directory)
-        for name, subject, make in clusters:
-            if not re.search(options.only, name):
-                continue
-            home = pathlib.Path(directory) / name
-            home.mkdir()
-            more = run(name, subject, make, cache, binary, home)
-            passed, failed = passed + more[0], failed + more[1]
-    print(f"{passed} passed, {failed} failed in {time.monotonic() - started:.0f} s")
-    return 1 if failed or passed == 0 else 0

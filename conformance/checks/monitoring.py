@@ -1,25 +1,19 @@
 """Programs that monitor Kafka, beside Kalda: Prometheus with the queries of dashboards, exporters that measure the
 lag of groups, an OpenTelemetry collector; and `kalda doctor` in clusters with faults.
 """
-import argparse
-import contextlib
 import functools
 import os
 import pathlib
 import re
 import shutil
-import signal
-import tempfile
-import time
 
 from fixtures.broker import Broker, free_ports, started
-from fixtures.cache import ROOM, Cache
-from fixtures.check import Check, Rig, expect
+from fixtures.cache import ROOM
+from fixtures.check import Check, Full, Rig, expect, full
 from fixtures.cluster import create
 from fixtures.prometheus import await_value, prometheus, queries, running
 
 from . import checks, doctor
-from .report import Report
 
 COLLECTOR = "0.165.0"
 OPENTELEMETRY = ["opentelemetry-sdk==1.45.1", "opentelemetry-exporter-otlp-proto-http==1.45.1", "opentelemetry-instrumentation-confluent-kafka==0.66b1"]
@@ -150,19 +144,18 @@ class Scene:
 
 
 def all_checks(scene, dashboards):
-    alone = {"alone": True}
-    yield Check("promtool", "raises the alerts for disks", disk_alerts, **alone)
-    yield Check("prometheus", "evaluates docs/monitoring/alerts.yaml", lambda _: rules(scene), **alone)
+    yield Check("promtool", "raises the alerts for disks", disk_alerts)
+    yield Check("prometheus", "evaluates docs/monitoring/alerts.yaml", lambda _: rules(scene))
     for path in [ROOM.parent / "docs" / "monitoring" / "dashboard.json", *dashboards]:
-        yield Check("prometheus", f"has data for every query of {path.name}", functools.partial(dashboard, scene, path), **alone)
+        yield Check("prometheus", f"has data for every query of {path.name}", functools.partial(dashboard, scene, path))
     for name in DASHBOARDS:
-        yield Check("prometheus", f"has every metric that dashboards for {name} use", functools.partial(metrics, scene, name), **alone)
+        yield Check("prometheus", f"has every metric that dashboards for {name} use", functools.partial(metrics, scene, name))
     for name in EXPORTERS:
         if shutil.which(name):
-            yield Check(name, "reports the same values as Kalda", functools.partial(same_values, scene, name), **alone)
-    yield Check("prometheus", "alerts when a node is dead", lambda _: dead_node(scene), **alone)
-    yield Check(f"opentelemetry collector {COLLECTOR}", "receives the span of a request as a child of the client's span", traced, **alone)
-    yield from doctor.checks(scene)
+            yield Check(name, "reports the same values as Kalda", functools.partial(same_values, scene, name))
+    yield Check("prometheus", "alerts when a node is dead", Full(lambda _: dead_node(scene)))
+    yield Check(f"opentelemetry collector {COLLECTOR}", "receives the span of a request as a child of the client's span", Full(traced))
+    yield from full(doctor.checks(scene))
 
 
 def disk_alerts(rig):
@@ -238,27 +231,3 @@ def traced(rig):
         trace, span = rig.call([python, "-B", ROOM / "clients/python" / "traced.py", bootstrap, endpoint]).stdout.split()
         child = re.compile(rf"Trace ID +: {trace}\n +Parent ID +: {span}\n +ID +: \w+\n +Name +: Produce\n")
         await_value(lambda: child.search((home / "spans").read_text()), lambda: f"no span of Kalda in trace {trace}")
-
-
-def arguments():
-    parser = argparse.ArgumentParser(prog="conformance/monitoring", description="Monitoring programs beside Kalda, and kalda doctor in clusters with faults.")
-    parser.add_argument("--kalda", metavar="BINARY", required=True, type=os.path.abspath, help="the Kalda binary")
-    parser.add_argument("--dashboard", metavar="FILE", action="append", default=[], type=pathlib.Path, help="also run the queries of this dashboard of Grafana")
-    parser.add_argument("--only", metavar="REGEX", default="", help="run only checks whose line matches")
-    return parser.parse_args()
-
-
-def main():
-    options = arguments()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    report = Report(time.monotonic())
-    for name in EXPORTERS:
-        if not shutil.which(name):
-            print(f"left out  {name}  reports the same values as Kalda  (it is not on the PATH)")
-    with tempfile.TemporaryDirectory(prefix="kalda-monitoring-") as directory, contextlib.ExitStack() as stack:
-        scene = Scene(cache, options.kalda, pathlib.Path(directory), stack)
-        selected = [check for check in all_checks(scene, options.dashboard) if re.search(options.only, check.line())]
-        report.run(selected, cache, Broker(None, binary=options.kalda), directory, 1)
-    report.summarise()
-    return 1 if report.failed or not report.passed else 0

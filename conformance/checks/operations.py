@@ -1,21 +1,12 @@
 """What operators do: the cluster as a file, users, and console and terminal with thousands of topics and groups."""
-import argparse
 import json
-import os
-import pathlib
 import re
-import signal
-import tempfile
-import time
 
-from fixtures.broker import Broker
-from fixtures.cache import Cache
-from fixtures.check import Check, expect, expect_contains
+from fixtures.check import Check, Full, expect, expect_contains
 from fixtures.prometheus import await_value
 
 from . import checks, cluster_file, console_kinds, sign_on, web_console
 from .cluster_file import secured
-from .report import Report
 
 AXE = "4.14.1"
 PACKAGES = [*web_console.node_packages(checks.KAFKAJS), f"axe-core@{AXE}"]
@@ -57,24 +48,9 @@ def large(rig):
 CHECKS = [
     Check("kalda apply", "three nodes are written to a file, built again, and equal", cluster_file.round_trip),
     Check("kalda apply", "wrong files and old plans change nothing", cluster_file.refusals),
-    Check("kalda apply", "finds one difference in 10,000 topics", cluster_file.many_topics),
-    Check("web console", "manages topics, users and ACLs; a removed user loses its connections", managed),
-    Check("web console", "kinds of topics, jobs, and what deletes", lambda rig: console_kinds.check(rig, PACKAGES)),
-    Check("web console", "single sign-on, groups in ACLs, and Strimzi's options", lambda rig: sign_on.check(rig, PACKAGES)),
-    Check("web console", "5,000 topics and 3,000 groups, also in the terminal", large),
+    Check("kalda apply", "finds one difference in 10,000 topics", Full(cluster_file.many_topics)),
+    Check("web console", "manages topics, users and ACLs; a removed user loses its connections", managed, alone=True),
+    Check("web console", "kinds of topics, jobs, and what deletes", Full(lambda rig: console_kinds.check(rig, PACKAGES)), alone=True),
+    Check("web console", "single sign-on, groups in ACLs, and Strimzi's options", Full(lambda rig: sign_on.check(rig, PACKAGES)), alone=True),
+    Check("web console", "5,000 topics and 3,000 groups, also in the terminal", Full(large), alone=True),
 ]
-
-
-def main():
-    parser = argparse.ArgumentParser(prog="conformance/operations", description=__doc__)
-    parser.add_argument("--kalda", metavar="BINARY", required=True, type=os.path.abspath, help="the Kalda binary")
-    parser.add_argument("--only", metavar="REGEX", default="", help="run only checks whose line matches")
-    options = parser.parse_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or pathlib.Path.home() / ".cache/kalda-conformance")
-    report = Report(time.monotonic())
-    with tempfile.TemporaryDirectory(prefix="kalda-operations-") as directory:
-        selected = [check for check in CHECKS if re.search(options.only, check.line())]
-        report.run(selected, cache, Broker(None, binary=options.kalda), directory, 1)
-    report.summarise()
-    return 1 if report.failed or not report.passed else 0

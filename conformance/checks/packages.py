@@ -1,19 +1,14 @@
 """The packages that `cargo xtask dist` builds, installed and used: wheels, npm packages, .deb, .rpm, and the chart."""
-import argparse
-import os
-import pathlib
 import re
 import shutil
 import subprocess
-import tempfile
 import time
 
-from fixtures.broker import Broker, kalda_broker
-from fixtures.cache import ROOM, Cache, Unprepared, install
-from fixtures.check import Check, expect, expect_contains
+from fixtures.broker import kalda_broker
+from fixtures.cache import ROOM, Unprepared, install
+from fixtures.check import Check, Full, expect, expect_contains
 from fixtures.machine import Machine
 
-from .report import Report
 
 PYTHON_CLIENTS = ["confluent-kafka==2.15.0", "kafka-python==3.0.0", "aiokafka==0.14.0", "pytest==9.0.3"]
 KAFKAJS = "kafkajs@2.2.4"
@@ -229,29 +224,15 @@ def chart_values(rig):
 
 
 def checks(packages):
-    yield Check("Python", "wheel: first record, three clients, pytest, killed programs", python(packages))
+    yield Check("Python", "wheel: first record, three clients, pytest, killed programs", python(packages), alone=True)
     yield Check("Python", "wheel for other systems", elsewhere(packages))
     yield Check("Node", "npm packages: kafkajs, killed programs", node(packages))
-    yield Check("Debian", "install, upgrade, remove and purge under systemd", debian(packages), alone=True)
-    yield Check("Debian", "lintian", lint(packages))
-    yield Check("RPM", "install and start under systemd", rpm(packages), alone=True)
+    yield Check("Debian", "install, upgrade, remove and purge under systemd", Full(debian(packages)), alone=True)
+    yield Check("Debian", "lintian", Full(lint(packages)))
+    yield Check("RPM", "install and start under systemd", Full(rpm(packages)), alone=True)
     for archive in sorted(packages.folder.glob("kalda-*-linux-aarch64*.tar.gz")):
-        yield Check("ARM", archive.name, launched(archive, emulator))
+        yield Check("ARM", archive.name, Full(launched(archive, emulator)))
     for archive in packages.folder.glob("kalda-*-linux-x86_64.tar.gz"):
-        yield Check("glibc 2.28", archive.name, launched(archive, old_loader))
+        yield Check("glibc 2.28", archive.name, Full(launched(archive, old_loader)))
     yield Check("Helm", "each value has an effect, and secrets stay", chart_values)
-    yield Check("Helm", "values, schemas, and three clusters from the rendered manifests", chart(packages), alone=True)
-
-
-def main():
-    parser = argparse.ArgumentParser(prog="conformance/packages", description=__doc__.split("\n")[0])
-    parser.add_argument("--dist", metavar="DIRECTORY", type=pathlib.Path, default=ROOM.parent / "dist", help="the packages (default dist/)")
-    parser.add_argument("--only", metavar="REGEX", default="", help="run only checks whose line matches")
-    options = parser.parse_args()
-    selected = [check for check in checks(Packages(options.dist)) if re.search(options.only, check.line())]
-    report = Report(time.monotonic())
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    with tempfile.TemporaryDirectory(prefix="kalda-packages-") as directory:
-        report.run(selected, cache, Broker(None), pathlib.Path(directory), 2)
-    report.summarise()
-    return 1 if report.failed else 0
+    yield Check("Helm", "values, schemas, and three clusters from the rendered manifests", Full(chart(packages)), alone=True)

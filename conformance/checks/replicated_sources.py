@@ -10,7 +10,7 @@ import uuid
 from collections.abc import Callable, Iterator, Sequence
 
 from fixtures.broker import await_ready, free_ports
-from fixtures.check import expect, expect_contains
+from fixtures.check import Full, expect, expect_contains
 
 from .backups import Scene, call, servers, until
 from .checks import KAFKA_TOOLS
@@ -134,8 +134,9 @@ def without_describe(scene: Scene) -> None:
 
 CHECKS: dict[str, Callable[[Scene], None]] = {
     **{
-        f"replicated Kafka {it}: a switch loses no record of a producer with acks=1": functools.partial(switch_with_acks_1, it)
+        f"replicated Kafka {it}: a switch loses no record of a producer with acks=1":
+            Full(functools.partial(switch_with_acks_1, it))
         for it in (OLD, KAFKA_TOOLS)
     },
-    "rights: a login without Describe on Apache Kafka's cluster starts a mirror": without_describe,
+    "rights: a login without Describe on Apache Kafka's cluster starts a mirror": Full(without_describe),
 }

@@ -1,15 +1,13 @@
 """Runs the tests and the examples of the Rust client with Apache Kafka instead of Kalda. Each test starts its own
 brokers, breaks their connections, and kills them. Then it builds the client without its features.
 """
-import argparse
 import os
 import shutil
 import subprocess
 import tempfile
 
-from fixtures.cache import ROOM, Cache, install
+from fixtures.cache import ROOM, install
 
-from . import checks
 
 ROOT = ROOM.parent
 # The feature that the client must name for each setting.
@@ -42,12 +40,11 @@ fn main() {
 """
 
 
-def with_kafka(version, tests):
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
+def with_kafka(cache, version):
     environment = {**os.environ, "KALDA_TESTING_KAFKA": f"{cache.kafka_jars(version) / 'jars'}/*"}
     command = ["cargo", "test", "--package", "kalda-client", "--package", "kalda-examples", "--no-fail-fast"]
     # Each test starts a Java process.
-    return subprocess.run([*command, "--", "--test-threads", "2", *tests], env=environment, cwd=ROOT).returncode == 0
+    return subprocess.run([*command, "--", "--test-threads", "2"], env=environment, cwd=ROOT).returncode == 0
 
 
 def without_features():
@@ -68,12 +65,3 @@ def without_features():
         return True
     print("FAIL  an error does not name the feature:\n" + "\n".join(printed))
     return False
-
-
-def main():
-    parser = argparse.ArgumentParser(prog="conformance/client", description="The tests of the Rust client with Apache Kafka.")
-    parser.add_argument("--apache-version", metavar="VERSION", default=checks.KAFKA_TOOLS, help="default %(default)s")
-    parser.add_argument("tests", metavar="TEST", nargs="*", help="only tests whose name contains it")
-    options = parser.parse_args()
-    held = with_kafka(options.apache_version, options.tests)
-    return 0 if (options.tests or without_features()) and held else 1

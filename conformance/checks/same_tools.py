@@ -3,7 +3,6 @@ print and their exit codes.
 
 The clusters are alike, so that a command has the same effect on both. All tools of Apache Kafka run in one process.
 """
-import argparse
 import collections
 import contextlib
 import json
@@ -13,16 +12,14 @@ import re
 import shlex
 import subprocess
 import tempfile
-import time
 import types
 
-from fixtures.broker import BrokerFailed, apache_broker, free_ports
-from fixtures.cache import ROOM, Cache, Unprepared
+from fixtures.broker import apache_broker, free_ports
+from fixtures.cache import ROOM
 from fixtures.cluster import create, running
 
-from . import checks
 from .java_clients import java
-from .tool_lines import STOPPED, Differences, comparable, tool_of
+from .tool_lines import STOPPED, comparable, tool_of
 
 COMMANDS = ROOM / "data/commands"
 DIFFERENCES = "differences.txt"
@@ -30,7 +27,7 @@ SECONDS_MAX = 60
 
 PAGE = """# The tools, compared with Apache Kafka {version}
 
-`conformance/tools --page conformance/results/tools.md` runs both tools with the same arguments and compares output and exit
+`conformance/run tests/test_tools.py --rewrite` runs both tools with the same arguments and compares output and exit
 code. It wrote this page. The commands are in [`conformance/data/commands`](../data/commands).
 
 | Tool | Commands | With differences |
@@ -252,7 +249,7 @@ def run_file(path, options, cache, differences):
                 unexpected = [row for row in different if not differences.explain(command, row)]
                 result = "FAIL" if unexpected else "known" if different else "ok"
                 results[tool_of(command), result] += 1
-                shown = theirs if options.verbose and not unexpected else unexpected
+                shown = theirs if options.verbose > 1 and not unexpected else unexpected
                 print(f"{result}  {command}", *shown, sep="\n    ", flush=True)
     return results
 
@@ -263,36 +260,4 @@ def write_page(options, results, differences):
         for tool in sorted({tool for tool, _ in results} & set(CLASSES))
     ]
     reasons = [f"| {reason} | {', '.join(f'`{tool}`' for tool in sorted(tools))} |" for reason, tools in differences.reasons().items()]
-    options.page.write_text(PAGE.format(version=options.apache_version, tools="\n".join(tools), reasons="\n".join(reasons)))
-
-
-def main():
-    parser = argparse.ArgumentParser(prog="conformance/tools", description="Apache Kafka's tools and Kalda's with the same arguments.")
-    parser.add_argument("--kalda", metavar="BINARY", required=True, help="Kalda's binary")
-    parser.add_argument("--apache-version", metavar="VERSION", default=checks.KAFKA_TOOLS, help="of the tools (default %(default)s)")
-    parser.add_argument("--apache", action="store_true", help="use clusters of Apache Kafka instead of Kalda")
-    parser.add_argument("--verbose", action="store_true", help="also print what the tools print")
-    parser.add_argument("--page", metavar="FILE", type=pathlib.Path, help="also write a page with the result")
-    parser.add_argument("names", metavar="FILE", nargs="*", help="only these files of conformance/data/commands")
-    options = parser.parse_args()
-    started = time.monotonic()
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    differences = Differences(COMMANDS / DIFFERENCES)
-    results = collections.Counter()
-    for path in sorted(COMMANDS.glob("*.txt")):
-        if path.name == DIFFERENCES or options.names and path.stem not in options.names:
-            continue
-        try:
-            results += run_file(path, options, cache, differences)
-        except (BrokerFailed, Unprepared) as problem:
-            results[path.stem, "FAIL"] += 1
-            print(f"FAIL  {path.stem}: {problem}")
-    for rule in [] if options.names else differences.unused():
-        results["", "FAIL"] += 1
-        print(f"FAIL  no longer a difference: {rule}")
-    if options.page:
-        write_page(options, results, differences)
-    ok, known, failed = (sum(count for (_, result), count in results.items() if result == wanted) for wanted in ("ok", "known", "FAIL"))
-    seconds = time.monotonic() - started
-    print(f"{ok} commands do the same, {known} have expected differences, {failed} failed, in {seconds:.0f} s")
-    return 1 if failed else 0
+    (ROOM / "results/tools.md").write_text(PAGE.format(version=options.apache_version, tools="\n".join(tools), reasons="\n".join(reasons)))

@@ -5,9 +5,8 @@ import re
 
 from fixtures import cluster
 from fixtures.broker import apache_broker
-from fixtures.check import expect, expect_contains
+from fixtures.check import Full, expect, expect_contains
 
-from . import backups
 from .applications import Application
 from .backups import background, servers, sizes, until
 from .checks import KAFKA_TOOLS
@@ -124,11 +123,7 @@ def back_to_apache(scene):
 
 
 CHECKS = {
-    **{f"{client}: a running producer and running groups; keys follow its partitioner": functools.partial(while_running, client) for client in GROUPS},
-    "kills: the tool, one node and all nodes, at each step": with_kills,
-    "Apache Kafka: starts on the directory, and serves records and offsets": back_to_apache,
+    **{f"{client}: a running producer and running groups; keys follow its partitioner": functools.partial(while_running, client) if client == "librdkafka" else Full(functools.partial(while_running, client)) for client in GROUPS},
+    "kills: the tool, one node and all nodes, at each step": Full(with_kills),
+    "Apache Kafka: starts on the directory, and serves records and offsets": Full(back_to_apache),
 }
-
-
-def main():
-    return backups.main("shrink", __doc__, CHECKS)

@@ -4,7 +4,7 @@ import re
 import tempfile
 
 from fixtures.broker import apache_broker, started
-from fixtures.check import Check, Rig, expect, expect_contains
+from fixtures.check import Check, Full, Rig, expect, expect_contains
 
 from .java_clients import java
 from .kafka_tools import Tools
@@ -14,8 +14,8 @@ STOP_SECONDS_MAX = 30
 
 def checks(version, newest):
     yield Check(f"kafka-streams {version}", "word count, exactly_once_v2, killed and started again", killed(version))
-    yield Check(f"kafka-streams {newest}", "group.protocol=streams: exactly once, killed, scaled out and in", scaled(newest))
-    yield Check(f"kafka-streams {newest}", "group.protocol=streams: from Apache Kafka to Kalda and back", adopted(newest), needs_binary=True)
+    yield Check(f"kafka-streams {newest}", "group.protocol=streams: exactly once, killed, scaled out and in", Full(scaled(newest)))
+    yield Check(f"kafka-streams {newest}", "group.protocol=streams: from Apache Kafka to Kalda and back", Full(adopted(newest)), needs_binary=True)
 
 
 class WordCount:

@@ -18,11 +18,10 @@ from collections.abc import Sequence
 from fixtures import cluster
 from fixtures.broker import free_ports
 from fixtures.cache import ROOM
-from fixtures.check import expect, expect_contains
+from fixtures.check import Full, expect, expect_contains
 from fixtures.cluster import Node
 from fixtures.object_stores import seaweedfs, serving
 
-from . import backups
 from .backups import Scene, background, call, servers, until
 from .keys import AUTHORIZER, SECRET, erase, files_with, write
 
@@ -371,12 +370,8 @@ CHECKS = {
     "one node: the catalog needs a login and Read": logins,
     "one node: only a trusted catalog gets the token": token_over_tls,
     "values: Avro, Protobuf and JSON Schema equal what pyarrow writes": values,
-    "three nodes: each record is one row in S3, while nodes are killed": killed,
-    "three nodes: a frozen writer wakes up after its successor has committed": frozen,
-    "Java: Spark reads, merges and expires, and Kalda goes on": spark_merges,
-    "Java: another catalog loses responses, ends logins, and is down": other_catalog,
+    "three nodes: each record is one row in S3, while nodes are killed": Full(killed),
+    "three nodes: a frozen writer wakes up after its successor has committed": Full(frozen),
+    "Java: Spark reads, merges and expires, and Kalda goes on": Full(spark_merges),
+    "Java: another catalog loses responses, ends logins, and is down": Full(other_catalog),
 }
-
-
-def main() -> int:
-    return int(backups.main("tables", __doc__, CHECKS))

@@ -2,25 +2,19 @@
 
 kcat writes and reads. Every value names its partition and its number, so a reader knows what it must get.
 """
-import argparse
 import base64
-import contextlib
 import json
 import os
-import pathlib
 import re
 import signal
 import subprocess
-import tempfile
-import time
 import urllib.request
 
 from fixtures import object_stores
 from fixtures.broker import free_ports
-from fixtures.cache import Cache
 from fixtures.check import Failed, expect, expect_contains
 
-from . import checks, mixed
+from . import mixed
 from .mixed import eventually
 
 TOPIC = "old"
@@ -288,61 +282,3 @@ class ThereAndBack:
         self.turn(self.kalda)
         self.records.kalda("topics", "--delete", "--topic", TOPIC)
         eventually(lambda: not any(it.is_file() and it.name != "owner.json" for it in self.tier.rglob("*")), "an empty store")
-
-
-def arguments():
-    parser = argparse.ArgumentParser(prog="conformance/tiered", description="Tiered topics with foreign clients, real stores and Apache Kafka.")
-    parser.add_argument("--kalda", metavar="BINARY", required=True, help="the Kalda binary")
-    parser.add_argument("--only", metavar="REGEX", default="", help="only clusters whose name matches")
-    parser.add_argument("--megabytes", type=int, default=60, help="what three nodes write (default: 60)")
-    parser.add_argument("--outage-seconds", type=int, default=60, help="how long the store responds with 503 (default: 60)")
-    parser.add_argument("--plugin", metavar="DIRECTORY", help="the jars of Aiven's plugin with its file system store, for two more clusters")
-    parser.add_argument("--keep", action="store_true", help="keep the directories and print their paths")
-    return parser.parse_args()
-
-
-def clusters(options, cache, stack):
-    """The name of each cluster, and what starts it."""
-    kcat = cache.program("kcat")
-    for name, server in object_stores.SERVERS.items():
-        yield f"three nodes with {name}", lambda cluster, at: ThreeNodes(cluster, at, kcat, stack.enter_context(server(cache, at)), options.megabytes)
-
-    def outage(cluster, at):
-        from .outage import Outage
-        return Outage(cluster, at, kcat, stack.enter_context(object_stores.seaweedfs(cache, at)), stack, options.outage_seconds)
-    yield "an outage", outage
-
-    def files(cluster, at):
-        version = checks.KAFKA_TOOLS
-        tests = [f"org.apache.kafka:{module}:{version}:{kind}" for module in ("kafka-storage", "kafka-clients") for kind in ("test", "test-fixtures")]
-        cluster.jars = cache.jars(f"kafka-tiered-{version}", [f"org.apache.kafka:{module}:{version}" for module in ("kafka_2.13", "kafka-tools")] + tests)
-        return ThereAndBack(cluster, at, kcat, [f"remote.log.storage.manager.class.name={FILES}", "rsm.config.dir={tier}"])
-    yield "Kafka's LocalTieredStorage", files
-    plain = [
-        f"remote.log.storage.manager.class.name={PLUGIN}", f"remote.log.storage.manager.class.path={options.plugin}/*",
-        "rsm.config.storage.backend.class=io.aiven.kafka.tieredstorage.storage.filesystem.FileSystemStorage",
-        "rsm.config.storage.root={tier}", "rsm.config.chunk.size=200000",
-    ]
-    packed = ["rsm.config.compression.enabled=true", "rsm.config.key.prefix=a/b-", "rsm.config.custom.metadata.fields.include=REMOTE_SIZE,OBJECT_PREFIX,OBJECT_KEY"]
-    for name, settings in [("Aiven's plugin", plain), ("Aiven's plugin with compression", plain + packed)] if options.plugin else []:
-        yield name, lambda cluster, at: ThereAndBack(cluster, at, kcat, settings)
-
-
-def main():
-    options = arguments()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    started = time.monotonic()
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    passed = failed = 0
-    stack = contextlib.ExitStack()
-    for name, make in clusters(options, cache, stack):
-        if not re.search(options.only, name):
-            continue
-        with stack:
-            directory = tempfile.mkdtemp(prefix="kalda-tiered-") if options.keep else stack.enter_context(tempfile.TemporaryDirectory(prefix="kalda-tiered-"))
-            if options.keep:
-                print(directory)
-            more = mixed.run(name, name, make, cache, os.path.abspath(options.kalda), pathlib.Path(directory))
-        passed, failed = passed + more[0], failed + more[1]
-    print(f"{passed} passed, {failed} failed in {time.monotonic() - started:.0f} s")
-    return 1 if failed or passed == 0 else 0

@@ -2,20 +2,14 @@
 
 The Java producer writes committed and aborted records. Every reader prints "PARTITION OFFSET KEY" for each record.
 """
-import argparse
-import contextlib
 import json
 import os
-import pathlib
-import re
 import signal
 import subprocess
-import tempfile
 import time
 
-from fixtures import object_stores
 from fixtures.broker import free_ports
-from fixtures.cache import ROOM, Cache
+from fixtures.cache import ROOM
 from fixtures.check import expect, expect_contains
 
 from . import checks, mixed, tiered
@@ -226,26 +220,3 @@ class ThreeNodes(tiered.ThreeNodes):
         self.records.kalda("configs", "--alter", "--topic", tiered.TOPIC, "--add-config", "retention.ms=1")
         eventually(lambda: self.records.offsets("earliest") == self.records.offsets("latest"), "an empty topic")
         eventually(lambda: self.metric("kalda_diskless_deletes_total") >= self.megabytes / 16, "the deletions")
-
-
-def main():
-    parser = argparse.ArgumentParser(prog="conformance/views", description="Views and diskless topics with foreign clients and Apache Kafka.")
-    parser.add_argument("--kalda", metavar="BINARY", required=True, help="the Kalda binary")
-    parser.add_argument("--only", metavar="REGEX", default="", help="only clusters whose name matches")
-    parser.add_argument("--megabytes", type=int, default=60, help="what three nodes write (default: 60)")
-    options = parser.parse_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    started, passed, failed = time.monotonic(), 0, 0
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    stack = contextlib.ExitStack()
-    clusters = {"one node": lambda cluster, at: OneNode(cluster, at, cache)}
-    for name, server in object_stores.SERVERS.items():
-        clusters[f"diskless with {name}"] = lambda cluster, at, server=server: ThreeNodes(cluster, at, cache, stack.enter_context(server(cache, at)), options.megabytes)
-    for name, make in clusters.items():
-        if re.search(options.only, name):
-            with stack:
-                directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="kalda-views-")))
-                more = mixed.run(name, name, make, cache, os.path.abspath(options.kalda), directory)
-            passed, failed = passed + more[0], failed + more[1]
-    print(f"{passed} passed, {failed} failed in {time.monotonic() - started:.0f} s")
-    return 1 if failed or passed == 0 else 0

@@ -11,7 +11,6 @@ from fixtures.check import expect, expect_contains
 from .mixed import Cluster, Node, eventually
 
 VERSION = "3.9.2"
-NAME = f"kafka {VERSION}, from zookeeper"
 BROKER = 1
 CONTROLLER = 3000
 LINES = [f"line {number}" for number in range(50)]

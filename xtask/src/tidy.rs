@@ -80,12 +80,3 @@ fn text_of<'a>(sources: &'a [Source], path: &str) -> Result<&'a str, String> {
     let source = sources.iter().find(|source| source.path == path);
     source.map(|source| source.text.as_str()).ok_or_else(|| format!("{path} is missing"))
 }
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_workspace_is_tidy() {
-        let report = super::check(&crate::workspace::root()).expect("the workspace can be read");
-        assert!(report.failures.is_empty(), "{}", report.failures.join("\n"));
-    }
-}

@@ -1,1 +1,1 @@
-"""The checks of conformance/http-api."""
+"""The checks of conformance/tests/test_http_api.py."""

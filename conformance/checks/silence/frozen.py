@@ -4,7 +4,6 @@ The pauses are printed, and not checked: they depend on the machine.
 """
 import concurrent.futures
 import os
-import pathlib
 import signal
 import time
 
@@ -50,13 +49,8 @@ def pause(cluster: Cluster, program: clients.Program, topic: str, leader: int) -
     return f"{seconds:.1f}" if done else f"over {FROZEN_SECONDS_MAX}"
 
 
-def check(binary: str, directory: pathlib.Path, runs: int) -> None:
-    cache = Cache(os.environ.get("KALDA_CONFORMANCE_CACHE") or os.path.expanduser("~/.cache/kalda-conformance"))
-    cluster = Cluster(binary, directory)
-    with running(cluster.nodes):
-        for client in (client for client in clients.CLIENTS if client.name in QUICK):
-            for name, settings, count in [("defaults", "", 1), ("quick", QUICK[client.name], runs)]:
-                os.environ["PRODUCER_SETTINGS"] = settings
-                with clients.running(client, cache, directory) as program:
-                    pauses = [pause(cluster, program, f"{client.name}-{name}-{run}", run % 3) for run in range(count)]
-                print(f"ok  {client.name} {client.version}, {settings or name}: {', '.join(pauses)} s", flush=True)
+def check(cache: Cache, cluster: Cluster, client: clients.Client, settings: str) -> None:
+    os.environ["PRODUCER_SETTINGS"] = settings
+    with running(cluster.nodes), clients.running(client, cache, cluster.directory) as program:
+        pauses = [pause(cluster, program, f"frozen-{leader}", leader) for leader in range(3 if settings else 1)]
+    print(f"{client.name} {client.version}, {settings or 'defaults'}: {', '.join(pauses)} s")

@@ -6,8 +6,9 @@ import urllib.request
 from collections.abc import Iterator
 
 from fixtures.check import expect
+from fixtures.processes import call, until
 
-from .rig import BROKERS, Cluster, Load, Producer, call, until
+from .rig import BROKERS, Cluster, Load, Producer
 
 Programs = dict[str, list[str]]
 WEEK_SECONDS = 7 * 86400

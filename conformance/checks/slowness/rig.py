@@ -1,86 +1,35 @@
 """Three brokers, each on an imitated cloud disk whose latency can be changed, and producers that run all along."""
 import contextlib
 import dataclasses
-import os
 import pathlib
 import re
 import subprocess
-import time
-from collections.abc import Callable, Iterator
 
 from fixtures.broker import free_ports
+from fixtures.cache import Cache
 from fixtures.check import expect
+from fixtures.cloud_disk import Disk, DiskKind
+from fixtures.processes import call, started, until
 
 BROKERS = [1, 2, 3]
-
-
-def call(*command: str | pathlib.Path) -> str:
-    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
-
-
-def until(what: str, holds: Callable[[], bool], seconds: float = 120) -> None:
-    end = time.monotonic() + seconds
-    while not holds():
-        expect(time.monotonic() < end, f"not within {seconds} s: {what}")
-        time.sleep(0.5)
-
-
-@contextlib.contextmanager
-def started(command: list[str], output: pathlib.Path) -> Iterator[subprocess.Popen[str]]:
-    environment = {**os.environ, "CLUSTER_ID": "a2FsZGEtYmVuY2htYXJrcw"}
-    with output.open("w") as out, output.with_suffix(".err").open("w") as errors:
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=out, stderr=errors, env=environment, text=True) as process:
-            try:
-                yield process
-            finally:
-                process.kill()
 
 
 @dataclasses.dataclass(frozen=True)
 class Shape:
     has_own_controllers: bool
-    file_system: str
-    writes_per_second: int = 3000
-    mib_per_second: int = 125
+    disk: DiskKind
     settings: tuple[str, ...] = ()
 
 
-class Disk:
-    """It has no volatile cache, and its contents are in memory."""
-
-    def __init__(self, stack: contextlib.ExitStack, program: pathlib.Path, home: pathlib.Path, shape: Shape) -> None:
-        fuse, self.path = home / "fuse", home / "disk"
-        fuse.mkdir(parents=True)
-        self.path.mkdir()
-        limits = ["2500", "1", str(shape.writes_per_second), str(shape.mib_per_second)]
-        self.server = stack.enter_context(started(["nice", "-n", "-15", str(program), str(fuse), *limits], home / "server"))
-        until("the disk is ready", lambda: "ready" in (home / "server").read_text())
-        stack.callback(call, "umount", "-l", fuse)
-        loop = call("losetup", "--find", "--show", "--direct-io=on", fuse / "disk")
-        stack.callback(call, "losetup", "-d", loop)
-        cache = pathlib.Path("/sys/block", os.path.basename(loop), "queue/write_cache")
-        cache.write_text("write through")
-        stack.callback(cache.write_text, "write back")
-        options = ["-K"] if shape.file_system == "xfs" else ["-E", "nodiscard,lazy_itable_init=0"]
-        call(f"mkfs.{shape.file_system}", "-q", *options, loop)
-        call("mount", loop, self.path)
-        stack.callback(call, "umount", self.path)
-
-    def set_latency(self, ms: float) -> None:
-        print(ms, file=self.server.stdin, flush=True)
-
-
 class Cluster:
-    def __init__(self, stack: contextlib.ExitStack, binary: str, directory: pathlib.Path, shape: Shape) -> None:
+    def __init__(self, stack: contextlib.ExitStack, cache: Cache, binary: str, directory: pathlib.Path, shape: Shape) -> None:
         self.binary, self.directory = binary, directory
         voters = [4, 5, 6] if shape.has_own_controllers else BROKERS
         free = iter(free_ports(12))
         clients, controllers = {id: next(free) for id in BROKERS}, {id: next(free) for id in voters}
         self.metrics = {id: next(free) for id in sorted({*BROKERS, *voters})}
         self.bootstrap = ",".join(f"127.0.0.1:{port}" for port in clients.values())
-        program = directory / "cloud_disk"
-        call("cc", "-O2", "-o", program, pathlib.Path(__file__).with_name("cloud_disk.c"))
-        self.disks = {id: Disk(stack, program, directory / str(id), shape) for id in self.metrics}
+        self.disks = {id: Disk(stack, cache, directory / str(id), shape.disk) for id in self.metrics}
         self.processes: dict[int, subprocess.Popen[str]] = {}
         for id, disk in self.disks.items():
             own = [it for it in [("broker", "PLAINTEXT", clients), ("controller", "CONTROLLER", controllers)] if id in it[2]]

@@ -1,4 +1,4 @@
-// The broker for tests of the npm package, with kafkajs. Run by `conformance/packages`, beside the installed packages.
+// The broker for tests of the npm package, with kafkajs. Run by `conformance/tests/test_packages.py`, beside the installed packages.
 "use strict";
 
 const assert = require("node:assert/strict");

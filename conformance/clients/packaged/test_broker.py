@@ -1,4 +1,4 @@
-"""The broker for tests of the Python package, with the clients that people use. Run by `conformance/packages`, in an
+"""The broker for tests of the Python package, with the clients that people use. Run by `conformance/tests/test_packages.py`, in an
 environment with the installed wheel.
 """
 

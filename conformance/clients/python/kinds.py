@@ -1,4 +1,4 @@
-"""librdkafka for conformance/kinds. checks/kinds/clients.py describes the commands."""
+"""librdkafka for conformance/tests/test_kinds.py. checks/kinds/clients.py describes the commands."""
 import os
 import sys
 import threading

@@ -1,5 +1,5 @@
 //! What every store must do. `KALDA_TEST_STORE` names a further store: its URL and its options as
-//! `name=value`, with spaces between them. `conformance/object-stores` sets it.
+//! `name=value`, with spaces between them. `conformance/tests/test_object_stores.py` sets it.
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;

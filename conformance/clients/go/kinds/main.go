@@ -1,4 +1,4 @@
-// franz-go and sarama for conformance/kinds: `check franz-go|sarama`. checks/kinds/clients.py describes the commands.
+// franz-go and sarama for conformance/tests/test_kinds.py: `check franz-go|sarama`. checks/kinds/clients.py describes the commands.
 package main
 
 import (

@@ -16,7 +16,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The Java client for conformance/kinds. checks/kinds/clients.py describes the commands. */
+/** The Java client for conformance/tests/test_kinds.py. checks/kinds/clients.py describes the commands. */
 public class Sessions {
     private KafkaProducer<String, String> producer;
     private KafkaConsumer<String, String> consumer;

@@ -8,6 +8,7 @@ import duckdb_extension_httpfs  # type: ignore[import-not-found]
 import duckdb_extension_iceberg  # type: ignore[import-not-found]
 import polars  # type: ignore[import-not-found]
 from pyiceberg.catalog import load_catalog  # type: ignore[import-not-found]
+from pyiceberg.table import StaticTable  # type: ignore[import-not-found]
 
 # Those of conformance/fixtures/object_stores.py.
 KEY, SECRET = "kalda", "not-a-secret"
@@ -15,6 +16,9 @@ KEY, SECRET = "kalda", "not-a-secret"
 
 def table(catalog: str, name: str, s3: str = "") -> Any:
     store = {"s3.endpoint": s3, "s3.access-key-id": KEY, "s3.secret-access-key": SECRET, "s3.region": "us-east-1"}
+    if not catalog:
+        # Then the name is the table's location.
+        return StaticTable.from_metadata(name, store)
     return load_catalog("kalda", type="rest", uri=catalog, **(store if s3 else {})).load_table(name)
 
 

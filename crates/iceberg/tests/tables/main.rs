@@ -1,4 +1,4 @@
-//! Tables of a broker in this process, in a store in memory. `conformance/tables` reads tables with other programs.
+//! Tables of a broker in this process, in a store in memory. `conformance/tests/test_tables.py` reads tables with other programs.
 #![allow(clippy::unwrap_used)]
 
 mod catalog;

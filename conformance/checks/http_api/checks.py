@@ -1,0 +1,28 @@
+"""The HTTP API with curl, Python and a browser. Each check starts its own nodes."""
+
+from fixtures.check import Check
+
+from . import proxy, records, safety
+from .client import Api, same
+
+
+def checks(megabytes):
+    return [
+        Check("v2", "six formats, and what kcat reads of them", proxy.formats),
+        Check("v2, v3", "bad requests and records", proxy.errors),
+        Check("v2", "a session: positions and commits", proxy.sessions),
+        Check("v2", "sessions join and expire, and each record is read once", proxy.rebalance),
+        Check("v3", "three nodes: topics, settings, groups and all links", proxy.administration),
+        Check("curl", "lines, pages, searches and live readers", records.pages),
+        Check("chromium", "EventSource across restarts, and a page of another site", records.browser),
+        Check("streams", "flat memory", lambda rig: records.flat_memory(rig, megabytes)),
+        Check("ports", "defaults, taken ports, hosts and origins", safety.defaults),
+        Check("ports", "three nodes: client certificates and ACLs", safety.client_certificates),
+        Check("ports", "three nodes: TLS, passwords, tokens and ACLs", safety.logins),
+        Check("ports", "the quota of a user", safety.quotas),
+    ]
+
+
+def all_used(_):
+    described = {(method, path) for path, item in Api.description["paths"].items() for method in item if method != "parameters"}
+    same(described - Api.used, set())

@@ -1,0 +1,1 @@
+"""What pytest needs beyond its own plugins."""

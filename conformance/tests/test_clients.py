@@ -1,0 +1,35 @@
+"""The programs of tutorials work with the client releases that they were written for, and with the newest ones."""
+import pathlib
+from collections.abc import Iterator
+
+import pytest
+
+from checks.attempts import left_out
+from checks.checks import all_checks
+from fixtures.broker import Broker, apache_broker, foreign_broker, kalda_broker
+from fixtures.cache import Cache
+from fixtures.check import Check, Rig
+from plugins.cases import cases
+
+
+@pytest.fixture(scope="module")
+def broker(request: pytest.FixtureRequest, cache: Cache, module_directory: pathlib.Path) -> Iterator[Broker]:
+    options = request.config.option
+    if options.bootstrap:
+        started = foreign_broker(options.bootstrap)
+    elif options.apache:
+        started = apache_broker(cache.kafka_jars(options.apache_version), options.apache_version, module_directory)
+    else:
+        started = kalda_broker(request.getfixturevalue("binary"), module_directory)
+    with started as it:
+        yield it
+
+
+@pytest.mark.parametrize("check", cases(all_checks()))
+def test_client(check: Check, request: pytest.FixtureRequest, cache: Cache, broker: Broker, directory: pathlib.Path) -> None:
+    if reason := left_out(check, broker):
+        pytest.skip(reason)
+    if check.apache_differs and broker.apache_version >= check.apache_differs[0]:
+        request.applymarker(pytest.mark.xfail(reason=f"Apache Kafka {check.apache_differs[1]}"))
+    request.node.user_properties.append(("client", str(check.client)))
+    check.work(Rig(cache, broker, directory))
