@@ -31,7 +31,7 @@ mod waits;
 mod watch;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 
 use kalda_metadata::PartitionRegistration;
@@ -96,6 +96,10 @@ pub struct HostedPartition {
     is_queued: AtomicBool,
     /// Whether the topic is diskless, and the number of batches on their way to the store.
     gathering: AtomicU32,
+    /// The id for [`HostedPartition::followed`], or [`BrokerId::NONE`]. Written under the lock.
+    followed: AtomicI32,
+    /// The number of patches so far. Written under the lock.
+    patches: AtomicU32,
     /// Notified when a flush has ended.
     flush_ended: Condvar,
     /// Held while segments are replaced, and by code that relies on their staying the same.
@@ -234,6 +238,8 @@ impl HostedPartition {
             settings: RwLock::new(settings),
             is_queued: AtomicBool::new(false),
             gathering: AtomicU32::new(0),
+            followed: AtomicI32::new(BrokerId::NONE.0),
+            patches: AtomicU32::new(0),
             flush_ended: Condvar::new(),
             rewriting: Mutex::default(),
             isr_changes: hosting.isr_changes,
@@ -280,6 +286,7 @@ impl HostedPartition {
             is_recovering: registration.leader_recovery_state != 0,
         };
         let effects = state.partition.on_metadata(&metadata, now_ms);
+        self.note_followed(state);
         match effects.new_role {
             // The epoch start must be in the log before any request is served.
             Some(NewRole::Leader(epoch)) => state.log.assign_epoch_start(epoch),
@@ -321,6 +328,7 @@ impl HostedPartition {
     pub fn retire(&self, error: ErrorCode) {
         let mut state = self.state.lock();
         state.gone = Some(error);
+        self.note_followed(&state);
         state.handover = Handover::default();
         let State { produce_waits, start_waits, .. } = &mut *state;
         for wait in produce_waits.drain(..).chain(start_waits.drain(..)) {

@@ -10,6 +10,7 @@
 
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 
 use kalda_metadata::PartitionRegistration;
 use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, MonotonicMs, Offset, WallMs};
@@ -47,8 +48,6 @@ pub(super) struct Damage {
     is_cut: bool,
     /// What the leader has sent intact.
     verified: Option<Box<LeaderCopy>>,
-    /// The number of patches so far.
-    patches: u32,
 }
 
 /// Records that a truncation removes, and the leader from which they would be copied again.
@@ -101,8 +100,7 @@ impl Damage {
 
     /// Forgets all damage.
     fn reset(&mut self) {
-        let Self { withheld, patches, .. } = std::mem::take(self);
-        self.patches = patches;
+        let Self { withheld, .. } = std::mem::take(self);
         self.withhold(withheld);
     }
 
@@ -285,19 +283,18 @@ impl HostedPartition {
 
     /// The leader has sent these records intact, so the log may be truncated.
     pub fn on_leader_verified(&self, copy: LeaderCopy) {
-        self.state.lock().damage.verified = Some(Box::new(copy));
+        self.apply(|_, state| state.damage.verified = Some(Box::new(copy)));
     }
 
     /// The damaged offsets, in ascending order.
-    #[must_use]
-    pub fn damaged_parts(&self) -> Vec<Range<Offset>> {
-        self.state.lock().damage.found.clone()
+    pub async fn damaged_parts(&self) -> Vec<Range<Offset>> {
+        self.state.lock_async().await.damage.found.clone()
     }
 
     /// Changes when damaged records have become readable again.
     #[must_use]
     pub fn patches(&self) -> u32 {
-        self.state.lock().damage.patches
+        self.patches.load(Ordering::Acquire)
     }
 
     /// Finds the bytes of a damaged part, if a patch can replace them. Waits for the disk.
@@ -330,7 +327,7 @@ impl HostedPartition {
         let (mut state, Range { start, end }) = (self.serving()?, damaged.offsets.clone());
         state.damage.found.retain(|it| it != part && (it.start < start || it.end > end));
         state.damage.close();
-        state.damage.patches = state.damage.patches.wrapping_add(1);
+        self.patches.fetch_add(1, Ordering::AcqRel);
         state.on_change();
         Ok(Some(kept))
     }
@@ -338,7 +335,7 @@ impl HostedPartition {
     /// The recovery point on disk is as low as the end of the truncated log, so copying can
     /// continue.
     pub fn on_recovery_point_lowered(&self) {
-        self.state.lock().damage.is_cut = false;
+        self.apply(|_, state| state.damage.is_cut = false);
     }
 }
 

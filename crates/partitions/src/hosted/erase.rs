@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kalda_model::{Offset, WallMs};
+use kalda_protocol::ErrorCode;
 use kalda_records::erase::{self, Erased, Selection};
 
 use super::{HostedPartition, State};
@@ -64,9 +65,11 @@ impl HostedPartition {
         has_changed
     }
 
-    /// The open erasures, in the order of the metadata.
-    pub fn erasures(&self) -> Vec<Erasure> {
-        self.state.lock().erasures.iter().filter(|it| it.is_open).cloned().collect()
+    /// The open erasures, in the order of the metadata. Only an event loop gets an error, instead of waiting
+    /// for the disk.
+    pub fn erasures(&self) -> Result<Vec<Erasure>, ErrorCode> {
+        let state = self.state.lock_soon().ok_or(ErrorCode::KafkaStorageError)?;
+        Ok(state.erasures.iter().filter(|it| it.is_open).cloned().collect())
     }
 
     /// Whether the sweeper has work here.

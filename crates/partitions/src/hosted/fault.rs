@@ -72,15 +72,32 @@ impl HostedPartition {
     }
 
     /// Reads the state in memory, also if the files cannot be used. `None` for a deleted partition or
-    /// one in a failed directory.
+    /// one in a failed directory. Not for event loops, because it may wait for the disk.
+    #[track_caller]
     pub fn with_state<T>(&self, read: impl FnOnce(&Log, &Partition) -> T) -> Option<T> {
-        let state = self.state.lock();
-        state.gone.is_none().then(|| read(&state.log, &state.partition))
+        self.state.lock().unless_gone(read)
+    }
+
+    /// [`HostedPartition::with_state`] for a task that may wait for this partition's disk.
+    pub async fn with_state_async<T>(&self, read: impl FnOnce(&Log, &Partition) -> T) -> Option<T> {
+        self.state.lock_async().await.unless_gone(read)
+    }
+
+    /// [`HostedPartition::with_state`] for an event loop, which gets an error instead of waiting for a slow disk.
+    pub fn try_state<T>(
+        &self,
+        read: impl FnOnce(&Log, &Partition) -> T,
+    ) -> Result<Option<T>, ErrorCode> {
+        Ok(self.state.lock_soon().ok_or(ErrorCode::KafkaStorageError)?.unless_gone(read))
     }
 
     /// Handles an error of work that ran without the lock, such as a compaction.
     pub fn on_storage_error(&self, error: &StorageError) -> ErrorCode {
-        let mut state = self.state.lock();
+        let Some(mut state) = self.state.lock_soon() else {
+            // The files are changing. If damage remains, the next read finds it again.
+            self.directory().fail(error);
+            return ErrorCode::KafkaStorageError;
+        };
         match state.gone {
             // The files of a deleted partition may disappear at any time.
             Some(gone) => gone,
@@ -105,5 +122,11 @@ impl HostedPartition {
                 ErrorCode::KafkaStorageError
             }
         }
+    }
+}
+
+impl State {
+    fn unless_gone<T>(&self, read: impl FnOnce(&Log, &Partition) -> T) -> Option<T> {
+        self.gone.is_none().then(|| read(&self.log, &self.partition))
     }
 }

@@ -1,6 +1,7 @@
 //! The follower role: the next fetch from the leader, and the leader's response, under the
 //! partition's lock.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use kalda_model::{BrokerId, LeaderEpoch, Offset, WallMs};
@@ -98,19 +99,23 @@ pub enum FollowError {
 impl HostedPartition {
     /// The leader that this replica follows, if any.
     pub fn followed(&self) -> Option<BrokerId> {
-        let state = Some(self.state.lock()).filter(|state| state.gone.is_none())?;
-        let leader = state.partition.leader();
-        (!state.partition.is_leader() && leader != BrokerId::NONE).then_some(leader)
+        Some(BrokerId(self.followed.load(Ordering::Acquire))).filter(|id| *id != BrokerId::NONE)
+    }
+
+    pub(super) fn note_followed(&self, state: &State) {
+        let follows = state.gone.is_none() && !state.partition.is_leader();
+        let leader = if follows { state.partition.leader() } else { BrokerId::NONE };
+        self.followed.store(leader.0, Ordering::Release);
     }
 
     /// Follows a leader that lacks committed records, if the topic now allows that. Returns whether it does.
-    pub fn resume_if_loss_is_allowed(&self) -> bool {
-        self.state.lock().partition.resume_if_loss_is_allowed()
+    pub async fn resume_if_loss_is_allowed(&self) -> bool {
+        self.state.lock_async().await.partition.resume_if_loss_is_allowed()
     }
 
     /// Sets the fetcher that copies for this partition and is notified after each flush.
     pub fn set_fetcher(&self, fetcher: Weak<Inbox>) {
-        self.state.lock().fetcher = fetcher;
+        self.apply(|_, state| state.fetcher = fetcher);
     }
 
     /// Whether `follower.replication.throttled.rate` applies while the replica is not in sync.

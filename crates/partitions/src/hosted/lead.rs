@@ -4,7 +4,7 @@
 use kalda_metadata::Image;
 use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs, Offset};
 use kalda_protocol::ErrorCode;
-use kalda_replication::{Acks, AlterResponse, BrokerState, Brokers, Proposal};
+use kalda_replication::{Acks, AlterResponse, BrokerState, Brokers, Effects, Proposal};
 
 use super::waits::{ProduceWait, ProduceWaits};
 use super::{HostedPartition, State, refused};
@@ -65,18 +65,24 @@ impl HostedPartition {
 
     /// The ISR change to send to the controller. `local_epoch` is the broker epoch of this broker.
     pub fn take_proposal(&self, local_epoch: BrokerEpoch) -> Option<Proposal> {
-        let mut state = self.state.lock();
+        let Some(mut state) = self.state.lock_unless_at_disk() else {
+            // The partition returns to the queue when the disk has responded.
+            self.apply(|hosted, state| {
+                hosted.perform(state, Effects { has_proposal: true, ..Effects::default() })
+            });
+            return None;
+        };
         state.gone.is_none().then(|| state.partition.take_proposal(local_epoch))?
     }
 
     /// Handles the controller's response to proposal `number`.
-    pub fn on_alter_response(&self, number: u64, response: &AlterResponse) {
-        let mut state = self.state.lock();
-        if state.gone.is_some() {
-            return;
-        }
-        let effects = state.partition.on_alter_response(number, response);
-        self.perform(&mut state, effects);
+    pub fn on_alter_response(&self, number: u64, response: AlterResponse) {
+        self.apply(move |hosted, state| {
+            if state.gone.is_none() {
+                let effects = state.partition.on_alter_response(number, &response);
+                hosted.perform(state, effects);
+            }
+        });
     }
 
     /// Registers a wait until no live replica has records below `target`.

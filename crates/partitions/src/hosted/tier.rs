@@ -21,11 +21,12 @@ impl HostedPartition {
 
     /// A read from the store has ended. Wakes the consumers that may wait for it.
     pub fn on_tier_read(&self) {
-        let mut state = self.state.lock();
-        state.tier_reads = state.tier_reads.wrapping_add(1);
-        let State { fetch_waits, committed_waits, watches, .. } = &mut *state;
-        fetch_waits.drain(..).chain(committed_waits.drain(..)).for_each(|parked| parked.wake());
-        watch::on_change(watches);
+        self.apply(|_, state| {
+            state.tier_reads = state.tier_reads.wrapping_add(1);
+            let State { fetch_waits, committed_waits, watches, .. } = &mut *state;
+            fetch_waits.drain(..).chain(committed_waits.drain(..)).for_each(|parked| parked.wake());
+            watch::on_change(watches);
+        });
     }
 
     /// The leader has the records of the fetch `asked` only in the tier. Replaces the log by an empty one

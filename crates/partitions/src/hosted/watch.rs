@@ -110,16 +110,18 @@ impl FetchSignals {
     }
 
     /// Removes the watch of a slot from its partition.
-    pub fn end(&self, slot: u32) {
+    pub fn end(self: &Arc<Self>, slot: u32) {
         let mut all = self.hosted.lock();
         let hosted = all.get_mut(slot as usize).and_then(|it| std::mem::take(it).upgrade());
         let Some(hosted) = hosted else { return };
-        let mut state = hosted.state.lock();
-        let watches = self.watches_in(&mut state);
-        watches.retain(|it| it.slot != slot || !std::ptr::eq(it.signals.as_ptr(), self));
-        if watches.capacity() > 2 * watches.len() + 4 {
-            watches.shrink_to_fit();
-        }
+        let signals = Arc::clone(self);
+        hosted.apply(move |_, state| {
+            let watches = signals.watches_in(state);
+            watches.retain(|it| it.slot != slot || it.signals.as_ptr() != Arc::as_ptr(&signals));
+            if watches.capacity() > 2 * watches.len() + 4 {
+                watches.shrink_to_fit();
+            }
+        });
     }
 
     fn watches_in<'a>(&self, state: &'a mut State) -> &'a mut Vec<Watch> {
@@ -183,16 +185,21 @@ impl HostedPartition {
             return;
         }
         hosted[slot] = Arc::downgrade(self);
-        let mut state = self.state.lock();
-        if !signals.is_of_replica && state.committed_waits.is_empty() && state.watches.is_empty() {
-            state.note_stable();
-        }
-        let watches = signals.watches_in(&mut state);
-        if watches.len() == watches.capacity() {
-            // Doubling would waste a fifth of what a session costs.
-            watches.reserve_exact(watches.len() / 8 + 2);
-        }
-        watches.push(watch.clone());
+        let (signals, watch) = (Arc::clone(&signals), watch.clone());
+        self.apply(move |_, state| {
+            if !signals.is_of_replica
+                && state.committed_waits.is_empty()
+                && state.watches.is_empty()
+            {
+                state.note_stable();
+            }
+            let watches = signals.watches_in(state);
+            if watches.len() == watches.capacity() {
+                // Doubling would waste a fifth of what a session costs.
+                watches.reserve_exact(watches.len() / 8 + 2);
+            }
+            watches.push(watch);
+        });
     }
 }
 

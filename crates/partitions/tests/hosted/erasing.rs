@@ -44,7 +44,7 @@ fn only_the_unchecked_offsets_are_withheld() {
     // A share group would skip damaged records.
     assert_eq!(leader.hosted.damage_at(Offset(1)), None);
 
-    let mut erasure = leader.hosted.erasures().remove(0);
+    let mut erasure = leader.hosted.erasures().unwrap().remove(0);
     erasure.left.start = Offset(2);
     leader.hosted.on_swept(erasure);
     assert_eq!((read(1).is_ok(), read(2)), (true, later()));
@@ -58,7 +58,7 @@ fn a_follower_copies_no_selected_record_even_after_the_end_of_the_erasure() {
         let (leader, follower) = (leader(), Replica::new(TWO, &led_by(ONE, 1, &[ONE])));
         follower.hosted.on_erasures(vec![(7, Arc::new(Secrets))]);
         if is_closed {
-            let mut erasure = follower.hosted.erasures().remove(0);
+            let mut erasure = follower.hosted.erasures().unwrap().remove(0);
             erasure.done_ms = Some(WallMs(1));
             follower.hosted.on_swept(erasure);
             follower.hosted.on_erasures(Vec::new());

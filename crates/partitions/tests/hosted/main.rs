@@ -11,6 +11,7 @@ mod files;
 mod following;
 mod handover;
 mod leading;
+mod locking;
 mod replica;
 mod shortages;
 mod threads;

@@ -45,6 +45,7 @@ pub(crate) struct Replica {
     threads: Arc<ManualThreads>,
     pub(crate) directory: Arc<DataDirectory>,
     pub(crate) damages: Arc<Damages>,
+    pub(crate) isr_changes: Arc<IsrChanges>,
     pub(crate) leases: Arc<Leases>,
     pub(crate) hosted: Arc<HostedPartition>,
     /// The reasons for which the log directory went offline.
@@ -161,7 +162,7 @@ impl Replica {
             files,
             high_watermark: Offset::ZERO,
             settings,
-            isr_changes,
+            isr_changes: Arc::clone(&isr_changes),
             damages: Arc::clone(&damages),
             leases: Arc::clone(&leases),
             now_ms: MonotonicMs(NOW_MS),
@@ -170,7 +171,7 @@ impl Replica {
         directory.add(&hosted);
         hosted.queue_flush();
         threads.work();
-        Self { id, disk, clock, threads, directory, damages, leases, hosted, offline }
+        Self { id, disk, clock, threads, directory, damages, isr_changes, leases, hosted, offline }
     }
 
     /// Makes every batch begin a new segment.

@@ -96,8 +96,8 @@ async fn propose(replicas: &Arc<Replicas>, failed: &LogLimit) -> Outcome {
     let ready = replicas.isr_changes.take(PARTITIONS_PER_REQUEST);
     let epoch = replicas.node.epoch();
     let with_proposal = |partition: Arc<HostedPartition>| {
-        let before = partition.with_log(|_, state| state.isr().len()).ok()?;
         let proposal = partition.take_proposal(epoch)?;
+        let before = partition.with_log(|_, state| state.isr().len()).unwrap_or(proposal.isr.len());
         Some(((partition.topic_id, partition.index), (partition, proposal, before)))
     };
     let proposed: BTreeMap<(TopicId, i32), Proposed> =
@@ -135,7 +135,7 @@ async fn propose(replicas: &Arc<Replicas>, failed: &LogLimit) -> Outcome {
             AlterResponse::Refused(AlterRefused::Unknown) => outcome = Outcome::Unknown,
             AlterResponse::Refused(AlterRefused::NotDone | AlterRefused::Superseded) => {}
         }
-        partition.on_alter_response(proposal.number, &response);
+        partition.on_alter_response(proposal.number, response);
     }
     altered.log();
     outcome

@@ -76,8 +76,9 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
 impl Repair {
     async fn run(mut self) -> Arc<HostedPartition> {
         // A leader steps down first, so that its readers do not wait for the search.
-        let has_successor = self.hosted.with_state(|_, it| it.is_leader() && it.isr().len() > 1);
-        if has_successor != Some(true) {
+        let has_successor =
+            self.hosted.with_state_async(|_, it| it.is_leader() && it.isr().len() > 1);
+        if has_successor.await != Some(true) {
             self.patch().await;
         }
         let mut pause = PAUSE_MIN;

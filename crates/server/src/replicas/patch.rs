@@ -34,7 +34,7 @@ pub(super) async fn patch_all(replicas: &Replicas, hosted: &Arc<HostedPartition>
     let tier = hosted.is_tiered().then_some(Source::Tier);
     let mut search =
         Search { replicas, hosted, sources: others.map(Source::Replica).chain(tier).collect() };
-    for part in hosted.damaged_parts() {
+    for part in hosted.damaged_parts().await {
         // Finding the bytes reads much of a segment, which is not worth repeating without a copy.
         if search.any_source(part.end.plus(-1), |_| true).await {
             search.patch(part).await;

@@ -59,8 +59,8 @@ pub(super) fn replace(
 impl Stopped {
     async fn run(mut self) {
         let (epoch, mut pause) = (self.asked.leader_epoch, PAUSE_MIN);
-        while self.hosted.with_state(|_, state| state.leader_epoch()) == Some(epoch) {
-            if self.hosted.resume_if_loss_is_allowed() {
+        while self.hosted.with_state_async(|_, state| state.leader_epoch()).await == Some(epoch) {
+            if self.hosted.resume_if_loss_is_allowed().await {
                 return self.replicas.fetchers.on_partitions_changed(&[self.hosted]);
             }
             if let Some(known) = self.replicas.registration_of(&self.hosted)

@@ -87,11 +87,11 @@ pub(super) fn replay<C: Coordinator>(
 
 /// Waits while a partition is damaged and leads. Returns whether it has more than `patches` by then.
 pub(super) async fn until_patched(partition: &HostedPartition, patches: u32) -> bool {
-    let leads = || partition.with_state(|_, state| state.is_leader()) == Some(true);
-    while leads() && !partition.damaged_parts().is_empty() {
+    let leads = || partition.with_state_async(|_, state| state.is_leader());
+    while leads().await == Some(true) && !partition.damaged_parts().await.is_empty() {
         tokio::time::sleep(std::time::Duration::from_millis(500)).await;
     }
-    leads() && partition.patches() != patches
+    leads().await == Some(true) && partition.patches() != patches
 }
 
 fn damaged(partition: &HostedPartition, at: Offset, why: &dyn std::fmt::Display) -> NotLoaded {

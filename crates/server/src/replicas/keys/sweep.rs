@@ -37,7 +37,7 @@ impl From<ErrorCode> for Halt {
 
 /// Continues the first erasure that is not done.
 pub(super) fn step(replicas: &Replicas, hosted: &HostedPartition) -> Step {
-    let mut open = hosted.erasures().into_iter();
+    let mut open = hosted.erasures().into_iter().flatten();
     let Some(mut erasure) = open.find(|it| it.done_ms.is_none()) else { return Step::Rest };
     // The cleaner gives way, but a move between log directories does not.
     let outcome = match hosted.try_rewrite() {
@@ -58,8 +58,8 @@ pub(super) fn step(replicas: &Replicas, hosted: &HostedPartition) -> Step {
 /// Removes the receipts of closed erasures.
 pub(super) fn remove_receipts(hosted: &HostedPartition) {
     let Some(files) = hosted.with_state(|log, _| log.side_files()) else { return };
-    let open: Vec<u64> =
-        hosted.erasures().iter().flat_map(|it| [it.id, super::tier_receipt(it.id)]).collect();
+    let Ok(open) = hosted.erasures() else { return };
+    let open: Vec<u64> = open.iter().flat_map(|it| [it.id, super::tier_receipt(it.id)]).collect();
     if let Err(error) = files.remove_receipts(&open) {
         tracing::debug!("the receipt of an erasure stays: {error}");
     }

@@ -14,6 +14,7 @@ use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_model::{MonotonicMs, Offset, Uuid, WallMs};
 use kalda_partitions::HostedPartition;
 use kalda_partitions::hosted::Erasure;
+use kalda_protocol::ErrorCode;
 use kalda_records::erase::{self, Erased};
 use kalda_storage::SegmentCopy;
 use kalda_storage::checkpoint::read_epochs;
@@ -65,7 +66,9 @@ impl Tier {
             Err(error) => return Some(ErasurePlace::obstacle(error.to_string())),
         };
         let is_done = self.continue_erasure(&metadata, hosted, erasure);
-        let is_leader = leads(&metadata, hosted);
+        let Ok(is_leader) = leads(&metadata, hosted) else {
+            return Some(ErasurePlace::obstacle("its disk is busy"));
+        };
         let Erased { count, offsets, .. } = self.erased(hosted, erasure.id).await;
         match (is_leader, is_done, count) {
             (false, false, _) => {
@@ -74,7 +77,7 @@ impl Tier {
             (false, true, 0) => return None,
             _ => {}
         }
-        if let Some(gap) = unlisted(&metadata, hosted, erasure).filter(|_| is_leader) {
+        if let Some(gap) = unlisted(&metadata, hosted, erasure).await.filter(|_| is_leader) {
             return Some(ErasurePlace::obstacle(format!(
                 "{METADATA_TOPIC} lists no segment for the offsets {} to {} of partition {}; run `kalda store repair`, or delete these records if their objects are lost",
                 gap.start,
@@ -105,7 +108,7 @@ impl Tier {
         if let Some(known) = self.erasures.with(hosted, id, |it| it.erased.clone()) {
             return known;
         }
-        let files = hosted.with_state(|log, _| log.side_files());
+        let files = hosted.with_state_async(|log, _| log.side_files()).await;
         let read = self.aside(move || Some(files?.receipt(tier_receipt(id)))).await;
         let Ok(Some(read)) = read else { return Erased::default() };
         self.erasures.with(hosted, id, |it| it.erased.get_or_insert(read).clone())
@@ -117,7 +120,7 @@ impl Tier {
         metadata: &Arc<MetadataPartition>,
         of: &Arc<HostedPartition>,
     ) {
-        let (open, key) = (of.erasures(), key_of(of));
+        let (Ok(open), key) = (of.erasures(), key_of(of)) else { return };
         let is_open = |id: u64| open.iter().any(|it| it.id == id);
         self.erasures.0.lock().retain(|(other, id), _| *other != key || is_open(*id));
         for erasure in open.iter().filter(|it| it.done_ms.is_some()) {
@@ -142,7 +145,7 @@ impl Tier {
         if has_changed {
             self.loads.expire(MonotonicMs::NEVER);
         }
-        if is_settled && (is_clean || !leads(metadata, hosted)) {
+        if is_settled && (is_clean || leads(metadata, hosted) == Ok(false)) {
             return true;
         }
         if segments.iter().any(|it| it.state != State::CopyFinished) || hosted.deletes_tier() {
@@ -153,7 +156,7 @@ impl Tier {
         let (metadata, hosted) = (Arc::clone(metadata), Arc::clone(hosted));
         // As the job that copies, it never runs together with an upload of this partition.
         self.spawn(Job::Copy(key_of(&hosted)), what, async move |tier| {
-            for erasure in hosted.erasures().iter().filter(|it| it.done_ms.is_some()) {
+            for erasure in hosted.erasures()?.iter().filter(|it| it.done_ms.is_some()) {
                 tier.erasures.with(&hosted, erasure.id, |it| it.is_settled = true);
                 Pass { tier: &tier, metadata: &metadata, hosted: &hosted, erasure }.run().await?;
             }
@@ -163,9 +166,10 @@ impl Tier {
     }
 }
 
-fn leads(metadata: &MetadataPartition, hosted: &HostedPartition) -> bool {
+fn leads(metadata: &MetadataPartition, hosted: &HostedPartition) -> Result<bool, ErrorCode> {
     let catalog = metadata.catalog.lock();
-    hosted.with_state(|_, state| removal::leads(catalog.of(key_of(hosted)), state)) == Some(true)
+    Ok(hosted.try_state(|_, state| removal::leads(catalog.of(key_of(hosted)), state))?
+        == Some(true))
 }
 
 /// The segments in any state with offsets of an erasure, also those that are not part of the log.
@@ -180,12 +184,13 @@ fn concerned(
 }
 
 /// Offsets of an erasure that are neither on the disk nor in a listed segment. The store may still have them.
-fn unlisted(
+async fn unlisted(
     metadata: &MetadataPartition,
     hosted: &HostedPartition,
     erasure: &Erasure,
 ) -> Option<Range<Offset>> {
-    let tiered = hosted.with_state(|log, _| log.log_start_offset()..log.local_start_offset())?;
+    let tiered =
+        hosted.with_state_async(|log, _| log.log_start_offset()..log.local_start_offset()).await?;
     let offsets = erasure.selection.offsets();
     let both = tiered.start.max(offsets.start)..tiered.end.min(offsets.end);
     let catalog = metadata.catalog.lock();
@@ -209,7 +214,7 @@ impl Pass<'_> {
                 continue;
             }
             let _turn = tier.copies.acquire().await;
-            if tier.node.is_stopping() || !leads(metadata, hosted) || !hosted.is_tiered() {
+            if tier.node.is_stopping() || !leads(metadata, hosted)? || !hosted.is_tiered() {
                 break;
             }
             let objects = tier.settings.layout.objects(&name_of(hosted), &old);

@@ -179,11 +179,12 @@ impl Reader {
         let key = key_of(&self.hosted);
         let metadata = self.tier.loaded_catalog(key)?;
         let catalog = metadata.catalog.lock();
-        self.hosted.with_state(|log, state| {
+        let located = self.hosted.try_state(|log, state| {
             let piece = catalog.of(key).find(Lineage::of(log), offset)?;
             let (segment, end) = (piece.segment.clone(), piece.offsets.end);
             Some(Located { segment, end, leader_epoch: state.leader_epoch() })
-        })?
+        });
+        located.ok()??
     }
 
     /// Reads the newest metadata. Consumers wait for that, and get no error (KAFKA-19599).
@@ -302,7 +303,7 @@ impl Reader {
     ) -> Option<()> {
         for _ in 0..BLOCKS_AHEAD {
             if position >= u64::from(segment.size) {
-                let local_start = self.hosted.with_state(|log, _| log.local_start_offset())?;
+                let local_start = self.hosted.with_log(|log, _| log.local_start_offset()).ok()?;
                 segment = self.locate(segment.end).filter(|_| segment.end < local_start)?.segment;
                 (opened, position) = (self.opened(&segment).ok()??, 0);
             }

@@ -50,10 +50,10 @@ struct Step {
 
 impl Delay {
     /// The caller must not hold the lock of the partition.
-    pub(super) fn of(tier: &Tier, hosted: &HostedPartition) -> Self {
+    pub(super) fn of(tier: &Tier, hosted: &HostedPartition) -> Result<Self, TierError> {
         let ms = if hosted.deletes_tier() { 0 } else { tier.settings.delete_delay_ms };
-        let erased = hosted.erasures().iter().map(|it| it.selection.offsets()).collect();
-        Self { ms, now_ms: tier.node.clock.wall_ms(), erased }
+        let erased = hosted.erasures()?.iter().map(|it| it.selection.offsets()).collect();
+        Ok(Self { ms, now_ms: tier.node.clock.wall_ms(), erased })
     }
 
     /// Whether a segment that is due needs a record or a deletion now.
@@ -110,7 +110,7 @@ pub(super) fn start(
     let (metadata, hosted) = (Arc::clone(metadata), Arc::clone(hosted));
     tier.spawn(Job::Removal(key_of(&hosted)), what, async move |tier| {
         let plan = |segments: &PartitionTier| {
-            let (deletes_all, delay) = (hosted.deletes_tier(), Delay::of(&tier, &hosted));
+            let (deletes_all, delay) = (hosted.deletes_tier(), Delay::of(&tier, &hosted)?);
             Ok(hosted.with_log(|log, state| {
                 let start = log.config().tiering.map(|_| log.log_start_offset());
                 delay.step(due(segments, log, state, deletes_all), start)

@@ -83,7 +83,8 @@ fn probe(replicas: &Replicas, tier: &Arc<Tier>) {
                 || log.has_placeholders() && log.size_bytes() > 0
         };
         let all = replicas.partitions.all();
-        tier.ownership.set_needs_objects(all.iter().any(|it| it.with_state(needs) == Some(true)));
+        let may_need = all.iter().any(|it| matches!(it.try_state(needs), Ok(Some(true)) | Err(_)));
+        tier.ownership.set_needs_objects(may_need);
     }
     tier.spawn(
         Job::Probe,
@@ -167,7 +168,7 @@ pub(super) fn survey(
     hosted: &Arc<HostedPartition>,
 ) -> Result<Due, TierError> {
     let now_ms = tier.node.clock.wall_ms();
-    let (deletes_all, delay) = (hosted.deletes_tier(), removal::Delay::of(tier, hosted));
+    let (deletes_all, delay) = (hosted.deletes_tier(), removal::Delay::of(tier, hosted)?);
     let (is_own, is_refused) = (tier.ownership.is_own(), tier.ownership.refusal().is_some());
     let copies_fail = tier.ledger.copy_error(key_of(hosted)).is_some();
     let catalog = metadata.catalog.lock();

@@ -13,7 +13,7 @@ impl Replicas {
     pub(crate) fn waits_for_store(&self, hosted: &HostedPartition) -> bool {
         self.tier.is_none()
             && (hosted.is_tiered() || hosted.is_diskless())
-            && hosted.with_state(|_, state| state.isr().contains(&self.node.id)) == Some(false)
+            && hosted.try_state(|_, state| state.isr().contains(&self.node.id)) == Ok(Some(false))
     }
 
     /// A failed job with the first such topic.

@@ -37,7 +37,7 @@ pub(super) async fn of(
         match broker.replicas.partitions.find(topic.id, *index) {
             Some(hosted) => {
                 let is_in_sync = known.is_some_and(|it| it.isr.contains(&broker.node.id));
-                if !is_in_sync && may_diverge(&hosted, &order) {
+                if !is_in_sync && may_diverge(&hosted, &order).await {
                     places.push(ErasurePlace::obstacle(format!(
                         "partition {index} is not in sync yet"
                     )));
@@ -68,14 +68,15 @@ pub(super) async fn of(
 
 /// Whether a log has records of an earlier leader beyond the order's bound. A producer may have sent one of
 /// them again, to the next leader. The replica removes them when it compares its log.
-fn may_diverge(hosted: &HostedPartition, order: &Order) -> bool {
+async fn may_diverge(hosted: &HostedPartition, order: &Order) -> bool {
     let bound = order.bounds[&hosted.index];
     let has_more = |log: &Log| {
         let is_earlier = |epoch: LeaderEpoch| epoch.0 < bound.epoch;
         log.log_end_offset().0 > bound.end
             && log.epochs().epoch_at(Offset(bound.end)).is_some_and(is_earlier)
     };
-    order.target != ErasureTarget::Offset && hosted.with_state(|log, _| has_more(log)) == Some(true)
+    order.target != ErasureTarget::Offset
+        && hosted.with_state_async(|log, _| has_more(log)).await == Some(true)
 }
 
 async fn of_partition(
@@ -83,7 +84,10 @@ async fn of_partition(
     hosted: &Arc<HostedPartition>,
     id: u64,
 ) -> Vec<ErasurePlace> {
-    let Some(erasure) = hosted.erasures().into_iter().find(|it| it.id == id) else {
+    let Ok(open) = hosted.erasures() else {
+        return vec![ErasurePlace::obstacle("its disk is busy")];
+    };
+    let Some(erasure) = open.into_iter().find(|it| it.id == id) else {
         return vec![ErasurePlace::obstacle(format!("partition {} lacks the order", hosted.index))];
     };
     let is_tiered = hosted.is_tiered() || hosted.deletes_tier() && replicas.tier.is_some();
@@ -105,7 +109,7 @@ async fn of_partition(
         Some(tier) if erasure.done_ms.is_some() => {
             places.extend(tier.erasure_status(hosted, &erasure).await);
         }
-        Some(_) if hosted.with_state(|_, state| state.is_leader()) == Some(true) => {
+        Some(_) if hosted.with_state_async(|_, state| state.is_leader()).await == Some(true) => {
             let (kind, partition) = (Kind::Tier, Some(hosted.index));
             places.push(ErasurePlace {
                 kind,

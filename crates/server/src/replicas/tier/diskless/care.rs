@@ -28,7 +28,7 @@ impl Tier {
 pub(in crate::replicas::tier) fn start(replicas: &Replicas, tier: &Arc<Tier>) {
     tier.diskless.pieces.lock().expire(tier.node.clock.monotonic_ms() - PIECE_MS);
     let mut marked = replicas.partitions.all();
-    marked.retain(|hosted| hosted.with_state(|log, _| log.has_placeholders()) == Some(true));
+    marked.retain(|hosted| hosted.try_state(|log, _| log.has_placeholders()) == Ok(Some(true)));
     if marked.is_empty() {
         return tier.diskless.conversion_errors.lock().clear();
     }

@@ -190,10 +190,11 @@ pub(super) async fn run(tier: &Arc<Tier>) {
 /// a single record may keep it for years.
 fn begin_upload(tier: &Arc<Tier>, earlier: &VecDeque<Flight>) -> Flight {
     let mut queue = tier.diskless.queue.lock();
-    let batches = std::mem::take(&mut queue.waiting);
+    let mut batches = std::mem::take(&mut queue.waiting);
     queue.waiting_bytes = 0;
     drop(queue);
-    let expected = expectations(earlier, &batches);
+    let ends = log_ends(tier, &mut batches);
+    let expected = expectations(ends, earlier, &batches);
     let mut queue = tier.diskless.queue.lock();
     let mut contents: Vec<Content> = Vec::new();
     for keeps in [Keeps::Nothing, Keeps::Keys] {
@@ -215,28 +216,47 @@ fn begin_upload(tier: &Arc<Tier>, earlier: &VecDeque<Flight>) -> Flight {
     Flight { batches, objects, upload }
 }
 
+/// Where the next batch goes in each partition of `batches`. Refuses those of a partition that waits for its
+/// disk: a recovery from the store needs their offsets, and the other batches must not wait.
+fn log_ends(tier: &Tier, batches: &mut Vec<Waiting>) -> BTreeMap<PartitionKey, Expected> {
+    let mut ends = BTreeMap::new();
+    let is_unknown = |Waiting { gathered, .. }: &mut Waiting| {
+        ends.entry(key_of(&gathered.hosted)).or_insert_with(|| at_end(&gathered.hosted)).is_none()
+    };
+    for batch in batches.extract_if(.., is_unknown) {
+        tier.diskless.queue.lock().bytes -= batch.weight();
+        batch.gathered.hosted.count_failure();
+        batch.request.complete(|_, _| Err(ErrorCode::KafkaStorageError));
+    }
+    ends.into_iter().filter_map(|(key, end)| Some((key, end?))).collect()
+}
+
 /// Where each of the `new` batches will be in its log, after those of the `earlier` uploads.
-fn expectations(earlier: &VecDeque<Flight>, new: &[Waiting]) -> Vec<Expected> {
-    let mut next = BTreeMap::<PartitionKey, Expected>::new();
+fn expectations(
+    mut ends: BTreeMap<PartitionKey, Expected>,
+    earlier: &VecDeque<Flight>,
+    new: &[Waiting],
+) -> Vec<Expected> {
     let mut place = |Waiting { gathered, .. }: &Waiting| {
-        let next = next.entry(key_of(&gathered.hosted)).or_insert_with(|| at_end(&gathered.hosted));
+        let next = ends.get_mut(&key_of(&gathered.hosted))?;
         let count =
             BatchHeader::peek(&gathered.batch).map_or(0, |it| i64::from(it.last_offset_delta) + 1);
-        std::mem::replace(next, Expected { offset: next.offset.plus(count), ..*next })
+        Some(std::mem::replace(next, Expected { offset: next.offset.plus(count), ..*next }))
     };
-    let earlier = earlier.iter().flat_map(|flight| &flight.batches);
-    let count = earlier.clone().count();
-    earlier.chain(new).map(&mut place).skip(count).collect()
+    for batch in earlier.iter().flat_map(|flight| &flight.batches) {
+        place(batch);
+    }
+    new.iter().map(|batch| place(batch).expect("batches without a log end were refused")).collect()
 }
 
 /// Where the next batch of a partition goes.
-fn at_end(hosted: &HostedPartition) -> Expected {
-    let of_log = hosted.with_state(|log, state| {
+fn at_end(hosted: &HostedPartition) -> Option<Expected> {
+    let of_log = hosted.try_state(|log, state| {
         (log.placeholders_from(), log.log_end_offset(), state.leader_epoch())
     });
     let (start, offset, leader_epoch) =
-        of_log.unwrap_or((Offset::ZERO, Offset::ZERO, LeaderEpoch(0)));
-    Expected { partition: key_of(hosted), start, offset, leader_epoch }
+        of_log.ok()?.unwrap_or((Offset::ZERO, Offset::ZERO, LeaderEpoch(0)));
+    Some(Expected { partition: key_of(hosted), start, offset, leader_epoch })
 }
 
 async fn upload(tier: &Tier, contents: Vec<Content>) -> Result<Placeholders, TierError> {

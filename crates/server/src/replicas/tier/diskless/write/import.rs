@@ -26,7 +26,7 @@ impl Tier {
         hosted: &HostedPartition,
         batches: &mut ImportedBatches,
     ) -> Result<Option<Unsettled>, String> {
-        let end = at_end(hosted);
+        let end = at_end(hosted).ok_or("the partition waits for its disk")?;
         let stored =
             batches.views().enumerate().filter(|(_, it)| !it.is_control() && it.count() > 0);
         let stored: Vec<_> = stored
@@ -41,8 +41,8 @@ impl Tier {
         if stored.is_empty() {
             return Ok(None);
         }
-        let is_compacted = hosted.with_state(|log, _| log.config().cleanup_policy.compact);
-        let keeps = if is_compacted == Some(true) { Keeps::Keys } else { Keeps::Nothing };
+        let is_compacted = hosted.log_config().cleanup_policy.compact;
+        let keeps = if is_compacted { Keeps::Keys } else { Keeps::Nothing };
         let unsettled = self.begin_object().ok_or("the broker is starting or stopping")?;
         let (tier, contents) = (Arc::clone(self), vec![(unsettled.id, keeps, stored)]);
         let uploaded = spawn_local(async move {

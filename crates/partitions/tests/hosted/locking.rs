@@ -1,0 +1,72 @@
+//! An event loop does not wait for the disk, nor for a lock whose holder does.
+
+use std::pin::pin;
+use std::sync::Weak;
+
+use kalda_env::blocking::Context;
+use kalda_model::{BrokerEpoch, LeaderEpoch, MonotonicMs, PartitionEpoch};
+use kalda_partitions::hosted::{FetchSignals, Registered};
+use kalda_protocol::ErrorCode;
+use kalda_replication::AlterResponse;
+
+use crate::replica::{NOW_MS, ONE, Replica, TWO, image, is_ready, led_by};
+
+fn on_event_loop<T>(work: impl FnOnce() -> T) -> T {
+    let _context = Context::EventLoop.enter();
+    work()
+}
+
+/// Runs `work` as an event loop, while the holder of the partition's lock is at the disk.
+fn beside_hanging_disk<T>(replica: &Replica, work: impl FnOnce() -> T) -> T {
+    replica.hosted.try_log_at_disk(|_| Ok(on_event_loop(work))).unwrap()
+}
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "must not wait for this lock")]
+fn an_event_loop_that_could_wait_for_the_lock_fails_its_test() {
+    let leader = Replica::new(ONE, &led_by(ONE, 1, &[ONE]));
+    on_event_loop(|| leader.hosted.with_state(|_, _| ()));
+}
+
+#[test]
+fn an_isr_change_continues_when_the_disk_has_responded() {
+    let leader = Replica::new(ONE, &led_by(ONE, 1, &[ONE, TWO]));
+    leader.store(b"a");
+    leader.hosted.on_tick(&Registered(&image()), MonotonicMs(NOW_MS + 60_000));
+    let take = || leader.isr_changes.take(9).pop().unwrap().take_proposal(BrokerEpoch(5));
+    assert!(beside_hanging_disk(&leader, take).is_none());
+    let number = on_event_loop(take).unwrap().number;
+    let response = AlterResponse::Altered {
+        leader_epoch: LeaderEpoch(1),
+        partition_epoch: PartitionEpoch(2),
+        isr: vec![ONE],
+    };
+    beside_hanging_disk(&leader, || leader.hosted.on_alter_response(number, response));
+    assert_eq!(leader.offsets(), (0, 1, 1));
+}
+
+#[test]
+fn changes_that_are_left_to_the_holder_keep_their_order() {
+    let follower = Replica::new(TWO, &led_by(ONE, 1, &[ONE, TWO]));
+    let signals = FetchSignals::new(false, 2);
+    beside_hanging_disk(&follower, || {
+        assert_eq!(follower.hosted.followed(), Some(ONE));
+        follower.hosted.set_fetcher(Weak::new());
+        (0..2).for_each(|slot| follower.hosted.tell(&signals.watch(slot)));
+        signals.end(0);
+        follower.hosted.on_tier_read();
+    });
+    assert_eq!(signals.take_marked(), [1]);
+}
+
+#[test]
+fn a_request_gives_up_and_a_task_waits_alone() {
+    let leader = Replica::new(ONE, &led_by(ONE, 1, &[ONE]));
+    let mut task = pin!(async { leader.hosted.with_state_async(|_, _| ()).await.unwrap() });
+    beside_hanging_disk(&leader, || {
+        assert!(!is_ready(&mut task));
+        assert_eq!(leader.hosted.try_state(|_, _| ()), Err(ErrorCode::KafkaStorageError));
+    });
+    assert!(is_ready(task));
+}
