@@ -186,6 +186,8 @@ struct State {
     flush_begun_us: i64,
     /// Another flusher came in the meantime, or more records.
     flush_again: bool,
+    /// The descriptors of its files are needed, so a sync of the journal is not enough.
+    must_sync_files: bool,
     /// Set after the partition was deleted or its directory failed: the error for all requests.
     gone: Option<ErrorCode>,
 }
@@ -225,6 +227,7 @@ impl HostedPartition {
             is_flushing: false,
             flush_begun_us: 0,
             flush_again: false,
+            must_sync_files: false,
             gone: None,
         };
         let files = hosting.files;

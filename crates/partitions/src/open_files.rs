@@ -11,6 +11,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+use kalda_env::blocking::Context;
 use kalda_env::disk::{Entry, Space};
 use kalda_env::{Disk, DiskFile, OpenMode, Shortage};
 use parking_lot::Mutex;
@@ -20,6 +21,9 @@ use crate::hosted::HostedPartition;
 /// How many additional partitions close their files at once, so that not every open must close
 /// some.
 const CLOSED_AT_ONCE: usize = 16;
+
+/// "Too many open files".
+const EMFILE: i32 = 24;
 
 /// How the descriptors of the process are divided.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -150,8 +154,14 @@ impl Disk for PartitionFiles {
             }
             opened => opened,
         }?;
-        if let Some(taken) = all.taken_from_reserve(&*opened) {
-            all.reclaim(taken + CLOSED_AT_ONCE);
+        if let Some(taken) = all.taken_from_reserve(&*opened)
+            && !all.reclaim(taken + CLOSED_AT_ONCE)
+            && taken >= all.shares.reserve / 2
+            && Context::current() == Context::EventLoop
+            && !all.disk.can_sync_filesystem(path)
+        {
+            // Only the flusher can make files ready to be closed, and it needs descriptors for that.
+            return Err(io::Error::from_raw_os_error(EMFILE));
         }
         Ok(opened)
     }

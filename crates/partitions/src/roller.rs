@@ -2,6 +2,9 @@
 //!
 //! A roll costs about five writes. Hundreds at once would occupy a cloud disk for a second, in which every producer
 //! waits. So the first few roll with their appends, and a thread rolls the others one after the other.
+//!
+//! In page-cache mode, another thread creates the files of new segments. The flusher would do it too, but
+//! producers would wait for its syncs.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -33,11 +36,18 @@ struct State {
     at_once: usize,
     /// `Some` while the thread runs.
     postponed: Option<VecDeque<Weak<HostedPartition>>>,
+    /// The partitions whose new segment has no file yet. `Some` while their thread runs.
+    without_files: Option<VecDeque<Weak<HostedPartition>>>,
 }
 
 impl Roller {
     pub(crate) fn new(clock: Arc<dyn Clock>, threads: Arc<dyn Threads>) -> Arc<Self> {
-        let state = State { second_end_ms: MonotonicMs(0), at_once: 0, postponed: None };
+        let state = State {
+            second_end_ms: MonotonicMs(0),
+            at_once: 0,
+            postponed: None,
+            without_files: None,
+        };
         Arc::new(Self { clock, threads, state: Mutex::new(state) })
     }
 
@@ -58,6 +68,29 @@ impl Roller {
         }
         state.postponed.get_or_insert_default().push_back(Weak::clone(partition));
         true
+    }
+
+    /// Lets a thread call [`HostedPartition::create_files`].
+    pub(crate) fn queue_creation(self: &Arc<Self>, partition: &Weak<HostedPartition>) {
+        let (mut state, this) = (self.state.lock(), Arc::clone(self));
+        let create = move || {
+            std::iter::from_fn(|| this.next_without_files()).for_each(|it| it.create_files())
+        };
+        if state.without_files.is_some()
+            || self.threads.run("kalda-segments", Box::new(create)).is_ok()
+        {
+            state.without_files.get_or_insert_default().push_back(Weak::clone(partition));
+        }
+    }
+
+    fn next_without_files(&self) -> Option<Arc<HostedPartition>> {
+        let mut state = self.state.lock();
+        let next = std::iter::from_fn(|| state.without_files.as_mut()?.pop_front())
+            .find_map(|partition| partition.upgrade());
+        if next.is_none() {
+            state.without_files = None;
+        }
+        next
     }
 
     fn pass(&self) -> Next {

@@ -30,7 +30,8 @@ impl Flushable for HostedPartition {
         }
         state.unflushed_since_ms = None;
         // Records in the journal wait for its checkpoint.
-        let work = if state.log.is_flushed() { None } else { state.log.take_dirty()? };
+        let may_wait = !std::mem::take(&mut state.must_sync_files) && state.log.is_flushed();
+        let work = if may_wait { None } else { state.log.take_dirty()? };
         match work {
             Some(_) => self.on_flush_begun(&mut state),
             // The log may have synced itself, to close its files or to repair them.
@@ -41,7 +42,7 @@ impl Flushable for HostedPartition {
 
     fn take_for_journal(&self, journal: &Journal) -> Taken {
         let mut state = self.state.lock();
-        if state.gone.is_some() || state.log.is_interrupted() {
+        if state.gone.is_some() || state.log.is_interrupted() || state.must_sync_files {
             return Taken::Refused;
         }
         let taken = match state.is_flushing {
@@ -123,6 +124,16 @@ impl Flushable for HostedPartition {
 }
 
 impl HostedPartition {
+    /// In page-cache mode: moves a new segment from memory to its file, so that its records count as written.
+    pub(crate) fn create_files(&self) {
+        let Some(files) = self.with_state(|log, _| log.side_files()) else { return };
+        let _repeated_by_the_flusher = files.catch_up_without_sync();
+        let mut state = self.state.lock();
+        if state.gone.is_none() && !state.log.is_interrupted() {
+            self.on_durable(&mut state);
+        }
+    }
+
     fn on_flush_begun(&self, state: &mut State) {
         state.is_flushing = true;
         let directory = self.directory();

@@ -190,6 +190,9 @@ impl Drop for StateGuard<'_> {
         if self.state.log.take_flush_request()
             && let Some(owner) = self.lock.owner.upgrade()
         {
+            if self.state.log.config().is_relaxed && self.state.log.has_backlog() {
+                owner.directory().roller.queue_creation(&self.lock.owner);
+            }
             owner.queue_flush();
         }
     }

@@ -11,18 +11,24 @@ use crate::open_files::Closing;
 
 impl HostedPartition {
     /// Closes the files, unless the partition is busy. Returns whether they are closed. Never
-    /// waits, because the caller may hold the lock of another partition.
+    /// waits for the lock, because the caller may hold that of another partition.
     pub fn close_files(&self, which: Closing) -> bool {
+        let may_wait = kalda_env::blocking::is_allowed();
         let Some(mut state) = self.state.try_lock() else { return false };
-        if (state.is_flushing || state.log.has_backlog())
-            && !self.files.can_sync_filesystem(state.log.dir())
-        {
-            // Closing may have to flush, and only one flush may run at a time.
+        let must_flush = !self.files.can_sync_filesystem(state.log.dir());
+        if must_flush && (state.is_flushing || state.log.has_backlog()) {
+            // Only one flush may run at a time.
             return false;
         }
         match which {
             Closing::Synced => state.log.close_idle_files(),
+            Closing::All if must_flush && !may_wait => {
+                // A later call closes what the flusher has synced.
+                state.must_sync_files = true;
+                self.me.upgrade().inspect(Self::queue_flush);
+            }
             Closing::All => {
+                let _at_disk = must_flush.then(|| self.state.at_disk());
                 if let Err(error) = state.log.close_files() {
                     self.on_error(&mut state, &error);
                 }

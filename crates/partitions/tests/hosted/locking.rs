@@ -3,11 +3,13 @@
 use std::pin::pin;
 use std::sync::Weak;
 
+use kalda_env::Disk as _;
 use kalda_env::blocking::Context;
 use kalda_model::{BrokerEpoch, LeaderEpoch, MonotonicMs, PartitionEpoch};
 use kalda_partitions::hosted::{FetchSignals, Registered};
+use kalda_partitions::open_files::Closing;
 use kalda_protocol::ErrorCode;
-use kalda_replication::AlterResponse;
+use kalda_replication::{Acks, AlterResponse};
 
 use crate::replica::{NOW_MS, ONE, Replica, TWO, image, is_ready, led_by};
 
@@ -69,4 +71,29 @@ fn a_request_gives_up_and_a_task_waits_alone() {
         assert_eq!(leader.hosted.try_state(|_, _| ()), Err(ErrorCode::KafkaStorageError));
     });
     assert!(is_ready(task));
+}
+
+#[test]
+fn a_roll_in_page_cache_mode_needs_neither_the_event_loop_nor_a_sync() {
+    let settings = [("log.flush.interval.messages", "1000"), ("log.segment.bytes", "1048576")];
+    let leader = Replica::with_settings(ONE, &led_by(ONE, 1, &[ONE]), &settings);
+    let produce = || on_event_loop(|| leader.produce(&vec![0; 600_000], Acks::All).unwrap());
+    let files = || leader.disk.list("/data/t-0".as_ref()).unwrap().len();
+    assert!(produce().is_done());
+    let (before, rolled) = (files(), produce());
+    assert_eq!((files(), rolled.is_done()), (before, false));
+    leader.threads.run_jobs();
+    assert!(files() > before && rolled.is_done());
+    assert_eq!(leader.hosted.with_state(|log, _| log.flushed_offset().0), Some(0));
+}
+
+#[test]
+fn without_descriptors_and_syncfs_the_flusher_syncs_the_files_to_close() {
+    let settings = [("log.flush.interval.messages", "1000")];
+    let leader = Replica::with_settings(ONE, &led_by(ONE, 1, &[ONE]), &settings);
+    leader.disk.set_silent();
+    leader.store(b"a");
+    assert!(!on_event_loop(|| leader.hosted.close_files(Closing::All)));
+    leader.work();
+    assert!(on_event_loop(|| leader.hosted.close_files(Closing::Synced)));
 }

@@ -42,7 +42,7 @@ pub(crate) struct Replica {
     id: BrokerId,
     pub(crate) disk: FaultDisk,
     pub(crate) clock: Arc<ManualClock>,
-    threads: Arc<ManualThreads>,
+    pub(crate) threads: Arc<ManualThreads>,
     pub(crate) directory: Arc<DataDirectory>,
     pub(crate) damages: Arc<Damages>,
     pub(crate) isr_changes: Arc<IsrChanges>,

@@ -18,10 +18,14 @@ pub(crate) struct ManualThreads {
 struct ManualWorker(Option<SharedPass>);
 
 impl ManualThreads {
-    /// Runs all jobs, and one pass of all repeated work.
-    pub(crate) fn work(&self) {
+    pub(crate) fn run_jobs(&self) {
         let jobs = std::mem::take(&mut *self.jobs.lock().unwrap());
         jobs.into_iter().for_each(|job| job());
+    }
+
+    /// Runs all jobs, and one pass of all repeated work.
+    pub(crate) fn work(&self) {
+        self.run_jobs();
         let passes = self.passes.lock().unwrap().clone();
         for pass in passes {
             while pass.lock().unwrap()() == Next::Now {}

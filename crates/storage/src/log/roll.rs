@@ -113,7 +113,8 @@ impl Log {
         // The only segment stays before a gap, even without records, because it has the log start offset.
         let has_start = self.segments.len() == 1 && base > self.log_end;
         let is_replaced = self.active().size == 0 && !has_start;
-        let is_queued = home.backlog.has_steps() || !is_replaced && self.must_sync_before_roll();
+        let must_sync = !is_replaced && self.must_sync_before_roll();
+        let is_queued = must_sync || home.backlog.has_steps() || !kalda_env::blocking::is_allowed();
         if is_queued {
             self.unsynced.on_backlog();
         }
@@ -149,8 +150,13 @@ impl Log {
         for kind in self.active().absent_indexes(&home)? {
             self.queue_create(self.active().base, kind)?;
         }
+        // The seal removes preallocated space, so this comes first.
+        let must_sync = self.must_sync_before_roll();
         let files = self.active_mut().seal(&home)?;
-        home.backlog.queue_sync(files);
+        match must_sync {
+            true => home.backlog.queue_sync(files),
+            false => self.unsynced.on_files(files),
+        }
         if self.needs_snapshot() {
             self.queue_create(self.log_end, SNAPSHOT)?;
         }

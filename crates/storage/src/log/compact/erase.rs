@@ -17,6 +17,7 @@ use super::rewrite::Rewritten;
 use super::swap::remove;
 use super::write::CleanedSegment;
 use super::{CompactError, Pace, keep_pace};
+use crate::backlog::Syncs;
 use crate::error::StorageError;
 use crate::index::AbortedTxn;
 use crate::names::{CLEANED_SUFFIX, CUT_SUFFIX, DELETED_SUFFIX, Home, LOG, QUARANTINE_SUFFIX};
@@ -181,6 +182,15 @@ impl SideFiles {
     /// The disk failed.
     pub fn catch_up(&self) -> Result<(), StorageError> {
         self.0.catch_up()
+    }
+
+    /// Like [`SideFiles::catch_up`], but stops before the first sync.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn catch_up_without_sync(&self) -> Result<(), StorageError> {
+        let backlog = &self.0.backlog;
+        backlog.perform(&self.0.dir, backlog.end(), Syncs::Shared).map(drop)
     }
 
     /// Makes the names in the directory durable.
