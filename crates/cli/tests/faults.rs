@@ -123,14 +123,25 @@ fn mount(options: &[&str], at: &Path) {
 #[test]
 #[ignore = "needs root, to mount a small disk"]
 fn a_full_disk_rejects_writes_until_there_is_space_and_loses_nothing_acknowledged() {
+    fill_the_disk(Fills::WithinSegment);
+    fill_the_disk(Fills::AtRoll);
+}
+
+#[derive(PartialEq)]
+enum Fills {
+    WithinSegment,
+    AtRoll,
+}
+
+fn fill_the_disk(fills: Fills) {
     let home = Home::new();
     let disk = SmallDisk::mount(home.path("a"), "8m");
     // Without a minimum of free space, so that a write fails.
     let unguarded = [("log.dir.free.bytes.min", "0")];
     let broker = Broker::start(&home.dirs(&["a"]), &home.path("output"), &unguarded);
     let mut client = broker.client();
-    // The disk fills in the middle of a segment. The first record of a new one would wait for its file instead.
-    client.create("t", 2, &[("segment.bytes", "1500000")]);
+    let segment_bytes = if fills == Fills::AtRoll { "1048576" } else { "1500000" };
+    client.create("t", 2, &[("segment.bytes", segment_bytes)]);
     let mut acknowledged = [0_i64; 2];
     let refused = 'full: loop {
         for index in 0..2 {
@@ -158,6 +169,10 @@ fn a_full_disk_rejects_writes_until_there_is_space_and_loses_nothing_acknowledge
     // Existing records can be read all the time. With more space, writes succeed again.
     disk.remount("size=32m");
     for index in 0..2 {
+        if fills == Fills::AtRoll {
+            // The flusher's next attempt writes the new segment.
+            eventually(|| client.produce("t", index, batch(["b"])).error_code == 0);
+        }
         client.produce_ok("t", index, batch(["on it goes"]));
     }
     client.create("new", 1, &[]);

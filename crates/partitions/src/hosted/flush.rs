@@ -103,8 +103,16 @@ impl Flushable for HostedPartition {
     }
 
     fn on_put_off(&self) {
-        self.state.lock().is_flushing = false;
+        let mut state = self.state.lock();
+        state.is_flushing = false;
         self.flush_ended.notify_all();
+        // A new segment does not fit on the disk. Its records stay in the log, because followers may have them.
+        if state.log.has_backlog() && self.directory().is_full() {
+            let flushed = state.log.flushed_offset();
+            for wait in state.produce_waits.extract_if(.., |wait| wait.end > flushed) {
+                wait.fail(ErrorCode::KafkaStorageError);
+            }
+        }
     }
 
     fn on_flush_error(&self, error: &StorageError) {

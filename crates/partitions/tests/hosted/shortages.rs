@@ -46,19 +46,21 @@ fn a_flush_that_a_shortage_interrupts_is_repeated() {
 }
 
 #[test]
-fn a_record_waits_for_its_new_segment_on_a_full_disk_and_later_ones_are_refused() {
+fn a_disk_that_fills_during_a_roll_fails_the_producers_at_once() {
     let leader = Replica::new(ONE, &led_by(ONE, 1, &[ONE]));
     leader.set_small_segments();
     leader.store(b"a");
     let held = leader.produce(b"b", Acks::All).unwrap();
     leader.disk.set_faults(FULL);
     leader.work();
-    assert!(!held.is_done());
+    assert!(held.is_done());
+    assert_eq!(held.failures(), [(0, ErrorCode::KafkaStorageError)]);
     assert_eq!(leader.produce(b"c", Acks::All).err().unwrap().error, ErrorCode::KafkaStorageError);
     leader.disk.set_faults(Faults::default());
     leader.work();
-    assert!(held.is_done() && held.failures().is_empty());
+    leader.store(b"d");
     assert_eq!(values(&leader.consume(1).unwrap()), ["b"]);
+    assert_eq!(values(&leader.consume(2).unwrap()), ["d"]);
 }
 
 #[test]
