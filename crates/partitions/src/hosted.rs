@@ -38,7 +38,7 @@ use kalda_metadata::PartitionRegistration;
 use kalda_model::{BrokerId, LeaderEpoch, MonotonicMs, Offset, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_replication::{Acks, Effects, Metadata, NewRole, Partition, Refused};
-use kalda_storage::{Log, LogConfig, Route};
+use kalda_storage::{FollowerClock, Log, LogConfig, Route};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
 pub use append::{AppendRefused, Appending};
@@ -171,6 +171,8 @@ struct State {
     is_settled: bool,
     verifications: Verifications,
     producer_expiry: expiry::ProducerExpiry,
+    /// Only a compacted log has one.
+    follower_clock: Option<Box<FollowerClock>>,
     handover: Handover,
     /// The number of reads from the tier that have ended.
     tier_reads: u32,
@@ -218,6 +220,7 @@ impl HostedPartition {
             is_settled: true,
             verifications: Verifications::default(),
             producer_expiry: expiry::ProducerExpiry::default(),
+            follower_clock: None,
             handover: Handover::default(),
             tier_reads: 0,
             damage: Damage::default(),

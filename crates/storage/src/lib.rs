@@ -35,10 +35,10 @@ pub use hop::Headers;
 pub use index::{AbortedTxn, OffsetEntry, TimeEntry};
 pub use journal::{Journal, JournalParts};
 pub use log::{
-    Appended, CompactError, Compaction, Continuation, FlushWork, Flushed, FoundTimestamp, Log,
-    LogLife, LogSlice, OpenOptions, Pace, Quarantined, ReadOptions, RecoveryReport, Retained,
-    Rewriting, Rewritten, Sealed, SegmentCopy, SegmentInfo, TornTail, Untiered, first_record_at,
-    perform_all,
+    Appended, CompactError, Compaction, Continuation, FlushWork, Flushed, FollowerClock,
+    FoundTimestamp, Log, LogLife, LogSlice, OpenOptions, Pace, Quarantined, ReadOptions,
+    RecoveryReport, Retained, Rewriting, Rewritten, Sealed, SegmentCopy, SegmentInfo, TornTail,
+    Untiered, first_record_at, perform_all,
 };
 pub use log::{BackgroundSync, Reach, Replay, Taken};
 pub use log::{DamagedBytes, DamagedSegment, Patch};

@@ -49,7 +49,7 @@ mod unsynced;
 pub use append::Appended;
 pub use background::{BackgroundSync, Reach};
 pub use compact::{CompactError, Compaction, LogLife, Pace, Rewriting, Rewritten};
-pub use compact::{Replacement, SideFiles, Sweep};
+pub use compact::{FollowerClock, Replacement, SideFiles, Sweep};
 pub(crate) use flush::BULK_LEN_MIN;
 pub use flush::{FlushWork, perform_all};
 pub use journaled::Taken;

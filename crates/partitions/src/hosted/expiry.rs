@@ -8,7 +8,7 @@ use kalda_model::{MonotonicMs, Offset, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchFacts, NO_SEQUENCE};
 use kalda_replication::Partition;
-use kalda_storage::Log;
+use kalda_storage::{Compaction, Log};
 
 use super::{AppendRefused, HostedPartition, State};
 
@@ -30,6 +30,24 @@ pub fn retention_end(log: &Log, partition: &Partition) -> Offset {
 }
 
 impl HostedPartition {
+    /// The next compaction, if one is worth it.
+    pub fn plan_compaction(&self, now_ms: WallMs) -> Result<Option<Compaction>, ErrorCode> {
+        let mut state = self.serving()?;
+        let State { log, partition, follower_clock, .. } = &mut *state;
+        if !log.config().cleanup_policy.compact {
+            return Ok(None);
+        }
+        // A leader observes too, because it may follow later.
+        let (clock, high_watermark) =
+            (follower_clock.get_or_insert_default(), partition.high_watermark());
+        let observed = clock.observe(log, now_ms, self.directory().now_ms());
+        let planned = observed.and_then(|()| match partition.is_leader() {
+            true => log.plan_compaction(high_watermark, now_ms),
+            false => log.plan_follower_compaction(**clock, high_watermark, now_ms),
+        });
+        planned.map_err(|error| self.on_error(&mut state, &error))
+    }
+
     /// Removes the producers that have not written for `producer.id.expiration.ms`.
     pub fn expire_producers(&self, mut now_ms: WallMs) {
         let monotonic_ms = self.directory().now_ms();

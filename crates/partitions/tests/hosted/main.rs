@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod aliases;
+mod compacting;
 mod damage;
 mod erasing;
 mod expiry;

@@ -254,6 +254,12 @@ impl Replica {
         self.read(&wanted(offset, -1, -1), who, Isolation::ReadUncommitted)
     }
 
+    /// Reads for a consumer that may fetch from a follower.
+    pub(crate) fn read_own(&self, offset: i64) -> FetchedRecords {
+        let who = Who::Consumer { rack: Some("") };
+        self.read(&wanted(offset, -1, -1), who, Isolation::ReadUncommitted).unwrap()
+    }
+
     fn read(
         &self,
         wanted: &Wanted,
@@ -320,7 +326,7 @@ fn wanted(offset: i64, last_fetched_epoch: i32, log_start_offset: i64) -> Wanted
     }
 }
 
-fn bytes(found: &FetchedRecords) -> Bytes {
+pub(crate) fn bytes(found: &FetchedRecords) -> Bytes {
     match found.records() {
         Records::Bytes(bytes) => bytes.clone(),
         Records::File { .. } => panic!("few records are in memory"),

@@ -120,9 +120,7 @@ impl Rounds {
         // not change.
         let Some(_one_at_a_time) = partition.try_rewrite() else { return };
         let now_ms = self.replicas.node.clock.wall_ms();
-        let planned =
-            partition.try_log(|log, state| log.plan_compaction(state.high_watermark(), now_ms));
-        let Ok(Some(compaction)) = planned else { return };
+        let Ok(Some(compaction)) = partition.plan_compaction(now_ms) else { return };
         let (life, (from, to)) = (compaction.life(), compaction.range());
         let name = format!("{}-{}", partition.topic, partition.index);
         match self.compact(partition, compaction) {

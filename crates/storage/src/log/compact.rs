@@ -20,6 +20,7 @@ use thiserror::Error;
 
 use crate::error::StorageError;
 
+mod clock;
 mod erase;
 mod group;
 mod key_map;
@@ -31,6 +32,7 @@ mod swap;
 mod transactions;
 mod write;
 
+pub use clock::FollowerClock;
 pub use erase::{SideFiles, Sweep};
 pub(super) use key_map::{each_record, next_batch, open_scan};
 pub(super) use plan::Source;

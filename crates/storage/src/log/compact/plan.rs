@@ -13,6 +13,7 @@ use crate::index::AbortedTxn;
 use crate::names::Home;
 
 use super::super::{Health, Log};
+use super::FollowerClock;
 
 /// The state of a segment when the plan was made.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -47,6 +48,8 @@ pub struct Compaction {
     pub(super) aborted: Vec<AbortedTxn>,
     pub(super) producers: BTreeMap<i64, LastOfProducer>,
     pub(super) now_ms: WallMs,
+    /// `None` on a leader, which trusts `now_ms`.
+    pub(super) follower_clock: Option<FollowerClock>,
 }
 
 /// Identifies the state of a log, so that a compaction notices changes.
@@ -99,13 +102,36 @@ impl Log {
         high_watermark: Offset,
         now_ms: WallMs,
     ) -> Result<Option<Compaction>, StorageError> {
+        self.plan_with(None, high_watermark, now_ms)
+    }
+
+    /// Like [`Log::plan_compaction`], but nothing is removed for its age unless `clock` agrees.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn plan_follower_compaction(
+        &mut self,
+        clock: FollowerClock,
+        high_watermark: Offset,
+        now_ms: WallMs,
+    ) -> Result<Option<Compaction>, StorageError> {
+        self.plan_with(Some(clock), high_watermark, now_ms)
+    }
+
+    fn plan_with(
+        &mut self,
+        follower_clock: Option<FollowerClock>,
+        high_watermark: Offset,
+        now_ms: WallMs,
+    ) -> Result<Option<Compaction>, StorageError> {
         if !self.config.cleanup_policy.compact || self.health != Health::Whole {
             return Ok(None);
         }
         self.roll_if_needed(now_ms)?;
         let start = self.cleaned_upto.max(self.local_start_offset().0);
         let first_dirty = self.segment_index(start);
-        let after = self.cleanable_segments(first_dirty, high_watermark, now_ms)?;
+        let now_ms_min = follower_clock.map_or(now_ms, |clock| clock.now_ms_min());
+        let after = self.cleanable_segments(first_dirty, high_watermark, now_ms_min)?;
         if after <= first_dirty || self.segments[after].base <= start {
             return Ok(None);
         }
@@ -118,7 +144,7 @@ impl Log {
         if dirty == 0 || !is_dirty && !self.is_overdue(first_dirty, after, now_ms)? {
             return Ok(None);
         }
-        self.compaction_of(start, after, now_ms).map(Some)
+        self.compaction_of(start, after, now_ms, follower_clock).map(Some)
     }
 
     /// The present state of the log, for [`Log::is_current`].
@@ -190,6 +216,7 @@ impl Log {
         start: i64,
         after: usize,
         now_ms: WallMs,
+        follower_clock: Option<FollowerClock>,
     ) -> Result<Compaction, StorageError> {
         let sources = (0..after).map(|index| self.source(index)).collect();
         let end = self.segments[after].base;
@@ -213,6 +240,7 @@ impl Log {
             aborted: self.aborted_transactions(Offset(first), Offset(end))?,
             producers: producers.collect(),
             now_ms,
+            follower_clock,
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Selects the records of a batch to keep. No IO.
 
 use bytes::Bytes;
+use kalda_model::WallMs;
 use kalda_records::{
     BatchBuilder, BatchOptions, BatchView, Compression, CompressionType, Producer, emptied,
 };
@@ -48,7 +49,7 @@ impl Retention<'_> {
         }
         match view.delete_horizon_ms() {
             None => self.rebuild(view, &[], Some(self.horizon_ms())).map(Rest::Part),
-            Some(horizon_ms) if self.compaction.now_ms.0 < horizon_ms => Ok(Rest::Whole),
+            Some(horizon_ms) if !self.has_passed(view, horizon_ms) => Ok(Rest::Whole),
             // It is all that is left of its producer: the epoch that fences earlier ones.
             Some(_) if self.is_of_active_producer(view) => Ok(Rest::Whole),
             Some(_) => Ok(self.header_or_nothing(view)),
@@ -67,9 +68,9 @@ impl Retention<'_> {
         if kalda_records::placeholder::hides_keys(view) {
             return Ok(Rest::Whole);
         }
-        let now_ms = self.compaction.now_ms;
         let horizon_ms = view.delete_horizon_ms();
-        let keeps_tombstones = horizon_ms.is_none_or(|horizon_ms| now_ms.0 < horizon_ms);
+        let keeps_tombstones =
+            horizon_ms.is_none_or(|horizon_ms| !self.has_passed(view, horizon_ms));
         let mut dropped = Vec::new();
         let mut kept = 0_i32;
         let mut has_tombstone = false;
@@ -93,6 +94,13 @@ impl Retention<'_> {
         }
         let horizon_ms = if needs_horizon { Some(self.horizon_ms()) } else { horizon_ms };
         self.rebuild(view, &dropped, horizon_ms).map(Rest::Part)
+    }
+
+    fn has_passed(&self, view: &BatchView<'_>, horizon_ms: i64) -> bool {
+        let Compaction { now_ms, follower_clock, config, .. } = self.compaction;
+        now_ms.0 >= horizon_ms
+            && follower_clock
+                .is_none_or(|it| it.confirms(view, WallMs(horizon_ms), config.delete_retention_ms))
     }
 
     fn horizon_ms(&self) -> i64 {
