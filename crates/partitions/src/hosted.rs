@@ -67,6 +67,7 @@ use crate::fetcher_inbox::Inbox;
 use crate::isr_changes::IsrChanges;
 use crate::leases::{Lease, Leases};
 use crate::open_files::PartitionFiles;
+use crate::producer_budget::{ProducerBudget, Share};
 use crate::topic_settings::{TopicSettings, Writer};
 use damage::Damage;
 use handover::Handover;
@@ -137,6 +138,8 @@ pub struct Hosting {
     pub damages: Arc<Damages>,
     /// Lets the leader acknowledge alone.
     pub leases: Arc<Leases>,
+    /// Limits the memory of producer ids.
+    pub producer_budget: Arc<ProducerBudget>,
     /// The monotonic clock.
     pub now_ms: MonotonicMs,
 }
@@ -171,6 +174,7 @@ struct State {
     is_settled: bool,
     verifications: Verifications,
     producer_expiry: expiry::ProducerExpiry,
+    producer_share: Share,
     /// Only a compacted log has one.
     follower_clock: Option<Box<FollowerClock>>,
     handover: Handover,
@@ -220,6 +224,7 @@ impl HostedPartition {
             is_settled: true,
             verifications: Verifications::default(),
             producer_expiry: expiry::ProducerExpiry::default(),
+            producer_share: Share::of(hosting.producer_budget),
             follower_clock: None,
             handover: Handover::default(),
             tier_reads: 0,

@@ -14,7 +14,6 @@ use super::{AppendRefused, HostedPartition, State};
 
 #[derive(Debug, Default)]
 pub(super) struct ProducerExpiry {
-    refuses_new: bool,
     /// The log end offset at the last expiry, and since when it is known.
     idle: Option<(Offset, MonotonicMs)>,
 }
@@ -64,21 +63,19 @@ impl HostedPartition {
         }
         state.log.expire_producers(now_ms);
     }
-
-    /// Refuses new producers until the next call, if the known ones have more than `bytes_max`. Returns whether
-    /// it does.
-    pub fn limit_producers(&self, bytes_max: usize) -> bool {
-        let mut state = self.state.lock();
-        state.producer_expiry.refuses_new = state.log.producers().size_bytes() > bytes_max;
-        state.producer_expiry.refuses_new
-    }
 }
 
 impl State {
+    #[inline]
+    pub(super) fn count_producers(&mut self) {
+        let bytes = if self.gone.is_none() { self.log.producers().size_bytes() } else { 0 };
+        self.producer_share.set(bytes);
+    }
+
     /// Batches without a sequence pass: those of plain producers, and the offsets in a transaction.
     #[inline]
     pub(super) fn check_producer_limit(&self, batch: &BatchFacts) -> Result<(), AppendRefused> {
-        if !self.producer_expiry.refuses_new
+        if !self.producer_share.is_used_up()
             || batch.producer_id.0 < 0
             || batch.base_sequence == NO_SEQUENCE
             || self.log.producers().entry(batch.producer_id).is_some()

@@ -187,6 +187,7 @@ impl Drop for StateGuard<'_> {
         if self.lock.has_changes.load(Ordering::Acquire) {
             self.apply_changes();
         }
+        self.state.count_producers();
         if self.state.log.take_flush_request()
             && let Some(owner) = self.lock.owner.upgrade()
         {

@@ -45,12 +45,23 @@ fn a_follower_whose_clock_is_ahead_keeps_records_and_producers() {
 #[test]
 fn at_the_limit_new_producers_wait_and_known_ones_stay_idempotent() {
     let leader = Replica::new(ONE, &led_by(ONE, 0, &[ONE]));
+    leader.producer_budget.set_bytes_max(1);
     send(&leader, 7, 0).unwrap();
-    assert!(leader.hosted.limit_producers(1));
     assert_eq!(send(&leader, 8, 0), Err(ErrorCode::NotEnoughReplicas));
     assert_eq!([0, 1].map(|sequence| send(&leader, 7, sequence)), [Ok(()); 2]);
     leader.store(b"without an id");
     assert_eq!(leader.offsets().2, 3);
-    assert!(!leader.hosted.limit_producers(1000));
+    leader.producer_budget.set_bytes_max(1000);
     send(&leader, 8, 0).unwrap();
+}
+
+#[test]
+fn a_burst_of_producers_ends_at_the_limit_and_a_deleted_partition_frees_its_share() {
+    let leader = Replica::new(ONE, &led_by(ONE, 0, &[ONE]));
+    send(&leader, 0, 0).unwrap();
+    let of_one = leader.hosted.with_log(|log, _| log.producers().size_bytes()).unwrap();
+    leader.producer_budget.set_bytes_max(10 * of_one);
+    assert_eq!((1..100).filter(|id| send(&leader, *id, 0).is_ok()).count(), 10);
+    leader.hosted.retire(ErrorCode::UnknownTopicOrPartition);
+    assert!(!leader.producer_budget.is_exceeded());
 }

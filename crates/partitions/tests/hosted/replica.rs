@@ -23,7 +23,9 @@ use kalda_partitions::hosted::{
 use kalda_partitions::leases::Leases;
 use kalda_partitions::open_files::OpenFiles;
 use kalda_partitions::topic_settings::BrokerWide;
-use kalda_partitions::{Damages, DataDirectory, HostedPartition, IsrChanges, TopicSettings};
+use kalda_partitions::{
+    Damages, DataDirectory, HostedPartition, IsrChanges, ProducerBudget, TopicSettings,
+};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchBuilder, BatchIter, BatchOptions, Producer};
 use kalda_replication::Acks;
@@ -47,6 +49,7 @@ pub(crate) struct Replica {
     pub(crate) damages: Arc<Damages>,
     pub(crate) isr_changes: Arc<IsrChanges>,
     pub(crate) leases: Arc<Leases>,
+    pub(crate) producer_budget: Arc<ProducerBudget>,
     pub(crate) hosted: Arc<HostedPartition>,
     /// The reasons for which the log directory went offline.
     pub(crate) offline: Arc<Mutex<Vec<String>>>,
@@ -152,6 +155,7 @@ impl Replica {
         let (path, config) = (Path::new("/data/t-0"), Arc::clone(&settings.log));
         let (isr_changes, damages) = (Arc::<IsrChanges>::default(), Arc::<Damages>::default());
         let leases = Leases::new(Arc::clone(&clock) as _, 30_000);
+        let producer_budget = ProducerBudget::new(usize::MAX);
         let hosting = Hosting {
             topic: "t".into(),
             index: 0,
@@ -165,13 +169,26 @@ impl Replica {
             isr_changes: Arc::clone(&isr_changes),
             damages: Arc::clone(&damages),
             leases: Arc::clone(&leases),
+            producer_budget: Arc::clone(&producer_budget),
             now_ms: MonotonicMs(NOW_MS),
         };
         let hosted = HostedPartition::new(hosting, registration);
         directory.add(&hosted);
         hosted.queue_flush();
         threads.work();
-        Self { id, disk, clock, threads, directory, damages, isr_changes, leases, hosted, offline }
+        Self {
+            id,
+            disk,
+            clock,
+            threads,
+            directory,
+            damages,
+            isr_changes,
+            leases,
+            producer_budget,
+            hosted,
+            offline,
+        }
     }
 
     /// Makes every batch begin a new segment.

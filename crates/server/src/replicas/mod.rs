@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use kalda_metadata::PartitionRegistration;
 use kalda_partitions::open_files::OpenFiles;
-use kalda_partitions::{Damages, HostedPartition, IsrChanges, PartitionTable};
+use kalda_partitions::{Damages, HostedPartition, IsrChanges, PartitionTable, ProducerBudget};
 
 use crate::cluster::Cluster;
 use crate::config::connections::event_loops;
@@ -68,6 +68,7 @@ pub(crate) struct Replicas {
     pub(crate) keys: Keys,
     pub(crate) losses: Losses,
     pub(crate) producer_state: ProducerState,
+    pub(crate) producer_budget: Arc<ProducerBudget>,
     pub(crate) housekeeper: Housekeeper,
     pub(crate) space: Space,
     /// `None` without `remote.log.storage.system.enable`.
@@ -94,6 +95,7 @@ impl Replicas {
             keys: Keys::default(),
             losses: Losses::default(),
             producer_state: ProducerState::default(),
+            producer_budget: ProducerBudget::new(producer_state::bytes_max(node)),
             housekeeper: Housekeeper::default(),
             space: Space::default(),
             tier: Tier::new(cluster),

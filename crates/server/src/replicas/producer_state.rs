@@ -1,14 +1,9 @@
-//! Measures the memory of producer ids, and applies `producer.state.max.bytes`. The housekeeping calls it.
-//!
-//! Above the limit, only partitions with more than an equal share refuse new producers. So an application
-//! that creates a producer for each record stops its own topics, and not the others.
-
-use std::sync::Arc;
+//! Reports the memory of producer ids, and frees expired ones early above `producer.state.max.bytes`. The
+//! housekeeping calls it. The partitions enforce the limit themselves ([`kalda_partitions::ProducerBudget`]).
 
 use kalda_metadata::Image;
 use kalda_metadata::config::broker_key;
 use kalda_model::MonotonicMs;
-use kalda_partitions::HostedPartition;
 use parking_lot::Mutex;
 
 use crate::node::{Node, memory};
@@ -27,8 +22,6 @@ pub(crate) struct Usage {
     pub(crate) ids: usize,
     pub(crate) bytes: usize,
     pub(crate) refusing_partitions: usize,
-    /// The partitions that have producers.
-    partitions: usize,
     next_ms: Option<MonotonicMs>,
 }
 
@@ -49,45 +42,34 @@ pub(super) fn watch(replicas: &Replicas) {
         return;
     }
     let (all, bytes_max) = (replicas.partitions.all(), bytes_max(node));
-    let mut usage = Usage::of(&all);
-    if usage.bytes > bytes_max {
+    let budget = &replicas.producer_budget;
+    budget.set_bytes_max(bytes_max);
+    if budget.is_exceeded() {
         all.iter().for_each(|it| it.expire_producers(node.clock.wall_ms()));
-        usage = Usage::of(&all);
     }
-    let share = (usage.bytes > bytes_max).then(|| bytes_max / usage.partitions);
-    if share.is_some() || before.refusing_partitions > 0 {
-        let share = share.unwrap_or(usize::MAX);
-        let refusing: Vec<_> = all.iter().filter(|it| it.limit_producers(share)).collect();
-        usage.refusing_partitions = refusing.len();
-        match refusing.first() {
-            Some(first) if before.refusing_partitions == 0 => tracing::warn!(
-                "{} producer ids need more than {bytes_max} bytes: {} partitions, such as {}-{}, refuse new producers. Let applications reuse their producers, raise {BYTES_MAX}, or lower producer.id.expiration.ms",
-                usage.ids,
-                refusing.len(),
-                first.topic,
-                first.index
-            ),
-            Some(_) => {}
-            None => tracing::info!("all partitions take new producers again"),
-        }
+    let (mut usage, mut refusing) = (Usage::default(), Vec::new());
+    for partition in &all {
+        let _retired = partition.with_log(|log, _| {
+            usage.ids += log.producers().iter().len();
+            usage.bytes += log.producers().size_bytes();
+            refusing.extend(budget.refuses(log.producers().size_bytes()).then_some(partition));
+        });
+    }
+    usage.refusing_partitions = refusing.len();
+    match (refusing.first(), before.refusing_partitions) {
+        (Some(first), 0) => tracing::warn!(
+            "{} producer ids need more than {bytes_max} bytes: {} partitions, such as {}-{}, refuse new producers. Let applications reuse their producers, raise {BYTES_MAX}, or lower producer.id.expiration.ms",
+            usage.ids,
+            refusing.len(),
+            first.topic,
+            first.index
+        ),
+        (None, 1..) => tracing::info!("all partitions take new producers again"),
+        _ => {}
     }
     let every_ms = EVERY_MS.min(node.config.settings.housekeeping.producers_interval_ms);
     usage.next_ms = Some(now_ms + every_ms + all.len() as i64 / 4);
     *replicas.producer_state.lock() = usage;
-}
-
-impl Usage {
-    fn of(partitions: &[Arc<HostedPartition>]) -> Self {
-        let mut usage = Self::default();
-        for partition in partitions {
-            let _retired = partition.with_log(|log, _| {
-                usage.ids += log.producers().iter().len();
-                usage.bytes += log.producers().size_bytes();
-                usage.partitions += usize::from(!log.producers().is_empty());
-            });
-        }
-        usage
-    }
 }
 
 fn setting<T: std::str::FromStr>(node: &Node, image: &Image, name: &str) -> Option<T> {

@@ -468,6 +468,7 @@ pub(crate) fn host(
         isr_changes: Arc::clone(&broker.replicas.isr_changes),
         damages: Arc::clone(&broker.replicas.damages),
         leases: Arc::clone(&broker.cluster.leases),
+        producer_budget: Arc::clone(&broker.replicas.producer_budget),
         now_ms: broker.node.clock.monotonic_ms(),
     };
     let hosted = HostedPartition::new(hosting, &topic.partitions[&index]);
