@@ -167,6 +167,7 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
             deleted.push(Arc::clone(&topic.name));
         }
     }
+    broker.replicas.tier.iter().for_each(|tier| tier.on_published());
     runtime::on_metadata(&broker.coordinators, changes);
     if !deleted.is_empty() {
         broker.coordinators.groups.on_topics_deleted(&broker.coordinators, &deleted);

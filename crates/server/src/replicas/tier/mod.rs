@@ -35,6 +35,7 @@ pub(crate) mod diskless;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use kalda_bucket::BucketError;
@@ -98,6 +99,8 @@ pub(crate) struct Tier {
     damage_lines: LogLimit,
     /// Starts a round before its time.
     due: Notify,
+    /// Whether the metadata that is being applied needs a round.
+    is_due_with_image: AtomicBool,
 }
 
 /// Why work on the tier has failed.
@@ -167,6 +170,7 @@ impl Tier {
             fetch_quota: SharedQuota::new(settings.fetch_window),
             damage_lines: LogLimit::default(),
             due: Notify::new(),
+            is_due_with_image: AtomicBool::new(false),
             node: Arc::clone(node),
             cluster: Arc::clone(cluster),
             settings,

@@ -75,7 +75,7 @@ impl Tier {
     pub(crate) fn take_beginning(&self, key: PartitionKey) -> Option<Beginning> {
         let mut awaited = self.awaited.0.lock();
         if !awaited.contains_key(&key) {
-            self.due.notify_one();
+            self.due_with_image();
         }
         let found = awaited.entry(key).or_default().take()?;
         awaited.remove(&key);

@@ -127,7 +127,7 @@ impl Tier {
         let leads = hosted.with_state(|_, state| state.is_leader()) == Some(true);
         if leads && (hosted.is_tiered() || hosted.deletes_tier()) {
             self.ledger.deleted.lock().insert(key_of(hosted));
-            self.due.notify_one();
+            self.due_with_image();
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kalda_metadata::{DISKLESS_ENABLE, Image, TopicImage};
@@ -26,10 +27,22 @@ const PARTITIONS_PER_TURN: usize = 64;
 const GATHER: Duration = Duration::from_millis(500);
 
 impl Tier {
+    /// Asks for a round while new metadata is being applied. One that began now would read the old image.
+    pub(super) fn due_with_image(&self) {
+        self.is_due_with_image.store(true, Ordering::Release);
+    }
+
+    /// Called when the node has published the metadata that it has applied.
+    pub(crate) fn on_published(&self) {
+        if self.is_due_with_image.swap(false, Ordering::AcqRel) {
+            self.due.notify_one();
+        }
+    }
+
     /// Called before a leader gets new metadata. One that is elected must not wait a whole interval.
     pub(crate) fn on_led(&self, hosted: &HostedPartition) {
         if hosted.is_tiered() && hosted.with_state(|_, state| state.is_leader()) == Some(false) {
-            self.due.notify_one();
+            self.due_with_image();
         }
     }
 
@@ -37,7 +50,7 @@ impl Tier {
     pub(crate) fn on_topic_changed(&self, image: &Image, topic: &TopicImage) {
         let is_in_store = [TIER_ENABLE, DISKLESS_ENABLE].iter().any(|it| is_on(image, topic, it));
         if is_in_store || self.described.lock().contains_key(&topic.id) {
-            self.due.notify_one();
+            self.due_with_image();
         }
     }
 
@@ -45,7 +58,7 @@ impl Tier {
     pub(crate) fn on_partitions_changed(&self, topic: &TopicImage) {
         let described = self.described.lock().get(&topic.id).map(|it| it.0.partitions);
         if described.is_some_and(|count| usize::try_from(count) != Ok(topic.partitions.len())) {
-            self.due.notify_one();
+            self.due_with_image();
         }
     }
 

@@ -19,7 +19,7 @@ impl Tier {
     /// Called before a replica gets new settings. A conversion must not wait a whole interval.
     pub(crate) fn on_topic_settings(&self, hosted: &HostedPartition, settings: &TopicSettings) {
         if hosted.is_diskless() && !settings.is_diskless {
-            self.due.notify_one();
+            self.due_with_image();
         }
     }
 }
