@@ -31,14 +31,14 @@ mod waits;
 mod watch;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 
 use kalda_metadata::PartitionRegistration;
 use kalda_model::{BrokerId, LeaderEpoch, MonotonicMs, Offset, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_replication::{Acks, Effects, Metadata, NewRole, Partition, Refused};
-use kalda_storage::{Log, LogConfig, Route};
+use kalda_storage::{FollowerClock, Log, LogConfig, Route};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
 pub use append::{AppendRefused, Appending};
@@ -67,6 +67,7 @@ use crate::fetcher_inbox::Inbox;
 use crate::isr_changes::IsrChanges;
 use crate::leases::{Lease, Leases};
 use crate::open_files::PartitionFiles;
+use crate::producer_budget::{ProducerBudget, Share};
 use crate::topic_settings::{TopicSettings, Writer};
 use damage::Damage;
 use handover::Handover;
@@ -96,6 +97,10 @@ pub struct HostedPartition {
     is_queued: AtomicBool,
     /// Whether the topic is diskless, and the number of batches on their way to the store.
     gathering: AtomicU32,
+    /// The id for [`HostedPartition::followed`], or [`BrokerId::NONE`]. Written under the lock.
+    followed: AtomicI32,
+    /// The number of patches so far. Written under the lock.
+    patches: AtomicU32,
     /// Notified when a flush has ended.
     flush_ended: Condvar,
     /// Held while segments are replaced, and by code that relies on their staying the same.
@@ -133,6 +138,8 @@ pub struct Hosting {
     pub damages: Arc<Damages>,
     /// Lets the leader acknowledge alone.
     pub leases: Arc<Leases>,
+    /// Limits the memory of producer ids.
+    pub producer_budget: Arc<ProducerBudget>,
     /// The monotonic clock.
     pub now_ms: MonotonicMs,
 }
@@ -167,6 +174,9 @@ struct State {
     is_settled: bool,
     verifications: Verifications,
     producer_expiry: expiry::ProducerExpiry,
+    producer_share: Share,
+    /// Only a compacted log has one.
+    follower_clock: Option<Box<FollowerClock>>,
     handover: Handover,
     /// The number of reads from the tier that have ended.
     tier_reads: u32,
@@ -182,6 +192,8 @@ struct State {
     flush_begun_us: i64,
     /// Another flusher came in the meantime, or more records.
     flush_again: bool,
+    /// The descriptors of its files are needed, so a sync of the journal is not enough.
+    must_sync_files: bool,
     /// Set after the partition was deleted or its directory failed: the error for all requests.
     gone: Option<ErrorCode>,
 }
@@ -212,6 +224,8 @@ impl HostedPartition {
             is_settled: true,
             verifications: Verifications::default(),
             producer_expiry: expiry::ProducerExpiry::default(),
+            producer_share: Share::of(hosting.producer_budget),
+            follower_clock: None,
             handover: Handover::default(),
             tier_reads: 0,
             damage: Damage::default(),
@@ -221,6 +235,7 @@ impl HostedPartition {
             is_flushing: false,
             flush_begun_us: 0,
             flush_again: false,
+            must_sync_files: false,
             gone: None,
         };
         let files = hosting.files;
@@ -234,6 +249,8 @@ impl HostedPartition {
             settings: RwLock::new(settings),
             is_queued: AtomicBool::new(false),
             gathering: AtomicU32::new(0),
+            followed: AtomicI32::new(BrokerId::NONE.0),
+            patches: AtomicU32::new(0),
             flush_ended: Condvar::new(),
             rewriting: Mutex::default(),
             isr_changes: hosting.isr_changes,
@@ -280,6 +297,7 @@ impl HostedPartition {
             is_recovering: registration.leader_recovery_state != 0,
         };
         let effects = state.partition.on_metadata(&metadata, now_ms);
+        self.note_followed(state);
         match effects.new_role {
             // The epoch start must be in the log before any request is served.
             Some(NewRole::Leader(epoch)) => state.log.assign_epoch_start(epoch),
@@ -321,6 +339,7 @@ impl HostedPartition {
     pub fn retire(&self, error: ErrorCode) {
         let mut state = self.state.lock();
         state.gone = Some(error);
+        self.note_followed(&state);
         state.handover = Handover::default();
         let State { produce_waits, start_waits, .. } = &mut *state;
         for wait in produce_waits.drain(..).chain(start_waits.drain(..)) {

@@ -8,13 +8,12 @@ use kalda_model::{MonotonicMs, Offset, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchFacts, NO_SEQUENCE};
 use kalda_replication::Partition;
-use kalda_storage::Log;
+use kalda_storage::{Compaction, Log};
 
 use super::{AppendRefused, HostedPartition, State};
 
 #[derive(Debug, Default)]
 pub(super) struct ProducerExpiry {
-    refuses_new: bool,
     /// The log end offset at the last expiry, and since when it is known.
     idle: Option<(Offset, MonotonicMs)>,
 }
@@ -30,6 +29,24 @@ pub fn retention_end(log: &Log, partition: &Partition) -> Offset {
 }
 
 impl HostedPartition {
+    /// The next compaction, if one is worth it.
+    pub fn plan_compaction(&self, now_ms: WallMs) -> Result<Option<Compaction>, ErrorCode> {
+        let mut state = self.serving()?;
+        let State { log, partition, follower_clock, .. } = &mut *state;
+        if !log.config().cleanup_policy.compact {
+            return Ok(None);
+        }
+        // A leader observes too, because it may follow later.
+        let (clock, high_watermark) =
+            (follower_clock.get_or_insert_default(), partition.high_watermark());
+        let observed = clock.observe(log, now_ms, self.directory().now_ms());
+        let planned = observed.and_then(|()| match partition.is_leader() {
+            true => log.plan_compaction(high_watermark, now_ms),
+            false => log.plan_follower_compaction(**clock, high_watermark, now_ms),
+        });
+        planned.map_err(|error| self.on_error(&mut state, &error))
+    }
+
     /// Removes the producers that have not written for `producer.id.expiration.ms`.
     pub fn expire_producers(&self, mut now_ms: WallMs) {
         let monotonic_ms = self.directory().now_ms();
@@ -46,21 +63,19 @@ impl HostedPartition {
         }
         state.log.expire_producers(now_ms);
     }
-
-    /// Refuses new producers until the next call, if the known ones have more than `bytes_max`. Returns whether
-    /// it does.
-    pub fn limit_producers(&self, bytes_max: usize) -> bool {
-        let mut state = self.state.lock();
-        state.producer_expiry.refuses_new = state.log.producers().size_bytes() > bytes_max;
-        state.producer_expiry.refuses_new
-    }
 }
 
 impl State {
+    #[inline]
+    pub(super) fn count_producers(&mut self) {
+        let bytes = if self.gone.is_none() { self.log.producers().size_bytes() } else { 0 };
+        self.producer_share.set(bytes);
+    }
+
     /// Batches without a sequence pass: those of plain producers, and the offsets in a transaction.
     #[inline]
     pub(super) fn check_producer_limit(&self, batch: &BatchFacts) -> Result<(), AppendRefused> {
-        if !self.producer_expiry.refuses_new
+        if !self.producer_share.is_used_up()
             || batch.producer_id.0 < 0
             || batch.base_sequence == NO_SEQUENCE
             || self.log.producers().entry(batch.producer_id).is_some()

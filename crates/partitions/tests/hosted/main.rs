@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod aliases;
+mod compacting;
 mod damage;
 mod erasing;
 mod expiry;
@@ -11,6 +12,7 @@ mod files;
 mod following;
 mod handover;
 mod leading;
+mod locking;
 mod replica;
 mod shortages;
 mod threads;

@@ -167,6 +167,7 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
             deleted.push(Arc::clone(&topic.name));
         }
     }
+    broker.replicas.tier.iter().for_each(|tier| tier.on_published());
     runtime::on_metadata(&broker.coordinators, changes);
     if !deleted.is_empty() {
         broker.coordinators.groups.on_topics_deleted(&broker.coordinators, &deleted);
@@ -468,6 +469,7 @@ pub(crate) fn host(
         isr_changes: Arc::clone(&broker.replicas.isr_changes),
         damages: Arc::clone(&broker.replicas.damages),
         leases: Arc::clone(&broker.cluster.leases),
+        producer_budget: Arc::clone(&broker.replicas.producer_budget),
         now_ms: broker.node.clock.monotonic_ms(),
     };
     let hosted = HostedPartition::new(hosting, &topic.partitions[&index]);
