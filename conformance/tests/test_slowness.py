@@ -7,7 +7,7 @@ import pytest
 from checks.backups import Scene
 from checks.checks import CONFLUENT_KAFKA, KAFKA_CLIENTS
 from checks.java_clients import java
-from checks.slowness import checks
+from checks.slowness import checks, lookups
 from checks.slowness.checks import Programs
 from checks.slowness.rig import Cluster, Shape
 from fixtures.cache import ROOM, Cache
@@ -38,6 +38,12 @@ def test_trouble(
     check: Callable[[Cluster, Programs], None], shape: Shape, programs: Programs, scene: Scene, stack: contextlib.ExitStack
 ) -> None:
     check(Cluster(stack, scene.cache, scene.binary, scene.directory, shape), programs)
+
+
+@pytest.mark.full
+def test_slow_lookups(shape: Shape, programs: Programs, scene: Scene, stack: contextlib.ExitStack) -> None:
+    named = lookups.named(stack, scene.directory, shape)
+    lookups.lookups(Cluster(stack, scene.cache, scene.binary, scene.directory, named), programs)
 
 
 @pytest.mark.full

@@ -19,6 +19,9 @@ class Shape:
     has_own_controllers: bool
     disk: DiskKind
     settings: tuple[str, ...] = ()
+    # `{}` stands for the id of the node.
+    host: str = "127.0.0.1"
+    launcher: tuple[str, ...] = ()
 
 
 class Cluster:
@@ -36,9 +39,9 @@ class Cluster:
             settings = [
                 f"node.id={id}",
                 "process.roles=" + ",".join(role for role, _, _ in own),
-                "listeners=" + ",".join(f"{name}://127.0.0.1:{ports[id]}" for _, name, ports in own),
+                "listeners=" + ",".join(f"{name}://{shape.host.format(id)}:{ports[id]}" for _, name, ports in own),
                 "controller.listener.names=CONTROLLER",
-                "controller.quorum.voters=" + ",".join(f"{voter}@127.0.0.1:{port}" for voter, port in controllers.items()),
+                "controller.quorum.voters=" + ",".join(f"{it}@{shape.host.format(it)}:{controllers[it]}" for it in voters),
                 f"metrics.listener=127.0.0.1:{self.metrics[id]}",
                 f"log.dirs={disk.path / 'data'}",
                 "min.insync.replicas=2",
@@ -46,7 +49,7 @@ class Cluster:
                 "schema.registry.listener=",
                 *shape.settings,
             ]
-            command = [binary, "start", *(part for setting in settings for part in ("--override", setting))]
+            command = [*shape.launcher, binary, "start", *(part for setting in settings for part in ("--override", setting))]
             self.processes[id] = stack.enter_context(started(command, directory / str(id) / "log"))
         until("three brokers serve", lambda: "3 of 3" in self.kalda("cluster", "health").stdout)
 
