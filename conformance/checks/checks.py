@@ -27,7 +27,7 @@ def all_checks():
     return [
         *go_clients.sarama(SARAMA),
         *go_clients.kafka_go(KAFKA_GO),
-        *old_clients.checks(OLD_KAFKA_CLIENTS, KAFKA_NODE, NO_KAFKA, PYKAFKA),
+        *full(old_clients.checks(OLD_KAFKA_CLIENTS, KAFKA_NODE, NO_KAFKA, PYKAFKA)),
         *java_clients.checks(KAFKA_CLIENTS),
         *share_groups.checks(KAFKA_CLIENTS[-1], FRANZ_GO, CONFLUENT_KAFKA),
         *streams.checks(KAFKA_TOOLS, KAFKA_CLIENTS[-1]),

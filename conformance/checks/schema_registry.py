@@ -13,7 +13,7 @@ import threading
 from fixtures import cluster
 from fixtures.broker import READY_SECONDS_MAX, free_ports
 from fixtures.cache import ROOM
-from fixtures.check import Check, expect, expect_contains
+from fixtures.check import Check, Full, expect, expect_contains
 
 from . import web_console
 
@@ -42,9 +42,9 @@ def checks(confluent, kafkajs):
 
     works = {
         f"serializers of confluent-kafka {confluent}, and a topic that checks their ids": python,
-        " and ".join(NODE_CLIENTS): javascript,
-        f"serializers of confluent-kafka-go {CONFLUENT_GO}, and sr of franz-go": go,
-        "versions and a change in Chromium": lambda rig: page(rig, kafkajs),
+        " and ".join(NODE_CLIENTS): Full(javascript),
+        f"serializers of confluent-kafka-go {CONFLUENT_GO}, and sr of franz-go": Full(go),
+        "versions and a change in Chromium": Full(lambda rig: page(rig, kafkajs)),
         "logins, ACLs and ten writers on three nodes whose leaders are killed": failover,
     }
     return [Check("schema registry", what, work, needs_binary=True, alone=work is failover) for what, work in works.items()]

@@ -7,7 +7,7 @@ import tempfile
 
 from fixtures.broker import free_ports, started
 from fixtures.cache import ROOM
-from fixtures.check import Check, expect, expect_contains
+from fixtures.check import Check, expect, expect_contains, full
 from fixtures.issuer import AUDIENCE, SECRET, issuing
 
 from .java_clients import java
@@ -93,11 +93,13 @@ def checks(tools, sarama, kafka_go, franz, kafkajs, python):
 
         return Check(client, f"SASL_SSL: {what}", run, needs_binary=True)
 
-    yield check(f"kafka tools {tools}", "users, ACLs, refusals, console clients", kafka_tools)
-    yield check(f"kafka tools {tools}", "a client certificate instead of a login", client_certificate)
-    yield check(f"kafka tools {tools}", "delegation tokens", delegation_tokens)
-    yield check(f"kafka tools {tools}", "a new key store for a running node", new_key_store)
-    yield check(f"kafka tools {tools}", "OAUTHBEARER with a token from an issuer", token_of_an_issuer)
+    yield from full([
+        check(f"kafka tools {tools}", "users, ACLs, refusals, console clients", kafka_tools),
+        check(f"kafka tools {tools}", "a client certificate instead of a login", client_certificate),
+        check(f"kafka tools {tools}", "delegation tokens", delegation_tokens),
+        check(f"kafka tools {tools}", "a new key store for a running node", new_key_store),
+        check(f"kafka tools {tools}", "OAUTHBEARER with a token from an issuer", token_of_an_issuer),
+    ])
     every = ", ".join(MECHANISMS)
     yield check(f"franz-go {franz}", f"{every}, a wrong password", franz_go(franz))
     yield check(f"kafkajs {kafkajs}", f"{every}, a wrong password", kafkajs_client(kafkajs))

@@ -1,6 +1,6 @@
 """Share groups (KIP-932) with Apache Kafka's Java client and tools, franz-go and confluent-kafka (librdkafka)."""
 from fixtures.cache import ROOM
-from fixtures.check import Check, expect, expect_contains
+from fixtures.check import Check, expect, expect_contains, full
 
 from .group_tools import lines, produce
 from .java_clients import java
@@ -18,7 +18,7 @@ def checks(java_version, franz, confluent):
     yield Check(f"franz-go {franz}", what, franz_go(franz))
     for name, what in CONFLUENT_CHECKS.items():
         yield Check(f"confluent-kafka {confluent}", what, librdkafka(confluent, name))
-    yield tool_check("kafka-share-groups", java_version, "and kafka-console-share-consumer: the same output as Kalda's", group_tools, {})
+    yield from full([tool_check("kafka-share-groups", java_version, "and kafka-console-share-consumer: the same output as Kalda's", group_tools, {})])
 
 
 def java_client(version):

@@ -30,7 +30,7 @@ def programs(cache: Cache) -> Programs:
 
 @pytest.fixture(params=first_in_gate(["combined", "separate"]))
 def shape(request: pytest.FixtureRequest) -> Shape:
-    return Shape(request.param == "separate", DiskKind(request.config.option.file_system))
+    return Shape(request.param == "separate", DiskKind(request.config.option.file_system, is_preallocated=True))
 
 
 @pytest.mark.parametrize("check", first_in_gate([checks.hanging_disk, checks.slow_disk, checks.pauses, checks.rolls]))
