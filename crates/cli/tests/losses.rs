@@ -107,8 +107,14 @@ fn a_loss_is_reported_across_restarts_until_it_is_accepted() {
     let rescued = broker.client().read_all("rescued", 0, 0);
     assert_eq!((rescued.len(), &rescued[0].value[..]), (3, &b"value 3"[..]));
     fs::write(home.path("node.properties"), "log.dirs=a").unwrap();
-    assert!(home.run("storage leftovers -c node.properties", 0).contains(".quarantine: a journal"));
-    home.run("storage leftovers -c node.properties --remove all", 0);
+    let leftovers =
+        |options| home.run(&format!("storage leftovers -c node.properties {options}"), 0);
+    // Scripts of earlier releases know only directories.
+    assert_eq!(leftovers("--json").trim(), "[]");
+    assert_eq!(leftovers("--keep kept") + &leftovers("--remove all"), "");
+    assert!(leftovers("--journals").contains(".quarantine: a journal"));
+    leftovers("--journals --remove all");
+    assert_eq!(leftovers("--journals --json").trim(), "[]");
     home.ask(&broker, "cluster accept-loss --topic busy", 0);
     home.ask(&broker, "cluster health", 1);
     home.ask(&broker, "cluster accept-loss --all", 0);

@@ -1,6 +1,6 @@
 //! `storage leftovers`: lists, keeps or removes the directories of partitions that a node does not
-//! use: those that the metadata does not contain, and those of interrupted moves. It does the same for
-//! quarantined journals. The node may be running.
+//! use: those that the metadata does not contain, and those of interrupted moves. With `--journals`, it does
+//! the same for quarantined journals instead. The node may be running.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use kalda_storage::journal::FileName;
 use kalda_storage::{LogDirectory, StorageError};
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::options::{Format, Parsed};
-use kalda_tools::output::print_line;
+use kalda_tools::output::{complain, print_line};
 use kalda_tools::set_aside::{FUTURE, partition_of};
 use serde_json::json;
 
@@ -31,7 +31,14 @@ struct Leftover {
 
 /// Runs the command.
 pub(super) fn run(parsed: &Parsed, config: &BrokerConfig) -> Outcome {
-    let found = find(config)?;
+    let wants_journals = parsed.has("journals");
+    let (found, others): (Vec<_>, Vec<_>) =
+        find(config)?.into_iter().partition(|it| it.partition.is_none() == wants_journals);
+    if !wants_journals && !others.is_empty() {
+        complain!(
+            "Quarantined journals are left out. They may have the last copy of records: --journals lists them."
+        );
+    }
     if let Some(name) = parsed.value("remove")? {
         for leftover in select(&found, name)? {
             remove(&leftover.path).map_err(|error| failed(&leftover.path, &error))?;
@@ -44,10 +51,14 @@ pub(super) fn run(parsed: &Parsed, config: &BrokerConfig) -> Outcome {
     }
     match Format::of(parsed)? {
         Format::Data(encoding) => {
-            let one = |it: &Leftover| {
-                let (path, partition) =
-                    (it.path.display().to_string(), it.partition.as_ref().map(ToString::to_string));
-                json!({ "path": path, "partition": partition, "bytes": it.bytes })
+            let one = |Leftover { path, partition, bytes }: &Leftover| {
+                let path = path.display().to_string();
+                match partition {
+                    Some(it) => {
+                        json!({ "path": path, "partition": it.to_string(), "bytes": bytes })
+                    }
+                    None => json!({ "path": path, "bytes": bytes }),
+                }
             };
             encoding.print(&found.iter().map(one).collect())
         }
@@ -60,24 +71,23 @@ fn list(found: &[Leftover]) -> Outcome {
         let what = partition.as_ref().map_or("a journal".to_owned(), ToString::to_string);
         print_line(&format!("{}: {what}, {bytes} bytes", path.display()))?;
     }
-    if found.is_empty() {
+    let Some(first) = found.first() else {
         return Ok(print_line("There are no leftovers.")?);
-    }
+    };
     let import = "kalda topic import --bootstrap-server HOST:PORT --log-dir";
-    if let Some(first) = found.iter().find(|it| it.partition.is_some()) {
-        print_line(&format!(
+    print_line(&match first.partition {
+        Some(_) => format!(
             "The cluster does not use them. To write the records to a topic: {import} {}",
             first.path.display()
-        ))?;
-    }
-    if let Some(first) = found.iter().find(|it| it.partition.is_none()) {
-        print_line(&format!(
+        ),
+        None => format!(
             "A journal may have records that the partitions lack. To write them to a topic: {import} {} --quarantined --to-topic NAME",
             first.path.with_file_name("TOPIC-PARTITION").display()
-        ))?;
-    }
+        ),
+    })?;
+    let flag = if first.partition.is_some() { "" } else { "--journals " };
     Ok(print_line(&format!(
-        "To move all to another directory: --keep DIRECTORY. To delete them: --remove {ALL}, or the name of one."
+        "To move all to another directory: {flag}--keep DIRECTORY. To delete them: {flag}--remove {ALL}, or the name of one."
     ))?)
 }
 

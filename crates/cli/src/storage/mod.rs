@@ -57,6 +57,12 @@ const TOOL: Commands = Commands {
                 "format: The initial controllers of a dynamic quorum. Use the same value on all nodes.",
                 Show::Yes,
             ),
+            (
+                "journals",
+                Arg::None,
+                "leftovers: Act on quarantined journals instead of directories.",
+                Show::Yes,
+            ),
             ("keep", Arg::Text("directory"), "leftovers: Move them to this directory.", Show::Yes),
             (
                 "metadata",

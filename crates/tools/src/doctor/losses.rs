@@ -12,7 +12,7 @@ pub(super) fn check(state: &ClusterState, target: &Target) -> Option<Vec<Finding
         let list = target.command("cluster losses", "");
         let fix = match alert["isCritical"] == true {
             true => format!(
-                "Start any stopped replica: it may have the records. Otherwise get them from a backup, from their producers, or from the files that `kalda storage leftovers -c server.properties` finds on the broker. `{}` lists all offsets. When you are done: {}",
+                "Start any stopped replica: it may have the records. Otherwise get them from a backup, from their producers, or from the files that `kalda storage leftovers -c server.properties --journals` finds on the broker. `{}` lists all offsets. When you are done: {}",
                 list.trim_end(),
                 target.command("cluster accept-loss", "--all")
             ),
