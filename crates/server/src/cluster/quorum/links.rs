@@ -24,8 +24,8 @@ pub(super) struct Links(Rc<RefCell<BTreeMap<BrokerId, Peer>>>);
 #[derive(Clone)]
 struct Peer {
     link: Link,
-    /// The epoch in which the process at the other end has shown that it has this node's history.
-    compared_in: Rc<Cell<Option<LeaderEpoch>>>,
+    /// What the history of the process at the other end was to this node's, and in which epoch.
+    compared: Rc<Cell<Option<(Compared, LeaderEpoch)>>>,
 }
 
 impl Links {
@@ -99,37 +99,48 @@ impl Links {
         }
         let timeout = cluster.node.config.settings.peers.quorum_timeout;
         let link = Link::open_for(cluster, host, *port, PeerListener::Controllers, timeout).await?;
-        let peer = Peer { link, compared_in: Rc::default() };
+        let peer = Peer { link, compared: Rc::default() };
         self.0.borrow_mut().insert(to, peer.clone());
         Ok(peer)
     }
 }
 
 impl Peer {
-    /// Fails if `request` would fetch metadata of another history.
+    /// Fails if `request` would fetch metadata of another history, or win a voter of one.
     async fn check_history(
         &self,
         cluster: &Cluster,
         address: &HostPort,
         request: &Request,
     ) -> Result<(), PeerError> {
-        let epoch = match request {
-            Request::Fetch(fetch) => fetch.epoch,
-            Request::FetchSnapshot(fetch) => fetch.epoch,
+        let last = self.compared.get();
+        let was_other = matches!(last, Some((Compared::Other, _)));
+        let (epoch, follows_pre_vote) = match request {
+            Request::Fetch(fetch) => (fetch.epoch, false),
+            Request::FetchSnapshot(fetch) => (fetch.epoch, false),
+            Request::Vote(vote) => (vote.epoch, !vote.pre_vote),
+            Request::BeginQuorumEpoch { epoch, .. } => (*epoch, true),
+            // These follow one of the above. A leader that stops has no time for another comparison.
+            _ if was_other => return Err(PeerError::NoController),
             _ => return Ok(()),
         };
-        if self.compared_in.get() == Some(epoch) {
+        // The comparison of a pre-vote serves its whole election. A delay after it would split more votes.
+        let is_recent = !was_other && last.is_some_and(|(_, then)| then.0 >= epoch.0 - 1);
+        if last == Some((Compared::Settled, epoch)) || follows_pre_vote && is_recent {
             return Ok(());
         }
-        match other_history::compare(cluster, &self.link).await? {
-            Compared::Settled => self.compared_in.set(Some(epoch)),
-            Compared::Open => {}
-            Compared::Other => return Err(PeerError::NoController),
-            Compared::OtherLeads => {
-                cluster.quorum.send(Event::OtherHistory(address.clone()));
-                return Err(PeerError::NoController);
-            }
+        let compared = other_history::compare(cluster, &self.link).await?;
+        self.compared.set(Some((compared, epoch)));
+        if compared != Compared::Other {
+            return Ok(());
         }
-        Ok(())
+        // Of two leaders, the one without a majority resigns, and ends at its next request.
+        let leads = matches!(request, Request::BeginQuorumEpoch { .. });
+        if !leads && other_history::object(cluster, &self.link).await? {
+            cluster.quorum.send(Event::OtherHistory(address.clone()));
+        } else if !was_other {
+            other_history::warn(cluster, address);
+        }
+        Err(PeerError::NoController)
     }
 }

@@ -1,8 +1,9 @@
-//! Keeps this node from fetching metadata of another history of its cluster.
+//! Keeps this node and its elections apart from another history of its cluster.
 //!
 //! Raft compares logs by epochs and offsets, and controllers on empty or old disks repeat both. So a node asks a
-//! controller for its life before it fetches.
+//! controller for its life before it fetches, requests a vote, or announces that it leads.
 
+use kalda_client::HostPort;
 use kalda_extensions::state::life::{self, Life, Relation};
 use kalda_model::{BrokerId, LeaderEpoch, Offset};
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
@@ -24,10 +25,8 @@ pub(super) enum Compared {
     Settled,
     /// The controller is behind, and may still continue in another way.
     Open,
-    /// It is another one, but the controller does not lead.
+    /// It is another one.
     Other,
-    /// It is another one, and the controller leads.
-    OtherLeads,
 }
 
 pub(super) async fn compare(cluster: &Cluster, link: &Link) -> Result<Compared, PeerError> {
@@ -43,22 +42,23 @@ pub(super) async fn compare(cluster: &Cluster, link: &Link) -> Result<Compared, 
     let text = link.call(&request).await?.kalda_result;
     Ok(match Life::parse(&text) {
         None if text.is_empty() => Compared::Settled,
-        Some(other) if own.contradicts(&other) => object(cluster, link).await?,
+        Some(other) if own.contradicts(&other) => Compared::Other,
         Some(other) if other.relation_to(&own.stamp()) == Relation::Past => Compared::Settled,
         Some(_) | None => Compared::Open,
     })
 }
 
 /// Sends a leader a fetch that no log matches. It then lists this node as an observer without a log end, which
-/// `cluster health` reports: the other history may not know the node at all.
-async fn object(cluster: &Cluster, link: &Link) -> Result<Compared, PeerError> {
+/// `cluster health` reports: the other history may not know the node at all. Returns whether the controller leads.
+pub(super) async fn object(cluster: &Cluster, link: &Link) -> Result<bool, PeerError> {
     let described = link.call(&describe_quorum()).await?;
     let mut parts = described.topics.iter().flat_map(|topic| &topic.partitions);
-    let Some(led) = parts.find(|part| part.error_code == 0) else { return Ok(Compared::Other) };
-    let epoch = LeaderEpoch(led.leader_epoch);
+    let led = parts.find(|part| part.error_code == 0);
+    let epoch = LeaderEpoch(led.map_or(0, |it| it.leader_epoch));
     // The fetch of a voter would keep that leader in office.
-    let is_voter = led.current_voters.iter().any(|it| it.replica_id == cluster.node.id.0);
-    let id = if is_voter { BrokerId::NONE } else { cluster.node.id };
+    let is_observer = led
+        .is_some_and(|led| led.current_voters.iter().all(|it| it.replica_id != cluster.node.id.0));
+    let id = if is_observer { cluster.node.id } else { BrokerId::NONE };
     let fetch = Request::Fetch(FetchRequest {
         replica: ReplicaKey { id, directory: None },
         epoch,
@@ -67,8 +67,19 @@ async fn object(cluster: &Cluster, link: &Link) -> Result<Compared, PeerError> {
         wait_ms_max: 0,
     });
     // This fails if the controller has another cluster id, which is no reason to stop.
-    wire::send(cluster, link, BrokerId(led.leader_id), &fetch).await?;
-    Ok(Compared::OtherLeads)
+    wire::send(cluster, link, led.map_or(BrokerId::NONE, |it| BrokerId(it.leader_id)), &fetch)
+        .await?;
+    Ok(led.is_some())
+}
+
+/// Neither history may have a majority. Then no node ends, and only this line names the way out.
+pub(super) fn warn(cluster: &Cluster, address: &HostPort) {
+    let own = cluster.history.newest(&cluster.node);
+    tracing::warn!(
+        "the controller at {address} has another history of this cluster than this node ({} topics at offset {}), so neither votes for the other or follows it. Mount the right volumes and start all controllers, or choose a history with `kalda storage rejoin --metadata` ({RUNBOOK})",
+        own.topics,
+        own.offset
+    );
 }
 
 /// The line with which this node ends. `sign` is how it has noticed.
