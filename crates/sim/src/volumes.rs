@@ -24,9 +24,13 @@ use records::{EARLY, RECENT, Values};
 use site::Site;
 
 /// Enough for the nodes that run to elect a leader and serve, before the next one starts.
-const START_GAP_MS: u64 = 5_000;
+const START_GAP_MS: u64 = 4_000;
+/// The time after that, in which they stamp their directories.
+const STAMP_MS: u64 = 1_000;
 /// A cluster that is not healthy after this time needs its operator.
 const SETTLE_MS: u64 = 15_000;
+/// So does one with a node that ends again after this many restarts.
+const RESTARTS_MAX: u64 = 3;
 /// Brokers report their stamps every 30 seconds. A power cut hides younger copies.
 const COPY_AGE_MS: u64 = 32_000;
 /// The clocks of a case continue after those of its past.
@@ -153,7 +157,10 @@ impl Comeback<'_> {
         self.held.extend(records::on_disks(&self.site, &self.past.acknowledged));
         self.topics.extend(records::in_metadata(&self.site));
         for (count, node) in nodes.iter().enumerate() {
-            self.site.run_until(START_GAP_MS, |_| count == 0);
+            if count > 0 {
+                self.site.run_until(START_GAP_MS, Site::waits_for_others);
+                self.site.run_until(STAMP_MS, |_| false);
+            }
             self.site.start(*node);
         }
         self.check(self.held.clone())
@@ -161,7 +168,12 @@ impl Comeback<'_> {
 
     /// Returns whether the cluster becomes healthy. Then it must serve `wanted`.
     fn check(&mut self, wanted: Values) -> Result<bool, String> {
-        let is_healthy = self.site.run_until(SETTLE_MS, Site::is_healthy);
+        let lives = Vec::from_iter(self.site.machines.iter().map(|it| it.lives()));
+        self.site.run_until(SETTLE_MS, |site| {
+            let mut restarts = site.machines.iter().zip(&lives).map(|(it, then)| it.lives() - then);
+            site.is_healthy() || restarts.any(|count| count > RESTARTS_MAX)
+        });
+        let is_healthy = self.site.is_healthy();
         let lacks = |what: &str, lacking: Values| match lacking.is_empty() {
             true => Ok(()),
             false => Err(format!("{what} {lacking:?}")),

@@ -1,13 +1,10 @@
 //! Clusters that come back on empty, old and late volumes. `docs/reliability.md` shows how to run all cases.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_sim::volumes::{Case, Ending, Layout, Outage, Past};
 
 use crate::{log_nodes, number};
-
-/// A prime above every count of cases, so its multiples visit each case once.
-const STRIDE: usize = 15_485_863;
 
 fn expect(layout: Layout, outage: Outage, cases: &[(&str, Ending)]) {
     let past = Past::of(layout, outage);
@@ -43,23 +40,37 @@ fn second_volumes_lead_again_when_they_are_back() {
     expect(Layout::TwoDirectories, Outage::Stop, &[("IL,IL,IL 123", Ending::Served)]);
 }
 
-/// `KALDA_SIM_CASES` is the largest number of cases for each layout and outage. `KALDA_SIM_LAYOUT` selects one layout,
-/// and `KALDA_SIM_CASE` one case, whose events are printed.
+#[test]
+fn the_first_cases_have_every_class_and_no_case_comes_twice() {
+    assert_eq!(Layout::ALL.map(Layout::classes), [64, 1_024, 81_920, 4_096]);
+    let layout = Layout::OneController;
+    let all = Vec::from_iter((0..layout.cases()).map(|it| layout.case(it).to_string()));
+    assert_eq!(BTreeSet::from_iter(&all).len(), all.len());
+    let without_ids = |case: &String| {
+        let (fates, order) = case.split_once(' ').unwrap();
+        let start = |id: u8| (id == b'1', fates.as_bytes()[2 * usize::from(id - b'1')]);
+        Vec::from_iter(order.bytes().map(start))
+    };
+    assert_eq!(BTreeSet::from_iter(all[..1_024].iter().map(without_ids)).len(), 1_024);
+}
+
+/// Plays `KALDA_SIM_CASES` cases for each layout and outage, from `KALDA_SIM_FIRST_CASE` on. `KALDA_SIM_LAYOUT` selects
+/// one layout, and `KALDA_SIM_CASE` one case, whose events are printed.
 #[test]
 #[ignore = "all cases take days"]
 fn every_combination_of_volumes_in_every_order() {
     let chosen = |name: &str, own: String| std::env::var(name).ok().is_none_or(|it| it == own);
     let only = std::env::var("KALDA_SIM_CASE").ok().map(|it| Case::parse(&it));
     let most = if only.is_some() { 1 } else { number("KALDA_SIM_CASES").unwrap_or(3) as usize };
+    let first = number("KALDA_SIM_FIRST_CASE").unwrap_or(0) as usize;
     let mut failures = 0;
     for layout in Layout::ALL.into_iter().filter(|it| chosen("KALDA_SIM_LAYOUT", format!("{it:?}")))
     {
         for outage in [Outage::Stop, Outage::PowerCut] {
             let (past, mut endings) = (Past::of(layout, outage), BTreeMap::<_, usize>::new());
             log_nodes();
-            for step in 1..=most.min(layout.cases()) {
-                let case =
-                    only.clone().unwrap_or_else(|| layout.case(step * STRIDE % layout.cases()));
+            for step in (first..layout.cases()).take(most) {
+                let case = only.clone().unwrap_or_else(|| layout.case(step));
                 let ending = past.play(&case, only.is_some());
                 if matches!(ending, Err(_) | Ok(Ending::Undetectable)) {
                     println!("{layout:?} after {outage:?}, {case}: {ending:?}");
@@ -69,7 +80,7 @@ fn every_combination_of_volumes_in_every_order() {
                     Err(_) => failures += 1,
                 }
             }
-            println!("{layout:?} after {outage:?}, of {} cases: {endings:?}", layout.cases());
+            println!("{layout:?} after {outage:?}, of {} classes: {endings:?}", layout.classes());
         }
     }
     assert_eq!(failures, 0);

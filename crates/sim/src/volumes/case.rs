@@ -36,6 +36,8 @@ pub(super) enum Fate {
 }
 
 const FATES: [Fate; 4] = [Fate::Intact, Fate::Empty, Fate::Old, Fate::Late];
+/// A prime above every count of classes. Its multiples visit each once, and make the first few a varied sample.
+const STRIDE: usize = 15_485_863;
 
 /// One way for a cluster to come back.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -58,19 +60,42 @@ impl Layout {
         FATES.len().pow((nodes * self.volumes().len()) as u32) * (1..=nodes).product::<usize>()
     }
 
-    /// The case with a number below [`Self::cases`].
+    /// The number of cases that differ in more than the ids of nodes with the same role.
     #[must_use]
-    pub fn case(self, mut number: usize) -> Case {
-        let mut digit = |base: usize| {
-            let digit = number % base;
-            number /= base;
+    pub fn classes(self) -> usize {
+        let roles = self.roles();
+        let renamings = roles.chunk_by(PartialEq::eq).flat_map(|equal| 1..=equal.len());
+        self.cases() / renamings.product::<usize>()
+    }
+
+    /// The case with a number below [`Self::cases`]. Each round of [`Self::classes`] numbers has one case of every
+    /// class. The ids vary within a round too, because the nodes have led and stopped in a certain order.
+    #[must_use]
+    pub fn case(self, number: usize) -> Case {
+        let (roles, classes) = (self.roles(), self.classes());
+        let mut class = number % classes * STRIDE % classes;
+        let mut renaming = number / classes + class % 101;
+        let digit = |number: &mut usize, base: usize| {
+            let digit = *number % base;
+            *number /= base;
             digit
         };
-        let mut nodes = Vec::from_iter(0..self.roles().len());
-        let of_node = |_| self.volumes().iter().map(|_| FATES[digit(FATES.len())]).collect();
-        let fates = nodes.iter().map(of_node).collect();
-        let order = (1..=nodes.len()).rev().map(|left| nodes.remove(digit(left))).collect();
-        Case { fates, order }
+        // A bit for each start: whether it is that of a node with another role than the first node.
+        let others = roles.iter().filter(|it| **it != roles[0]).count();
+        let patterns = (0..1_u32 << roles.len()).filter(|it| it.count_ones() as usize == others);
+        let patterns = Vec::from_iter(patterns);
+        let pattern = patterns[digit(&mut class, patterns.len())];
+        let mut waiting: [Vec<_>; 2] =
+            (0..roles.len()).partition(|it| roles[*it] == roles[0]).into();
+        let mut case = Case { fates: vec![Vec::new(); roles.len()], order: Vec::new() };
+        for start in 0..roles.len() {
+            let equal = &mut waiting[((pattern >> start) & 1) as usize];
+            let node = equal.remove(digit(&mut renaming, equal.len()));
+            let fate = |_| FATES[digit(&mut class, FATES.len())];
+            case.fates[node] = self.volumes().iter().map(fate).collect();
+            case.order.push(node);
+        }
+        case
     }
 
     pub(super) fn volumes(self) -> &'static [&'static str] {

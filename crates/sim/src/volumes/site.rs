@@ -13,6 +13,7 @@ use turmoil::Sim;
 use super::Layout;
 use crate::machine::Machine;
 use crate::network::Cuts;
+use crate::shape::Roles;
 use crate::store::SimStore;
 use crate::trace::Trace;
 use crate::workload::{HOST, Workload};
@@ -109,12 +110,24 @@ impl Site {
         outcome.take().flatten()
     }
 
+    /// Whether the nodes that were started have no majority of the controllers, or all serve under one.
+    pub(super) fn waits_for_others(&self) -> bool {
+        let is_started = |it: &&Machine| it.is_up() || it.ended().is_some();
+        let voters = self.machines.iter().filter(|it| it.place.roles != Roles::Broker);
+        2 * voters.clone().filter(is_started).count() <= voters.count()
+            || self.are_united(self.machines.iter().filter(is_started))
+    }
+
     /// Whether all nodes serve under one controller.
     pub(super) fn is_united(&self) -> bool {
+        self.are_united(self.machines.iter())
+    }
+
+    fn are_united<'a>(&self, mut nodes: impl Iterator<Item = &'a Machine>) -> bool {
         let mut active = self.machines.iter().filter_map(|it| it.observer()?.active_controller());
         let Some(epoch) = active.next() else { return false };
         let follows = |it: &Machine| it.image().is_some_and(|image| image.epoch == epoch);
-        self.machines.iter().all(|it| it.is_serving() && follows(it))
+        nodes.all(|it| it.is_serving() && follows(it))
     }
 
     /// Whether, in addition, all replicas are in sync.
