@@ -14,7 +14,7 @@ use kalda_records::{BatchIter, crc32c};
 use kalda_storage::fault_disk::FaultDisk;
 use kalda_storage::journal::Found;
 use kalda_storage::journal::contents::Contents;
-use kalda_storage::{Journal, JournalParts, Log, OpenOptions, ReadOptions, Replay};
+use kalda_storage::{Copies, Journal, JournalParts, Log, OpenOptions, ReadOptions, Replay};
 
 const BLOCK: usize = 4096;
 const SALT: [u8; 8] = *b"the salt";
@@ -87,7 +87,7 @@ fn open_log(disk: &Arc<dyn Disk>, found: &Found) -> Option<Log> {
         is_synced: false,
     };
     let replay =
-        Replay { found, topic_id: Some(TOPIC), partition: 0, replicated_end: Offset::ZERO };
+        Replay { found, topic_id: Some(TOPIC), partition: 0, copies: Copies::None };
     Some(Log::open_and_replay(disk, "/data/t-0".as_ref(), Arc::default(), options, replay).ok()?.0)
 }
 

@@ -1,4 +1,4 @@
-//! What operators do to a journal after a power failure, and what the tools then say.
+//! What power failures and operators do to journals and segments, and what the tools then say.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,15 +9,28 @@ use tempfile::TempDir;
 
 use crate::client::{batch, produce_request};
 use crate::process::Broker;
+use crate::volumes::eventually;
 
 /// Enough small syncs at once for a journal, also on a slow disk.
 const BUSY_PARTITIONS: i32 = 20;
 
-/// A log directory in which `t-0` has one record in its segment, and five only in the journal.
-struct Crashed(TempDir);
+const SEGMENT: &str = "a/t-0/00000000000000000000.log";
 
-impl Crashed {
-    fn new() -> Self {
+struct Home(TempDir);
+
+impl Home {
+    /// A broker that has four batches of one size in `t-0`.
+    fn running(configs: &[(&str, &str)]) -> (Self, Broker) {
+        let home = Self(tempfile::tempdir().unwrap());
+        let broker = home.start("a");
+        let mut client = broker.client();
+        client.create("t", 1, configs);
+        (0..4).for_each(|n| _ = client.produce_ok("t", 0, batch([format!("value {n}")])));
+        (home, broker)
+    }
+
+    /// A log directory in which `t-0` has one record in its segment, and five only in the journal.
+    fn crashed() -> Self {
         // The usual directory may be in memory, and then gets no journal.
         let home = Self(tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap());
         let broker = home.start("a");
@@ -25,7 +38,7 @@ impl Crashed {
         client.create("t", 1, &[]);
         client.create("busy", BUSY_PARTITIONS, &[]);
         client.produce_ok("t", 0, batch(["value 0"]));
-        let segment = home.path("a/t-0/00000000000000000000.log");
+        let segment = home.path(SEGMENT);
         let synced = fs::read(&segment).unwrap();
         let mut busy = produce_request("busy", 0, -1, batch(["warming"]));
         let all = &mut busy.topic_data[0].partition_data;
@@ -60,6 +73,16 @@ impl Crashed {
         String::from_utf8(output.stdout).unwrap()
     }
 
+    fn expect_loss(&self, broker: &Broker, words: &str) {
+        let said = self.ask(broker, "cluster health", 1);
+        assert!(said.contains(words), "{said}");
+    }
+
+    fn halve(&self, name: &str) {
+        let bytes = fs::read(self.path(name)).unwrap();
+        fs::write(self.path(name), &bytes[..bytes.len() / 2]).unwrap();
+    }
+
     fn ask(&self, broker: &Broker, line: &str, code: i32) -> String {
         self.run(&format!("{line} --bootstrap-server {}", broker.address), code)
     }
@@ -67,7 +90,7 @@ impl Crashed {
 
 #[test]
 fn an_old_marker_of_a_clean_shutdown_does_not_overrule_the_journal() {
-    let home = Crashed::new();
+    let home = Home::crashed();
     fs::write(home.path("a/.kafka_cleanshutdown"), r#"{"version":0,"brokerEpoch":1}"#).unwrap();
     let broker = home.start("a");
     assert_eq!(broker.client().read_all("t", 0, 0).len(), 6);
@@ -76,7 +99,7 @@ fn an_old_marker_of_a_clean_shutdown_does_not_overrule_the_journal() {
 
 #[test]
 fn the_tools_read_the_journal_of_a_crash_image() {
-    let home = Crashed::new();
+    let home = Home::crashed();
     let dumped =
         home.run("dump-log --print-data-log --files a/kalda-journal-0,a/kalda-journal-1", 0);
     assert!(dumped.contains("payload: value 5"), "{dumped}");
@@ -87,7 +110,7 @@ fn the_tools_read_the_journal_of_a_crash_image() {
 
 #[test]
 fn a_loss_is_reported_across_restarts_until_it_is_accepted() {
-    let home = Crashed::new();
+    let home = Home::crashed();
     for file in ["a/kalda-journal-0", "a/kalda-journal-1"].map(|name| home.path(name)) {
         let mut bytes = fs::read(&file).unwrap();
         if let Some(at) = bytes.windows(7).position(|it| it == b"value 2") {
@@ -124,11 +147,68 @@ fn a_loss_is_reported_across_restarts_until_it_is_accepted() {
 
 #[test]
 fn a_damaged_list_of_losses_accepts_nothing() {
-    let home = Crashed::new();
-    for (list, code) in [("\u{feff}[]\r\n", 0), ("[{", 1)] {
+    let home = Home::crashed();
+    let without_id = r#"[{"topicId":"?","foundInEpoch":0,"loss":
+        {"topic":"t","partition":0,"firstOffset":9,"cause":"","timeMs":0}}]"#;
+    for (list, code) in [("\u{feff}[]\r\n", 0), ("[{", 1), (without_id, 1)] {
         fs::write(home.path("a/.kalda_losses"), list).unwrap();
         let broker = home.start("a");
         home.ask(&broker, "cluster losses", code);
         broker.stop();
     }
+}
+
+#[test]
+fn damage_without_a_copy_is_reported_until_the_segment_is_restored() {
+    let (home, broker) = Home::running(&[]);
+    let whole = fs::read(home.path(SEGMENT)).unwrap();
+    let mut damaged = whole.clone();
+    damaged[whole.len() / 2 - 2] ^= 1;
+    fs::write(home.path(SEGMENT), damaged).unwrap();
+    eventually("the loss", || {
+        broker.client().fetch("t", 0, 1);
+        home.path("a/.kalda_losses").exists()
+    });
+    broker.stop();
+    let broker = home.start("a");
+    home.expect_loss(&broker, "t-0 (offsets 1 to 1)");
+    broker.stop();
+    fs::write(home.path(SEGMENT), whole).unwrap();
+    home.ask(&home.start("a"), "cluster losses", 0);
+}
+
+#[test]
+fn a_segment_that_is_cut_or_removed_after_a_clean_stop_is_reported() {
+    let (home, broker) = Home::running(&[]);
+    broker.stop();
+    home.halve(SEGMENT);
+    let broker = home.start("a");
+    home.expect_loss(&broker, "t-0 (offsets 2 to 3)");
+    broker.stop();
+    fs::remove_dir_all(home.path("a/t-0")).unwrap();
+    home.expect_loss(&home.start("a"), "t-0 (offsets 0 to 1)");
+}
+
+#[test]
+fn committed_records_that_were_only_in_the_page_cache_are_reported() {
+    let (home, broker) = Home::running(&[("flush.messages", "1000000")]);
+    broker.kill();
+    fs::write(home.path("a/replication-offset-checkpoint"), "0\n1\nt 0 4\n").unwrap();
+    home.halve(SEGMENT);
+    home.expect_loss(&home.start("a"), "t-0 (offsets 2 to 3)");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn page_cache_mode_reports_a_restart_of_the_machine_but_not_of_the_process() {
+    let (home, broker) = Home::running(&[("flush.messages", "1000000")]);
+    let path = home.path("a/kalda-stamp");
+    eventually("a stamp", || path.exists());
+    broker.kill();
+    let broker = home.start("a");
+    home.ask(&broker, "cluster losses", 0);
+    broker.kill();
+    let stamp = fs::read_to_string(&path).unwrap();
+    fs::write(path, stamp.replace(r#""boot_id":""#, r#""boot_id":"other"#)).unwrap();
+    home.expect_loss(&home.start("a"), "t-0 (any offsets from 4 on)");
 }

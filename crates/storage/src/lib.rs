@@ -40,7 +40,7 @@ pub use log::{
     Rewriting, Rewritten, Sealed, SegmentCopy, SegmentInfo, TornTail, Untiered, first_record_at,
     perform_all,
 };
-pub use log::{BackgroundSync, Reach, Replay, Taken};
+pub use log::{BackgroundSync, Copies, Reach, Replay, Taken};
 pub use log::{DamagedBytes, DamagedSegment, Patch};
 pub use log::{KeyAbsence, KeyIndexes, Keyless, SideFiles, Sweep};
 pub use log::{Replacement, Tally, TallyWork};

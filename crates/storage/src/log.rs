@@ -40,6 +40,7 @@ mod recovery;
 mod resume;
 mod retention;
 mod roll;
+mod skipped;
 mod tier;
 mod torn;
 mod transactions;
@@ -63,11 +64,13 @@ pub use read::{LogSlice, ReadOptions};
 pub use recovery::{Quarantined, RecoveryReport, TornTail};
 pub(crate) use resume::RESUME_BYTES_MIN;
 pub use retention::{Retained, Sealed};
+pub use skipped::Copies;
 pub use tier::{Continuation, SegmentCopy, Untiered};
 pub use unsynced::Flushed;
 
 use journaled::Attachment;
 use retention::DeletedFile;
+use skipped::Skipped;
 use unsynced::Unsynced;
 
 /// The log of a partition.
@@ -99,6 +102,8 @@ pub struct Log {
     /// Renamed files that are removed after `file.delete.delay.ms`.
     deleted_files: Vec<DeletedFile>,
     health: Health,
+    /// The damage that the recovery has left in the log, in ascending order.
+    skipped: Vec<Skipped>,
     /// The log end offset at the last clean close, if nothing has changed since.
     closed_at: Option<i64>,
     /// The lowest end that the log can have after an announced truncation.
@@ -115,8 +120,8 @@ pub struct Log {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Health {
     Whole,
-    /// A resource ran out in the middle of a change, or a file was missing. The files are read again
-    /// before the next change.
+    /// A resource ran out in the middle of a change, a file was missing, or skipped damage was patched.
+    /// The files are read again before the next change.
     Interrupted,
     /// A failed write could not be undone, or a sync failed.
     Poisoned,

@@ -16,6 +16,8 @@ pub(crate) const TIME_INDEX: &str = "timeindex";
 pub(crate) const TXN_INDEX: &str = "txnindex";
 pub(crate) const KEYS: &str = "keys";
 pub(crate) const SNAPSHOT: &str = "snapshot";
+/// An empty file, named after the first offset of damage that a recovery has left in the log.
+pub(crate) const SKIPPED: &str = "damaged";
 pub(crate) const DELETED_SUFFIX: &str = ".deleted";
 pub(crate) const CLEANED_SUFFIX: &str = ".cleaned";
 pub(crate) const SWAP_SUFFIX: &str = ".swap";

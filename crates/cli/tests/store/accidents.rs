@@ -54,7 +54,8 @@ async fn a_tiered_log_that_has_started_again_is_a_failed_job() {
     let home = tempfile::tempdir().unwrap();
     let mut rig = Rig::filled(&home, &[]).await;
     rig.broker.stop().await;
-    fs::remove_dir_all(rig.data().join("tiered-0")).unwrap();
+    let directory = rig.data().join("tiered-0");
+    fs::remove_dir_all(&directory).and_then(|()| fs::create_dir(&directory)).unwrap();
     rig.broker.restart().await;
     rig.until("jobs", "the store has records up to 3");
 }

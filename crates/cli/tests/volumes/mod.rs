@@ -1,8 +1,10 @@
 //! Volumes that come back empty, old or late, and nodes that are restarted after they have ended.
 
 mod nodes;
+mod refusals;
 
-use nodes::{BOTH, CLUSTER_ID, Nodes, eventually};
+pub(crate) use nodes::eventually;
+use nodes::{BOTH, CLUSTER_ID, Nodes};
 
 const SEPARATE: [&str; 4] = ["controller", "broker", "broker", "broker"];
 const OTHER_HISTORY: [&str; 2] = ["another history", "kalda storage rejoin"];
@@ -26,6 +28,7 @@ fn rejoin(nodes: &Nodes, id: usize, options: &str) {
 fn elect_until_healthy(nodes: &Nodes) {
     eventually("a healthy cluster", || {
         nodes.try_tool("leader-election --election-type unclean --all-topic-partitions");
+        nodes.try_tool("cluster accept-loss --all");
         nodes.try_tool("cluster health").is_ok
     });
 }
@@ -58,6 +61,26 @@ fn the_third_voter_refuses_the_cluster_of_two_empty_ones_at_every_start() {
     nodes.start(&[3, 1, 2]);
     elect_until_healthy(&nodes);
     nodes.expect("abcdef");
+}
+
+#[test]
+fn voters_of_two_histories_elect_nobody() {
+    let mut nodes = with_records(&[BOTH; 3], "a", "2:3");
+    nodes.await_text("2a/kalda-stamp", r#""topics":1"#);
+    nodes.await_text("3a/kalda-stamp", r#""topics":1"#);
+    nodes.kill(&[1, 2, 3]);
+    nodes.rename("1a", "lost");
+    nodes.rename("2a", "volume");
+    nodes.start(&[1, 2]);
+    nodes.await_text("1a/kalda-stamp", "terms");
+    nodes.kill(&[1, 2]);
+    let wrong = nodes.spawn(1);
+    let _intact = nodes.spawn(3);
+    ["1.log", "3.log"].iter().for_each(|log| nodes.await_text(log, "neither votes for the other"));
+    nodes.rename("volume", "2a");
+    nodes.start(&[2]);
+    wrong.wait().assert_failed_saying(&OTHER_HISTORY);
+    eventually("the records", || nodes.read() == "abcdef");
 }
 
 #[test]

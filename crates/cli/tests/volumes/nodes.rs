@@ -179,7 +179,7 @@ impl Drop for Nodes {
     }
 }
 
-pub(super) fn eventually(what: &str, is_done: impl Fn() -> bool) {
+pub(crate) fn eventually(what: &str, is_done: impl Fn() -> bool) {
     let begun = Instant::now();
     while !is_done() {
         assert!(begun.elapsed() < PATIENCE, "waited too long for {what}");

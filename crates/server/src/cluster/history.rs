@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Cluster;
 use crate::node::Node;
-use crate::node::history_file::{HistoryFile, metadata_dir};
+use crate::node::history_file::{HistoryFile, boot_id, metadata_dir};
 
 /// The shortest time between two stamps.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -216,6 +216,7 @@ impl Writer {
 
     /// The old stamp stays true, and the logs report a disk that is full or has failed.
     fn store(&self, file: &HistoryFile, dir: &Path) -> bool {
+        let file = HistoryFile { boot_id: boot_id(&*self.disk), ..file.clone() };
         let stored = file.store(&*self.disk, dir);
         stored.inspect_err(|it| tracing::debug!("cannot stamp {}: {it}", dir.display())).is_ok()
     }

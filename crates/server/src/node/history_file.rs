@@ -14,9 +14,8 @@ use serde::{Deserialize, Serialize};
 
 const NAME: &str = "kalda-stamp";
 
-/// The content of the file.
+/// The content of the file. Fields that protect records are required, so that a damaged name does not pass for `None`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct HistoryFile {
     pub(crate) cluster_id: String,
     /// The end of the committed metadata.
@@ -26,13 +25,18 @@ pub(crate) struct HistoryFile {
     /// The number of topics, by which an operator recognises the history.
     pub(crate) topics: usize,
     /// `None` if only controllers of Apache Kafka have led the cluster.
+    #[serde(deserialize_with = "Option::deserialize")]
     pub(crate) life: Option<Life>,
     /// A start has found that records are missing, and the controller may not know yet.
     pub(crate) has_lost: bool,
     /// What the operator wants for the partitions if the cluster has another history.
+    #[serde(deserialize_with = "Option::deserialize")]
     pub(crate) rejoin: Option<RejoinPartitions>,
     /// Why no node may start on this metadata log.
+    #[serde(deserialize_with = "Option::deserialize")]
     pub(crate) refusal: Option<String>,
+    /// The [`boot_id`] of the machine.
+    pub(crate) boot_id: Option<String>,
 }
 
 /// What happens to the replicas of a log directory that has served another history of its cluster.
@@ -50,6 +54,12 @@ pub(crate) fn metadata_dir(log_dir: &Path) -> PathBuf {
     log_dir.join(format!("{CLUSTER_METADATA_TOPIC}-0"))
 }
 
+/// Changes when the machine restarts, and so loses its page cache. Only Linux has one.
+pub(crate) fn boot_id(disk: &dyn Disk) -> Option<String> {
+    let bytes = disk.read(Path::new("/proc/sys/kernel/random/boot_id")).ok()?;
+    Some(String::from_utf8_lossy(&bytes).trim().to_owned())
+}
+
 impl HistoryFile {
     pub(crate) fn of(cluster_id: &str, image: &Image) -> Self {
         Self {
@@ -62,7 +72,7 @@ impl HistoryFile {
         }
     }
 
-    /// A missing or damaged file proves nothing, like that of a directory which has seen no metadata.
+    /// A missing file is that of a directory which has seen no metadata. A damaged one may have had a refusal.
     pub(crate) fn load(disk: &dyn Disk, dir: &Path) -> io::Result<Self> {
         let path = dir.join(NAME);
         let bytes = match disk.read(&path) {
@@ -70,15 +80,22 @@ impl HistoryFile {
             read => read?,
         };
         let json = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-        Ok(serde_json::from_slice(json).unwrap_or_else(|error| {
-            tracing::warn!("{} is damaged, and is ignored: {error}", path.display());
-            Self::default()
-        }))
+        serde_json::from_slice(json).map_err(|error| {
+            let line = format!(
+                "{NAME} is damaged ({error}). Remove that file if you are sure that this is the right volume"
+            );
+            io::Error::new(io::ErrorKind::InvalidData, line)
+        })
     }
 
     /// Replaces the file durably.
     pub(crate) fn store(&self, disk: &dyn Disk, dir: &Path) -> io::Result<()> {
         disk.replace(&dir.join(NAME), &serde_json::to_vec(self)?)
+    }
+
+    /// Whether the machine is known to have restarted since, or to be another one.
+    pub(crate) fn is_of_other_boot(&self, disk: &dyn Disk) -> bool {
+        self.boot_id.as_ref().is_some_and(|then| boot_id(disk).is_some_and(|now| now != *then))
     }
 
     /// Whether metadata with the life `other` is known to be of another history.

@@ -5,6 +5,7 @@
 //! unless it is the last member. The broker verifies the leader's records, truncates its log, and reports its
 //! real directory again. See `docs/decisions/0017-a-damaged-replica-is-copied-again.md`.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::other_replica::OtherReplica;
-use super::{Replicas, patch};
+use super::{Replicas, losses, patch};
 use crate::node::checkpoints;
 
 /// The name of the threads that wait for the disk.
@@ -34,6 +35,8 @@ struct Repair {
     permits: Arc<Semaphore>,
     /// The last verification that failed, and the offset that it reached.
     unverified: Option<(LeaderCopy, Offset)>,
+    /// The parts that were added to the losses. An operator may have accepted them since.
+    listed: Vec<Range<Offset>>,
 }
 
 /// What follows a step.
@@ -59,7 +62,8 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
         for hosted in due {
             running.push(Arc::as_ptr(&hosted));
             let (replicas, permits) = (Arc::clone(&replicas), Arc::clone(&permits));
-            repairs.spawn_local(Repair { replicas, hosted, permits, unverified: None }.run());
+            let repair = Repair { replicas, hosted, permits, unverified: None, listed: Vec::new() };
+            repairs.spawn_local(repair.run());
         }
         tokio::select! {
             biased;
@@ -100,7 +104,16 @@ impl Repair {
     async fn step(&mut self) -> Next {
         let Some(known) = self.replicas.registration_of(&self.hosted) else { return Next::End };
         let (id, now_ms) = (self.replicas.node.id, self.replicas.node.clock.wall_ms());
+        let leads = known.leader == id;
         match self.on_disk(move |hosted| hosted.next_repair_step(&known, id, now_ms)).await {
+            RepairStep::Wait if leads => {
+                let parts = self.on_disk(HostedPartition::damaged_parts).await;
+                for part in parts.iter().filter(|it| !self.listed.contains(it)) {
+                    losses::on_damage(&self.replicas, &self.hosted, part);
+                }
+                self.listed = parts;
+                Next::Pause
+            }
             RepairStep::Wait => Next::Pause,
             RepairStep::Nothing => {
                 // The broker may have reported the replica as lost already.

@@ -2,7 +2,7 @@
 //! and flushes in page-cache mode. All of this waits for the disk, and removing a large file can
 //! take more than 0.1 s.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -308,9 +308,7 @@ fn remove_files(replicas: &Arc<Replicas>) {
         };
         for path in directory.take_deleted_before(now_ms) {
             replicas.housekeeper.serve_waiting(&replicas.node);
-            if let Err(error) = directory.storage.remove_deleted(&path) {
-                directory.fail(&error);
-            }
+            remove_directory(directory, &path);
         }
     }
 }
@@ -328,9 +326,17 @@ fn remove_deleted(replicas: &Arc<Replicas>) {
         };
         for path in leftover {
             replicas.housekeeper.serve_waiting(&replicas.node);
-            if let Err(error) = directory.storage.remove_deleted(&path) {
-                directory.fail(&error);
-            }
+            remove_directory(directory, &path);
         }
+    }
+}
+
+fn remove_directory(directory: &DataDirectory, path: &Path) {
+    // A start takes a name in the checkpoint without any directory for a loss. A full disk must still be freed.
+    if let Err(error) = checkpoints::forget_deleted(directory) {
+        tracing::debug!("the checkpoints are written later: {error}");
+    }
+    if let Err(error) = directory.storage.remove_deleted(path) {
+        directory.fail(&error);
     }
 }

@@ -1,9 +1,10 @@
 //! Remembers lost records until other replicas have made the loss good, or an operator accepts it.
 //!
-//! The start finds the losses, and writes them to their log directory before the evidence goes. A replica
+//! The start finds most losses, and writes them to their log directory before the evidence goes. A replica
 //! that rejoins the ISR under another leader has lost nothing. One that leads makes its loss final.
 
 mod entry;
+mod running;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -13,18 +14,23 @@ use std::time::Duration;
 
 use kalda_env::Disk;
 use kalda_extensions::calls::losses::{Loss, Reply};
+use kalda_extensions::calls::store::StoredPartition;
 use kalda_model::Offset;
+use kalda_partitions::HostedPartition;
 use kalda_storage::StorageError;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use crate::replicas::Replicas;
-pub(crate) use entry::Entry;
+pub(crate) use entry::{Entry, Kind};
 use entry::{Role, Seen};
+pub(crate) use running::{on_damage, on_elections};
 
 /// A JSON array of entries. Kafka and earlier releases ignore the file.
 const FILE: &str = ".kalda_losses";
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
+/// The entries are sorted by their keys.
 type ByDirectory = BTreeMap<PathBuf, Vec<Entry>>;
 
 /// The losses of this broker.
@@ -35,6 +41,7 @@ pub(crate) struct Losses {
     saved: Mutex<ByDirectory>,
     /// The directories whose file was damaged. Any of their partitions may have been in it.
     unreadable: Mutex<Vec<PathBuf>>,
+    added: Notify,
 }
 
 impl Losses {
@@ -45,16 +52,15 @@ impl Losses {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             read => read.map_err(|source| StorageError::Disk { path: path.clone(), source })?,
         };
-        let entries: Vec<Entry> =
-            serde_json::from_str(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}'))
-                .unwrap_or_else(|error| {
-                    tracing::error!(
-                        "records were lost earlier, but their list {} is damaged: {error}",
-                        path.display()
-                    );
-                    self.unreadable.lock().push(dir.to_owned());
-                    Vec::new()
-                });
+        let mut entries = parse(&bytes).unwrap_or_else(|error| {
+            tracing::error!(
+                "records were lost earlier, but their list {} is damaged: {error}",
+                path.display()
+            );
+            self.unreadable.lock().push(dir.to_owned());
+            Vec::new()
+        });
+        sort(&mut entries);
         self.saved.lock().insert(dir.to_owned(), entries.clone());
         self.current.lock().insert(dir.to_owned(), entries);
         Ok(())
@@ -64,24 +70,48 @@ impl Losses {
         self.unreadable.lock().iter().any(|it| it == dir)
     }
 
-    /// Adds a loss that this start has found.
+    /// Adds a loss, unless it was found before.
     pub(crate) fn add(&self, dir: &Path, entry: Entry) {
-        self.current.lock().entry(dir.to_owned()).or_default().push(entry);
+        let mut current = self.current.lock();
+        let entries = current.entry(dir.to_owned()).or_default();
+        if let Err(at) = entries.binary_search_by(|it| it.key().cmp(&entry.key())) {
+            entries.insert(at, entry);
+            self.added.notify_one();
+        }
+    }
+
+    /// Reads the batches of a replica that an earlier run has found damaged. Those that still are stay in the list.
+    pub(crate) fn check_damage_again(&self, hosted: &HostedPartition) {
+        let mut offsets = Vec::new();
+        for entries in self.current.lock().values_mut() {
+            let own = of_partition(entries, &hosted.topic, hosted.index);
+            let damaged = own.iter().filter(|it| it.kind == Kind::Damaged);
+            offsets.extend(damaged.map(|it| Offset(it.loss.first_offset)));
+        }
+        offsets.into_iter().for_each(|offset| running::check_batch(hosted, offset));
+    }
+
+    /// A new log gets these records from the store.
+    pub(crate) fn on_restored(&self, stored: &StoredPartition) {
+        for entries in self.current.lock().values_mut() {
+            let own = of_partition(entries, &stored.topic, stored.partition);
+            own.iter_mut().for_each(|it| it.on_restored(&(stored.start..stored.end)));
+            sort(own);
+        }
     }
 
     /// Stores the losses of a directory whose logs are open. It waits for the disk.
     pub(crate) fn on_opened(&self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
-        // A start that was interrupted has found the same.
-        if let Some(entries) = self.current.lock().get_mut(dir) {
-            entries.sort_by(|one, other| one.key().cmp(&other.key()));
-            entries.dedup_by(|one, other| one.key() == other.key());
-        }
         self.save(disk, dir, |_| false).map(drop)
     }
 
     /// Whether a replica has yet to copy what it has lost. Then the broker must not count as clean.
     pub(crate) fn awaits_copies(&self) -> bool {
-        self.current.lock().values().flatten().any(|it| !it.loss.is_final())
+        self.current
+            .lock()
+            .values()
+            .flatten()
+            .any(|it| it.kind == Kind::Missing && !it.loss.is_final())
     }
 
     /// Writes the file without the accepted losses, and only then forgets and returns them.
@@ -111,7 +141,28 @@ impl Losses {
     }
 }
 
-/// Follows the losses until none is left. It begins when the broker has registered with them.
+fn parse(bytes: &[u8]) -> Result<Vec<Entry>, String> {
+    let json = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    let entries: Vec<Entry> = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+    // Such an entry would pass for one of a deleted topic.
+    match entries.iter().find(|it| it.topic_id().is_none()) {
+        Some(entry) => Err(format!("the topic id of {} is invalid", entry.loss)),
+        None => Ok(entries),
+    }
+}
+
+fn of_partition<'a>(entries: &'a mut [Entry], topic: &str, index: i32) -> &'a mut [Entry] {
+    let place = |it: &Entry| (&*it.loss.topic, it.loss.partition).cmp(&(topic, index));
+    let start = entries.partition_point(|it| place(it).is_lt());
+    let end = entries.partition_point(|it| place(it).is_le());
+    &mut entries[start..end]
+}
+
+fn sort(entries: &mut [Entry]) {
+    entries.sort_by(|one, other| one.key().cmp(&other.key()));
+}
+
+/// Follows the losses until the broker stops. It begins when the broker has registered with them.
 pub(crate) async fn run(replicas: Arc<Replicas>) {
     let (losses, mut logged) = (&replicas.losses, 0);
     let mut published = replicas.node.subscribe();
@@ -127,9 +178,6 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
             );
         }
         let is_saved = losses.saved.try_lock().is_some_and(|it| *it == *losses.current.lock());
-        if is_saved && all.is_empty() {
-            return;
-        }
         if !is_saved && let Err(error) = save_all(&replicas, |_| false).await {
             tracing::debug!("the list of lost records is written later: {error}");
         }
@@ -138,7 +186,8 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
             biased;
             () = replicas.node.stopping() => return,
             () = published.wait_for(|end| *end > seen), if lost.len() < all.len() => {}
-            () = tokio::time::sleep(LOOK_AGAIN) => {}
+            () = losses.added.notified() => {}
+            () = tokio::time::sleep(LOOK_AGAIN), if !is_saved || !all.is_empty() => {}
         }
     }
 }
@@ -153,19 +202,25 @@ pub(crate) fn list(replicas: &Replicas) -> Vec<Loss> {
         };
         let Some(partition) = topic.partitions.get(&entry.loss.partition) else { return false };
         let hosted = replicas.partitions.find(topic.id, entry.loss.partition);
-        let last = Offset(entry.loss.last_offset.unwrap_or(entry.loss.first_offset));
-        let epoch_of_last = hosted.and_then(|hosted| {
-            let epoch = hosted.with_log(|log, _| {
-                log.epochs().epoch_at(last).filter(|_| last < log.log_end_offset())
+        let role = Role::of(partition, id);
+        let is_lost = if entry.kind == Kind::Damaged {
+            let is_unrepaired = hosted.and_then(|hosted| {
+                let start = hosted.with_log(|log, _| log.log_start_offset()).ok()?;
+                Some(entry.is_unrepaired(start, &hosted.damaged_parts()))
             });
-            epoch.ok().flatten()
-        });
-        let is_lost = entry.review(Seen { role: Role::of(partition, id), epoch_of_last });
+            is_unrepaired.unwrap_or(true)
+        } else {
+            let last = entry.last_offset();
+            let epoch_of_last = hosted.and_then(|hosted| {
+                let epoch = hosted.with_log(|log, _| {
+                    log.epochs().epoch_at(last).filter(|_| last < log.log_end_offset())
+                });
+                epoch.ok().flatten()
+            });
+            entry.review(Seen { role, epoch_of_last })
+        };
         if !is_lost {
-            tracing::info!(
-                "{}: nothing is lost, because other replicas had the records",
-                entry.loss
-            );
+            tracing::info!("{}: nothing is lost, because there was a copy", entry.loss);
         }
         is_lost
     };
@@ -207,5 +262,5 @@ async fn save_all(
             .for_each(|loss| tracing::warn!("an operator has accepted the loss in {loss}"));
         failure.map_or(Ok(accepted), Err)
     };
-    replicas.node.aside("kalda-losses", save).await.map_err(|error| error.to_string())?
+    replicas.node.on_disk("kalda-losses", save).await
 }

@@ -1,15 +1,16 @@
 //! Turns what the recovery of a log has found into entries of `replicas/losses.rs`.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use kalda_extensions::calls::losses::Loss;
 use kalda_metadata::TopicImage;
-use kalda_model::Offset;
+use kalda_model::{Offset, TopicPartition};
 use kalda_storage::{Log, RecoveryReport};
 
 use crate::node::opened::{OpenedDirectory, Standing};
 use crate::replicas::Replicas;
-use crate::replicas::losses::Entry;
+use crate::replicas::losses::{Entry, Kind};
 
 /// A replica that the start is opening.
 pub(super) struct Recovered<'a> {
@@ -54,19 +55,37 @@ impl Recovered<'_> {
         } else if is_alone && self.home.standing == Standing::OldCopy {
             format!("{dir} is an old copy; mount the right volume if it still exists")
         } else {
-            return;
+            return self.check_page_cache(log);
         };
         self.add(self.loss(end, known_end, cause));
     }
 
-    /// The journal has records of the replica, and its directory is gone.
-    pub(super) fn on_absent(&self, log_start: Offset) {
-        let end = self.home.journaled.end_of((self.topic.id, self.index));
+    /// In page-cache mode, acknowledged records survive the end of the process, but not that of the machine.
+    fn check_page_cache(&self, log: &Log) {
+        if !log.config().is_relaxed || self.home.clean_epoch.is_some() {
+            return;
+        }
+        let name = TopicPartition::new(Arc::clone(&self.topic.name), self.index);
+        let end = log.log_end_offset();
+        let committed = self.home.high_watermarks.get(&name).copied().filter(|it| *it > end);
+        // One of several replicas leads only after it has caught up, or after an unclean election.
+        let is_alone = self.topic.partitions[&self.index].replicas.len() == 1;
+        let has_rebooted = || self.home.history.is_of_other_boot(&*self.replicas.node.disk);
+        if committed.is_some() || is_alone && has_rebooted() {
+            let cause = "the machine went down, and flush.messages or flush.ms leaves records in its page cache";
+            self.add(self.loss(end, committed, cause.to_owned()));
+        }
+    }
+
+    /// The replica had records, and its directory is gone.
+    pub(super) fn on_absent(&self, log_start: Offset, end: Option<Offset>) {
         let cause = format!(
             "directories of partitions are missing in {}",
             self.home.directory.shown_path()
         );
-        self.add(self.loss(log_start, end.filter(|end| *end > log_start), cause));
+        let loss = self.loss(log_start, end.filter(|end| *end > log_start), cause);
+        let entry = Entry::new(self.topic, loss, Kind::Removed);
+        self.replicas.losses.add(self.home.directory.path(), entry);
     }
 
     fn loss(&self, first: Offset, end: Option<Offset>, cause: String) -> Loss {
@@ -82,6 +101,8 @@ impl Recovered<'_> {
     }
 
     fn add(&self, loss: Loss) {
-        self.replicas.losses.add(self.home.directory.path(), Entry::new(self.topic, loss));
+        self.replicas
+            .losses
+            .add(self.home.directory.path(), Entry::new(self.topic, loss, Kind::Missing));
     }
 }

@@ -15,12 +15,14 @@ use kalda_partitions::{DataDirectory, TopicSettings};
 use kalda_raft::quorum::{ReplicaKey, Restored, Voter, VoterSet};
 use kalda_raft::{MetadataLog, OpenError, Opening, QuorumStateError};
 use kalda_replication::Durability;
-use kalda_storage::{AppendError, Blame, Log, OpenOptions, RecoveryReport, Replay, StorageError};
+use kalda_storage::{
+    AppendError, Blame, Copies, Log, OpenOptions, RecoveryReport, Replay, StorageError,
+};
 use parking_lot::Mutex;
 
 use super::directories::unusable;
 use super::losses::Recovered;
-use super::{restored, strays};
+use super::{absent, restored, strays};
 use crate::config::BrokerConfig;
 use crate::node::Environment;
 use crate::node::Node;
@@ -218,7 +220,7 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     broker.replicas.losses.load(&*broker.node.disk, storage.path())?;
     super::shrunk::rename_found(&*broker.node.rng, &hosting.image, &one.directory)?;
     let found = storage.partitions()?;
-    hosting.hosted.lock().has_lost |= lacks_logs(hosting, one, &found.present);
+    hosting.hosted.lock().has_lost |= absent::report(&broker.replicas, &hosting.image, one, &found);
     let is_synced = one.clean_epoch.is_none() && storage.sync_after_crash(found.present.len())?;
     let threads = broker.node.config.settings.housekeeping.opening_threads;
     let threads = threads.min(found.present.len() / TOGETHER);
@@ -261,28 +263,6 @@ fn host_strays(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageError>
         hosted.has_strays = true;
     }
     Ok(())
-}
-
-/// Whether the journal has records of a replica of this broker whose directory is gone. `present` is sorted.
-fn lacks_logs(hosting: &Hosting, one: &OpenedDirectory, present: &[TopicPartition]) -> bool {
-    let name_if_ours = |(id, index)| {
-        let topic = hosting.image.topics.by_id(id)?;
-        let is_ours = topic.partitions.get(&index)?.replicas.contains(&hosting.broker.node.id);
-        is_ours.then(|| TopicPartition::new(Arc::clone(&topic.name), index))
-    };
-    let mut lacking: Vec<_> = one.journaled.logs().filter_map(name_if_ours).collect();
-    lacking.retain(|name| present.binary_search(name).is_err());
-    for name in &lacking {
-        let path = one.directory.shown_path();
-        tracing::error!("{name} is not in {path}, whose journal has its newest records");
-        if let Some(topic) = hosting.image.topics.by_name(&name.topic) {
-            let (replicas, start) = (&hosting.broker.replicas, one.log_starts.get(name).copied());
-            Recovered { replicas, home: one, topic, index: name.partition }
-                .on_absent(start.unwrap_or(Offset::ZERO));
-        }
-        one.directory.journal.keep_old_files();
-    }
-    !lacking.is_empty()
 }
 
 /// The number of logs that a thread takes at a time. Their files are often close together on the
@@ -403,13 +383,16 @@ fn host_one(
     }
     Recovered { replicas: &broker.replicas, home: one, topic, index: name.partition }
         .on_opened(&log, &report, displaced);
-    let is_whole = report.missing.is_none() && report.quarantined.is_empty();
     let settings = Arc::clone(settings);
     let high_watermark = one.high_watermarks.get(name).copied().unwrap_or(Offset::ZERO);
+    // Damage above it may have no copy. Followers of this replica could then never pass it.
+    let is_repairable = report.damaged.iter().all(|at| *at < high_watermark);
+    let is_whole = is_repairable && report.missing.is_none() && report.quarantined.is_empty();
     let opened = metadata_publisher::OpenedLog { log, files, high_watermark };
     let partition =
         metadata_publisher::host(broker, &one.directory, topic, name.partition, opened, settings);
     report.damaged.iter().for_each(|at| partition.report_damage(*at, &"found after a crash"));
+    broker.replicas.losses.check_damage_again(&partition);
     broker.replicas.partitions.insert(Arc::clone(&partition));
     metadata_publisher::report_directory(broker, &partition, &topic.partitions[&name.partition]);
     broker.replicas.fetchers.on_partitions_changed(&[partition]);
@@ -442,6 +425,7 @@ fn create_missing(broker: &Arc<Broker>, hosted: &BTreeSet<TopicPartition>) {
                 let settings = settings.get_or_init(|| {
                     metadata_publisher::settings(&broker.node, &image, &topic.name)
                 });
+                absent::seek_in_store(&broker.replicas, &image, topic, *index);
                 metadata_publisher::apply_partition(
                     broker,
                     &image,
@@ -487,12 +471,16 @@ fn open_log(
     };
     let path = one.directory.storage.partition_dir(name);
     let disk = Arc::clone(files) as Arc<dyn Disk>;
-    let is_replicated = topic.partitions[&name.partition].replicas.len() > 1;
+    let copies = match topic.partitions[&name.partition].replicas.len() {
+        2.. => Copies::OfAll,
+        _ if settings.log.tiering.is_some() => Copies::OfSealed,
+        _ => Copies::None,
+    };
     let replay = Replay {
         found: &one.journaled,
         topic_id: Some(topic.id),
         partition: name.partition,
-        replicated_end: if is_replicated { known(&one.high_watermarks) } else { Offset::ZERO },
+        copies,
     };
     let config = Arc::clone(&settings.log);
     let (mut log, report) = Log::open_and_replay(&disk, &path, config, options, replay)?;
@@ -520,7 +508,7 @@ fn complete_stray(
         found: &one.journaled,
         topic_id: None,
         partition: name.partition,
-        replicated_end: Offset::ZERO,
+        copies: Copies::None,
     };
     let path = one.directory.storage.partition_dir(name);
     match Log::open_and_replay(&node.disk, &path, Arc::default(), options, replay) {

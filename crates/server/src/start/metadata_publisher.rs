@@ -29,7 +29,7 @@ use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::StartError;
 use crate::replicas::keys::orders_of;
 use crate::replicas::tier::{Beginning, continues_in_store, recovery_of};
-use crate::replicas::{handovers, log_ends};
+use crate::replicas::{handovers, log_ends, losses};
 use crate::requests::broker::Broker;
 use crate::start;
 
@@ -205,6 +205,7 @@ fn apply_to_logs(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
     };
     broker.node.directories.iter().for_each(|it| it.journal.retain_unopened(is_replica));
     apply_settings(broker, image, changes);
+    losses::on_elections(&broker.replicas, image, changes);
     log_ends::on_changes(&broker.replicas, image, changes);
 }
 
@@ -280,7 +281,8 @@ pub(crate) fn apply_partition(
     let is_given_up = continues_in_store(image, topic, registration)
         && lacks_directory(&broker.node, registration)
         && home_of(broker, registration, settings, None).is_some();
-    if recovery_of(image, topic).is_some() || is_given_up {
+    let is_absent = broker.replicas.tier.as_ref().is_some_and(|it| it.is_absent(topic, index));
+    if recovery_of(image, topic).is_some() || is_given_up || is_absent {
         // An empty log would give new records the offsets of the tiered ones.
         beginning =
             broker.replicas.tier.as_ref().and_then(|it| it.take_beginning((topic.id, index)));
@@ -426,6 +428,7 @@ fn make(
         None => create(&path)?,
         // A crash must not leave a part of the beginning, which would count as the whole.
         Some(beginning) => {
+            broker.replicas.losses.on_restored(&beginning.summary);
             let unique =
                 kalda_model::Uuid::from_bytes(kalda_env::random_uuid_bytes(&*broker.node.rng));
             let draft = directory.storage.draft_dir(&partition, unique);

@@ -1,5 +1,6 @@
 //! Starts a broker from its settings, and stops it.
 
+mod absent;
 mod cluster_id;
 mod control;
 mod directories;

@@ -199,3 +199,51 @@ fn a_sole_replica_is_repaired_from_the_tier() {
     until("the batch", || leader.fetch("t", 0, 1).error_code == 0);
     expect(&mut leader, 0..6);
 }
+
+/// Stops a node as if it had crashed before its first checkpoints.
+fn crash_early(cluster: &mut Cluster, node: usize) {
+    cluster.stop_node(node);
+    let log = cluster.log_file(node, "t-0");
+    for name in [
+        ".kafka_cleanshutdown",
+        "recovery-point-offset-checkpoint",
+        "replication-offset-checkpoint",
+    ] {
+        std::fs::remove_file(log.parent().unwrap().with_file_name(name)).unwrap();
+    }
+}
+
+#[test]
+fn a_sole_replica_is_repaired_from_the_tier_after_a_crash() {
+    let store = Store::new();
+    let mut cluster = Cluster::start(1, &store.settings(&[]));
+    create_on(&cluster, "t", &[1], &[TIERED[0], TIERED[1], TIERED[3]]);
+    let mut leader = cluster.client(await_leader(&cluster, 0, "t", 1));
+    fill(&mut leader, 0..6);
+    await_offset(&mut leader, LATEST_TIERED, 3);
+    crash_early(&mut cluster, 0);
+    let log = cluster.log_file(0, "t-0");
+    let whole = std::fs::read(&log).unwrap();
+    flip_at(&log, 7);
+    cluster.start_node(0);
+    await_content(&log, &whole);
+    let mut leader = cluster.client(0);
+    until("the batch", || leader.fetch("t", 0, 1).error_code == 0);
+    fill(&mut leader, 6..8);
+    expect(&mut leader, 0..8);
+}
+
+#[test]
+fn damage_above_the_checkpointed_high_watermark_is_repaired_too() {
+    let mut cluster = Cluster::start(3, &[]);
+    with_records(&cluster, &[2, 3]);
+    let whole = std::fs::read(cluster.log_file(1, "t-0")).unwrap();
+    for node in 1..3 {
+        crash_early(&mut cluster, node);
+        flip_at(&cluster.log_file(node, "t-0"), 3 * node);
+    }
+    (1..3).for_each(|node| cluster.start_node(node));
+    cluster.client(0).alter("t", &[("unclean.leader.election.enable", "true")]);
+    (1..3).for_each(|node| await_content(&cluster.log_file(node, "t-0"), &whole));
+    await_leader(&cluster, 0, "t", 2);
+}

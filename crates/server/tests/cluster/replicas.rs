@@ -357,6 +357,7 @@ fn after_an_unclean_election_the_former_leader_truncates_to_the_log_of_the_new_o
     let values: Vec<_> =
         records(&found.records.unwrap()).into_iter().map(|one| one.value).collect();
     assert_eq!(values, [b"both".to_vec(), b"new".to_vec()]);
+    cluster.await_losses(2, &[(1, None)]);
 }
 
 fn delete_up_to(client: &mut Client, offset: i64) {

@@ -136,6 +136,18 @@ impl Cluster {
         directory.join("00000000000000000000.log")
     }
 
+    /// Waits until the losses on the disk of a node have exactly these first and last offsets.
+    pub(crate) fn await_losses(&self, index: usize, expected: &[(i64, Option<i64>)]) {
+        let path = self.nodes[index].home.path().join("a/.kalda_losses");
+        let offsets = |it: &serde_json::Value| {
+            (it["loss"]["firstOffset"].as_i64().unwrap(), it["loss"]["lastOffset"].as_i64())
+        };
+        await_some("the list of losses", || {
+            let all: Vec<_> = serde_json::from_slice(&std::fs::read(&path).ok()?).unwrap();
+            all.iter().map(offsets).eq(expected.iter().copied()).then_some(())
+        });
+    }
+
     /// The address of a node for clients.
     pub(crate) fn address(&self, index: usize) -> String {
         format!("127.0.0.1:{}", self.nodes[index].port)

@@ -198,3 +198,26 @@ fn a_lost_only_replica_of_a_diskless_topic_loses_nothing() {
     fill(&mut leader, 5..7);
     expect(&mut leader, 0..7);
 }
+
+#[test]
+fn an_only_replica_without_its_directory_continues_after_its_tiered_records() {
+    let store = Store::new();
+    let mut cluster = Cluster::start(1, &store.settings(&[]));
+    let mut leader = create(&cluster, &[1], &TIERED);
+    fill(&mut leader, 0..10);
+    await_offset(&mut leader, EARLIEST_LOCAL, 8);
+    cluster.stop_node(0);
+    std::fs::remove_dir_all(cluster.log_file(0, "t-0").parent().unwrap()).unwrap();
+    store.set_available(false);
+    cluster.start_node(0);
+    cluster.stop_node(0);
+    assert!(!cluster.has_log(0, "t-0"));
+    store.set_available(true);
+    cluster.start_node(0);
+    cluster.await_losses(0, &[(8, Some(9))]);
+    let mut leader = cluster.client(await_leader(&cluster, 0, "t", 1));
+    until("the new log", || leader.fetch("t", 0, 8).error_code == 0);
+    fill(&mut leader, 8..14);
+    await_offset(&mut leader, EARLIEST_LOCAL, 12);
+    expect(&mut leader, 0..14);
+}

@@ -13,7 +13,7 @@ use kalda_records::{BatchBuilder, BatchIter, BatchOptions, ValidBatch};
 use super::*;
 use crate::fault_disk::{Cut, FaultDisk};
 use crate::flusher::tests::Steps;
-use crate::log::{BackgroundSync, FlushWork, Flushed, Reach, Replay, Taken};
+use crate::log::{BackgroundSync, Copies, FlushWork, Flushed, Reach, Replay, Taken};
 use crate::{Flusher, Log, LogConfig, OpenOptions, ReadOptions, RecoveryReport};
 
 const DIR: &str = "/data";
@@ -223,12 +223,8 @@ fn open(disk: &FaultDisk, found: &Found, index: usize) -> (Vec<i64>, RecoveryRep
         now_ms: WallMs(0),
         is_synced: false,
     };
-    let replay = Replay {
-        found,
-        topic_id: Some(TOPIC),
-        partition: index as i32,
-        replicated_end: Offset::ZERO,
-    };
+    let replay =
+        Replay { found, topic_id: Some(TOPIC), partition: index as i32, copies: Copies::None };
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let opened = Log::open_and_replay(&disk, &dir(index), Arc::default(), options, replay);
     let (log, report) = opened.unwrap();

@@ -14,7 +14,7 @@ use crate::error::{Blame, StorageError};
 use crate::journal::Found;
 use crate::names::{
     CLEANED_SUFFIX, DELETED_SUFFIX, Home, INDEX, LEADER_EPOCH_CHECKPOINT, LOG, PARTITION_METADATA,
-    PLACEHOLDERS, RESUME_POINT, SNAPSHOT, TIME_INDEX, TMP_SUFFIX, TXN_INDEX, parse,
+    PLACEHOLDERS, RESUME_POINT, SKIPPED, SNAPSHOT, TIME_INDEX, TMP_SUFFIX, TXN_INDEX, parse,
 };
 use crate::producers::Producers;
 use crate::segment::{Segment, cut_to};
@@ -23,7 +23,7 @@ use crate::tail::Tail;
 use super::compact::settle_swaps;
 use super::recovery::RecoveryReport;
 use super::unsynced::Unsynced;
-use super::{Health, Log};
+use super::{Copies, Health, Log};
 
 /// What the caller knows about the partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,8 +50,8 @@ pub struct Replay<'a> {
     pub topic_id: Option<TopicId>,
     /// The partition in that name.
     pub partition: i32,
-    /// Other replicas have the records below this offset, so damage there can be repaired in place.
-    pub replicated_end: Offset,
+    /// Where damage stays in the log, to be repaired in place.
+    pub copies: Copies,
 }
 
 impl Log {
@@ -95,6 +95,7 @@ impl Log {
             resumes_at: None,
             deleted_files: Vec::new(),
             health: Health::Whole,
+            skipped: Vec::new(),
             closed_at: None,
             announced_end: None,
             staged_swap: None,
@@ -116,8 +117,8 @@ impl Log {
         Ok(())
     }
 
-    /// Opens the log in a partition's directory. After a clean shutdown this only reads file names
-    /// and sizes. Otherwise it reads and checks the end of the log.
+    /// Opens the log in a partition's directory. After a clean shutdown this only checks that the last
+    /// batch is there. Otherwise it reads and checks the end of the log.
     ///
     /// # Errors
     /// The disk failed, or a required file is damaged.
@@ -183,6 +184,7 @@ impl Log {
             resumes_at: listing.has_resume_point.then_some(0),
             deleted_files: Vec::new(),
             health: Health::Whole,
+            skipped: Vec::new(),
             closed_at: None,
             announced_end: None,
             staged_swap: None,
@@ -190,7 +192,9 @@ impl Log {
             is_gone: Arc::default(),
         };
         let epochs_on_disk = log.read_epochs(listing.has_epochs)?;
-        let clean_end = if options.clean_shutdown {
+        let skipped =
+            listing.skipped.iter().copied().filter(|at| *at >= log.segments[0].base).min();
+        let clean_end = if options.clean_shutdown && skipped.is_none() {
             log.clean_end(&listing.snapshots, options.recovery_point.0)?
         } else {
             None
@@ -208,15 +212,9 @@ impl Log {
                 }
                 RecoveryReport::default()
             }
-            None => {
-                let saved = replay.and_then(|replay| {
-                    let id = replay.topic_id.filter(|id| log.belongs_to(*id)).or(log.topic_id)?;
-                    replay.found.saved(id, replay.partition)
-                });
-                let replicated_end = replay.map_or(Offset::ZERO, |it| it.replicated_end);
-                log.recover(options, !listing.snapshots.is_empty(), saved, replicated_end)?
-            }
+            None => log.recover(options, !listing.snapshots.is_empty(), replay, skipped)?,
         };
+        log.drop_stale_marks(&listing.skipped)?;
         log.log_start = log.log_start.min(log.log_end);
         let starts_over = log.log_end < options.log_start.0 && clean_end.is_none();
         if starts_over {
@@ -346,19 +344,24 @@ impl Log {
         recovery_point: i64,
     ) -> Result<Option<i64>, StorageError> {
         let active = self.active();
-        if active.size == 0 {
-            return Ok(Some(active.base));
-        }
-        // If the last snapshot and the recovery point have the same offset, this is the end of the
-        // log. Then the log file need not be opened.
+        // If the last snapshot and the recovery point have the same offset, the log ended there.
         if recovery_point > active.base && snapshots.last() == Some(&recovery_point) {
-            return Ok(Some(recovery_point));
+            let is_there = active.size > 0
+                && match active.find(&self.home, recovery_point - 1) {
+                    Ok(last) => last.is_some(),
+                    Err(StorageError::Records { .. }) => false,
+                    Err(error) => return Err(error),
+                };
+            return Ok(is_there.then_some(recovery_point));
         }
-        match active.last_offset(&self.home) {
-            Ok(last) => Ok(last.map(|last| last + 1)),
-            Err(StorageError::Records { .. }) => Ok(None),
-            Err(error) => Err(error),
-        }
+        let end = match (active.size > 0).then(|| active.last_offset(&self.home)) {
+            None => Some(active.base),
+            Some(Err(StorageError::Records { .. })) => None,
+            Some(last) => last?.map(|last| last + 1),
+        };
+        // The last start may have removed the snapshot of a later end, and then refused to run.
+        let is_closed_at = |end: &i64| active.size > 0 && snapshots.last() == Some(end);
+        Ok(end.filter(|end| *end >= recovery_point || is_closed_at(end)))
     }
 }
 
@@ -394,6 +397,7 @@ impl Opening {
 struct Listing {
     bases: Vec<i64>,
     snapshots: Vec<i64>,
+    skipped: Vec<i64>,
     has_epochs: bool,
     has_metadata: bool,
     has_placeholders: bool,
@@ -414,6 +418,8 @@ impl Listing {
                 listing.bases.push(base);
             } else if let Some(offset) = parse(name, SNAPSHOT) {
                 listing.snapshots.push(offset);
+            } else if let Some(offset) = parse(name, SKIPPED) {
+                listing.skipped.push(offset);
             } else if opening.leftovers().iter().any(|suffix| name.ends_with(suffix)) {
                 let path = home.dir.join(name);
                 home.disk.remove_file(&path).map_err(StorageError::disk(&path))?;

@@ -11,7 +11,7 @@ use kalda_env::DiskFile;
 use kalda_model::Offset;
 use kalda_records::BatchIter;
 
-use super::{Log, LogLife};
+use super::{Health, Log, LogLife};
 use crate::epochs::EpochCache;
 use crate::error::StorageError;
 use crate::names::{Home, LOG, QUARANTINE_SUFFIX, with_suffix};
@@ -72,7 +72,7 @@ impl Log {
     }
 
     /// Writes the patch, and returns the file to sync. `None` if it does not fit, or the log has changed there.
-    /// The caller must keep the cleaner away.
+    /// The caller must keep the cleaner away, and call [`Log::resume`] before it serves the batches.
     ///
     /// # Errors
     /// The disk failed.
@@ -96,6 +96,9 @@ impl Log {
         }
         file.write_all_at(&patch.batches, damaged.positions.start).map_err(failed)?;
         segment.on_patched(&self.home);
+        if !self.skipped.is_empty() {
+            self.health = Health::Interrupted;
+        }
         Ok(Some(file))
     }
 }

@@ -3,7 +3,7 @@
 //! A torn tail is removed. If intact batches follow the torn one, the removed bytes are kept in
 //! `.cut` files. All other damage, and any damage below the recovery point, is moved to
 //! `.quarantine` files and reported. The module `torn` tells the two cases apart. Damage that
-//! other replicas can repair stays in the log, with the batches after it. Indexes and
+//! other replicas or the tier may repair stays in the log, with the batches after it. Indexes and
 //! producers are rebuilt. Then the log takes from the journal what it lacks.
 
 use std::ops::Range;
@@ -23,7 +23,7 @@ use crate::segment::Segment;
 use crate::walk::{Found, next_intact};
 
 use super::torn::DamagePosition;
-use super::{Log, OpenOptions};
+use super::{Copies, Log, OpenOptions, Replay};
 
 /// What recovery found. Empty after a clean shutdown.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -76,17 +76,28 @@ pub struct Quarantined {
 }
 
 impl Log {
+    /// `skipped` is the first damage that an earlier recovery has left in the log.
     pub(super) fn recover(
         &mut self,
         options: OpenOptions,
         has_snapshots: bool,
-        saved: Option<Saved<'_>>,
-        replicated_end: Offset,
+        replay: Option<Replay<'_>>,
+        skipped: Option<i64>,
     ) -> Result<RecoveryReport, StorageError> {
         let mut report = RecoveryReport::default();
         let recovery_point = options.recovery_point.0;
+        let saved = replay.and_then(|replay| {
+            let id = replay.topic_id.filter(|id| self.belongs_to(*id)).or(self.topic_id)?;
+            replay.found.saved(id, replay.partition)
+        });
         saved.map(|saved| self.distrust_cache(saved)).transpose()?;
-        let (first, mut start) = self.begin_recovery(recovery_point, has_snapshots)?;
+        let (mut from, mut copies) = (recovery_point, replay.map_or(Copies::None, |it| it.copies));
+        if let Some(skipped) = skipped {
+            self.drop_resume_point()?;
+            // Records may have been acknowledged after it since, so it stays even if the copies are gone.
+            (from, copies) = (from.min(skipped), Copies::OfAll);
+        }
+        let (first, mut start) = self.begin_recovery(from, has_snapshots)?;
         let mut index = first;
         while index < self.segments.len() {
             let damage = self.scan_segment(index, std::mem::take(&mut start), &mut report)?;
@@ -104,20 +115,20 @@ impl Log {
                 .segments
                 .get(index + 1)
                 .map(|it| Found { position: self.segments[index].size, base: it.base });
-            let is_replicated =
-                |it: &Found| (self.log_end + 1..=replicated_end.0).contains(&it.base);
-            let mut next = next.or(next_segment).filter(is_replicated);
+            let has_copy =
+                copies == Copies::OfAll || copies == Copies::OfSealed && next_segment.is_some();
+            let mut next = next.or(next_segment).filter(|it| has_copy && it.base > self.log_end);
             if next.is_some() && self.log_end >= recovery_point && self.is_torn(place)? {
                 next = None;
             }
             match next {
                 Some(next) if self.patch_from_journal(place, next, saved)? => start = position,
-                Some(next) if self.can_skip(place)? => {
+                Some(next) => {
                     report.damaged.push(Offset(self.log_end));
-                    self.segments[index].on_damage_skipped();
+                    self.skip_damage()?;
                     start = next.position;
                 }
-                _ => {
+                None => {
                     self.set_aside(place, recovery_point, saved, &mut report)?;
                     break;
                 }
@@ -139,10 +150,10 @@ impl Log {
     /// segment, and the position in it.
     fn begin_recovery(
         &mut self,
-        recovery_point: i64,
+        from: i64,
         has_snapshots: bool,
     ) -> Result<(usize, u64), StorageError> {
-        let first = self.segment_index(recovery_point);
+        let first = self.segment_index(from);
         let resumed = self.go_to_resume_point(first)?;
         if resumed.is_none() {
             self.log_end = self.segments[first].base;
@@ -248,18 +259,6 @@ impl Log {
             kept.display()
         );
         Ok(true)
-    }
-
-    /// Whether the batches after damage can stay in the log until it is repaired.
-    fn can_skip(&self, place: DamagePosition) -> Result<bool, StorageError> {
-        // Without the first batch or the marker of a transaction, aborted records could count as committed.
-        let has_transactions = self
-            .producers
-            .iter()
-            .any(|(_, it)| it.current_txn_first_offset.is_some() || it.coordinator_epoch >= 0);
-        let segment = &self.segments[place.index];
-        let first = segment.hops(&self.home, place.position)?.next();
-        Ok(!has_transactions && !matches!(first, Ok(Some(it)) if it.header.is_transactional()))
     }
 
     /// Removes the space that was preallocated after the last batch. Returns `false` if there is

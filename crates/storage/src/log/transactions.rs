@@ -30,10 +30,11 @@ impl Log {
     }
 
     /// The first offset of a transaction that is open, or whose marker is not below the high
-    /// watermark yet.
+    /// watermark yet, or may be damaged.
     #[must_use]
     pub fn first_unstable_offset(&self, high_watermark: Offset) -> Option<Offset> {
-        let first = self.producers.first_unstable_offset(high_watermark)?;
+        let first = self.producers.first_unstable_offset(high_watermark);
+        let first = first.into_iter().chain(self.first_doubtful_offset()).min()?;
         Some(first.max(Offset(self.log_start)))
     }
 

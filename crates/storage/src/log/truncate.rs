@@ -126,7 +126,7 @@ impl Log {
         self.check();
         self.drop_snapshots_after(log_end)?;
         self.producers = self.producers_at(log_end)?;
-        Ok(())
+        self.drop_skipped_from(log_end)
     }
 
     /// Truncates the log to the beginning of the damaged batch with `offset`, and copies this batch
@@ -200,7 +200,7 @@ impl Log {
         self.unsynced.on_truncated(start);
         self.unsynced.on_started_over(start);
         self.check();
-        Ok(())
+        self.drop_skipped_from(i64::MIN)
     }
 
     /// Moves the log start offset to `offset`, for DeleteRecords or because the leader's start has

@@ -37,11 +37,6 @@ impl Segment {
         last.store(offset.saturating_add_unsigned(records), Relaxed);
     }
 
-    /// The indexes lack a damaged batch, because they were built around it.
-    pub(crate) fn on_damage_skipped(&mut self) {
-        self.is_rebuilt = true;
-    }
-
     /// A damaged batch is intact again. Indexes that were built without it must be built again.
     pub(crate) fn on_patched(&mut self, home: &Home) {
         if std::mem::take(&mut self.is_rebuilt) {

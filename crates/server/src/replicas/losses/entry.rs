@@ -1,8 +1,10 @@
 //! One loss, and the rule that decides whether other replicas have made it good.
 
+use std::ops::Range;
+
 use kalda_extensions::calls::losses::Loss;
 use kalda_metadata::{PartitionRegistration, TopicImage};
-use kalda_model::{BrokerId, LeaderEpoch, TopicId};
+use kalda_model::{BrokerId, LeaderEpoch, Offset, TopicId};
 use serde::{Deserialize, Serialize};
 
 /// A loss as it is stored.
@@ -13,6 +15,21 @@ pub(crate) struct Entry {
     topic_id: String,
     /// The leader epoch when the loss was found. No lost record has a later one.
     found_in_epoch: i32,
+    #[serde(default)]
+    pub(super) kind: Kind,
+}
+
+/// What has happened to the records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Kind {
+    /// The disk has lost them, and perhaps others.
+    #[default]
+    Missing,
+    /// The directory of the partition was removed, which says nothing about other partitions.
+    Removed,
+    /// They are in the log, but cannot be read.
+    Damaged,
 }
 
 /// The replica at one moment.
@@ -43,9 +60,9 @@ impl Role {
 }
 
 impl Entry {
-    pub(crate) fn new(topic: &TopicImage, loss: Loss) -> Self {
+    pub(crate) fn new(topic: &TopicImage, loss: Loss, kind: Kind) -> Self {
         let found_in_epoch = topic.partitions[&loss.partition].leader_epoch.0;
-        Self { loss, topic_id: topic.id.to_string(), found_in_epoch }
+        Self { loss, topic_id: topic.id.to_string(), found_in_epoch, kind }
     }
 
     pub(super) fn topic_id(&self) -> Option<TopicId> {
@@ -56,6 +73,26 @@ impl Entry {
     pub(super) fn key(&self) -> impl Ord {
         let Loss { topic, partition, first_offset, last_offset, .. } = &self.loss;
         (topic, partition, first_offset, last_offset, &self.topic_id)
+    }
+
+    pub(super) fn last_offset(&self) -> Offset {
+        Offset(self.loss.last_offset.unwrap_or(self.loss.first_offset))
+    }
+
+    /// Whether damaged records were not repaired: they are among the `damaged` parts, or were deleted.
+    pub(super) fn is_unrepaired(&self, log_start: Offset, damaged: &[Range<Offset>]) -> bool {
+        let first = Offset(self.loss.first_offset);
+        first < log_start
+            || damaged.iter().any(|it| it.start <= self.last_offset() && it.end > first)
+    }
+
+    /// Leaves out the offsets of a removed log that the store has. Records after them may still have existed.
+    pub(super) fn on_restored(&mut self, offsets: &Range<i64>) {
+        // A loss within these offsets is an earlier one.
+        if self.kind == Kind::Removed && self.loss.first_offset <= offsets.start {
+            self.loss.first_offset = offsets.end;
+            self.loss.last_offset.take_if(|last| *last < offsets.end);
+        }
     }
 
     /// Returns whether the records are still lost.

@@ -2,10 +2,10 @@
 //!
 //! A recovered topic has its old id and the setting `store.recovery`. Each replica lists the tiered segments in
 //! `__remote_log_metadata`, and creates its log after the last one, with the placeholders that follow. No record is copied.
-//! An only replica whose disk is lost begins in the same way.
+//! An only replica whose disk or directory is lost begins in the same way.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -35,9 +35,13 @@ const PARTITIONS_MAX: usize = 100_000;
 /// The number of segments whose records are written together.
 const SEGMENTS_PER_WRITE: usize = 200;
 
-/// The replicas that wait for the end of their segments. The lock is held alone.
+/// The replicas that wait for the end of their segments. Only [`Absent`] is locked under this lock.
 #[derive(Debug, Default)]
 pub(super) struct Awaited(Mutex<BTreeMap<PartitionKey, Option<Beginning>>>);
+
+/// The only replicas that had no log at the start. The lock is held last.
+#[derive(Debug, Default)]
+pub(super) struct Absent(Mutex<BTreeSet<PartitionKey>>);
 
 /// A partition whose records are looked for.
 pub(super) struct Sought {
@@ -65,12 +69,43 @@ pub(crate) fn continues_in_store(
 }
 
 /// The first leader epoch of the log that continues after the records in the store.
-fn first_new_epoch(image: &Image, topic: &TopicImage, index: i32) -> Option<LeaderEpoch> {
+fn first_new_epoch(
+    tier: &Tier,
+    image: &Image,
+    topic: &TopicImage,
+    index: i32,
+) -> Option<LeaderEpoch> {
+    if tier.is_absent(topic, index) {
+        // No other replica writes objects meanwhile.
+        return Some(LeaderEpoch(topic.partitions[&index].leader_epoch.0 + 1));
+    }
     let lost = topic.partitions.get(&index).filter(|it| continues_in_store(image, topic, it));
     lost.map(|it| it.leader_epoch).or_else(|| Some(recovery_of(image, topic)?.leader_epoch))
 }
 
 impl Tier {
+    /// The start has found no log for this replica.
+    pub(crate) fn on_absent(&self, image: &Image, topic: &TopicImage, index: i32) {
+        // A diskless log that continued would let the sweep delete objects that its directory needs if it returns.
+        let is_only_tiered =
+            is_on(image, topic, TIER_ENABLE) && !is_on(image, topic, DISKLESS_ENABLE);
+        if is_only_tiered && self.is_only_replica(topic, index) {
+            self.absent.0.lock().insert((topic.id, index));
+        }
+    }
+
+    /// Whether a new log of this replica must therefore continue after the records in the store.
+    pub(crate) fn is_absent(&self, topic: &TopicImage, index: i32) -> bool {
+        self.absent.0.lock().contains(&(topic.id, index)) && self.is_only_replica(topic, index)
+    }
+
+    /// Replicas that are being added have nothing to copy from yet.
+    fn is_only_replica(&self, topic: &TopicImage, index: i32) -> bool {
+        topic.partitions.get(&index).is_some_and(|it| {
+            it.replicas.iter().filter(|id| !it.adding_replicas.contains(id)).eq([&self.node.id])
+        })
+    }
+
     /// How a new replica of a recovered partition begins. After `None`, the caller asks again.
     pub(crate) fn take_beginning(&self, key: PartitionKey) -> Option<Beginning> {
         let mut awaited = self.awaited.0.lock();
@@ -89,7 +124,7 @@ pub(super) fn start(tier: &Arc<Tier>) {
     tier.awaited.0.lock().retain(|key, found| {
         let topic = image.topics.by_id(key.0);
         let Some((topic, below)) =
-            topic.and_then(|it| Some((it, first_new_epoch(&image, it, key.1)?)))
+            topic.and_then(|it| Some((it, first_new_epoch(tier, &image, it, key.1)?)))
         else {
             return false;
         };

@@ -17,7 +17,7 @@ pub(crate) struct Beginning {
     tiered: Option<Continuation>,
     /// The placeholders that follow.
     batches: Vec<u8>,
-    pub(super) summary: StoredPartition,
+    pub(crate) summary: StoredPartition,
 }
 
 impl Beginning {

@@ -45,7 +45,7 @@ fn a_damaged_batch_of_a_replica_is_repaired_from_the_journal() {
     disk.damage(&path, 200, |byte| byte ^ 1);
     let (_journal, found) = Journal::open(parts(&disk)).unwrap();
     let replay =
-        Replay { found: &found, topic_id: Some(TOPIC), partition: 0, replicated_end: Offset(4) };
+        Replay { found: &found, topic_id: Some(TOPIC), partition: 0, copies: Copies::OfAll };
     let (disk, options) = (Arc::new(disk) as Arc<dyn Disk>, crate::log::tests::after_crash(0));
     let (_, report) =
         Log::open_and_replay(&disk, &dir(0), Arc::default(), options, replay).unwrap();
@@ -304,7 +304,7 @@ fn a_replay_leaves_the_last_space_to_the_metadata() {
     disk.set_faults(Faults { usable: Some(4 << 20), ..Faults::default() });
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     let replay =
-        Replay { replicated_end: Offset::ZERO, found: &found, topic_id: Some(TOPIC), partition: 0 };
+        Replay { copies: Copies::None, found: &found, topic_id: Some(TOPIC), partition: 0 };
     let options = crate::log::tests::after_crash(0);
     let refused =
         Log::open_and_replay(&shared, &dir(0), Arc::default(), options, replay).unwrap_err();

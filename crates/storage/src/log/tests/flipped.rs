@@ -4,7 +4,7 @@
 use super::compact::{UNBOUNDED, compact};
 use super::*;
 use crate::error::{Blame, ReadError};
-use crate::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, TXN_INDEX};
+use crate::names::{INDEX, LOG, SKIPPED, SNAPSHOT, TIME_INDEX, TXN_INDEX};
 
 /// A log of several segments with idempotent, transactional and aborted records.
 fn filled() -> Rig {
@@ -252,23 +252,90 @@ fn a_patch_takes_no_other_history_and_no_damage_and_leaves_a_truncated_log_alone
     assert!(rig.log.patch(&damaged, &patch).unwrap().is_none());
 }
 
-#[test]
-fn recovery_keeps_damage_only_in_replicated_records_outside_of_transactions() {
-    let rig = filled();
-    let path = rig.path(0, LOG);
-    let whole = rig.disk.read(&path).unwrap();
-    let is_kept = |batch: usize, replicated_end| {
-        let end: usize = BatchIter::new(&whole).take(batch + 1).map(|it| it.unwrap().size()).sum();
-        let disk = rig.disk.after(Cut::Kill);
-        disk.damage(&path, end - 2, |byte| byte ^ 1);
-        let (found, config) = (&crate::journal::Found::default(), Arc::clone(&rig.config));
-        let replay = Replay { found, topic_id: None, partition: 0, replicated_end };
+/// The last segment has more than one batch.
+fn filled_further() -> Rig {
+    let mut rig = filled();
+    rig.append(&batch(1, 10, 3000));
+    rig.log.close_clean().unwrap();
+    rig
+}
+
+impl Rig {
+    /// A copy of the log with a flipped bit in a file, opened again after a crash.
+    fn recovered(&self, path: &Path, at: usize, copies: Copies) -> Self {
+        let disk = self.disk.after(Cut::Kill);
+        disk.damage(path, at, |byte| byte ^ 1);
+        let (found, config) = (&crate::journal::Found::default(), Arc::clone(&self.config));
+        let replay = Replay { found, topic_id: None, partition: 0, copies };
         let opened =
             Log::open_and_replay(&as_disk(&disk), DIR.as_ref(), config, after_crash(0), replay);
-        let (log, report) = opened.unwrap();
-        assert_ne!(report.damaged.is_empty(), report.quarantined.is_empty());
-        log.log_end_offset() == rig.log.log_end_offset()
+        Self { disk, config: Arc::clone(&self.config), log: opened.unwrap().0 }
+    }
+
+    fn reopen_clean(&mut self) -> RecoveryReport {
+        let end = self.log.log_end_offset().0;
+        self.reopen(Cut::Kill, OpenOptions { clean_shutdown: true, ..after_crash(end) })
+    }
+}
+
+#[test]
+fn recovery_keeps_damage_that_may_have_a_copy() {
+    let rig = filled_further();
+    let is_kept = |base, copies| {
+        let recovered = rig.recovered(&rig.path(base, LOG), 65, copies);
+        recovered.log.log_end_offset() == rig.log.log_end_offset()
     };
-    assert_eq!([0, 1, 2, 3].map(|batch| is_kept(batch, Offset(40))), [true, true, false, false]);
-    assert!(!is_kept(1, Offset(2)));
+    let all = [Copies::None, Copies::OfSealed, Copies::OfAll];
+    assert_eq!(all.map(|it| is_kept(0, it)), [false, true, true]);
+    assert_eq!(all.map(|it| is_kept(rig.log.active().base, it)), [false, false, true]);
+}
+
+#[test]
+fn transactions_around_damage_are_undecided_until_the_patch_and_right_after_it() {
+    let mut whole = filled();
+    let (expected, end) = (ask(&mut whole.log), whole.log.log_end_offset());
+    for base in whole.log.segments().take(2).map(|it| it.base_offset.0) {
+        let path = whole.path(base, LOG);
+        let (bytes, mut position) = (whole.disk.read(&path).unwrap(), 0);
+        for batch in BatchIter::new(&bytes).map(Result::unwrap) {
+            position += batch.size();
+            let offsets = batch.base_offset()..batch.next_offset();
+            let mut rig = whole.recovered(&path, position - 2, Copies::OfAll);
+            rig.log.close_clean().unwrap();
+            assert_eq!(rig.reopen_clean().damaged, [offsets.start]);
+            let stable = if batch.header().is_control() { offsets.start.plus(-1) } else { end };
+            assert_eq!(rig.log.last_stable_offset(end), stable);
+            let segment = rig.log.damaged_segment(offsets.start).unwrap().unwrap();
+            let (damaged, mut patch) =
+                (segment.locate(&offsets).unwrap().unwrap(), Patch::default());
+            assert!(damaged.extend(&mut patch, batch.bytes()));
+            rig.log.patch(&damaged, &patch).unwrap().unwrap();
+            rig.log.resume().unwrap();
+            assert_eq!(ask(&mut rig.log), expected, "{offsets:?}");
+            assert_eq!(rig.log.last_stable_offset(end), end);
+            assert!(!rig.disk.exists(&rig.path(offsets.start.0, SKIPPED)));
+
+            let mut rig = whole.recovered(&path, position - 2, Copies::OfAll);
+            rig.log.set_aside_from(offsets.start, WallMs(0)).unwrap();
+            assert_eq!(rig.log.first_doubtful_offset(), None);
+        }
+    }
+}
+
+#[test]
+fn a_segment_that_is_cut_after_a_clean_shutdown_is_reported() {
+    let whole = filled_further();
+    let path = whole.path(whole.log.active().base, LOG);
+    let bytes = whole.disk.read(&path).unwrap();
+    let first = BatchIter::new(&bytes).next().unwrap().unwrap().size();
+    for len in [0, first, first + 5, bytes.len() - 1] {
+        let mut rig = filled_further();
+        rig.disk.replace(&path, &bytes[..len]).unwrap();
+        let end = whole.log.log_end_offset();
+        for _start in 0..2 {
+            let options = OpenOptions { clean_shutdown: true, ..after_crash(end.0) };
+            let missing = rig.reopen(Cut::Kill, options).missing;
+            assert_eq!(missing, Some((rig.log.log_end_offset(), end)), "{len}");
+        }
+    }
 }

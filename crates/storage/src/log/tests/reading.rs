@@ -87,14 +87,17 @@ fn lookups_by_timestamp_work_in_compressed_batches() {
 }
 
 #[test]
-fn opening_after_a_clean_shutdown_reads_no_log_file() {
+fn opening_after_a_clean_shutdown_reads_only_the_end_of_the_log() {
     let mut rig = Rig::new(small_segments());
     for index in 0..20 {
         rig.append(&batch(1, 150, index));
     }
     rig.close_and_reopen();
     let reads_to_open = rig.disk.reads();
-    assert!(reads_to_open <= 4, "leader epochs and one snapshot: {reads_to_open}");
+    assert!(
+        reads_to_open <= 5,
+        "leader epochs, one snapshot and the last headers: {reads_to_open}"
+    );
     assert_eq!(rig.log.log_end_offset(), Offset(20));
     assert_eq!(rig.log.flushed_offset(), Offset(20));
 }
