@@ -142,6 +142,8 @@ fn an_only_replica_from_a_snapshot_reports_its_loss() {
 #[test]
 fn second_volumes_that_were_not_mounted_lead_again() {
     let mut nodes = with_records(&SEPARATE, "ab", "2:3:4,3:4:2");
+    nodes.tool("topics --create --topic alone --replica-assignment 2,2");
+    nodes.expect("abcdef");
     for (from, to) in [("b", "away"), ("away", "b")] {
         nodes.stop(&[2, 3, 4]);
         (2..=4).for_each(|id| nodes.rename(&format!("{id}{from}"), &format!("{id}{to}")));

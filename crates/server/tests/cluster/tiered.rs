@@ -184,6 +184,7 @@ fn a_lost_only_replica_continues_after_its_tiered_records() {
     fill(&mut leader, 0..10);
     await_offset(&mut leader, EARLIEST_LOCAL, 8);
     let mut leader = lose_only_replica(&mut cluster);
+    cluster.await_losses(1, &[(8, None)]);
     fill(&mut leader, 8..14);
     await_offset(&mut leader, EARLIEST_LOCAL, 12);
     expect(&mut leader, 0..14);

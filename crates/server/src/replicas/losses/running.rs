@@ -26,6 +26,7 @@ pub(crate) fn on_elections(replicas: &Replicas, image: &Image, changes: &Changes
                 && new.leader == replicas.node.id
                 && new.leader_recovery_state != 0
                 && !was_recovering(old, new.leader)
+                && !is_back(old, new)
                 && let Some(hosted) = replicas.partitions.find(*id, *index)
             {
                 on_unclean_election(replicas, topic, &hosted);
@@ -37,6 +38,11 @@ pub(crate) fn on_elections(replicas: &Replicas, image: &Image, changes: &Changes
 /// The state of an unclean election lasts until the ISR changes, also if its winner is elected again.
 fn was_recovering(old: &PartitionRegistration, id: BrokerId) -> bool {
     old.leader_recovery_state != 0 && (old.isr.contains(&id) || old.elr.contains(&id))
+}
+
+/// An only replica whose volume was mounted late is elected uncleanly too, but has all its records.
+fn is_back(old: &PartitionRegistration, new: &PartitionRegistration) -> bool {
+    old.replicas == [new.leader] && old.directories == new.directories
 }
 
 fn on_unclean_election(replicas: &Replicas, topic: &TopicImage, hosted: &HostedPartition) {
