@@ -45,6 +45,8 @@ pub enum Ending {
     Elected,
     /// `kalda storage rejoin`, and perhaps that election.
     Rejoined,
+    /// All replicas of some partitions are gone, so these have no leader. The others serve all that a volume has.
+    WithoutReplicas,
     /// No volume has metadata, so records can only be imported. They are still on the disks.
     WithoutMetadata,
     /// The cluster is healthy without some records, which no volume has.
@@ -174,20 +176,20 @@ impl Comeback<'_> {
             site.is_healthy() || restarts.any(|count| count > RESTARTS_MAX)
         });
         let is_healthy = self.site.is_healthy();
-        let lacks = |what: &str, lacking: Values| match lacking.is_empty() {
-            true => Ok(()),
-            false => Err(format!("{what} {lacking:?}")),
-        };
-        lacks("no disk has", &self.held - &records::on_disks(&self.site, &self.held))?;
-        lacks("no metadata has", &self.topics - &records::in_metadata(&self.site))?;
+        lacks("no disk has", &(&self.held - &records::on_disks(&self.site, &self.held)))?;
+        lacks("no metadata has", &(&self.topics - &records::in_metadata(&self.site)))?;
         if is_healthy {
-            let unread = self.site.client(SETTLE_MS, async move |client| {
-                records::read(&client, &wanted).await.map(|read| &wanted - &read)
-            });
-            let unread = unread.ok_or("the consumer hangs")?.map_err(|it| it.to_string())?;
-            lacks("the healthy cluster lacks", unread)?;
+            self.expect_served(wanted)?;
         }
         Ok(is_healthy)
+    }
+
+    fn expect_served(&mut self, wanted: Values) -> Result<(), String> {
+        let unread = self.site.client(SETTLE_MS, async move |client| {
+            records::read(&client, &wanted).await.map(|read| &wanted - &read)
+        });
+        let unread = unread.ok_or("the consumer hangs")?.map_err(|it| it.to_string())?;
+        lacks("the cluster does not serve", &unread)
     }
 
     fn follow_runbooks(&mut self) -> Result<Ending, String> {
@@ -210,8 +212,11 @@ impl Comeback<'_> {
         // The others are in stray directories, for `kalda topic import`.
         let mut wanted = self.held.clone();
         wanted.retain(|value| self.topics.iter().any(|topic| value.contains(topic)));
-        match self.check(wanted)? {
+        match self.check(wanted.clone())? {
             true => Ok(if is_split { Ending::Rejoined } else { Ending::Elected }),
+            false if self.site.lacks_only_lost_partitions() => {
+                self.expect_served(wanted).map(|()| Ending::WithoutReplicas)
+            }
             false => Err("the runbooks leave the cluster unhealthy".to_owned()),
         }
     }
@@ -227,7 +232,8 @@ impl Comeback<'_> {
         let rank = |node: &usize| {
             let segments = log_of(*node).into_iter().filter(|(name, _)| name.ends_with(".log"));
             let bytes: usize = segments.map(|(_, bytes)| bytes.len()).sum();
-            (self.case.fates[*node][0].min(Fate::Late), bytes)
+            let fates = &self.case.fates[*node];
+            (fates[0].min(Fate::Late), fates.iter().all(|it| *it >= Fate::Late), bytes)
         };
         let best = log_of(nodes.clone().max_by_key(rank).unwrap());
         let partitions = match self.has_intact_broker() {
@@ -264,4 +270,8 @@ impl Comeback<'_> {
             machine.place.is_broker() && (all(Fate::Intact) || all(Fate::Late))
         })
     }
+}
+
+fn lacks(what: &str, lacking: &Values) -> Result<(), String> {
+    if lacking.is_empty() { Ok(()) } else { Err(format!("{what} {lacking:?}")) }
 }

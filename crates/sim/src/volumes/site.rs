@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kalda_client::Client;
-use kalda_metadata::Image;
+use kalda_metadata::{Image, PartitionRegistration};
 use tokio::sync::mpsc;
 use turmoil::Sim;
 
@@ -132,10 +132,21 @@ impl Site {
 
     /// Whether, in addition, all replicas are in sync.
     pub(super) fn is_healthy(&self) -> bool {
+        self.is_healthy_but_for(|_, _| false)
+    }
+
+    /// Whether it is healthy, except for partitions whose log directories are all gone.
+    pub(super) fn lacks_only_lost_partitions(&self) -> bool {
+        self.is_healthy_but_for(|image, it| {
+            it.replicas.iter().all(|id| !image.brokers[id].has_online(it.directory_of(*id)))
+        })
+    }
+
+    fn is_healthy_but_for(&self, is_left_out: fn(&Image, &PartitionRegistration) -> bool) -> bool {
         let is_complete = |image: &Image| {
             let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
             image.brokers.values().all(|it| it.is_active())
-                && partitions.all(|it| it.isr.len() == it.replicas.len())
+                && partitions.all(|it| it.isr.len() == it.replicas.len() || is_left_out(image, it))
         };
         self.is_united()
             && self.machines.iter().filter_map(Machine::image).all(|it| is_complete(&it))
