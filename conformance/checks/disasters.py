@@ -220,8 +220,10 @@ class Drills:
             # Its copy of the newest records would bring them back.
             for file in [*node.data.glob("kalda-journal-*"), *node.data.glob(".kalda_journal")]:
                 file.unlink()
-        self.start()
+            node.start()
         eventually(lambda: "kalda store repair" in self.tool("jobs").stdout, "the failed job")
+        accept = "cluster accept-loss --topic __remote_log_metadata"
+        eventually(lambda: self.tool(accept) and self.tool("cluster health").returncode == 0, "a healthy cluster")
         self.follow("The list of tiered segments is lost")
         self.expect_records(records)
         self.expect_objects(objects)

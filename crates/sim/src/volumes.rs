@@ -24,9 +24,13 @@ use records::{EARLY, RECENT, Values};
 use site::Site;
 
 /// Enough for the nodes that run to elect a leader and serve, before the next one starts.
-const START_GAP_MS: u64 = 5_000;
+const START_GAP_MS: u64 = 4_000;
+/// The time after that, in which they stamp their directories.
+const STAMP_MS: u64 = 1_000;
 /// A cluster that is not healthy after this time needs its operator.
 const SETTLE_MS: u64 = 15_000;
+/// So does one with a node that ends again after this many restarts.
+const RESTARTS_MAX: u64 = 3;
 /// Brokers report their stamps every 30 seconds. A power cut hides younger copies.
 const COPY_AGE_MS: u64 = 32_000;
 /// The clocks of a case continue after those of its past.
@@ -41,6 +45,8 @@ pub enum Ending {
     Elected,
     /// `kalda storage rejoin`, and perhaps that election.
     Rejoined,
+    /// All replicas of some partitions are gone, so these have no leader. The others serve all that a volume has.
+    WithoutReplicas,
     /// No volume has metadata, so records can only be imported. They are still on the disks.
     WithoutMetadata,
     /// The cluster is healthy without some records, which no volume has.
@@ -153,7 +159,10 @@ impl Comeback<'_> {
         self.held.extend(records::on_disks(&self.site, &self.past.acknowledged));
         self.topics.extend(records::in_metadata(&self.site));
         for (count, node) in nodes.iter().enumerate() {
-            self.site.run_until(START_GAP_MS, |_| count == 0);
+            if count > 0 {
+                self.site.run_until(START_GAP_MS, Site::waits_for_others);
+                self.site.run_until(STAMP_MS, |_| false);
+            }
             self.site.start(*node);
         }
         self.check(self.held.clone())
@@ -161,21 +170,26 @@ impl Comeback<'_> {
 
     /// Returns whether the cluster becomes healthy. Then it must serve `wanted`.
     fn check(&mut self, wanted: Values) -> Result<bool, String> {
-        let is_healthy = self.site.run_until(SETTLE_MS, Site::is_healthy);
-        let lacks = |what: &str, lacking: Values| match lacking.is_empty() {
-            true => Ok(()),
-            false => Err(format!("{what} {lacking:?}")),
-        };
-        lacks("no disk has", &self.held - &records::on_disks(&self.site, &self.held))?;
-        lacks("no metadata has", &self.topics - &records::in_metadata(&self.site))?;
+        let lives = Vec::from_iter(self.site.machines.iter().map(|it| it.lives()));
+        self.site.run_until(SETTLE_MS, |site| {
+            let mut restarts = site.machines.iter().zip(&lives).map(|(it, then)| it.lives() - then);
+            site.is_healthy() || restarts.any(|count| count > RESTARTS_MAX)
+        });
+        let is_healthy = self.site.is_healthy();
+        lacks("no disk has", &(&self.held - &records::on_disks(&self.site, &self.held)))?;
+        lacks("no metadata has", &(&self.topics - &records::in_metadata(&self.site)))?;
         if is_healthy {
-            let unread = self.site.client(SETTLE_MS, async move |client| {
-                records::read(&client, &wanted).await.map(|read| &wanted - &read)
-            });
-            let unread = unread.ok_or("the consumer hangs")?.map_err(|it| it.to_string())?;
-            lacks("the healthy cluster lacks", unread)?;
+            self.expect_served(wanted)?;
         }
         Ok(is_healthy)
+    }
+
+    fn expect_served(&mut self, wanted: Values) -> Result<(), String> {
+        let unread = self.site.client(SETTLE_MS, async move |client| {
+            records::read(&client, &wanted).await.map(|read| &wanted - &read)
+        });
+        let unread = unread.ok_or("the consumer hangs")?.map_err(|it| it.to_string())?;
+        lacks("the cluster does not serve", &unread)
     }
 
     fn follow_runbooks(&mut self) -> Result<Ending, String> {
@@ -198,8 +212,11 @@ impl Comeback<'_> {
         // The others are in stray directories, for `kalda topic import`.
         let mut wanted = self.held.clone();
         wanted.retain(|value| self.topics.iter().any(|topic| value.contains(topic)));
-        match self.check(wanted)? {
+        match self.check(wanted.clone())? {
             true => Ok(if is_split { Ending::Rejoined } else { Ending::Elected }),
+            false if self.site.lacks_only_lost_partitions() => {
+                self.expect_served(wanted).map(|()| Ending::WithoutReplicas)
+            }
             false => Err("the runbooks leave the cluster unhealthy".to_owned()),
         }
     }
@@ -215,7 +232,8 @@ impl Comeback<'_> {
         let rank = |node: &usize| {
             let segments = log_of(*node).into_iter().filter(|(name, _)| name.ends_with(".log"));
             let bytes: usize = segments.map(|(_, bytes)| bytes.len()).sum();
-            (self.case.fates[*node][0].min(Fate::Late), bytes)
+            let fates = &self.case.fates[*node];
+            (fates[0].min(Fate::Late), fates.iter().all(|it| *it >= Fate::Late), bytes)
         };
         let best = log_of(nodes.clone().max_by_key(rank).unwrap());
         let partitions = match self.has_intact_broker() {
@@ -252,4 +270,8 @@ impl Comeback<'_> {
             machine.place.is_broker() && (all(Fate::Intact) || all(Fate::Late))
         })
     }
+}
+
+fn lacks(what: &str, lacking: &Values) -> Result<(), String> {
+    if lacking.is_empty() { Ok(()) } else { Err(format!("{what} {lacking:?}")) }
 }

@@ -291,6 +291,12 @@ impl HostedPartition {
         self.state.lock_async().await.damage.found.clone()
     }
 
+    /// The same, unless an event loop would have to wait for the disk.
+    #[must_use]
+    pub fn try_damaged_parts(&self) -> Option<Vec<Range<Offset>>> {
+        Some(self.state.lock_soon()?.damage.found.clone())
+    }
+
     /// Changes when damaged records have become readable again.
     #[must_use]
     pub fn patches(&self) -> u32 {

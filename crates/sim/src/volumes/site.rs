@@ -6,13 +6,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kalda_client::Client;
-use kalda_metadata::Image;
+use kalda_metadata::{Image, PartitionRegistration};
 use tokio::sync::mpsc;
 use turmoil::Sim;
 
 use super::Layout;
 use crate::machine::Machine;
 use crate::network::Cuts;
+use crate::shape::Roles;
 use crate::store::SimStore;
 use crate::trace::Trace;
 use crate::workload::{HOST, Workload};
@@ -109,20 +110,43 @@ impl Site {
         outcome.take().flatten()
     }
 
+    /// Whether the nodes that were started have no majority of the controllers, or all serve under one.
+    pub(super) fn waits_for_others(&self) -> bool {
+        let is_started = |it: &&Machine| it.is_up() || it.ended().is_some();
+        let voters = self.machines.iter().filter(|it| it.place.roles != Roles::Broker);
+        2 * voters.clone().filter(is_started).count() <= voters.count()
+            || self.are_united(self.machines.iter().filter(is_started))
+    }
+
     /// Whether all nodes serve under one controller.
     pub(super) fn is_united(&self) -> bool {
+        self.are_united(self.machines.iter())
+    }
+
+    fn are_united<'a>(&self, mut nodes: impl Iterator<Item = &'a Machine>) -> bool {
         let mut active = self.machines.iter().filter_map(|it| it.observer()?.active_controller());
         let Some(epoch) = active.next() else { return false };
         let follows = |it: &Machine| it.image().is_some_and(|image| image.epoch == epoch);
-        self.machines.iter().all(|it| it.is_serving() && follows(it))
+        nodes.all(|it| it.is_serving() && follows(it))
     }
 
     /// Whether, in addition, all replicas are in sync.
     pub(super) fn is_healthy(&self) -> bool {
+        self.is_healthy_but_for(|_, _| false)
+    }
+
+    /// Whether it is healthy, except for partitions whose log directories are all gone.
+    pub(super) fn lacks_only_lost_partitions(&self) -> bool {
+        self.is_healthy_but_for(|image, it| {
+            it.replicas.iter().all(|id| !image.brokers[id].has_online(it.directory_of(*id)))
+        })
+    }
+
+    fn is_healthy_but_for(&self, is_left_out: fn(&Image, &PartitionRegistration) -> bool) -> bool {
         let is_complete = |image: &Image| {
             let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
             image.brokers.values().all(|it| it.is_active())
-                && partitions.all(|it| it.isr.len() == it.replicas.len())
+                && partitions.all(|it| it.isr.len() == it.replicas.len() || is_left_out(image, it))
         };
         self.is_united()
             && self.machines.iter().filter_map(Machine::image).all(|it| is_complete(&it))
