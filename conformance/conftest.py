@@ -19,10 +19,11 @@ from fixtures.check import Rig
 from fixtures.object_stores import SERVERS, Store
 
 pytest_plugins = ["plugins.alone", "plugins.client_table", "plugins.minutes", "plugins.resume"]
+pytest.register_assert_rewrite("fixtures.production")
 
 DIRECTORY = pytest.StashKey[pathlib.Path]()
 # Where the fixtures put the output of nodes.
-NODE_LOGS = ["broker.log", "*/broker.log", "*/log", "*/life-*.log", "*/*/life-*.log"]
+NODE_LOGS = ["broker.log", "*/broker.log", "[0-9]/log*", "*-[0-9]/log", "*/life-*.log", "*/node-*/life-*.log"]
 
 
 def absolute(path: str) -> str:
