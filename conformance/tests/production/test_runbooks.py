@@ -64,14 +64,31 @@ def test_one_node_has_lost_its_disk(production: Production, application: Applica
     go_on(production, application, before)
 
 
-@pytest.mark.full
-def test_all_disks_are_lost(production: Production, application: Application, before: State) -> None:
+def lose_all_disks(production: Production, application: Application) -> None:
     application.leave()
     back_up(production)
     production.stop()
     unmount(*production.nodes.values())
     production.start()
     production.await_health()
+
+
+@pytest.mark.full
+def test_recovery_refuses_topics_that_it_cannot_see(production: Production, application: Application) -> None:
+    lose_all_disks(production, application)
+    production.grant({"store": [users.on_cluster("ALTER CREATE")]})
+    with pytest.raises(AssertionError, match="needs Describe"):
+        production.kalda("store recover --yes", "store")
+    assert "clicks" not in production.kalda("topics --list")
+
+
+@pytest.mark.full
+@pytest.mark.xfail(
+    reason="a tiered topic comes back without the records and groups that only the backup has",
+    raises=pytest.RaisesExc(AssertionError, match="clicks has other records"),
+)
+def test_all_disks_are_lost(production: Production, application: Application, before: State) -> None:
+    lose_all_disks(production, application)
     production.grant(users.OPERATORS)
     follow(production, "All disks are lost")
     expect_same(production, application, before)

@@ -6,12 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic};
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceKind};
 use kalda_client::{Admin, BrokerId, TopicPartition};
 use kalda_extensions::calls::store::{Finding, StoredPartition, StoredTopic, Task, Wanted};
 use kalda_extensions::jobs::{STORE, State};
 use kalda_extensions::state::store::{self as state, RECOVERY};
 use kalda_model::LeaderEpoch;
+use kalda_protocol::ErrorCode;
 use tokio::time::Instant;
 
 use super::Seen;
@@ -102,6 +103,7 @@ impl Recovery {
         plan.topics.sort_by(|a, b| a.0.name.cmp(&b.0.name));
         plan.inspect(admin, seen).await?;
         for (topic, _) in plan.topics.iter().filter(|it| !plan.begun.contains(&it.0.name)) {
+            check_visible(admin, &topic.name).await?;
             admin.create_topic(topic, true).await.map_err(Error::about(&topic.name))?;
         }
         Ok(plan)
@@ -277,6 +279,16 @@ impl Recovery {
             }
         }
         Ok((lacking, is_listed))
+    }
+}
+
+/// The tool would wait in vain for the replicas of a topic that ACLs hide from it.
+async fn check_visible(admin: &Admin, topic: &str) -> Result<()> {
+    match admin.allowed_operations(ResourceKind::Topic, topic).await {
+        Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+            refuse(format!("{topic}: a recovery needs Describe and AlterConfigs on this topic"))
+        }
+        _ => Ok(()),
     }
 }
 
