@@ -165,7 +165,9 @@ impl MetadataLog {
     /// batches before a snapshot.
     #[must_use]
     pub fn is_snapshot_due(&self, committed_end: Offset, every_bytes: u64) -> bool {
-        self.bytes_since_snapshot >= every_bytes
+        // After a start, the log is there before any of it is known to be committed.
+        let is_newer = committed_end > self.snapshot.map_or(Offset::ZERO, |id| id.end_offset);
+        is_newer && self.bytes_since_snapshot >= every_bytes
             || self.unreadable_up_to.is_some_and(|end| end <= committed_end)
     }
 

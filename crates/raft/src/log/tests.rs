@@ -177,6 +177,7 @@ fn a_snapshot_is_due_if_kafka_cannot_read_the_log() {
     let (mut alone, _) = start(dir.path());
     assert_eq!(alone.log.end_offset(), Offset(2));
     assert!(!alone.log.is_snapshot_due(Offset::ZERO, u64::MAX), "it is not committed");
+    assert!(!alone.log.is_snapshot_due(Offset::ZERO, 1), "it would be empty, and have no epoch");
     assert!(alone.log.is_snapshot_due(Offset(1), u64::MAX));
     alone.snapshot(vec![topic("a")]);
     assert!(!alone.log.is_snapshot_due(Offset(2), u64::MAX));
