@@ -263,6 +263,9 @@ impl HostedPartition {
         hosted.attach(&mut hosted.state.lock().log, &hosted.directory());
         hosted.set_diskless(hosted.settings.read().is_diskless);
         hosted.on_metadata(registration, hosting.now_ms);
+        if hosted.state.lock().log.has_deleted_damage() {
+            hosted.queue_repair();
+        }
         hosted
     }
 

@@ -212,7 +212,7 @@ impl HostedPartition {
         self.queue_repair();
     }
 
-    fn queue_repair(&self) {
+    pub(super) fn queue_repair(&self) {
         if let Some(me) = self.me.upgrade() {
             self.damages.add(me);
         }
@@ -235,7 +235,9 @@ impl HostedPartition {
         }
         let (log_start, log_end) = (state.log.log_start_offset(), state.log.log_end_offset());
         let damaged = state.damage.first_between(log_start, log_end);
-        if damaged.is_none() && !state.damage.is_unusable {
+        let needs_whole_copy = state.damage.is_unusable
+            || state.log.has_deleted_damage() && registration.replicas.len() > 1;
+        if damaged.is_none() && !needs_whole_copy {
             state.damage.reset();
             return RepairStep::Nothing;
         }
@@ -248,7 +250,7 @@ impl HostedPartition {
         if !state.can_be_copied_again(registration, node) {
             return RepairStep::Wait;
         }
-        let begin = damaged.filter(|_| !state.damage.is_unusable);
+        let begin = damaged.filter(|_| !needs_whole_copy);
         let offsets = begin.unwrap_or(log_start)..log_end;
         let (leader, leader_epoch) = (registration.leader, registration.leader_epoch);
         // Records beyond the verified ones have come from this leader since.

@@ -44,8 +44,13 @@ impl HostedPartition {
         };
         let config = Arc::clone(state.log.config());
         let files = Arc::clone(&self.files) as Arc<dyn Disk>;
-        let opened = Log::open(&files, &path, config, options);
-        let (mut log, _) = match opened {
+        let opened = Log::open(&files, &path, config, options).and_then(|(log, _)| {
+            match log.log_end_offset() == state.log.log_end_offset() {
+                true => Ok(log),
+                false => Err(StorageError::corrupt(state.log.dir(), "its last batch is damaged")),
+            }
+        });
+        let mut log = match opened {
             Ok(opened) => opened,
             Err(error) => {
                 // Do not leave two directories of one partition.
@@ -53,7 +58,7 @@ impl HostedPartition {
                 return Err(error);
             }
         };
-        assert_eq!(log.log_end_offset(), state.log.log_end_offset(), "the copy is complete");
+
         log.set_cleaner_offset(state.log.cleaner_offset());
         self.attach(&mut log, target);
         state.log.on_deleted();

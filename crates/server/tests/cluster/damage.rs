@@ -6,7 +6,9 @@ use std::path::Path;
 use kalda_protocol::ErrorCode;
 
 use crate::client::{batch, records};
-use crate::cluster::replicas::{await_leader, create_on, in_sync, produce, read_near};
+use crate::cluster::replicas::{
+    await_leader, create_on, delete_up_to, in_sync, produce, read_near,
+};
 use crate::cluster::rig::{Cluster, await_some};
 use crate::tier_rig::{LATEST_TIERED, Store, TIERED, await_offset, expect, fill, until};
 
@@ -245,5 +247,21 @@ fn damage_above_the_checkpointed_high_watermark_is_repaired_too() {
     (1..3).for_each(|node| cluster.start_node(node));
     cluster.client(0).alter("t", &[("unclean.leader.election.enable", "true")]);
     (1..3).for_each(|node| await_content(&cluster.log_file(node, "t-0"), &whole));
+    await_leader(&cluster, 0, "t", 2);
+}
+
+#[test]
+fn a_replica_whose_damage_is_deleted_before_the_patch_is_copied_again() {
+    let mut cluster = Cluster::start(3, &[]);
+    let leader = with_records(&cluster, &[2, 3]);
+    let log = cluster.log_file(2, "t-0");
+    let whole = std::fs::read(&log).unwrap();
+    delete_up_to(&mut cluster.client(leader), 2);
+    crash_early(&mut cluster, 2);
+    flip_at(&log, 1);
+    cluster.start_node(2);
+    let (new, rest) =
+        (log.with_file_name(format!("{:020}.log", 2)), &whole[2 * whole.len() / BATCHES..]);
+    until("the new copy", || std::fs::read(&new).is_ok_and(|it| it == rest));
     await_leader(&cluster, 0, "t", 2);
 }

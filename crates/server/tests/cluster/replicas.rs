@@ -360,7 +360,7 @@ fn after_an_unclean_election_the_former_leader_truncates_to_the_log_of_the_new_o
     cluster.await_losses(2, &[(1, None)]);
 }
 
-fn delete_up_to(client: &mut Client, offset: i64) {
+pub(super) fn delete_up_to(client: &mut Client, offset: i64) {
     let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset }];
     let request = DeleteRecordsRequest {
         topics: vec![DeleteRecordsTopic { name: "t".to_owned(), partitions }],

@@ -192,6 +192,10 @@ impl Log {
             is_gone: Arc::default(),
         };
         let epochs_on_disk = log.read_epochs(listing.has_epochs)?;
+        // It matters only while another replica can replace this log.
+        if replay.is_none_or(|it| it.copies == Copies::OfAll) {
+            log.keep_deleted_mark(&listing.skipped);
+        }
         let skipped =
             listing.skipped.iter().copied().filter(|at| *at >= log.segments[0].base).min();
         let clean_end = if options.clean_shutdown && skipped.is_none() {

@@ -117,7 +117,10 @@ impl Log {
                 .map(|it| Found { position: self.segments[index].size, base: it.base });
             let has_copy =
                 copies == Copies::OfAll || copies == Copies::OfSealed && next_segment.is_some();
-            let mut next = next.or(next_segment).filter(|it| has_copy && it.base > self.log_end);
+            // Deleted records need no copy.
+            let may_stay = |next: &Found| has_copy || next.base <= options.log_start.0;
+            let mut next =
+                next.or(next_segment).filter(|it| may_stay(it) && it.base > self.log_end);
             if next.is_some() && self.log_end >= recovery_point && self.is_torn(place)? {
                 next = None;
             }

@@ -31,6 +31,24 @@ pub(super) struct Skipped {
 }
 
 impl Log {
+    /// Whether damage was deleted before its repair. No patch can come any more, so the producers lack its batches for good,
+    /// and a transaction may stay open.
+    #[must_use]
+    pub fn has_deleted_damage(&self) -> bool {
+        self.skipped.first().is_some_and(|it| it.offset < self.log_start)
+    }
+
+    /// Whether damage below `end` waits for a patch.
+    pub(super) fn awaits_patch_below(&self, end: i64) -> bool {
+        self.skipped.iter().any(|it| (self.log_start..end).contains(&it.offset))
+    }
+
+    /// Remembers the first of the `marks` if its segment is gone.
+    pub(super) fn keep_deleted_mark(&mut self, marks: &[i64]) {
+        let first = marks.iter().copied().min().filter(|at| *at < self.segments[0].base);
+        self.skipped.extend(first.map(|offset| Skipped { offset, open_since: None }));
+    }
+
     /// Notes damage at the log end offset, durably, before the recovery continues after it.
     pub(super) fn skip_damage(&mut self) -> Result<(), StorageError> {
         let (disk, path) = (&self.home.disk, self.home.path(self.log_end, SKIPPED));

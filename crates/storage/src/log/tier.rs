@@ -228,9 +228,9 @@ impl Log {
     }
 
     /// Whether the records below `end` may leave this disk without being lost. Their leader epochs lead to the copies,
-    /// and a recovery finds only the epochs of local segments again.
+    /// and a recovery finds only the epochs of local segments again. Only a patch corrects the transactions after damage.
     pub(super) fn is_in_tier(&self, end: i64) -> bool {
-        self.tiered_end >= Some(end) && !self.has_unsaved_epochs()
+        self.tiered_end >= Some(end) && !self.has_unsaved_epochs() && !self.awaits_patch_below(end)
     }
 
     fn copy_from(&self) -> i64 {

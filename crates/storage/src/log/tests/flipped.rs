@@ -339,3 +339,40 @@ fn a_segment_that_is_cut_after_a_clean_shutdown_is_reported() {
         }
     }
 }
+
+#[test]
+fn damage_that_is_deleted_before_its_patch_is_remembered_until_the_log_is_replaced() {
+    let whole = filled();
+    let mut rig = whole.recovered(&whole.path(0, LOG), 65, Copies::OfAll);
+    let second = rig.log.segments[1].base;
+    assert!(rig.log.awaits_patch_below(second) && !rig.log.has_deleted_damage());
+    rig.log.delete_records_before(Offset(second), WallMs(0)).unwrap();
+    rig.log.close_clean().unwrap();
+    rig.reopen_clean();
+    assert!(!rig.log.awaits_patch_below(second) && rig.log.has_deleted_damage());
+    rig.log.truncate_fully_and_start_at(Offset(second), WallMs(0)).unwrap();
+    assert!(!rig.log.has_deleted_damage() && !rig.disk.exists(&rig.path(0, SKIPPED)));
+}
+
+#[test]
+fn a_segment_does_not_leave_for_the_tier_before_its_patch() {
+    let mut whole = filled();
+    let mut damaged = whole.recovered(&whole.path(0, LOG), 65, Copies::OfSealed);
+    let may_leave = |log: &mut Log| {
+        log.flush().unwrap();
+        log.tiered_end = Some(log.active().base);
+        log.is_in_tier(log.segments[1].base)
+    };
+    assert!(may_leave(&mut whole.log) && !may_leave(&mut damaged.log));
+}
+
+#[test]
+fn damage_below_the_log_start_costs_an_only_replica_no_later_record() {
+    let mut rig = filled();
+    let (path, end) = (rig.path(0, LOG), rig.log.log_end_offset());
+    let bytes = rig.disk.read(&path).unwrap();
+    let log_start = BatchIter::new(&bytes).next().unwrap().unwrap().next_offset();
+    rig.disk.damage(&path, 65, |byte| byte ^ 1);
+    rig.reopen(Cut::Kill, OpenOptions { log_start, ..after_crash(0) });
+    assert_eq!(rig.log.log_end_offset(), end);
+}
