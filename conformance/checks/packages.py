@@ -63,7 +63,7 @@ def python(packages):
         took = time.monotonic() - begun
         expect(took < FIRST_RECORD_SECONDS_MAX, f"the first record took {took:.1f} s")
         expect_contains(rig.call([interpreter, "-m", "kalda", "--version"]).stdout, "kalda ")
-        rig.call([interpreter, "-m", "pytest", "-q", "-p", "no:cacheprovider", ROOM / "clients/packaged/test_broker.py"], env=own_directory(rig, "python-tests"))
+        rig.call([interpreter, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--noconftest", "-c", "/dev/null", "--rootdir", rig.directory, ROOM / "clients/packaged/test_broker.py"], env=own_directory(rig, "python-tests"))
 
     return work
 
