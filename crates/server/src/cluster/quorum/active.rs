@@ -54,6 +54,8 @@ pub(super) struct Active {
 
 /// A decision that is not committed yet.
 struct Pending {
+    /// The time at which its request was handled. A heartbeat that waits for its own records has this time.
+    decided_ms: MonotonicMs,
     appended_us: i64,
     /// The decision is committed when the high watermark reaches this offset.
     end: Offset,
@@ -101,9 +103,9 @@ impl Active {
         self.loader.image()
     }
 
-    /// When the oldest decision that is not committed was appended.
+    /// When the oldest decision that is not committed was made.
     pub(super) fn waiting_since_ms(&self) -> Option<MonotonicMs> {
-        self.pending.front().map(|oldest| MonotonicMs(oldest.appended_us / 1000))
+        self.pending.front().map(|oldest| oldest.decided_ms)
     }
 
     /// Adds a decision that was appended and replayed.
@@ -112,10 +114,18 @@ impl Active {
         end: Offset,
         changes: Changes,
         completion: Option<Completion>,
+        decided_ms: MonotonicMs,
         appended_us: i64,
     ) {
         let (loader, completions) = (self.loader.clone(), completion.into_iter().collect());
-        self.pending.push_back(Pending { appended_us, end, loader, changes, completions });
+        self.pending.push_back(Pending {
+            decided_ms,
+            appended_us,
+            end,
+            loader,
+            changes,
+            completions,
+        });
     }
 
     /// Defers a response that depends on the newest state until that state is committed. Returns
@@ -134,7 +144,7 @@ impl Active {
     pub(super) fn commit(&mut self, to: Offset) -> Option<Committed> {
         let mut committed: Option<Committed> = None;
         while self.pending.front().is_some_and(|pending| pending.end <= to) {
-            let Some(Pending { appended_us, end, loader, changes, completions }) =
+            let Some(Pending { appended_us, end, loader, changes, completions, .. }) =
                 self.pending.pop_front()
             else {
                 break;

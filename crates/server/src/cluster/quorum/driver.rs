@@ -454,13 +454,11 @@ impl QuorumLoop {
     pub(super) fn advance(&mut self) {
         let to = self.quorum.high_watermark();
         if let Some(active) = &mut self.active {
-            if let Some(committed) = active.commit(to) {
+            if let Some((since_ms, committed)) = active.waiting_since_ms().zip(active.commit(to)) {
                 let us = self.cluster.node.clock.monotonic_us() - committed.appended_us;
                 self.cluster.commits.record_us(us.max(0).cast_unsigned());
                 active.confirmed_ms = MonotonicMs(committed.appended_us / 1000);
-                active
-                    .sessions
-                    .on_commit_awaited(active.confirmed_ms, active.confirmed_ms + us / 1000);
+                active.sessions.on_commit_awaited(since_ms, active.confirmed_ms + us / 1000);
                 active.commits.add(us / 1000, active.confirmed_ms);
                 self.loader = committed.loader;
                 self.committed_epoch = active.epoch;

@@ -45,7 +45,7 @@ impl QuorumLoop {
             // of it.
             let reason = Some("the controller failed before the end of the transaction".to_owned());
             let abort = AbortTransactionRecord { reason };
-            self.append(vec![MetadataRecord::AbortTransaction(abort)], None);
+            self.append(vec![MetadataRecord::AbortTransaction(abort)], None, self.now_ms());
         }
         if self.active.as_ref().is_some_and(|it| it.image().is_migrating_from_zookeeper()) {
             return self.cluster.node.stop.ask(Some(MIGRATING.to_owned()));
@@ -113,7 +113,7 @@ impl QuorumLoop {
             if let Some(version) = rises_to {
                 self.raise_kraft_version(version);
             }
-            self.append(records, Some(completion));
+            self.append(records, Some(completion), now_ms);
             if has_settings {
                 self.elect_unclean_next();
             }
@@ -150,13 +150,18 @@ impl QuorumLoop {
         let records = decide(&controller, &mut active.sessions, now_ms).records;
         let count = records.len();
         if count > 0 {
-            self.append(records, None);
+            self.append(records, None, now_ms);
         }
         count
     }
 
     /// Appends and replays records. They are published after the commit.
-    fn append(&mut self, mut records: Vec<MetadataRecord>, completion: Option<Completion>) {
+    fn append(
+        &mut self,
+        mut records: Vec<MetadataRecord>,
+        completion: Option<Completion>,
+        decided_ms: MonotonicMs,
+    ) {
         let refuse = |completion: Option<Completion>, why: Unavailable| {
             if let Some(completion) = completion {
                 completion(Err(why));
@@ -189,7 +194,7 @@ impl QuorumLoop {
         let unclean = records.iter().filter(is_unclean).count();
         self.cluster.unclean_elections.add(unclean as u64);
         let now_us = self.cluster.node.clock.monotonic_us();
-        active.push(end, changes.unwrap_or_default(), completion, now_us);
+        active.push(end, changes.unwrap_or_default(), completion, decided_ms, now_us);
         active.noop_at = MonotonicMs::NEVER;
         let noop_at = self.active.as_ref().map(|active| self.next_noop(active));
         if let (Some(active), Some(at)) = (&mut self.active, noop_at) {
@@ -258,7 +263,7 @@ impl QuorumLoop {
             self.end_lapsed_shrinks();
         }
         if due(noop) {
-            self.append(vec![MetadataRecord::NoOp(NoOpRecord::default())], None);
+            self.append(vec![MetadataRecord::NoOp(NoOpRecord::default())], None, now_ms);
         }
     }
 
