@@ -51,7 +51,8 @@ def test_mirror(production: Production, application: Application, before: State)
     target.kalda(f"mirror switch --all --fence {login}", "mirror")
     application.connect(target)
     application.advance()
-    expect_same(target, application, before)
+    # Each cluster decides for itself what goes to its store.
+    expect_same(target, application, before, changed=["remote.storage.enable", "local.retention.bytes", "diskless.enable"])
 
 
 @pytest.mark.full
