@@ -1,6 +1,8 @@
 """Prometheus finds data for the dashboards, a collector receives spans, and `kalda doctor` finds real faults."""
 import contextlib
 import pathlib
+import shutil
+import warnings
 from collections.abc import Iterator
 
 import pytest
@@ -25,6 +27,9 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 @pytest.fixture(scope="module")
 def bound(pytestconfig: pytest.Config, cache: Cache, binary: str, module_directory: pathlib.Path) -> Iterator[dict[str, Check]]:
     """The same checks, with clusters to work on."""
+    for name in monitoring.EXPORTERS:
+        if not shutil.which(name):
+            warnings.warn(f"{name} is not compared with Kalda, because it is not on the PATH", stacklevel=1)
     with contextlib.ExitStack() as stack:
         yield checks_of(monitoring.Scene(cache, binary, module_directory, stack), pytestconfig)
 
