@@ -61,7 +61,7 @@ pub(super) struct AtDisk<'a> {
 }
 
 impl HostedPartition {
-    /// Changes the state without waiting for the disk. Whoever gets the lock after this call sees the change.
+    /// Changes the state without waiting for the disk. The next holder of the lock sees the change.
     pub(super) fn apply(&self, change: impl FnOnce(&Self, &mut State) + Send + 'static) {
         loop {
             if let Some(mut state) = self.state.lock_unless_at_disk() {
