@@ -142,6 +142,8 @@ def saturated(cluster: Cluster, programs: Programs, minutes: float) -> None:
         whole = window(minutes * 60)
         for producer in producers:
             print(f"    {producer.name}: {len(producer.records())} records, {producer.latency(*whole)}")
+        offered = sum(load.rate for load in loads) * minutes * 60
+        expect(sum(len(it.records()) for it in producers) < 0.9 * offered, "the disks have kept up, so they were not saturated")
     verdicts = cluster.logged("is fenced|leaves the ISRs|far longer than")
     expect(not verdicts, "\n".join(verdicts))
     checkpoints = [it for topic in policies for it in cluster.disks[1].path.glob(f"data/{topic}-*/leader-epoch-checkpoint")]

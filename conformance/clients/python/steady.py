@@ -9,6 +9,9 @@ import time
 
 from confluent_kafka import KafkaError, Message, Producer
 
+# A saturated disk must write what waits well within `request.timeout.ms`. Otherwise retries add to the load without end.
+WAITING_BYTES_MAX = 6 << 20
+
 bootstrap, topic, partitions, acks, rate, name, size = sys.argv[1:]
 producer = Producer({"bootstrap.servers": bootstrap, "acks": acks})
 value = b"x" * int(size)
@@ -21,7 +24,7 @@ def report(key: str, sent: float, error: KafkaError | None, _: Message) -> None:
 number, begun = 0, time.monotonic()
 while not select.select([sys.stdin], [], [], 0)[0]:
     early = begun + number / float(rate) - time.monotonic()
-    if early > 0 or len(producer) * len(value) > 32 << 20:
+    if early > 0 or len(producer) * len(value) > WAITING_BYTES_MAX:
         producer.poll(max(early, 0.001))
         continue
     key = f"{name}-{number}"
