@@ -110,12 +110,20 @@ async fn a_group_is_moved_and_deleted() {
     shell.ok("topic create t");
     assert_eq!(shell.call("produce t", "a\nb\nc\n").0, 0);
     shell.refuses("group seek g --to end -t t", "There is no group g");
-    for (place, offset) in [("end -t t --new", 3), ("1h-ago", 0), ("2", 2), ("start --dry-run", 2)]
-    {
+    for (place, offset) in [
+        ("end -t t --new", 3),
+        ("1h-ago", 0),
+        ("1", 1),
+        ("+2", 3),
+        ("-1 -t t:0", 2),
+        ("start --dry-run", 2),
+    ] {
         shell.ok(&format!("group seek g --to {place}"));
         shell.shows("group describe g --json", &format!("\"currentOffset\":{offset},"));
     }
     shell.refuses("group seek g --to yesterday", "1h-ago");
+    shell.refuses("group seek g --to 1767225600000", "--to 2026-01-01T00:00:00.000Z");
+    shell.shows("group seek g --to +1 --dry-run", "skips 1");
     shell.ok("group delete g --dry-run");
     shell.shows("group list", "Empty");
     assert_eq!([shell.ok("consume -C t -G g -e"), shell.ok("consume t -G g -e")], ["c", ""]);
@@ -168,6 +176,15 @@ async fn users_get_and_lose_rights() {
     shell.refuses("acl delete alice read -t order --prefixed", "There is no ACL");
     shell.refuses("acl allow alice write -g billing", "None of these resources");
     shell.shows("acl allow Group:ops read write -t a -g b --json", r#""principal":"Group:ops""#);
+    for (words, spelling) in [
+        ("Group:guests read -t shop.*", "the prefix shop."),
+        ("alice read -g * --prefixed", "literal"),
+        ("alice read -t a,b", "No topic"),
+        ("group:guests read -t a", "Write Group:guests"),
+        ("Group:* read -t a", "User:*"),
+    ] {
+        shell.refuses(&format!("acl deny {words}"), spelling);
+    }
     shell.refuses("user create alice --dry-run", "exists already");
     shell.refuses("user delete alicia --dry-run", "has no password");
     shell.ok("user delete alice --dry-run");
@@ -330,4 +347,32 @@ async fn rules_judge_all_new_topics_together_and_only_real_ones() {
     }
     target.ok(&format!("restore --from {url} --topic a --config retention.ms=30d"));
     target.shows(&format!("{mirror} --topic b"), "following");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_stays_in_the_partition_that_its_producers_chose() {
+    let shell = Shell::start(&[]).await;
+    shell.ok("topic create few many -p 6");
+    shell.ok("topic create dlq -p 1");
+    let produce = |words: &str, lines: &str| {
+        assert_eq!(shell.call(&format!("produce -K: -Z {words}"), lines).0, 0)
+    };
+    let partitions = |topic: &str| {
+        shell
+            .ok(&format!("consume {topic} -e -f %k=%p,"))
+            .split(',')
+            .filter_map(|it| it.strip_prefix("anna="))
+            .collect::<String>()
+    };
+    // librdkafka puts this key into partition 3, and Java into 1.
+    produce("few -X partitioner=consistent_random", "anna:1\n");
+    produce("few", "anna:\n");
+    assert_eq!(partitions("few"), "33");
+    produce("many -X partitioner=consistent", "a:1\nb:1\nc:1\nd:1\ne:1\nf:1\ng:1\n");
+    produce("dlq", "anna:1\n");
+    shell.ok("topic copy dlq --to-topic many");
+    assert_eq!(partitions("many"), "3");
+    shell.ok("topic copy dlq --to-topic many --keep-partitions");
+    assert!(partitions("many").contains('0'));
+    shell.refuses("produce few -X partitioner=bogus", "consistent_random");
 }

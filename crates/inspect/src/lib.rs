@@ -6,6 +6,7 @@ pub mod find;
 pub mod lag;
 pub mod remote;
 pub mod resend;
+pub mod reset;
 pub mod schemas;
 pub mod search;
 pub mod users;

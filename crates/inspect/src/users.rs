@@ -83,7 +83,7 @@ impl Role {
                 permission: Permission::Allow,
             }));
         }
-        Ok(acls)
+        acls.iter().find_map(why_useless).map_or(Ok(acls), Err)
     }
 
     fn rights(self) -> &'static [(ResourceKind, &'static [Operation])] {
@@ -112,6 +112,47 @@ impl Role {
 #[must_use]
 pub fn principal(name: &str) -> Principal {
     name.parse().unwrap_or_else(|_| Principal::user(name))
+}
+
+/// Why an ACL would not match what its author means, with the right spelling.
+#[must_use]
+pub fn why_useless(acl: &Acl) -> Option<String> {
+    let name = &*acl.name;
+    let is_legal = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+    let of_name = match (acl.pattern, name.strip_suffix('*')) {
+        (PatternKind::Literal, Some("")) => None,
+        (_, Some("")) => {
+            Some("* is every name only as a literal name, not as a prefix.".to_owned())
+        }
+        (_, Some(prefix)) => Some(format!(
+            "The star in {name} is no wildcard. Use the prefix {prefix} (--prefixed)."
+        )),
+        _ if acl.resource == ResourceKind::Topic && !name.chars().all(is_legal) => Some(format!(
+            "No topic can have the name `{name}`. Name one topic, or a prefix (--prefixed)."
+        )),
+        _ => None,
+    };
+    let of_host =
+        || (!acl.host.is_useful()).then(|| "The host is *, an address, or a range.".to_owned());
+    of_name.or_else(|| why_nobody(&acl.principal)).or_else(of_host)
+}
+
+/// Why no client can have this principal.
+#[must_use]
+pub fn why_nobody(principal: &Principal) -> Option<String> {
+    let known = |kind: &str| ["User", "Group"].into_iter().find(|it| it.eq_ignore_ascii_case(kind));
+    // A misspelt kind may have become a part of a user's name.
+    let inner = principal
+        .name
+        .split_once(':')
+        .filter(|(kind, _)| &*principal.kind == "User" && known(kind).is_some());
+    let (kind, name) = inner.unwrap_or((&principal.kind, &principal.name));
+    let meant = format!("{}:{}", known(kind)?, name.trim());
+    if meant != principal.to_string() {
+        return Some(format!("Nobody is `{principal}`. Write {meant}."));
+    }
+    (name.ends_with('*') && meant != "User:*")
+        .then(|| format!("The star in {principal} is no wildcard. Only User:* is, for everybody."))
 }
 
 /// The filter that finds this ACL and no other.

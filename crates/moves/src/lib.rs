@@ -21,6 +21,7 @@ mod manifest;
 mod meter;
 pub mod mirror;
 mod owner;
+pub mod placement;
 pub mod query;
 mod repository;
 mod restore;

@@ -38,6 +38,7 @@ pub mod offset_range;
 pub mod options;
 pub mod outbox;
 pub mod output;
+mod partitioner;
 pub mod perf;
 pub mod produce;
 pub mod profile;

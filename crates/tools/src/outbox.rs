@@ -15,7 +15,11 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     pub(crate) fn new(client: &Client) -> Outcome<Self> {
-        Ok(Self { producer: client.producer()?, failure: Arc::default() })
+        Ok(Self::of(client.producer()?))
+    }
+
+    pub(crate) fn of(producer: Producer) -> Self {
+        Self { producer, failure: Arc::default() }
     }
 
     /// Sends a record. `check` sees where the record is.

@@ -4,6 +4,7 @@ use std::io::Write as _;
 
 use bytes::Bytes;
 use kalda_client::{Record, RecordMetadata};
+use kalda_moves::placement::{KeyPlacement, KeySample};
 
 use crate::call::Call;
 use crate::connect::{block_on, client, gather};
@@ -14,6 +15,7 @@ use crate::input::{Input, unreadable};
 use crate::options::{Arg, BROKERS, Grammar, PROFILE, Parsed, SETTINGS, Shorts, Show};
 use crate::outbox::Outbox;
 use crate::output::stdout;
+use crate::partitioner::NamedPartitioner;
 use crate::with_schema::Encoder;
 
 const GRAMMAR: Grammar = Grammar {
@@ -97,10 +99,28 @@ pub fn run(call: &Call) -> Outcome {
     if let Some(codec) = parsed.value("compression")? {
         properties.set("compression.type", codec);
     }
+    let named =
+        properties.remove("partitioner").map(|name| NamedPartitioner::parse(&name)).transpose()?;
+    let follows_keys = (job.key_delimiter.is_some() || job.template.key.is_some())
+        && job.template.partition.is_none()
+        && named.is_none()
+        && ["partitioner.class", "partitioner.ignore.keys"]
+            .iter()
+            .all(|it| properties.get(it).is_none());
+    // The first records may wait behind the last fetch of the sample.
+    properties.set("fetch.max.wait.ms", "20");
     let client = client(&parsed, properties, "produce")?;
     block_on(async {
         job.encoder = Encoder::open(&parsed, &client).await?;
-        let outbox = Outbox::new(&client)?;
+        if follows_keys {
+            job.keys = KeySample::read(&client.admin(), client.consumer()?, &job.template.topic)
+                .await?
+                .into();
+        }
+        let outbox = match named {
+            Some(named) => Outbox::of(client.producer_with(Box::new(named))?),
+            None => Outbox::new(&client)?,
+        };
         let sending = async {
             match &files[..] {
                 [file] if parsed.has("lines") => job.send_lines(&outbox, Some(file)).await,
@@ -129,6 +149,7 @@ struct Job {
     sends_nulls: bool,
     prints: bool,
     encoder: Encoder,
+    keys: KeyPlacement,
     /// How many more to send, if there is a limit.
     left: Option<u64>,
 }
@@ -155,6 +176,7 @@ impl Job {
             key_delimiter,
             sends_nulls: parsed.has("null"),
             encoder: Encoder::default(),
+            keys: KeyPlacement::default(),
             prints: parsed.has("tee"),
             left: parsed.number("count")?.filter(|count| *count > 0),
         })
@@ -190,6 +212,7 @@ impl Job {
             output.flush()?;
         }
         self.encoder.encode(&mut record)?;
+        self.keys.place(&mut record);
         self.left = self.left.map(|left| left - 1);
         outbox.send(record, |_: &RecordMetadata| Ok(())).await
     }

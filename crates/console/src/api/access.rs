@@ -107,10 +107,10 @@ pub(super) async fn change_acl(call: &Call<'_>, action: &str) -> Result<Value, F
     call.check_changes()?;
     let acl = call.input::<Entry>()?.acl()?;
     match action {
-        "add" if !acl.host.is_useful() => {
-            return Err(Failure::input("the host is *, an address, or a range".to_owned()));
-        }
-        "add" => call.admin().create_acls(&[acl]).await?,
+        "add" => match users::why_useless(&acl) {
+            Some(why) => return Err(Failure::input(why)),
+            None => call.admin().create_acls(&[acl]).await?,
+        },
         "remove" => drop(call.admin().delete_acls(&[users::filter_of(&acl)]).await?),
         _ => return Err(Failure::missing("there is no such action")),
     }

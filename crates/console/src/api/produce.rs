@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use kalda_client::Record;
+use kalda_inspect::find::CONSUMER;
 use kalda_inspect::schemas::Side;
+use kalda_moves::placement::{KeyPlacement, KeySample};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -26,7 +28,7 @@ pub(super) async fn send(call: &Call<'_>, topic: &str) -> Result<Value, Failure>
     call.check_changes()?;
     let new: NewRecord = call.input()?;
     let text = |text: String| Bytes::from(text);
-    let record = Record {
+    let mut record = Record {
         partition: new.partition,
         key: encode(call, topic, Side::Key, new.key, new.key_format).await?.map(|it| it.bytes),
         value: encode(call, topic, Side::Value, new.value, new.value_format)
@@ -35,9 +37,22 @@ pub(super) async fn send(call: &Call<'_>, topic: &str) -> Result<Value, Failure>
         headers: new.headers.into_iter().map(|(name, value)| (name, value.map(text))).collect(),
         ..Record::to(topic)
     };
+    place(call, std::slice::from_mut(&mut record)).await?;
     let producer = call.account.producer()?;
     let sent = producer.send(record).await?.await;
     producer.close().await;
     let sent = sent?;
     Ok(json!({ "partition": sent.partition.partition, "offset": sent.offset }))
+}
+
+/// Lets new records of one topic follow the others of their keys.
+pub(super) async fn place(call: &Call<'_>, records: &mut [Record]) -> Result<(), Failure> {
+    let Some(first) = records.iter().find(|it| it.key.is_some() && it.partition.is_none()) else {
+        return Ok(());
+    };
+    let sample =
+        KeySample::read(&call.admin(), call.account.consumer(&CONSUMER)?, &first.topic).await?;
+    let keys = KeyPlacement::from(sample);
+    records.iter_mut().for_each(|record| keys.place(record));
+    Ok(())
 }

@@ -53,10 +53,12 @@ pub(super) async fn send(call: &Call<'_>, topic: &str) -> Result<Value, Failure>
     let originals = tokio::time::timeout(READ_TIME_MAX, read(call, topic, &again.records)).await;
     let originals = originals.map_err(|_| Failure::busy("the records were not read in time"))??;
     let edits = edits(call, &again, to, &originals).await?;
+    let mut copies = Vec::from_iter(originals.into_iter().map(|it| edits.copy(it, to)));
+    super::produce::place(call, &mut copies).await?;
     let producer = call.account.producer()?;
     let mut deliveries = Vec::new();
-    for original in originals {
-        deliveries.push(producer.send(edits.copy(original, to)).await);
+    for copy in copies {
+        deliveries.push(producer.send(copy).await);
     }
     let (mut sent, mut failure) = (Vec::new(), None);
     for delivery in deliveries {

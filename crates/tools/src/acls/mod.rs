@@ -237,6 +237,10 @@ async fn add(admin: &Admin, acls: &[Acl]) -> Outcome {
         if let Some(warning) = text::misleading_name(new[0]) {
             complain!("{warning}");
         }
+        if let Some(why) = new.iter().find_map(|it| kalda_inspect::users::why_nobody(&it.principal))
+        {
+            complain!("WARNING: {why}");
+        }
         let (pattern, entries) = (text::pattern(new[0]), text::entries(new.iter().copied()));
         print_line(&format!("Adding ACLs for resource `{pattern}`: \n {entries}\n"))?;
         let new: Vec<Acl> = new.into_iter().cloned().collect();

@@ -18,7 +18,7 @@ impl TopicArg {
         parsed.values(option).map(parse).collect()
     }
 
-    fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let Some((name, partitions)) = text.split_once(':') else {
             return Ok(Self { name: text.to_owned(), partitions: None });
         };

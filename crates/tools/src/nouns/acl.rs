@@ -1,6 +1,6 @@
 //! `kalda acl`: the usual ACLs in a few words.
 
-use kalda_inspect::users::filter_of;
+use kalda_inspect::users::{filter_of, why_useless};
 use kalda_security::{
     Acl, CLUSTER_NAME, Host, Operation, PatternKind, Permission, Principal, ResourceKind,
 };
@@ -111,6 +111,9 @@ fn deny(request: &Request) -> Outcome {
 }
 
 fn add(request: &Request, all: &[Acl]) -> Outcome {
+    if let Some(why) = all.iter().find_map(why_useless) {
+        return Err(Failure::usage(why));
+    }
     request.require_authorizer()?;
     request.connected(async |client| {
         let admin = client.admin();

@@ -1,22 +1,23 @@
 //! `kalda group`: finds out what kind a group is, and calls Kafka's tool for that kind.
 
 use kalda_client::admin::{GroupListing, Operation, ResourceKind};
-use kalda_model::WallMs;
+use kalda_inspect::reset::Target;
 use serde_json::json;
 
 use super::request::unknown;
-use super::{DRY_RUN, JSON, Request, Verb, YES};
+use super::{DRY_RUN, JSON, Request, Verb, YES, seek};
 use crate::call::Call;
+use crate::consumer_groups::topics::TopicArg;
 use crate::failure::{Failure, Outcome};
 use crate::options::{Arg, Format, Opt, Show};
 use crate::table::print_table;
-use crate::{consumer_groups, share_groups, streams_groups, units};
+use crate::{consumer_groups, share_groups, streams_groups};
 
 const MEMBERS: Opt = ("members", Arg::None, "Show the members instead of the offsets.", Show::Yes);
 const TO: Opt = (
     "to",
     Arg::Text("place"),
-    "start, end, an offset, an age such as 1h-ago, or a time such as 2026-03-01T12:00:00Z.",
+    "start, end, an offset, a shift such as +1 or -10, an age such as 1h-ago, or a time such as 2026-03-01T12:00:00Z.",
     Show::Yes,
 );
 const TOPIC: Opt = (
@@ -103,17 +104,35 @@ fn describe(request: &Request) -> Outcome {
 }
 
 fn seek(request: &Request) -> Outcome {
-    let place = place(request.parsed.value(TO.0)?.unwrap_or_default())?;
+    let to = seek::target(request.parsed.value(TO.0)?.unwrap_or_default());
+    let to = to.ok_or_else(|| Failure::usage(format!("--to takes {}", TO.2)))?;
+    let chosen: Result<Vec<_>, _> = request.parsed.values(TOPIC.0).map(TopicArg::parse).collect();
+    let (chosen, place) = (chosen.map_err(Failure::usage)?, seek::option(to));
     let all = groups(request)?;
     let found = match find(request, &all) {
         Err(_) if request.parsed.has(NEW.0) && request.parsed.has(TOPIC.0) => None,
         found => Some(found?),
     };
     found.map_or(Ok(()), require_idle)?;
-    request.connected(async |client| {
-        request
-            .check_right(&client.admin(), Operation::Read, (ResourceKind::Group, request.name()))
-            .await
+    let is_share = found.is_some_and(|it| it.group_type.eq_ignore_ascii_case("share"));
+    if is_share && matches!(to, Target::Shift(_)) {
+        return Err(Failure::usage("A share group cannot be shifted. Name an offset or a time."));
+    }
+    let moves = request.connected(async |client| {
+        let (admin, name) = (client.admin(), request.name());
+        request.check_right(&admin, Operation::Read, (ResourceKind::Group, name)).await?;
+        let committed = if is_share {
+            let all = admin.list_share_group_offsets(name).await?.into_iter();
+            all.filter_map(|it| Some((it.partition, it.start_offset?))).collect()
+        } else {
+            admin
+                .list_group_offsets(name)
+                .await?
+                .into_iter()
+                .map(|(at, it)| (at, it.offset))
+                .collect()
+        };
+        seek::preview(&admin, &chosen, &committed, to).await
     })?;
     let (tool, group) = (Tool::of(found), format!("--group={}", request.name()));
     let topics =
@@ -123,8 +142,11 @@ fn seek(request: &Request) -> Outcome {
         topics.iter().map(String::as_str).chain(topics.is_empty().then_some(tool.all_topics)),
     );
     let reset = |mode| request.hand_over(tool.run, &[&args[..], &[mode]].concat(), &[JSON.0]);
-    if request.is_dry_run() || request.will_ask() {
+    if request.is_dry_run() {
         reset("--dry-run")?;
+    }
+    if request.is_dry_run() && !request.parsed.has(JSON.0) || request.will_ask() {
+        crate::output::complain!("{}", seek::table(&moves).trim_end());
     }
     request.confirm(&format!("Move the group {} to these offsets", request.name()))?;
     if request.is_dry_run() {
@@ -132,19 +154,6 @@ fn seek(request: &Request) -> Outcome {
         return Ok(());
     }
     reset("--execute")
-}
-
-/// The option of Kafka's tools for a place.
-fn place(text: &str) -> Outcome<String> {
-    Ok(match (text, units::moment_ms(text)) {
-        ("start" | "earliest" | "beginning", _) => "--to-earliest".to_owned(),
-        ("end" | "latest", _) => "--to-latest".to_owned(),
-        (_, Some(ms)) => {
-            format!("--to-datetime={}Z", WallMs(ms).as_text().replace(' ', "T").replace(',', "."))
-        }
-        _ if text.parse::<u64>().is_ok() => format!("--to-offset={text}"),
-        _ => return Err(Failure::usage(format!("--to takes {}", TO.2))),
-    })
 }
 
 fn delete(request: &Request) -> Outcome {

@@ -36,6 +36,7 @@ pub mod group;
 pub mod profile;
 mod request;
 pub mod schema;
+mod seek;
 pub mod topic;
 pub mod user;
 

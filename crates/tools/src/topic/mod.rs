@@ -49,6 +49,12 @@ const TOOL: Commands = Commands {
                 "Copy or import: choose partitions by key, not as in the source.",
                 Show::Yes,
             ),
+            (
+                "keep-partitions",
+                Arg::None,
+                "Copy or import: keep the partitions of the source, also if the topic has more.",
+                Show::Yes,
+            ),
             SETTINGS,
             PROFILE,
             (
@@ -337,10 +343,13 @@ async fn open(client: &Client, parsed: &Parsed) -> Outcome<(OffsetRange, Shape)>
 
 async fn open_target(client: &Client, mut shape: Shape, parsed: &Parsed) -> Outcome<Destination> {
     TOOL.grammar.forbid(parsed, "keep-offsets", &["by-key"])?;
+    TOOL.grammar.forbid(parsed, "keep-partitions", &["by-key"])?;
     let placement = match (parsed.has("keep-offsets"), parsed.has("by-key")) {
         (true, _) => Placement::Offset,
         (_, true) => Placement::Key,
-        _ => Placement::Partition,
+        // A log directory does not show how many partitions its topic had.
+        _ if parsed.has("keep-partitions") || parsed.has("log-dir") => Placement::Partition,
+        _ => Placement::Usual,
     };
     if let Some(name) = parsed.value("to-topic")? {
         shape.topic = name.to_owned();

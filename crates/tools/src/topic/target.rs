@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
 use kalda_client::{Admin, Client, Error, OffsetSpec, Record};
 use kalda_model::TopicPartition;
+use kalda_moves::placement::{KeyPlacement, KeySample};
 
 use crate::failure::{Failure, Outcome};
 use crate::outbox::Outbox;
+use crate::output::complain;
 
 use super::line::{Entry, Shape};
 
@@ -19,6 +21,8 @@ const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 pub(super) enum Placement {
     /// Its partition.
     Partition,
+    /// Its partition, or its key if the topic has more partitions than the source.
+    Usual,
     /// Its partition and its offset.
     Offset,
     /// Its key.
@@ -31,6 +35,8 @@ pub(super) struct Destination {
     outbox: Outbox,
     topic: String,
     placement: Placement,
+    /// `None` if keys stay in their partitions.
+    keys: Option<KeyPlacement>,
     /// The next offset of each partition, for [`Placement::Offset`].
     ends: BTreeMap<i32, i64>,
     /// The timestamp type of a new topic, to be set at the end.
@@ -65,8 +71,19 @@ impl Destination {
                 ends.insert(at.partition, found?.offset.map_or(0, |offset| offset.0));
             }
         }
+        let has_more =
+            placement == Placement::Usual && counts.get(&topic).is_some_and(|it| *it > partitions);
+        if has_more {
+            complain!(
+                "{topic} has more partitions than the source, so records with a key go to the partition of that key. --keep-partitions prevents that."
+            );
+        }
+        let keys = match has_more || placement == Placement::Key {
+            true => Some(KeySample::read(&admin, client.consumer()?, &topic).await?.into()),
+            false => None,
+        };
         let outbox = Outbox::new(client)?;
-        Ok(Self { admin, outbox, topic, placement, ends, timestamp_type })
+        Ok(Self { admin, outbox, topic, placement, keys, ends, timestamp_type })
     }
 
     /// Sends a record.
@@ -74,9 +91,13 @@ impl Destination {
         let Entry { offset, mut record } = entry;
         record.topic.clone_from(&self.topic);
         match self.placement {
-            Placement::Partition => {}
+            Placement::Partition | Placement::Usual => {}
             Placement::Key => record.partition = None,
             Placement::Offset => return self.send_at(offset, record).await,
+        }
+        if let Some(keys) = self.keys.as_ref().filter(|_| record.key.is_some()) {
+            record.partition = None;
+            keys.place(&mut record);
         }
         self.outbox.send(record, |_| Ok(())).await
     }

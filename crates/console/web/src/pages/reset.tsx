@@ -26,6 +26,7 @@ const KINDS: [Kind, string][] = [
 export function Reset({ group, onClose }: { group: Described; onClose: () => void }) {
   const topics = [...new Set(group.partitions.map((it) => it.topic))];
   const [topic, setTopic] = useState(topics.length === 1 ? topics[0]! : "");
+  const [partition, setPartition] = useState("");
   const [kind, setKind] = useState<Kind>("earliest");
   const [value, setValue] = useState("");
   const [changes, setChanges] = useState<Change[]>();
@@ -42,7 +43,8 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
     setDone(undefined);
     if (isComplete) {
       const to = kind === "earliest" || kind === "latest" ? { kind } : { kind, value: number };
-      post<{ offsets: Change[] }>(path("groups", group.id, "preview"), { topic: topic || null, to }).then(
+      const wanted = { topic: topic || null, partition: partition ? Number(partition) : null, to };
+      post<{ offsets: Change[] }>(path("groups", group.id, "preview"), wanted).then(
         (preview) => isCurrent && setChanges(preview.offsets),
         (failure: Error) => isCurrent && setError(failure.message),
       );
@@ -50,7 +52,7 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
     return () => {
       isCurrent = false;
     };
-  }, [topic, kind, value]);
+  }, [topic, partition, kind, value]);
   const apply = () => {
     const offsets = changes!.map((it) => ({ topic: it.topic, partition: it.partition, offset: it.new }));
     post<{ changed: number }>(path("groups", group.id, "offsets"), offsets).then(
@@ -67,20 +69,32 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
     offset: `--to-offset ${value || "…"}`,
   }[kind];
   const input = group.type === "streams" ? "input-" : "";
-  const scope = topic ? `--${input}topic ${quoted(topic)}` : `--all-${input}topics`;
+  const scope = topic ? `--${input}topic ${quoted(partition ? `${topic}:${partition}` : topic)}` : `--all-${input}topics`;
   return (
     <Dialog title={`Move the offsets of ${group.id}`} onClose={onClose}>
       <div class="fields">
         <div class="row">
           <label>
             Topic
-            <select value={topic} onChange={(event) => setTopic(event.currentTarget.value)}>
+            <select
+              value={topic}
+              onChange={(event) => {
+                setPartition("");
+                setTopic(event.currentTarget.value);
+              }}
+            >
               <option value="">All topics of the group</option>
               {topics.map((name) => (
                 <option value={name}>{name}</option>
               ))}
             </select>
           </label>
+          {topic && (
+            <label>
+              Partition
+              <input type="number" min="0" placeholder="All" value={partition} onInput={(event) => setPartition(event.currentTarget.value)} />
+            </label>
+          )}
           <label>
             Move
             <select

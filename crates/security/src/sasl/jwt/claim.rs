@@ -53,6 +53,14 @@ impl Claim {
     pub(super) fn of<'a>(&self, claims: &'a Value) -> &'a Value {
         self.0.iter().fold(claims, |value, key| &value[key])
     }
+
+    /// Like [`Claim::of`], but a name with dots that the token lacks is a path, as Keycloak writes it.
+    pub(super) fn or_nested<'a>(&self, claims: &'a Value) -> &'a Value {
+        match (self.of(claims), &self.0[..]) {
+            (Value::Null, [name]) => name.split('.').fold(claims, |value, key| &value[key]),
+            (value, _) => value,
+        }
+    }
 }
 
 impl fmt::Display for Claim {

@@ -208,7 +208,7 @@ impl Rules {
     /// A token whose groups cannot be read is refused, because an ACL may deny one of them something.
     fn groups(&self, claims: &Value) -> Result<Groups, InvalidToken> {
         let Some((claim, delimiter)) = &self.groups_claim else { return Ok(Groups::default()) };
-        let names = match claim.of(claims) {
+        let names = match claim.or_nested(claims) {
             // Entra sends a pointer instead of more than 200 groups:
             // <https://learn.microsoft.com/en-us/entra/identity-platform/access-token-claims-reference#groups-overage-claim>
             Value::Null if !claim.of(&claims["_claim_names"]).is_null() => None,

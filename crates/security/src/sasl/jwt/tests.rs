@@ -164,3 +164,16 @@ fn groups_are_a_list_or_a_text_and_never_guessed() {
     assert_eq!(groups("groups", json!([{"name": "a"}])), None);
     assert_eq!(groups("_claim_names", json!({"groups": "src1"})), None);
 }
+
+#[test]
+fn a_dotted_name_finds_nested_groups_unless_a_claim_has_that_name() {
+    let rules = Rules {
+        groups_claim: Some((Claim::named("realm_access.roles"), ",".to_owned())),
+        ..rules()
+    };
+    let mut claims = claims();
+    claims["realm_access"] = json!({"roles": ["guests"]});
+    assert_eq!(rules.check_claims(&claims, NOW_MS).unwrap().groups.names(), ["guests"]);
+    claims["realm_access.roles"] = json!(["own"]);
+    assert_eq!(rules.check_claims(&claims, NOW_MS).unwrap().groups.names(), ["own"]);
+}

@@ -1,0 +1,131 @@
+//! Finds out how the producers of a topic place keys, so that a record from a tool or the console follows the others
+//! of its key. In another partition, a tombstone would delete nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use kalda_client::admin::{Operation, ResourceKind};
+use kalda_client::{Admin, Consumer, OffsetSpec, Record, Result, Seek, TopicPartition};
+
+use crate::shrink::Partitioner;
+
+/// How many of the last offsets of a partition are read, and of how many partitions.
+const SAMPLE_OFFSETS: i64 = 50;
+const SAMPLE_PARTITIONS: usize = 64;
+/// After this time or these bytes, the keys that were read decide.
+const READ_TIME_MAX: Duration = Duration::from_secs(5);
+const READ_BYTES_MAX: usize = 16 << 20;
+const POLL_WAIT: Duration = Duration::from_millis(20);
+/// Keys that were placed by hand fit a hash in one of so many topics.
+const ODDS_MIN: f64 = 10_000.0;
+
+/// The newest keys of a topic.
+#[derive(Debug, Default)]
+pub struct KeySample {
+    count: usize,
+    /// The partitions that have each key.
+    keys: BTreeMap<Vec<u8>, BTreeSet<usize>>,
+}
+
+/// Chooses the partitions of new records. The default leaves that to the producer.
+#[derive(Debug, Default)]
+pub struct KeyPlacement {
+    /// The hash of the topic's producers, if it is certain and not Java's.
+    hash: Option<Partitioner>,
+    sample: KeySample,
+}
+
+impl KeySample {
+    /// It is empty if the topic is missing or has one partition, or if the user may not read it.
+    ///
+    /// # Errors
+    /// The cluster cannot be reached.
+    pub async fn read(admin: &Admin, mut consumer: Consumer, topic: &str) -> Result<Self> {
+        let count = admin.partition_counts(&[topic.to_owned()]).await?.remove(topic).unwrap_or(0);
+        let mut sample = Self { count: count as usize, keys: BTreeMap::new() };
+        // A denied read would alarm the readers of the audit log.
+        let may_read = async || {
+            let allowed = admin.allowed_operations(ResourceKind::Topic, topic).await;
+            allowed.is_ok_and(|it| it.contains(&Operation::Read))
+        };
+        if count > 1 && may_read().await {
+            let all = Vec::from_iter((0..count).map(|index| TopicPartition::new(topic, index)));
+            let led = admin
+                .partition_leaders(&all)
+                .await?
+                .into_iter()
+                .filter_map(|(at, is_led)| is_led.then_some(at));
+            let led = Vec::from_iter(led);
+            // A partition that cannot be read must not keep records from the others.
+            let _partly =
+                tokio::time::timeout(READ_TIME_MAX, sample.fill(&mut consumer, &led)).await;
+        }
+        Ok(sample)
+    }
+
+    async fn fill(&mut self, consumer: &mut Consumer, all: &[TopicPartition]) -> Result<()> {
+        let starts = consumer.list_offsets(all, OffsetSpec::Earliest).await?;
+        let ends = consumer.list_offsets(all, OffsetSpec::Latest).await?;
+        let ranges = all.iter().filter_map(|at| {
+            let (start, end) = (starts.get(at)?.offset?.0, ends.get(at)?.offset?.0);
+            (start < end).then_some((at, start.max(end - SAMPLE_OFFSETS)..end))
+        });
+        let ranges = BTreeMap::from_iter(ranges.take(SAMPLE_PARTITIONS));
+        consumer.assign(ranges.keys().copied().cloned());
+        ranges.iter().try_for_each(|(at, range)| consumer.seek(at, Seek::Offset(range.start)))?;
+        let mut bytes = 0;
+        while bytes < READ_BYTES_MAX
+            && ranges
+                .iter()
+                .any(|(at, range)| consumer.position(at).is_none_or(|it| it.0 < range.end))
+        {
+            for record in consumer.poll(POLL_WAIT).await? {
+                bytes += kalda_inspect::find::size(&record);
+                if let Some(key) = record.key {
+                    self.keys
+                        .entry(key.to_vec())
+                        .or_default()
+                        .insert(record.partition.partition as usize);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The number of keys that are where `hash` puts them.
+    #[must_use]
+    pub fn fits(&self, hash: Partitioner) -> usize {
+        self.keys.keys().filter(|key| self.found_by(hash, key).is_some()).count()
+    }
+
+    fn found_by(&self, hash: Partitioner, key: &[u8]) -> Option<usize> {
+        let partitions = self.keys.get(key)?;
+        hash.place(Some(key), self.count).filter(|it| partitions.contains(it))
+    }
+}
+
+impl From<KeySample> for KeyPlacement {
+    fn from(sample: KeySample) -> Self {
+        let is_certain = |hash: &Partitioner| {
+            let fits = sample.fits(*hash);
+            fits > sample.fits(Partitioner::Murmur2)
+                && fits * 10 >= sample.keys.len() * 9
+                && (sample.count as f64).powf(fits as f64) >= ODDS_MIN
+        };
+        Self { hash: Partitioner::HASHES.into_iter().find(is_certain), sample }
+    }
+}
+
+impl KeyPlacement {
+    /// Gives a record with a key its partition, unless it has one. Without a certain hash, only a key of the sample gets one.
+    pub fn place(&self, record: &mut Record) {
+        let (Some(key), None) = (&record.key, record.partition) else { return };
+        let index = match self.hash {
+            Some(hash) => hash.place(Some(key), self.sample.count),
+            None => {
+                Partitioner::HASHES.into_iter().find_map(|hash| self.sample.found_by(hash, key))
+            }
+        };
+        record.partition = index.map(|index| index as i32);
+    }
+}
