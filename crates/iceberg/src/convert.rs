@@ -16,6 +16,7 @@ use crate::{Error, Result, Wish, pause};
 pub(crate) const PARTITION: &str = "_kafka_partition";
 pub(crate) const OFFSET: &str = "_kafka_offset";
 pub(crate) const KEY: &str = "_kafka_key";
+pub(crate) const VALUE: &str = "_kafka_value";
 /// The most schemas that are in memory. Data without a schema can look like many different ids.
 const SCHEMAS_MAX: usize = 200;
 
@@ -30,7 +31,7 @@ pub(crate) fn own_fields() -> Vec<Field> {
         Field::new(KEY, Type::Bytes),
         Field::new("_kafka_headers", Type::List(header.into())),
         Field::new("_kafka_error", Type::Text),
-        Field::new("_kafka_value", Type::Bytes),
+        Field::new(VALUE, Type::Bytes),
     ]
 }
 

@@ -156,7 +156,7 @@ impl Erasure {
         }
         let stored = Stored::open(table.warehouse.read(url).await?).map_err(damaged(url))?;
         let (mut hits, mut number) = (BTreeSet::new(), 0);
-        let visit = |Row { place, key }: Row<'_>| {
+        let visit = |Row { place, key, .. }: Row<'_>| {
             let is_hit = match place.filter(|_| !is_earlier) {
                 Some((partition, offset)) => self.order.covers(partition, offset, key),
                 None => self.order.names_key(key),
@@ -195,7 +195,7 @@ impl Warehouse {
         for manifest in table.manifests().await?.iter().filter(|it| it.content == 0) {
             for entry in table.entries(manifest).await? {
                 Stored::open(self.read(&entry.data_file.file_path).await?)?
-                    .rows(&schema, &mut visit)?;
+                    .rows_with_values(&schema, &mut visit)?;
             }
         }
         Ok(true)

@@ -72,7 +72,7 @@ fn each_verb_succeeds() {
     assert_eq!(sum.missing_verbs(), [""; 0]);
 }
 
-/// Each of these scripts has once found the fault that its first line describes.
+/// The first line of each script says which fault it would find.
 macro_rules! scripts {
     ($($name:ident)*) => {$(
         #[test]
@@ -92,6 +92,7 @@ scripts! {
     a_new_topic_lists_no_offsets_of_a_deleted_one
     a_share_commit_reports_dropped_acknowledgements
     an_erasure_reaches_an_earlier_topic_in_the_backups
+    copies_keep_groups_and_leave_out_aborted_records
     deleted_records_stay_deleted_after_a_blackout
 }
 

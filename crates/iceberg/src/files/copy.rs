@@ -7,7 +7,7 @@ use parquet::file::reader::{FileReader, SerializedFileReader};
 
 use super::NewFile;
 use super::leaf::Leaf;
-use crate::convert::{KEY, OFFSET, PARTITION};
+use crate::convert::{KEY, OFFSET, PARTITION, VALUE};
 use crate::schema::Schema;
 use crate::{Result, pause};
 
@@ -21,6 +21,8 @@ pub struct Row<'a> {
     pub place: Option<(i32, i64)>,
     /// Its key.
     pub key: Option<&'a [u8]>,
+    /// Its value, if the table has it as bytes and the reader has asked for it.
+    pub value: Option<&'a [u8]>,
 }
 
 /// A file in memory.
@@ -38,7 +40,16 @@ impl Stored {
 
     /// Calls `visit` for each row, in order.
     pub(crate) fn rows(&self, schema: &Schema, visit: impl FnMut(Row<'_>)) -> Result<()> {
-        guarded(|| self.visit_rows(schema, visit))
+        guarded(|| self.visit_rows(schema, None, visit))
+    }
+
+    /// Like [`Self::rows`], with the values, which are most of a file.
+    pub(crate) fn rows_with_values(
+        &self,
+        schema: &Schema,
+        visit: impl FnMut(Row<'_>),
+    ) -> Result<()> {
+        guarded(|| self.visit_rows(schema, Some(VALUE), visit))
     }
 
     /// Adds the rows for whose number `is_kept` is true.
@@ -46,9 +57,14 @@ impl Stored {
         guarded(|| self.copy_rows(to, is_kept))
     }
 
-    fn visit_rows(&self, schema: &Schema, mut visit: impl FnMut(Row<'_>)) -> Result<()> {
+    fn visit_rows(
+        &self,
+        schema: &Schema,
+        value: Option<&str>,
+        mut visit: impl FnMut(Row<'_>),
+    ) -> Result<()> {
         let all = self.0.metadata().file_metadata().schema_descr().columns();
-        let position = |name| {
+        let position = |name: &str| {
             let id = schema.columns.iter().find(|it| it.name == name)?.id;
             all.iter().position(|it| it.get_basic_info().has_id() && it.get_basic_info().id() == id)
         };
@@ -66,10 +82,16 @@ impl Stored {
                 Ok::<_, crate::Error>(leaf)
             };
             let (partitions, offsets, keys) = (read(partition)?, read(offset)?, read(key)?);
+            let values = value.and_then(position).map(read).transpose()?;
+            let mut values = values.iter().flat_map(Leaf::cells);
             for ((partition, offset), key) in
                 partitions.cells().zip(offsets.cells()).zip(keys.cells())
             {
-                visit(Row { place: partition.0.map(|it| it as i32).zip(offset.0), key: key.1 });
+                visit(Row {
+                    place: partition.0.map(|it| it as i32).zip(offset.0),
+                    key: key.1,
+                    value: values.next().and_then(|it| it.1),
+                });
             }
         }
         Ok(())

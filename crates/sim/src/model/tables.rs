@@ -14,8 +14,14 @@ use super::script::Step;
 use super::topics::set;
 use super::{Checked, broken};
 
-/// The key of each row, by partition and offset.
-type Rows = BTreeMap<(i32, i64), Vec<String>>;
+/// The rows by partition and offset.
+type Rows = BTreeMap<(i32, i64), Vec<Content>>;
+
+#[derive(Debug)]
+struct Content {
+    key: String,
+    value: Option<String>,
+}
 
 impl Player {
     /// Begins another table for a topic or view. Its earlier table stays in the store.
@@ -56,7 +62,13 @@ impl Player {
                     kalda_moves::jobs::list(&self.admin()).await.map_err(|it| it.to_string())?.jobs;
                 let job = jobs.into_iter().find(|it| it.kind == TABLE && it.id == *table);
                 let rows = self.rows(table).await?;
-                let lacks = |it: &&Seen| rows.get(&it.place).is_none_or(|keys| keys[0] != it.key);
+                if job.is_none() && self.is_written(name, table).await? {
+                    return Err(format!("{table} of {name} has no job"));
+                }
+                let lacks = |it: &&Seen| {
+                    rows.get(&it.place)
+                        .is_none_or(|rows| rows[0].key != it.key || rows[0].value != it.value)
+                };
                 // Retention may have deleted a record after the consumer, and before a new table began.
                 let is_due = |it: &&Seen| {
                     topic.records.get(&it.id).is_some_and(|it| it.due == Due::Readable)
@@ -80,7 +92,7 @@ impl Player {
             for (record, place) in
                 gone.filter_map(|it| Some((it, it.place?))).filter(|_| !has_lost_disks)
             {
-                if rows.get(&place).is_some_and(|keys| keys[0] == record.key) {
+                if rows.get(&place).is_some_and(|rows| rows[0].key == record.key) {
                     return broken(
                         "a row that must be gone",
                         format!("{table} of {} has {record:?}", split(name).0),
@@ -91,13 +103,28 @@ impl Player {
         Ok(())
     }
 
+    /// Whether the settings of a topic or view still ask for this table.
+    async fn is_written(&self, name: &str, table: &str) -> Result<bool, String> {
+        let all = self
+            .admin()
+            .describe_configs(&ConfigResource::topic(name))
+            .await
+            .map_err(|it| it.to_string())?;
+        let is = |name: &str, value| {
+            all.iter().any(|it| it.name == name && it.value.as_deref() == Some(value))
+        };
+        Ok(is("iceberg.mode", "bytes") && is("iceberg.table", table))
+    }
+
     async fn rows(&self, table: &str) -> Result<Rows, String> {
         let (url, mut rows) = (&self.cluster().tables_url, Rows::new());
         let environment = self.admin().environment().clone();
         let warehouse = Warehouse::new(Arc::new(self.world.store.at(url)), url, None, environment);
-        let add = |Row { place, key }: Row<'_>| {
-            let key = String::from_utf8_lossy(key.unwrap_or_default()).into_owned();
-            rows.entry(place.expect("Kalda has written the row")).or_default().push(key);
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let add = |Row { place, key, value }: Row<'_>| {
+            let content =
+                Content { key: key.map(text).unwrap_or_default(), value: value.map(text) };
+            rows.entry(place.expect("Kalda has written the row")).or_default().push(content);
         };
         warehouse
             .rows(&Name::parse(table).expect("it is a name"), add)
