@@ -282,7 +282,7 @@ impl BrokerChange<'_> {
     }
 
     /// Whether `partition` may be affected.
-    fn concerns(self, partition: &PartitionRegistration) -> bool {
+    pub(crate) fn concerns(self, partition: &PartitionRegistration) -> bool {
         let id = self.broker();
         let is_in_sync = || partition.isr.contains(&id);
         match self {

@@ -1,6 +1,10 @@
 //! BrokerRegistration and UnregisterBroker (`ClusterControlManager`).
 
-use kalda_metadata::{BrokerRegistration, Endpoint, SupportedFeature};
+use std::collections::BTreeSet;
+
+use kalda_metadata::{
+    BrokerRegistration, Endpoint, PartitionRegistration, SupportedFeature, TopicImage,
+};
 use kalda_model::{BrokerEpoch, BrokerId, DirectoryId, MonotonicMs, Offset};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::broker_registration::{
@@ -12,7 +16,7 @@ use kalda_protocol::messages::unregister_broker::{
 use kalda_protocol::stored::metadata::{MetadataRecord, UnregisterBrokerRecord};
 
 use crate::features::{METADATA_VERSION, METADATA_VERSION_DIRECTORIES};
-use crate::partition_updates::{BrokerChange, is_only_replica};
+use crate::partition_updates::{Bookmark, BrokerChange, is_only_replica};
 use crate::settling::Goal;
 use crate::{BrokerSessions, Controller, Decision, RECORDS_PER_BATCH_MAX, Refusal};
 
@@ -123,21 +127,31 @@ impl Controller<'_> {
         sessions: &mut BrokerSessions,
     ) -> Restart {
         let id = existing.id;
-        let change = if request.previous_broker_epoch == existing.epoch.0 {
-            BrokerChange::Returns(id, &request.log_dirs)
-        } else {
-            BrokerChange::MayHaveLost(id, Some(&request.log_dirs))
+        let unclean = BTreeSet::from_iter(&request.kalda_unclean_topics);
+        let update = |topic: &TopicImage, index, partition: &PartitionRegistration, rules, ()| {
+            let is_clean = request.previous_broker_epoch == existing.epoch.0
+                || !unclean.is_empty() && !unclean.contains(&topic.id);
+            let change = match is_clean {
+                true => BrokerChange::Returns(id, &request.log_dirs),
+                false => BrokerChange::MayHaveLost(id, Some(&request.log_dirs)),
+            };
+            change
+                .concerns(partition)
+                .then(|| self.update(topic, index, partition, rules, change))?
         };
         let most = sessions.changes_per_decision;
         let bookmark = sessions.bookmarks.entry(id).or_default();
-        let mut records =
-            self.update_some(bookmark, most, |it| (!is_only_replica(it, id)).then_some(change));
+        let shared = |it: &PartitionRegistration| {
+            (it.replicas.contains(&id) && !is_only_replica(it, id)).then_some(())
+        };
+        let mut records = self.change_some(bookmark, most, shared, update);
         if records.len() >= most {
             sessions.end(id);
             sessions.unsettled.insert(id, Goal::Fenced);
             return Restart::Begun(records);
         }
-        records.extend(self.update_partitions(change, &|it| is_only_replica(it, id)));
+        let alone = |it: &PartitionRegistration| is_only_replica(it, id).then_some(());
+        records.extend(self.change_some(&mut Bookmark::default(), usize::MAX, alone, update));
         Restart::Complete(records)
     }
 

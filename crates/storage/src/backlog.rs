@@ -56,6 +56,10 @@ enum Step {
     SyncDir,
     Create(PathBuf, Arc<HeldFile>),
     Delete(PathBuf),
+    Rename {
+        from: PathBuf,
+        to: PathBuf,
+    },
 }
 
 /// A position in the steps of a log: the number of steps before it.
@@ -107,14 +111,30 @@ impl Backlog {
         self.push(Step::Create(path, Arc::default()));
     }
 
+    /// From now on, `to` opens the file that has the name `from`.
+    pub(crate) fn queue_rename(&self, from: PathBuf, to: PathBuf) {
+        self.push(Step::Rename { from, to });
+    }
+
+    /// Whether a file still has an earlier name.
+    pub(crate) fn has_renames(&self) -> bool {
+        self.queue().steps.iter().any(|step| matches!(step, Step::Rename { .. }))
+    }
+
     /// Renames a file of a deleted segment, after the segment's `successor` exists and its predecessor is gone.
     pub(crate) fn queue_delete(&self, path: PathBuf, successor: &Path) {
         let must_wait = self.held(successor).is_some()
+            || self.has_renames()
             || self.queue().steps.iter().any(|step| matches!(step, Step::Delete(_)));
         match must_wait {
             true => self.push(Step::Delete(path)),
             false => self.queue().deletions.push_back(path),
         }
+    }
+
+    /// Renames a file of a replaced segment, after all earlier steps.
+    pub(crate) fn queue_delete_in_order(&self, path: PathBuf) {
+        self.push(Step::Delete(path));
     }
 
     /// The names that deleted files do not have yet.
@@ -167,6 +187,7 @@ impl Backlog {
                     self.disk.open(path, OpenMode::Create).and_then(|file| held.move_to(file))
                 }
                 Step::Delete(path) => self.delete(path),
+                Step::Rename { from, to } => self.disk.rename(from, to),
                 _ if syncs == Syncs::Shared => return Ok(Some(at)),
                 Step::Sync(files) => files.iter().try_for_each(|file| file.sync_data()),
                 Step::SyncFileSystem => self.disk.sync_filesystem(dir),
@@ -207,6 +228,26 @@ impl Backlog {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             renamed => renamed,
         }
+    }
+
+    /// Calls `access` with the name under which the disk has the file that the log calls `path`.
+    fn by_name<T>(&self, path: &Path, access: impl Fn(&Path) -> io::Result<T>) -> io::Result<T> {
+        if !self.has_steps() {
+            return access(path);
+        }
+        let mut earlier: Vec<PathBuf> = Vec::new();
+        for step in self.queue().steps.iter().rev() {
+            let name = earlier.last().map_or(path, PathBuf::as_path);
+            match step {
+                Step::Rename { from, to } if to == name => earlier.push(from.clone()),
+                Step::Delete(gone) if gone == name => return Err(ErrorKind::NotFound.into()),
+                _ => {}
+            }
+        }
+        // The oldest name comes first, because another thread may rename the file meanwhile.
+        let is_gone = |error: &io::Error| error.kind() == ErrorKind::NotFound;
+        let mut tried = earlier.iter().rev().map(|name| access(name));
+        tried.find(|it| !it.as_ref().is_err_and(is_gone)).unwrap_or_else(|| access(path))
     }
 
     fn held(&self, path: &Path) -> Option<Arc<HeldFile>> {

@@ -108,8 +108,6 @@ pub struct Log {
     closed_at: Option<i64>,
     /// The lowest end that the log can have after an announced truncation.
     announced_end: Option<Offset>,
-    /// The base offset of a new segment that is named `.swap` and has not replaced the old ones yet.
-    staged_swap: Option<i64>,
     /// The base offset of a segment that is too old, until the owner comes to roll it.
     postponed_roll: Option<i64>,
     /// Set when the partition is deleted: a flush may then find no directory.

@@ -97,6 +97,18 @@ Kafka also reads some options of the JVM, and Kalda finds them in the same varia
 An unknown setting causes a warning that names the most similar one. A setting that Kafka removed causes a warning that
 names its replacement.
 
+## Changes at run time
+
+A setting that Kafka changes without a restart takes effect at once, with these exceptions:
+
+- **Logins and TLS.** Only key stores and trust stores can change. A broker refuses `ssl.client.auth`,
+  `sasl.enabled.mechanisms`, `super.users` and the like: set them in its file, and restart it.
+- **`num.io.threads` and `config.providers`** are accepted, because tools for Kafka set them, and have no effect.
+- **`listeners`** of one broker opens and closes listeners for clients, and a restart keeps that. A closed listener drops
+  its connections. A listener cannot change its address or its protocol, and those of the nodes and the console stay.
+  Clients are given the address that a new listener is bound to, and it cannot have OAUTHBEARER. If the broker has TLS
+  or logins, a new listener without SASL must be in the `listener.security.protocol.map` of the broker's file.
+
 ## What differs without a configuration
 
 | Setting | Without a value |

@@ -227,3 +227,44 @@ fn a_second_quorum_does_not_begin_while_the_first_is_down() {
     nodes.kill(&[1]);
     nodes.spawn(2).wait().assert_failed_saying(&["has controllers already"]);
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_topic_in_page_cache_mode_costs_no_other_topic_its_leader() {
+    let mut nodes = with_records(&[BOTH; 3], "a", "1:2:3,3:2:1");
+    nodes.tool("topics --create --topic relaxed --replication-factor 3 --config flush.ms=60000");
+    let stamps = ["1a", "2a", "3a"].map(|volume| format!("{volume}/kalda-stamp"));
+    stamps.iter().for_each(|stamp| nodes.await_text(stamp, r#""topics":2"#));
+    nodes.kill(&[1, 2, 3]);
+    nodes.start(&[1, 2, 3]);
+    nodes.expect("abcdef");
+
+    // The machines go down too.
+    nodes.kill(&[1, 2, 3]);
+    for path in stamps.map(|stamp| nodes.path(&stamp)) {
+        let stamp = std::fs::read_to_string(&path).unwrap();
+        std::fs::write(path, stamp.replace(r#""boot_id":""#, r#""boot_id":"other"#)).unwrap();
+    }
+    nodes.start(&[1, 2, 3]);
+    eventually("a leader for every partition but the relaxed one", || {
+        let without = nodes.tool("topics --describe --unavailable-partitions");
+        without.contains("relaxed") && without.trim().lines().count() == 1
+    });
+    assert_eq!(nodes.read(), "abcdef");
+}
+
+#[test]
+fn a_partition_without_any_replica_starts_empty_when_the_operator_allows_it() {
+    let mut nodes = with_records(&SEPARATE, "a", "2:3");
+    nodes.kill(&[2, 3]);
+    ["2a", "3a"].iter().for_each(|volume| nodes.rename(volume, "lost"));
+    nodes.start(&[2, 3]);
+    assert!(!nodes.path("2a/t-0").exists());
+    nodes.tool("topic alter t -c unclean.leader.election.enable=true");
+    nodes.stop(&[2]);
+    nodes.start(&[2]);
+    nodes.write("g");
+    eventually("the loss", || nodes.try_tool("cluster losses").text.contains("t-0"));
+    nodes.tool("cluster accept-loss --all");
+    nodes.expect("g");
+}

@@ -9,6 +9,7 @@ mod key;
 mod keys;
 mod min_insync_replicas;
 mod resolve;
+mod run_time;
 mod share_start;
 
 use kalda_extensions::settings::TOPIC_RULE;
@@ -20,6 +21,7 @@ pub use key::{ConfigKey, ConfigType, InvalidConfig, UpdateMode, Valid};
 pub use keys::{broker_keys, client_metrics_keys, group_keys, throttle_keys, topic_keys};
 pub use min_insync_replicas::{MIN_INSYNC_REPLICAS, MinInsyncReplicas};
 pub use resolve::{ConfigSource, ConfigSources, Resolved, Synonym};
+pub use run_time::{OnlyAtStart, only_at_start};
 pub use share_start::ShareStart;
 
 /// The topic setting `name`, including internal ones.

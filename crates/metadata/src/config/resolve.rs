@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use kalda_model::BrokerId;
 
-use crate::config::{ConfigKey, MIN_INSYNC_REPLICAS, MinInsyncReplicas, UpdateMode, broker_key};
+use crate::config::{
+    ConfigKey, MIN_INSYNC_REPLICAS, MinInsyncReplicas, OnlyAtStart, UpdateMode, broker_key,
+    only_at_start,
+};
 use crate::configs::{ConfigMap, ConfigResource, ConfigsImage};
 
 /// The source of a value, with its number in `DescribeConfigsResponse.ConfigSource`.
@@ -123,7 +126,10 @@ impl ConfigSources<'_> {
     #[must_use]
     pub fn broker(&self, key: &'static ConfigKey) -> Resolved {
         let synonyms = self.broker_synonyms(std::iter::once(key.name));
-        let first = synonyms.first();
+        // Apache Kafka or an earlier release may have stored a protection that does not apply.
+        let is_static = only_at_start(key.name) == Some(OnlyAtStart::Refused);
+        let first =
+            synonyms.iter().find(|it| !is_static || it.source >= ConfigSource::StaticBroker);
         Resolved {
             key,
             value: first.and_then(|first| first.value.clone()),

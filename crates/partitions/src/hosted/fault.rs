@@ -32,18 +32,15 @@ impl HostedPartition {
         })
     }
 
-    /// [`Log::swap_in`], with its syncs outside of the lock. The caller holds [`HostedPartition::rewrite`].
+    /// [`Log::swap_in`], with its renames and syncs outside of the lock. The caller holds [`HostedPartition::rewrite`].
     pub fn swap_in(&self, rewritten: &Rewritten, now_ms: WallMs) -> Result<bool, ErrorCode> {
         let files = self.with_log(|log, _| log.side_files())?;
         files.catch_up().map_err(|error| self.on_storage_error(&error))?;
-        if !self.try_log_at_disk(|log| log.stage_swap(rewritten))? {
+        if !self.with_log(|log, _| log.queue_swap(rewritten, now_ms))? {
+            files.discard(rewritten);
             return Ok(false);
         }
-        let synced = files.sync_names();
-        self.try_log_at_disk(|log| match synced {
-            Ok(()) => log.complete_swap(rewritten, now_ms),
-            Err(error) => log.cancel_swap().and(Err(error)),
-        })
+        files.catch_up().map(|()| true).map_err(|error| self.on_storage_error(&error))
     }
 
     /// Like [`HostedPartition::try_log`], but only on the leader.

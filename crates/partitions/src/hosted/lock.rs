@@ -6,7 +6,7 @@
 //!
 //! | Method | While the holder is at the disk |
 //! |---|---|
-//! | [`StateLock::lock_soon`] | A request gives up after [`PATIENCE`], and its client retries. |
+//! | [`StateLock::lock_soon`] | A request gives up, on a leader after [`PATIENCE`], and its client retries. |
 //! | [`StateLock::lock_async`] | The task waits, and the event loop goes on. |
 //! | [`HostedPartition::apply`] | The holder applies the change before it unlocks. |
 
@@ -22,7 +22,8 @@ use tokio::sync::Notify;
 
 use super::{HostedPartition, State};
 
-/// How long event loops wait for a holder at the disk, in all. A healthy disk needs less.
+/// How long event loops wait for a leader at the disk, in all. That spares clients an error at the end of a move
+/// between healthy directories. Followers get none, because hundreds may truncate after one election.
 const PATIENCE: Duration = Duration::from_millis(100);
 
 /// How often a waiting thread looks whether the holder has gone to the disk.
@@ -61,6 +62,11 @@ pub(super) struct AtDisk<'a> {
 }
 
 impl HostedPartition {
+    /// Whether this follower waits for its disk under the lock, as in a truncation.
+    pub fn is_follower_at_disk(&self) -> bool {
+        self.followed().is_some() && self.state.is_at_disk()
+    }
+
     /// Changes the state without waiting for the disk. The next holder of the lock sees the change.
     pub(super) fn apply(&self, change: impl FnOnce(&Self, &mut State) + Send + 'static) {
         loop {
@@ -111,6 +117,9 @@ impl StateLock {
     fn contend(&self) -> Option<StateGuard<'_>> {
         if Context::current() != Context::EventLoop {
             return Some(self.lock());
+        }
+        if self.owner.upgrade().is_some_and(|owner| owner.followed().is_some()) {
+            return self.lock_unless_at_disk();
         }
         while self.holder.load(Ordering::Acquire) != OVERDUE {
             if let Some(state) = self.state.try_lock_for(PATIENCE) {

@@ -54,6 +54,7 @@ fn changes_that_are_left_to_the_holder_keep_their_order() {
     let signals = FetchSignals::new(false, 2);
     beside_hanging_disk(&follower, || {
         assert_eq!(follower.hosted.followed(), Some(ONE));
+        assert!(follower.hosted.is_follower_at_disk());
         follower.hosted.set_fetcher(Weak::new());
         (0..2).for_each(|slot| follower.hosted.tell(&signals.watch(slot)));
         signals.end(0);

@@ -30,6 +30,10 @@ pub struct BrokerRegistrationRequest {
     #[default(-1)]
     #[ignorable]
     pub previous_broker_epoch: i64,
+    /// After an unclean shutdown: the only topics in which the broker may lack records. Empty stands for all.
+    #[tag(10020)]
+    #[ignorable]
+    pub kalda_unclean_topics: Vec<Uuid>,
 }
 
 /// One of [`BrokerRegistrationRequest::listeners`].

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use kalda_controller::{LastShutdown, SUPPORTED_FEATURES};
+use kalda_controller::SUPPORTED_FEATURES;
 use kalda_env::{LogLimit, Rng};
 use kalda_metadata::Image;
 use kalda_metadata::{
@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::Cluster;
 use crate::cluster::peer::{ControllerChannel, Link, PeerError, ask_active};
-use crate::cluster::publication::Publication;
+use crate::cluster::publication::{MayLack, Publication};
 use crate::cluster::{cordoned, history, leases, standing};
 use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::{MIGRATING, StartError};
@@ -154,11 +154,11 @@ pub(crate) async fn begin(
     until_published(&cluster.node).await;
     let (hosted, is_hosted) = oneshot::channel();
     let _ended = publications.send(Publication::Host { opened, hosted });
-    let last = match is_hosted.await {
+    let may_lack = match is_hosted.await {
         Ok(hosted) => hosted?,
         Err(_) => return Err(StartError("the metadata publisher ended".to_owned())),
     };
-    if last == LastShutdown::Unclean && previous.is_some() {
+    if may_lack != MayLack::None && previous.is_some() {
         // The first registration assumed that no records were lost. Register again as a broker that
         // may have lost some.
         tracing::warn!(
@@ -166,6 +166,9 @@ pub(crate) async fn begin(
         );
         registration.incarnation_id = incarnation(&*cluster.node.rng);
         registration.previous_broker_epoch = -1;
+        if let MayLack::Topics(topics) = may_lack {
+            registration.kalda_unclean_topics.extend(topics);
+        }
         register(cluster, &mut registration).await?;
         until_published(&cluster.node).await;
     }

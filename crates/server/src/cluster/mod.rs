@@ -9,6 +9,7 @@ pub(crate) mod cordoned;
 pub(crate) mod disk_watch;
 pub(crate) mod history;
 mod leases;
+mod listeners;
 pub(crate) mod notes;
 pub(crate) mod peer;
 pub(crate) mod publication;
@@ -16,7 +17,6 @@ pub(crate) mod quorum;
 pub(crate) mod security;
 mod standing;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kalda_client::HostPort;
@@ -24,31 +24,25 @@ use kalda_metadata::{BrokerRegistration, Endpoint};
 use kalda_metrics::{Counter, Durations};
 use kalda_partitions::leases::Leases;
 
-use crate::config::{AdvertisedHost, Listener};
+use crate::config::AdvertisedHost;
 use crate::node::Node;
 use balancing::Balancing;
 use broker_lifecycle::Lifecycle;
 use client_quotas::ClientQuotas;
 use disk_watch::DiskWatch;
 use history::History;
+pub(crate) use listeners::BoundListener;
+use listeners::Listeners;
 use peer::{ActiveController, ControllerChannel, Peers};
 use quorum::wire::Traffic;
 use quorum::{ControllerHandle, QuorumHandle};
-use security::{AccessControl, ListenerSecurity, PeerSecurity, Tokens};
-
-/// A listener with the address that it is bound to.
-#[derive(Clone, Debug)]
-pub(crate) struct BoundListener {
-    pub(crate) listener: Listener,
-    pub(crate) address: SocketAddr,
-    pub(crate) security: Arc<ListenerSecurity>,
-}
+use security::{AccessControl, PeerSecurity, Tokens};
 
 /// This node's place in the cluster, and its connections to the other nodes.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) node: Arc<Node>,
-    pub(crate) listeners: Vec<BoundListener>,
+    pub(crate) listeners: Listeners,
     /// What each client may do.
     pub(crate) access_control: Arc<AccessControl>,
     /// The delegation tokens that clients log in with.
@@ -97,7 +91,7 @@ impl Cluster {
     pub(crate) fn new(parts: ClusterParts) -> Arc<Self> {
         let config = &parts.node.config;
         Arc::new(Self {
-            listeners: parts.listeners,
+            listeners: Listeners::new(parts.listeners),
             access_control: Arc::new(parts.access_control),
             tokens: Arc::new(Tokens::new(config)),
             quotas: ClientQuotas::new(&config.settings.quotas),

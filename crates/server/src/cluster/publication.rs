@@ -1,8 +1,9 @@
 //! What the quorum and the registration send to the metadata publisher.
 
-use kalda_controller::LastShutdown;
+use std::collections::BTreeSet;
+
 use kalda_metadata::{Changes, Image};
-use kalda_model::Offset;
+use kalda_model::{Offset, TopicId};
 use tokio::sync::oneshot;
 
 use crate::node::opened::OpenedDirectories;
@@ -14,5 +15,14 @@ pub(crate) enum Publication {
     Image { image: Image, changes: Changes, end: Offset },
     /// The metadata contains this broker's registration. From now on the broker hosts the
     /// partitions that the metadata assigns to it.
-    Host { opened: OpenedDirectories, hosted: oneshot::Sender<Result<LastShutdown, StartError>> },
+    Host { opened: OpenedDirectories, hosted: oneshot::Sender<Result<MayLack, StartError>> },
+}
+
+/// In which topics a broker may lack acknowledged records after the recovery of its logs.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum MayLack {
+    None,
+    /// Those in page-cache mode, after the machine went down.
+    Topics(BTreeSet<TopicId>),
+    All,
 }

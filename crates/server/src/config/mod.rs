@@ -6,6 +6,7 @@
 
 pub(crate) mod connections;
 pub(crate) mod cordoned;
+pub(crate) mod dynamic_listeners;
 mod environment;
 mod listeners;
 mod peers;

@@ -4,6 +4,7 @@
 //! The fields are private to this crate, so the compiler reports a setting that no code uses.
 
 mod console;
+mod dynamic;
 mod groups;
 mod http;
 mod internal_topics;
@@ -24,6 +25,7 @@ use kalda_raft::quorum::QuorumSettings;
 use kalda_replication::QuotaWindow;
 use kalda_security::quota::Window;
 
+pub(crate) use dynamic::DynamicSettings;
 pub(crate) use http::HttpAddress;
 pub use http::HttpPort;
 pub(crate) use internal_topics::{InternalTopic, InternalTopicSettings, OFFSETS_TOPIC};
@@ -48,7 +50,6 @@ pub(crate) struct Settings {
     pub(crate) fetcher: FetcherSettings,
     pub(crate) quotas: QuotaSettings,
     pub(crate) housekeeping: HousekeepingSettings,
-    pub(crate) cleaner: CleanerSettings,
     pub(crate) topics: TopicDefaults,
     pub(crate) tier: Option<TierSettings>,
     pub(crate) tables: tables::TableSettings,
@@ -100,8 +101,6 @@ pub(crate) struct ClientSettings {
     pub(crate) described_partitions_max: i32,
     /// Whether consumers are sent to replicas in their own rack (`replica.selector.class`).
     pub(crate) is_rack_aware: bool,
-    /// `transaction.partition.verification.enable`.
-    pub(crate) verifies_transactions: bool,
     /// `scram.key.export.enable`.
     pub(crate) exports_scram_keys: bool,
 }
@@ -158,8 +157,6 @@ pub(crate) struct ControllerSettings {
 /// The settings of the replica fetchers.
 #[derive(Clone, Debug)]
 pub(crate) struct FetcherSettings {
-    /// `num.replica.fetchers`; `None` if it is not set, so that the number grows with the cores.
-    pub(crate) per_leader: Option<i64>,
     /// `replica.fetch.wait.max.ms`.
     pub(crate) wait_ms_max: i32,
     /// `replica.fetch.min.bytes`.
@@ -200,27 +197,8 @@ pub(crate) struct HousekeepingSettings {
     pub(crate) high_watermarks_interval_ms: i64,
     /// `producer.id.expiration.check.interval.ms`.
     pub(crate) producers_interval_ms: i64,
-    /// `num.recovery.threads.per.data.dir`, or [`OPENING_THREADS`].
-    pub(crate) opening_threads: usize,
     /// `log.journal.bytes`, or 0 without `log.journal.enable`.
     pub(crate) journal_bytes_max: u64,
-}
-
-/// The number of threads that open the logs of one directory. They mostly wait for the disk, so it
-/// does not depend on the cores.
-const OPENING_THREADS: usize = 8;
-
-/// The settings of the log cleaner.
-#[derive(Clone, Debug)]
-pub(crate) struct CleanerSettings {
-    /// `log.cleaner.enable`, and `log.cleaner.threads` is not 0.
-    pub(crate) is_enabled: bool,
-    /// `log.cleaner.backoff.ms`.
-    pub(crate) backoff: Duration,
-    /// `log.cleaner.dedupe.buffer.size`.
-    pub(crate) map_bytes: usize,
-    /// `log.cleaner.io.max.bytes.per.second`.
-    pub(crate) bytes_rate_max: f64,
 }
 
 /// The settings for topics that are created without them.
@@ -240,8 +218,6 @@ pub(crate) struct TopicDefaults {
 /// With Kafka's default of 50, some of a hundred clients that connect at once must retry after a
 /// second.
 const BACKLOG_DEFAULT: i32 = 1024;
-/// Prevents a busy loop with `log.cleaner.backoff.ms=0`.
-const CLEANER_BACKOFF_MIN: Duration = Duration::from_millis(10);
 
 impl Settings {
     /// Reads all settings.
@@ -300,13 +276,6 @@ impl Settings {
                 },
             },
             housekeeping: HousekeepingSettings::read(&from)?,
-            cleaner: CleanerSettings {
-                is_enabled: from.flag("log.cleaner.enable")
-                    && from.number::<i32>("log.cleaner.threads")? > 0,
-                backoff: from.ms("log.cleaner.backoff.ms")?.max(CLEANER_BACKOFF_MIN),
-                map_bytes: from.number("log.cleaner.dedupe.buffer.size")?,
-                bytes_rate_max: from.parsed("log.cleaner.io.max.bytes.per.second")?,
-            },
             topics: TopicDefaults {
                 is_created_on_demand: from.flag("auto.create.topics.enable"),
                 partitions: from.number("num.partitions")?,
@@ -358,7 +327,6 @@ impl ClientSettings {
             telemetry_bytes_max: from.number("telemetry.max.bytes")?,
             described_partitions_max: from.number("max.request.partition.size.limit")?,
             is_rack_aware: from.text("replica.selector.class") == Some(RACK_AWARE_SELECTOR),
-            verifies_transactions: from.flag("transaction.partition.verification.enable"),
             exports_scram_keys: from.flag("scram.key.export.enable"),
         })
     }
@@ -388,7 +356,6 @@ impl ControllerSettings {
 impl FetcherSettings {
     fn read(from: &Reader<'_>) -> Result<Self, InvalidConfig> {
         Ok(Self {
-            per_leader: from.number_if_given("num.replica.fetchers")?,
             wait_ms_max: from.number("replica.fetch.wait.max.ms")?,
             bytes_min: from.number("replica.fetch.min.bytes")?,
             response_bytes_max: from.number("replica.fetch.response.max.bytes")?,
@@ -401,10 +368,7 @@ impl FetcherSettings {
 
 impl HousekeepingSettings {
     fn read(from: &Reader<'_>) -> Result<Self, InvalidConfig> {
-        const THREADS: &str = "num.recovery.threads.per.data.dir";
-        let threads = from.number_if_given(THREADS)?;
         Ok(Self {
-            opening_threads: threads.unwrap_or(OPENING_THREADS),
             journal_bytes_max: match from.flag("log.journal.enable") {
                 true => from.number("log.journal.bytes")?,
                 false => 0,

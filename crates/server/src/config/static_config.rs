@@ -19,7 +19,7 @@ use super::listeners::{
 };
 use super::peers::{self, PeerSign};
 use super::quorum::QuorumConfig;
-use super::settings::{Settings, is_for_tier};
+use super::settings::{DynamicSettings, Settings, is_for_tier};
 use super::{relations, retired};
 use crate::config::connections::parse_overrides;
 use crate::config::cordoned;
@@ -164,6 +164,7 @@ impl BrokerConfig {
         let listeners = listeners(&values, roles, &quorum)?;
         let inter_broker_listener = inter_broker_listener(&values, roles, &listeners)?;
         relations::check(&values)?;
+        DynamicSettings::read(&values).map_err(|invalid| invalid.to_string())?;
         let overrides = "max.connections.per.ip.overrides";
         let value = values.get(overrides).map_or("", String::as_str);
         parse_overrides(value).map_err(|problem| format!("{overrides}: {problem}"))?;
@@ -339,7 +340,7 @@ fn roles(values: &BTreeMap<String, String>) -> Roles {
     }
 }
 
-fn listeners(
+pub(super) fn listeners(
     values: &BTreeMap<String, String>,
     roles: Roles,
     quorum: &QuorumConfig,

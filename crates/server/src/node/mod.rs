@@ -2,6 +2,7 @@
 
 mod aside;
 pub(crate) mod checkpoints;
+mod dynamic;
 mod environment;
 pub(crate) mod history_file;
 pub(crate) mod in_order;
@@ -35,6 +36,7 @@ pub use environment::Environment;
 pub(crate) use stop::Stop;
 
 use crate::config::BrokerConfig;
+use crate::config::settings::DynamicSettings;
 use watched::{Watched, Watcher};
 
 /// One process: its identity, its surroundings, and the committed metadata that it has applied.
@@ -56,6 +58,7 @@ pub(crate) struct Node {
     /// Read-locked by work that changes a log directory.
     are_logs_closed: Arc<RwLock<bool>>,
     image: RwLock<Arc<Image>>,
+    dynamic: RwLock<DynamicSettings>,
     /// The end of the metadata that this node has applied.
     published: Watched<Offset>,
     /// When it applied them, on the monotonic clock in milliseconds.
@@ -76,6 +79,9 @@ impl Node {
         let Environment { clock, rng, disk, net, threads, loops, buckets } = environment;
         Arc::new(Self {
             id: config.node_id,
+            dynamic: RwLock::new(
+                DynamicSettings::read(&config.values).expect("the start has checked them"),
+            ),
             config,
             cluster_id,
             clock,
@@ -99,6 +105,7 @@ impl Node {
     /// Makes `image`, the metadata up to `end`, visible to the whole node. Called by the metadata
     /// publisher, after everything that follows the metadata is updated.
     pub(crate) fn publish(&self, image: Image, end: Offset) {
+        self.follow_settings(&image);
         *self.image.write() = Arc::new(image);
         self.published.replace(end);
         self.published_ms.store(self.clock.monotonic_ms().0, Ordering::Relaxed);

@@ -1,6 +1,6 @@
-//! The thread that compacts logs (`cleanup.policy=compact`), one after the other.
+//! The threads that compact logs (`cleanup.policy=compact`).
 //!
-//! It holds a partition's lock only to plan and to swap in a segment, not while it reads and writes
+//! A thread holds a partition's lock only to plan and to swap in a segment, not while it reads and writes
 //! records. A shutdown waits for the thread, which stops between two batches.
 
 use std::collections::HashMap;
@@ -21,37 +21,43 @@ use crate::replicas::Replicas;
 /// How often a compaction looks for an erasure. It takes the partition's lock.
 const ASK_EVERY_BYTES: u64 = 1 << 20;
 
-/// The handle to stop the cleaner thread.
+/// The handle to stop the cleaner threads.
 #[derive(Debug, Default)]
 pub(crate) struct Cleaner {
-    worker: Mutex<Option<Box<dyn Worker>>>,
+    /// Those beyond `log.cleaner.threads` sleep.
+    workers: Mutex<Vec<Box<dyn Worker>>>,
     is_stopping: Mutex<bool>,
     stopping: Condvar,
 }
 
 impl Cleaner {
-    /// Starts the thread, unless the cleaner is disabled.
+    /// Starts the threads that are missing, and lets the others see changed settings.
     pub(crate) fn start(replicas: &Arc<Replicas>) {
-        if !replicas.node.config.settings.cleaner.is_enabled {
+        let mut workers = replicas.cleaner.workers.lock();
+        if *replicas.cleaner.is_stopping.lock() {
             return;
         }
-        let mut rounds = Rounds::new(Arc::clone(replicas));
-        match replicas.node.threads.repeat("kalda-cleaner", Box::new(move || rounds.pass())) {
-            Ok(worker) => *replicas.cleaner.worker.lock() = Some(worker),
-            Err(error) => tracing::error!(%error, "no thread to compact logs"),
+        workers.iter().for_each(|worker| worker.waker().wake());
+        replicas.cleaner.stopping.notify_all();
+        for index in workers.len()..replicas.node.dynamic().cleaner.threads {
+            let mut rounds = Rounds::new(Arc::clone(replicas), index);
+            match replicas.node.threads.repeat("kalda-cleaner", Box::new(move || rounds.pass())) {
+                Ok(worker) => workers.push(worker),
+                Err(error) => return tracing::error!(%error, "no thread to compact logs"),
+            }
         }
     }
 
-    /// Stops the thread and waits for it: a log must not be closed while a segment is swapped in.
+    /// Stops the threads and waits for them: a log must not be closed while a segment is swapped in.
     pub(crate) fn finish(&self) {
         *self.is_stopping.lock() = true;
         self.stopping.notify_all();
-        let worker = self.worker.lock().take();
-        if let Some(worker) = &worker {
+        let workers = std::mem::take(&mut *self.workers.lock());
+        for worker in workers {
             worker.waker().wake();
-        }
-        if worker.is_some_and(|worker| worker.join() == Ended::Panicked) {
-            tracing::error!("the cleaner panicked");
+            if worker.join() == Ended::Panicked {
+                tracing::error!("the cleaner panicked");
+            }
         }
     }
 
@@ -66,8 +72,9 @@ impl Cleaner {
     }
 }
 
-/// The state of the thread.
+/// The state of one thread.
 struct Rounds {
+    index: usize,
     replicas: Arc<Replicas>,
     has_begun: bool,
     /// Partitions with a damaged batch: their state at that time, and the offset of the batch. They
@@ -85,8 +92,8 @@ struct Compacted {
 }
 
 impl Rounds {
-    fn new(replicas: Arc<Replicas>) -> Self {
-        Self { has_begun: false, uncleanable: HashMap::new(), replicas }
+    fn new(replicas: Arc<Replicas>, index: usize) -> Self {
+        Self { index, has_begun: false, uncleanable: HashMap::new(), replicas }
     }
 
     /// Compacts every partition that needs it. The first call only waits.
@@ -99,12 +106,15 @@ impl Rounds {
                 if self.replicas.node.is_stopping() {
                     return Next::Never;
                 }
+                if self.index >= self.replicas.node.dynamic().cleaner.threads {
+                    return Next::WhenWoken;
+                }
                 if !self.is_uncleanable(&partition) {
                     self.clean(&partition);
                 }
             }
         }
-        Next::After(self.replicas.node.config.settings.cleaner.backoff)
+        Next::After(self.replicas.node.dynamic().cleaner.backoff)
     }
 
     fn is_uncleanable(&self, partition: &HostedPartition) -> bool {
@@ -185,7 +195,7 @@ impl Rounds {
         let mut done = Compacted { before: compaction.bytes(), ..Compacted::default() };
         done.after = done.before;
         let mut rewriting =
-            compaction.map_keys(self.replicas.node.config.settings.cleaner.map_bytes, &mut pace)?;
+            compaction.map_keys(self.replicas.node.dynamic().cleaner.map_bytes, &mut pace)?;
         while let Some(rewritten) = rewriting.rewrite_next(&mut pace)? {
             let (before, after) = rewritten.bytes();
             let now_ms = self.replicas.node.clock.wall_ms();
@@ -220,8 +230,7 @@ impl<'a> Throttle<'a> {
             return ControlFlow::Break(());
         }
         self.bytes += bytes;
-        let due_ms =
-            self.bytes as f64 / replicas.node.config.settings.cleaner.bytes_rate_max * 1000.0;
+        let due_ms = self.bytes as f64 / replicas.node.dynamic().cleaner.bytes_rate_max * 1000.0;
         if due_ms < 1.0 {
             return ControlFlow::Continue(());
         }

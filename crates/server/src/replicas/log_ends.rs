@@ -40,16 +40,19 @@ fn end_of(replicas: &Replicas, topic: &TopicImage, index: i32) -> Option<LogEnd>
     if partition.leader != BrokerId::NONE || partition.replicas.len() < 2 {
         return None;
     }
-    replicas.partitions.find(topic.id, index)?.with_state(|log, _| {
-        let end = log.log_end_offset();
-        // An epoch in which this replica has led without a write must not count.
-        let last = log.epochs().epoch_at(end.plus(-1));
-        LogEnd {
-            topic_id: topic.id,
-            partition_index: index,
-            current_leader_epoch: partition.leader_epoch.0,
-            last_epoch: last.map_or(-1, |epoch| epoch.0),
-            end_offset: end.0,
-        }
-    })
+    // The publisher comes back to a replica that it has left out.
+    replicas.partitions.find(topic.id, index).filter(|it| !it.is_follower_at_disk())?.with_state(
+        |log, _| {
+            let end = log.log_end_offset();
+            // An epoch in which this replica has led without a write must not count.
+            let last = log.epochs().epoch_at(end.plus(-1));
+            LogEnd {
+                topic_id: topic.id,
+                partition_index: index,
+                current_leader_epoch: partition.leader_epoch.0,
+                last_epoch: last.map_or(-1, |epoch| epoch.0),
+                end_offset: end.0,
+            }
+        },
+    )
 }

@@ -83,7 +83,7 @@ impl Replicas {
             partitions: PartitionTable::default(),
             open_files: OpenFiles::new(Arc::clone(&node.disk)),
             pending_logs: PendingLogs::default(),
-            fetchers: Fetchers::new(settings.fetcher.per_leader, event_loops(&node.config)),
+            fetchers: Fetchers::new(event_loops(&node.config)),
             handovers: Handovers::default(),
             replication_quotas: ReplicationQuotas::new(&settings.quotas),
             isr_changes: Arc::default(),

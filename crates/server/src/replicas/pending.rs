@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 /// Partitions that could not be created for lack of resources, such as file descriptors or disk
 /// space. Clients get KAFKA_STORAGE_ERROR and retry until a later attempt succeeds. Also former replicas
-/// whose log a successor still copies.
+/// whose log a successor still copies, and followers that could not take a new role during a truncation.
 #[derive(Debug, Default)]
 pub(crate) struct PendingLogs(Mutex<BTreeMap<TopicId, TopicChange>>);
 

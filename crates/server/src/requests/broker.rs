@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kalda_console::Watch;
-use kalda_metadata::{BrokerRegistration, Image};
+use kalda_metadata::{BrokerRegistration, ConfigResource, Image};
 use kalda_model::Offset;
 use tokio::sync::Semaphore;
 
 use crate::cluster::Cluster;
-use crate::config::AdvertisedHost;
 use crate::config::connections::{event_loops, known_hosts};
+use crate::config::{AdvertisedHost, dynamic_listeners};
 use crate::coordinators::Coordinators;
 use crate::node::watched::Watched;
 use crate::node::{Node, memory};
@@ -167,7 +167,12 @@ impl Broker {
     ) -> Option<(String, u16)> {
         let bound = &self.cluster.listeners[peer.listener];
         if broker.id != self.node.id {
-            let endpoint = broker.endpoint(&bound.listener.name)?;
+            let Some(endpoint) = broker.endpoint(&bound.listener.name) else {
+                let (image, host) =
+                    (self.node.image(), &self.cluster.inter_broker_endpoint(broker)?.host);
+                let own = image.configs.of(&ConfigResource::broker(broker.id))?;
+                return dynamic_listeners::address_in(own, &bound.listener.name, host);
+            };
             return Some((endpoint.host.clone(), endpoint.port));
         }
         Some(match &bound.listener.advertised {

@@ -28,7 +28,7 @@ const HISTORY: &str = "kalda-history";
 /// The console; `None` on a node without clients.
 pub(crate) fn open(broker: &Broker) -> Option<Console> {
     let config = &broker.node.config;
-    let bound = listener(config, &broker.cluster.listeners)?;
+    let bound = listener(config, &broker.cluster.listeners.of_file)?;
     let sign_on = sign_on(config, bound).expect("the start has checked it");
     Some(Console::new(
         config.settings.console.clone(),
@@ -45,7 +45,10 @@ pub(crate) fn check(config: &BrokerConfig, listeners: &[BoundListener]) -> Resul
 }
 
 /// The listener to which the console connects.
-fn listener<'a>(config: &BrokerConfig, all: &'a [BoundListener]) -> Option<&'a BoundListener> {
+pub(crate) fn listener<'a>(
+    config: &BrokerConfig,
+    all: &'a [BoundListener],
+) -> Option<&'a BoundListener> {
     // With SASL, the console must know its user, even if other listeners are open to everyone.
     let rank = |bound: &BoundListener| match bound.listener.protocol {
         SecurityProtocol::SaslSsl => 0,

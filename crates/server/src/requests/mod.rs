@@ -3,6 +3,7 @@
 pub(crate) mod authorization;
 pub(crate) mod backup;
 pub(crate) mod broker;
+mod broker_settings;
 mod calls;
 pub(crate) mod client_telemetry;
 pub(crate) mod connection;

@@ -37,7 +37,7 @@ pub(crate) fn bind_all(
     Ok(bound.collect::<Result<std::collections::BTreeMap<_, _>, String>>()?.into_values().collect())
 }
 
-fn bind(
+pub(super) fn bind(
     net: &dyn Net,
     listener: &Listener,
     backlog: i32,
@@ -219,6 +219,16 @@ impl ConnectionLimits {
         });
         let delay_ms = delays.max().unwrap_or(0).min(PACE_MS_MAX);
         Duration::from_millis(u64::try_from(delay_ms).unwrap_or(0))
+    }
+
+    /// Closes the connections of a listener.
+    pub(super) fn cut_all_of(&self, listener: usize) {
+        let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        peers
+            .iter()
+            .filter_map(Weak::upgrade)
+            .filter(|it| it.listener == listener)
+            .for_each(|it| it.cut());
     }
 
     /// Closes an idle connection. Clients reconnect when they need it.

@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use super::directories::unusable;
 use super::losses::Recovered;
 use super::{absent, restored, strays};
+use crate::cluster::publication::MayLack;
 use crate::config::BrokerConfig;
 use crate::node::Environment;
 use crate::node::Node;
@@ -128,13 +129,12 @@ fn cannot_open(log_dir: &Path, error: OpenError) -> StartError {
     }
 }
 
-/// Opens the logs of all partitions that the metadata assigns to this broker. Returns how the
-/// previous run ended: unclean if acknowledged records may be missing. A crash loses only records
+/// Opens the logs of all partitions that the metadata assigns to this broker. A crash loses only records
 /// that were not on disk, and those were acknowledged only in topics with page-cache durability.
 pub(crate) fn host_partitions(
     broker: &Arc<Broker>,
     opened: OpenedDirectories,
-) -> Result<LastShutdown, StartError> {
+) -> Result<MayLack, StartError> {
     let has_crashed = opened.previous_epoch().is_none();
     let hosting = Arc::new(Hosting {
         image: broker.node.image(),
@@ -154,8 +154,12 @@ pub(crate) fn host_partitions(
     }
     let hosted = std::mem::take(&mut *hosting.hosted.lock());
     let is_damaged = hosting.opened.all.iter().any(|one| one.journaled.damage().is_some());
-    let has_lost = hosted.has_lost || is_damaged || has_crashed && hosted.has_relaxed;
-    if has_lost {
+    let may_lack = match hosted.has_lost || is_damaged {
+        true => MayLack::All,
+        false if hosted.without_cache.is_empty() => MayLack::None,
+        false => MayLack::Topics(hosted.without_cache),
+    };
+    if may_lack != MayLack::None {
         restored::remember_loss(&*broker.node.disk, &hosting.opened);
     }
     // The journal of a directory that has failed stays as it is: its flusher does nothing more.
@@ -173,7 +177,7 @@ pub(crate) fn host_partitions(
             }
         }
     }
-    Ok(if has_lost { LastShutdown::Unclean } else { LastShutdown::Clean })
+    Ok(may_lack)
 }
 
 /// What the threads share that open the logs.
@@ -191,8 +195,8 @@ struct Hosted {
     settings: BTreeMap<TopicId, Arc<TopicSettings>>,
     /// Whether records are missing that were on disk.
     has_lost: bool,
-    /// Whether a topic acknowledges records before they are on disk.
-    has_relaxed: bool,
+    /// The topics that acknowledge records in a page cache which may be gone.
+    without_cache: BTreeSet<TopicId>,
     /// Whether stray directories were taken back, which the checkpoints do not know.
     has_strays: bool,
 }
@@ -222,11 +226,12 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     let found = storage.partitions()?;
     hosting.hosted.lock().has_lost |= absent::report(&broker.replicas, &hosting.image, one, &found);
     let is_synced = one.clean_epoch.is_none() && storage.sync_after_crash(found.present.len())?;
-    let threads = broker.node.config.settings.housekeeping.opening_threads;
+    let threads = broker.node.dynamic().opening_threads;
     let threads = threads.min(found.present.len() / TOGETHER);
     let share = Arc::new(Share {
         index,
         is_synced,
+        has_cache: one.clean_epoch.is_some() || one.history.is_of_this_boot(&*broker.node.disk),
         names: found.present,
         taken: AtomicUsize::new(0),
         failed: Mutex::default(),
@@ -274,6 +279,8 @@ struct Share {
     /// The place of the directory in [`Hosting::opened`].
     index: usize,
     is_synced: bool,
+    /// Whether the logs have what the previous run wrote without a sync.
+    has_cache: bool,
     names: Vec<TopicPartition>,
     /// The number of names that a thread has taken.
     taken: AtomicUsize,
@@ -324,7 +331,9 @@ impl Share {
         drop(hosted);
         if let Some(end) = host_one(broker, one, self.is_synced, topic, name, &settings)? {
             let mut hosted = hosting.hosted.lock();
-            hosted.has_relaxed |= settings.replication.durability == Durability::PageCache;
+            if settings.replication.durability == Durability::PageCache && !self.has_cache {
+                hosted.without_cache.insert(topic.id);
+            }
             hosted.has_lost |= end == LastShutdown::Unclean;
             hosted.partitions.insert(name.clone());
         }

@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_controller::LastShutdown;
 use kalda_env::Disk;
 use kalda_metadata::{
     BalanceNote, Changes, Image, PartitionRegistration, ResourceType, TopicChange, TopicImage,
@@ -21,13 +20,15 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::cordoned;
-use crate::cluster::publication::Publication;
+use crate::cluster::publication::{MayLack, Publication};
 use crate::coordinators::runtime;
 use crate::node::Node;
 use crate::node::checkpoints;
 use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::StartError;
+use crate::replicas::cleaner::Cleaner;
 use crate::replicas::keys::orders_of;
+use crate::replicas::replica_fetcher::Fetchers;
 use crate::replicas::tier::{Beginning, continues_in_store, recovery_of};
 use crate::replicas::{handovers, log_ends, losses};
 use crate::requests::broker::Broker;
@@ -118,10 +119,11 @@ pub(crate) async fn run(
 async fn host_all(
     broker: &Arc<Broker>,
     opened: OpenedDirectories,
-    hosted: oneshot::Sender<Result<LastShutdown, StartError>>,
+    hosted: oneshot::Sender<Result<MayLack, StartError>>,
 ) -> bool {
     broker.replicas.replication_quotas.on_settings(&broker.replicas.node, &broker.node.image());
     cordoned::on_settings(&broker.cluster, &broker.node.image());
+    Fetchers::on_settings(&broker.replicas);
     let for_thread = Arc::clone(broker);
     let (sender, outcome) = oneshot::channel();
     let host = move || {
@@ -146,7 +148,12 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
         let (owner, image, changes) = (Arc::clone(broker), image.clone(), changes.clone());
         broker.node.on_disk("kalda-publish", move || apply_to_logs(&owner, &image, &changes)).await;
     }
+    let dynamic = broker.node.dynamic();
     broker.publish(image.clone(), end);
+    if dynamic != broker.node.dynamic() {
+        Cleaner::start(&broker.replicas);
+        Fetchers::on_settings(&broker.replicas);
+    }
     let has_resumed = |id: &BrokerId| before.is_suspended(*id) && !image.is_suspended(*id);
     if before.avoided_disks() != image.avoided_disks() || image.brokers.keys().any(has_resumed) {
         broker.replicas.isr_changes.on_brokers_changed();
@@ -257,6 +264,10 @@ pub(crate) fn apply_partition(
         Some(hosted) if is_replica && hosted.topic != topic.name => {
             return start::shrunk::rename_hosted(broker, &hosted, topic, settings);
         }
+        // The metadata for all other partitions would wait for that disk too.
+        Some(hosted) if registration.leader != broker.node.id && hosted.is_follower_at_disk() => {
+            return broker.replicas.pending_logs.add(topic.id, index);
+        }
         Some(hosted) if is_replica => {
             if registration.leader == broker.node.id {
                 broker.replicas.tier.iter().for_each(|tier| tier.on_led(&hosted));
@@ -352,15 +363,33 @@ fn home_of<'a>(
     // The id of a directory that failed before it was read is unknown. It may be the assigned one.
     let are_all_known =
         !broker.node.directories.iter().any(|directory| directory.storage.is_offline());
-    // An only replica has no other to copy from, so the operator must accept the loss.
+    // Without a replica to copy from, the operator must accept the loss.
     let is_given_up = settings.replication.unclean_leader_election
         && registration.leader == BrokerId::NONE
-        && registration.replicas.len() == 1;
+        && (registration.replicas.len() == 1
+            || is_lost_everywhere(&broker.node, registration, settings));
     if are_all_known && (is_given_up || can_be_copied_again(&broker.node, registration)) {
         emptiest(&broker.node.directories)
     } else {
         None
     }
+}
+
+/// Whether all other brokers of a partition run without its log directory, and no object store has its records.
+fn is_lost_everywhere(
+    node: &Node,
+    registration: &PartitionRegistration,
+    settings: &TopicSettings,
+) -> bool {
+    let image = node.image();
+    let runs_without = |id: &BrokerId| {
+        let directory = registration.directory_of(*id);
+        directory > DirectoryId::LOST_DIRECTORY
+            && image.brokers.get(id).is_some_and(|it| it.is_active() && !it.has_online(directory))
+    };
+    settings.log.tiering.is_none()
+        && !settings.is_diskless
+        && registration.replicas.iter().all(|id| *id == node.id || runs_without(id))
 }
 
 /// Whether another broker leads, and no node relies on the replica of this broker.

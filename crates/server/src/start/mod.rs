@@ -1,9 +1,12 @@
 //! Starts a broker from its settings, and stops it.
 
 mod absent;
+mod acceptors;
 mod cluster_id;
 mod control;
 mod directories;
+#[cfg(test)]
+mod dynamic_tests;
 pub(crate) mod listener;
 mod local;
 mod losses;
@@ -65,7 +68,7 @@ use crate::requests::broker::Broker;
 use crate::requests::metrics;
 use crate::services::http::{HttpPorts, MetricsEndpoint};
 use crate::start::control::{Control, Socket};
-use crate::start::listener::{ConnectionLimits, bind_all};
+use crate::start::listener::bind_all;
 use crate::start::shard::{Shard, ShardHandle};
 
 /// A running broker.
@@ -229,8 +232,7 @@ fn prepare(config: BrokerConfig, environment: Environment) -> Result<Prepared, S
     for (listener, socket) in config.listeners.iter().zip(bound.map_err(StartError)?) {
         let address = socket.local_addr();
         let security = ListenerSecurity::load(&config, listener, secret).map_err(StartError)?;
-        let security = Arc::new(security);
-        listeners.push(BoundListener { listener: listener.clone(), address, security });
+        listeners.push(BoundListener::new(listener.clone(), address, security));
         sockets.push(socket);
     }
     crate::requests::console::check(&config, &listeners).map_err(StartError)?;
@@ -381,11 +383,7 @@ async fn run_first(broker: Arc<Broker>, first: First, shards: Vec<ShardHandle>, 
         "the reload of certificates",
         reload::run(Arc::clone(&broker.cluster)),
     );
-    let limits = ConnectionLimits::new(broker.replicas.open_files.shares);
-    let accept = |(number, socket)| {
-        shard::accept(Arc::clone(&broker), number, socket, Arc::clone(&limits), shards.clone())
-    };
-    let for_clients = sockets.into_iter().map(accept).collect();
+    let for_clients = acceptors::run(Arc::clone(&broker), sockets, shards.clone());
     let publish = metadata_publisher::run(Arc::clone(&broker), published);
     spawn_essential(&broker, "the metadata publisher", publish);
     spawn_essential(&broker, "the history files", history::run(Arc::clone(&broker.cluster)));
@@ -426,7 +424,7 @@ async fn run_first(broker: Arc<Broker>, first: First, shards: Vec<ShardHandle>, 
 fn serve_clients(
     broker: &Arc<Broker>,
     begun: Begun,
-    acceptors: Vec<impl Future<Output = ()> + 'static>,
+    acceptors: impl Future<Output = ()> + 'static,
 ) {
     if begun == Begun::Broker {
         spawn_essential(
@@ -467,8 +465,8 @@ fn serve_clients(
     }
     spawn_essential(broker, "the traces", metrics::send_traces(Arc::clone(broker)));
     spawn_essential(broker, "the housekeeping", housekeeping::run(Arc::clone(&broker.replicas)));
-    for accept in acceptors.into_iter().filter(|_| begun == Begun::Broker) {
-        spawn_essential(broker, "an acceptor", accept);
+    if begun == Begun::Broker {
+        spawn_essential(broker, "the listeners", acceptors);
     }
 }
 
@@ -479,13 +477,21 @@ fn spawn_essential(
     name: &'static str,
     task: impl Future<Output = ()> + 'static,
 ) {
-    let broker = Arc::clone(broker);
-    let running = spawn_local(task);
-    spawn_local(async move {
+    spawn_local(essential(broker, name, task));
+}
+
+/// Like [`spawn_essential`], for a caller that waits for the end of the task.
+fn essential<F: Future<Output = ()> + 'static>(
+    broker: &Arc<Broker>,
+    name: &'static str,
+    task: F,
+) -> impl Future<Output = ()> + use<F> {
+    let (broker, running) = (Arc::clone(broker), spawn_local(task));
+    async move {
         if running.await.is_err() {
             broker.node.stop.ask(Some(format!("{name} failed; see the log lines above")));
         }
-    });
+    }
 }
 
 /// Raises the limit of open files to the maximum, because every segment and every connection needs

@@ -171,6 +171,9 @@ impl Shard {
             security.protocol.has_sasl().then(|| Box::new(Login::new(Arc::clone(security))));
         let peer = Peer::new(remote, local, listener, login, broker.node.clock.monotonic_ms());
         place.set_peer(&peer);
+        if broker.cluster.listeners[listener].is_closed() {
+            peer.cut();
+        }
         Self::serve(broker, open, number, (stream, peer), Some(place));
     }
 

@@ -161,3 +161,38 @@ pub(super) fn close(
         None => Ok(()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kalda_client::{Client, CommittedOffset, Record, TopicPartition};
+
+    use crate::{BrokerConfig, Server};
+
+    /// Users of `kalda-testing` start hundreds of nodes in one process.
+    #[tokio::test]
+    async fn a_stopped_node_is_freed() {
+        let home = tempfile::tempdir().unwrap();
+        let own =
+            [("listeners", "PLAINTEXT://127.0.0.1:0"), ("log.dirs", home.path().to_str().unwrap())];
+        let settings = own
+            .iter()
+            .chain(&BrokerConfig::TEMPORARY)
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        let server =
+            Server::start(BrokerConfig::load(None, [], &Vec::from_iter(settings)).unwrap().0)
+                .unwrap();
+        let client = Client::builder(&server.addresses()[0].to_string()).build().unwrap();
+        let producer = client.producer().unwrap();
+        producer.send(Record::to("t").value("v")).await.unwrap().await.unwrap();
+        let offsets = [(TopicPartition::new("t", 0), CommittedOffset::at(1))].into();
+        client.admin().alter_group_offsets("g", &offsets).await.unwrap();
+        let broker = server.broker();
+        let (node, directory) =
+            (Arc::downgrade(&broker.node), Arc::downgrade(&broker.node.directories[0]));
+        server.stop();
+        server.wait().unwrap();
+        assert_eq!((node.strong_count(), directory.strong_count()), (0, 0));
+    }
+}

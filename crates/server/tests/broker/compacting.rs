@@ -103,3 +103,17 @@ fn the_cleaner_ignores_other_topics_and_stops_during_a_compaction() {
     assert_eq!(client.read_all("kept", 0, 0).len(), 25 * KEYS);
     assert_eq!(client.read_all("compacted", 0, 0).len(), 25 * KEYS);
 }
+
+#[test]
+fn the_cleaner_follows_its_dynamic_settings() {
+    let rig = Rig::start(&[("log.cleaner.threads", "0"), ("log.cleaner.backoff.ms", "3600000")]);
+    let mut client = rig.client();
+    client.create("t", 1, &SETTINGS);
+    for number in 0..60 {
+        client.produce_ok("t", 0, round(number, Producer::NONE));
+    }
+    assert!(log_bytes(&rig.path("a/t-0")) > 3_000_000);
+    client.alter_broker("log.cleaner.threads", "2");
+    client.alter_broker("log.cleaner.backoff.ms", "50");
+    wait_until_smaller_than(&mut client, &rig.path("a/t-0"), 3_000_000);
+}

@@ -19,6 +19,7 @@ mod groups;
 mod http_api;
 mod internal_topics;
 mod issuers;
+mod listeners;
 mod locations;
 mod metrics;
 mod offsets;

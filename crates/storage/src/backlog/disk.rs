@@ -1,4 +1,4 @@
-//! The disk as a log sees it: with the files that its backlog has not created yet.
+//! The disk as a log sees it: with the files that its backlog has not created or renamed yet.
 //!
 //! These files can only be opened and read. Code that lists, renames or removes files performs the backlog first.
 
@@ -15,16 +15,22 @@ impl Disk for Backlog {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         match self.held(path) {
             Some(held) => Ok(held),
-            None => self.disk.open(path, mode),
+            None if matches!(mode, OpenMode::Create | OpenMode::CreateNew) => {
+                self.disk.open(path, mode)
+            }
+            None => self.by_name(path, |name| self.disk.open(name, mode)),
         }
     }
 
     fn len(&self, path: &Path) -> io::Result<u64> {
-        self.held(path).map_or_else(|| self.disk.len(path), |held| held.len())
+        self.held(path)
+            .map_or_else(|| self.by_name(path, |name| self.disk.len(name)), |held| held.len())
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.held(path).and_then(|held| held.content()).map_or_else(|| self.disk.read(path), Ok)
+        self.held(path)
+            .and_then(|held| held.content())
+            .map_or_else(|| self.by_name(path, |name| self.disk.read(name)), Ok)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -68,6 +74,9 @@ impl Disk for Backlog {
     }
 
     fn modified_ms(&self, path: &Path) -> Option<i64> {
-        self.disk.modified_ms(path)
+        self.by_name(path, |name| {
+            self.disk.modified_ms(name).ok_or_else(|| io::ErrorKind::NotFound.into())
+        })
+        .ok()
     }
 }

@@ -98,7 +98,6 @@ impl Log {
             skipped: Vec::new(),
             closed_at: None,
             announced_end: None,
-            staged_swap: None,
             postponed_roll: None,
             is_gone: Arc::default(),
         })
@@ -187,7 +186,6 @@ impl Log {
             skipped: Vec::new(),
             closed_at: None,
             announced_end: None,
-            staged_swap: None,
             postponed_roll: None,
             is_gone: Arc::default(),
         };

@@ -205,20 +205,23 @@ impl Log {
         successor: i64,
         now_ms: WallMs,
     ) -> Result<(), StorageError> {
-        self.cancel_swap()?;
         if kalda_env::blocking::is_allowed() {
             self.home.catch_up()?;
             return self.delete_segment(segment, now_ms);
         }
-        let (due_ms, successor) =
-            (now_ms + self.config.file_delete_delay_ms, self.home.path(successor, LOG));
+        let successor = self.home.path(successor, LOG);
         for path in self.files_of(segment) {
-            self.deleted_files
-                .push(DeletedFile { path: with_suffix(&path, DELETED_SUFFIX), due_ms });
+            self.remove_later(&path, now_ms);
             self.home.backlog.queue_delete(path, &successor);
         }
         self.unsynced.on_backlog();
         Ok(())
+    }
+
+    /// Schedules the removal of a file that the backlog renames.
+    pub(super) fn remove_later(&mut self, path: &Path, now_ms: WallMs) {
+        let due_ms = now_ms + self.config.file_delete_delay_ms;
+        self.deleted_files.push(DeletedFile { path: with_suffix(path, DELETED_SUFFIX), due_ms });
     }
 
     /// Renames the files of a segment, which are removed later. The backlog must be empty.

@@ -42,8 +42,8 @@ impl Rig {
     /// Removes the renamed files that are due. Returns their number.
     fn remove_due_files(&mut self, now_ms: WallMs) -> usize {
         let due = self.log.take_due_files(now_ms);
-        due.iter().for_each(|path| self.disk.remove_file(path).unwrap());
-        due.len()
+        // A swap does not ask the disk which kinds of files a segment has.
+        due.iter().filter(|path| self.disk.remove_file(path).is_ok()).count()
     }
 
     fn append(&mut self, bytes: &Bytes) -> Appended {

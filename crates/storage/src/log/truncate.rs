@@ -80,7 +80,6 @@ impl Log {
 
     fn truncate(&mut self, target: i64, now_ms: WallMs) -> Result<(), StorageError> {
         self.home.catch_up()?;
-        self.cancel_swap()?;
         self.closed_at = None;
         self.drop_resume_point()?;
         self.cut_journal(target);
@@ -173,7 +172,6 @@ impl Log {
 
     fn empty(&mut self, start: i64, now_ms: WallMs) -> Result<(), StorageError> {
         self.home.catch_up()?;
-        self.cancel_swap()?;
         self.closed_at = None;
         self.drop_resume_point()?;
         // Durable at once: the old batches would not continue the new log, and would count as lost.

@@ -40,7 +40,7 @@ pub(crate) struct ListenerSecurity {
     /// `connection.failed.authentication.delay.ms`.
     pub(crate) failure_delay: Duration,
     /// For the salts of unknown SCRAM users.
-    pub(super) secret: [u8; 32],
+    pub(in crate::cluster) secret: [u8; 32],
 }
 
 /// A mechanism of `sasl.enabled.mechanisms`.

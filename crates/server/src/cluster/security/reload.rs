@@ -11,14 +11,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use kalda_metadata::ConfigResource;
+use kalda_metadata::ConfigMap;
 use kalda_metadata::config::listener_store_key;
-use kalda_protocol::messages::incremental_alter_configs::AlterableConfig;
 use kalda_security::tls::{OwnCertificate, files};
 
 use super::listener::tls_config;
 use super::warnings::{check_certificates, warn_of_rights};
-use super::{ListenerSettings, PeerSecurity};
+use super::{ListenerSecurity, ListenerSettings, PeerSecurity};
 use crate::cluster::BoundListener;
 use crate::cluster::Cluster;
 use crate::config::BrokerConfig;
@@ -45,7 +44,13 @@ struct Seen {
 /// the node stops.
 pub(crate) async fn run(cluster: Arc<Cluster>) {
     if with_tls(&cluster).next().is_none() {
-        return warn_of_rights(&cluster);
+        warn_of_rights(&cluster);
+        let mut changes = cluster.listeners.changes.subscribe();
+        tokio::select! {
+            biased;
+            () = cluster.node.stopping() => return,
+            () = changes.wait_for(|()| with_tls(&cluster).next().is_some()) => {}
+        }
     }
     let of_start = Seen { stamps: stamps(&cluster, &cluster.node.config), altered: Altered::new() };
     // Reading a key store takes up to a second, because its password is hashed many times.
@@ -112,44 +117,26 @@ impl Seen {
     }
 }
 
-/// Checks that the certificates can be loaded after a change of the dynamic settings.
-pub(crate) async fn check(
-    cluster: &Arc<Cluster>,
-    changes: &[AlterableConfig],
-) -> Result<(), String> {
-    const DELETE: i8 = 1;
-    let changes = changes.iter().filter(|change| listener_store_key(&change.name).is_some());
-    let mut altered = altered(&cluster.node);
-    let mut is_changed = false;
-    for change in changes {
-        let name = change.name.trim_start_matches("listener.name.").to_owned();
-        match &change.value {
-            Some(value) if change.config_operation != DELETE => {
-                altered.insert(name, value.clone());
-            }
-            _ => drop(altered.remove(&name)),
-        }
-        is_changed = true;
-    }
-    if !is_changed {
-        return Ok(());
-    }
-    let for_thread = Arc::clone(cluster);
-    let loaded = tokio::task::spawn_blocking(move || {
-        locations::check(&for_thread.node, &key_stores(&altered))?;
-        let config = with(&for_thread.node.config, &altered);
-        let must_trust =
-            trusts_itself(&with(&for_thread.node.config, &self::altered(&for_thread.node)));
-        load(&for_thread, &config, must_trust).map(drop)
-    });
-    loaded.await.unwrap_or_else(|_| Err("the certificates cannot be loaded".to_owned()))
+/// Checks that the certificates can be loaded with the dynamic settings `own`. Waits for the disk.
+pub(crate) fn check(cluster: &Cluster, own: &ConfigMap) -> Result<(), String> {
+    let config = with_stores(&cluster.node, own)?;
+    let must_trust = trusts_itself(&with(&cluster.node.config, &altered(&cluster.node)));
+    load(cluster, &config, must_trust).map(drop)
+}
+
+/// The configuration with the key stores and trust stores in `own`, if the broker allows their files.
+pub(crate) fn with_stores(node: &Node, own: &ConfigMap) -> Result<BrokerConfig, String> {
+    let altered = stores_in(own);
+    locations::check(node, &key_stores(&altered))?;
+    Ok(with(&node.config, &altered))
 }
 
 fn altered(node: &Node) -> Altered {
-    let image = node.image();
-    let own = image.configs.of(&ConfigResource::broker(node.id));
-    let own = own.into_iter().flat_map(|settings| settings.iter());
-    let of_stores = own.filter(|(name, _)| listener_store_key(name).is_some());
+    stores_in(&node.own_settings())
+}
+
+fn stores_in(own: &ConfigMap) -> Altered {
+    let of_stores = own.iter().filter(|(name, _)| listener_store_key(name).is_some());
     let named = of_stores.filter_map(|(name, value)| {
         Some((name.strip_prefix("listener.name.")?.to_owned(), value.clone()))
     });
@@ -164,7 +151,7 @@ fn with(config: &BrokerConfig, altered: &Altered) -> BrokerConfig {
 }
 
 fn with_tls(cluster: &Cluster) -> impl Iterator<Item = &BoundListener> {
-    cluster.listeners.iter().filter(|bound| bound.security.protocol.has_tls())
+    cluster.listeners.iter().filter(|bound| bound.security.protocol.has_tls() && !bound.is_closed())
 }
 
 /// The files of all listeners with TLS.
@@ -197,7 +184,7 @@ fn trusts_itself(config: &BrokerConfig) -> bool {
 
 /// What a reload replaces.
 struct Loaded {
-    listeners: Vec<Arc<rustls::ServerConfig>>,
+    listeners: Vec<(Arc<ListenerSecurity>, Arc<rustls::ServerConfig>)>,
     peers: PeerSecurity,
     trusts: bool,
 }
@@ -205,7 +192,9 @@ struct Loaded {
 /// Loads everything. If the nodes accepted each other's certificates before, the new set must allow that
 /// too: the trust store may still have to be replaced.
 fn load(cluster: &Cluster, config: &BrokerConfig, must_trust: bool) -> Result<Loaded, String> {
-    let listeners = with_tls(cluster).map(|bound| tls_config(config, &bound.listener));
+    let listeners = with_tls(cluster).map(|bound| {
+        tls_config(config, &bound.listener).map(|tls| (Arc::clone(&bound.security), tls))
+    });
     let listeners = listeners.collect::<Result<_, _>>()?;
     let peers = PeerSecurity::load(config)?;
     let trusts = trusts_itself(config);
@@ -219,8 +208,8 @@ fn load(cluster: &Cluster, config: &BrokerConfig, must_trust: bool) -> Result<Lo
 /// certificates.
 fn reload(cluster: &Cluster, config: &BrokerConfig, must_trust: bool) -> Result<bool, String> {
     let loaded = load(cluster, config, must_trust)?;
-    for (bound, tls) in with_tls(cluster).zip(loaded.listeners) {
-        bound.security.replace_tls(tls);
+    for (security, tls) in loaded.listeners {
+        security.replace_tls(tls);
     }
     cluster.peer_security.replace(&loaded.peers);
     Ok(loaded.trusts)

@@ -36,14 +36,16 @@ const LOOPS_PER_FETCHER: usize = 4;
 /// All fetchers of a broker.
 #[derive(Debug)]
 pub(crate) struct Fetchers {
-    /// The number of fetchers for each leader.
-    per_leader: i64,
+    /// The number of fetchers for each leader, unless it is set.
+    enough: i64,
     state: Mutex<Assignment>,
     has_new: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Assignment {
+    /// `num.replica.fetchers`.
+    per_leader: Option<i64>,
     inboxes: BTreeMap<Slot, Arc<Inbox>>,
     by_partition: BTreeMap<Key, Slot>,
     /// Fetchers that must be started.
@@ -51,13 +53,17 @@ struct Assignment {
 }
 
 impl Fetchers {
-    /// `per_leader` is `num.replica.fetchers`, if it is set.
-    pub(crate) fn new(per_leader: Option<i64>, event_loops: usize) -> Self {
+    pub(crate) fn new(event_loops: usize) -> Self {
         let enough = i64::try_from(event_loops.div_ceil(LOOPS_PER_FETCHER)).unwrap_or(1);
-        Self {
-            per_leader: per_leader.unwrap_or(enough).max(1),
-            state: Mutex::default(),
-            has_new: Notify::new(),
+        Self { enough, state: Mutex::default(), has_new: Notify::new() }
+    }
+
+    /// Spreads the partitions again if `num.replica.fetchers` has changed.
+    pub(crate) fn on_settings(replicas: &Replicas) {
+        let wanted = replicas.node.dynamic().fetchers_per_leader;
+        let before = std::mem::replace(&mut replicas.fetchers.state.lock().per_leader, wanted);
+        if before != wanted {
+            replicas.fetchers.on_partitions_changed(&replicas.partitions.all());
         }
     }
 
@@ -66,12 +72,13 @@ impl Fetchers {
     /// from any thread.
     pub(crate) fn on_partitions_changed(&self, partitions: &[Arc<HostedPartition>]) {
         let mut state = self.state.lock();
+        let per_leader = state.per_leader.unwrap_or(self.enough).max(1);
         for partition in partitions {
             let slot = partition.followed().map(|leader| {
                 // Spreads the partitions of one topic, and also partition 0 of many topics.
                 let spread =
                     i64::from(partition.topic_id.to_bytes()[15]) + i64::from(partition.index);
-                (leader, spread.rem_euclid(self.per_leader))
+                (leader, spread.rem_euclid(per_leader))
             });
             state.assign(partition, slot);
         }

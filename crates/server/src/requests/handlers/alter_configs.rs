@@ -12,6 +12,7 @@ use kalda_protocol::messages::alter_configs::{
 use crate::cluster::quorum::{ControllerRequest, Deciding};
 use crate::cluster::security::ListenerKind;
 use crate::node::{Node, locations};
+use crate::requests::broker_settings;
 use crate::requests::controlled::{Controlled, OwnPart};
 use crate::requests::dispatch::RequestContext;
 
@@ -39,20 +40,30 @@ impl ControllerRequest for AlterConfigsRequest {
 impl Controlled for AlterConfigsRequest {
     async fn take_own_part(&mut self, cx: &RequestContext) -> OwnPart<AlterConfigsResponse> {
         let mut response = AlterConfigsResponse::default();
-        self.resources.retain(|resource| {
+        for resource in std::mem::take(&mut self.resources) {
             let changes = resource.configs.iter().map(|it| (it.name.as_str(), it.value.as_deref()));
             let (resource_type, name) = (resource.resource_type, &resource.resource_name);
-            let Some(text) = forbidden_change(cx, resource_type, name, changes) else {
-                return true;
+            let checked = match forbidden_change(cx, resource_type, name, changes.clone()) {
+                Some(text) => Err((ErrorCode::PolicyViolation, text)),
+                None if resource_type == ResourceType::Broker as i8 => {
+                    let after = changes
+                        .filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned())))
+                        .collect();
+                    let checked = broker_settings::check(&cx.broker.cluster, name, after).await;
+                    checked.map_err(|text| (ErrorCode::InvalidRequest, text))
+                }
+                None => Ok(()),
             };
-            response.responses.push(AlterConfigsResourceResponse {
-                error_code: ErrorCode::PolicyViolation.code(),
-                error_message: Some(text),
-                resource_type,
-                resource_name: name.clone(),
-            });
-            false
-        });
+            match checked {
+                Ok(()) => self.resources.push(resource),
+                Err((error, text)) => response.responses.push(AlterConfigsResourceResponse {
+                    error_code: error.code(),
+                    error_message: Some(text),
+                    resource_type,
+                    resource_name: name.clone(),
+                }),
+            }
+        }
         match (response.responses.is_empty(), self.resources.is_empty()) {
             (true, _) => OwnPart::None,
             (false, true) => OwnPart::All(response),

@@ -3,6 +3,7 @@
 //! node.
 
 use kalda_controller::Decision;
+use kalda_metadata::config::{OnlyAtStart, only_at_start};
 use kalda_metadata::{ConfigResource, ResourceType};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::incremental_alter_configs::{
@@ -13,11 +14,10 @@ use kalda_protocol::messages::incremental_alter_configs::{
 use super::alter_configs::forbidden_change;
 use crate::cluster::quorum::{ControllerRequest, Deciding};
 use crate::cluster::security::ListenerKind;
-use crate::cluster::security::reload;
-use crate::config::cordoned;
-use crate::node::Node;
+use crate::config::{cordoned, dynamic_listeners};
 use crate::node::log_levels;
 use crate::requests::broker::Broker;
+use crate::requests::broker_settings;
 use crate::requests::controlled::{Controlled, OwnPart};
 use crate::requests::dispatch::RequestContext;
 
@@ -54,7 +54,6 @@ impl Controlled for IncrementalAlterConfigsRequest {
         &mut self,
         cx: &RequestContext,
     ) -> OwnPart<IncrementalAlterConfigsResponse> {
-        let node = cx.broker.node.id.to_string();
         let mut others = Vec::new();
         let mut responses = Vec::new();
         for resource in std::mem::take(&mut self.resources) {
@@ -76,20 +75,13 @@ impl Controlled for IncrementalAlterConfigsRequest {
                 Some(ResourceType::Broker) if forbidden.is_some() => {
                     Err((ErrorCode::PolicyViolation, forbidden.unwrap_or_default()))
                 }
-                // The controller cannot read the files of this node.
-                Some(ResourceType::Broker) if resource.resource_name == node => {
-                    let checked = match check_cordoned(&cx.broker.node, &resource.configs) {
-                        Ok(()) => reload::check(&cx.broker.cluster, &resource.configs).await,
-                        Err(problem) => Err(problem),
-                    };
-                    match checked {
-                        Ok(()) => {
-                            others.push(resource);
-                            continue;
-                        }
-                        Err(problem) => Err((ErrorCode::InvalidRequest, problem)),
+                Some(ResourceType::Broker) => match check_broker(cx, &resource).await {
+                    Ok(()) => {
+                        others.push(resource);
+                        continue;
                     }
-                }
+                    Err(problem) => Err((ErrorCode::InvalidRequest, problem)),
+                },
                 _ => {
                     others.push(resource);
                     continue;
@@ -122,11 +114,20 @@ impl Controlled for IncrementalAlterConfigsRequest {
     }
 }
 
-/// Checks `cordoned.log.dirs`, whose entries must be directories of this node.
-fn check_cordoned(node: &Node, changes: &[AlterableConfig]) -> Result<(), String> {
-    let changes = changes.iter().filter(|change| change.name == cordoned::KEY);
-    let mut values = changes.filter_map(|change| change.value.as_deref());
-    values.try_for_each(|value| cordoned::check(value, &node.config.log_dirs))
+async fn check_broker(cx: &RequestContext, resource: &AlterConfigsResource) -> Result<(), String> {
+    let mut after = broker_settings::stored(&cx.broker.node, &resource.resource_name);
+    for AlterableConfig { name, config_operation, value } in &resource.configs {
+        let needs_whole = dynamic_listeners::KEYS.contains(&&**name)
+            || only_at_start(name) == Some(OnlyAtStart::Refused);
+        if *config_operation > DELETE && needs_whole {
+            return Err(format!("Set {name} as a whole."));
+        }
+        match value.clone().filter(|_| *config_operation != DELETE) {
+            Some(value) => after.insert(name.clone(), value),
+            None => after.remove(name),
+        };
+    }
+    broker_settings::check(&cx.broker.cluster, &resource.resource_name, after).await
 }
 
 /// Whether a request cordons log directories that were not.

@@ -47,7 +47,7 @@ pub(super) fn write(broker: &Broker, page: &mut Page) {
     write_mirror(broker, page);
     write_jobs(broker, page);
     page.family(&CERTIFICATE_EXPIRY);
-    for bound in &broker.cluster.listeners {
+    for bound in broker.cluster.listeners.iter().filter(|it| !it.is_closed()) {
         let expires_s = bound.security.certificate_expires_s.load(Relaxed);
         if expires_s > 0 {
             page.value(&Labels::new([("listener", &*bound.listener.name)]), expires_s);

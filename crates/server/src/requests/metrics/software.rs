@@ -75,12 +75,12 @@ impl ConnectionMetrics {
 
     /// Writes the number of connections of each listener.
     pub(super) fn write_by_listener(&self, cluster: &Cluster, family: &Family, page: &mut Page) {
-        let mut counts = vec![0; cluster.listeners.len()];
-        for ((listener, _), open) in &*self.rows.lock() {
-            counts[*listener] += open.load(Ordering::Relaxed);
-        }
+        let rows = self.rows.lock();
         page.family(family);
-        for (bound, count) in cluster.listeners.iter().zip(counts) {
+        for (index, bound) in cluster.listeners.iter().enumerate().filter(|(_, it)| !it.is_closed())
+        {
+            let own = rows.iter().filter(|((listener, _), _)| *listener == index);
+            let count = own.fold(0, |sum, (_, open)| sum + open.load(Ordering::Relaxed));
             page.value(&Labels::new([("listener", &*bound.listener.name)]), count);
         }
     }

@@ -38,7 +38,7 @@ pub struct Sweep {
 
 /// The files of a log that are not part of a segment.
 #[derive(Debug)]
-pub struct SideFiles(Home);
+pub struct SideFiles(pub(super) Home);
 
 impl Log {
     /// The first segment with some of these offsets.
@@ -194,10 +194,7 @@ impl SideFiles {
     }
 
     /// Makes the names in the directory durable.
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn sync_names(&self) -> Result<(), StorageError> {
+    fn sync_names(&self) -> Result<(), StorageError> {
         self.0.disk.sync_dir(&self.0.dir).map_err(StorageError::disk(&self.0.dir))
     }
 

@@ -21,6 +21,7 @@ use crate::segment::Segment;
 use crate::walk::{Step, Walk};
 
 use super::super::Log;
+use super::erase::SideFiles;
 use super::rewrite::{Rewriting, Rewritten};
 use super::write::CleanedSegment;
 
@@ -32,66 +33,44 @@ impl Log {
     /// gone; then the new one is removed.
     ///
     /// # Errors
-    /// The disk failed in the middle of the swap. The log refuses all changes until it is opened
-    /// again, which completes or reverts the swap.
+    /// The disk failed. The next flush continues the swap, and the next open completes or reverts it.
     pub fn swap_in(&mut self, rewritten: Rewritten, now_ms: WallMs) -> Result<bool, StorageError> {
-        let files = self.side_files();
-        files.catch_up()?;
-        if !self.stage_swap(&rewritten)? {
+        self.home.catch_up()?;
+        if !self.queue_swap(&rewritten, now_ms) {
+            self.side_files().discard(&rewritten);
             return Ok(false);
         }
-        files.sync_names().inspect_err(|error| self.note_half_done(error))?;
-        self.complete_swap(&rewritten, now_ms)
+        self.home.catch_up().inspect_err(|error| self.note_failure(error)).map(|()| true)
     }
 
-    /// The first half of [`Log::swap_in`], between [`SideFiles::catch_up`](crate::SideFiles::catch_up) and
-    /// [`SideFiles::sync_names`](crate::SideFiles::sync_names), which need no lock.
-    ///
-    /// # Errors
-    /// As [`Log::swap_in`].
-    pub fn stage_swap(&mut self, rewritten: &Rewritten) -> Result<bool, StorageError> {
+    /// The part of [`Log::swap_in`] that needs the lock, and no disk. Call [`SideFiles::catch_up`] before and after it,
+    /// and [`SideFiles::discard`] if it returns false.
+    #[must_use]
+    pub fn queue_swap(&mut self, rewritten: &Rewritten, now_ms: WallMs) -> bool {
+        let Some(first) = self.place_of(rewritten) else { return false };
         let (home, base) = (self.home.clone(), rewritten.sources[0].base);
-        self.cancel_swap()?;
-        if self.place_of(rewritten).is_none() {
-            CleanedSegment::remove(&home, base);
-            return Ok(false);
-        }
-        (self.closed_at, self.staged_swap) = (None, Some(base));
-        let stage =
-            |kind: &&str| rename(&home, &home.path(base, kind), CLEANED_SUFFIX, SWAP_SUFFIX);
-        let staged = rewritten.kinds.iter().try_for_each(stage);
-        staged.inspect_err(|error| self.note_half_done(error)).map(|()| true)
-    }
-
-    /// The second half. Returns false if the log has lost segments since the first.
-    ///
-    /// # Errors
-    /// As [`Log::swap_in`].
-    pub fn complete_swap(
-        &mut self,
-        rewritten: &Rewritten,
-        now_ms: WallMs,
-    ) -> Result<bool, StorageError> {
-        let Some(first) = self.staged_swap.and_then(|_| self.place_of(rewritten)) else {
-            return self.cancel_swap().map(|()| false);
+        let rename_new = |from: &str, to: &str| {
+            for path in rewritten.kinds.iter().map(|kind| home.path(base, kind)) {
+                home.backlog.queue_rename(with_suffix(&path, from), with_suffix(&path, to));
+            }
         };
-        self.staged_swap = None;
-        let swapped = self.swap(first, rewritten, now_ms);
-        swapped.inspect_err(|error| self.note_half_done(error)).map(|()| true)
-    }
-
-    /// Removes the files of a staged swap. After a crash, they would bring back segments that are removed next.
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn cancel_swap(&mut self) -> Result<(), StorageError> {
-        let Some(base) = self.staged_swap else { return Ok(()) };
-        for kind in KINDS.iter().rev() {
-            remove(&self.home, &format!("{}{SWAP_SUFFIX}", file_name(base, kind)))?;
+        rename_new(CLEANED_SUFFIX, SWAP_SUFFIX);
+        home.backlog.queue_sync_dir();
+        for old in rewritten.sources.iter().map(|source| source.base) {
+            // A snapshot between segments is useless.
+            for kind in [KEYS].into_iter().chain(KINDS).chain((old != base).then_some(SNAPSHOT)) {
+                self.remove_later(&home.path(old, kind), now_ms);
+                home.backlog.queue_delete_in_order(home.path(old, kind));
+            }
         }
-        self.staged_swap = None;
+        rename_new(SWAP_SUFFIX, "");
+        let new = Segment::existing(base, rewritten.size, self.segments[first].created_ms);
+        self.segments.splice(first..first + rewritten.sources.len(), [new]);
+        self.closed_at = None;
+        // The next flush makes the last names durable. Until then, an open completes the swap.
         self.unsynced.on_names_changed();
-        Ok(())
+        self.unsynced.on_backlog();
+        true
     }
 
     /// Handles the end of a compaction, after all new segments were swapped in.
@@ -116,38 +95,12 @@ impl Log {
             .all(|(segment, source)| (segment.base, segment.size) == (source.base, source.size));
         is_same.then_some(first)
     }
+}
 
-    fn swap(
-        &mut self,
-        first: usize,
-        rewritten: &Rewritten,
-        now_ms: WallMs,
-    ) -> Result<(), StorageError> {
-        let home = self.home.clone();
-        let base = rewritten.sources[0].base;
-        self.closed_at = None;
-
-        let after = first + rewritten.sources.len();
-        for index in first..after {
-            let old = self.segments[index].base;
-            self.delete_file(&home.path(old, KEYS), now_ms)?;
-            for kind in KINDS {
-                self.delete_file(&home.path(old, kind), now_ms)?;
-            }
-            if old != base {
-                // A snapshot between segments is useless.
-                self.delete_file(&home.path(old, SNAPSHOT), now_ms)?;
-            }
-        }
-        for kind in &rewritten.kinds {
-            rename(&home, &home.path(base, kind), SWAP_SUFFIX, "")?;
-        }
-        let created_ms = self.segments[first].created_ms;
-        let new = Segment::existing(base, rewritten.size, created_ms);
-        self.segments.splice(first..after, [new]);
-        // The next flush makes the names durable. Until then, an open completes the swap.
-        self.unsynced.on_names_changed();
-        Ok(())
+impl SideFiles {
+    /// Removes the files of a segment that has not replaced the old ones.
+    pub fn discard(&self, rewritten: &Rewritten) {
+        CleanedSegment::remove(&self.0, rewritten.sources[0].base);
     }
 }
 

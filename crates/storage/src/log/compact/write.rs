@@ -35,6 +35,10 @@ pub(super) struct CleanedSegment<'a> {
 
 impl<'a> CleanedSegment<'a> {
     pub(super) fn create(home: &'a Home, base: i64, interval: u64) -> Result<Self, StorageError> {
+        // After a disk error, the last swap may still need these names.
+        if home.backlog.has_renames() {
+            home.catch_up()?;
+        }
         let path = with_suffix(&home.path(base, LOG), CLEANED_SUFFIX);
         let file = home.disk.open(&path, OpenMode::Create).map_err(StorageError::disk(&path))?;
         file.set_len(0).map_err(StorageError::disk(&path))?;
@@ -119,6 +123,9 @@ impl<'a> CleanedSegment<'a> {
     /// Removes the files of a segment. Files that cannot be removed now are removed when the log is
     /// opened again.
     pub(super) fn remove(home: &Home, base: i64) {
+        if home.backlog.has_renames() {
+            return;
+        }
         for kind in [INDEX, TIME_INDEX, TXN_INDEX, LOG] {
             let path = with_suffix(&home.path(base, kind), CLEANED_SUFFIX);
             let _gone_at_the_next_open = home.disk.remove_file(&path);

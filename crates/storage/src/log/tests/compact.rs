@@ -341,6 +341,30 @@ fn a_small_key_map_needs_several_rounds() {
 }
 
 #[test]
+fn a_swap_needs_no_disk_and_its_segment_is_read_under_each_of_its_names() {
+    let mut rig = Rig::new(compacted());
+    for value in ["1", "2", "3"] {
+        put(&mut rig, &[("a", Some(value))]);
+        roll(&mut rig);
+    }
+    let plan = rig.log.plan_compaction(Offset(3), WallMs(0)).unwrap().unwrap();
+    let mut rewriting = plan.map_keys(UNBOUNDED, &mut proceed).unwrap();
+    let rewritten = rewriting.rewrite_next(&mut proceed).unwrap().unwrap();
+    assert!(rig.log.queue_swap(&rewritten, WallMs(0)));
+    let files = rig.log.side_files();
+    let mut read_as = |suffix: &str| {
+        assert!(rig.disk.exists(&Path::new(DIR).join(format!("{:020}.log{suffix}", 0))));
+        rig.log.close_files().unwrap();
+        assert_eq!(offsets(&rig), [2], "{suffix}");
+    };
+    read_as(".cleaned");
+    files.catch_up_without_sync().unwrap();
+    read_as(".swap");
+    files.catch_up().unwrap();
+    read_as("");
+}
+
+#[test]
 fn a_compaction_is_dropped_if_its_range_has_changed() {
     for change in ["truncate", "delete records", "delete", "stop"] {
         let mut rig = Rig::new(compacted());

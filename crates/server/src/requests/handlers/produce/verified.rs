@@ -62,7 +62,7 @@ impl Verified {
         for partition in &pending {
             partitions.entry(partition.name.clone()).or_default().insert(partition.partition.index);
         }
-        let is_off = !cx.broker.node.config.settings.clients.verifies_transactions;
+        let is_off = !cx.broker.node.dynamic().verifies_transactions;
         let refused = if is_off && client != ClientTransactions::Implicit {
             Vec::new()
         } else {

@@ -1,0 +1,63 @@
+//! The typed settings that can change while the broker runs. The node reads them again after each change.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kalda_metadata::config::InvalidConfig;
+
+use super::Reader;
+
+/// The number of threads that open the logs of one directory. They mostly wait for the disk, so it
+/// does not depend on the cores.
+const OPENING_THREADS: usize = 8;
+/// Prevents a busy loop with `log.cleaner.backoff.ms=0`.
+const CLEANER_BACKOFF_MIN: Duration = Duration::from_millis(10);
+const CLEANER_THREADS_MAX: usize = 16;
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) struct DynamicSettings {
+    pub(crate) cleaner: CleanerSettings,
+    /// `num.replica.fetchers`; `None` if it is not set, so that the number grows with the cores.
+    pub(crate) fetchers_per_leader: Option<i64>,
+    /// `num.recovery.threads.per.data.dir`, or [`OPENING_THREADS`].
+    pub(crate) opening_threads: usize,
+    /// `transaction.partition.verification.enable`.
+    pub(crate) verifies_transactions: bool,
+}
+
+/// The settings of the log cleaner.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) struct CleanerSettings {
+    /// `log.cleaner.threads`, or 0 without `log.cleaner.enable`.
+    pub(crate) threads: usize,
+    /// `log.cleaner.backoff.ms`.
+    pub(crate) backoff: Duration,
+    /// One thread's share of `log.cleaner.dedupe.buffer.size`.
+    pub(crate) map_bytes: usize,
+    /// One thread's share of `log.cleaner.io.max.bytes.per.second`.
+    pub(crate) bytes_rate_max: f64,
+}
+
+impl DynamicSettings {
+    /// # Errors
+    /// A value is out of range.
+    pub(crate) fn read(values: &BTreeMap<String, String>) -> Result<Self, InvalidConfig> {
+        let from = Reader { values };
+        let threads = from.number::<usize>("log.cleaner.threads")?.min(CLEANER_THREADS_MAX);
+        let shares = threads.max(1);
+        Ok(Self {
+            cleaner: CleanerSettings {
+                threads: if from.flag("log.cleaner.enable") { threads } else { 0 },
+                backoff: from.ms("log.cleaner.backoff.ms")?.max(CLEANER_BACKOFF_MIN),
+                map_bytes: from.number::<usize>("log.cleaner.dedupe.buffer.size")? / shares,
+                bytes_rate_max: from.parsed::<f64>("log.cleaner.io.max.bytes.per.second")?
+                    / shares as f64,
+            },
+            fetchers_per_leader: from.number_if_given("num.replica.fetchers")?,
+            opening_threads: from
+                .number_if_given("num.recovery.threads.per.data.dir")?
+                .unwrap_or(OPENING_THREADS),
+            verifies_transactions: from.flag("transaction.partition.verification.enable"),
+        })
+    }
+}

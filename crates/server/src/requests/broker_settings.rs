@@ -1,0 +1,102 @@
+//! Refuses a change of broker settings that would not take effect. The controller cannot know: it has neither the
+//! file of a broker, nor its ports and key stores.
+
+use std::sync::Arc;
+
+use kalda_metadata::config::{OnlyAtStart, broker_key, listener_store_key, only_at_start};
+use kalda_metadata::{ConfigMap, ConfigResource, ResourceType};
+
+use crate::cluster::Cluster;
+use crate::cluster::security::reload;
+use crate::config::settings::DynamicSettings;
+use crate::config::{cordoned, dynamic_listeners};
+use crate::node::Node;
+use crate::requests::console;
+
+/// The dynamic settings of the broker with this id, or the defaults of all brokers.
+pub(crate) fn stored(node: &Node, broker: &str) -> ConfigMap {
+    let resource = ConfigResource { kind: ResourceType::Broker, name: broker.into() };
+    ConfigMap::clone(&node.image().configs.of(&resource).cloned().unwrap_or_default())
+}
+
+/// `after` is what [`stored`] would return after the change.
+pub(crate) async fn check(
+    cluster: &Arc<Cluster>,
+    broker: &str,
+    after: ConfigMap,
+) -> Result<(), String> {
+    let node = &cluster.node;
+    let (before, is_own) = (stored(node, broker), broker == node.id.to_string());
+    let is_changed = |name: &str| before.get(name) != after.get(name);
+    for (name, value) in after.iter().filter(|(name, _)| is_changed(name)) {
+        check_value(node, name, value)?;
+        if is_own && name == cordoned::KEY {
+            cordoned::check(value, &node.config.log_dirs)?;
+        } else if !is_own && dynamic_listeners::KEYS.contains(&&**name) {
+            return Err(format!("{name} can only be set for one broker, and through that broker."));
+        }
+    }
+    let has_listeners = dynamic_listeners::KEYS.into_iter().any(is_changed);
+    let mut names = before.keys().chain(after.keys());
+    let has_stores = names.any(|name| listener_store_key(name).is_some() && is_changed(name));
+    if !is_own || !has_listeners && !has_stores {
+        return Ok(());
+    }
+    let cluster = Arc::clone(cluster);
+    let load = move || {
+        if has_stores {
+            reload::check(&cluster, &after)?;
+        }
+        if has_listeners { check_listeners(&cluster, &after) } else { Ok(()) }
+    };
+    node.aside("kalda-settings", load).await.map_err(|error| error.to_string())?
+}
+
+fn check_value(node: &Node, name: &str, value: &str) -> Result<(), String> {
+    let key = broker_key(name);
+    if only_at_start(name) == Some(OnlyAtStart::Refused) {
+        // A comparison must not reveal a password.
+        let shown = key.filter(|key| !key.is_sensitive());
+        let in_use = shown.and_then(|key| node.config_sources(&node.image()).broker(key).value);
+        if in_use.as_deref() != Some(value) {
+            return Err(format!(
+                "{name} cannot change while a node runs. Set it in the file of the node, and restart."
+            ));
+        }
+    }
+    // The controller has Kafka's errors for the other invalid values.
+    if key.is_some_and(|key| key.validate(value).is_ok()) {
+        DynamicSettings::read(&[(name.to_owned(), value.to_owned())].into())
+            .map_err(|it| it.to_string())?;
+    }
+    Ok(())
+}
+
+fn check_listeners(cluster: &Cluster, own: &ConfigMap) -> Result<(), String> {
+    let (config, all) = (&cluster.node.config, &cluster.listeners);
+    let wanted = dynamic_listeners::wanted(config, own)?;
+    let has_console = config.settings.metrics.listener.is_some()
+        && config.settings.console.access != kalda_console::Access::None;
+    let of_console = console::listener(config, &all.of_file).filter(|_| has_console);
+    if let Some(needed) = of_console.filter(|it| !wanted.contains(&it.listener)) {
+        return Err(format!(
+            "The web console needs listener {} until a restart.",
+            needed.listener.name
+        ));
+    }
+    // They stay bound until the end, so that two new listeners cannot have one port.
+    let mut sockets = Vec::new();
+    for listener in
+        wanted.iter().filter(|it| all.position(it).is_none_or(|index| all[index].is_closed()))
+    {
+        if all.position(listener).is_none() {
+            cluster.load_listener(listener, own)?;
+        }
+        let bound = cluster.node.net.bind(&listener.host, listener.port, 1);
+        sockets
+            .push(bound.map_err(|error| {
+                format!("Listener {} cannot be opened: {error}", listener.name)
+            })?);
+    }
+    Ok(())
+}

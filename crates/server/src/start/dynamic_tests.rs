@@ -1,0 +1,119 @@
+//! Walks every broker setting that is declared dynamic: it arrives where it is used, is refused, or is described as
+//! one without effect.
+
+use std::net::IpAddr;
+
+use kalda_client::Client;
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
+use kalda_metadata::config::{
+    ConfigKey, ConfigType, Effect, OnlyAtStart, broker_keys, effect, is_store_key, only_at_start,
+    throttle_keys,
+};
+
+use super::listener::ConnectionBounds;
+use crate::requests::broker::Broker;
+use crate::{BrokerConfig, Server};
+
+/// Prefixes of settings that have no state to look at, because their users read the metadata each time.
+const READ_AT_EACH_USE: &[&str] = &[
+    "backup.",
+    "balance",
+    "broker.decommissioned.list",
+    "errors.deadletterqueue.",
+    "follower.fetch.last.tiered.",
+    "group.",
+    "leader.deprioritized.list",
+    "log.dir.",
+    "log.key.index.enable",
+    "log.retention.total.bytes",
+    "log.scrub.",
+    "max.connection.creation.rate",
+    "mirror.",
+    "remote.",
+];
+
+/// Topics with one setting each, without which other settings do not matter.
+const TOPICS: [[&str; 3]; 4] = [
+    ["gzip", "compression.type", "gzip"],
+    ["lz4", "compression.type", "lz4"],
+    ["zstd", "compression.type", "zstd"],
+    ["tiered", "remote.storage.enable", "true"],
+];
+
+/// Everything that the parts of a broker derive from its settings.
+fn state(broker: &Broker) -> String {
+    let (node, replicas) = (&broker.node, &broker.replicas);
+    let quotas = &replicas.replication_quotas;
+    let parts: [&dyn std::fmt::Debug; 6] = [
+        &node.dynamic(),
+        &TOPICS.map(|[topic, ..]| super::metadata_publisher::settings(node, &node.image(), topic)),
+        &ConnectionBounds::of(broker, 0, IpAddr::from([127, 0, 0, 1])),
+        &crate::replicas::producer_state::bytes_max(node),
+        &[&quotas.leader, &quotas.follower, &quotas.directory_moves].map(|it| it.is_limited()),
+        &node.directories[0].is_cordoned(),
+    ];
+    format!("{parts:?}")
+}
+
+fn other_value(key: &ConfigKey) -> &'static str {
+    let values: &[&str] = match (key.name, key.kind) {
+        ("cordoned.log.dirs", _) => &["*"],
+        ("max.connections.per.ip.overrides", _) => &["127.0.0.1:77"],
+        (_, ConfigType::Boolean) => &["true", "false"],
+        _ => &["2000000", "2", "0.25", "gzip", "compact", "LogAppendTime", "required"],
+    };
+    let is_other = |it: &&str| key.validate(it).is_ok() && key.default != Some(it);
+    values.iter().copied().find(is_other).expect(key.name)
+}
+
+#[tokio::test]
+async fn no_dynamic_setting_is_accepted_without_an_effect() {
+    let home = tempfile::tempdir().unwrap();
+    let (data, store) = (home.path().join("data"), tempfile::tempdir().unwrap());
+    let url = format!("file://{}", store.path().display());
+    let settings = [
+        ("listeners", "PLAINTEXT://127.0.0.1:0"),
+        ("log.dirs", data.to_str().unwrap()),
+        ("remote.log.storage.system.enable", "true"),
+        ("rsm.config.storage.url", &url),
+    ];
+    let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let server = Server::start(BrokerConfig::load(None, [], &settings).unwrap().0).unwrap();
+    let admin = Client::builder(&server.addresses()[0].to_string()).build().unwrap().admin();
+    for [name, setting, value] in TOPICS {
+        let configs = [(setting.to_owned(), value.to_owned())].into();
+        admin.create_topic(&NewTopic { configs, ..NewTopic::new(name, 1) }, false).await.unwrap();
+    }
+    let all = broker_keys().iter().chain(throttle_keys());
+    let mut without_effect = Vec::new();
+    for key in all.filter(|it| it.is_dynamic() && effect(it.name) == Effect::Applied) {
+        if READ_AT_EACH_USE.iter().any(|prefix| key.name.starts_with(prefix)) {
+            continue;
+        }
+        let id = if key.name == "min.insync.replicas" { "" } else { "1" };
+        let resource = ConfigResource { kind: ResourceType::Broker, name: id.to_owned() };
+        let alter = async |op, value: Option<&str>| {
+            let change =
+                ConfigChange { name: key.name.to_owned(), value: value.map(str::to_owned), op };
+            admin.alter_configs(&resource, &[change]).await
+        };
+        let before = state(server.broker());
+        let altered = alter(AlterOp::Set, Some(other_value(key))).await;
+        match only_at_start(key.name) {
+            Some(OnlyAtStart::Refused) => {
+                assert!(altered.unwrap_err().to_string().contains("restart"))
+            }
+            Some(OnlyAtStart::Ignored) => assert!(altered.is_ok() && key.doc.contains("no effect")),
+            // These need values that fit together: see `tests/broker/certificates.rs` and `listeners.rs`.
+            None if is_store_key(key) || key.name.starts_with("listener") => {}
+            None => {
+                altered.expect(key.name);
+                without_effect.extend((state(server.broker()) == before).then_some(key.name));
+                alter(AlterOp::Delete, None).await.expect(key.name);
+            }
+        }
+    }
+    server.stop();
+    server.wait().unwrap();
+    assert_eq!(without_effect, [""; 0]);
+}
