@@ -34,6 +34,15 @@ impl Rules for Resolution<'_> {
         if is_same_kind && !reader.accepts_name(written) {
             self.state.report("NAME_MISMATCH", format_args!("{read} has no alias {written}"));
         }
+        // The reader would see other amounts: https://avro.apache.org/docs/1.12.0/specification/#decimal
+        if let (Some(old), Some(new)) = (writer.scale(), reader.scale())
+            && old != new
+        {
+            self.state.report(
+                "TYPE_MISMATCH",
+                format_args!("a decimal with the scale {old} is read with {new}"),
+            );
+        }
         match (&writer.kind, &reader.kind) {
             (Kind::Union(writer), Kind::Union(reader)) => {
                 self.unions(pair, Change { writer, reader })?

@@ -35,6 +35,8 @@ fn avro_follows_the_rules_of_resolution() {
         (r#"{"type":"array","items":"int"}"#, r#"{"type":"array","items":"long"}"#, ""),
         (r#"{"type":"map","values":"long"}"#, r#"{"type":"map","values":"int"}"#, "TYPE_MISMATCH"),
         (r#"{"type":"fixed","name":"F","size":1}"#, r#"{"type":"fixed","name":"F","size":2}"#, "FIXED_SIZE_MISMATCH"),
+        (r#"{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}"#, r#"{"type":"bytes","logicalType":"decimal","precision":4}"#, "TYPE_MISMATCH"),
+        (r#"{"type":"bytes","logicalType":"decimal","precision":4}"#, r#"{"type":"bytes","logicalType":"decimal","precision":9}"#, ""),
         (r#"{"type":"fixed","name":"F","size":1}"#, r#"{"type":"fixed","name":"G","size":1}"#, "NAME_MISMATCH"),
         (r#"{"type":"fixed","name":"F","size":1}"#, r#"{"type":"fixed","name":"G","aliases":["F"],"size":1}"#, ""),
         (r#"{"type":"enum","name":"E","symbols":["A","B"]}"#, r#"{"type":"enum","name":"E","symbols":["A"]}"#, "MISSING_ENUM_SYMBOLS"),
