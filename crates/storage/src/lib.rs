@@ -34,6 +34,7 @@ pub use flusher::{Flushable, Flusher, Route, Together};
 pub use hop::Headers;
 pub use index::{AbortedTxn, OffsetEntry, TimeEntry};
 pub use journal::{Journal, JournalParts};
+pub use log::{AbortedCheck, DamagedBytes, DamagedSegment, Patch};
 pub use log::{
     Appended, CompactError, Compaction, Continuation, FlushWork, Flushed, FollowerClock,
     FoundTimestamp, Log, LogLife, LogSlice, OpenOptions, Pace, Quarantined, ReadOptions,
@@ -41,7 +42,6 @@ pub use log::{
     Untiered, first_record_at, perform_all,
 };
 pub use log::{BackgroundSync, Copies, Reach, Replay, Taken};
-pub use log::{DamagedBytes, DamagedSegment, Patch};
 pub use log::{KeyAbsence, KeyIndexes, Keyless, SideFiles, Sweep};
 pub use log::{Replacement, Tally, TallyWork};
 pub use names::PARTITION_METADATA;

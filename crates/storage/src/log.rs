@@ -23,6 +23,7 @@ use crate::producers::Producers;
 use crate::segment::Segment;
 use crate::tail::Tail;
 
+mod aborted_check;
 mod append;
 mod background;
 mod check;
@@ -47,6 +48,7 @@ mod transactions;
 mod truncate;
 mod unsynced;
 
+pub use aborted_check::AbortedCheck;
 pub use append::Appended;
 pub use background::{BackgroundSync, Reach};
 pub use compact::{CompactError, Compaction, LogLife, Pace, Rewriting, Rewritten};

@@ -325,7 +325,7 @@ impl Segment {
     }
 
     /// Notes that an index is damaged or missing.
-    fn note_flaw(&self, home: &Home) {
+    pub(crate) fn note_flaw(&self, home: &Home) {
         if !self.is_rebuilt {
             self.is_flawed.store(true, Relaxed);
             home.set_flaws(true);

@@ -2,7 +2,7 @@
 
 use kalda_model::Offset;
 use kalda_records::{BatchIter, MalformedBatch};
-use kalda_storage::{ReadError, ReadOptions, StorageError};
+use kalda_storage::{AbortedCheck, ReadError, ReadOptions, StorageError};
 
 use super::HostedPartition;
 
@@ -25,14 +25,19 @@ struct Checked {
 
 impl HostedPartition {
     /// Checks committed batches from an offset on, and queues the repair of a damaged one. `None` at the end.
-    pub fn scrub(&self, from: Offset, max_bytes: usize) -> Option<Scrubbed> {
+    pub fn scrub(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+        aborted: &mut AbortedCheck,
+    ) -> Option<Scrubbed> {
         if let Some(known) = self.damage_at(from) {
             return Some(Scrubbed { next: known.end, bytes: 0 });
         }
-        let checked = self.check_from(from, max_bytes)?;
+        let checked = self.check_from(from, max_bytes, aborted)?;
         // The read has no lock, so a truncation can look like damage once.
         if let Some(why) = &checked.damage
-            && self.check_from(from, max_bytes)? == checked
+            && self.check_from(from, max_bytes, aborted)? == checked
         {
             self.report_damage(checked.step.next, why);
             let next = self.damage_at(checked.step.next)?.end;
@@ -41,7 +46,12 @@ impl HostedPartition {
         Some(checked.step)
     }
 
-    fn check_from(&self, from: Offset, max_bytes: usize) -> Option<Checked> {
+    fn check_from(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+        aborted: &mut AbortedCheck,
+    ) -> Option<Checked> {
         let (mut next, found) = self.with_state(|log, state| {
             let from = from.max(log.local_start_offset());
             let options =
@@ -92,6 +102,12 @@ impl HostedPartition {
                     break;
                 }
             }
+        }
+        if damage.is_none()
+            && let Err(error) =
+                self.with_state(|log, _| log.check_aborted(aborted, first, &bytes))?
+        {
+            self.on_storage_error(&error);
         }
         let step = Scrubbed { next, bytes: bytes.len() };
         (damage.is_some() || next > first).then_some(Checked { step, damage })

@@ -5,6 +5,7 @@ use std::ops::{Range, RangeInclusive};
 
 use kalda_metadata::config::broker_key;
 use kalda_model::{MonotonicMs, Offset};
+use kalda_storage::AbortedCheck;
 use kalda_tier::PartitionKey;
 
 use crate::node::Node;
@@ -28,11 +29,18 @@ pub(super) struct Scrub {
     left: Vec<PartitionKey>,
     /// What is left of that one. It ends where the partition ended at first, because producers may be faster.
     unchecked: Option<Range<Offset>>,
+    aborted: AbortedCheck,
 }
 
 impl Scrub {
     pub(super) fn new(now_ms: MonotonicMs) -> Self {
-        Self { started_ms: now_ms, round_ms: None, left: Vec::new(), unchecked: None }
+        Self {
+            started_ms: now_ms,
+            round_ms: None,
+            left: Vec::new(),
+            unchecked: None,
+            aborted: AbortedCheck::default(),
+        }
     }
 
     /// Checks the bytes of one second.
@@ -50,13 +58,15 @@ impl Scrub {
                 let whole =
                     || partition.with_state(|_, state| Offset::ZERO..state.high_watermark());
                 let offsets = self.unchecked.clone().or_else(whole)?;
-                let step = partition.scrub(offsets.start, budget.min(*STEP_BYTES.end()))?;
+                let max_bytes = budget.min(*STEP_BYTES.end());
+                let step = partition.scrub(offsets.start, max_bytes, &mut self.aborted)?;
                 Some((step.next..offsets.end, step.bytes.max(*STEP_BYTES.start())))
             });
             budget = budget.saturating_sub(step.as_ref().map_or(EMPTY_BYTES, |(_, cost)| *cost));
             self.unchecked = step.map(|(rest, _)| rest).filter(|rest| !rest.is_empty());
             if self.unchecked.is_none() {
                 self.left.pop();
+                self.aborted = AbortedCheck::default();
             }
         }
     }

@@ -135,7 +135,7 @@ fn a_flipped_bit_in_an_index_changes_no_result() {
         assert!(len > 0, "{kind}");
         for (at, bit) in (0..len).flat_map(|at| [1, 64, 128].map(|bit| (at, bit))) {
             let mut rig = whole.flipped(&path, at, bit);
-            // Values of the transaction index that are possible cannot be verified.
+            // Only the scrub can verify possible values of the transaction index.
             if kind != TXN_INDEX {
                 assert_eq!(ask(&mut rig.log), expected, "bit {bit} of byte {at} of the {kind}");
                 rig.log.resume().unwrap();
@@ -143,6 +143,37 @@ fn a_flipped_bit_in_an_index_changes_no_result() {
             }
             rig.live_on();
         }
+    }
+}
+
+/// Scrubs the log. Returns the transactional batches that a `read_committed` reader then skips.
+fn hidden_after_scrub(log: &mut Log) -> Vec<Offset> {
+    let (mut check, mut from, mut data) = (crate::AbortedCheck::default(), Offset(0), Vec::new());
+    let end = log.log_end_offset();
+    while let Some(slice) = read(log, from.0, 1, end.0) {
+        let bytes = slice.read_bytes().unwrap();
+        log.check_aborted(&mut check, from, &bytes).unwrap();
+        let batch = BatchIter::new(&bytes).next().unwrap().unwrap();
+        data.extend((batch.is_transactional() && !batch.is_control()).then_some(from));
+        from = batch.next_offset();
+    }
+    log.resume().unwrap();
+    data.retain(|at| {
+        let aborted = log.aborted_transactions(*at, end).unwrap();
+        aborted.iter().any(|txn| txn.producer_id.0 == 8 && txn.first_offset <= *at)
+    });
+    data
+}
+
+#[test]
+fn the_scrub_mends_a_flipped_bit_in_the_transaction_index() {
+    let mut whole = filled();
+    let expected = hidden_after_scrub(&mut whole.log);
+    assert_eq!(expected.len(), 3);
+    let path = whole.path(whole.log.segments().nth(1).unwrap().base_offset.0, TXN_INDEX);
+    for bit in 0..8 * whole.disk.len(&path).unwrap() as usize {
+        let mut rig = whole.flipped(&path, bit / 8, 1 << (bit % 8));
+        assert_eq!(hidden_after_scrub(&mut rig.log), expected, "bit {bit}");
     }
 }
 
