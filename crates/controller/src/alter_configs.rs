@@ -39,7 +39,7 @@ mod op {
     pub(super) const SUBTRACT: i8 = 3;
 }
 
-type Changes = BTreeMap<String, Option<String>>;
+pub(crate) type Changes = BTreeMap<String, Option<String>>;
 
 impl Controller<'_> {
     /// Handles IncrementalAlterConfigs. Returns no records with `validate_only`.
@@ -57,7 +57,8 @@ impl Controller<'_> {
                 let resource = self.resource(asked.resource_type, &asked.resource_name, first)?;
                 Ok((self.incremental_changes(&resource, &asked.configs)?, resource))
             };
-            let decided = self.store_note(asked).map_or_else(decide, Ok);
+            let note = self.store_note(asked).or_else(|| self.hold_note(asked));
+            let decided = note.map_or_else(decide, Ok);
             let (code, message) = match decided {
                 Ok((changes, resource)) => {
                     records.extend(self.records_of(&resource, changes));

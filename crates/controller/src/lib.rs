@@ -22,6 +22,7 @@ mod diskless_topics;
 mod elections;
 mod features;
 mod heartbeat;
+mod holds;
 mod leases;
 mod life;
 mod longest_log;

@@ -24,6 +24,25 @@ pub enum Class {
     State,
 }
 
+/// What the settings of a topic are selected for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Purpose {
+    /// `kalda topic copy`.
+    Copy,
+    /// A restore from a backup.
+    Restore,
+    /// The description in the object store, from which a topic is recovered.
+    Recovery,
+    /// A mirror. Its target has its own store.
+    Mirror,
+    /// The limits of a rule for topics.
+    Rule,
+    /// What a user can set on a topic that is no view.
+    Topic,
+    /// What a view has its own value for. A reassignment throttles its empty logs like any others.
+    View,
+}
+
 /// The first prefix that matches counts.
 const PREFIXES: &[(&str, Class)] = &[
     ("diskless.", Class::Store),
@@ -48,6 +67,32 @@ impl Class {
     }
 }
 
+impl Purpose {
+    /// Whether it includes the topic setting `name`. A new class or purpose does not compile without its cells.
+    #[must_use]
+    #[rustfmt::skip]
+    pub fn includes(self, name: &str) -> bool {
+        let [user, store, table, throttle, view, state] = match self {
+            //                 user   store  table  throttle view   state
+            Self::Copy     => [true,  true,  false, false,   false, false],
+            Self::Restore  => [true,  true,  false, false,   true,  false],
+            Self::Recovery => [true,  true,  false, false,   false, false],
+            Self::Mirror   => [true,  false, false, false,   true,  false],
+            Self::Rule     => [true,  true,  true,  false,   false, false],
+            Self::Topic    => [true,  true,  true,  true,    false, false],
+            Self::View     => [false, false, true,  true,    true,  false],
+        };
+        match Class::of(name) {
+            Class::User => user,
+            Class::Store => store,
+            Class::Table => table,
+            Class::Throttle => throttle,
+            Class::View => view,
+            Class::State => state,
+        }
+    }
+}
+
 /// Whether the setting `name` has the class [`Class::State`].
 #[must_use]
 pub fn is_topic_state(name: &str) -> bool {
@@ -57,8 +102,7 @@ pub fn is_topic_state(name: &str) -> bool {
 /// Whether a view has its own value for the setting `name`. For all others, that of its source counts.
 #[must_use]
 pub fn applies_to_views(name: &str) -> bool {
-    // A reassignment throttles the empty logs of a view like any others.
-    matches!(Class::of(name), Class::View | Class::Throttle | Class::Table)
+    Purpose::View.includes(name)
 }
 
 /// Whether a broker setting belongs to the scheduled backups or to the mirror. With these, brokers copy all

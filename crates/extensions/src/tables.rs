@@ -16,7 +16,7 @@ pub const RETENTION_MS: &str = "iceberg.snapshot.retention.ms";
 /// table must not look like one that has never had it.
 pub const LOCATIONS: &str = "iceberg.locations";
 
-/// How far a table may fall behind its next commit. Then its job fails, and compaction waits no longer.
+/// How far a table may fall behind its next commit. Then its job fails.
 pub const BEHIND_MS_MAX: i64 = 900_000;
 
 /// The namespace of the tables whose topics name none.

@@ -12,6 +12,7 @@ pub mod config;
 mod configs;
 mod controllers;
 mod delta;
+mod holds;
 mod image;
 mod life;
 pub mod liveness;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use kalda_extensions::settings::Class;
+use kalda_extensions::settings::Purpose;
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::config::{ConfigType, topic_key};
@@ -86,7 +86,7 @@ impl Allowed {
         let key = topic_key(name).ok_or_else(|| {
             format!("is neither a topic setting nor one of {NAMES}, {PARTITIONS}, {REPLICAS}, {MAX_TOPICS} and {MAX_PARTITIONS}")
         })?;
-        if !matches!(Class::of(name), Class::User | Class::Store | Class::Table) {
+        if !Purpose::Rule.includes(name) {
             return Err("cannot have a limit".to_owned());
         }
         if matches!(

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kalda_client::admin::Operation;
 use kalda_client::{Admin, Error, Result};
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
-use kalda_extensions::settings::{Class, ERASE_ORDERS, applies_to_views, is_topic_state};
+use kalda_extensions::settings::{ERASE_ORDERS, Purpose, applies_to_views, is_topic_state};
 use kalda_extensions::state::{mirror, shrink};
 use kalda_extensions::tables;
 use kalda_model::Uuid;
@@ -196,7 +196,7 @@ impl Kind {
             _ if self.has(Feature::View) => applies_to_views(name),
             TIER => can_get(Feature::Tier),
             DISKLESS => can_get(Feature::Diskless),
-            _ => Class::of(name) != Class::View,
+            _ => Purpose::Topic.includes(name),
         }
     }
 

@@ -11,6 +11,7 @@ mod convert;
 pub mod empty;
 pub mod erase;
 mod error;
+pub mod hold;
 mod import;
 pub mod jobs;
 mod keep;

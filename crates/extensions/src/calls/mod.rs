@@ -4,6 +4,7 @@
 //! call that it does not know, and Apache Kafka for every call.
 
 pub mod backup;
+pub mod copies;
 pub mod erase;
 pub mod losses;
 pub mod node;
@@ -25,6 +26,8 @@ pub enum Call<'a> {
     Registry(&'a str),
     /// A query of a backup, a mirror or a shrink.
     Backup(backup::Query),
+    /// A copier holds compaction, or asks what it may miss.
+    Copies(copies::Query),
     /// Returns the offsets of a topic that do not have the key with this hash.
     Find(u32, &'a str),
     /// A step of an erasure in a topic.
@@ -82,6 +85,8 @@ impl<'a> Call<'a> {
             None
         } else if let Some(rest) = text.strip_prefix(backup::PREFIX) {
             backup::Query::parse(rest).map(Self::Backup)
+        } else if let Some(rest) = text.strip_prefix(copies::PREFIX) {
+            copies::Query::parse(rest).map(Self::Copies)
         } else if let Some(rest) = text.strip_prefix(FIND_PREFIX) {
             let (hash, topic) = rest.split_once(' ')?;
             Some(Self::Find(hash.parse().ok()?, topic))
@@ -108,6 +113,7 @@ impl<'a> Call<'a> {
         match self {
             Self::Registry(_) => REGISTRY,
             Self::Backup(_) => "Backup",
+            Self::Copies(_) => "Copies",
             Self::Find(..) => "FindKey",
             Self::Erase(..) => "Erase",
             Self::Store(_) => "Store",
@@ -140,6 +146,10 @@ impl<'a> Call<'a> {
             Self::Store(Store::Status) => Right::DescribeCluster,
             Self::Losses(losses::Query::List) => Right::DescribeCluster,
             Self::Losses(losses::Query::Accept(_)) => Right::AlterCluster,
+            // The handler also checks `Read` on each topic.
+            Self::Copies(copies::Query::Hold(_)) => Right::DescribeCluster,
+            Self::Copies(copies::Query::Compacted(topic)) => Right::DescribeTopic(topic),
+            Self::Copies(copies::Query::Consumers(_)) => Right::AlterCluster,
             Self::Find(_, topic) => Right::ReadTopic(topic),
             Self::Erase(topic, Erase::Place(_) | Erase::Close(_)) => Right::Erase(topic),
             Self::Erase(topic, Erase::List | Erase::Status { .. }) => Right::WatchErasure(topic),

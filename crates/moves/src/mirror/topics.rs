@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
 use kalda_client::{Admin, ErrorCode};
-use kalda_extensions::settings::Class;
+use kalda_extensions::settings::Purpose;
 
 use super::fence::is_fence;
 use super::plan::{FOLLOWING, Filter, ORIGIN, STATE, SWITCHED, alter, followed_origin};
@@ -230,7 +230,7 @@ impl Changes {
 
 /// Settings about the brokers and the stores of one cluster. The target has its own.
 fn is_of_cluster(name: &str) -> bool {
-    matches!(Class::of(name), Class::Throttle | Class::State | Class::Store | Class::Table)
+    !Purpose::Mirror.includes(name)
 }
 
 /// The settings that the target must set, or remove.

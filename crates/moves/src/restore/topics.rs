@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
 use kalda_client::{Admin, ErrorCode, OffsetSpec, Uuid};
-use kalda_extensions::settings::Class;
+use kalda_extensions::settings::Purpose;
 use kalda_extensions::tables;
 use kalda_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 
@@ -37,7 +37,7 @@ impl Planned {
         let mut effective = saved.effective.clone();
         for (name, value) in &saved.settings {
             // Throttles name the brokers of the source.
-            if !matches!(Class::of(name), Class::Throttle | Class::State | Class::Table) {
+            if Purpose::Restore.includes(name) {
                 new.configs.entry(name.clone()).or_insert_with(|| value.clone());
             } else if name == tables::MODE
                 && tables::Mode::parse(value).is_some()

@@ -29,8 +29,12 @@ pub fn retention_end(log: &Log, partition: &Partition) -> Offset {
 }
 
 impl HostedPartition {
-    /// The next compaction, if one is worth it.
-    pub fn plan_compaction(&self, now_ms: WallMs) -> Result<Option<Compaction>, ErrorCode> {
+    /// The next compaction below `limit`, if one is worth it.
+    pub fn plan_compaction(
+        &self,
+        limit: Offset,
+        now_ms: WallMs,
+    ) -> Result<Option<Compaction>, ErrorCode> {
         let mut state = self.serving()?;
         let State { log, partition, follower_clock, .. } = &mut *state;
         if !log.config().cleanup_policy.compact {
@@ -38,7 +42,7 @@ impl HostedPartition {
         }
         // A leader observes too, because it may follow later.
         let (clock, high_watermark) =
-            (follower_clock.get_or_insert_default(), partition.high_watermark());
+            (follower_clock.get_or_insert_default(), partition.high_watermark().min(limit));
         let observed = clock.observe(log, now_ms, self.directory().now_ms());
         let planned = observed.and_then(|()| match partition.is_leader() {
             true => log.plan_compaction(high_watermark, now_ms),

@@ -55,7 +55,9 @@ impl Pair {
         self.send(b"other", Some(b"v"), timestamp);
         let (hosted, now_ms) = (&self.follower.hosted, self.follower.clock.wall_ms() + ahead_ms);
         let mut pace = |_| ControlFlow::Continue(());
-        if let Some(compaction) = hosted.plan_compaction(now_ms).unwrap() {
+        if let Some(compaction) =
+            hosted.plan_compaction(kalda_model::Offset(i64::MAX), now_ms).unwrap()
+        {
             self.follower.work();
             let mut rewriting = compaction.map_keys(1 << 16, &mut pace).unwrap();
             while let Some(rewritten) = rewriting.rewrite_next(&mut pace).unwrap() {

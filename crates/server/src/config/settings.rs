@@ -221,6 +221,8 @@ pub(crate) struct CleanerSettings {
     pub(crate) map_bytes: usize,
     /// `log.cleaner.io.max.bytes.per.second`.
     pub(crate) bytes_rate_max: f64,
+    /// `log.cleaner.hold.max.ms`.
+    pub(crate) hold_ms_max: i64,
 }
 
 /// The settings for topics that are created without them.
@@ -304,6 +306,7 @@ impl Settings {
                 is_enabled: from.flag("log.cleaner.enable")
                     && from.number::<i32>("log.cleaner.threads")? > 0,
                 backoff: from.ms("log.cleaner.backoff.ms")?.max(CLEANER_BACKOFF_MIN),
+                hold_ms_max: from.number("log.cleaner.hold.max.ms")?,
                 map_bytes: from.number("log.cleaner.dedupe.buffer.size")?,
                 bytes_rate_max: from.parsed("log.cleaner.io.max.bytes.per.second")?,
             },

@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use kalda_env::{Ended, Next, Worker};
 use kalda_model::{MonotonicMs, Offset, TopicId};
-use kalda_partitions::HostedPartition;
+use kalda_partitions::{HostedPartition, Room};
 use kalda_protocol::ErrorCode;
 use kalda_storage::{Blame, Checkpoint, CompactError, Compaction, Log, LogLife, StorageError};
 use parking_lot::{Condvar, Mutex};
 
 use crate::node::checkpoints;
 use crate::replicas::Replicas;
+use crate::replicas::holds::Holds;
 
 /// How often a compaction looks for an erasure. It takes the partition's lock.
 const ASK_EVERY_BYTES: u64 = 1 << 20;
@@ -27,6 +28,8 @@ pub(crate) struct Cleaner {
     worker: Mutex<Option<Box<dyn Worker>>>,
     is_stopping: Mutex<bool>,
     stopping: Condvar,
+    /// The ends of the compactions that have swapped in only some of their segments.
+    unfinished: Mutex<HashMap<(TopicId, i32), Offset>>,
 }
 
 impl Cleaner {
@@ -55,6 +58,13 @@ impl Cleaner {
         }
     }
 
+    /// The offset below which compaction may have removed records.
+    pub(crate) async fn reached(&self, partition: &HostedPartition) -> Option<Offset> {
+        let key = (partition.topic_id, partition.index);
+        let unfinished = self.unfinished.lock().get(&key).copied();
+        unfinished.max(partition.with_state_async(|log, _| log.cleaner_offset()).await)
+    }
+
     /// Waits for `ms`, or until the thread must stop. Returns whether to continue.
     fn wait(&self, ms: i64) -> ControlFlow<()> {
         let wait = Duration::from_millis(u64::try_from(ms).unwrap_or(0));
@@ -73,6 +83,7 @@ struct Rounds {
     /// Partitions with a damaged batch: their state at that time, and the offset of the batch. They
     /// are skipped until the batch is gone.
     uncleanable: HashMap<(TopicId, i32), (LogLife, Offset)>,
+    holds: Holds,
 }
 
 /// The result of a compaction: the size of the segments before and after, in bytes.
@@ -86,7 +97,7 @@ struct Compacted {
 
 impl Rounds {
     fn new(replicas: Arc<Replicas>) -> Self {
-        Self { has_begun: false, uncleanable: HashMap::new(), replicas }
+        Self { has_begun: false, uncleanable: HashMap::new(), holds: Holds::default(), replicas }
     }
 
     /// Compacts every partition that needs it. The first call only waits.
@@ -115,12 +126,28 @@ impl Rounds {
         })
     }
 
+    /// The offset below which the copiers allow compaction. `None` if the partition is not compacted.
+    fn limit(&mut self, partition: &HostedPartition) -> Option<Offset> {
+        let end = partition.with_state(|log, replica| {
+            log.config().cleanup_policy.compact.then(|| replica.high_watermark())
+        })??;
+        // No copier may keep producers from a disk that compaction could free.
+        if partition.directory().room() != Room::Enough {
+            return Some(end);
+        }
+        let (node, key) = (&self.replicas.node, (partition.topic_id, partition.index));
+        self.holds.refresh(&node.image(), node.clock.wall_ms());
+        let wait_ms_max = node.config.settings.cleaner.hold_ms_max;
+        Some(self.holds.limit(key, end, node.clock.monotonic_ms(), wait_ms_max))
+    }
+
     fn clean(&mut self, partition: &HostedPartition) {
+        let Some(limit) = self.limit(partition) else { return };
         // A partition that moves to another directory is copied file by file, so its segments must
         // not change.
         let Some(_one_at_a_time) = partition.try_rewrite() else { return };
         let now_ms = self.replicas.node.clock.wall_ms();
-        let Ok(Some(compaction)) = partition.plan_compaction(now_ms) else { return };
+        let Ok(Some(compaction)) = partition.plan_compaction(limit, now_ms) else { return };
         let (life, (from, to)) = (compaction.life(), compaction.range());
         let name = format!("{}-{}", partition.topic, partition.index);
         match self.compact(partition, compaction) {
@@ -171,6 +198,7 @@ impl Rounds {
         partition: &HostedPartition,
         compaction: Compaction,
     ) -> Result<Compacted, CompactError> {
+        let (key, (_, end)) = ((partition.topic_id, partition.index), compaction.range());
         let mut throttle = Throttle::new(self);
         let mut unasked = 0;
         let mut pace = |bytes| {
@@ -187,6 +215,7 @@ impl Rounds {
         let mut rewriting =
             compaction.map_keys(self.replicas.node.config.settings.cleaner.map_bytes, &mut pace)?;
         while let Some(rewritten) = rewriting.rewrite_next(&mut pace)? {
+            self.replicas.cleaner.unfinished.lock().insert(key, end);
             let (before, after) = rewritten.bytes();
             let now_ms = self.replicas.node.clock.wall_ms();
             if partition.swap_in(&rewritten, now_ms) != Ok(true) {
@@ -197,6 +226,7 @@ impl Rounds {
         }
         let noted: Result<(), ErrorCode> =
             partition.with_log(|log, _| log.on_compacted(&rewriting));
+        self.replicas.cleaner.unfinished.lock().remove(&key);
         done.is_whole = noted.is_ok();
         Ok(done)
     }

@@ -8,6 +8,7 @@ pub(crate) mod client_telemetry;
 pub(crate) mod connection;
 pub(crate) mod console;
 pub(crate) mod controlled;
+mod copies;
 pub(crate) mod dispatch;
 pub(crate) mod gate;
 pub(crate) mod handlers;

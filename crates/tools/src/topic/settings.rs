@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kalda_client::Admin;
-use kalda_extensions::settings::Class;
+use kalda_extensions::settings::Purpose;
 
 use crate::failure::Outcome;
 use crate::output::complain;
@@ -36,7 +36,7 @@ pub(super) async fn of_copy(
             None => shown_by_view(admin, topic, &source).await?,
         };
     }
-    settings.retain(|name, _| matches!(Class::of(name), Class::User | Class::Store | Class::Table));
+    settings.retain(|name, _| Purpose::Copy.includes(name));
     Ok(settings)
 }
 

@@ -187,6 +187,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     broker("log.cleaner.dedupe.buffer.size", Long, Some("134217728"), Any, ClusterWide, "Memory for the key maps of all cleaner threads."),
     broker("log.cleaner.delete.retention.ms", Long, Some("86400000"), AtLeast(0), ClusterWide, "How long compaction keeps tombstones and transaction markers for readers."),
     broker("log.cleaner.enable", Boolean, Some("true"), Any, ReadOnly, "Whether compaction runs on this broker."),
+    broker("log.cleaner.hold.max.ms", Long, Some("86400000"), AtLeast(0), ReadOnly, "How long compaction waits for a backup, a mirror, a shrink or a table that still needs the records. With 0, it does not wait. A setting of Kalda."),
     broker("log.cleaner.io.buffer.load.factor", Double, Some("0.9"), Any, ClusterWide, "Maximum load factor of a key map. With a higher value each pass compacts more, but collisions are more frequent."),
     broker("log.cleaner.io.buffer.size", Int, Some("524288"), AtLeast(0), ClusterWide, "Memory for the read and write buffers of all cleaner threads."),
     broker("log.cleaner.io.max.bytes.per.second", Double, Some("1.7976931348623157E308"), Any, ClusterWide, "Maximum number of bytes per second that the cleaner reads and writes."),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kalda_extensions::settings::Class;
+use kalda_extensions::settings::Purpose;
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, TopicImage};
 use kalda_model::TopicId;
@@ -80,7 +80,7 @@ pub(super) fn default_retention(tier: &Tier, image: &Image) -> BTreeMap<String, 
 fn of(tier: &Tier, image: &Image, topic: &TopicImage) -> Description {
     let own = image.configs.of(&ConfigResource::topic(&topic.name));
     let mut settings = own.map(|it| (**it).clone()).unwrap_or_default();
-    settings.retain(|name, _| matches!(Class::of(name), Class::User | Class::Store));
+    settings.retain(|name, _| Purpose::Recovery.includes(name));
     let mut inherited = default_retention(tier, image);
     inherited.retain(|name, _| !settings.contains_key(name));
     Description {

@@ -322,9 +322,10 @@ impl Authorize for DescribeConfigsRequest {
     }
 }
 
-/// A broker writes an order when it has checked the client's right to erase, and notes its store and its tables.
-const NOTES: [&str; 3] = [
+/// A broker writes an order when it has checked the client's right to erase, and notes its store, tables and holds.
+const NOTES: [&str; 4] = [
     kalda_extensions::settings::ERASE_ORDERS,
+    kalda_extensions::state::hold::NOTE,
     kalda_extensions::state::store::NOTE,
     kalda_extensions::tables::LOCATIONS,
 ];

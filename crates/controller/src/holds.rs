@@ -1,0 +1,46 @@
+//! Stores the holds of copiers, and removes those that have expired.
+
+use kalda_extensions::state::hold::{NOTE, StoredHold};
+use kalda_metadata::ConfigResource;
+use kalda_model::BrokerId;
+use kalda_protocol::messages::incremental_alter_configs::AlterConfigsResource;
+
+use crate::Controller;
+use crate::alter_configs::Changes;
+
+/// Bounds what one client can add to the metadata.
+const HOLDS_PER_PRINCIPAL_MAX: usize = 200;
+
+impl Controller<'_> {
+    /// `None` unless this is a hold for which there is room. The request is then refused like any for broker -1.
+    pub(crate) fn hold_note(
+        &self,
+        asked: &AlterConfigsResource,
+    ) -> Option<(Changes, ConfigResource)> {
+        let resource = ConfigResource::broker(BrokerId::NONE);
+        let [config] = &asked.configs[..] else { return None };
+        let is_note = asked.resource_type == resource.kind as i8
+            && asked.resource_name == *resource.name
+            && config.name == NOTE;
+        let new = StoredHold::parse(NOTE, config.value.as_deref().filter(|_| is_note)?)?;
+        let (name, text, mut changes) = (new.name(), new.text(), Changes::new());
+        let is_known = self.image.configs.value(&resource, &name).is_some();
+        if new.hold.offsets.is_empty() {
+            changes.extend(is_known.then_some((name, None)));
+            return Some((changes, resource));
+        }
+        // A renewal does not read the other holds.
+        if !is_known {
+            let (expired, valid): (Vec<_>, Vec<_>) =
+                self.image.holds().partition(|old| old.until_ms() <= new.renewed_ms);
+            let own = valid.iter().filter(|old| old.principal == new.principal).count();
+            if own >= HOLDS_PER_PRINCIPAL_MAX && !new.principal.is_empty() {
+                return None;
+            }
+            changes.extend(expired.iter().map(|old| (old.name(), None)));
+        }
+        i16::try_from(name.len().max(text.len())).ok()?;
+        changes.insert(name, Some(text));
+        Some((changes, resource))
+    }
+}

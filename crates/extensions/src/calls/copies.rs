@@ -1,0 +1,33 @@
+//! The calls with which a copier makes sure that it misses nothing in a topic.
+
+use serde::{Deserialize, Serialize};
+
+use crate::state::hold::Hold;
+
+/// All queries begin with this.
+pub const PREFIX: &str = "copies ";
+
+/// A query.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Query {
+    /// Makes compaction wait. Returns whether the controller has stored the hold.
+    Hold(Hold),
+    /// Returns, by partition, the offset below which this broker may have compacted a topic.
+    Compacted(String),
+    /// Returns what this broker knows of the consumers of a topic.
+    Consumers(String),
+}
+
+impl Query {
+    /// Reads what follows the [`PREFIX`].
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        serde_json::from_str(text).ok()
+    }
+
+    /// The text of the request.
+    #[must_use]
+    pub fn text(&self) -> String {
+        format!("{PREFIX}{}", serde_json::json!(self))
+    }
+}

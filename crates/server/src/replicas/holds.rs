@@ -1,0 +1,105 @@
+//! How far the copiers let the cleaner go in each partition. No I/O. See
+//! `docs/decisions/0056-copiers-hold-compaction.md`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kalda_extensions::state::hold::table_writer;
+use kalda_extensions::tables::{MODE, Mode};
+use kalda_metadata::Image;
+use kalda_model::{MonotonicMs, Offset, TopicId, WallMs};
+
+type Key = (TopicId, i32);
+
+/// The holds of one image.
+#[derive(Default)]
+pub(super) struct Holds {
+    /// The end of that image.
+    read_at: Option<Offset>,
+    /// When the first hold expires.
+    until_ms: i64,
+    needed: BTreeMap<Key, Offset>,
+    waits: BTreeMap<Key, Wait>,
+}
+
+/// Bounds how long copiers that do not advance can stop the compaction of a partition.
+struct Wait {
+    since_ms: MonotonicMs,
+    /// The high watermark at that time.
+    end: Offset,
+    /// The copiers have had their time for the records below it.
+    overdue: Offset,
+}
+
+impl Holds {
+    pub(super) fn refresh(&mut self, image: &Image, now_ms: WallMs) {
+        if self.read_at == Some(image.end_offset) && now_ms.0 < self.until_ms {
+            return;
+        }
+        (self.read_at, self.until_ms) = (Some(image.end_offset), i64::MAX);
+        self.needed.clear();
+        let mut stated = BTreeMap::<String, BTreeSet<Key>>::new();
+        for stored in image.holds().filter(|it| now_ms.0 < it.until_ms()) {
+            self.until_ms = self.until_ms.min(stored.until_ms());
+            let mut keys = Vec::new();
+            for (topic, offsets) in &stored.hold.offsets {
+                let Ok(topic) = topic.parse() else { continue };
+                for (&index, &offset) in offsets {
+                    self.need((topic, index), Offset(offset));
+                    keys.push((topic, index));
+                }
+            }
+            if stored.principal.is_empty() {
+                stated.entry(stored.hold.copier).or_default().extend(keys);
+            }
+        }
+        // A table needs all records until its writer has stated an offset.
+        for (topic, _) in image.topics_with(MODE).filter(|(_, mode)| Mode::parse(mode).is_some()) {
+            let (source, own) = (image.source_of(topic), stated.get(&table_writer(topic.id)));
+            for key in source.partitions.keys().map(|index| (source.id, *index)) {
+                if own.is_none_or(|own| !own.contains(&key)) {
+                    self.need(key, Offset(0));
+                }
+            }
+        }
+        self.waits.retain(|key, _| self.needed.contains_key(key));
+    }
+
+    /// The offset below which a partition with the high watermark `end` may be compacted.
+    pub(super) fn limit(
+        &mut self,
+        key: Key,
+        end: Offset,
+        now_ms: MonotonicMs,
+        wait_ms_max: i64,
+    ) -> Offset {
+        let Some(&needed) = self.needed.get(&key).filter(|_| wait_ms_max > 0) else { return end };
+        let wait =
+            self.waits.entry(key).or_insert(Wait { since_ms: now_ms, end, overdue: Offset(0) });
+        if needed >= wait.end {
+            *wait = Wait { since_ms: now_ms, end, overdue: Offset(0) };
+        } else if now_ms - wait.since_ms >= wait_ms_max {
+            *wait = Wait { since_ms: now_ms, end, overdue: wait.end };
+        }
+        needed.max(wait.overdue).min(end)
+    }
+
+    fn need(&mut self, key: Key, offset: Offset) {
+        self.needed.entry(key).and_modify(|known| *known = offset.min(*known)).or_insert(offset);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copier_that_stands_still_has_a_limited_time_for_each_record() {
+        let (mut holds, key) = (Holds::default(), Key::default());
+        holds.need(key, Offset(5));
+        holds.need(key, Offset(7));
+        let mut limit = |end, now_ms| holds.limit(key, Offset(end), MonotonicMs(now_ms), 100).0;
+        // The time without new records does not count.
+        assert_eq!([limit(5, 0), limit(20, 1000), limit(30, 1099)], [5, 5, 5]);
+        assert_eq!([limit(40, 1100), limit(50, 1199), limit(60, 1200)], [20, 20, 40]);
+    }
+}
