@@ -9,9 +9,13 @@ use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, 
 use kalda_protocol::messages::write_txn_markers::{
     ImportPartition, ImportResult, WriteTxnMarkersRequest,
 };
+use kalda_records::from_old_log;
 
 use crate::Result;
 use crate::error::{check, refuse};
+
+/// The most that a compressed message from before Kafka 0.11 may contain.
+const MESSAGE_BYTES_MAX: usize = 256 << 20;
 
 /// Where a fetch begins in one partition, and how much it reads there.
 #[derive(Clone, Debug)]
@@ -42,7 +46,8 @@ impl FetchLimits {
     }
 }
 
-/// Sends one Fetch request. Each partition has its own error code, and its last batch may be incomplete.
+/// Sends one Fetch request. Each partition has its own error code, and its last batch may be incomplete. Messages
+/// from before Kafka 0.11 become batches.
 pub(crate) async fn fetch(
     admin: &Admin,
     leader: BrokerId,
@@ -79,8 +84,11 @@ pub(crate) async fn fetch(
         // A version has either the name or the id.
         let by_id = names.get(&topic.topic_id).copied().filter(|_| topic.topic.is_empty());
         let name = by_id.unwrap_or(&topic.topic).as_str();
-        let named = |data: PartitionData| (TopicPartition::new(name, data.partition_index), data);
-        fetched.extend(topic.partitions.into_iter().map(named));
+        for mut data in topic.partitions {
+            data.records =
+                data.records.map(|log| from_old_log(&log, MESSAGE_BYTES_MAX).unwrap_or(log));
+            fetched.insert(TopicPartition::new(name, data.partition_index), data);
+        }
     }
     Ok(fetched)
 }

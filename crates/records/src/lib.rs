@@ -28,7 +28,9 @@ pub use header::{
     NO_SEQUENCE, NO_TIMESTAMP, TimestampType, claimed_size, sequence_plus, stamp,
 };
 pub use imported::{IMPORT_STEP_MAX, ImportedBatches, InvalidImport};
-pub use message_set::{InvalidMessageSet, MessageFormat, from_message_set, to_message_set};
+pub use message_set::{
+    InvalidMessageSet, MessageFormat, from_message_set, from_old_log, to_message_set,
+};
 pub use record::{HeaderIter, MalformedRecord, RecordHeader, RecordIter, RecordView};
 pub use validate::{BatchError, BatchFacts, BatchRules, RecordError, RecordFault, ValidBatch};
 

@@ -12,13 +12,15 @@ use crate::builder::{BatchBuilder, BatchOptions};
 use crate::compression::lz4;
 use crate::compression::{Compression, CompressionError, decompress};
 use crate::crc32;
-use crate::header::{BatchIter, NO_TIMESTAMP};
-use crate::record::RecordIter;
+use crate::header::{BatchIter, BatchView, MalformedBatch, NO_TIMESTAMP};
+use crate::record::{RecordIter, RecordView};
 
 /// The bytes before a message: its offset and its size.
 const PREFIX_LEN: usize = 12;
 /// The codec in the attributes of a message.
 const CODEC_BITS: u8 = 0b111;
+/// The attribute of a message whose timestamp is that of its append.
+const APPEND_TIME_BIT: u8 = 0b1000;
 
 /// The format of messages.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,6 +50,8 @@ pub enum InvalidMessageSet {
 
 /// A message, borrowed.
 struct Message<'a> {
+    offset: i64,
+    has_append_time: bool,
     codec: Compression,
     timestamp: i64,
     key: Option<&'a [u8]>,
@@ -97,6 +101,71 @@ pub fn from_message_set(set: &[u8], limit: usize) -> Result<Bytes, InvalidMessag
     Ok(batch.build().map_err(CompressionError::Corrupt)?)
 }
 
+/// Replaces each message in a part of a log by a batch with the same offsets. It ends before the first that is
+/// incomplete, damaged, or decompresses to more than `limit` bytes. `None` if there is nothing to replace.
+#[must_use]
+pub fn from_old_log(mut log: &[u8], limit: usize) -> Option<Bytes> {
+    if !BatchIter::new(log).any(|it| matches!(it, Err(MalformedBatch::Magic(0 | 1)))) {
+        return None;
+    }
+    let mut batches = Vec::new();
+    loop {
+        if let Ok(batch) = BatchView::new(log) {
+            batches.extend_from_slice(batch.bytes());
+            log = &log[batch.size()..];
+            continue;
+        }
+        let mut messages = Messages { rest: log };
+        let batch = match messages.next() {
+            Ok(Some(message)) => stored_batch(&message, limit),
+            Ok(None) | Err(InvalidMessageSet::Incomplete) => return Some(batches.into()),
+            Err(_) => None,
+        };
+        // The reader meets the damage when it comes first.
+        let Some(batch) = batch else { return (!batches.is_empty()).then(|| batches.into()) };
+        batches.extend_from_slice(&batch);
+        log = messages.rest;
+    }
+}
+
+/// A compressed message has the offset of its last inner one. In v1, the inner offsets are relative (KIP-31), and an
+/// append time replaces the inner timestamps (KIP-32).
+fn stored_batch(outer: &Message<'_>, limit: usize) -> Option<Bytes> {
+    let (set, mut inner);
+    let messages = if outer.codec == Compression::None {
+        std::slice::from_ref(outer)
+    } else {
+        set = decompress(outer.codec, &repaired(outer.codec, outer.value?), limit).ok()?;
+        inner = Vec::new();
+        let mut all = Messages { rest: &set };
+        while let Some(message) = all.next().ok()? {
+            inner.push(message);
+        }
+        &inner
+    };
+    let first = messages.first()?.offset;
+    let span = i32::try_from(messages.last()?.offset.checked_sub(first)?).ok()?;
+    let base = outer.offset.checked_sub(span.into())?;
+    if !messages.is_sorted_by(|one, next| one.offset < next.offset)
+        || messages.iter().any(|message| message.codec != Compression::None)
+    {
+        return None;
+    }
+    let mut batch = BatchBuilder::new(BatchOptions {
+        compression: outer.codec,
+        base_offset: Offset(base),
+        append_time: outer.has_append_time.then_some(outer.timestamp),
+        ..BatchOptions::default()
+    });
+    for message in messages {
+        let offset = Offset(base + (message.offset - first));
+        let mut record = RecordView::tombstone(offset, message.timestamp, message.key);
+        record.value = message.value;
+        batch.append_record(&record);
+    }
+    batch.build().ok()
+}
+
 /// The compressed value of a message, without a fault of old clients.
 fn repaired(codec: Compression, value: &[u8]) -> Cow<'_, [u8]> {
     match codec {
@@ -120,7 +189,7 @@ impl<'a> Messages<'a> {
         if self.rest.is_empty() {
             return Ok(None);
         }
-        take(&mut self.rest, 8)?;
+        let offset = i64::from_be_bytes(take_array(&mut self.rest)?);
         let size = take_i32(&mut self.rest)?;
         let mut body = take(&mut self.rest, usize::try_from(size).unwrap_or(usize::MAX))?;
         let checksum = take_i32(&mut body)?.cast_unsigned();
@@ -136,7 +205,8 @@ impl<'a> Messages<'a> {
         let codec = attributes & CODEC_BITS;
         let codec = Compression::from_id(codec).ok_or(InvalidMessageSet::Format(codec))?;
         let (key, value) = (take_nullable(&mut body)?, take_nullable(&mut body)?);
-        Ok(Some(Message { codec, timestamp, key, value }))
+        let has_append_time = magic > 0 && attributes & APPEND_TIME_BIT != 0;
+        Ok(Some(Message { offset, has_append_time, codec, timestamp, key, value }))
     }
 }
 
@@ -179,7 +249,7 @@ pub fn to_message_set(
     Ok(set)
 }
 
-fn put_message(set: &mut Vec<u8>, record: &crate::RecordView<'_>, format: MessageFormat) {
+fn put_message(set: &mut Vec<u8>, record: &RecordView<'_>, format: MessageFormat) {
     let start = set.len();
     set.extend_from_slice(&record.offset.0.to_be_bytes());
     // The size and the checksum.
@@ -256,6 +326,23 @@ mod tests {
             (record.timestamp, record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec))
         });
         records.collect()
+    }
+
+    #[test]
+    fn an_old_log_keeps_its_offsets_up_to_a_cut_or_a_damage() {
+        let mut log = Vec::new();
+        for (offset, format) in [(3, MessageFormat::V0), (7, MessageFormat::V1)] {
+            put_message(&mut log, &RecordView::tombstone(Offset(offset), 5, Some(b"k")), format);
+        }
+        let read = |log: &[u8]| {
+            let batches = from_old_log(log, LIMIT)?;
+            let batches = BatchIter::new(&batches).map(Result::unwrap);
+            Some(Vec::from_iter(batches.map(|it| (it.base_offset().0, it.max_timestamp()))))
+        };
+        assert_eq!(read(&log), Some(vec![(3, NO_TIMESTAMP), (7, 5)]));
+        assert_eq!(read(&log[..log.len() - 1]), Some(vec![(3, NO_TIMESTAMP)]));
+        log[PREFIX_LEN] ^= 1;
+        assert_eq!((read(&log), read(&batch(Compression::None))), (None, None));
     }
 
     #[test]

@@ -38,6 +38,12 @@ pub struct RecordView<'a> {
 }
 
 impl<'a> RecordView<'a> {
+    /// A record without a value and without headers.
+    #[must_use]
+    pub fn tombstone(offset: Offset, timestamp: i64, key: Option<&'a [u8]>) -> Self {
+        Self { offset, timestamp, key, value: None, header_count: 0, headers: &[] }
+    }
+
     /// The number of headers.
     #[must_use]
     pub fn header_count(&self) -> usize {

@@ -26,9 +26,6 @@ pub(super) fn batches(records: &Bytes, ids: Option<ProducerIds>) -> Result<Vec<B
         let usable = match batch {
             Ok(view) => with_ids(&view, records, ids),
             Err(MalformedBatch::Incomplete { .. }) => break,
-            Err(MalformedBatch::Magic(0 | 1)) => {
-                Err("a batch has a format from before Kafka 0.11".to_owned())
-            }
             Err(error) => Err(format!("a batch is damaged: {error}")),
         };
         match usable {
