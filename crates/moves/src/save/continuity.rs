@@ -3,7 +3,6 @@
 //! A snapshot of a running broker can lack records and no metadata. The cluster then repeats offsets and leader
 //! epochs, so only the batch itself tells.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +16,6 @@ use crate::batches::{FetchLimits, Position};
 use crate::leaders::{Leaders, Offsets};
 use crate::manifest::Manifest;
 
-/// A snapshot lacks the newest records, so it is enough to compare the partitions that have grown last.
-const COMPARED_MAX: usize = 256;
 const REQUESTS_MAX: usize = 16;
 /// How long a leader may take to find the batch, for example in an object store.
 const WAIT: Duration = Duration::from_secs(1);
@@ -34,7 +31,6 @@ pub(super) enum Doubt {
 struct Last {
     name: TopicPartition,
     topic_id: Uuid,
-    backup: u64,
     end: i64,
     epoch: Option<i32>,
     crc: Option<u32>,
@@ -57,14 +53,10 @@ pub(super) async fn diverged(
                 diverged.insert(name);
             } else if let Some(piece) = partition.pieces.last() {
                 let (epoch, crc) = (partition.last_epoch, partition.last_crc);
-                let (topic_id, backup, end) = (topic.id, piece.pack.0, piece.end);
-                lasts.push(Last { name, topic_id, backup, end, epoch, crc });
+                let (topic_id, end) = (topic.id, piece.end);
+                lasts.push(Last { name, topic_id, end, epoch, crc });
             }
         }
-    }
-    if doubt == Doubt::IsIgnored {
-        lasts.sort_by_key(|it| Reverse(it.backup));
-        lasts.truncate(COMPARED_MAX);
     }
     let (mut waiting, mut running) = (lasts.into_iter(), JoinSet::new());
     loop {

@@ -10,9 +10,11 @@ use kalda_client::{BrokerId, ErrorCode, OffsetSpec, TopicPartition, Uuid};
 use kalda_protocol::messages::fetch::PartitionData;
 use kalda_records::{BatchIter, EndTxnMarker, MalformedBatch};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::SaveOptions;
 use super::continuity::{is_dense, original_crc};
+use super::gaps::Pass;
 use super::packs::Packs;
 use super::readable::{NO_LEADER, Readable};
 use crate::batches::{self, FetchLimits, Position};
@@ -27,15 +29,20 @@ const RESPONSE_BYTES: i32 = 8 * 1024 * 1024;
 const PARTITIONS_PER_REQUEST: usize = 256;
 /// How long a leader may take to find old records, for example in an object store.
 const STORE_WAIT: Duration = Duration::from_secs(2);
-/// How often the end of a compacted partition moves to the newest records.
-const EXTENSIONS: u8 = 2;
-/// How often a partition may turn out to be truncated.
+/// How often a partition may change so that it must be read again.
 const RESTARTS: u8 = 3;
+const COMPACTED: &str = "compaction removes its records before the backup has them (raise min.compaction.lag.ms and delete.retention.ms above the duration of a backup)";
+const DELETED: &str = "its records are deleted before the backup has them (raise its retention)";
 
 pub(super) struct Copier {
     leaders: Arc<Leaders>,
     repository: Repository,
-    manifest: Manifest,
+    pub(super) manifest: Manifest,
+    /// Whether the cluster has removed records that the backup may need for its time. Their partitions count as lacking.
+    pub(super) is_overtaken: bool,
+    /// When the backup began to copy, and the first time that it chose.
+    began: Instant,
+    began_ms: i64,
     options: SaveOptions,
     packs: Packs,
     sent: u64,
@@ -52,7 +59,9 @@ struct Job {
     /// The copy is complete at this offset.
     target: i64,
     is_from_start: bool,
-    extensions: u8,
+    pass: Pass,
+    /// How the cluster has removed records that the backup may need for its time.
+    overtaken: Option<&'static str>,
     restarts: u8,
     is_done: bool,
     /// Why the last attempt got no further.
@@ -64,6 +73,7 @@ struct Job {
 struct Fetched {
     piece: Piece,
     len: usize,
+    count: i64,
     last_epoch: Option<i32>,
     last_crc: Option<u32>,
     /// Whether an offset among them has no record.
@@ -82,6 +92,9 @@ impl Copier {
         Self {
             leaders,
             repository,
+            is_overtaken: false,
+            began: Instant::now(),
+            began_ms: manifest.summary.time_ms,
             manifest,
             options,
             packs,
@@ -215,7 +228,8 @@ impl Copier {
                     topic: at,
                     target,
                     is_from_start: partition.pieces.is_empty(),
-                    extensions: if topic.is_compacted() { EXTENSIONS } else { 0 },
+                    pass: Pass::default(),
+                    overtaken: None,
                     restarts: RESTARTS,
                     is_done: false,
                     failure: None,
@@ -224,7 +238,7 @@ impl Copier {
             }
         }
         // Compacted partitions come first, because they change behind their end.
-        jobs.sort_by_key(|job| job.extensions == 0);
+        jobs.sort_by_key(|job| !self.manifest.topics[job.topic].is_compacted());
         jobs
     }
 
@@ -279,9 +293,8 @@ impl Copier {
             return self.on_lost_position(job, notes).await.map(|()| true);
         }
         check(data.error_code, None).map_err(Error::about(&job.name))?;
-        let (records, time_ms) = (data.records.unwrap_or_default(), self.manifest.summary.time_ms);
-        let (before, was_target) = (self.partition(job).end, job.target);
-        let Fetched { mut piece, len, last_epoch, last_crc, has_gap } =
+        let (records, before) = (data.records.unwrap_or_default(), self.partition(job).end);
+        let Fetched { mut piece, len, count, last_epoch, last_crc, has_gap } =
             match inspect(&records, before, job) {
                 Ok(fetched) => fetched,
                 Err(cause) => {
@@ -289,14 +302,11 @@ impl Copier {
                     return Ok(true);
                 }
             };
-        // The log was cleaned beyond the saved end. A tombstone may be gone, whose key the backup still has.
-        if has_gap && !job.is_from_start {
-            let start = self.partition(job).start;
-            self.partition(job).restart_at(start);
-            self.repository.meter().on_due(offsets(start, before));
-            (job.is_from_start, job.extensions) = (true, EXTENSIONS);
+        if has_gap && !self.on_gap(job, data.high_watermark) {
+            self.read_again(job, Pass::default());
             return Ok(true);
         }
+        job.pass.on_records(count);
         if len > 0 {
             self.packs.add(&records[..len], &mut piece)?;
             let partition = self.partition(job);
@@ -309,20 +319,59 @@ impl Copier {
         }
         let end = self.partition(job).end;
         self.repository.meter().on_done(offsets(before, end));
-        // Compaction may have removed a record because of a newer one beyond the target.
-        if end >= job.target && job.extensions > 0 && data.high_watermark > end {
-            (job.target, job.extensions) = (data.high_watermark, job.extensions - 1);
-        }
-        job.is_done = end >= job.target;
-        if job.is_done {
-            let partition = self.partition(job);
-            (partition.read_ms, partition.lack) = (time_ms, None);
-            if job.is_from_start {
-                partition.whole_bytes = partition.bytes();
-            }
+        if end >= job.target {
+            self.on_target(job);
         }
         self.send_if_full().await?;
-        Ok(job.is_done || end > before || job.target > was_target)
+        Ok(job.is_done || end > before)
+    }
+
+    /// Returns false if the gap may have had a tombstone for a key that was saved before this pass.
+    fn on_gap(&self, job: &mut Job, high_watermark: i64) -> bool {
+        let topic = &self.manifest.topics[job.topic];
+        let saved = &topic.partitions[job.name.partition as usize];
+        if high_watermark > saved.certain {
+            job.overtaken = Some(COMPACTED);
+        }
+        if !topic.is_compacted() {
+            return job.is_from_start;
+        }
+        // A tombstone's time counts from the start of a compaction. Half of it is left for that to end.
+        let safe_ms = topic.number("delete.retention.ms").unwrap_or(0) / 2;
+        let is_late = self.began.elapsed() >= Duration::from_millis(safe_ms.unsigned_abs());
+        if is_late {
+            job.pass.on_late_gap();
+        }
+        job.is_from_start || saved.read_ms >= self.began_ms && !is_late
+    }
+
+    fn on_target(&mut self, job: &mut Job) {
+        if let Some(pass) = job.pass.repetition() {
+            self.read_again(job, pass);
+            match job.restarts.checked_sub(1) {
+                Some(restarts) => job.restarts = restarts,
+                None => self.give_up(job, COMPACTED.to_owned()),
+            }
+            return;
+        }
+        let time_ms = self.manifest.summary.time_ms;
+        let partition = self.partition(job);
+        (partition.read_ms, job.is_done) = (time_ms, true);
+        if job.is_from_start {
+            partition.whole_bytes = partition.bytes();
+        }
+        match job.overtaken {
+            None => partition.lack = None,
+            Some(cause) => self.give_up(job, cause.to_owned()),
+        }
+        self.is_overtaken |= job.overtaken.is_some();
+    }
+
+    fn read_again(&mut self, job: &mut Job, pass: Pass) {
+        let Partition { start, end, .. } = *self.partition(job);
+        self.partition(job).restart_at(start);
+        self.repository.meter().on_due(offsets(start, end));
+        (job.is_from_start, job.pass) = (true, pass);
     }
 
     /// Retention has overtaken the copy, or an unclean election has truncated the log.
@@ -346,6 +395,10 @@ impl Copier {
             partition.restart_at(start);
             (partition.certain, partition.rewound_ms) = (partition.certain.min(end), Some(time_ms));
             (job.restarts, job.target, job.is_from_start) = (restarts, end, true);
+            job.pass = Pass::default();
+        } else {
+            // A group may not have read them at the time of the backup. Kafka Streams deletes records soon after.
+            job.overtaken = Some(DELETED);
         }
         start_at(partition, start, &job.name, notes);
         Ok(())
@@ -420,9 +473,6 @@ fn inspect(records: &[u8], position: i64, job: &Job) -> std::result::Result<Fetc
             Err(MalformedBatch::Incomplete { .. }) => break,
             // The next request begins with this batch.
             _ if found.len > 0 => break,
-            Err(MalformedBatch::Magic(0 | 1)) => {
-                return Err(format!("it has a format from before Kafka 0.11 at offset {at}"));
-            }
             _ => return Err(format!("its leader has a damaged batch at offset {at}")),
         };
         if found.len == 0 {
@@ -433,6 +483,7 @@ fn inspect(records: &[u8], position: i64, job: &Job) -> std::result::Result<Fetc
             break;
         }
         found.has_gap |= !is_dense(&view);
+        found.count += i64::from(view.count());
         (piece.end, found.len) = (view.next_offset().0, found.len + view.size());
         found.last_epoch = Some(view.leader_epoch().0).filter(|epoch| *epoch >= 0);
         found.last_crc = original_crc(&view);

@@ -1,14 +1,17 @@
 //! Makes a backup. The order of its steps makes it consistent:
 //!
-//! 1. It notes the high watermarks. All below them is older than the backup.
+//! 1. It notes the log starts and the high watermarks. All below these is older than the backup.
 //! 2. It chooses its time, and waits until every transaction that was decided by then has all its
 //!    markers. A restore takes exactly these transactions.
 //! 3. It copies the offsets of the groups.
 //! 4. Only then it chooses where the other partitions end. So it has every record that a group had
 //!    read or written when it committed.
+//! 5. If it has met offsets without a record, they may have had one at its time. It then keeps what it
+//!    has, and repeats these steps. Compaction waits meanwhile, so the next round meets none.
 
 mod continuity;
 mod copy;
+mod gaps;
 mod moment;
 mod outset;
 mod packs;
@@ -20,9 +23,11 @@ use std::time::Duration;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
 use kalda_protocol::messages::create_partitions::STAGING_PREFIX;
+use parking_lot::Mutex;
 
 use crate::cluster_state::ClusterState;
 use crate::error::{refuse, waiting_for};
+use crate::hold::{Hold, Needs};
 use crate::leaders::{Leaders, Offsets};
 use crate::manifest::{Lack, Manifest, OFFSETS_TOPIC, Partition, Topic};
 use crate::owner::Owner;
@@ -41,6 +46,8 @@ pub(crate) const LEFT_OUT: &[&str] =
 pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// A compacted partition is read from its start again when its backup has doubled, plus this.
 const GROWTH_BYTES: u64 = 16 * 1024 * 1024;
+/// How often a backup chooses its time. Each round copies what was written during the one before.
+const ROUNDS_MAX: usize = 6;
 /// Longer than the session of a broker and an election.
 const PARTITION_RETRY_TIME: Duration = Duration::from_secs(30);
 
@@ -112,8 +119,15 @@ pub async fn save_with(
     scope: &Scope,
     notes: Notes<'_>,
 ) -> Result<Saved> {
+    // Each round finds the same things to say.
+    let said = Mutex::new(BTreeSet::new());
+    let notes: Notes<'_> = &|note| {
+        if said.lock().insert(note.clone()) {
+            notes(note);
+        }
+    };
     let mut readable = Readable::new(admin, scope.retry_time);
-    let outset = Outset::read(repository, &mut readable, notes).await?;
+    let mut outset = Outset::read(repository, &mut readable, notes).await?;
     repository.describe(&outset.cluster_id).await?;
     let repository = &repository.probed(notes).await?;
     let owner = Owner::claim(repository, outset.owner.as_ref(), outset.stamp.as_ref()).await?;
@@ -122,22 +136,28 @@ pub async fn save_with(
         true => Manifest::default(),
         false => base(&outset, &readable, &sizes, notes).await,
     };
-    let (manifest, described) = begin(&outset, base, &mut readable, scope, notes).await?;
+    let (manifest, mut described) = begin(&outset, base, &mut readable, scope, notes).await?;
     if !manifest.state.credentials.is_empty() && !repository.is_encrypted() {
         notes("The backup has the keys of users and is not encrypted.".to_owned());
     }
 
+    let hold = Hold::new(admin, format!("backup-{}", manifest.summary.time_ms), Hold::SHORT);
+    let needs = needs(&manifest);
     let mut copier = Copier::new(&readable, repository, manifest, options);
-    let (of_groups, others): (Vec<_>, Vec<_>) =
-        described.iter().partition(|it| it.name == OFFSETS_TOPIC);
-    copier.copy(&readable.offsets(&of_groups, OffsetSpec::Latest).await?, notes).await?;
-    let restoring = Retries::default().repeat(|| marks::unfinished_topics(admin)).await?;
-    let mut targets = readable.offsets(&others, OffsetSpec::Latest).await?;
-    for name in targets.keys().filter(|name| restoring.contains(&*name.topic)) {
-        readable.given_up.insert(name.clone(), "its restore has not ended".to_owned());
-    }
-    targets.retain(|name, _| !readable.given_up.contains_key(name));
-    copier.copy(&targets, notes).await?;
+    let rounds = async {
+        for round in 1..=ROUNDS_MAX {
+            copy_round(&mut copier, &mut readable, &described, notes).await?;
+            if !std::mem::take(&mut copier.is_overtaken) || round == ROUNDS_MAX {
+                break;
+            }
+            outset.advance(&mut readable).await?;
+            let base = std::mem::take(&mut copier.manifest);
+            (copier.manifest, described) =
+                begin(&outset, base, &mut readable, scope, notes).await?;
+        }
+        Result::Ok(())
+    };
+    hold.during(&needs, Box::pin(rounds)).await?;
     copier.repack(&sizes).await?;
     let (mut manifest, mut lacks) = copier.finish(&readable.given_up, notes).await?;
     lacks.extend(readable.given_up.into_iter().filter(|(it, _)| &*it.topic == TRANSACTIONS_TOPIC));
@@ -167,6 +187,36 @@ pub async fn has_own_backup(admin: &Admin, repository: &Repository) -> Result<bo
     Ok(outset.previous.is_some() && !outset.is_taken_over())
 }
 
+/// All offsets of the compacted partitions, because each may have to be read from its start.
+fn needs(manifest: &Manifest) -> Needs {
+    let mut needs = Needs::new();
+    for topic in manifest.topics.iter().filter(|it| it.is_compacted() && it.source().is_none()) {
+        let id = topic.id.parse().unwrap_or_default();
+        needs.extend((0..).zip(&topic.partitions).map(|(index, _)| ((id, index), 0)));
+    }
+    needs
+}
+
+/// Steps 3 and 4.
+async fn copy_round(
+    copier: &mut Copier,
+    readable: &mut Readable,
+    described: &[TopicDescription],
+    notes: Notes<'_>,
+) -> Result<()> {
+    let (of_groups, others): (Vec<_>, Vec<_>) =
+        described.iter().partition(|it| it.name == OFFSETS_TOPIC);
+    copier.copy(&readable.offsets(&of_groups, OffsetSpec::Latest).await?, notes).await?;
+    let admin = &readable.leaders.admin;
+    let restoring = Retries::default().repeat(|| marks::unfinished_topics(admin)).await?;
+    let mut targets = readable.offsets(&others, OffsetSpec::Latest).await?;
+    for name in targets.keys().filter(|name| restoring.contains(&*name.topic)) {
+        readable.given_up.insert(name.clone(), "its restore has not ended".to_owned());
+    }
+    targets.retain(|name, _| !readable.given_up.contains_key(name));
+    copier.copy(&targets, notes).await
+}
+
 /// What is saved already, without the partitions whose packs are lost or cut, or whose logs have other records.
 async fn base(
     outset: &Outset,
@@ -182,8 +232,14 @@ async fn base(
         _ => return Manifest::default(),
     };
     for topic in &mut base.topics {
+        let is_compacted = topic.is_compacted();
         for (index, partition) in (0..).zip(&mut topic.partitions) {
             let name = TopicPartition::new(topic.name.as_str(), index);
+            let is_bloated = partition.bytes() > 2 * partition.whole_bytes + GROWTH_BYTES;
+            // A partition that cannot be read keeps all that is saved.
+            if is_compacted && is_bloated && outset.ends.contains_key(&name) {
+                *partition = Partition::default();
+            }
             let cause = if diverged.contains(&name) {
                 "its log may not continue what was saved"
             } else if !partition.pieces.iter().all(|piece| piece.is_in(sizes)) {
@@ -208,6 +264,8 @@ async fn begin(
 ) -> Result<(Manifest, Vec<TopicDescription>)> {
     let leaders = std::sync::Arc::clone(&readable.leaders);
     let (admin, keys) = (&leaders.admin, scope.keys.as_deref());
+    let mut starts =
+        readable.offsets(&Vec::from_iter(&outset.topics), OffsetSpec::Earliest).await?;
     let time_ms = moment::choose(readable, notes).await?;
     let state = Retries::default().repeat(|| ClusterState::read(admin, keys, notes)).await?;
     let mut described = leaders.refresh().await?;
@@ -218,10 +276,11 @@ async fn begin(
     let views: BTreeSet<_> =
         topics.iter().filter(|it| it.source().is_some()).map(|it| &it.name).collect();
     described.retain(|topic| !views.contains(&topic.name));
-    let starts =
-        readable.offsets(&described.iter().collect::<Vec<_>>(), OffsetSpec::Earliest).await?;
     let known: BTreeSet<_> =
         outset.topics.iter().map(|it| (it.id.to_string(), it.name.clone())).collect();
+    let is_new = |it: &&TopicDescription| !known.contains(&(it.id.to_string(), it.name.clone()));
+    let new = Vec::from_iter(described.iter().filter(is_new));
+    starts.extend(readable.offsets(&new, OffsetSpec::Earliest).await?);
     let mut earlier: BTreeMap<_, _> =
         base.topics.into_iter().map(|it| ((it.id, it.name), it.partitions)).collect();
     for topic in topics.iter_mut().filter(|it| it.source().is_none()) {
@@ -296,17 +355,13 @@ fn continue_from(
     time_ms: i64,
     notes: Notes<'_>,
 ) {
-    let is_compacted = topic.is_compacted();
-    let is_bloated =
-        |it: &Partition| is_compacted && it.bytes() > 2 * it.whole_bytes + GROWTH_BYTES;
     let mut earlier = earlier.into_iter();
     for (index, partition) in (0..).zip(&mut topic.partitions) {
         let name = TopicPartition::new(topic.name.as_str(), index);
         // A partition that cannot be read keeps all that is saved.
         let start = starts.get(&name).copied();
-        let is_usable = |it: &Partition| {
-            it.read_ms > 0 && start.is_none_or(|start| it.start <= start && !is_bloated(it))
-        };
+        let is_usable =
+            |it: &Partition| it.read_ms > 0 && start.is_none_or(|start| it.start <= start);
         let kept = earlier.next().filter(is_usable);
         let reach_ms = kept.as_ref().and_then(|it| it.reach_ms(earlier_ms));
         let end = start.unwrap_or(0);
@@ -332,7 +387,8 @@ async fn date(admin: &Admin, topics: &mut [Topic], outset: &Outset, time_ms: i64
             if let Some(old) = old.get(index as usize) {
                 let is_rewound =
                     outset.rewound.contains(&TopicPartition::new(topic.name.as_str(), index));
-                partition.rewound_ms = is_rewound.then_some(time_ms).or(old.rewound_ms);
+                partition.rewound_ms =
+                    is_rewound.then_some(time_ms).or(old.rewound_ms.max(partition.rewound_ms));
                 partition.created_ms = old.created_ms;
             } else {
                 partition.rewound_ms = partition.rewound_ms.or(was_left_out.then_some(time_ms));

@@ -5,14 +5,15 @@
 
 use std::time::Duration;
 
-use kalda_client::Admin;
 use kalda_client::admin::{TransactionDescription, TransactionFilter};
+use kalda_client::{Admin, ErrorCode};
+use kalda_protocol::messages::describe_transactions::DescribeTransactionsRequest;
 
 use super::readable::Readable;
 use crate::error::{refuse, waiting_for};
 use crate::query::{self, Facts, Query};
 use crate::retries::Retries;
-use crate::{Notes, Result};
+use crate::{Error, Notes, Result};
 
 /// The most that the clocks of brokers may differ. The backup waits as long.
 const SKEW_MS_MAX: i64 = 60_000;
@@ -30,8 +31,14 @@ pub(super) async fn choose(readable: &Readable, notes: Notes<'_>) -> Result<i64>
     tokio::time::sleep(Duration::from_millis((time_ms - earliest + 2).unsigned_abs())).await;
 
     let all = TransactionFilter::default();
-    let listed = Retries::default().repeat(|| admin.list_transactions(&all)).await?;
-    if !is_complete && !listed.is_empty() {
+    let listed = match Retries::default().repeat(|| admin.list_transactions(&all)).await {
+        Err(Error::Cluster(kalda_client::Error::UnsupportedApi { .. })) => {
+            notes("This cluster does not list its transactions. One that ends just now may be saved in part.".to_owned());
+            return Ok(time_ms);
+        }
+        listed => listed?,
+    };
+    if !is_complete && (!listed.is_empty() || may_hide_ids(admin).await) {
         notes(
             "Not all brokers run this release of Kalda. A transaction that ends just now may be saved in part."
                 .to_owned(),
@@ -63,6 +70,18 @@ async fn clocks(admin: &Admin) -> Result<(Vec<i64>, bool)> {
     }
     clocks.sort_unstable();
     if clocks.is_empty() { Err(waiting_for("a broker")) } else { Ok((clocks, is_complete)) }
+}
+
+/// Kalda lists all transactions to a user who may describe the cluster. Apache Kafka leaves out the ids that the user
+/// may not describe (`KafkaApis.handleListTransactionsRequest`).
+async fn may_hide_ids(admin: &Admin) -> bool {
+    let transactional_ids = vec!["kalda-backup".to_owned()];
+    let Ok(broker) = admin.random_connection().await else { return true };
+    let Ok(response) = broker.call(&DescribeTransactionsRequest { transactional_ids }).await else {
+        return true;
+    };
+    let refused = ErrorCode::TransactionalIdAuthorizationFailed.code();
+    response.transaction_states.iter().any(|state| state.error_code == refused)
 }
 
 async fn await_end(admin: &Admin, id: &str, retries: &mut Retries) -> Result<()> {

@@ -82,6 +82,13 @@ impl Outset {
         Ok(outset)
     }
 
+    /// Reads the topics and their high watermarks again, before the backup chooses a later time.
+    pub(super) async fn advance(&mut self, readable: &mut Readable) -> Result<()> {
+        self.topics = readable.leaders.refresh().await?;
+        self.ends = readable.offsets(&Vec::from_iter(&self.topics), OffsetSpec::Latest).await?;
+        Ok(())
+    }
+
     /// Whether no backup was made since an operator has handed the place to this cluster.
     pub(super) fn is_taken_over(&self) -> bool {
         let previous = self.previous.as_ref().map(|it| it.summary.number);
