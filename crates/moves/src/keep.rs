@@ -17,6 +17,11 @@ use crate::error::refuse;
 use crate::manifest::{Manifest, OFFSETS_TOPIC, Pack, Partition, Topic};
 use crate::{Error, Repository, Result, Summary};
 
+/// Kafka Streams deletes the records of topics with these words as soon as it has read them. The last two are those of
+/// foreign-key joins (`KTableImpl`).
+const PURGED: [&str; 3] =
+    ["-repartition", "-subscription-registration-", "-subscription-response-"];
+
 /// Which backups stay. The newest always does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Keep {
@@ -33,6 +38,8 @@ pub struct Pruned {
     pub removed: usize,
     /// Those that stay although they are too old.
     pub held: Vec<Held>,
+    /// Whether all stay for now, because a restore reads them.
+    pub is_postponed: bool,
 }
 
 /// The last backup with some records.
@@ -102,6 +109,9 @@ impl Repository {
             Some(Keep::Count(count)) => numbers.len().saturating_sub(count.max(1)),
             Some(age) => age.surplus(&self.summaries(&numbers).await?),
         };
+        if surplus > 0 && self.is_being_restored().await? {
+            return Ok(Pruned { is_postponed: true, ..Pruned::default() });
+        }
         let (old, kept) = numbers.split_at(surplus);
         // A backup inherits only from the one before it. So if the oldest kept one does not use an older
         // pack, no later one does. Leftovers between it and the newest wait for a later call.
@@ -138,7 +148,7 @@ impl Repository {
             self.delete_manifest(*number).await?;
         }
         self.delete_packs(is_in_question, &staying.packs).await?;
-        Ok(Pruned { removed: removed.len(), held })
+        Ok(Pruned { removed: removed.len(), held, is_postponed: false })
     }
 
     /// Removes one backup, with the packs that no other one uses.
@@ -230,34 +240,44 @@ impl Staying {
 
     /// Whether they make the topic in the backup `of` unnecessary.
     fn replaces(&self, old: &Topic, of: &Summary) -> bool {
-        let later = self.named(&old.name);
-        let pieces = old.partitions.iter().flat_map(|it| &it.pieces);
-        let times = pieces
-            .map(|it| it.newest_ms.filter(|ms| (0..of.time_ms).contains(ms)).unwrap_or(of.time_ms));
-        let Some(newest_ms) = times.max().filter(|_| old.name != OFFSETS_TOPIC) else {
-            return true;
+        // The retention in the backup counts, because a later one may be a mistake.
+        let has_expired = |partition: &Partition| {
+            partition.pieces.iter().all(|piece| {
+                let newest_ms = piece.newest_ms.filter(|ms| (0..of.time_ms).contains(ms));
+                let age_ms = self.newest_ms.saturating_sub(newest_ms.unwrap_or(of.time_ms));
+                old.retention_ms().is_some_and(|retention_ms| age_ms > retention_ms)
+            })
         };
-        // The cluster would have deleted these records by now in any case.
-        let same = later.iter().filter(|it| it.id == old.id);
-        let retention_ms = same.chain([old]).filter_map(Topic::retention_ms).min();
-        retention_ms.is_some_and(|it| self.newest_ms.saturating_sub(newest_ms) > it)
-            || later.iter().any(|later| continues(later, old, of.time_ms))
+        let needed =
+            Vec::from_iter(old.partitions.iter().enumerate().filter(|(_, it)| !has_expired(it)));
+        needed.is_empty()
+            || old.name == OFFSETS_TOPIC
+            || self.named(&old.name).iter().any(|later| continues(later, old, &needed, of.time_ms))
     }
 }
 
-/// Whether `later` has the records that `old` had at `time_ms`, or newer ones in their place.
-fn continues(later: &Topic, old: &Topic, time_ms: i64) -> bool {
-    let each = |holds: &dyn Fn(&Partition, &Partition) -> bool| {
-        let mut filled = old.partitions.iter().enumerate().filter(|(_, it)| !it.pieces.is_empty());
-        filled.all(|(at, old)| later.partitions.get(at).is_some_and(|later| holds(later, old)))
-    };
-    if later.partitions.iter().all(|it| it.pieces.is_empty()) {
+/// Whether `later` has the records that the `needed` partitions of `old` had at `time_ms`, or newer ones in their place.
+fn continues(later: &Topic, old: &Topic, needed: &[(usize, &Partition)], time_ms: i64) -> bool {
+    let is_purged = PURGED.iter().any(|word| old.name.to_ascii_lowercase().contains(word));
+    if !is_purged && later.partitions.iter().all(|it| it.pieces.is_empty()) {
         return false;
     }
     if later.id == old.id {
-        return each(&|later, old| {
-            later.end >= old.end && later.rewound_ms.is_none_or(|ms| ms <= time_ms)
-        });
+        // A backup with a lower limit would soon expire in turn, or has already lost records to it.
+        let keeps_as_much = |limit: fn(&Topic) -> Option<i64>| {
+            limit(later).unwrap_or(i64::MAX) >= limit(old).unwrap_or(i64::MAX)
+        };
+        let may_be_emptied = is_purged || old.retention_bytes().is_some();
+        let follows = |later: &Partition, old: &Partition| {
+            later.end >= old.end
+                && (may_be_emptied || later.start < old.end)
+                && later.rewound_ms.is_none_or(|ms| ms <= time_ms)
+        };
+        return keeps_as_much(Topic::retention_ms)
+            && keeps_as_much(Topic::retention_bytes)
+            && needed
+                .iter()
+                .all(|(at, old)| later.partitions.get(*at).is_some_and(|it| follows(it, old)));
     }
     // The name of the copy begins with the id of the topic that was shrunk. It may be a later topic of the same name.
     let shrunk = later.settings.get(shrink::OFFSETS).and_then(|it| shrink::Shrunk::parse(it));

@@ -147,8 +147,17 @@ impl Topic {
 
     /// How long it keeps a record, if retention deletes any.
     pub(crate) fn retention_ms(&self) -> Option<i64> {
+        self.retention("retention.ms")
+    }
+
+    /// How much a partition keeps, if that is limited.
+    pub(crate) fn retention_bytes(&self) -> Option<i64> {
+        self.retention("retention.bytes")
+    }
+
+    fn retention(&self, setting: &str) -> Option<i64> {
         self.effective.get("cleanup.policy").filter(|policy| policy.contains("delete"))?;
-        self.number("retention.ms").filter(|ms| *ms >= 0)
+        self.number(setting).filter(|limit| *limit >= 0)
     }
 
     pub(crate) fn is_compacted(&self) -> bool {

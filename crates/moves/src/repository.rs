@@ -4,6 +4,7 @@
 //! free. Only an erasure changes packs and manifests.
 
 mod exclusive;
+mod restoring;
 #[cfg(test)]
 mod tests;
 

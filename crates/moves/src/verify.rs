@@ -37,6 +37,27 @@ type Use = (String, u64, u64);
 pub async fn verify(repository: &Repository, only: Option<u64>) -> Result<Verified> {
     repository.cluster_id().await?;
     let mut numbers = repository.numbers().await?;
+    loop {
+        let verified = verify_among(repository, numbers.clone(), only).await;
+        if verified.as_ref().is_ok_and(|it| it.problems.is_empty()) {
+            return verified;
+        }
+        // A backup that `--keep` has removed meanwhile is not damaged.
+        let left = repository.numbers().await?;
+        if numbers.extract_if(.., |number| !left.contains(number)).count() == 0 {
+            return verified;
+        }
+        if numbers.is_empty() {
+            return refuse("these backups were removed during the verification; try again");
+        }
+    }
+}
+
+async fn verify_among(
+    repository: &Repository,
+    mut numbers: Vec<u64>,
+    only: Option<u64>,
+) -> Result<Verified> {
     numbers.retain(|number| only.is_none_or(|only| only == *number));
     if numbers.is_empty() {
         let which = only.map_or("finished backup".to_owned(), |number| format!("backup {number}"));

@@ -191,6 +191,9 @@ async fn save(admin: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     if pruned.removed > 0 && format == Format::Text {
         print_line(&format!("Removed {} of the old backups.", pruned.removed))?;
     }
+    if pruned.is_postponed {
+        complain!("The old backups stay for now, because a restore reads them.");
+    }
     pruned.held.iter().for_each(|held| complain!("{held}"));
     if saved.lacks.is_empty() { Ok(()) } else { Err(Failure::Code(1)) }
 }

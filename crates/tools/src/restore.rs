@@ -98,7 +98,12 @@ pub fn run(call: &Call) -> Outcome {
     block_on(async {
         let metered = Metered::new(&repository, Unit::Bytes);
         let notes = |note: String| metered.note(&note);
-        let it = metered.show(kalda_moves::restore(&admin, &repository, &options, &notes)).await?;
+        let restore =
+            Box::pin(metered.show(kalda_moves::restore(&admin, &repository, &options, &notes)));
+        let it = match options.is_dry_run {
+            true => restore.await?,
+            false => repository.while_restoring(restore).await?,
+        };
         print(format, &text(&it, &options), &data(&it))?;
         if !options.is_dry_run
             && let Some(command) = kalda_moves::needed_take_over(&admin, &repository).await

@@ -155,5 +155,63 @@ async fn the_last_backup_of_a_deleted_or_emptied_topic_stays_until_its_retention
     cluster.admin.delete_topic("u").await.unwrap();
     assert_eq!(keep_one(&cluster, &bucket).await, [1, 2, 3]);
     cluster.alter(&ConfigResource::topic("t"), "retention.ms", Some("1")).await;
-    assert_eq!(keep_one(&cluster, &bucket).await, [2, 4]);
+    assert_eq!(keep_one(&cluster, &bucket).await, [1, 2, 4]);
+    // These records are saved with the short retention.
+    write(&cluster.producer(), "t", "c").await;
+    assert_eq!(keep_one(&cluster, &bucket).await, [1, 2, 5]);
+    cluster.admin.delete_topic("t").await.unwrap();
+    assert_eq!(keep_one(&cluster, &bucket).await, [1, 2, 6]);
+}
+
+#[tokio::test]
+async fn new_records_do_not_hide_that_a_topic_was_emptied() {
+    let (cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    for (topic, kept) in [("app-repartition", &[2][..]), ("t", &[3, 4])] {
+        write(&cluster.producer(), topic, "a").await;
+        cluster.save(&bucket).await.unwrap();
+        cluster.admin.delete_records(&first(topic), 1).await.unwrap();
+        write(&cluster.producer(), topic, "b").await;
+        assert_eq!(keep_one(&cluster, &bucket).await, kept);
+    }
+}
+
+#[tokio::test]
+async fn a_backup_with_a_shorter_retention_does_not_replace_the_one_before() {
+    let (cluster, bucket) = saved().await;
+    cluster.alter(&ConfigResource::topic("t"), "retention.ms", Some("60000")).await;
+    assert_eq!(keep_one(&cluster, &bucket).await, [1, 2]);
+    assert_eq!(keep_one(&cluster, &bucket).await, [1, 3]);
+}
+
+#[tokio::test]
+async fn no_backup_is_removed_during_a_restore_unless_that_has_died() {
+    let (cluster, bucket) = saved().await;
+    let restore = async {
+        assert_eq!(keep_one(&cluster, &bucket).await, [1, 2]);
+        bucket.set_now_ms(2 * 3_600_000);
+        Ok(keep_one(&cluster, &bucket).await)
+    };
+    assert_eq!(repository(&bucket).while_restoring(restore).await.unwrap(), [3]);
+    repository(&bucket).while_restoring(async { Ok(()) }).await.unwrap();
+    assert_eq!(keep_one(&cluster, &bucket).await, [4]);
+}
+
+#[tokio::test]
+async fn a_lost_record_is_found_among_hundreds_of_partitions() {
+    let (mut cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    cluster.create("busy", 256, &[]).await;
+    let producer = cluster.producer();
+    for partition in 0..256 {
+        drop(producer.send(record("busy", "x").partition(partition)).await.unwrap());
+    }
+    producer.flush().await;
+    write(&producer, "t", "a").await;
+    cluster.broker.save();
+    write(&producer, "t", "lost").await;
+    kalda_moves::save(&cluster.admin, &repository(&bucket), SaveOptions::default(), &drop)
+        .await
+        .unwrap();
+    cluster.broker.crash_to_saved().await;
+    write(&cluster.producer(), "t", "b").await;
+    expect_refusal(&cluster, &repository(&bucket), &bucket, "t-0 has lost records").await;
 }
