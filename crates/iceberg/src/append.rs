@@ -16,10 +16,10 @@ use crate::manifests::DataFile;
 use crate::metadata::Update;
 use crate::reading::{self, Logs, Reading};
 use crate::schema::Schema;
-use crate::state::{self, Position, Positions};
+use crate::state::{self, Offsets, Position, Positions};
 use crate::upkeep::SNAPSHOTS_MAX;
 use crate::warehouse::{Table, missing};
-use crate::{Error, Listed, Result, Warehouse};
+use crate::{Error, Listed, Result, Warehouse, compaction};
 
 /// A turn commits after this time, so that a long backlog does not stop the other tables.
 const TURN_MAX: Duration = Duration::from_secs(10);
@@ -70,6 +70,29 @@ pub struct Writer {
     registry: Schemas,
     /// When old snapshots were last removed, by topic id, for the tables whose last turn has succeeded.
     expired_ms: BTreeMap<String, i64>,
+    /// By topic id.
+    reached: BTreeMap<String, Reached>,
+}
+
+/// Where the last turn has left a table.
+#[derive(Debug, Default)]
+struct Reached {
+    next: Offsets,
+    /// The partitions that had records beyond their last stable offset.
+    unstable: BTreeMap<i32, OpenTransaction>,
+}
+
+/// What a table waits behind.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct OpenTransaction {
+    /// The index of the partition.
+    pub partition: i32,
+    /// Its first offset there.
+    pub offset: i64,
+    /// The time of the first turn that has stopped there.
+    pub first_ms: i64,
+    /// The time of the last one.
+    pub last_ms: i64,
 }
 
 /// What a turn has read.
@@ -90,6 +113,7 @@ impl Writer {
             registry: Schemas::of_cluster(client.clone()),
             client,
             expired_ms: BTreeMap::new(),
+            reached: BTreeMap::new(),
         })
     }
 
@@ -100,6 +124,7 @@ impl Writer {
     pub async fn turn(&mut self, warehouse: &Warehouse, wish: &Wish) -> Result<Progress> {
         let expired_ms = self.expired_ms.remove(&wish.topic_id);
         let logs = reading::logs(&self.client, &wish.topic, self.partitions(wish).await?).await?;
+        let unstable = reading::unstable_ends(&self.client, &logs).await?;
         let mut table = open(warehouse, wish, &logs).await?;
         let worked = async {
             let positions = state::positions(&table, wish)?;
@@ -124,6 +149,8 @@ impl Writer {
         match worked.await {
             Ok((progress, expired_ms)) => {
                 self.expired_ms.insert(wish.topic_id.clone(), expired_ms);
+                let reached = self.reached.entry(wish.topic_id.clone()).or_default();
+                reached.on_turn(&state::positions(&table, wish)?, unstable, warehouse.now_ms());
                 Ok(progress)
             }
             Err(Error::Diverged(why)) => {
@@ -140,6 +167,20 @@ impl Writer {
     /// Forgets a topic that has no table here anymore.
     pub fn forget(&mut self, wish: &Wish) {
         self.expired_ms.remove(&wish.topic_id);
+        self.reached.remove(&wish.topic_id);
+    }
+
+    /// The first offset of each partition that the table lacked after its last good turn.
+    #[must_use]
+    pub fn next_offsets(&self, wish: &Wish) -> Option<&BTreeMap<i32, i64>> {
+        Some(&self.reached.get(&wish.topic_id)?.next)
+    }
+
+    /// The oldest transaction that has stopped more than one turn.
+    #[must_use]
+    pub fn open_transaction(&self, wish: &Wish) -> Option<OpenTransaction> {
+        let all = self.reached.get(&wish.topic_id)?.unstable.values().copied();
+        all.filter(|open| open.first_ms < open.last_ms).min_by_key(|open| open.first_ms)
     }
 
     /// Fails if the name belongs to another topic now.
@@ -167,7 +208,12 @@ impl Writer {
         let mut converter = Converter::new(wish, &self.registry, &schema)?;
         let mut rows = Rows { positions: before.clone(), ..Rows::default() };
         let reading = Reading::after(&self.client, wish, logs, &mut rows.positions)?;
+        let mut owed = state::owed(table, logs, &before);
+        compaction::check(&self.client, wish, &owed).await?;
         let stop = rows.read(reading, &mut converter, table).await?;
+        // Compaction may also pass during the reading. The first check only keeps a paused table from writing files.
+        owed.retain(|index, _| rows.positions.get(index) != before.get(index));
+        compaction::check(&self.client, wish, &owed).await?;
         converter.finish_file()?;
         rows.store(&mut converter, table).await?;
         if rows.files.iter().map(|it| it.record_count).sum::<u64>() != rows.count {
@@ -182,6 +228,18 @@ impl Writer {
             table.commit(change, Update { schema, properties, ..Update::default() }).await?;
         }
         Ok((progress, stop))
+    }
+}
+
+impl Reached {
+    fn on_turn(&mut self, positions: &Positions, unstable: Offsets, now_ms: i64) {
+        self.next = positions.iter().map(|(index, at)| (*index, at.next.unwrap_or(0))).collect();
+        let open = |(partition, offset): (i32, i64)| {
+            let known = self.unstable.get(&partition).filter(|known| known.offset == offset);
+            let first_ms = known.map_or(now_ms, |known| known.first_ms);
+            (partition, OpenTransaction { partition, offset, first_ms, last_ms: now_ms })
+        };
+        self.unstable = unstable.into_iter().map(open).collect();
     }
 }
 
@@ -250,6 +308,7 @@ async fn open<'a>(warehouse: &'a Warehouse, wish: &Wish, logs: &Logs) -> Result<
         })
         .await?;
     let schema = Schema::default().with(&own_fields()).map_err(Error::Paused)?;
-    let properties = state::of_new(wish, logs.keys().map(|it| it.partition));
+    let properties =
+        state::of_new(wish, &logs.iter().map(|(at, log)| (at.partition, log.end)).collect());
     Ok(Table { version: warehouse.create(&name, &schema, properties).await?, warehouse, name })
 }

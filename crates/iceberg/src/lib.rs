@@ -9,6 +9,7 @@
 mod append;
 mod catalog;
 mod commit;
+mod compaction;
 mod convert;
 mod erase;
 mod files;
@@ -20,7 +21,7 @@ mod state;
 mod upkeep;
 mod warehouse;
 
-pub use append::{Progress, Wish, Writer};
+pub use append::{OpenTransaction, Progress, Wish, Writer};
 pub use catalog::{Login, RestCatalog, serve};
 pub use erase::Erasure;
 pub use files::Row;

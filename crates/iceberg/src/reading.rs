@@ -9,7 +9,7 @@ use kalda_client::{Client, CommittedOffset, OffsetSpec, TopicPartition};
 use kalda_extensions::tables::{ERRORS, Errors};
 use tokio::time::Instant;
 
-use crate::state::{Position, Positions};
+use crate::state::{Offsets, Position, Positions};
 use crate::{Error, Result, Wish, pause};
 
 /// A poll waits this long also after it has passed the last markers of transactions.
@@ -43,6 +43,17 @@ pub(crate) async fn logs(client: &Client, topic: &str, partitions: i32) -> Resul
         None => Err(Error::Unavailable(format!("{at} has no offsets"))),
     };
     all.into_iter().map(range).collect()
+}
+
+/// The ends of the `logs` that records of open transactions follow, or that have just grown.
+pub(crate) async fn unstable_ends(client: &Client, logs: &Logs) -> Result<Offsets> {
+    let wanted = logs.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
+    let listed = client.admin().list_offsets(&wanted).await?;
+    let unstable = listed.into_iter().filter_map(|(at, listed)| {
+        let stable = logs.get(&at)?.end;
+        (listed.ok()?.offset?.0 > stable).then_some((at.partition, stable))
+    });
+    Ok(unstable.collect())
 }
 
 /// The number of offsets that the table lacks.

@@ -7,6 +7,7 @@ use kalda_extensions::tables::TABLE;
 use serde::{Deserialize, Serialize};
 
 use crate::metadata::Properties;
+use crate::reading::Logs;
 use crate::warehouse::Table;
 use crate::{Result, Wish, damaged, pause};
 
@@ -15,6 +16,8 @@ const TOPIC_ID: &str = "kalda.topic-id";
 pub(crate) const SOURCE: &str = "kalda.source";
 pub(crate) const SOURCE_ID: &str = "kalda.source-id";
 const POSITIONS: &str = "kalda.positions";
+/// Where the logs ended when the table began. Below that, it has what compaction had left.
+const FIRST_ENDS: &str = "kalda.first-ends";
 /// Why the table can never continue. The log soon grows again, and then nothing else would show it.
 pub(crate) const DIVERGED: &str = "kalda.diverged";
 const ERASED: &str = "kalda.erased";
@@ -23,6 +26,8 @@ const ERASURES_MAX: usize = 100;
 
 /// By partition. One that was added after the table has none at first, and begins at offset 0.
 pub(crate) type Positions = BTreeMap<i32, Position>;
+/// By partition.
+pub(crate) type Offsets = BTreeMap<i32, i64>;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Position {
@@ -35,14 +40,15 @@ pub(crate) struct Position {
 }
 
 /// The properties of a new table.
-pub(crate) fn of_new(wish: &Wish, partitions: impl Iterator<Item = i32>) -> Properties {
+pub(crate) fn of_new(wish: &Wish, ends: &Offsets) -> Properties {
     let own = [
         (TOPIC, &wish.topic),
         (TOPIC_ID, &wish.topic_id),
         (SOURCE, &wish.source),
         (SOURCE_ID, &wish.source_id),
     ];
-    let mut all = with(&partitions.map(|it| (it, Position::default())).collect());
+    let mut all = with(&ends.keys().map(|it| (*it, Position::default())).collect());
+    all.insert(FIRST_ENDS.to_owned(), serde_json::json!(ends).to_string());
     all.extend(own.map(|(name, value)| (name.to_owned(), value.clone())));
     all
 }
@@ -66,6 +72,18 @@ pub(crate) fn positions(table: &Table<'_>, wish: &Wish) -> Result<Positions> {
         None => "another program",
     };
     begin_anew(format!("the table belongs to {owner}"))
+}
+
+/// The offset from which the table is owed every record, for each partition that has such records.
+pub(crate) fn owed(table: &Table<'_>, logs: &Logs, positions: &Positions) -> Offsets {
+    let first_ends: Offsets =
+        serde_json::from_str(table.property(FIRST_ENDS).unwrap_or_default()).unwrap_or_default();
+    let owed = logs.iter().filter_map(|(at, log)| {
+        let next = positions.get(&at.partition).and_then(|position| position.next);
+        let first = next.max(first_ends.get(&at.partition).copied()).unwrap_or(0).max(log.start);
+        (first < log.end).then_some((at.partition, first))
+    });
+    owed.collect()
 }
 
 /// The number of rows that an order has removed. A writer cannot count a commit whose response is lost.

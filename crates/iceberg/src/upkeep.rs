@@ -79,9 +79,9 @@ impl Table<'_> {
     /// Returns the number of data files that no snapshot has had, and that Kalda has not written for this table.
     pub(crate) async fn expire(&mut self, before_ms: i64) -> Result<usize> {
         let own = format!("{}/", self.directory()?);
-        let listed = BTreeSet::from_iter(
-            self.warehouse.bucket.list(&own).await?.into_iter().map(|it| it.key),
-        );
+        let objects = self.warehouse.bucket.list(&own).await?;
+        let sizes = BTreeMap::from_iter(objects.into_iter().map(|it| (it.key, it.size)));
+        let listed = BTreeSet::from_iter(sizes.keys().cloned());
         let (expired, kept) = self.snapshots_by_age(before_ms);
         let mut needed = BTreeSet::new();
         self.add_keys(&kept, &mut needed).await?;
@@ -92,6 +92,7 @@ impl Table<'_> {
         if let Some(lost) = needed.difference(&listed).find(|key| !is_elsewhere(key)) {
             return pause(format!("the store has lost {lost}"));
         }
+        self.check_sizes(&sizes).await?;
         let mut known = needed.clone();
         // The files of these snapshots may be gone. What is left of them counts as unknown.
         if let Err(error) = self.add_keys(&expired, &mut known).await {
@@ -118,6 +119,23 @@ impl Table<'_> {
             self.warehouse.bucket.delete(key).await?;
         }
         Ok(foreign.iter().filter(|key| key.ends_with(".parquet")).count())
+    }
+
+    /// Compares the data files that Kalda has written with their `sizes` in the store.
+    async fn check_sizes(&self, sizes: &BTreeMap<String, u64>) -> Result<()> {
+        for manifest in self.manifests().await? {
+            for entry in self.entries(&manifest).await? {
+                let DataFile { file_path: url, file_size_in_bytes: written, .. } = entry.data_file;
+                let found =
+                    self.own_end(&url).and(sizes.get(self.warehouse.key_of(&url).unwrap_or(&url)));
+                if let Some(found) = found.filter(|found| **found != written) {
+                    return pause(format!(
+                        "{url} is damaged: it has {found} bytes instead of {written}"
+                    ));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Those that expire, and the others.

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use kalda_extensions::state::mirror;
-use kalda_extensions::tables;
 use kalda_metadata::Image;
 use kalda_metadata::config::{ConfigKey, ConfigSources, MinInsyncReplicas, topic_key};
 use kalda_metadata::shrink::{self, Shrunk};
@@ -112,7 +111,7 @@ impl TopicSettings {
             flush_ms: view.number("flush.ms"),
             delete_retention_ms: view.number("delete.retention.ms"),
             file_delete_delay_ms: view.number("file.delete.delay.ms"),
-            min_compaction_lag_ms: view.min_compaction_lag_ms(),
+            min_compaction_lag_ms: view.number("min.compaction.lag.ms"),
             min_cleanable_dirty_ratio: view.ratio("min.cleanable.dirty.ratio"),
             max_compaction_lag_ms: view.number("max.compaction.lag.ms"),
             compression,
@@ -178,18 +177,6 @@ impl View<'_> {
         let is_copy =
             !self.text(mirror::ORIGIN).is_empty() && mirror::is_copy(&self.text(mirror::STATE));
         if is_copy { -1 } else { self.number(name) }
-    }
-
-    /// A table of the topic or of one of its views must get a record before compaction removes it.
-    fn min_compaction_lag_ms(&self) -> i64 {
-        let has_table = tables::Mode::parse(&self.text(tables::MODE)).is_some()
-            || !self.text(tables::LOCATIONS).is_empty();
-        let own = self.number("min.compaction.lag.ms");
-        if !has_table {
-            return own;
-        }
-        let for_table = self.number(tables::COMMIT_MS) + tables::BEHIND_MS_MAX;
-        own.max(for_table.min(self.number("max.compaction.lag.ms")))
     }
 
     fn tiering(&self) -> Option<Tiering> {
@@ -304,27 +291,6 @@ mod tests {
         assert_eq!(of("log.flush.interval.messages", "9223372036854775807"), Durability::PageCache);
         assert_eq!(of("log.flush.interval.ms", "1000"), Durability::PageCache);
         assert_eq!(of("log.flush.interval.messages", "1"), Durability::Fsync);
-    }
-
-    #[test]
-    fn compaction_waits_for_a_table_unless_its_maximum_lag_forbids_that() {
-        let of = |settings: &[(&str, &str)]| {
-            let own =
-                settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-            let (own, image, none) = (BTreeMap::from_iter(own), Image::default(), BTreeMap::new());
-            let sources = ConfigSources {
-                dynamic: &image.configs,
-                broker: BrokerId(1),
-                static_config: &none,
-            };
-            View { sources, overrides: Some(&own) }.min_compaction_lag_ms()
-        };
-        let table = ("iceberg.mode", "text");
-        assert_eq!(of(&[("iceberg.mode", "off")]), 0);
-        assert_eq!(of(&[table]), 960_000);
-        assert_eq!(of(&[("iceberg.locations", "s3://lake/kalda/view")]), 960_000);
-        assert_eq!(of(&[table, ("min.compaction.lag.ms", "2000000")]), 2_000_000);
-        assert_eq!(of(&[table, ("max.compaction.lag.ms", "5000")]), 5000);
     }
 
     #[test]

@@ -99,3 +99,12 @@ async fn a_damaged_object_costs_no_data_file() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_data_file_that_was_cut_pauses_its_table() {
+    let scene = Scene::new().await;
+    scene.write(0, "a").await;
+    scene.turn().await.unwrap();
+    scene.bucket.put(&scene.objects(".parquet")[0], "PAR1".into()).await.unwrap();
+    assert!(scene.pause().await.contains("is damaged: it has 4 bytes"));
+}

@@ -1,5 +1,7 @@
 //! What happens to a table when its topic changes.
 
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
+use kalda_extensions::calls::copies::Query;
 use kalda_extensions::state::erasure::ErasureTarget;
 use kalda_inspect::schemas::Schemas;
 use serde_json::json;
@@ -32,6 +34,48 @@ async fn a_table_has_the_committed_records_of_old_and_new_partitions() {
     let objects = scene.bucket.objects();
     assert_eq!(scene.turn().await, Ok(Progress { rows: 0, lag: 0 }));
     assert_eq!(scene.bucket.objects(), objects);
+}
+
+#[tokio::test]
+async fn a_table_names_the_transaction_that_it_waits_for() {
+    let scene = Scene::new().await;
+    let client = scene.broker.client().set("transactional.id", "x").build().unwrap();
+    let (producer, mut writer) = (client.producer().unwrap(), scene.writer());
+    producer.init_transactions().await.unwrap();
+    producer.begin_transaction().unwrap();
+    write(&producer, 1, "open").await;
+    for expected in [None, Some((1, 0))] {
+        scene.clock.advance(1000);
+        writer.turn(&scene.warehouse(), &scene.wish).await.unwrap();
+        assert_eq!(
+            writer.open_transaction(&scene.wish).map(|it| (it.partition, it.offset)),
+            expected
+        );
+    }
+}
+
+#[tokio::test]
+async fn compaction_that_overtakes_a_table_pauses_it_but_no_new_one() {
+    let mut scene = Scene::new().await;
+    let settings =
+        [("cleanup.policy", "compact"), ("internal.segment.bytes", "300")].map(|(name, value)| {
+            ConfigChange { name: name.into(), value: Some(value.into()), op: AlterOp::Set }
+        });
+    scene.admin.alter_configs(&ConfigResource::topic("t"), &settings).await.unwrap();
+    scene.write(0, "a").await;
+    scene.turn().await.unwrap();
+    let (node, query) =
+        (scene.admin.nodes().await.unwrap()[0].id, Query::Compacted("t".into()).text());
+    while scene.admin.query_kalda(node, &query).await.unwrap().contains(r#""0":0"#) {
+        scene.write(0, "b").await;
+    }
+    assert!(scene.pause().await.contains("of t-0 were compacted before the table got them"));
+    assert_eq!(scene.keys().await, "a");
+    scene.wish.settings.errors = Errors::Continue;
+    assert!(scene.turn().await.unwrap().rows > 0);
+    scene.wish.settings.errors = Errors::Keep;
+    scene.wish.settings.name = Name::parse("new").unwrap();
+    assert!(scene.turn().await.unwrap().rows > 0);
 }
 
 #[tokio::test]

@@ -32,7 +32,11 @@ struct Scene {
 
 impl Scene {
     async fn new() -> Self {
-        let broker = Broker::start_with(&[("schema.registry.listener", "127.0.0.1:0")]).await;
+        let broker = Broker::start_with(&[
+            ("schema.registry.listener", "127.0.0.1:0"),
+            ("log.cleaner.backoff.ms", "20"),
+        ])
+        .await;
         let client = broker.client().build().unwrap();
         let (admin, producer) = (client.admin(), client.producer().unwrap());
         let wish = create(&admin).await;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_extensions::jobs::{self, JobStatus, State};
 use kalda_extensions::tables::{BEHIND_MS_MAX, LOCATIONS, MODE, Settings};
-use kalda_iceberg::{Error, Warehouse, Wish, missing};
+use kalda_iceberg::{Error, OpenTransaction, Warehouse, Wish, missing};
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, Image, KALDA_TABLES, TopicImage};
 use kalda_model::BrokerId;
@@ -42,6 +42,7 @@ pub(crate) struct Written {
     pub(crate) complete_ms: i64,
     /// The offsets that the last turn has left. `None` before the first.
     pub(crate) lag: Option<i64>,
+    pub(crate) open_transaction: Option<OpenTransaction>,
     /// The latest error, and since when turns fail.
     pub(crate) failure: Option<(Error, i64)>,
 }
@@ -134,7 +135,16 @@ impl Written {
                 (failed_if(now_ms - since_ms > FAILING_MS_MAX), format!("waits: {error}"))
             }
             (None, None) => (state, "begins".to_owned()),
-            (None, Some(0)) => (state, format!("has all records of {} s ago", age_ms / 1000)),
+            (None, Some(0)) => match self.open_transaction {
+                None => (state, format!("has all records of {} s ago", age_ms / 1000)),
+                Some(OpenTransaction { partition, offset, first_ms, last_ms }) => (
+                    failed_if(last_ms - first_ms > BEHIND_MS_MAX),
+                    format!(
+                        "waits for the open transaction at offset {offset} of {}-{partition}",
+                        self.wish.source
+                    ),
+                ),
+            },
             (None, Some(lag)) => {
                 (state, format!("{lag} offsets behind, since {} s", age_ms / 1000))
             }

@@ -7,9 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_client::Admin;
+use kalda_extensions::state::hold::table_writer;
 use kalda_extensions::tables::LOCATIONS;
 use kalda_iceberg::{Erasure, Error, Warehouse, Wish, Writer};
 use kalda_metadata::ConfigResource;
+use kalda_metadata::config::topic_key;
+use kalda_moves::hold::{Hold, Needs};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
@@ -95,6 +99,7 @@ fn has_work(broker: &Broker, mut ended: impl FnMut(Wish)) -> bool {
             due_ms: now_ms,
             complete_ms: now_ms,
             lag: None,
+            open_transaction: None,
             failure: None,
         });
     }
@@ -111,15 +116,23 @@ async fn work(broker: &Arc<Broker>, notes: &mpsc::Sender<Note>) -> Result<(), Er
     broker.node.loops.give_way();
     let client =
         duty::builder(broker, "kalda-tables").map_err(|it| Error::Paused(it.to_string()))?;
+    let (admin, mut holds) = (client.clone().build()?.admin(), BTreeMap::new());
     let (mut writer, mut erasures) = (Writer::new(client)?, Erasures::new());
-    while has_work(broker, |wish| writer.forget(&wish)) {
+    while has_work(broker, |wish| {
+        writer.forget(&wish);
+        holds.remove(&wish.topic_id);
+    }) {
         let seen = broker.node.image().end_offset;
         // The metadata is read again only after a change.
         while broker.node.image().end_offset == seen {
             let has_erased = erase(broker, &mut erasures).await;
             match first_due(broker) {
                 Some((wish, due_ms)) if due_ms <= now_ms(broker) => {
-                    turn(broker, notes, &mut writer, &wish).await
+                    turn(broker, notes, &mut writer, &wish).await;
+                    if let Some(needs) = needs(broker, &writer, &wish) {
+                        let hold = holds.entry(wish.topic_id.clone());
+                        hold.or_insert_with(|| new_hold(&admin, &wish)).update(&needs).await;
+                    }
                 }
                 None if erasures.is_empty() => break,
                 _ if has_erased => {}
@@ -128,6 +141,21 @@ async fn work(broker: &Arc<Broker>, notes: &mpsc::Sender<Note>) -> Result<(), Er
         }
     }
     Ok(())
+}
+
+/// The next writer of the table replaces it. It outlasts `iceberg.mode=off`, so that the table can continue.
+fn new_hold(admin: &Admin, wish: &Wish) -> Hold {
+    Hold::new(admin, table_writer(wish.topic_id.parse().unwrap_or_default()), Hold::LONG)
+}
+
+/// What a table still needs, if its source is compacted.
+fn needs(broker: &Broker, writer: &Writer, wish: &Wish) -> Option<Needs> {
+    let (image, source) = (broker.node.image(), wish.source_id.parse().ok()?);
+    let own = image.configs.of(&ConfigResource::topic(&wish.source)).map(Arc::as_ref);
+    let policy =
+        broker.node.config_sources(&image).topic(topic_key("cleanup.policy")?, own).value?;
+    let next = writer.next_offsets(wish).filter(|_| policy.contains("compact"))?;
+    Some(next.iter().map(|(index, offset)| ((source, *index), *offset)).collect())
 }
 
 fn first_due(broker: &Broker) -> Option<(Wish, i64)> {
@@ -159,6 +187,7 @@ async fn turn(broker: &Broker, notes: &mpsc::Sender<Note>, writer: &mut Writer, 
     change(&|it| match &outcome {
         Ok(progress) => {
             (it.lag, it.failure) = (Some(progress.lag), None);
+            it.open_transaction = writer.open_transaction(wish);
             if progress.lag > 0 { it.due_ms = now_ms } else { it.complete_ms = begun_ms }
         }
         Err(error) => {

@@ -1,0 +1,52 @@
+//! Notices that compaction has passed the position of a table.
+//!
+//! Gaps in the offsets do not tell, because erasures, filters and aborted transactions leave them too. So the writer
+//! asks the leaders.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kalda_client::admin::TopicRef;
+use kalda_client::{BrokerId, Client};
+use kalda_extensions::calls::copies::Query;
+use kalda_extensions::tables::{ERRORS, Errors};
+
+use crate::state::Offsets;
+use crate::{Error, Result, Wish, pause};
+
+/// Pauses the table if a leader has compacted beyond one of the `needed` offsets.
+pub(crate) async fn check(client: &Client, wish: &Wish, needed: &Offsets) -> Result<()> {
+    if needed.is_empty() {
+        return Ok(());
+    }
+    let (admin, source) = (client.admin(), &wish.source);
+    let topic = admin.describe_topic(&TopicRef::Name(source.clone()), i32::MAX).await?;
+    let mut by_leader = BTreeMap::<_, BTreeSet<i32>>::new();
+    for partition in topic.partitions.iter().filter(|it| needed.contains_key(&it.index)) {
+        let leaderless =
+            || Error::Unavailable(format!("{source}-{} has no leader", partition.index));
+        by_leader
+            .entry(partition.leader.ok_or_else(leaderless)?)
+            .or_default()
+            .insert(partition.index);
+    }
+    for (leader, led) in by_leader {
+        let query = Query::Compacted(source.clone()).text();
+        let result = admin.query_kalda(BrokerId(leader), &query).await?;
+        // An earlier release returns nothing.
+        let compacted: Offsets = serde_json::from_str(&result).unwrap_or_default();
+        for (index, end) in compacted {
+            if !led.contains(&index) || end <= needed[&index] {
+                continue;
+            }
+            let (first, last) = (needed[&index], end - 1);
+            let lack = format!(
+                "the offsets {first} to {last} of {source}-{index} were compacted before the table got them"
+            );
+            if wish.settings.errors != Errors::Continue {
+                return pause(format!("{lack}. Set {ERRORS}=continue to go on with what is left"));
+            }
+            tracing::warn!("the table {}: {lack}", wish.settings.name);
+        }
+    }
+    Ok(())
+}
