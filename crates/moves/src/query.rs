@@ -22,6 +22,15 @@ pub struct Facts {
     pub next_producer_id: i64,
 }
 
+/// What brokers know of the consumers of a topic, with or without a group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Consumers {
+    /// The size of the records that they have received.
+    pub sent_bytes: u64,
+    /// Whether one waits for more.
+    pub is_fetched: bool,
+}
+
 /// The topic id, the index and the time of creation of each replica on a broker.
 pub type Creations = Vec<(String, i32, i64)>;
 

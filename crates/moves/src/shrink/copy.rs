@@ -97,6 +97,14 @@ impl Merge {
         self.targets.iter().map(|it| it.bytes).collect()
     }
 
+    /// Whether an offset from these on had no record, in a partition of which something is copied.
+    pub(super) fn has_gap_from(&self, from: &Positions) -> bool {
+        self.sources
+            .iter()
+            .zip(from)
+            .any(|(source, from)| source.gap_end > *from && source.read_end > 0)
+    }
+
     pub(super) fn last(&self) -> &Checkpoint {
         self.checkpoints.last().expect("there is a first one")
     }

@@ -21,6 +21,7 @@ use kalda_client::{Admin, CommittedOffset, TopicPartition, Uuid};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{refuse, waiting_for};
+use crate::hold::Hold;
 use crate::import::Import;
 use crate::retries::Retries;
 use crate::{Error, Notes, Result};
@@ -162,6 +163,7 @@ impl Shrink {
         }
         let (route, first_offset) = (prepared.route, prepared.plan.first_offset);
         let mut shrunk = Shrunk::default();
+        let hold = Hold::new(topic.admin(), lease.staging().to_owned(), Hold::SHORT);
         let outcome = async {
             let staging_id = lease.begin(&topic).await?;
             let work = Work {
@@ -178,7 +180,7 @@ impl Shrink {
                 lost = lease.keep() => Err(lost),
             }
         };
-        if let Err(error) = outcome.await {
+        if let Err(error) = hold.during(&topic.needs(), Box::pin(outcome)).await {
             match lease.cancel().await {
                 Ok(State::Replaced) => {}
                 Ok(State::Original) => return refuse(format!("{name} was not shrunk: {error}")),
@@ -255,10 +257,12 @@ impl Work<'_> {
 
     /// Copies the records up to `ends`, which were requested at `asked`.
     async fn copy_new(&self, merge: &mut Merge, ends: &Positions, asked: Instant) -> Result<()> {
-        let has_new = merge.last().copied != *ends;
+        let from = merge.last().copied.clone();
         merge.advance(ends).await?;
         let took = std::mem::replace(&mut merge.looked, asked).elapsed();
-        match has_new && self.topic.tombstone_life.is_some_and(|life| life <= took) {
+        match merge.has_gap_from(&from)
+            && self.topic.tombstone_life.is_some_and(|life| life <= took)
+        {
             true => refuse(missed_tombstones(took)),
             false => Ok(()),
         }
@@ -307,7 +311,7 @@ impl Work<'_> {
         let began = Instant::now();
         self.lease.next_phase().await?;
         self.topic.final_ends(self.lease.staging()).await?;
-        let (mut last, mut since) = (None, Instant::now());
+        let (mut last, mut since, mut is_fetched) = (None, Instant::now(), false);
         loop {
             let (asked, producers) = (Instant::now(), self.topic.producers().await?);
             // Only markers can still be appended, and none once all transactions have ended.
@@ -321,12 +325,15 @@ impl Work<'_> {
             }
             let mut look = self.look(merge, &ends).await?;
             look.obstacles.extend(producers.open);
+            let consumers = Retries::default().repeat(|| self.topic.consumers()).await?;
+            is_fetched |= consumers.is_fetched;
+            look.obstacles.extend(self.slow_committer(merge, &look.groups).filter(|_| is_fetched));
             let stopped = Vec::from_iter(look.groups.iter().filter(|it| !it.has_members));
-            let state = Some((ends, format!("{stopped:?}")));
+            let state = Some((ends, consumers.sent_bytes, format!("{stopped:?}")));
             if state != last {
                 (last, since) = (state, asked);
             } else if look.obstacles.is_empty() && asked >= since + QUIET {
-                self.check_copy(merge).await?;
+                self.check_copy(merge, planned).await?;
                 merge.finish(&producers.by_partition).await?;
                 shrunk.records = merge.counts.records;
                 shrunk.groups = self.stage_offsets(merge, look.groups).await?;
@@ -338,7 +345,7 @@ impl Work<'_> {
             }
             if began.elapsed() >= self.options.pause.max(2 * QUIET) {
                 if look.obstacles.is_empty() {
-                    look.obstacles.push("a group without members still commits offsets".to_owned());
+                    look.obstacles.push("a consumer that is no member of a group still reads or commits; let it reach the end, or stop it".to_owned());
                 }
                 return Ok(look.obstacles);
             }
@@ -347,9 +354,14 @@ impl Work<'_> {
     }
 
     /// Producers and compaction may have changed the records since the plan, and an operator the limit.
-    async fn check_copy(&self, merge: &Merge) -> Result<()> {
+    async fn check_copy(&self, merge: &Merge, planned: Counts) -> Result<()> {
         let mut disorder = Disorder::default();
         if let Some(watch) = &merge.watch {
+            if watch.keys.rest().is_some() && merge.counts.records > planned.records {
+                return refuse(
+                    "the topic has too many keys to check the order of the records that arrived after the plan; stop the producers, or use --allow-reordering",
+                );
+            }
             order::add_disorder(self.topic, &watch.keys, &mut disorder);
         }
         let mut obstacles = Room::in_partitions(self.topic, &merge.bytes()).await?.obstacles;
@@ -369,6 +381,19 @@ impl Work<'_> {
             });
         }
         Ok(Look { groups, obstacles })
+    }
+
+    /// A fetch does not name its group. Unless a running group explains it, it may come from one that looks stopped.
+    fn slow_committer(&self, merge: &Merge, groups: &[Group]) -> Option<String> {
+        if self.options.allows_repeats || groups.iter().any(|group| group.has_members) {
+            return None;
+        }
+        let behind =
+            groups.iter().find(|group| group.first_unread(&merge.last().read_ends).is_some())?;
+        Some(format!(
+            "a consumer reads the topic, and group {} has not committed the end; if it is of that group, let it commit or stop it, otherwise use --allow-repeats",
+            behind.id
+        ))
     }
 
     /// The members of a group have their positions in memory. Only the end can be translated there.

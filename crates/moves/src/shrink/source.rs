@@ -19,6 +19,7 @@ use crate::import::view;
 use crate::leaders::Leaders;
 use crate::restore::each_record;
 use crate::retries::Retries;
+use crate::save::is_dense;
 use crate::{Error, Result};
 
 /// How many batches of a producer a leader remembers to find duplicates.
@@ -47,6 +48,8 @@ pub(super) struct Source {
     split: (i64, Compression),
     /// Where the next fetch begins.
     fetched: i64,
+    /// The offset after the last one that had no record.
+    pub(super) gap_end: i64,
     /// The fetched batches of committed records that are not wholly copied.
     pub(super) batches: VecDeque<Bytes>,
     /// All records below it are copied.
@@ -75,6 +78,7 @@ impl Source {
             grain,
             split: (0, Compression::None),
             fetched: start,
+            gap_end: 0,
             batches,
             copied: start,
             read_end: 0,
@@ -192,11 +196,16 @@ impl Source {
                 Err(MalformedBatch::Incomplete { .. }) => break,
                 _ => {
                     return refuse(format!(
-                        "the batch at offset {} of {} is damaged, or has a format from before Kafka 0.11",
+                        "the batch at offset {} of {} is damaged",
                         self.fetched, self.name
                     ));
                 }
             };
+            if !is_dense(&batch) {
+                self.gap_end = batch.next_offset().0;
+            } else if batch.base_offset().0 > self.fetched {
+                self.gap_end = batch.base_offset().0;
+            }
             if committed.keeps(&batch) {
                 self.remember(&batch);
                 self.batches.push_back(records.slice_ref(batch.bytes()));

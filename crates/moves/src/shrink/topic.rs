@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec, TopicPartition};
+use kalda_extensions::calls::copies;
 use kalda_protocol::messages::write_txn_markers::{
     ImportPartition, ImportResult, WriteTxnMarkersRequest,
 };
@@ -15,9 +16,10 @@ use tokio::time::Instant;
 use super::route::Positions;
 use super::source::{Grain, Source};
 use crate::error::{check, refuse, waiting_for};
+use crate::hold::Needs;
 use crate::import::empty_batch;
 use crate::leaders::Leaders;
-use crate::query::{self, Query};
+use crate::query::{self, Consumers, Query};
 use crate::retries::Retries;
 use crate::{Error, Result, topic_settings};
 
@@ -171,6 +173,25 @@ impl Topic {
         let have_changed = before.is_some();
         all.insert(group.to_owned(), Commits { offsets, since: Instant::now(), have_changed });
         have_changed
+    }
+
+    /// All offsets, if compaction could remove any. The copy may have to count the records again.
+    pub(super) fn needs(&self) -> Needs {
+        let compacted = self.described.partitions.iter().filter(|_| self.tombstone_life.is_some());
+        compacted.map(|partition| ((self.described.id, partition.index), 0)).collect()
+    }
+
+    /// Asks all brokers, because followers serve consumers too. Earlier releases tell nothing.
+    pub(super) async fn consumers(&self) -> Result<Consumers> {
+        let (text, mut all) =
+            (copies::Query::Consumers(self.described.name.clone()).text(), Consumers::default());
+        for node in self.admin().nodes().await? {
+            let own: Consumers =
+                query::call(self.admin(), node.id, &text).await?.unwrap_or_default();
+            all.sent_bytes += own.sent_bytes;
+            all.is_fetched |= own.is_fetched;
+        }
+        Ok(all)
     }
 
     pub(super) async fn producers(&self) -> Result<Producers> {

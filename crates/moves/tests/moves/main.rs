@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod erasures;
+mod holds;
 mod imports;
 mod interruptions;
 mod logs;

@@ -402,14 +402,38 @@ async fn deleted_records_do_not_come_back() {
 }
 
 #[tokio::test]
-async fn records_that_arrive_later_than_tombstones_live_prevent_the_shrink() {
-    let cluster = Cluster::with_table().await;
-    cluster.set(&ConfigResource::topic("t"), "delete.retention.ms", "0").await;
-    write_batch(&cluster, 0, "k:a:1").await;
+async fn late_records_prevent_the_shrink_only_if_a_tombstone_may_be_gone() {
+    let cluster = Cluster::start(CLEANER).await;
+    let settings =
+        [("cleanup.policy", "compact"), ("delete.retention.ms", "0"), SMALL_SEGMENTS, ALWAYS_DIRTY];
+    cluster.create("t", 2, &settings).await;
+    write(&cluster.producer(), "t", "k").await;
     let planned = Shrink::prepare(&cluster.admin, options(1)).await.unwrap();
-    write_batch(&cluster, 0, "x:b:2").await;
+    cluster.compact("t", "-", 2).await;
     let refused = planned.run(&drop).await.unwrap_err().to_string();
     assert!(refused.contains("raise delete.retention.ms"), "{refused}");
+    let planned =
+        Shrink::prepare(&cluster.admin, ShrinkOptions { attempt: 2, ..options(1) }).await.unwrap();
+    write_batch(&cluster, 1, "x:b:2").await;
+    planned.run(&drop).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_group_that_is_behind_does_not_count_as_stopped_while_a_consumer_fetches() {
+    let cluster = Cluster::with_topic(2).await;
+    write_letters(&cluster.producer(), 0, "abc").await;
+    cluster.commit_all("slow", &[1, 0]).await;
+    let mut consumer = cluster.broker.client().build().unwrap().consumer().unwrap();
+    consumer.assign([first("t")]);
+    consumer.seek(&first("t"), Seek::Offset(1)).unwrap();
+    let reading = async { while consumer.poll(Duration::from_secs(1)).await.is_ok() {} };
+    let (pause, timeout) = (Duration::from_secs(2), Duration::from_secs(60));
+    let refused = tokio::select! {
+        shrunk = cluster.shrink(ShrinkOptions { pause, timeout, ..options(1) }) => shrunk,
+        () = reading => panic!("the consumer has failed"),
+    };
+    let refused = refused.unwrap_err().to_string();
+    assert!(refused.contains("a consumer reads the topic, and group slow"), "{refused}");
 }
 
 #[tokio::test]

@@ -227,6 +227,11 @@ impl HostedPartition {
         true
     }
 
+    /// Whether a consumer without a fetch session waits for records.
+    pub fn has_parked_consumer(&self) -> bool {
+        self.serving().is_ok_and(|it| !it.fetch_waits.is_empty() || !it.committed_waits.is_empty())
+    }
+
     /// Removes a fetch that no longer waits.
     pub fn unpark(&self, parked: &Arc<ParkedFetch>) {
         // Otherwise the next records remove it.

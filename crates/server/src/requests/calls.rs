@@ -21,7 +21,7 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
     match call {
         Call::Registry(text) => Box::pin(registry::select(cx, text)).await,
         Call::Backup(query) => Box::pin(backup::select(cx, query)).await,
-        Call::Copies(query) => Box::pin(copies::serve(cx, query)).await,
+        Call::Copies(query) => Ok(Box::pin(copies::serve(cx, query)).await),
         Call::Find(hash, topic) => Box::pin(keys::find::select(cx, hash, topic)).await,
         Call::Erase(topic, query) => Box::pin(keys::erase::select(cx, &topic, query)).await,
         Call::Store(query) => Ok(Box::pin(tier::serve(&broker.replicas, query)).await),

@@ -2,26 +2,30 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kalda_extensions::calls::copies::Query;
 use kalda_extensions::state::hold::{Hold, NOTE, StoredHold};
 use kalda_metadata::ConfigResource;
 use kalda_model::BrokerId;
-use kalda_partitions::HostedPartition;
-use kalda_protocol::ErrorCode;
+use kalda_moves::query::Consumers;
+use kalda_partitions::hosted::{Count, HostedPartition};
 use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
 use serde_json::json;
 
 use super::dispatch::RequestContext;
 use crate::cluster::notes::Change;
 
-pub(super) async fn serve(cx: &RequestContext, query: Query) -> Result<String, ErrorCode> {
+/// The copier's fetches wait behind its call, and must go on without a controller.
+const CONTROLLER_WAIT: Duration = Duration::from_secs(2);
+
+pub(super) async fn serve(cx: &RequestContext, query: Query) -> String {
     let result = match query {
-        Query::Hold(hold) => json!(store(cx, checked(cx, hold)).await?),
+        Query::Hold(hold) => json!(store(cx, checked(cx, hold)).await),
         Query::Compacted(topic) => json!(compacted(cx, &topic).await),
-        Query::Consumers(_) => return Ok(String::new()),
+        Query::Consumers(topic) => json!(consumers(cx, &topic)),
     };
-    Ok(result.to_string())
+    result.to_string()
 }
 
 /// Leaves out the topics that are gone, or that the client may not read.
@@ -37,17 +41,12 @@ fn checked(cx: &RequestContext, mut hold: Hold) -> StoredHold {
     StoredHold { principal, renewed_ms: node.clock.wall_ms().0, hold }
 }
 
-async fn store(cx: &RequestContext, hold: StoredHold) -> Result<bool, ErrorCode> {
+/// False if the controller does not respond, runs Apache Kafka or an earlier release, or has too many holds of the client.
+async fn store(cx: &RequestContext, hold: StoredHold) -> bool {
     let (resource, text) = (ConfigResource::broker(BrokerId::NONE), hold.text());
-    i16::try_from(text.len()).map_err(|_| ErrorCode::InvalidRequest)?;
-    match cx.broker.cluster.note(&resource, NOTE, Change::Set, text).await {
-        Ok(()) => Ok(true),
-        Err((ErrorCode::RequestTimedOut | ErrorCode::NotController, _)) => {
-            Err(ErrorCode::RequestTimedOut)
-        }
-        // The controller runs Apache Kafka or an earlier release, or the client has too many holds.
-        Err(_) => Ok(false),
-    }
+    let fits = i16::try_from(text.len()).is_ok();
+    let noting = cx.broker.cluster.note(&resource, NOTE, Change::Set, text);
+    fits && tokio::time::timeout(CONTROLLER_WAIT, noting).await == Ok(Ok(()))
 }
 
 async fn compacted(cx: &RequestContext, topic: &str) -> BTreeMap<i32, i64> {
@@ -57,6 +56,15 @@ async fn compacted(cx: &RequestContext, topic: &str) -> BTreeMap<i32, i64> {
         reached.extend(offset.map(|offset| (partition.index, offset.0)));
     }
     reached
+}
+
+fn consumers(cx: &RequestContext, topic: &str) -> Consumers {
+    let partitions = hosted(cx, topic);
+    Consumers {
+        sent_bytes: partitions.iter().map(|it| it.traffic.values()[Count::BytesOut as usize]).sum(),
+        is_fetched: partitions.iter().any(|it| it.has_parked_consumer())
+            || cx.broker.clients.fetch_sessions.has_waiting_consumer(&partitions),
+    }
 }
 
 fn hosted(cx: &RequestContext, topic: &str) -> Vec<Arc<HostedPartition>> {

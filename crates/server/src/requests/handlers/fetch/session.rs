@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
 use kalda_env::Rng;
 use kalda_model::MonotonicMs;
-use kalda_partitions::hosted::FetchSignals;
+use kalda_partitions::hosted::{FetchSignals, HostedPartition};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest};
 use parking_lot::Mutex;
@@ -132,6 +132,25 @@ impl FetchSessions {
 
     pub(crate) fn size_bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether a consumer's fetch waits for one of these partitions.
+    pub(crate) fn has_waiting_consumer(&self, partitions: &[Arc<HostedPartition>]) -> bool {
+        let has = |session: &mut Session, partition: &HostedPartition| {
+            let topic = match session.kind.by_topic_id {
+                true => TopicRef::Id(partition.topic_id),
+                false => TopicRef::Name(Arc::clone(&partition.topic)),
+            };
+            !session.kind.is_of_replica
+                && session.partitions.find(&topic, partition.index).is_some()
+        };
+        self.tables.iter().any(|table| {
+            // A fetch that waits has a reference.
+            table.lock().values().filter(|it| Arc::strong_count(it) > 1).any(|session| {
+                let mut session = session.lock();
+                partitions.iter().any(|partition| has(&mut session, partition))
+            })
+        })
     }
 
     fn table(&self, id: i32) -> &Mutex<BTreeMap<i32, Arc<Mutex<Session>>>> {
