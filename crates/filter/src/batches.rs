@@ -132,7 +132,7 @@ impl Filter {
                 .into(),
         };
         let mut rest = BatchBuilder::new(BatchOptions::like(batch));
-        let (mut next, mut offsets) = (batch.base_offset(), Vec::new());
+        let (mut next, mut offsets, mut matched) = (batch.base_offset(), Vec::new(), 0);
         for record in RecordIter::new(&payload, &batch.header()) {
             let record = record.ok().filter(|it| (next..batch.next_offset()).contains(&it.offset));
             let record = record.ok_or(Undecodable)?;
@@ -140,9 +140,13 @@ impl Filter {
             if self.matches(&record, tombstones) {
                 rest.append_record(&record);
                 offsets.push(record.offset);
+                matched += 1;
+            } else if let Some(tombstone) = self.tombstone(&record) {
+                rest.append_record(&tombstone);
+                offsets.push(record.offset);
             }
         }
-        if rest.count() == batch.count() {
+        if matched == batch.count() {
             shown.add(batch.bytes(), batch.next_offset());
         } else if let Some(last_match) = offsets.last() {
             let mut end = last_match.plus(1);
@@ -189,7 +193,7 @@ fn marker_at_end_of(batch: &BatchView<'_>) -> BatchBuilder {
 
 #[cfg(test)]
 mod tests {
-    use kalda_records::{BATCH_OVERHEAD, NewHeader, crc32c};
+    use kalda_records::{BATCH_OVERHEAD, NewHeader, RecordView, crc32c};
     use proptest::prelude::*;
     use proptest::test_runner::{Config, RngSeed};
 
@@ -234,6 +238,17 @@ mod tests {
         assert_eq!(ended(&all, Ending::Marker), Ok(vec![(1, 3, 1), (4, 5, 1), (7, 8, 1)]));
         assert_eq!(ended(&all[..3], Ending::Marker), Ok(vec![(1, 3, 1), (4, 5, 1)]));
         assert_eq!(ended(&all[..2], Ending::Marker), Ok(vec![(1, 3, 1), (3, 4, 1)]));
+    }
+
+    #[test]
+    fn a_value_that_stops_matching_deletes_its_key_on_request() {
+        let filter = Filter::parse("-key=hidden $.region=eu else=tombstone").unwrap();
+        for keys in [&["a"][..], &["a", "hidden"]] {
+            let batch = batch(0, Compression::None, keys);
+            let shown = filter.apply(&batch, Tombstones::Passed, 99, Ending::Header).unwrap();
+            let records = BatchView::new(&shown.batches).unwrap().records().map(Result::unwrap);
+            assert_eq!(Vec::from_iter(records), [RecordView::tombstone(Offset(0), 1, Some(b"a"))]);
+        }
     }
 
     #[test]

@@ -15,10 +15,16 @@ const LEN_MAX: usize = 4_000;
 const JSON_BYTES_MAX: usize = 8 << 20;
 /// What Confluent's serializers put before JSON: a zero, and the id of the schema.
 const SCHEMA_ID_LEN: usize = 5;
+/// Shows a record that does not match as a tombstone. That reveals its key, so the author must ask for it.
+const ELSE_TOMBSTONE: &str = "else=tombstone";
 
 /// A parsed filter.
 #[derive(Clone, Debug)]
-pub struct Filter(Vec<Term>);
+pub struct Filter {
+    terms: Vec<Term>,
+    /// Whether it has [`ELSE_TOMBSTONE`].
+    has_tombstones: bool,
+}
 
 /// What JSON terms do with a record without a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -60,9 +66,24 @@ impl Filter {
         if text.len() > LEN_MAX {
             return Err(format!("it is longer than {LEN_MAX} bytes"));
         }
-        let terms = words(text)?.into_iter().map(|word| Term::parse(&word));
+        let mut words = words(text)?;
+        let has_tombstones = words.extract_if(.., |word| word.text == ELSE_TOMBSTONE).count() > 0;
+        let terms = words.into_iter().map(|word| Term::parse(&word));
         let terms = terms.collect::<Result<Vec<_>, _>>()?;
-        if terms.is_empty() { Err("it has no term".to_owned()) } else { Ok(Self(terms)) }
+        if terms.is_empty() {
+            Err("it has no term".to_owned())
+        } else {
+            Ok(Self { terms, has_tombstones })
+        }
+    }
+
+    /// What a view shows in place of a record that does not match.
+    pub(crate) fn tombstone<'a>(&self, record: &RecordView<'a>) -> Option<RecordView<'a>> {
+        let key = record.key.filter(|_| self.has_tombstones)?;
+        // The view has never shown a key that its terms exclude.
+        let excludes = |term: &Term| matches!(&term.test, Test::Key(text) if text.matches(key) == term.is_excluded);
+        (!self.terms.iter().any(excludes))
+            .then(|| RecordView::tombstone(record.offset, record.timestamp, record.key))
     }
 
     /// Whether a view shows this record.
@@ -70,7 +91,7 @@ impl Filter {
     pub fn matches(&self, record: &RecordView<'_>, tombstones: Tombstones) -> bool {
         // Parsed once, and only if a term needs it.
         let mut json: Option<Option<Value>> = None;
-        self.0.iter().all(|term| {
+        self.terms.iter().all(|term| {
             let applies = match &term.test {
                 Test::Key(text) => record.key.is_some_and(|key| text.matches(key)),
                 Test::Header(name, text) => record.headers().map_while(Result::ok).any(|header| {
