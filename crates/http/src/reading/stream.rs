@@ -18,8 +18,6 @@ use crate::json;
 const REFRESH_EVERY: Duration = Duration::from_secs(5);
 /// How long the head of the response waits for an error of the first fetch, such as a missing right.
 const FIRST_WAIT: Duration = Duration::from_millis(100);
-/// With more partitions, only the last event of a poll has an id. It would be larger than most records.
-const PARTITIONS_WITH_IDS_MAX: usize = 256;
 const PART_BYTES: usize = 64 << 10;
 const EVENTS: &str = "text/event-stream";
 const FAILURE: &str = "event: failure\ndata: ";
@@ -101,9 +99,6 @@ impl Stream {
                     flush(out, parts).await;
                 }
             }
-            if !records.is_empty() && !self.has_ids() {
-                self.write_id("", out);
-            }
             flush(out, parts).await;
             self.reader.pass_all();
             if self.left == 0 || self.reader.is_complete() {
@@ -128,15 +123,10 @@ impl Stream {
         self.reader.decoder().write(record, out).await?;
         self.reader.pass(record);
         match self.framing {
-            Framing::Events if self.has_ids() => self.write_id("\n", out),
-            Framing::Events => out.extend_from_slice(b"\n\n"),
+            Framing::Events => self.write_id("\n", out),
             Framing::Lines => out.push(b'\n'),
         }
         Ok(())
-    }
-
-    fn has_ids(&self) -> bool {
-        self.reader.position.0.len() <= PARTITIONS_WITH_IDS_MAX
     }
 
     /// Ends an event. Without data, a browser only notes the id.

@@ -398,6 +398,16 @@ fn a_browser_that_connects_again_goes_on_after_a_shortage_and_stops_at_the_end()
 }
 
 #[test]
+fn each_event_has_its_id_with_hundreds_of_partitions() {
+    let api = Api::start(257, &[]);
+    api.call("POST /topics/t", V2_JSON, r#"{"records": [{"value": 1}, {"value": 2}]}"#).ok();
+    let (line, events) =
+        ("GET /topics/t/records?offset=earliest&follow=false", [("Accept", "text/event-stream")]);
+    let body = api.send(HttpPort::Api, line, &events, "").body;
+    assert_eq!(body.matches("}\nid: ").count(), 2, "{body}");
+}
+
+#[test]
 fn an_idle_connection_is_closed_after_the_time_of_the_operator() {
     let api = Api::start(1, &[("http.connections.max.idle.ms", "50")]);
     let (_, url) = &api.rig.server().http_urls()[0];
