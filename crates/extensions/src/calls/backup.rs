@@ -25,6 +25,8 @@ pub enum Query {
     },
     /// Returns when each replica of the broker was created.
     Creations,
+    /// Returns why the broker may not use the files and addresses of the scheduled backups and the mirror, or null.
+    RefusedLocations,
 }
 
 impl Query {

@@ -143,6 +143,7 @@ impl<'a> Call<'a> {
             Self::Store(Store::Claim | Store::Begin(_) | Store::Progress { .. }) => {
                 Right::AlterCluster
             }
+            Self::Backup(Backup::RefusedLocations) => Right::DescribeCluster,
             Self::Store(Store::Status) => Right::DescribeCluster,
             Self::Losses(losses::Query::List) => Right::DescribeCluster,
             Self::Losses(losses::Query::Accept(_)) => Right::AlterCluster,

@@ -32,6 +32,12 @@ pub(crate) fn check(node: &Node, uses: &[Use]) -> Result<(), String> {
     ))
 }
 
+/// Why this node cannot do its part of the scheduled backups and the mirror. It reads files.
+pub(crate) fn refused_in_use(node: &Node) -> Option<String> {
+    let dynamic = Dynamic::of(node, node.id.to_string());
+    check(node, &[dynamic.of_backup(node), dynamic.of_mirror()].concat()).err()
+}
+
 /// Checks a request that sets or deletes settings of the broker `name`, or of all brokers.
 ///
 /// # Errors

@@ -12,6 +12,7 @@ use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use kalda_storage::PARTITION_METADATA;
 use serde_json::json;
 
+use crate::node::locations;
 use crate::requests::dispatch::RequestContext;
 pub(crate) use schedule::{BackupSettings, Scheduled, erasure_status, has_duty};
 
@@ -41,6 +42,10 @@ pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, 
             json!(credentials(&image))
         }
         Query::Reserve { first, count } => json!(reserve(cx, first, count).await?),
+        Query::RefusedLocations => {
+            let node = Arc::clone(&broker.node);
+            json!(super::keys::aside(broker, move || locations::refused_in_use(&node)).await?)
+        }
         Query::Creations => json!(creations(cx).await?),
     };
     Ok(result.to_string())

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::admin::BrokerEndpoint;
 use kalda_client::{Admin, Error};
+use kalda_extensions::calls::backup::Query;
 use kalda_extensions::calls::losses::ALERT as LOST_RECORDS;
 use kalda_extensions::calls::node::{DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW, NodeQuery, SlowDisk};
 use kalda_model::BrokerId;
@@ -60,6 +61,17 @@ pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Valu
         }
     }
     alerts
+}
+
+/// A sentence for each broker that does not allow what the backups or the mirror use, as after its disks were replaced.
+pub(super) async fn refused_locations(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<String> {
+    let results = from_each(brokers, |id| {
+        let admin = admin.clone();
+        async move { admin.query_kalda(id, &Query::RefusedLocations.text()).await }
+    });
+    let refusal = |result: String| serde_json::from_str::<String>(&result).ok();
+    let refusals = results.await.into_values().flatten().filter_map(refusal);
+    refusals.map(|why| format!("the scheduled backups or the mirror cannot run: {why}")).collect()
 }
 
 /// An alert for each slow disk. Every broker knows them, so it does not matter if one cannot respond.

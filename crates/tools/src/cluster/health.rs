@@ -85,7 +85,7 @@ pub(super) fn run(parsed: &Parsed) -> Outcome {
         properties.set("bootstrap.servers", servers);
     }
     let admin = client(parsed, properties.clone(), "adminclient-1")?.admin();
-    let mut disagreements = Vec::new();
+    let (mut disagreements, mut refusals) = (Vec::new(), Vec::new());
     // The report contains what the client would log.
     let silence = tracing::subscriber::set_default(NoSubscriber::default());
     let state = block_on(async {
@@ -94,6 +94,7 @@ pub(super) fn run(parsed: &Parsed) -> Outcome {
             return Ok(state);
         }
         disagreements = super::agreement::disagreements(&admin, &properties, &state).await;
+        refusals = alerts::refused_locations(&admin, &state.brokers).await;
         Ok(ClusterState { silent: voters::silent(&admin).await?, ..state })
     });
     drop(silence);
@@ -104,6 +105,7 @@ pub(super) fn run(parsed: &Parsed) -> Outcome {
     };
     let mut report = HealthReport::of(&state);
     disagreements.into_iter().for_each(|why| report.add(Health::Unavailable, why));
+    refusals.into_iter().for_each(|why| report.add(Health::Degraded, why));
     match format {
         Format::Text => print_line(&report.text(&state))?,
         Format::Data(encoding) => encoding.print(&report.json(&state))?,
