@@ -20,6 +20,8 @@ impl Cluster {
 
     /// Returns when the cleaner has looked at every partition.
     async fn await_cleaner(&self) {
+        // No running backup holds a new topic.
+        self.create("witness", 1, &COMPACTED).await;
         for _ in 0..2 {
             let end = self.offset("witness", OffsetSpec::Latest).await;
             self.compact("witness", "-", end + 1).await;
@@ -44,16 +46,15 @@ impl Cluster {
     }
 }
 
-async fn with_witness(settings: &[(&str, &str)]) -> Cluster {
+async fn with_compacted_topic(settings: &[(&str, &str)]) -> Cluster {
     let cluster = Cluster::start(&[CLEANER, settings].concat()).await;
     cluster.create("t", 1, &COMPACTED).await;
-    cluster.create("witness", 1, &COMPACTED).await;
     cluster
 }
 
 #[tokio::test]
 async fn compaction_stops_at_a_hold_through_a_restart_and_goes_on_when_it_expires() {
-    let mut cluster = with_witness(&[]).await;
+    let mut cluster = with_compacted_topic(&[]).await;
     let id = cluster.admin.describe_topic(&"t".into(), 1).await.unwrap().id;
     let needs = Needs::from([((id, 0), 8)]);
     let mut hold = Hold::new(&cluster.admin, "copier".into(), Hold::LONG);
@@ -71,7 +72,7 @@ async fn compaction_stops_at_a_hold_through_a_restart_and_goes_on_when_it_expire
 #[tokio::test]
 async fn a_backup_has_a_key_that_a_later_transaction_replaces() {
     for (limit_ms, first_offset) in [("86400000", 0), ("0", 1)] {
-        let cluster = with_witness(&[("log.cleaner.hold.max.ms", limit_ms)]).await;
+        let cluster = with_compacted_topic(&[("log.cleaner.hold.max.ms", limit_ms)]).await;
         let bucket = MemoryBucket::new();
         write(&cluster.producer(), "t", "k").await;
         let replace = async {
@@ -108,7 +109,7 @@ async fn a_backup_has_the_commit_after_which_an_application_has_deleted_its_reco
 
 #[tokio::test]
 async fn compaction_waits_for_a_table_and_then_follows_it() {
-    let cluster = with_witness(&[]).await;
+    let cluster = with_compacted_topic(&[]).await;
     let topic = ConfigResource::topic("t");
     cluster.alter(&topic, "iceberg.commit.ms", Some("3600000")).await;
     cluster.alter(&topic, "max.compaction.lag.ms", Some("1")).await;

@@ -18,7 +18,8 @@ async fn a_backup_that_is_interrupted_at_any_step_leaves_one_that_can_be_restore
     let (source, target) = (Cluster::start(&[]).await, Cluster::start(&[]).await);
     let (before, producer) = (MemoryBucket::new(), source.producer());
     for topic in ["t", "u", "v"] {
-        source.create(topic, 1, &[]).await;
+        // With this limit, an emptied partition does not keep its backup.
+        source.create(topic, 1, &[("retention.bytes", "1000000")]).await;
         write(&producer, topic, "a").await;
     }
     source.commit("g", "t", 1).await;

@@ -115,7 +115,9 @@ async fn backups_and_their_key_survive_the_loss_of_the_descriptor() {
 
 #[tokio::test]
 async fn expired_records_leave_a_pack_that_another_topic_uses() {
-    let (cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    let cluster = Cluster::start(&[("log.initial.task.delay.ms", "3600000")]).await;
+    let bucket = MemoryBucket::new();
+    cluster.create("expiring", 1, &[("retention.ms", "1")]).await;
     let noise = (0..9000_u64).map(|it| it.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_string());
     write(&cluster.producer(), "expiring", &noise.collect::<String>()).await;
     write(&cluster.producer(), "t", "a").await;
@@ -128,7 +130,6 @@ async fn expired_records_leave_a_pack_that_another_topic_uses() {
         bucket.objects().values().map(Bytes::len).sum::<usize>()
     };
     assert!(stored_bytes().await > 50_000);
-    cluster.alter(&ConfigResource::topic("expiring"), "retention.ms", Some("1")).await;
     cluster.admin.delete_records(&first("expiring"), 1).await.unwrap();
     assert!(stored_bytes().await < 5_000);
     cluster.restore_as(&bucket, Point::Newest, "copy").await.unwrap();
