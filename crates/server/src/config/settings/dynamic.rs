@@ -36,6 +36,8 @@ pub(crate) struct CleanerSettings {
     pub(crate) map_bytes: usize,
     /// One thread's share of `log.cleaner.io.max.bytes.per.second`.
     pub(crate) bytes_rate_max: f64,
+    /// `log.cleaner.hold.max.ms`.
+    pub(crate) hold_ms_max: i64,
 }
 
 impl DynamicSettings {
@@ -49,6 +51,7 @@ impl DynamicSettings {
             cleaner: CleanerSettings {
                 threads: if from.flag("log.cleaner.enable") { threads } else { 0 },
                 backoff: from.ms("log.cleaner.backoff.ms")?.max(CLEANER_BACKOFF_MIN),
+                hold_ms_max: from.number("log.cleaner.hold.max.ms")?,
                 map_bytes: from.number::<usize>("log.cleaner.dedupe.buffer.size")? / shares,
                 bytes_rate_max: from.parsed::<f64>("log.cleaner.io.max.bytes.per.second")?
                     / shares as f64,

@@ -1,0 +1,73 @@
+//! Responds to the calls with which a copier makes sure that it misses nothing in a topic.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kalda_extensions::calls::copies::Query;
+use kalda_extensions::state::hold::{Hold, NOTE, StoredHold};
+use kalda_metadata::ConfigResource;
+use kalda_model::BrokerId;
+use kalda_moves::query::Consumers;
+use kalda_partitions::hosted::{Count, HostedPartition};
+use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
+use serde_json::json;
+
+use super::dispatch::RequestContext;
+use crate::cluster::notes::Change;
+
+/// The copier's fetches wait behind its call, and must go on without a controller.
+const CONTROLLER_WAIT: Duration = Duration::from_secs(2);
+
+pub(super) async fn serve(cx: &RequestContext, query: Query) -> String {
+    let result = match query {
+        Query::Hold(hold) => json!(store(cx, checked(cx, hold)).await),
+        Query::Compacted(topic) => json!(compacted(cx, &topic).await),
+        Query::Consumers(topic) => json!(consumers(cx, &topic)),
+    };
+    result.to_string()
+}
+
+/// Leaves out the topics that are gone, or that the client may not read.
+fn checked(cx: &RequestContext, mut hold: Hold) -> StoredHold {
+    let (node, access) = (&cx.broker.node, cx.access());
+    let image = node.image();
+    hold.offsets.retain(|id, _| {
+        let topic = id.parse().ok().and_then(|id| image.topics.by_id(id));
+        topic.is_some_and(|topic| access.allows(Operation::Read, ResourceKind::Topic, &topic.name))
+    });
+    let is_broker = access.shows(Operation::ClusterAction, ResourceKind::Cluster, CLUSTER_NAME);
+    let principal = if is_broker { String::new() } else { cx.caller.principal.to_string() };
+    StoredHold { principal, renewed_ms: node.clock.wall_ms().0, hold }
+}
+
+/// False if the controller does not respond, runs Apache Kafka or an earlier release, or has too many holds of the client.
+async fn store(cx: &RequestContext, hold: StoredHold) -> bool {
+    let (resource, text) = (ConfigResource::broker(BrokerId::NONE), hold.text());
+    let fits = i16::try_from(text.len()).is_ok();
+    let noting = cx.broker.cluster.note(&resource, NOTE, Change::Set, text);
+    fits && tokio::time::timeout(CONTROLLER_WAIT, noting).await == Ok(Ok(()))
+}
+
+async fn compacted(cx: &RequestContext, topic: &str) -> BTreeMap<i32, i64> {
+    let mut reached = BTreeMap::new();
+    for partition in hosted(cx, topic) {
+        let offset = cx.broker.replicas.cleaner.reached(&partition).await;
+        reached.extend(offset.map(|offset| (partition.index, offset.0)));
+    }
+    reached
+}
+
+fn consumers(cx: &RequestContext, topic: &str) -> Consumers {
+    let partitions = hosted(cx, topic);
+    Consumers {
+        sent_bytes: partitions.iter().map(|it| it.traffic.values()[Count::BytesOut as usize]).sum(),
+        is_fetched: partitions.iter().any(|it| it.has_parked_consumer())
+            || cx.broker.clients.fetch_sessions.has_waiting_consumer(&partitions),
+    }
+}
+
+fn hosted(cx: &RequestContext, topic: &str) -> Vec<Arc<HostedPartition>> {
+    let id = cx.broker.node.image().topics.by_name(topic).map(|topic| topic.id);
+    id.map(|id| cx.broker.replicas.partitions.of_topic(id)).unwrap_or_default()
+}
