@@ -165,3 +165,57 @@ async fn the_login_of_the_file_is_sent_again_to_a_busy_registry_and_never_shown(
     target.refuses(&copy, "401 Unauthorized");
     assert_eq!(source.join().unwrap(), [true, true]);
 }
+
+/// Responds as Confluent's registry with `FULL_TRANSITIVE` in `:.__GLOBAL:`, `NONE` at the top level, and two versions
+/// in a page.
+fn as_confluent(target: &str) -> (u16, Value) {
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let offset: usize = query.split_once("offset=").map_or(0, |it| it.1.parse().unwrap());
+    let level = |name: &str| json!({ "compatibilityLevel": name });
+    let body = match Vec::from_iter(path.split('/').skip(1))[..] {
+        ["subjects"] => json!([":.team:x", "a"][offset..]),
+        ["subjects", _, "versions"] => json!([1, 2, 3][offset..3.min(offset + 2)]),
+        ["subjects", _, "versions", version] => {
+            let version: usize = version.parse().unwrap();
+            let schema = format!("{:?}", ["int", "long", "float"][version - 1]);
+            json!({"id": version, "version": version, "schema": schema})
+        }
+        ["config"] => level("NONE"),
+        ["config", scope] if query == "defaultToGlobal=true" => {
+            level(if scope == "a" { "NONE" } else { "FULL_TRANSITIVE" })
+        }
+        _ => return (404, Value::Null),
+    };
+    (200, body)
+}
+
+#[tokio::test]
+async fn a_copy_has_all_pages_and_the_levels_in_force() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (url, target) = (listener.local_addr().unwrap(), Registry::start().await);
+    std::thread::spawn(move || {
+        for (number, mut stream) in listener.incoming().map(Result::unwrap).enumerate() {
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+            let has = |line: &str| head.iter().any(|it| it == line);
+            let is_known = has("target-sr-cluster: lsrc-1") && has("confluent-identity-pool-id: p");
+            let (status, body) = match head[0].split(' ').nth(1).unwrap() {
+                _ if number == 0 => (502, Value::Null),
+                path if path.starts_with("/config") && !is_known => (403, Value::Null),
+                path => as_confluent(path),
+            };
+            write!(stream, "HTTP/1.1 {status} X\r\nRetry-After: 0\r\n\r\n{body}").unwrap();
+        }
+    });
+    target.refuses(&format!("schema copy http://{url}"), "hides the settings");
+    assert_eq!(target.versions().await.len(), 6);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "bearer.auth.logical.cluster=lsrc-1\nbearer.auth.identity.pool.id=p")
+        .unwrap();
+    let copy = format!("schema copy http://{url} --source-config {}", file.path().display());
+    target.ok(&copy);
+    assert_eq!(target.ok("schema compatibility :.team:x"), "FULL_TRANSITIVE\n");
+    assert_eq!(target.ok("schema compatibility a"), "NONE\n");
+    target.ok("schema compatibility :.team:x NONE");
+    target.refuses(&format!("{copy} --verify"), "");
+}

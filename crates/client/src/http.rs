@@ -96,6 +96,21 @@ pub async fn get_large(
     send(net, url, tls, large(Request::get("/"), authorization), String::new()).await
 }
 
+/// As [`get_large`], with any headers.
+///
+/// # Errors
+/// As [`get`].
+pub async fn get_with_headers(
+    net: &dyn Net,
+    url: &str,
+    tls: Option<&Arc<ClientConfig>>,
+    headers: &[(&str, String)],
+) -> Result<String, HttpError> {
+    let head = large(Request::get("/"), None);
+    let head = headers.iter().fold(head, |head, (name, value)| head.header(*name, value));
+    send(net, url, tls, head, String::new()).await
+}
+
 /// Posts JSON, for a response like that of [`get_large`].
 ///
 /// # Errors

@@ -35,7 +35,10 @@ const CALLS: [(&str, &str); 13] = [
     ("consumer/mod.rs", "next partitions_of poll"),
     ("consumer/pauses.rs", "list_offsets"),
     ("consumer/share/mod.rs", "close commit poll"),
-    ("http.rs", "get get_large get_with_token post_json post_large post_protobuf request_token"),
+    (
+        "http.rs",
+        "get get_large get_with_headers get_with_token post_json post_large post_protobuf request_token",
+    ),
     ("offset_manager.rs", "close commit committed"),
     ("producer/mod.rs", "close flush instance_id send send_with shutdown"),
     (

@@ -2,7 +2,8 @@
 
 use kalda_client::config::ClientConfig;
 use kalda_client::http::{
-    get, get_large, get_with_token, post_json, post_large, post_protobuf, request_token,
+    get, get_large, get_with_headers, get_with_token, post_json, post_large, post_protobuf,
+    request_token,
 };
 use kalda_client::{Connection, Environment, HostPort, Properties, Result};
 use kalda_protocol::messages::metadata::MetadataRequest;
@@ -60,6 +61,8 @@ async fn requests_over_http() {
     };
     let got = at_each_wait(async || ended(get(net, &url, None).await)).await;
     let large = at_each_wait(async || ended(get_large(net, &url, None, None).await)).await;
+    let with_headers = async || ended(get_with_headers(net, &url, None, &[]).await);
+    assert_eq!(at_each_wait(with_headers).await, large);
     let with_token = at_each_wait(async || ended(get_with_token(net, &url, None, "t").await)).await;
     let posted = async || ended(post_json(net, &url, None, "{}".to_owned()).await);
     let posted = at_each_wait(posted).await;

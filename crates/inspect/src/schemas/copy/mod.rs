@@ -17,6 +17,9 @@ use super::SchemaError;
 pub use other::{Listing, OtherRegistry};
 use target::{Model, Target};
 
+/// The name of the compatibility level in a response.
+const LEVEL: &str = "compatibilityLevel";
+
 /// What a copy would do.
 #[derive(Debug, Default)]
 pub struct Plan {
@@ -28,6 +31,8 @@ pub struct Plan {
     pub conflicts: Vec<String>,
     /// What differs and does not prevent the copy.
     pub notes: Vec<String>,
+    /// The compatibility levels that differ, or may differ, even after the copy.
+    other_levels: Vec<String>,
 }
 
 /// One `PUT` to the target. Its text names what it copies.
@@ -53,7 +58,17 @@ impl Plan {
         let mut plan = Self { versions, notes, ..Self::default() };
         plan.add_versions(&source.versions, &mut model);
         for step in &source.settings {
-            plan.add_settings(step, target.settings(&step.scope).await?, &mut model);
+            let present = target.settings(&step.scope).await?;
+            let step = plan.with_inherited(step, source, present.as_ref());
+            plan.add_settings(&step, present, &mut model);
+        }
+        if let Some(first) = source.hidden.first() {
+            let (first, more) = (name(first), source.hidden.len() - 1);
+            let text = format!(
+                "The source hides the settings of {first} and of {more} more from this login, so they are not copied"
+            );
+            plan.notes.push(text.clone());
+            plan.other_levels.push(text);
         }
         let known = BTreeSet::from_iter(source.versions.iter().map(|it| (&it.scope, it.version)));
         let subjects = BTreeSet::from_iter(known.iter().map(|it| it.0));
@@ -102,7 +117,7 @@ impl Plan {
     #[must_use]
     pub fn differences(&self) -> Vec<String> {
         let missing = self.steps.iter().map(|step| format!("this cluster lacks {step}"));
-        self.conflicts.iter().cloned().chain(missing).collect()
+        self.conflicts.iter().chain(&self.other_levels).cloned().chain(missing).collect()
     }
 
     fn add_versions(&mut self, versions: &[Step], model: &mut Model) {
@@ -131,6 +146,26 @@ impl Plan {
         }
     }
 
+    /// The step that gives the subjects of a context the level that they inherit in the source.
+    fn with_inherited(&mut self, step: &Step, source: &Listing, present: Option<&Value>) -> Step {
+        let (scope, top) = (step.scope.as_str(), source.inherited.get(""));
+        let Some(inherited) = source.inherited.get(context_of(scope)) else { return step.clone() };
+        let differs = |other: &Value| other[LEVEL] != inherited[LEVEL];
+        if scope == context_of(scope) {
+            let otherwise = Some(&step.body).filter(|it| !it.is_null()).or(present).or(top);
+            if scope.is_empty() || otherwise.is_none_or(differs) {
+                return Step::settings(scope, inherited.clone());
+            }
+        } else if let Some(present) = present.filter(|it| step.body.is_null() && differs(it)) {
+            let [here, there] =
+                [present, inherited].map(|it| it[LEVEL].as_str().unwrap_or_default());
+            self.other_levels.push(format!(
+                "{scope} has the compatibility {here} here, and {there} in the source"
+            ));
+        }
+        step.clone()
+    }
+
     /// Settings that only the target has stay.
     fn add_settings(&mut self, step: &Step, present: Option<Value>, model: &mut Model) {
         if step.body.is_null() {
@@ -149,7 +184,7 @@ impl Plan {
 impl Step {
     fn settings(scope: &str, mut body: Value) -> Self {
         // GET and PUT have different names for the level.
-        if let Some(level) = body.get("compatibilityLevel").cloned() {
+        if let Some(level) = body.get(LEVEL).cloned() {
             body["compatibility"] = level;
         }
         Self { scope: scope.to_owned(), version: None, body }
@@ -177,6 +212,11 @@ impl fmt::Display for Step {
 
 fn name(scope: &str) -> &str {
     if scope.is_empty() { "the registry" } else { scope }
+}
+
+/// Such as `:.team:`. It is empty for the default context.
+fn context_of(scope: &str) -> &str {
+    scope.strip_prefix(":.").and_then(|it| it.find(':')).map_or("", |at| &scope[..at + 3])
 }
 
 fn path_of(kind: &str, scope: &str) -> String {
