@@ -20,6 +20,7 @@ mod kill;
 mod losses;
 mod nouns;
 mod records;
+mod refusals;
 mod released;
 mod schema_copies;
 mod secured_cluster;

@@ -438,14 +438,24 @@ async fn an_erasure_names_the_dead_letters_with_its_records() {
         );
         run(&broker, &format!("produce -t dlq.t -K: {about}"), letter).unwrap();
     }
-    let report = run(&broker, "topic erase -t t --key anna", "").unwrap();
+    let erase = |line: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
+        let output = command
+            .args(line.split(' '))
+            .args(["-b", &broker.bootstrap_servers()])
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(4));
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let report = erase("topic erase -t t --key anna");
     assert!(
         report.ends_with(
             "too:\n            kalda topic erase --topic dlq.t --partition 0 --offset 1\n"
         ),
         "{report}"
     );
-    let report = run(&broker, "topic erase -t t --partition 0 --offset 1 --json", "").unwrap();
+    let report = erase("topic erase -t t --partition 0 --offset 1 --json");
     let named = serde_json::json!([{"topic": "dlq.t", "partition": 0, "offset": 2}]);
     assert_eq!(serde_json::from_str::<Value>(&report).unwrap()["deadLetters"], named);
 }

@@ -530,7 +530,7 @@ async fn an_erasure_names_the_objects_that_stay_and_no_recovery_undoes_it() {
     rig.ok("diskless convert --topic t");
     rig.expect(
         "topic erase --topic t --key anna",
-        0,
+        4,
         "objects that it shared with other diskless topics",
     );
     rig.ok("configs --alter --topic t --add-config diskless.enable=true");

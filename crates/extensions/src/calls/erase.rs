@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 
 /// All queries begin with this.
 pub const PREFIX: &str = "erase ";
+/// A value of [`ErasurePlace::unreached`] that every erasure after a claim has, even if no such object is left.
+pub const BEFORE_CLAIM: &str = "objects from before this cluster took the store, which `kalda store check` lists as foreign, unlisted or orphans";
 
 /// A query about one topic.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

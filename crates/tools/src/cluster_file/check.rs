@@ -15,7 +15,7 @@ use super::plan::{Action, Change, Plan};
 use super::problems::PROBLEMS_MAX;
 use super::replicas::resized;
 use super::state::{DEFAULT, PARTITIONS, REPLICAS, Rule, Subject, Wanted, is_temporary};
-use super::{rules, views};
+use super::{rules, totals, views};
 use crate::topic::VIEW_SOURCE;
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -59,6 +59,10 @@ pub(super) async fn problems(
                 return Ok(problems);
             }
         }
+    }
+    if problems.is_empty() && plan.changes.len() > 1 {
+        let exceeded = totals::exceeded(&current.admin, plan).await?;
+        problems.extend(exceeded.map(|(subject, why)| wanted.locate(subject, &why)));
     }
     Ok(problems)
 }

@@ -19,5 +19,6 @@ mod rules;
 mod state;
 #[cfg(test)]
 mod tests;
+mod totals;
 mod views;
 mod write;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kalda_client::{Admin, Client};
 use kalda_env::OsRng;
+use kalda_extensions::calls::erase::BEFORE_CLAIM;
 use kalda_inspect::find::CONSUMER;
 use kalda_moves::erase::{
     self, ErasurePlace, ErasureReport, ErasureTarget, Kind, Order, SetAside, Wanted,
@@ -21,6 +22,7 @@ use crate::consume::{KEY_HEX, key_of};
 use crate::failure::{Failure, Outcome};
 use crate::options::{Arg, BROKERS, Commands, Grammar, PROFILE, Parsed, SETTINGS, Show};
 use crate::output::{complain, print_line};
+use crate::restore::INCOMPLETE;
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
@@ -108,6 +110,7 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
         if parsed.has("remove-set-aside") {
             order.set_aside = SetAside::Remove;
         }
+        preview::check(client, topic, wanted).await?;
         if !preview::goes_on(client, parsed, (topic, key.as_deref()), &order).await? {
             return Ok(());
         }
@@ -116,6 +119,7 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
         complain!("{topic} has no open erasure.");
     }
     let deadline = limit.map(|limit| Instant::now() + limit);
+    let mut outcome = Ok(());
     for order in orders {
         let mut report = ErasureReport::new(topic, order);
         follow(admin, &mut report, deadline).await?;
@@ -123,11 +127,20 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
         // The order goes last, so that an interruption loses no report.
         print_line(&match parsed.has("json") {
             true => to_json(&report, &letters).to_string(),
-            false => text(&report) + &String::from_iter(letters.iter().map(letters_text)),
+            false => text(&report, &letters) + &String::from_iter(letters.iter().map(letters_text)),
         })?;
         erase::close(admin, topic, report.order.id).await?;
+        if copies_remain(&report, &letters) {
+            outcome = Err(Failure::Code(INCOMPLETE));
+        }
     }
-    Ok(())
+    outcome
+}
+
+/// Whether the cluster knows of copies that the erasure has not reached.
+fn copies_remain(report: &ErasureReport, letters: &[Letters]) -> bool {
+    letters.iter().any(|it| it.found.is_ok())
+        || report.places.iter().any(|(_, it)| !["", BEFORE_CLAIM].contains(&&*it.unreached))
 }
 
 async fn follow(admin: &Admin, report: &mut ErasureReport, deadline: Option<Instant>) -> Outcome {
@@ -178,7 +191,8 @@ fn completed_ms(report: &ErasureReport) -> i64 {
     report.places.iter().filter_map(|(_, place)| place.done_ms).fold(report.order.time_ms, i64::max)
 }
 
-fn text(report: &ErasureReport) -> String {
+fn text(report: &ErasureReport, letters: &[Letters]) -> String {
+    let end = if copies_remain(report, letters) { "Incomplete:" } else { "Complete:  " };
     let order = &report.order;
     let mut lines = vec![
         format!("Erasure:    {:016x}", order.id),
@@ -186,7 +200,7 @@ fn text(report: &ErasureReport) -> String {
         format!("Records:    {}", subject(order)),
         format!("Ordered by: {}", order.by.escape_debug()),
         format!("Ordered:    {}", time(order.time_ms)),
-        format!("Complete:   {}", time(completed_ms(report))),
+        format!("{end} {}", time(completed_ms(report))),
     ];
     let mut unchanged: BTreeMap<Kind, usize> = BTreeMap::new();
     for (broker, place) in &report.places {
@@ -278,6 +292,7 @@ fn to_json(report: &ErasureReport, letters: &[Letters]) -> Value {
         "orderedBy": report.order.by,
         "ordered": time(report.order.time_ms),
         "complete": time(completed_ms(report)),
+        "copiesRemain": copies_remain(report, letters),
         "places": report.places.iter().map(place).collect::<Vec<_>>(),
         "unchecked": unreached(report),
         "deadLetters": letters.iter().flat_map(of_topic).collect::<Vec<_>>(),

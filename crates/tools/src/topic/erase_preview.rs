@@ -1,16 +1,85 @@
-//! Shows what `topic erase` would remove, and asks a person before it does.
+//! Checks and shows what `topic erase` would remove, and asks a person before it does.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 
-use kalda_client::{Client, OffsetSpec, TopicPartition};
+use kalda_client::{Client, ErrorCode, OffsetSpec, TopicPartition};
+use kalda_extensions::conflicts::{Feature, Verdict, verdict};
 use kalda_inspect::find::{KeyReader, Ranges};
-use kalda_moves::erase::Order;
+use kalda_moves::erase::{Order, Wanted};
+use kalda_moves::kinds;
 use serde_json::json;
 
 use crate::failure::{Blame, Failure, Outcome};
+use crate::offset_range::{OffsetRange, Selection, Start};
 use crate::options::Parsed;
 use crate::output::{complain, is_agreed, print_line};
+
+/// Refuses what the controller would refuse, and an erasure that would make an older value current.
+pub(super) async fn check(client: &Client, topic: &str, wanted: Wanted<'_>) -> Outcome {
+    let kind = kinds::of(&client.admin(), topic).await?;
+    // A view comes first, because it also has the features of its source.
+    for has in [Feature::View].into_iter().chain(Feature::ALL).filter(|it| kind.has(*it)) {
+        if let Verdict::Refused(why) = verdict(has, Feature::Erasure) {
+            let why = why
+                .replace("{topic}", topic)
+                .replace("{source}", kind.view().0.unwrap_or_default());
+            return Err(kalda_moves::Error::Refused(why).into());
+        }
+    }
+    let Wanted::Record { partition, offset } = wanted else { return Ok(()) };
+    let mut is_checked = kind.is_known();
+    if kind.has(Feature::Compaction) {
+        match revived(client, topic, partition, offset).await {
+            Err(Failure::Client(it)) if it.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+                is_checked = false
+            }
+            Err(other) => return Err(other),
+            Ok(None) => {}
+            Ok(Some(older)) => {
+                return Err(Failure::Message(format!(
+                    "Nothing was erased, because the older value at offset {older} would become the current one of its key. Erase with --key, or first write a new value or a tombstone"
+                )));
+            }
+        }
+    }
+    if !is_checked {
+        complain!(
+            "If {topic} is compacted, an older value of the key can become current. A check needs Read and DescribeConfigs."
+        );
+    }
+    Ok(())
+}
+
+/// The offset of the value that only the record at `offset` replaces.
+async fn revived(
+    client: &Client,
+    topic: &str,
+    partition: i32,
+    offset: i64,
+) -> Outcome<Option<i64>> {
+    let from = |start| Selection {
+        topic: topic.to_owned(),
+        partition: Some(partition),
+        start,
+        end: Some(OffsetSpec::Latest),
+    };
+    let (mut range, mut key) =
+        (OffsetRange::open(client, &from(Start::Offset(offset))).await?, None);
+    range.end_before(offset + 1);
+    while let Some(records) = range.next().await? {
+        key = key.or(records.into_iter().find(|it| it.offset.0 == offset).and_then(|it| it.key));
+    }
+    let Some(key) = key else { return Ok(None) };
+    let (consumer, ranges) =
+        OffsetRange::open(client, &from(Start::At(OffsetSpec::Earliest))).await?.into_parts();
+    let mut reader = KeyReader::new(&client.admin(), consumer, topic, &key).await?;
+    let mut last = reader.last(ranges, 2, usize::MAX).await?;
+    last.sort_by_key(|it| it.offset);
+    let [older, newest] = &last[..] else { return Ok(None) };
+    let changes = older.value.is_some() && older.value != newest.value;
+    Ok((newest.offset.0 == offset && changes).then_some(older.offset.0))
+}
 
 /// Whether to place the order. A script without `--dry-run` reads nothing here, so it needs no right to read.
 pub(super) async fn goes_on(

@@ -12,6 +12,7 @@ mod line;
 mod placement;
 mod replica;
 mod resend;
+mod resent;
 mod settings;
 mod target;
 

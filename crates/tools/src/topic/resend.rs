@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use kalda_client::admin::{Operation, ResourceKind};
 use kalda_client::{Client, ConsumedRecord, OffsetSpec, Properties, Record};
 use kalda_inspect::RecordFilter;
 use kalda_inspect::find::{CONSUMER, KeyReader};
@@ -12,6 +13,7 @@ use kalda_moves::shrink::Partitioner;
 use serde_json::json;
 
 use super::placement::usual_hash;
+use super::resent::Resent;
 use crate::call::Call;
 use crate::connect::{block_on, client, gather};
 use crate::consume::{KEY_HEX, key_of, last_of};
@@ -28,6 +30,7 @@ const TOOL: Commands = Commands {
             BROKERS,
             SETTINGS,
             PROFILE,
+            ("again", Arg::None, "Also send the copies that the target has already.", Show::Yes),
             ("dry-run", Arg::None, "Print the copies as JSON, and send nothing.", Show::Yes),
             ("key", Arg::Text("key"), "Select the records with this key.", Show::Yes),
             KEY_HEX,
@@ -55,6 +58,12 @@ const TOOL: Commands = Commands {
                 "partitioner",
                 Arg::Text("name"),
                 "How copies with a new topic or key get their partition: murmur2 (Java), crc32 (librdkafka) or fnv1a (Sarama). (default: found out from the records)",
+                Show::Yes,
+            ),
+            (
+                "resume",
+                Arg::None,
+                "Search the whole target for the copies that it has already, not only its end.",
                 Show::Yes,
             ),
             (
@@ -96,6 +105,7 @@ struct Sender<'a> {
     placement: Option<(Partitioner, usize)>,
     /// `None` in a dry run.
     outbox: Option<Outbox>,
+    resent: Resent,
     count: u64,
 }
 
@@ -115,6 +125,7 @@ pub(super) fn run(call: &Call) -> Outcome {
     }
     TOOL.grammar.forbid(&parsed, "tombstone", &["set-value"])?;
     TOOL.grammar.forbid(&parsed, "last", &["match"])?;
+    TOOL.grammar.forbid(&parsed, "again", &["resume"])?;
     let mut properties = Properties::default();
     properties.set("isolation.level", "read_committed");
     properties.set("max.request.size", super::REQUEST_BYTES_MAX);
@@ -135,6 +146,19 @@ async fn resend(client: &Client, parsed: &Parsed) -> Outcome {
     range.end_before(sender.offsets.end);
     sender.placement = placement(client, parsed, [sender.to, topic]).await?;
     sender.encode_edits(parsed).await?;
+    if parsed.has("dry-run")
+        && !client
+            .admin()
+            .allowed_operations(ResourceKind::Topic, sender.to)
+            .await?
+            .contains(&Operation::Write)
+    {
+        return Err(Failure::Message(format!(
+            "This needs the right Write on the topic {}",
+            sender.to
+        )));
+    }
+    sender.resent = Resent::find(client, parsed, sender.to).await?;
     match key {
         None => {
             while let Some(records) = range.next().await? {
@@ -204,6 +228,7 @@ impl<'a> Sender<'a> {
             },
             placement: None,
             outbox: if parsed.has("dry-run") { None } else { Some(Outbox::new(client)?) },
+            resent: Resent::default(),
             count: 0,
         })
     }
@@ -238,7 +263,13 @@ impl<'a> Sender<'a> {
             self.filter.retain(&mut records, &self.schemas).await;
         }
         for original in records {
+            if self.resent.is_skipped_copy(&original) {
+                continue;
+            }
             let mut copy = self.edits.copy(original, self.to);
+            if self.resent.skips(&copy) {
+                continue;
+            }
             if let Some((hash, count)) = self.placement.filter(|_| copy.partition.is_none()) {
                 copy.partition = hash.place(copy.key.as_deref(), count).map(|at| at as i32);
             }
@@ -252,7 +283,16 @@ impl<'a> Sender<'a> {
     }
 
     async fn finish(self) -> Outcome {
-        let Self { to, count, outbox, .. } = self;
+        let Self { to, count, outbox, resent, .. } = self;
+        let present = format!(
+            "{to} has {} of the copies already; --again sends them once more",
+            resent.skipped()
+        );
+        match (count, resent.skipped()) {
+            (_, 0) => {}
+            (0, _) => return Err(Failure::Message(format!("Nothing was sent: {present}"))),
+            _ => complain!("{present}"),
+        }
         if count == 0 {
             return Err(Failure::Message("No committed record matches. Nothing was sent".into()));
         }

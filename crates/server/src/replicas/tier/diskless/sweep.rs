@@ -180,10 +180,7 @@ impl Tier {
                 inventory.may_share(topic),
                 "objects that it shared with other diskless topics, until their records expire",
             ),
-            (
-                self.ownership.was_claimed(),
-                "objects from before this cluster took the store, which `kalda store check` lists as foreign, unlisted or orphans",
-            ),
+            (self.ownership.was_claimed(), kalda_extensions::calls::erase::BEFORE_CLAIM),
         ];
         if let Some(first) = places.first_mut() {
             first.unreached =

@@ -1,0 +1,58 @@
+//! Commands that refuse before they would revive a value, double records, or apply half of a plan.
+
+use kalda_testing::Broker;
+
+use crate::records::run;
+
+#[track_caller]
+fn refuses(broker: &Broker, line: &str, input: &str, words: &str) {
+    let error = run(broker, line, input).expect_err(line);
+    assert!(error.contains(words), "{error}");
+}
+
+#[tokio::test]
+async fn an_erasure_makes_no_older_value_current() {
+    let broker = Broker::start().await;
+    run(&broker, "topic create t --config cleanup.policy=compact", "").unwrap();
+    run(&broker, "produce -t t -K:", "anna:1\nanna:2\nanna:3\nbob:4\n").unwrap();
+    for more in ["", " --dry-run"] {
+        refuses(
+            &broker,
+            &format!("topic erase -t t --partition 0 --offset 2{more}"),
+            "",
+            "older value at offset 1",
+        );
+    }
+    for offset in [1, 3] {
+        run(&broker, &format!("topic erase -t t --partition 0 --offset {offset}"), "").unwrap();
+    }
+    assert_eq!(run(&broker, "consume -t t -e -q", "").unwrap(), "1\n3\n");
+    run(&broker, "topic create v --config view.source=t", "").unwrap();
+    refuses(&broker, "topic erase -t v --key anna --dry-run", "", "Erase them from 't'");
+}
+
+#[tokio::test]
+async fn a_repeated_resend_sends_only_what_is_missing() {
+    let broker = Broker::start().await;
+    run(&broker, "produce -t t -K:", "k:a\nk:b\n").unwrap();
+    let first = "topic resend -t t --partition 0 --offset 0";
+    run(&broker, first, "").unwrap();
+    run(&broker, "topic resend -t t --key k", "").unwrap();
+    refuses(&broker, "topic resend -t t --key k", "", "2 of the copies already");
+    run(&broker, &format!("{first} --set-value c"), "").unwrap();
+    run(&broker, &format!("{first} --again"), "").unwrap();
+    assert_eq!(run(&broker, "consume -t t -e -q", "").unwrap(), "a\nb\na\nb\nc\na\n");
+    run(&broker, "produce -t t", &"x\n".repeat(1000)).unwrap();
+    refuses(&broker, &format!("{first} --resume"), "", "1 of the copies already");
+}
+
+#[tokio::test]
+async fn a_plan_whose_changes_exceed_a_total_together_changes_nothing() {
+    let broker = Broker::start().await;
+    let file = |a, b| format!("topics:\n  s.a: {{partitions: {a}}}\n  s.b: {{partitions: {b}}}\n");
+    run(&broker, "apply -f -", &(file(1, 1) + "topic-rules:\n  s.: {max-partitions: 4}\n"))
+        .unwrap();
+    refuses(&broker, "apply -f - --plan", &file(3, 2), "max-partitions=4");
+    refuses(&broker, "apply -f -", &file(3, 2), "Nothing was changed");
+    run(&broker, "apply -f -", &file(2, 2)).unwrap();
+}

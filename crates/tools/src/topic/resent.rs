@@ -1,0 +1,110 @@
+//! Finds the copies that an earlier `topic resend` has sent, so that a repeated command does not double them.
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use bytes::Bytes;
+use kalda_client::{Client, ConsumedRecord, ErrorCode, OffsetSpec, Record};
+use kalda_inspect::resend::ORIGIN;
+
+use crate::failure::{Failure, Outcome};
+use crate::offset_range::{OffsetRange, Selection, Start};
+use crate::options::Parsed;
+use crate::output::complain;
+
+/// Without `--resume`, so many of the last offsets of each partition are searched first.
+const RECENT_OFFSETS: i64 = 1000;
+/// The search goes this many times further back for as long as it finds more copies.
+const GROWTH: i64 = 8;
+
+/// The copies in the target, each as a digest.
+#[derive(Default)]
+pub(super) struct Resent {
+    present: BTreeSet<u64>,
+    /// Those that this command would have sent.
+    skipped: BTreeSet<u64>,
+}
+
+impl Resent {
+    pub(super) async fn find(client: &Client, parsed: &Parsed, topic: &str) -> Outcome<Self> {
+        let present = if parsed.has("again") {
+            BTreeSet::new()
+        } else if parsed.has("resume") {
+            search(client, topic, Start::At(OffsetSpec::Earliest)).await?
+        } else {
+            match recent(client, topic).await {
+                Err(Failure::Client(it))
+                    if it.code() == Some(ErrorCode::TopicAuthorizationFailed) =>
+                {
+                    complain!(
+                        "Without Read on {topic}, copies that were sent before are sent again."
+                    );
+                    BTreeSet::new()
+                }
+                found => found?,
+            }
+        };
+        Ok(Self { present, skipped: BTreeSet::new() })
+    }
+
+    /// Whether the target has this copy.
+    pub(super) fn skips(&mut self, copy: &Record) -> bool {
+        let headers = copy.headers.iter().map(|(name, it)| (name.as_bytes(), it));
+        let found = self.present.get(&digest([&copy.key, &copy.value], headers));
+        self.skipped.extend(found);
+        found.is_some()
+    }
+
+    /// In the topic of its original, a copy matches the same selection.
+    pub(super) fn is_skipped_copy(&self, record: &ConsumedRecord) -> bool {
+        digest_of_copy(record).is_some_and(|it| self.skipped.contains(&it))
+    }
+
+    pub(super) fn skipped(&self) -> usize {
+        self.skipped.len()
+    }
+}
+
+async fn recent(client: &Client, topic: &str) -> Outcome<BTreeSet<u64>> {
+    let (mut offsets, mut count) = (RECENT_OFFSETS, 0);
+    loop {
+        let found = search(client, topic, Start::BeforeEnd(offsets)).await?;
+        match offsets.checked_mul(GROWTH).filter(|_| found.len() > count) {
+            Some(more) => (offsets, count) = (more, found.len()),
+            None => return Ok(found),
+        }
+    }
+}
+
+async fn search(client: &Client, topic: &str, start: Start) -> Outcome<BTreeSet<u64>> {
+    let selection = Selection {
+        topic: topic.to_owned(),
+        partition: None,
+        start,
+        end: Some(OffsetSpec::Latest),
+    };
+    let (mut range, mut found) = (OffsetRange::open(client, &selection).await?, BTreeSet::new());
+    while let Some(records) = range.next().await? {
+        found.extend(records.iter().filter_map(digest_of_copy));
+    }
+    Ok(found)
+}
+
+fn digest_of_copy(record: &ConsumedRecord) -> Option<u64> {
+    let is_copy = record.headers.last().is_some_and(|(name, _)| name == ORIGIN);
+    is_copy.then(|| {
+        digest(
+            [&record.key, &record.value],
+            record.headers.iter().map(|(name, it)| (&name[..], it)),
+        )
+    })
+}
+
+fn digest<'a>(
+    data: [&Option<Bytes>; 2],
+    headers: impl Iterator<Item = (&'a [u8], &'a Option<Bytes>)>,
+) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (data, Vec::from_iter(headers)).hash(&mut hasher);
+    hasher.finish()
+}
