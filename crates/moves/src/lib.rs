@@ -22,6 +22,7 @@ mod manifest;
 mod meter;
 pub mod mirror;
 mod owner;
+mod producer_ids;
 pub mod query;
 mod repository;
 mod restore;

@@ -5,6 +5,10 @@ use serde::{Deserialize, Serialize};
 /// All queries begin with this.
 pub const PREFIX: &str = "backup ";
 
+/// A broker drops its unused producer ids when the cluster's next id is this far above them. So after a
+/// [`Query::Reserve`] of as many, no broker gives out a lower id.
+pub const PRODUCER_ID_GAP: i64 = 1 << 24;
+
 /// A query.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Query {

@@ -14,7 +14,7 @@ use kalda_records::{BatchView, Producer, with_producer};
 use crate::Result;
 use crate::error::refuse;
 use crate::manifest::PRODUCER_BLOCK;
-use crate::query::{self, Query};
+use crate::producer_ids;
 
 pub(super) struct ProducerIds {
     /// The blocks of ids in the backup, in order.
@@ -30,19 +30,16 @@ impl ProducerIds {
 
     pub(super) async fn reserve(admin: &Admin, blocks: BTreeSet<i64>) -> Result<Self> {
         let Some((&lowest, &highest)) = blocks.first().zip(blocks.last()) else {
+            producer_ids::retire(admin, 0).await?;
             return Ok(Self::new(blocks, None));
         };
         let reserve = async |first, blocks: i64| {
-            let query = Query::Reserve { first, count: blocks.saturating_mul(PRODUCER_BLOCK) };
-            match query::ask_any::<Option<i64>>(admin, query).await? {
-                Some(reserved) => Ok(reserved),
-                None => refuse("a restore needs brokers with this release of Kalda or a later one"),
-            }
+            producer_ids::reserve(admin, first, blocks.saturating_mul(PRODUCER_BLOCK)).await
         };
-        if reserve(Some(lowest.saturating_mul(PRODUCER_BLOCK)), highest - lowest + 1)
-            .await?
-            .is_some()
-        {
+        let kept =
+            reserve(Some(lowest.saturating_mul(PRODUCER_BLOCK)), highest - lowest + 1).await?;
+        producer_ids::retire(admin, highest.saturating_mul(PRODUCER_BLOCK)).await?;
+        if kept.is_some() {
             return Ok(Self::new(blocks, None));
         }
         match reserve(None, blocks.len() as i64).await? {

@@ -17,7 +17,6 @@ use tokio::time::Instant;
 
 use super::Seen;
 use crate::error::{refuse, waiting_for};
-use crate::query::{self, Query};
 use crate::retries::Retries;
 use crate::{Error, Notes, Result, Selection};
 
@@ -124,13 +123,8 @@ impl Recovery {
             return refuse(problem);
         }
         // Producers of the lost cluster may still run, so new ones get higher ids.
-        if let Some(highest) = self.partitions.iter().filter_map(|it| it.producer_max).max() {
-            query::ask_any::<Option<i64>>(
-                admin,
-                Query::Reserve { first: None, count: highest + 1 },
-            )
-            .await?;
-        }
+        let highest = self.partitions.iter().filter_map(|it| it.producer_max).max();
+        crate::producer_ids::retire(admin, highest.unwrap_or(0)).await?;
         for (topic, _) in self.topics.iter().filter(|it| !self.begun.contains(&it.0.name)) {
             admin.create_topic(topic, false).await.map_err(Error::about(&topic.name))?;
         }

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_extensions::calls::backup::PRODUCER_ID_GAP;
 use kalda_model::ProducerId;
 use kalda_net::task::spawn_local;
 use kalda_protocol::ErrorCode;
@@ -40,6 +41,11 @@ struct Stock {
 }
 
 impl Stock {
+    /// After a mirror or a restore has reserved ids, producers of its source may come with the lower ones.
+    fn drop_retired(&mut self, next_of_cluster: i64) {
+        self.blocks.retain(|block| next_of_cluster - block.end < PRODUCER_ID_GAP);
+    }
+
     fn take(&mut self) -> Option<ProducerId> {
         let id = self.blocks.iter_mut().find_map(Iterator::next);
         self.blocks.retain(|block| !block.is_empty());
@@ -78,6 +84,7 @@ impl ProducerIds {
             filled.as_mut().enable();
             let (taken, is_due) = {
                 let mut stock = self.stock.lock();
+                stock.drop_retired(coordinators.node.image().next_producer_id);
                 (stock.take(), stock.begin_request())
             };
             if is_due {
