@@ -414,6 +414,10 @@ impl Controller<'_> {
             let text = "The topic has too many open erasures, or too many partitions for one.";
             return Err(Refusal::new(ErrorCode::InvalidConfig, text));
         }
+        if is_of_backup_or_mirror(key.name) && i16::try_from(value.len()).is_err() {
+            let text = format!("The value of {} is too long.", key.name);
+            return Err(Refusal::new(ErrorCode::InvalidRequest, text));
+        }
         let mut entries = value.split(',').map(str::trim);
         if key.kind == ConfigType::List && !value.is_empty() && entries.any(str::is_empty) {
             let text = format!("Configuration '{}' values must not be empty.", key.name);

@@ -1,6 +1,8 @@
 //! Sends the queries of backups, mirrors and shrinks, and has their results. Apache Kafka and earlier releases
 //! return nothing.
 
+use std::collections::BTreeMap;
+
 use kalda_client::{Admin, BrokerId};
 pub use kalda_extensions::calls::backup::Query;
 use serde::de::DeserializeOwned;
@@ -15,6 +17,12 @@ pub struct Facts {
     pub now_ms: i64,
     /// The number of topics that the client may not describe.
     pub hidden_topics: usize,
+    /// The same without the brokers' own topics. Earlier releases do not tell it.
+    #[serde(default)]
+    pub hidden_user_topics: Option<usize>,
+    /// The topics that have or have had an erasure, each with a number that changes with the next one.
+    #[serde(default)]
+    pub erasures: BTreeMap<String, i64>,
     /// Its scheduled backups.
     pub schedule: Schedule,
     /// No producer of the cluster has this id or a higher one. Earlier releases do not tell it.

@@ -17,11 +17,12 @@ use crate::connect::{admin_client, block_on, client_of, gather};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{Arg, BROKERS, CommandLine, Format, Grammar, PROFILE, Parsed, SETTINGS, Show};
 use crate::output::complain;
+use crate::restore::INCOMPLETE;
 use crate::table::render;
 use crate::with_schema::other_registry;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "usage: kalda mirror start|status|verify|switch OPTIONS\n\nThe cluster at --bootstrap-server copies another one, and keeps the offsets of records and groups.\n\n  start   checks both clusters, and lets the brokers follow --source\n  status  shows the lag of each topic, and what is not copied\n  verify  reads both clusters and compares them\n  switch  waits for the last records and offsets, and lets clients continue here\n\nExample: kalda mirror start --source old1:9092\n",
+    about: "usage: kalda mirror start|status|verify|switch|accept OPTIONS\n\nThe cluster at --bootstrap-server copies another one, and keeps the offsets of records and groups.\n\n  start   checks both clusters, and lets the brokers follow --source\n  status  shows the lag of each topic, and what is not copied\n  verify  reads both clusters and compares them\n  switch  waits for the last records and offsets, and lets clients continue here\n  accept  ends the reports of lost records, and follows a source that was recovered\n\nExample: kalda mirror start --source old1:9092\n",
     options: &[
         BROKERS,
         SETTINGS,
@@ -84,7 +85,7 @@ const GRAMMAR: Grammar = Grammar {
     ],
 };
 
-const COMMANDS: &[&str] = &["start", "status", "verify", "switch"];
+const COMMANDS: &[&str] = &["start", "status", "verify", "switch", "accept"];
 /// The commands of each option that not all of them have.
 const USES: &[(&[&str], &[&str])] = &[
     (&["source", "source-registry", "exclude", "skip"], &["start"]),
@@ -102,8 +103,9 @@ pub fn run(call: &Call) -> Outcome {
     let mut call = call.clone();
     let command = GRAMMAR.take_command(COMMANDS, &mut call.args)?;
     let CommandLine::Run(parsed) = GRAMMAR.parse(&call)? else { return Ok(()) };
-    let command = command
-        .ok_or_else(|| Failure::usage("Name a command: start, status, verify or switch."))?;
+    let command = command.ok_or_else(|| {
+        Failure::usage("Name a command: start, status, verify, switch or accept.")
+    })?;
     let format = Format::of(&parsed)?;
     GRAMMAR.require(&parsed, &["bootstrap-server"])?;
     let unused = USES.iter().filter(|(_, commands)| !commands.contains(&command.as_str()));
@@ -116,6 +118,7 @@ pub fn run(call: &Call) -> Outcome {
             "start" => start(&target, &parsed, format).await,
             "status" => show(&mirror::status(&target).await?, format),
             "verify" => verify(&target, &parsed, format).await,
+            "accept" => accept(&target, format).await,
             _ => switch(&target, &parsed, format).await,
         }
     })
@@ -246,13 +249,28 @@ fn show(status: &Status, format: Format) -> Outcome {
     if problems.is_empty() { Ok(()) } else { Err(Failure::Reported(Blame::Refused)) }
 }
 
+async fn accept(target: &Admin, format: Format) -> Outcome {
+    let accepted = mirror::accept(target).await?;
+    // The brokers report a problem until their next round.
+    let deadline = tokio::time::Instant::now() + START_WAIT;
+    let is_accepted = |it: &mirror::Problem| accepted.iter().any(|text| it.text.starts_with(text));
+    while mirror::status(target).await?.survey.problems.iter().any(is_accepted)
+        && tokio::time::Instant::now() < deadline
+    {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    let mut lines = Vec::from_iter(accepted.iter().map(|it| format!("Accepted: {it}.")));
+    lines.extend(accepted.is_empty().then(|| "There is nothing to accept.".to_owned()));
+    print(format, &lines.join("\n"), &json!({"accepted": accepted}))
+}
+
 async fn verify(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     let plan = running(target).await?;
     let mut it =
         mirror::verify(Clusters { source: &source(parsed, &plan).await?, target }, &plan, &note)
             .await?;
     let mut lines = vec![format!(
-        "The same in both clusters: {} in {}, and the offsets of {}. The lag is {}.",
+        "{} in {}, and the offsets of {}. The lag is {}.",
         counted(it.records, "record"),
         counted(it.topics as u64, "topic"),
         counted(it.groups as u64, "group"),
@@ -268,6 +286,12 @@ async fn verify(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
         it.differences.extend(schemas.differences());
         versions = Some(schemas.versions);
     }
+    let verdict = if it.differences.is_empty() {
+        "The same in both clusters: "
+    } else {
+        "The clusters differ. Compared "
+    };
+    lines[0].insert_str(0, verdict);
     lines.extend(it.differences.iter().map(|text| format!("Difference: {text}")));
     let mut data = json!({"topics": it.topics, "records": it.records, "compacted": it.compacted, "lag": it.lag, "groups": it.groups, "differences": it.differences});
     if let Some(versions) = versions {
@@ -311,7 +335,7 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     }
     let options = SwitchOptions { scope, quiet, timeout, is_fenced };
     if parsed.has("dry-run") {
-        return preview(target, source.as_ref(), &options, format).await;
+        return preview(target, source.as_ref(), registry.as_ref(), &options, format).await;
     }
     let it =
         mirror::switch_with(target, source.as_ref(), registry.as_ref(), &options, &note).await?;
@@ -330,16 +354,34 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
         text += " The source goes on refusing their records.";
     }
     text += " Point the clients at this cluster.";
-    print(format, &text, &json!({"topics": it.topics, "groups": groups, "aborted": it.aborted}))
+    if parsed.has("all") && !is_fenced {
+        complain!(
+            "The source has no fence. Nothing copies or reports the records that it gets from now on."
+        );
+    }
+    if source.is_none() && groups.is_empty() {
+        complain!(
+            "Partitions are copied independently, so the last transactions can lack records in some of them."
+        );
+    }
+    text.extend(it.losses.iter().map(|loss| format!("\nIncomplete: {loss}.")));
+    print(
+        format,
+        &text,
+        &json!({"topics": it.topics, "groups": groups, "aborted": it.aborted, "losses": it.losses}),
+    )?;
+    if it.losses.is_empty() { Ok(()) } else { Err(Failure::Code(INCOMPLETE)) }
 }
 
 async fn preview(
     target: &Admin,
     source: Option<&Admin>,
+    registry: Option<&OtherRegistry>,
     options: &SwitchOptions,
     format: Format,
 ) -> Outcome {
-    let (topics, problems) = mirror::preview_switch(target, source, options).await?;
+    let (topics, problems) =
+        mirror::preview_switch(target, source, registry, options, &note).await?;
     let (groups, noun) = match &options.scope {
         Scope::Groups(groups) => (&groups[..], "group"),
         Scope::Topics(_) | Scope::All => (&[][..], "topic"),

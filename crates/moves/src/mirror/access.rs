@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kalda_client::admin::{Acl, ConfigResource, ResourceType};
 
 use super::reach::Reach;
-use super::rights::by_text;
+use super::rights::{by_digest, ignored};
 use super::topics::{self, TargetTopics};
 use super::views::Views;
 use super::{Clusters, MirrorPlan};
@@ -34,6 +34,7 @@ impl Access {
         notes: Notes<'_>,
     ) -> Result<Self> {
         let (source, mut access) = (clusters.source, Self::default());
+        let target = TargetTopics::read(clusters.target).await?;
         if plan.has("acls") {
             access.acls =
                 shown("ACLs", cluster_state::acls(source).await, notes)?.unwrap_or_default();
@@ -44,19 +45,30 @@ impl Access {
                     "the source has ACLs, and this cluster has no authorizer: set one, or start with --skip acls",
                 );
             };
-            access.acls = narrowed(clusters, plan, access.acls, &here, notes).await?;
+            access.acls = narrowed(clusters, plan, &target, access.acls, &here, notes).await?;
             let only_here = here.iter().filter(|acl| !access.acls.contains(acl)).count();
             if only_here > 0 {
                 notes(format!("{only_here} of the ACLs here are not in the source. They stay."));
             }
             access.acls.retain(|acl| !here.contains(acl));
+            let (deleted, new): (BTreeMap<_, _>, _) = by_digest(access.acls)
+                .into_iter()
+                .partition(|it| target.progress.rights.contains(&it.0));
+            if !deleted.is_empty() {
+                notes(format!(
+                    "{} of the copied ACLs were deleted here. They stay deleted.",
+                    deleted.len()
+                ));
+            }
+            access.acls = new.into_values().collect();
         }
-        if plan.has("quotas") {
+        if plan.has("quotas") && !target.has_switched() {
             access.quotas = shown("quotas", ClusterState::read_quotas(source).await, notes)?;
         }
         if plan.has("groups") {
             let read = cluster_state::settings_of_all(source, ResourceType::Group, notes).await;
             access.group_settings = shown("settings of groups", read, notes)?;
+            access.group_settings.retain(|name, _| !target.progress.switched_groups.contains(name));
         }
         let users = source.describe_scram_credentials(None).await.map_err(Into::into);
         let mut users: BTreeSet<_> =
@@ -96,25 +108,29 @@ impl Access {
 async fn narrowed(
     clusters: Clusters<'_>,
     plan: &MirrorPlan,
+    target: &TargetTopics,
     acls: Vec<Acl>,
     here: &[Acl],
     notes: Notes<'_>,
 ) -> Result<Vec<Acl>> {
-    let selected = topics::selected(clusters.source, plan, &plan.filter()?).await?;
-    let target = TargetTopics::read(clusters.target).await?;
-    let views = Views::in_both(clusters.source, &target).await?;
-    let reach = Reach::new(plan, &selected, &target, &views);
-    let (wide, mut all): (Vec<_>, Vec<_>) =
-        acls.into_iter().partition(|acl| reach.is_exceeded_by(acl) && !here.contains(acl));
-    if !wide.is_empty() {
-        let names = BTreeSet::from_iter(wide.iter().map(|acl| &*acl.name));
+    let selected = topics::selected(clusters, plan, &plan.filter()?).await?;
+    let views = Views::in_both(clusters.source, target).await?;
+    let reach = Reach::new(plan, &selected, target, &views);
+    let (mut all, new): (Vec<_>, Vec<_>) = acls.into_iter().partition(|acl| here.contains(acl));
+    let names =
+        BTreeSet::from_iter(new.iter().filter(|it| reach.is_exceeded_by(it)).map(|it| &*it.name));
+    if !names.is_empty() {
         notes(format!(
             "The ACLs for {} would also cover this cluster's own topics. They are copied for each mirrored topic alone.",
             Vec::from_iter(names).join(", ")
         ));
     }
-    all.extend(wide.iter().flat_map(|acl| reach.narrow(acl)));
-    Ok(by_text(all).into_values().collect())
+    let left_out = new.iter().filter(|it| reach.is_switched(it) && reach.narrow(it).is_empty());
+    if let Some(note) = ignored(left_out.count()) {
+        notes(format!("{note}."));
+    }
+    all.extend(new.iter().flat_map(|acl| reach.narrow(acl)));
+    Ok(by_digest(all).into_values().collect())
 }
 
 /// Old and managed clusters hide some things from every client.

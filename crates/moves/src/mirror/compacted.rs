@@ -24,10 +24,21 @@ enum Holder {
 pub(super) struct Removed {
     /// `min.compaction.lag.ms` of the source.
     lag_ms: i64,
-    /// Each value that one cluster lacks, by the digest of its key, until a newer record follows.
-    current: BTreeMap<u64, (Offset, Holder)>,
-    /// Those of them that an abort would explain.
-    undecided: BTreeMap<ProducerId, Vec<(u64, Offset)>>,
+    /// Each value that one cluster lacks, by the digest of its key and its offset, until a newer record follows.
+    current: BTreeMap<(u64, Offset), Holder>,
+    /// What the next marker of each producer decides.
+    undecided: BTreeMap<ProducerId, Undecided>,
+}
+
+/// Records of an open transaction, each as the digest of its key and its offset.
+#[derive(Default)]
+struct Undecided {
+    /// The values that one cluster lacks. An abort explains that.
+    missing: Vec<(u64, Offset)>,
+    /// The records that replace a missing value with a commit.
+    newer: Vec<(u64, Offset)>,
+    /// A record that the source has removed, so the transaction has ended there.
+    removed: Option<Offset>,
 }
 
 impl Removed {
@@ -63,12 +74,19 @@ impl Removed {
                 ));
             }
             let Some(key) = key else { continue };
-            self.current.remove(&key);
+            self.on_record(batch, (key, offset));
+            if holder == Holder::Target && batch.is_transactional() {
+                self.undecided.entry(batch.producer_id()).or_default().removed = Some(offset);
+            }
             // Tombstones go without a newer record.
             if holder != Holder::Both && has_value && self.current.len() < KEYS_MAX {
-                self.current.insert(key, (offset, holder));
+                self.current.insert((key, offset), holder);
                 if batch.is_transactional() {
-                    self.undecided.entry(batch.producer_id()).or_default().push((key, offset));
+                    self.undecided
+                        .entry(batch.producer_id())
+                        .or_default()
+                        .missing
+                        .push((key, offset));
                 }
             }
         }
@@ -79,9 +97,11 @@ impl Removed {
     pub(super) fn on_newer(&mut self, batch: &BatchView<'_>) -> Result<(), String> {
         if let Some(marker) = EndTxnMarker::of(batch) {
             let ended = self.undecided.remove(&batch.producer_id()).unwrap_or_default();
-            for (key, offset) in ended.into_iter().filter(|_| !marker.committed) {
-                if self.current.get(&key).is_some_and(|it| it.0 == offset) {
-                    self.current.remove(&key);
+            if marker.committed {
+                ended.newer.into_iter().for_each(|it| self.replace(it));
+            } else {
+                for aborted in &ended.missing {
+                    self.current.remove(aborted);
                 }
             }
         }
@@ -89,14 +109,22 @@ impl Removed {
             return Ok(());
         }
         each_record(batch, |record| {
-            record.key.and_then(|key| self.current.remove(&digest(key)));
+            if let Some(key) = record.key {
+                self.on_record(batch, (digest(key), record.offset));
+            }
             Ok(true)
         })
     }
 
     /// What is wrong with a value that one cluster lacks, and that no record has replaced so far.
     pub(super) fn unexplained(&self) -> Option<String> {
-        self.current.values().next().map(|(offset, holder)| match holder {
+        let Some(((_, offset), holder)) = self.current.iter().min_by_key(|(it, _)| it.1) else {
+            let offset = self.undecided.values().filter_map(|it| it.removed).min()?;
+            return Some(format!(
+                "the transaction at offset {offset} is open here, and has ended in the source; {ADVICE}"
+            ));
+        };
+        Some(match holder {
             Holder::Source => format!(
                 "the record at offset {offset} is gone here, and is the current value of its key in the source; {ADVICE}"
             ),
@@ -104,6 +132,24 @@ impl Removed {
                 "the record at offset {offset} is the current value of its key here, and the source has deleted or aborted it; {ADVICE}"
             ),
         })
+    }
+
+    fn on_record(&mut self, batch: &BatchView<'_>, record: (u64, Offset)) {
+        if !batch.is_transactional() {
+            self.replace(record);
+        } else if self.older(record).is_some() {
+            self.undecided.entry(batch.producer_id()).or_default().newer.push(record);
+        }
+    }
+
+    fn replace(&mut self, record: (u64, Offset)) {
+        while let Some(older) = self.older(record) {
+            self.current.remove(&older);
+        }
+    }
+
+    fn older(&self, (key, offset): (u64, Offset)) -> Option<(u64, Offset)> {
+        self.current.range((key, Offset(0))..(key, offset)).next().map(|(it, _)| *it)
     }
 }
 
@@ -156,12 +202,15 @@ mod tests {
 
     #[test]
     fn only_a_newer_record_or_an_abort_explains_a_missing_value() {
-        for (one, other) in [(".v", "vv"), ("..", "v-"), ("v..", "vta"), ("v.a", "vta")] {
+        for (one, other) in
+            [(".v", "vv"), ("..", "v-"), ("v..", "vta"), ("v.a", "vta"), (".tc", "vtc")]
+        {
             assert!(is_explained(one, other) && is_explained(other, one), "{one} {other}");
         }
         // The mirror has missed a tombstone, or an abort before the producer's next commit.
-        for (one, other) in [("..", "v."), ("v..c", ".t.c"), ("..", "tc")] {
+        for (one, other) in [("..", "v."), ("v..c", ".t.c"), ("..", "tc"), ("..ta", "v.ta")] {
             assert!(!is_explained(one, other) && !is_explained(other, one), "{one} {other}");
         }
+        assert!(!is_explained("..v", "t.v"), "the copy has missed a marker");
     }
 }

@@ -16,9 +16,10 @@ use tokio::time::{Instant, sleep_until};
 
 use super::compare::batches;
 use super::cursor::{Cursor, Fetched};
+use super::findings::{self, Finding, Kind};
 use super::plan::Filter;
 use super::requests::{self, Topics, Wait};
-use super::{Host, Led, MirrorPlan, Problem, ProducerIds};
+use super::{Clusters, Host, Led, MirrorPlan, Problem, ProducerIds, topics};
 use crate::batches::Position;
 use crate::error::{check, waiting_for};
 use crate::{Error, Result};
@@ -31,6 +32,8 @@ const METADATA_AGE: Duration = Duration::from_secs(30);
 const REFUSED_PAUSE: Duration = Duration::from_secs(10);
 /// The most losses that a broker remembers. All of them are in its log.
 const LOSSES_MAX: usize = 100;
+/// Kafka Streams deletes the records of such topics as soon as it has processed them, so nobody misses them.
+const REPARTITION: &str = "-repartition";
 
 struct Job {
     led: Led,
@@ -45,6 +48,10 @@ struct Job {
     served: u64,
     /// The high watermark of the source at the last fetch.
     source_end: i64,
+    /// A stored finding covers the gaps below this offset.
+    gaps_end: i64,
+    /// The offset of the stored doubt.
+    doubt: Option<i64>,
 }
 
 #[derive(Clone)]
@@ -127,17 +134,21 @@ impl Copier<'_> {
         self.drop_unwanted();
         for led in &self.wanted {
             self.led.entry(led.clone()).or_insert_with_key(|led| {
-                self.idle.push(Job::new(led.clone()));
+                self.idle.push(Job::new(led.clone(), &Finding::at(self.host, &led.name.topic)));
                 self.read_by = Instant::now();
                 None
             });
         }
+        for job in &mut self.idle {
+            if let Err(error) = self.link.store_doubt(job).await {
+                job.fail(error);
+            }
+        }
         if self.idle.iter().any(|job| job.is_paused) || self.read_by <= Instant::now() {
             self.read_by = Instant::now();
             self.link.target.nodes().await?;
-            self.plan.check_source(&self.link.source).await?;
-            self.topics = requests::topics(&self.link.source).await?;
-            self.topics.retain(|_, topic| self.filter.selects(topic));
+            let clusters = Clusters { source: &self.link.source, target: &self.link.target };
+            self.topics = topics::selected(clusters, self.plan, self.filter).await?;
             self.read_by = Instant::now() + METADATA_AGE;
         }
         self.idle.iter_mut().for_each(|job| job.is_paused = false);
@@ -185,17 +196,24 @@ impl Copier<'_> {
         let problem = match self.plan.check_origin(origin, self.topics.get(&*name.topic)) {
             Ok(topic) => {
                 job.source_id = topic.id;
-                match requests::leader(topic, name.partition) {
-                    Some(leader) => return Some(leader),
-                    None if name.partition as usize >= topic.partitions.len() => {
+                let mut findings = Finding::at(self.host, &name.topic).into_iter();
+                let differs =
+                    findings.find(|it| (it.kind, it.partition) == (Kind::Differs, name.partition));
+                match (
+                    differs.and_then(|it| it.obstacle()),
+                    requests::leader(topic, name.partition),
+                ) {
+                    (Some(obstacle), _) => obstacle,
+                    (None, Some(leader)) => return Some(leader),
+                    _ if name.partition as usize >= topic.partitions.len() => {
                         "the source has no such partition"
                     }
-                    None => "it has no leader in the source",
+                    _ => "it has no leader in the source",
                 }
             }
             Err(problem) => {
                 if job.knows_end && job.source_id == Uuid::default() {
-                    job.cursor.on_absence();
+                    job.cursor.on_doubt();
                 }
                 problem
             }
@@ -249,7 +267,11 @@ impl Copier<'_> {
 }
 
 impl Job {
-    fn new(led: Led) -> Self {
+    fn new(led: Led, findings: &[Finding]) -> Self {
+        let doubts = findings
+            .iter()
+            .filter(|it| (it.kind, it.partition) == (Kind::Doubt, led.name.partition));
+        let doubt = doubts.map(|it| it.offset).max();
         let (source_id, cursor) = Default::default();
         let (problem, loss) = (None, None);
         Self {
@@ -262,6 +284,8 @@ impl Job {
             loss,
             served: 0,
             source_end: 0,
+            gaps_end: 0,
+            doubt,
         }
     }
 
@@ -272,6 +296,17 @@ impl Job {
 
     fn position(&self, topic_id: Uuid) -> Position {
         requests::position(self.led.name.clone(), topic_id, self.cursor.position())
+    }
+
+    fn finding(&self, kind: Kind, offset: i64) -> Finding {
+        Finding { kind, partition: self.led.name.partition, offset }
+    }
+
+    fn on_end(&mut self, end: i64) {
+        self.cursor.on_end(end);
+        if self.doubt == Some(end) {
+            self.cursor.on_doubt();
+        }
     }
 
     fn is_behind(&self) -> bool {
@@ -329,12 +364,42 @@ impl Link {
         let names: Vec<_> = lost.iter().map(|job| job.led.name.clone()).collect();
         let starts = requests::offsets(&self.source, names, OffsetSpec::Earliest).await?;
         for job in lost {
+            if starts.get(&job.led.name) > Some(&job.cursor.end()) && job.cursor.end() > 0 {
+                self.store_loss(job).await?;
+            }
             match starts.get(&job.led.name).map(|start| job.cursor.on_out_of_range(*start)) {
                 Some(Ok(loss)) => job.loss = loss,
                 Some(Err(problem)) => job.fail(problem),
                 None => job.fail("the source does not tell where it starts"),
             }
         }
+        for job in jobs {
+            self.store_doubt(job).await?;
+        }
+        Ok(())
+    }
+
+    /// One finding stands for all losses of a topic.
+    async fn store_loss(&self, job: &Job) -> Result<()> {
+        let topic = &*job.led.name.topic;
+        let is_known = Finding::at(&*self.host, topic).iter().any(|it| it.kind == Kind::Lost);
+        if is_known || topic.ends_with(REPARTITION) {
+            return Ok(());
+        }
+        findings::add(&self.target, topic, job.finding(Kind::Lost, job.cursor.end())).await
+    }
+
+    async fn store_doubt(&self, job: &mut Job) -> Result<()> {
+        let (topic, doubt) = (&job.led.name.topic, job.cursor.doubt());
+        if !job.knows_end || doubt == job.doubt {
+            return Ok(());
+        }
+        if let Some(end) = doubt {
+            findings::add(&self.target, topic, job.finding(Kind::Doubt, end)).await?;
+        }
+        let ended = job.doubt.map(|end| job.finding(Kind::Doubt, end));
+        findings::remove(&self.target, topic, ended.as_slice()).await?;
+        job.doubt = doubt;
         Ok(())
     }
 
@@ -359,6 +424,13 @@ impl Link {
         // A full response may have had no room for the batch that the cursor must compare.
         if has_records || !job.cursor.compares() || high_watermark <= job.cursor.position() + 1 {
             job.problem = None;
+        }
+        if append.as_ref().is_some_and(|it| it.has_gaps) && job.cursor.end() > job.gaps_end {
+            // The finding comes before the records. If it fails, the cursor is ahead of the log.
+            job.knows_end = false;
+            let gap = job.finding(Kind::Gap, high_watermark);
+            findings::add(&self.target, &job.led.name.topic, gap).await?;
+            job.gaps_end = high_watermark;
         }
         if append.is_some() {
             job.served = number;
@@ -398,7 +470,7 @@ impl Link {
             match checked.map_err(Error::about("this cluster")) {
                 Err(error) => job.fail(error),
                 Ok(()) if result.is_appended => {}
-                Ok(()) => job.cursor.on_end(result.log_end_offset),
+                Ok(()) => job.on_end(result.log_end_offset),
             }
         }
     }

@@ -42,6 +42,8 @@ pub(super) struct Append {
     pub(super) records: Bytes,
     /// The new log start offset, or 0.
     pub(super) start: i64,
+    /// The source has removed records that may have decided about those of the target.
+    pub(super) has_gaps: bool,
 }
 
 impl Cursor {
@@ -55,8 +57,17 @@ impl Cursor {
         self.epoch = None;
     }
 
-    /// A source without topic ids lacks the topic. A later one with this name may be another.
-    pub(super) fn on_absence(&mut self) {
+    pub(super) fn end(&self) -> i64 {
+        self.end
+    }
+
+    /// The end of the target, if the source has contradicted it.
+    pub(super) fn doubt(&self) -> Option<i64> {
+        (self.is_in_doubt && self.end > 0).then_some(self.end)
+    }
+
+    /// The source may have other records: an earlier leader has seen that, or a topic without an id was missing.
+    pub(super) fn on_doubt(&mut self) {
         (self.epoch, self.is_in_doubt) = (None, true);
     }
 
@@ -89,6 +100,8 @@ impl Cursor {
     ) -> Result<Option<Append>, String> {
         let mut new = batches(&fetched.records, Some(ids))?;
         let mut newest_epoch = new.last().map(|batch| view(batch).leader_epoch().0);
+        let is_last_gone =
+            self.compares() && new.first().is_some_and(|it| view(it).base_offset().0 >= self.end);
         match new.first() {
             None if fetched.high_watermark < self.end => {
                 // A new leader may only be late with its high watermark.
@@ -117,7 +130,10 @@ impl Cursor {
         if new.is_empty() && self.end < self.start && self.start == fetched.high_watermark {
             new.push(empty_batch(self.start - 1));
         }
-        Ok(self.append(new, &fetched.records))
+        let count: i64 = new.iter().map(|it| i64::from(view(it).count())).sum();
+        let is_sparse = new.last().is_some_and(|it| self.end + count < view(it).next_offset().0);
+        let has_gaps = self.end > self.start && (is_sparse || is_last_gone);
+        Ok(self.append(new, &fetched.records).map(|it| Append { has_gaps, ..it }))
     }
 
     /// Whether the next batch fails to prove that it follows the last one.
@@ -157,6 +173,7 @@ impl Cursor {
             after,
             records: joined(&all, fetched),
             start,
+            has_gaps: false,
         })
     }
 

@@ -1,7 +1,6 @@
 //! The work of the broker with the lowest id: topics, the offsets of groups, rights, and the lags.
 //!
-//! Each round compares both clusters and remembers nothing that matters. So another broker can take
-//! over at any time.
+//! Each round compares both clusters anew, so another broker can take over at any time.
 
 use std::time::Duration;
 
@@ -11,13 +10,17 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::epochs::{self, Above};
-use super::plan::{Filter, STATE, switched_groups};
-use super::reach::Reach;
+use super::findings::Kind;
+use super::groups::Seen;
+use super::holds::Copied;
+use super::plan::{Filter, ORIGIN, STATE};
 use super::requests::{self, Topics, partitions};
 use super::rights::Rights;
 use super::topics::{self, Planner, TargetTopics};
 use super::views::Views;
-use super::{Clusters, Host, MirrorPlan, Problem, Survey, TopicStatus, bounds, groups};
+use super::{
+    Clusters, Host, MirrorPlan, Problem, Survey, TopicStatus, bounds, groups, losses, source,
+};
 use crate::Result;
 use crate::leaders::Offsets;
 
@@ -32,15 +35,22 @@ const RARELY: Duration = Duration::from_secs(10);
 struct Memory {
     planner: Planner,
     rights: Rights,
-    /// The time of the last rare comparison, and its problems.
-    rare: Option<(Instant, Vec<Problem>)>,
+    groups: Seen,
+    rare: Option<Rare>,
+}
+
+/// The result of the last rare comparison.
+struct Rare {
+    at: Instant,
+    problems: Vec<Problem>,
+    notes: Vec<String>,
 }
 
 pub(super) async fn run(
     host: &dyn Host,
-    plan: &MirrorPlan,
-    filter: &Filter,
+    (plan, filter): (&MirrorPlan, &Filter),
     of_schemas: &Mutex<Option<Problem>>,
+    copied: &Mutex<Copied>,
 ) -> Result<()> {
     let (mut source, target, mut memory) = (plan.connect(host)?, host.client()?, Memory::default());
     loop {
@@ -52,13 +62,15 @@ pub(super) async fn run(
                 memory = Memory::default();
                 None
             }
-            true => Some(round(host, clusters, (plan, filter), &mut memory).await.unwrap_or_else(
-                |error| {
-                    (has_failed, is_refused) = (true, !error.is_retriable());
-                    let text = format!("topics and groups are not compared: {error}");
-                    Survey { problems: vec![Problem::general(text)], ..before.clone() }
-                },
-            )),
+            true => Some(
+                round(host, clusters, (plan, filter), &mut memory, copied).await.unwrap_or_else(
+                    |error| {
+                        (has_failed, is_refused) = (true, !error.is_retriable());
+                        let text = format!("topics and groups are not compared: {error}");
+                        Survey { problems: vec![Problem::general(text)], ..before.clone() }
+                    },
+                ),
+            ),
         };
         if let Some(survey) = &mut survey {
             survey.problems.extend(of_schemas.lock().clone());
@@ -68,6 +80,10 @@ pub(super) async fn run(
         host.report().lock().survey = survey;
         let pause = if is_refused { PAUSE_MAX } else { 2 * began.elapsed() };
         sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        if is_refused {
+            // What another source lacks has not been deleted.
+            memory.groups = Seen::default();
+        }
         if has_failed {
             // The operator may have corrected the file, or recovered the source with lower leader epochs.
             source = plan.connect(host)?;
@@ -80,8 +96,9 @@ async fn round(
     clusters: Clusters<'_>,
     (plan, filter): (&MirrorPlan, &Filter),
     memory: &mut Memory,
+    copied: &Mutex<Copied>,
 ) -> Result<Survey> {
-    let source = topics::selected(clusters.source, plan, filter).await?;
+    let source = topics::selected(clusters, plan, filter).await?;
     let mut target = TargetTopics::read(clusters.target).await?;
     let mut changes = memory.planner.changes(clusters, plan, &source, &target).await?;
     if !changes.pending().is_empty() {
@@ -90,35 +107,60 @@ async fn round(
     }
     let views = Views::in_both(clusters.source, &target).await?;
     let has_new = !(changes.new.is_empty() && changes.partitions.is_empty());
-    if has_new || memory.rare.as_ref().is_none_or(|(at, _)| at.elapsed() >= RARELY) {
-        let following =
-            target.topics.keys().map(String::as_str).filter(|it| target.is_following(it));
-        let following = Vec::from_iter(following);
-        let raised =
-            epochs::raise(Some(clusters.source), clusters.target, &following, Above::Source);
-        let failures = [
-            raised.await.err().map(|error| format!("leader epochs are not raised: {error}")),
-            memory
-                .rights
-                .follow(clusters, plan, &Reach::new(plan, &source, &target, &views))
-                .await
-                .err()
-                .map(|error| format!("ACLs and quotas are not copied: {error}")),
-        ];
+    if has_new || memory.rare.as_ref().is_none_or(|it| it.at.elapsed() >= RARELY) {
         memory.rare =
-            Some((Instant::now(), failures.into_iter().flatten().map(Problem::general).collect()));
+            Some(compare_rarely(clusters, (plan, filter), &target, &mut memory.rights).await);
     }
-    changes.problems.extend(memory.rare.iter().flat_map(|(_, problems)| problems.clone()));
-    let time_ms = host.environment().clock.wall_ms().0;
-    let mut survey =
-        Survey { time_ms, problems: changes.problems, notes: changes.notes, ..Survey::default() };
+    let mut survey = Survey { time_ms: host.environment().clock.wall_ms().0, ..Survey::default() };
     let ends = measure(clusters, plan, &source, &target, &mut survey).await?;
-    if plan.has("groups")
-        && let Err(error) = copy_offsets(clusters, &ends, &views, &mut survey).await
-    {
-        survey.problems.push(Problem::general(error));
+    copied.lock().on_round(&source, &target, &changes, &ends);
+    survey.problems.extend(changes.problems);
+    survey.notes.extend(changes.notes);
+    survey.problems.extend(memory.rare.iter().flat_map(|it| it.problems.clone()));
+    survey.notes.extend(memory.rare.iter().flat_map(|it| it.notes.clone()));
+    survey
+        .source_ends
+        .extend(losses::unfenced_ends(clusters.source, plan, &source, &target).await?);
+    let lost = [losses::expired(&target), losses::stranded(&target, &survey.source_ends)].concat();
+    survey.problems.extend(lost.into_iter().map(losses::problem));
+    if plan.has("groups") {
+        let copy = GroupCopy { clusters, plan, views: &views, seen: &mut memory.groups };
+        if let Err(error) = copy.run(&target, &ends, &mut survey).await {
+            survey.problems.push(Problem::general(error));
+        }
     }
     Ok(survey)
+}
+
+async fn compare_rarely(
+    clusters: Clusters<'_>,
+    (plan, filter): (&MirrorPlan, &Filter),
+    target: &TargetTopics,
+    rights: &mut Rights,
+) -> Rare {
+    let following = target.topics.keys().map(String::as_str).filter(|it| target.is_following(it));
+    let following = Vec::from_iter(following);
+    let raised =
+        epochs::raise(Some(clusters.source), clusters.target, &following, Above::Source).await;
+    let followed = rights.follow(clusters, (plan, filter)).await;
+    let failures = [
+        raised.err().map(|error| format!("leader epochs are not raised: {error}")),
+        followed.as_ref().err().map(|error| format!("ACLs and quotas are not copied: {error}")),
+    ];
+    let (mut notes, facts) =
+        (followed.unwrap_or_default(), source::facts(clusters.source).await.unwrap_or_default());
+    let hidden = facts.hidden_user_topics.filter(|count| *count > 0);
+    notes.extend(
+        hidden.map(|count| format!("the source hides {count} of its topics from the mirror")),
+    );
+    let erased = facts.erasures.keys().filter(|name| target.is_following(name));
+    notes.extend(erased.map(|name| {
+        format!(
+            "{name}: the source has erased records; erase them here too, which only a switch without --force checks"
+        )
+    }));
+    let problems = failures.into_iter().flatten().map(Problem::general).collect();
+    Rare { at: Instant::now(), problems, notes }
 }
 
 /// Adds the topics with their lags. Returns the end offsets in the target of those that are copied.
@@ -141,7 +183,13 @@ async fn measure(
     let lag = |it: TopicPartition| {
         Some((source_ends.get(&it)? - ends.get(&it)?.max(starts.get(&it)?)).max(0))
     };
+    survey.source_ends = losses::sums(&source_ends);
     for (name, topic) in &target.topics {
+        let gap = target
+            .findings(name)
+            .into_iter()
+            .find(|it| it.kind == Kind::Gap && target.is_following(name));
+        survey.notes.extend(gap.and_then(|it| it.obstacle()).map(|text| format!("{name}: {text}")));
         survey.topics.extend(target.own(name, STATE).map(|state| TopicStatus {
             name: name.clone(),
             state: state.to_owned(),
@@ -152,29 +200,60 @@ async fn measure(
     Ok(ends)
 }
 
-async fn copy_offsets(
-    clusters: Clusters<'_>,
-    ends: &Offsets,
-    views: &Views,
-    survey: &mut Survey,
-) -> Result<()> {
-    let listed = groups::list(clusters.source, &switched_groups(clusters.target).await?).await?;
-    let (mut groups, problems) = groups::compare(clusters, listed, &views.beside(ends)).await;
-    survey.groups = groups.len();
-    survey.problems.extend(problems);
-    groups.retain(|group| !group.missing.is_empty());
-    if groups.is_empty() {
-        return Ok(());
-    }
-    // After a switch, the offsets differ because consumers commit here. So the states must be newer
-    // than the offsets.
-    let target = TargetTopics::read(clusters.target).await?;
-    let switched = switched_groups(clusters.target).await?;
-    for mut group in groups.into_iter().filter(|it| !switched.contains(&it.listing.group_id)) {
-        group.missing.retain(|name, _| target.is_following(views.shown_by(&name.topic)));
-        if !group.missing.is_empty() {
-            survey.problems.extend(group.commit(clusters.target).await.err());
+/// The part of a round that copies the offsets of groups.
+struct GroupCopy<'a> {
+    clusters: Clusters<'a>,
+    plan: &'a MirrorPlan,
+    views: &'a Views,
+    seen: &'a mut Seen,
+}
+
+impl GroupCopy<'_> {
+    async fn run(self, target: &TargetTopics, ends: &Offsets, survey: &mut Survey) -> Result<()> {
+        let Self { clusters, plan, views, seen } = self;
+        let listed = groups::list(clusters.source, &target.progress.switched_groups).await?;
+        let (mut groups, problems) = groups::compare(clusters, listed, &views.beside(ends)).await;
+        survey.groups = groups.len();
+        survey.problems.extend(problems);
+        groups.iter().for_each(|group| seen.add(group));
+        let deleted = seen.take_deleted(clusters, &groups).await;
+        groups.retain(|group| !group.missing.is_empty());
+        if groups.is_empty() && deleted.is_empty() {
+            return Ok(());
         }
+        // After a switch, the offsets differ because consumers commit here. So the states must be newer
+        // than the offsets.
+        let target = TargetTopics::read(clusters.target).await?;
+        source::check_history(clusters.source, target.progress.stamp.as_ref()).await?;
+        let switched = &target.progress.switched_groups;
+        for mut group in groups.into_iter().filter(|it| !switched.contains(&it.listing.group_id)) {
+            group.missing.retain(|name, _| target.is_following(views.shown_by(&name.topic)));
+            match seen.check(&group) {
+                Err(problem) => survey.problems.push(problem),
+                Ok(()) if group.missing.is_empty() => {}
+                Ok(()) => survey.problems.extend(group.commit(clusters.target).await.err()),
+            }
+        }
+        if deleted.is_empty() {
+            return Ok(());
+        }
+        // A copy that outlives its topic in the source keeps its groups.
+        let source = requests::topics(clusters.source).await?;
+        let is_copied = |name: &str| {
+            let origin = target.own(name, ORIGIN).filter(|_| target.is_following(name));
+            origin.is_some_and(|it| plan.check_origin(it, source.get(name)).is_ok())
+        };
+        for mut it in deleted.into_iter().filter(|it| !switched.contains(&it.listing.group_id)) {
+            let id = &it.listing.group_id;
+            it.partitions.retain(|name| is_copied(views.shown_by(&name.topic)));
+            if !it.partitions.is_empty()
+                && let Err(error) = clusters.target.delete_group_offsets(id, &it.partitions).await
+            {
+                survey
+                    .problems
+                    .push(groups::problem(id, format!("its deleted offsets stay here: {error}")));
+            }
+        }
+        Ok(())
     }
-    Ok(())
 }

@@ -16,7 +16,6 @@ use super::topics::TargetTopics;
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::any_broker;
 use crate::manifest::Settings;
-use crate::query::{self, Facts, Query};
 use crate::retries::Retries;
 use crate::{Error, Notes, Result, topic_settings};
 
@@ -81,16 +80,25 @@ impl<'a> Fence<'a> {
         source: &'a Admin,
         here: &TargetTopics,
         names: &[String],
+        notes: Notes<'_>,
     ) -> Result<Self> {
-        let is_kalda =
-            query::ask_any::<Facts>(source, Query::Facts).await.is_ok_and(|it| it.is_some());
         let all = topic_settings::read(source, names).await?;
         let topics = all.into_iter().map(|(name, settings)| (name, settings.own)).collect();
         let mut fence = Self { source, setting: STATE, topics };
-        // An earlier release of Kalda does not know the setting.
-        if !is_kalda || fence.check().await.is_err() {
+        // Another source could accept the setting, and ignore it.
+        let refusal = match super::source::facts(source).await?.now_ms {
+            0 => Some("it does not identify itself as Kalda".to_owned()),
+            _ => match fence.check().await {
+                Err(error) if error.is_retriable() => return Err(error),
+                checked => checked.err().map(|error| error.to_string()),
+            },
+        };
+        if let Some(refusal) = refusal {
             fence.setting = BATCH_BYTES;
             fence.check().await?;
+            notes(format!(
+                "The source cannot let its producers wait ({refusal}), so the fence makes them fail with MESSAGE_TOO_LARGE."
+            ));
         }
         for (name, own) in &mut fence.topics {
             // An interrupted switch has left its fence. The target has the limit from before.

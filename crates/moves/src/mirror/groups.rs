@@ -1,15 +1,16 @@
 //! Compares the offsets of groups in both clusters, and commits those of the source in the target.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_client::admin::{GroupListing, ShareOffset};
-use kalda_client::{Admin, CommittedOffset, CommittedOffsets, ErrorCode};
+use kalda_client::{Admin, CommittedOffset, CommittedOffsets, ErrorCode, TopicPartition};
 use tokio::task::JoinSet;
 
+use super::topics::TargetTopics;
 use super::{Clusters, Problem};
 use crate::leaders::Offsets;
-use crate::{Error, Result};
+use crate::{Error, Notes, Result};
 
 /// The most groups that are read at the same time.
 const GROUPS_MAX: usize = 16;
@@ -22,6 +23,25 @@ pub(super) struct Group {
     pub(super) offsets: CommittedOffsets,
     /// Those of them that the target lacks.
     pub(super) missing: CommittedOffsets,
+    /// Its offsets in the target.
+    here: CommittedOffsets,
+}
+
+/// The offsets that the broker with the duty has seen in the source, by group.
+#[derive(Default)]
+pub(super) struct Seen(BTreeMap<String, SeenGroup>);
+
+struct SeenGroup {
+    listing: GroupListing,
+    last: CommittedOffsets,
+    /// The mirror has committed no higher offset.
+    highest: Offsets,
+}
+
+/// Offsets that the source has deleted, and that no consumer has moved in the target.
+pub(super) struct Deleted {
+    pub(super) listing: GroupListing,
+    pub(super) partitions: Vec<TopicPartition>,
 }
 
 /// The groups of the source whose offsets are still copied.
@@ -71,12 +91,17 @@ impl Group {
         let mut offsets = committed(clusters.source, &listing, finished).await?;
         offsets
             .retain(|name, it| ends.get(name).map(|end| it.offset = it.offset.min(*end)).is_some());
-        let mut missing = offsets.clone();
+        // The leader epochs of the source mean nothing in the target.
+        offsets.values_mut().for_each(|it| it.leader_epoch = None);
+        let (mut missing, mut here) = (offsets.clone(), CommittedOffsets::new());
         if !missing.is_empty() {
-            let here = committed(clusters.target, &listing, stored_start).await?;
-            missing.retain(|name, wanted| here.get(name) != Some(wanted));
+            here = committed(clusters.target, &listing, stored_start).await?;
+            missing.retain(|name, wanted| {
+                here.get(name)
+                    .is_none_or(|it| (it.offset, &it.metadata) != (wanted.offset, &wanted.metadata))
+            });
         }
-        Ok(Self { listing, offsets, missing })
+        Ok(Self { listing, offsets, missing, here })
     }
 
     pub(super) async fn commit(&self, target: &Admin) -> std::result::Result<(), Problem> {
@@ -93,6 +118,86 @@ impl Group {
             }
             _ => problem(id, error),
         })
+    }
+}
+
+impl Seen {
+    pub(super) fn add(&mut self, group: &Group) {
+        let seen = self.0.entry(group.listing.group_id.clone()).or_insert_with(|| {
+            let (last, highest) = Default::default();
+            SeenGroup { listing: group.listing.clone(), last, highest }
+        });
+        for (name, wanted) in &group.offsets {
+            // Another broker may have copied it. Only consumers commit a leader epoch.
+            let copied = group.here.get(name).filter(|it| it.leader_epoch.is_none());
+            let highest =
+                seen.highest.entry(name.clone()).or_insert(copied.map_or(0, |it| it.offset));
+            *highest = wanted.offset.max(*highest);
+            seen.last.insert(name.clone(), wanted.clone());
+        }
+    }
+
+    /// Fails if a commit would undo the work of consumers in the target. The group must have been added.
+    pub(super) fn check(&self, group: &Group) -> std::result::Result<(), Problem> {
+        let id = &group.listing.group_id;
+        let is_ahead =
+            |name| group.here.get(name).map(|it| &it.offset) > self.0[id].highest.get(name);
+        match group.missing.keys().any(is_ahead) {
+            true => Err(problem(
+                id,
+                "it has come further here than in the source; keep that with `kalda mirror switch --force --group`, or delete the group here",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// Forgets the offsets that the sorted `groups` lack. Returns those that the source confirms as deleted.
+    pub(super) async fn take_deleted(
+        &mut self,
+        clusters: Clusters<'_>,
+        groups: &[Group],
+    ) -> Vec<Deleted> {
+        let mut deleted = Vec::new();
+        for (id, seen) in &mut self.0 {
+            let now =
+                groups.binary_search_by(|it| it.listing.group_id.cmp(id)).map(|at| &groups[at]);
+            let stays = |name: &TopicPartition| now.is_ok_and(|it| it.offsets.contains_key(name));
+            let mut gone = seen.last.clone();
+            gone.retain(|name, _| !stays(name));
+            if gone.is_empty() {
+                continue;
+            }
+            let read = |admin| committed(admin, &seen.listing, stored_start);
+            let (Ok(there), Ok(here)) = (read(clusters.source).await, read(clusters.target).await)
+            else {
+                continue;
+            };
+            seen.last.retain(|name, _| stays(name));
+            gone.retain(|name, last| !there.contains_key(name) && here.get(name) == Some(last));
+            if !gone.is_empty() && !is_share(&seen.listing) {
+                deleted.push(Deleted {
+                    listing: seen.listing.clone(),
+                    partitions: gone.into_keys().collect(),
+                });
+            }
+        }
+        self.0.retain(|_, seen| !seen.last.is_empty());
+        deleted
+    }
+}
+
+/// Names the groups with offsets in mirrored topics that only the target has. They may be its own, so they stay.
+pub(super) async fn note_own(clusters: Clusters<'_>, here: &TargetTopics, notes: Notes<'_>) {
+    let listed = list(clusters.target, &here.progress.switched_groups).await.unwrap_or_default();
+    let all = here.unswitched().flat_map(super::requests::partitions).map(|it| (it, i64::MAX));
+    let back = Clusters { source: clusters.target, target: clusters.source };
+    let mut own = compare(back, listed, &all.collect()).await.0;
+    own.retain(|group| group.offsets.keys().any(|name| !group.here.contains_key(name)));
+    if !own.is_empty() {
+        let names = Vec::from_iter(own.into_iter().map(|it| it.listing.group_id)).join(", ");
+        notes(format!(
+            "These groups have offsets here that the source lacks, and keep them: {names}."
+        ));
     }
 }
 
@@ -122,13 +227,12 @@ async fn committed(
     } else {
         admin.list_group_offsets(&listing.group_id).await
     };
-    let mut offsets = match read {
-        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => CommittedOffsets::new(),
-        read => read?,
-    };
-    // The leader epochs of the source mean nothing in the target.
-    offsets.values_mut().for_each(|it| it.leader_epoch = None);
-    Ok(offsets)
+    match read {
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {
+            Ok(CommittedOffsets::new())
+        }
+        read => Ok(read?),
+    }
 }
 
 fn stored_start(offset: &ShareOffset) -> Option<i64> {

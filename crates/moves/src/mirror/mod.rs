@@ -13,13 +13,20 @@ mod cursor;
 mod duty;
 mod epochs;
 mod fence;
+mod findings;
 mod groups;
+mod holds;
+mod losses;
 mod plan;
+mod preconditions;
+mod progress;
 mod reach;
 mod report;
 mod requests;
+mod review;
 mod rights;
 mod schemas;
+mod source;
 mod start;
 mod switch;
 mod topics;
@@ -35,6 +42,7 @@ use kalda_protocol::messages::write_txn_markers::{ImportPartition, ImportResult}
 use parking_lot::Mutex;
 
 use crate::Result;
+pub use losses::accept;
 pub use plan::{MirrorPlan, ProducerIds, followed_origin};
 pub use report::{MirrorReport, Problem, Status, Survey, TopicStatus, status};
 pub use schemas::verify_schemas;
@@ -59,6 +67,8 @@ pub trait Host: Send + Sync {
     fn has_duty(&self) -> bool;
     /// The partitions of following topics that it leads.
     fn led(&self) -> Vec<Led>;
+    /// A setting that a topic of its cluster has.
+    fn setting(&self, topic: &str, name: &str) -> Option<String>;
     /// What it tells the tool.
     fn report(&self) -> &Mutex<MirrorReport>;
     /// Logs a warning.
@@ -97,7 +107,13 @@ pub async fn run(host: &Arc<dyn Host>, plan: &MirrorPlan) -> Result<()> {
     *host.report().lock() = MirrorReport { plan: Some(plan.clone()), ..MirrorReport::default() };
     // A fetch that waits holds up its connection, so each part has its own clients.
     let copying = copier::run(host, plan, &filter);
-    let of_schemas = Mutex::default();
-    let comparing = duty::run(&**host, plan, &filter, &of_schemas);
-    tokio::try_join!(copying, comparing, schemas::follow(&**host, plan, &of_schemas)).map(drop)
+    let (of_schemas, copied) = Default::default();
+    tokio::try_join!(
+        copying,
+        duty::run(&**host, (plan, &filter), &of_schemas, &copied),
+        schemas::follow(&**host, plan, &of_schemas),
+        holds::run(&**host, plan, &copied),
+        review::run(&**host, plan, &filter),
+    )
+    .map(drop)
 }

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, TopicDescription};
-use kalda_client::{Admin, Client, Properties, Uuid};
+use kalda_client::{Admin, Client, ErrorCode, Properties, Uuid};
 pub(super) use kalda_extensions::state::mirror::{FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING};
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 
-use super::Host;
+use super::{Host, progress};
 use crate::cluster_state::{defaults, own_settings};
 use crate::error::refuse;
 use crate::locations::OF_MIRROR;
@@ -25,7 +25,6 @@ const TOPICS: &str = "mirror.topics";
 const EXCLUDE: &str = "mirror.topics.exclude";
 const SKIP: &str = "mirror.skip";
 const PRODUCER_IDS: &str = "mirror.producer.ids";
-const SWITCHED_GROUPS: &str = "mirror.switched.groups";
 
 /// How long a broker waits for the source before it reports a problem.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -121,18 +120,21 @@ impl MirrorPlan {
     }
 
     pub(super) async fn remove(target: &Admin) -> Result<()> {
-        let names = [
-            SERVERS,
-            CLUSTER_ID,
-            CONFIG_FILE,
-            REGISTRY,
-            TOPICS,
-            EXCLUDE,
-            SKIP,
-            PRODUCER_IDS,
-            SWITCHED_GROUPS,
-        ];
-        alter(target, &defaults(), names.map(|name| (name, None))).await
+        let names =
+            [SERVERS, CLUSTER_ID, CONFIG_FILE, REGISTRY, TOPICS, EXCLUDE, SKIP, PRODUCER_IDS];
+        alter(
+            target,
+            &defaults(),
+            names.into_iter().chain(progress::SETTINGS).map(|name| (name, None)),
+        )
+        .await
+    }
+
+    /// Fails if the user may not write or remove a plan.
+    pub(super) async fn check_right(target: &Admin) -> Result<()> {
+        let change = ConfigChange { name: SKIP.to_owned(), value: None, op: AlterOp::Delete };
+        let checked = target.check_configs(&defaults(), &[change]).await;
+        checked.map_err(Error::about("the settings of all brokers"))
     }
 
     pub(super) fn has(&self, part: &str) -> bool {
@@ -175,15 +177,6 @@ impl MirrorPlan {
                 self.config_file.as_ref().unwrap_or(&self.servers)
             ))
         })
-    }
-
-    /// An address can come to name another cluster, for example the target.
-    pub(super) async fn check_source(&self, source: &Admin) -> Result<()> {
-        let (found, wanted) = (cluster_id(source).await?, &self.cluster_id);
-        if found == *wanted {
-            return Ok(());
-        }
-        refuse(format!("{} belongs to the cluster {found}, not to {wanted}", self.servers))
     }
 
     pub(super) fn origin_of(&self, topic: &TopicDescription) -> String {
@@ -231,18 +224,22 @@ pub(super) async fn cluster_id(admin: &Admin) -> Result<String> {
     Ok(id.unwrap_or_else(|| "unknown".to_owned()))
 }
 
-/// The groups whose offsets are no longer copied.
-pub(super) async fn switched_groups(target: &Admin) -> Result<BTreeSet<String>> {
-    let list = own_settings(target, &defaults(), &drop).await?.remove(SWITCHED_GROUPS);
-    let items = list.iter().flat_map(|it| it.split(',')).filter(|item| !item.is_empty());
-    Ok(items.map(|it| it.replace("%2C", ",").replace("%20", " ").replace("%25", "%")).collect())
-}
-
-pub(super) async fn add_switched_groups(target: &Admin, groups: &[String]) -> Result<()> {
-    let escaped = |it: &String| it.replace('%', "%25").replace(',', "%2C").replace(' ', "%20");
-    let value = Some(groups.iter().map(escaped).collect::<Vec<_>>().join(","));
-    let change = ConfigChange { name: SWITCHED_GROUPS.to_owned(), value, op: AlterOp::Append };
-    Ok(target.alter_configs(&defaults(), &[change]).await?)
+/// Adds items to a list, or removes them. A controller of an earlier release stores no list that it does not know.
+pub(super) async fn alter_list(
+    target: &Admin,
+    resource: &ConfigResource,
+    name: &str,
+    op: AlterOp,
+    items: &[impl ToString],
+) -> Result<()> {
+    if items.is_empty() {
+        return Ok(());
+    }
+    let value = Some(Vec::from_iter(items.iter().map(ToString::to_string)).join(","));
+    match target.alter_configs(resource, &[ConfigChange { name: name.into(), value, op }]).await {
+        Err(error) if error.code() == Some(ErrorCode::InvalidConfig) => Ok(()),
+        altered => altered.map_err(Error::about(name)),
+    }
 }
 
 /// Sets the settings that have a value, and removes the others.

@@ -1,5 +1,7 @@
 //! What the brokers tell of a mirror, and its sum for the operator.
 
+use std::collections::BTreeMap;
+
 use kalda_client::Admin;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +22,9 @@ pub struct MirrorReport {
     pub problems: Vec<Problem>,
     /// The records that the source deleted before it could copy them.
     pub losses: Vec<Problem>,
+    /// Whether compaction waits for it.
+    #[serde(default)]
+    pub is_holding: bool,
     /// Its last look at both clusters, if it has that duty.
     pub survey: Option<Survey>,
 }
@@ -40,6 +45,9 @@ pub struct Survey {
     pub time_ms: i64,
     /// The topics of the mirror.
     pub topics: Vec<TopicStatus>,
+    /// The sum of the end offsets of each topic in the source.
+    #[serde(default)]
+    pub source_ends: BTreeMap<String, i64>,
     /// The number of groups whose offsets are copied.
     pub groups: usize,
     /// What needs the operator.

@@ -1,112 +1,201 @@
 //! Follows the ACLs and quotas of the source while the mirror runs.
 //!
-//! The broker adds what the target lacks. It changes or removes only what it has seen change in the
-//! source, so the target keeps what it has of its own.
+//! The broker copies only changes of the source, so the target keeps what it has added or deleted by itself. A digest of
+//! each copied ACL and quota is in the settings, for the next broker with the duty.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kalda_client::Admin;
 use kalda_client::admin::{Acl, AclFilter, PatternFilter, QuotaEntity, Quotas, ResourceKind};
+use ring::digest::SHA256;
 
+use super::plan::{Filter, ORIGIN};
 use super::reach::Reach;
-use super::{Clusters, MirrorPlan};
+use super::topics::{self, TargetTopics};
+use super::views::Views;
+use super::{Clusters, MirrorPlan, progress, source};
 use crate::cluster_state::{self, ClusterState};
 use crate::error::refuse;
 use crate::{Error, Result};
 
-/// What the source had at the last look.
+/// So many digests fit into one setting.
+const STORED_MAX: usize = 3600;
+
+/// The digests that only this broker knows.
 #[derive(Default)]
-pub(super) struct Rights {
-    /// Each ACL with those that stand for it in the target.
-    acls: BTreeMap<String, BTreeMap<String, Acl>>,
-    quotas: BTreeMap<QuotaEntity, Quotas>,
+pub(super) struct Rights(Vec<String>);
+
+/// What one comparison changes in the target.
+#[derive(Default)]
+struct Changes {
+    new_acls: Vec<Acl>,
+    removed_acls: Vec<Acl>,
+    quotas: BTreeMap<QuotaEntity, Vec<(String, Option<f64>)>>,
+    /// The digests afterwards.
+    copied: BTreeSet<String>,
+    /// The number of changes in the source that concern what is switched.
+    ignored: usize,
 }
 
 impl Rights {
+    /// Returns notes for the operator.
     pub(super) async fn follow(
         &mut self,
         clusters: Clusters<'_>,
-        plan: &MirrorPlan,
-        reach: &Reach,
-    ) -> Result<()> {
-        if plan.has("quotas")
-            && let Some(quotas) = shown(cluster_state::quotas(clusters.source).await)?
+        (plan, filter): (&MirrorPlan, &Filter),
+    ) -> Result<Vec<String>> {
+        let (Clusters { source, target }, mut quotas, mut acls) = (clusters, None, None);
+        if plan.has("quotas") {
+            quotas = shown(cluster_state::quotas(source).await)?;
+        }
+        if plan.has("acls") {
+            acls = shown(cluster_state::acls(source).await)?.flatten();
+        }
+        // All else is read later, so it shows each switch or accident before a change of the rights.
+        let selected = topics::selected(clusters, plan, filter).await?;
+        let here = TargetTopics::read(target).await?;
+        let (known, stored) = (here.progress.stamp.as_ref(), &here.progress.rights);
+        if let Some(stamp) =
+            source::check_history(source, known).await?.filter(|it| known != Some(it))
         {
-            self.follow_quotas(clusters, quotas).await?;
+            progress::write_stamp(target, &stamp).await?;
         }
-        if plan.has("acls")
-            && let Some(acls) = shown(cluster_state::acls(clusters.source).await)?.flatten()
-        {
-            self.follow_acls(clusters, acls, reach).await?;
+        let before =
+            stored.iter().chain(self.0.iter().filter(|_| !stored.is_empty())).cloned().collect();
+        let mut changes = Changes::default();
+        if let Some(quotas) = quotas {
+            changes.add_quotas(&quotas, &cluster_state::quotas(target).await?, &before);
         }
-        Ok(())
-    }
-
-    async fn follow_acls(
-        &mut self,
-        clusters: Clusters<'_>,
-        mut acls: Vec<Acl>,
-        reach: &Reach,
-    ) -> Result<()> {
-        // With a right on the cluster, an operator of the source could take over the target.
-        let kinds = [ResourceKind::Topic, ResourceKind::Group, ResourceKind::TransactionalId];
-        acls.retain(|acl| kinds.contains(&acl.resource));
-        if acls.is_empty() && self.acls.is_empty() {
-            return Ok(());
+        if here.has_switched() {
+            changes.ignored += std::mem::take(&mut changes.quotas).len();
         }
-        let Some(here) = cluster_state::acls(clusters.target).await? else {
-            return refuse("the source has ACLs, and this cluster has no authorizer");
+        if let Some(mut acls) = acls {
+            // With a right on the cluster, an operator of the source could take over the target.
+            let kinds = [ResourceKind::Topic, ResourceKind::Group, ResourceKind::TransactionalId];
+            acls.retain(|acl| kinds.contains(&acl.resource));
+            let own = cluster_state::acls(target).await?;
+            if own.is_none() && !acls.is_empty() {
+                return refuse("the source has ACLs, and this cluster has no authorizer");
+            }
+            let reach = Reach::new(plan, &selected, &here, &Views::in_both(source, &here).await?);
+            changes.add_acls(acls, by_digest(own.unwrap_or_default()), &before, &reach);
+        }
+        // Apache Kafka shows in no other way that it has started on empty disks.
+        let is_gone = |name: &&String| {
+            plan.check_origin(here.own(name, ORIGIN).unwrap_or_default(), selected.get(*name))
+                .is_err()
         };
-        let (here, mut wanted, mut seen) = (by_text(here), BTreeMap::new(), BTreeMap::new());
-        for (text, acl) in by_text(acls) {
-            let copies =
-                by_text(if here.contains_key(&text) { vec![acl] } else { reach.narrow(&acl) });
-            wanted.extend(copies.clone());
-            let mut all = self.acls.get(&text).cloned().unwrap_or_default();
-            all.extend(copies);
-            seen.insert(text, all);
+        if let Some(name) = here.unswitched().map(|it| &it.name).find(is_gone)
+            && changes.removes()
+        {
+            return refuse(format!(
+                "the source lacks some of them, and also {name}, so it may have lost its disks; switch that topic with --force, or delete it here"
+            ));
         }
-        let new = wanted.iter().filter(|(text, _)| !here.contains_key(*text));
-        let new: Vec<_> = new.map(|(_, acl)| acl.clone()).collect();
-        ClusterState::of_acls(&new).restore_acls(clusters.target).await?;
-        let removed = self.acls.iter().filter(|(text, _)| !seen.contains_key(*text));
-        let removed = removed.flat_map(|(_, copies)| copies);
-        let removed = removed.filter(|(text, _)| !wanted.contains_key(*text));
-        let removed: Vec<_> = removed.map(|(_, acl)| exactly(acl)).collect();
-        for some in removed.chunks(1000) {
-            clusters.target.delete_acls(some).await.map_err(Error::about("ACLs"))?;
+        changes.perform(target).await?;
+        let mut digests = Vec::from_iter(changes.copied);
+        self.0 = digests.split_off(digests.len().min(STORED_MAX));
+        if digests.iter().ne(stored) {
+            progress::write_rights(target, &digests).await?;
         }
-        self.acls = seen;
-        Ok(())
+        let unstored = (!self.0.is_empty()).then(|| {
+            format!("{} of the ACLs and quotas would stay here if the source deleted them while this broker restarts", self.0.len())
+        });
+        Ok(ignored(changes.ignored).into_iter().chain(unstored).collect())
     }
+}
 
-    async fn follow_quotas(
+impl Changes {
+    fn add_acls(
         &mut self,
-        clusters: Clusters<'_>,
-        quotas: BTreeMap<QuotaEntity, Quotas>,
-    ) -> Result<()> {
-        let here = cluster_state::quotas(clusters.target).await?;
-        let mut changes: BTreeMap<&QuotaEntity, BTreeMap<String, Option<f64>>> = BTreeMap::new();
-        for (entity, values) in quotas.iter().chain(&self.quotas) {
-            for name in values.keys() {
-                let [was, is, own] =
-                    [&self.quotas, &quotas, &here].map(|it| it.get(entity)?.get(name).copied());
-                if is != own && (own.is_none() || was.is_some() && was != is) {
-                    changes.entry(entity).or_default().insert(name.clone(), is);
+        source: Vec<Acl>,
+        here: BTreeMap<String, Acl>,
+        before: &BTreeSet<String>,
+        reach: &Reach,
+    ) {
+        let is_new = |digest: &String| !here.contains_key(digest) && !before.contains(digest);
+        for (digest, acl) in by_digest(source) {
+            let copies = if is_new(&digest) { reach.narrow(&acl) } else { vec![acl.clone()] };
+            self.ignored += usize::from(copies.is_empty() && reach.is_switched(&acl));
+            for (digest, copy) in by_digest(copies) {
+                if self.copied.insert(digest.clone()) && is_new(&digest) {
+                    self.new_acls.push(copy);
                 }
             }
         }
-        for (entity, values) in changes {
-            let altered =
-                clusters.target.alter_client_quotas(entity, &Vec::from_iter(values)).await;
-            altered.map_err(Error::about("quotas"))?;
+        for (digest, acl) in here {
+            if !before.contains(&digest) || self.copied.contains(&digest) {
+                continue;
+            }
+            if reach.is_switched(&acl) {
+                self.ignored += 1;
+                self.copied.insert(digest);
+            } else {
+                self.removed_acls.push(acl);
+            }
         }
-        self.quotas = quotas;
+    }
+
+    fn add_quotas(
+        &mut self,
+        source: &BTreeMap<QuotaEntity, Quotas>,
+        here: &BTreeMap<QuotaEntity, Quotas>,
+        before: &BTreeSet<String>,
+    ) {
+        let all = source
+            .iter()
+            .chain(here)
+            .flat_map(|(entity, it)| it.keys().map(move |name| (entity, name)));
+        for (entity, name) in BTreeSet::from_iter(all) {
+            let [is, own] = [source, here].map(|it| it.get(entity)?.get(name).copied());
+            let parts = Vec::from_iter(entity.iter().map(|(part, it)| (part.name(), it)));
+            let [of_name, of_value] = [digest(&(&parts, name)), digest(&(&parts, name, is))];
+            let has_changed = before.contains(&of_name) && !before.contains(&of_value);
+            if is != own && (own.is_none() || has_changed) {
+                self.quotas.entry(entity.clone()).or_default().push((name.clone(), is));
+            }
+            if is.is_some() {
+                self.copied.extend([of_name, of_value]);
+            }
+        }
+    }
+
+    fn removes(&self) -> bool {
+        !self.removed_acls.is_empty() || self.quotas.values().flatten().any(|it| it.1.is_none())
+    }
+
+    async fn perform(&self, target: &Admin) -> Result<()> {
+        for (entity, values) in &self.quotas {
+            target.alter_client_quotas(entity, values).await.map_err(Error::about("quotas"))?;
+        }
+        ClusterState::of_acls(&self.new_acls).restore_acls(target).await?;
+        for some in self.removed_acls.chunks(1000) {
+            let filters = Vec::from_iter(some.iter().map(exactly));
+            target.delete_acls(&filters).await.map_err(Error::about("ACLs"))?;
+        }
         Ok(())
     }
 }
 
-pub(super) fn by_text(acls: Vec<Acl>) -> BTreeMap<String, Acl> {
-    acls.into_iter().map(|acl| (format!("{:?}", exactly(&acl)), acl)).collect()
+pub(super) fn ignored(count: usize) -> Option<String> {
+    (count > 0).then(|| format!("{count} of the ACLs and quotas no longer follow the source, because they may concern switched topics or groups"))
+}
+
+/// Later releases must compute the same digests.
+fn digest(fields: &impl serde::Serialize) -> String {
+    let text = serde_json::json!(fields).to_string();
+    URL_SAFE_NO_PAD.encode(&ring::digest::digest(&SHA256, text.as_bytes()).as_ref()[..6])
+}
+
+pub(super) fn by_digest(acls: Vec<Acl>) -> BTreeMap<String, Acl> {
+    let named = |acl: Acl| {
+        let it = acl.to_record(kalda_client::Uuid::default());
+        let codes = [it.resource_type, it.pattern_type, it.operation, it.permission_type];
+        (digest(&(codes, it.resource_name, it.principal, it.host)), acl)
+    };
+    acls.into_iter().map(named).collect()
 }
 
 fn exactly(acl: &Acl) -> AclFilter {

@@ -43,6 +43,10 @@ pub(super) async fn prepare(
     Ok(schemas)
 }
 
+pub(super) async fn check(registry: &OtherRegistry, target: &Admin) -> Result<()> {
+    Ok(Plan::new(&registry.list().await?, target).await?.check()?)
+}
+
 pub(super) async fn copy(registry: &OtherRegistry, target: &Admin) -> Result<()> {
     Ok(Plan::new(&registry.list().await?, target).await?.perform(target).await?)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kalda_client::admin::{AlterOp, NewTopic};
 use kalda_client::{Admin, BrokerId, ErrorCode};
 use kalda_inspect::schemas::copy::{OtherRegistry, Plan};
 use kalda_protocol::messages::init_producer_id::InitProducerIdRequest;
@@ -10,16 +11,16 @@ use super::access::Access;
 use super::plan::cluster_id;
 use super::requests::{self, Topics, Wait};
 use super::topics::{self, Planner, TargetTopics};
-use super::{Clusters, MirrorPlan, MirrorReport, Problem, ProducerIds, schemas};
+use super::{Clusters, MirrorPlan, MirrorReport, Problem, ProducerIds, progress, schemas, source};
 use crate::batches::Position;
 use crate::error::refuse;
 use crate::leaders::any_broker;
 use crate::locations::{Granting, ensure_allowed};
 use crate::query::{self, Facts, Query};
-use crate::{Error, Notes, Result};
+use crate::{Error, Notes, Result, producer_ids};
 
 /// How many more producer ids the source may give out during the mirror.
-const SPARE_IDS: i64 = 1 << 36;
+const SPARE_IDS: i64 = 1 << 34;
 
 /// What [`start`] does.
 #[derive(Clone, Debug, Default)]
@@ -55,39 +56,31 @@ pub async fn start_with(
     let Clusters { source, target } = clusters;
     let (mut plan, running) = (options.plan, MirrorPlan::read(target).await?);
     check_brokers(target).await?;
+    MirrorPlan::check_right(target).await?;
     let mut schemas = Plan::default();
     if let Some(registry) = registry {
         schemas = schemas::prepare(registry, target, &mut plan).await?;
     }
     let filter = plan.filter()?;
-    plan.cluster_id = cluster_id(source).await.map_err(|error| match error {
-        Error::Cluster(error) => Error::about("the source")(error),
-        other => other,
-    })?;
-    if plan.cluster_id == cluster_id(target).await? {
-        return refuse(format!("source and target have the same cluster id, {}", plan.cluster_id));
-    }
-    if let Some(other) = running.as_ref().filter(|it| it.cluster_id != plan.cluster_id) {
-        return refuse(format!(
-            "this cluster mirrors {} already; end that with `kalda mirror switch --all`",
-            other.servers
-        ));
-    }
-    let (selected, here) =
-        (topics::selected(source, &plan, &filter).await?, TargetTopics::read(target).await?);
+    plan.cluster_id = source_id(clusters, running.as_ref()).await?;
+    let (selected, mut here) =
+        (topics::selected(clusters, &plan, &filter).await?, TargetTopics::read(target).await?);
     if selected.is_empty() && plan.topics.is_some() {
         return refuse("no topic that this user may describe in the source matches --topic");
     }
+    // A new start copies the switched topics again that the operator has deleted.
+    let deleted = here.progress.switched_topics.iter().filter(|it| !here.topics.contains_key(*it));
+    let deleted = Vec::from_iter(deleted.cloned());
+    here.progress.switched_topics.retain(|it| !deleted.contains(it));
+    let stamp = source::check_history(source, here.progress.stamp.as_ref()).await?;
     let mut changes = Planner::default().changes(clusters, &plan, &selected, &here).await?;
     changes.problems.extend(unreadable(source, &selected).await?);
-    for new in &changes.new {
-        let refused = target.create_topic(new, true).await.err();
-        changes.problems.extend(refused.map(|error| Problem::of(&new.name, error)));
-    }
+    changes.problems.extend(refused(target, &changes.new).await);
     // Their producers have the ids of another reservation.
     for topic in here.unswitched().filter(|_| running.is_none()) {
         changes.problems.push(Problem::of(&topic.name, "an earlier mirror has left it; delete it"));
     }
+    changes.notes.extend(source::hidden_topics(source, &plan, notes).await?);
     changes.notes.iter().chain(&schemas.notes).for_each(|note| notes(format!("{note}.")));
     let access = Access::read(clusters, &plan, notes).await;
     changes.problems.extend(access.as_ref().err().map(Problem::general));
@@ -103,12 +96,45 @@ pub async fn start_with(
         schemas.perform(target).await?;
         plan.producer_ids = match running {
             Some(running) => running.producer_ids,
-            None => reserve(clusters).await?,
+            None => {
+                MirrorPlan::remove(target).await?;
+                reserve(clusters, notes).await?
+            }
         };
+        if let Some(stamp) = &stamp {
+            progress::write_stamp(target, stamp).await?;
+        }
+        progress::alter_switched_topics(target, AlterOp::Subtract, &deleted).await?;
         plan.write(target).await?;
         access?.copy(clusters, notes).await?;
     }
     Ok(selected.into_keys().collect())
+}
+
+async fn source_id(clusters: Clusters<'_>, running: Option<&MirrorPlan>) -> Result<String> {
+    let id = cluster_id(clusters.source).await.map_err(|error| match error {
+        Error::Cluster(error) => Error::about("the source")(error),
+        other => other,
+    })?;
+    if id == cluster_id(clusters.target).await? {
+        return refuse(format!("source and target have the same cluster id, {id}"));
+    }
+    if let Some(other) = running.filter(|it| it.cluster_id != id) {
+        return refuse(format!(
+            "this cluster mirrors {} already; end that with `kalda mirror switch --all`",
+            other.servers
+        ));
+    }
+    Ok(id)
+}
+
+async fn refused(target: &Admin, topics: &[NewTopic]) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for new in topics {
+        let refused = target.create_topic(new, true).await.err();
+        problems.extend(refused.map(|error| Problem::of(&new.name, error)));
+    }
+    problems
 }
 
 /// Any other broker would let producers write to a mirrored topic.
@@ -148,17 +174,19 @@ async fn unreadable(source: &Admin, topics: &Topics) -> Result<Vec<Problem>> {
     Ok(problems)
 }
 
-/// The ids stay the same if the target has given out none.
-async fn reserve(clusters: Clusters<'_>) -> Result<ProducerIds> {
+/// The ids stay the same if the target has given out none. Otherwise they move above all those of the source, whose
+/// running producers keep theirs.
+async fn reserve(clusters: Clusters<'_>, notes: Notes<'_>) -> Result<ProducerIds> {
     let count = ids_in_use(clusters.source).await.saturating_add(SPARE_IDS);
-    for first in [Some(0), None] {
-        let reserved =
-            query::ask_any::<Option<i64>>(clusters.target, Query::Reserve { first, count });
-        if let Some(first) = reserved.await?.flatten() {
-            return Ok(ProducerIds { first, count });
-        }
+    if let Some(first) = producer_ids::reserve(clusters.target, Some(0), count).await? {
+        return Ok(ProducerIds { first, count });
     }
-    refuse("this cluster has no producer ids left")
+    producer_ids::retire(clusters.target, count).await?;
+    notes("A producer that already runs in this cluster may have the id of one in the source. Restart it before it writes to a mirrored topic.".to_owned());
+    match producer_ids::reserve(clusters.target, None, count).await? {
+        Some(first) => Ok(ProducerIds { first, count }),
+        None => refuse("this cluster has no producer ids left"),
+    }
 }
 
 /// About the highest producer id of the source, or 0 if it does not tell. It is far from 0 only in

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kalda_client::admin::{ConfigResource, TopicDescription};
+use kalda_client::admin::{AlterOp, ConfigResource, TopicDescription};
 use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec::Latest};
 use kalda_inspect::schemas::copy::OtherRegistry;
 use tokio::time::{Instant, sleep};
@@ -16,12 +16,15 @@ use tokio::time::{Instant, sleep};
 use super::access::Access;
 use super::epochs::{self, Above};
 use super::fence::{self, Fence};
-use super::plan::{self, FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING, alter};
+use super::findings::{self, FINDINGS, Finding, Kind};
+use super::plan::{FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING, alter};
+use super::preconditions::{self, Erasures};
+use super::progress::{self, Progress};
 use super::requests::{self, partitions};
 use super::topics::{self, Planner, TargetTopics};
-use super::transactions::{Transactions, open_transactions};
+use super::transactions::{Transactions, open_transactions, split_transactions};
 use super::views::Views;
-use super::{Clusters, MirrorPlan, Problem, bounds, groups, schemas, status};
+use super::{Clusters, MirrorPlan, Problem, bounds, groups, holds, losses, schemas, status};
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::Offsets;
 use crate::retries::Retries;
@@ -62,6 +65,8 @@ pub struct Switched {
     pub topics: Vec<String>,
     /// The number of transactions that it has aborted, counted in each partition.
     pub aborted: usize,
+    /// What the target is known to lack, or may have wrongly.
+    pub losses: Vec<String>,
 }
 
 /// The part of the source that must stand still.
@@ -97,31 +102,38 @@ pub async fn switch_with(
 ) -> Result<Switched> {
     let scope = &options.scope;
     let (plan, here) = check_scope(target, source, scope).await?;
-    let mut closed = None;
+    let (mut closed, mut lost) = (None, Vec::new());
     if let Some((source, plan)) = source.zip(plan.as_ref()) {
         let clusters = Clusters { source, target };
-        if options.is_fenced {
-            fence::check_followers(source, fenced(clusters, plan, scope).await?.iter()).await?;
-        }
-        if plan.has("groups") {
-            Views::note_missing(source, &here, notes).await?;
-        }
+        let access = check_source(clusters, plan, &here, options, notes).await?;
         // An interrupted switch has left them closed, and the source may have gone on.
         let mut left = chosen(&here, scope);
         left.retain(|it| !here.is_following(&it.name));
         set_state(target, &left, FOLLOWING).await?;
-        Access::read(clusters, plan, notes).await?.copy(clusters, notes).await?;
+        access.copy(clusters, notes).await?;
+        if *scope == Scope::All {
+            let selected = topics::selected(clusters, plan, &plan.filter()?).await?;
+            lost = losses::stranded(
+                &here,
+                &losses::unfenced_ends(source, plan, &selected, &here).await?,
+            );
+        }
         closed = close_checked(clusters, registry, plan, options, notes).await?;
     }
     if let Scope::Groups(groups) = scope {
-        return plan::add_switched_groups(target, groups).await.map(|()| Switched::default());
+        return progress::add_switched_groups(target, groups).await.map(|()| Switched::default());
     }
+    // The brokers measure a topic only until it is closed.
+    let last = if source.is_none() { Some(status(target).await?.survey) } else { None };
     let (topics, ends) = match closed {
         Some(closed) => closed,
         None => close(target, scope).await?,
     };
     let mut aborted = 0;
-    if source.is_none() {
+    if let Some(last) = &last {
+        last.notes.iter().for_each(|note| notes(format!("Note: {note}.")));
+        lost = losses::of_forced(&TargetTopics::read(target).await?, &ends, last);
+        lost.extend(split_transactions(target, &ends).await?);
         for open in open_transactions(target, &ends).await? {
             target.abort_transaction(&open).await.map_err(Error::about(&open.partition))?;
             aborted += 1;
@@ -132,11 +144,20 @@ pub async fn switch_with(
         Err(Error::Refused(why)) => notes(format!("Clients must start again, because {why}.")),
         raised => raised?,
     }
-    set_state(target, &Vec::from_iter(&topics), SWITCHED).await?;
-    if *scope == Scope::All {
-        end(target, notes).await?;
+    if *scope != Scope::All && !options.is_fenced {
+        for (topic, offset) in losses::sums(&ends) {
+            findings::add(target, &topic, Finding { kind: Kind::Unfenced, partition: -1, offset })
+                .await?;
+        }
     }
-    Ok(Switched { topics: topics.into_iter().map(|it| it.name).collect(), aborted })
+    set_state(target, &Vec::from_iter(&topics), SWITCHED).await?;
+    match scope {
+        Scope::Topics(names) => {
+            progress::alter_switched_topics(target, AlterOp::Append, names).await?
+        }
+        _ => end(target, notes).await?,
+    }
+    Ok(Switched { topics: topics.into_iter().map(|it| it.name).collect(), aborted, losses: lost })
 }
 
 /// Changes nothing. Returns the topics that a switch would open, and what it would now wait for.
@@ -146,15 +167,22 @@ pub async fn switch_with(
 pub async fn preview_switch(
     target: &Admin,
     source: Option<&Admin>,
+    registry: Option<&OtherRegistry>,
     options: &SwitchOptions,
+    notes: Notes<'_>,
 ) -> Result<(Vec<String>, Vec<Problem>)> {
     let (plan, here) = check_scope(target, source, &options.scope).await?;
     let topics = chosen(&here, &options.scope).iter().map(|it| it.name.clone()).collect();
     let Some((source, plan)) = source.zip(plan.as_ref()) else { return Ok((topics, Vec::new())) };
     let clusters = Clusters { source, target };
+    check_source(clusters, plan, &here, options, notes).await?;
+    if let Some(registry) = registry {
+        schemas::check(registry, target).await?;
+    }
+    Erasures::default().check(clusters, plan, &options.scope, notes).await?;
     if options.is_fenced {
-        fence::check_followers(source, fenced(clusters, plan, &options.scope).await?.iter())
-            .await?;
+        let names = fenced(clusters, plan, &options.scope).await?.into_iter().map(|it| it.name);
+        Fence::prepare(source, &here, &Vec::from_iter(names), notes).await?;
     }
     Ok((topics, look(clusters, plan, options, &mut Planner::default()).await?.1))
 }
@@ -173,7 +201,28 @@ async fn check_scope(
     if plan.is_none() && (*scope != Scope::All || source.is_some()) {
         return refuse("this cluster has no mirror");
     }
+    preconditions::check_rights(target, &chosen(&here, scope)).await?;
     Ok((plan, here))
+}
+
+/// Returns the rights that the target still lacks.
+async fn check_source(
+    clusters: Clusters<'_>,
+    plan: &MirrorPlan,
+    here: &TargetTopics,
+    options: &SwitchOptions,
+    notes: Notes<'_>,
+) -> Result<Access> {
+    let (source, scope) = (clusters.source, &options.scope);
+    preconditions::check_source(clusters, plan, here, scope, notes).await?;
+    if options.is_fenced {
+        fence::check_followers(source, fenced(clusters, plan, scope).await?.iter()).await?;
+    }
+    if plan.has("groups") {
+        Views::note_missing(source, here, notes).await?;
+        groups::note_own(clusters, here, notes).await;
+    }
+    Access::read(clusters, plan, notes).await
 }
 
 /// Topics that refuse the mirror, and the ends of their logs.
@@ -202,8 +251,10 @@ async fn close_checked(
     };
     // A conflict shows before the fence stops the producers.
     copy_schemas().await?;
+    let mut erasures = Erasures::default();
+    erasures.check(clusters, plan, scope, notes).await?;
     let fence = match options.is_fenced {
-        true => Some(prepare_fence(clusters, plan, options).await?),
+        true => Some(prepare_fence(clusters, plan, options, notes).await?),
         false => None,
     };
     let closing = async {
@@ -212,6 +263,7 @@ async fn close_checked(
         }
         let still = await_still(clusters, plan, options, fence.as_ref(), notes).await?;
         copy_schemas().await?;
+        erasures.check(clusters, plan, scope, notes).await?;
         if matches!(scope, Scope::Groups(_)) {
             return Ok(None);
         }
@@ -240,6 +292,7 @@ async fn prepare_fence<'a>(
     clusters: Clusters<'a>,
     plan: &MirrorPlan,
     options: &SwitchOptions,
+    notes: Notes<'_>,
 ) -> Result<Fence<'a>> {
     let (wanted, began) = (fenced(clusters, plan, &options.scope).await?, Instant::now());
     let names = Vec::from_iter(wanted.iter().map(|it| it.name.clone()));
@@ -247,16 +300,15 @@ async fn prepare_fence<'a>(
     let there = requests::offsets(clusters.source, all.clone(), Latest).await?;
     loop {
         let ends = requests::offsets(clusters.target, all.clone(), Latest).await?;
-        let Some((name, _)) = there.iter().find(|(name, end)| ends.get(name) < Some(end)) else {
-            return Fence::prepare(
-                clusters.source,
-                &TargetTopics::read(clusters.target).await?,
-                &names,
-            )
-            .await;
+        let here = TargetTopics::read(clusters.target).await?;
+        let behind = there.iter().find(|(name, end)| ends.get(name) < Some(end));
+        let unsure = uncompared(&here, &options.scope).pop().map(|it| it.text);
+        let Some(why) = unsure.or(behind.map(|(name, _)| format!("{name} is behind the source")))
+        else {
+            return Fence::prepare(clusters.source, &here, &names, notes).await;
         };
         if began.elapsed() >= options.timeout {
-            return refuse(format!("nothing was switched, because {name} is behind the source"));
+            return refuse(format!("nothing was switched, because {why}"));
         }
         sleep(LOOK_PAUSE).await;
     }
@@ -268,9 +320,9 @@ async fn fenced(
     plan: &MirrorPlan,
     scope: &Scope,
 ) -> Result<Vec<TopicDescription>> {
-    let source = topics::selected(clusters.source, plan, &plan.filter()?).await?;
+    let source = topics::selected(clusters, plan, &plan.filter()?).await?;
     let here = TargetTopics::read(clusters.target).await?;
-    let is_open = |name: &String| here.own(name, STATE) != Some(SWITCHED);
+    let is_open = |name: &String| !here.is_switched(name);
     Ok(source.into_values().filter(|it| scope.has_topic(&it.name) && is_open(&it.name)).collect())
 }
 
@@ -278,8 +330,20 @@ fn chosen<'a>(here: &'a TargetTopics, scope: &Scope) -> Vec<&'a TopicDescription
     here.unswitched().filter(|it| scope.has_topic(&it.name)).collect()
 }
 
+/// The partitions in which compaction has passed the mirror.
+fn uncompared(here: &TargetTopics, scope: &Scope) -> Vec<Problem> {
+    let mut all = Vec::new();
+    for TopicDescription { name, .. } in chosen(here, scope) {
+        let text = |it: Finding| Some(format!("partition {}: {}", it.partition, it.obstacle()?));
+        all.extend(
+            here.findings(name).into_iter().filter_map(text).map(|it| Problem::of(name, it)),
+        );
+    }
+    all
+}
+
 impl Scope {
-    fn has_topic(&self, name: &String) -> bool {
+    pub(super) fn has_topic(&self, name: &String) -> bool {
         match self {
             Self::Groups(_) => false,
             Self::Topics(names) => names.contains(name),
@@ -341,7 +405,7 @@ async fn look(
     planner: &mut Planner,
 ) -> Result<(Still, Vec<Problem>)> {
     let scope = &options.scope;
-    let source = topics::selected(clusters.source, plan, &plan.filter()?).await?;
+    let source = topics::selected(clusters, plan, &plan.filter()?).await?;
     let here = TargetTopics::read(clusters.target).await?;
     let changes = planner.changes(clusters, plan, &source, &here).await?;
     let mut obstacles = [changes.pending(), changes.problems].concat();
@@ -383,6 +447,8 @@ async fn look(
             .push(Problem::general(format!("{name} ends at {here}, and in the source at {end}")));
     }
     if obstacles.is_empty() {
+        // A leader stores a finding before the records, so the findings must be newer than the ends.
+        obstacles = uncompared(&TargetTopics::read(clusters.target).await?, scope);
         let open = open_transactions(clusters.target, &ends).await?.into_iter();
         obstacles.extend(
             open.map(|it| Problem::general(format!("{} has an open transaction", it.partition))),
@@ -399,7 +465,7 @@ async fn look_at_groups(
     obstacles: &mut Vec<Problem>,
 ) -> Result<Vec<CommittedOffsets>> {
     let (scope, mut offsets) = (&options.scope, Vec::new());
-    let switched = plan::switched_groups(clusters.target).await?;
+    let switched = Progress::read(clusters.target).await?.switched_groups;
     let mut listed = groups::list(clusters.source, &switched).await?;
     let mut concerned = Vec::new();
     if let Scope::Groups(names) = scope {
@@ -414,7 +480,7 @@ async fn look_at_groups(
     obstacles.extend(problems);
     for group in groups {
         if !group.missing.is_empty() {
-            let text = "its last offsets are not copied; it must have no members in this cluster";
+            let text = "its last offsets are not copied; it must have no members in this cluster, and no higher offsets";
             obstacles.push(groups::problem(&group.listing.group_id, text));
         }
         offsets.push(group.offsets);
@@ -466,14 +532,20 @@ async fn final_ends(target: &Admin, topics: &[&TopicDescription]) -> Result<Offs
 
 /// Leaves no setting that Apache Kafka does not know.
 async fn end(target: &Admin, notes: Notes<'_>) -> Result<()> {
+    holds::await_release(target).await;
     MirrorPlan::remove(target).await?;
     let here = TargetTopics::read(target).await?;
+    losses::expired(&here).into_iter().for_each(|loss| notes(format!("{loss}.")));
     for name in here.topics.keys() {
         match here.own(name, STATE) {
             // A broker may not have seen the last state yet.
             Some(SWITCHED | SWITCHING) => {
-                alter(target, &ConfigResource::topic(name), [(STATE, None), (ORIGIN, None)])
-                    .await?;
+                alter(
+                    target,
+                    &ConfigResource::topic(name),
+                    [(STATE, None), (ORIGIN, None), (FINDINGS, None)],
+                )
+                .await?;
             }
             Some(_) => notes(format!(
                 "{name} was created during the switch, and is read-only. Delete it, or repeat the switch with --force."

@@ -1,14 +1,16 @@
 //! Gives the target the topics, partitions and settings of the source. It never changes a topic that
 //! does not follow the source.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
 use kalda_client::{Admin, ErrorCode};
 use kalda_extensions::settings::Purpose;
 
 use super::fence::is_fence;
+use super::findings::{FINDINGS, Finding};
 use super::plan::{FOLLOWING, Filter, ORIGIN, STATE, SWITCHED, alter, followed_origin};
+use super::progress::Progress;
 use super::requests::{self, Topics};
 use super::{Clusters, MirrorPlan, Problem};
 use crate::manifest::{Settings, VIEW_SOURCE};
@@ -25,6 +27,7 @@ const VIEW: &str = "it is a view; use --exclude, and create it in this cluster";
 pub(super) struct TargetTopics {
     pub(super) topics: Topics,
     pub(super) settings: BTreeMap<String, TopicSettings>,
+    pub(super) progress: Progress,
 }
 
 /// What the target lacks.
@@ -33,6 +36,8 @@ pub(super) struct Changes {
     pub(super) new: Vec<NewTopic>,
     pub(super) partitions: Vec<(String, i32)>,
     pub(super) settings: Vec<(String, BTreeMap<String, Option<String>>)>,
+    /// The topics that have the settings of the source.
+    pub(super) same: BTreeSet<String>,
     pub(super) problems: Vec<Problem>,
     pub(super) notes: Vec<String>,
 }
@@ -47,7 +52,7 @@ impl TargetTopics {
         topics.retain(|_, topic| !topic.is_internal);
         let settings = topic_settings::read(admin, &Vec::from_iter(topics.keys().cloned())).await?;
         topics.retain(|name, _| settings.contains_key(name));
-        Ok(Self { topics, settings })
+        Ok(Self { topics, settings, progress: Progress::read(admin).await? })
     }
 
     pub(super) fn own(&self, topic: &str, name: &str) -> Option<&str> {
@@ -58,6 +63,22 @@ impl TargetTopics {
         self.own(topic, STATE) == Some(FOLLOWING)
     }
 
+    /// Also if the operator has deleted it since.
+    pub(super) fn is_switched(&self, topic: &str) -> bool {
+        self.own(topic, STATE)
+            .map_or(self.progress.switched_topics.contains(topic), |it| it == SWITCHED)
+    }
+
+    /// Whether some clients have moved to the target.
+    pub(super) fn has_switched(&self) -> bool {
+        !self.progress.switched_groups.is_empty()
+            || self.topics.keys().any(|it| self.is_switched(it))
+    }
+
+    pub(super) fn findings(&self, topic: &str) -> Vec<Finding> {
+        Finding::list(self.own(topic, FINDINGS))
+    }
+
     /// The topics that are read-only.
     pub(super) fn unswitched(&self) -> impl Iterator<Item = &TopicDescription> {
         self.topics.values().filter(|it| self.own(&it.name, STATE).is_some_and(|it| it != SWITCHED))
@@ -65,9 +86,13 @@ impl TargetTopics {
 }
 
 /// The selected topics of the source.
-pub(super) async fn selected(source: &Admin, plan: &MirrorPlan, filter: &Filter) -> Result<Topics> {
-    plan.check_source(source).await?;
-    let mut topics = requests::topics(source).await?;
+pub(super) async fn selected(
+    clusters: Clusters<'_>,
+    plan: &MirrorPlan,
+    filter: &Filter,
+) -> Result<Topics> {
+    let mut topics = requests::topics(clusters.source).await?;
+    super::source::check_identity(clusters, plan).await?;
     topics.retain(|_, topic| filter.selects(topic));
     Ok(topics)
 }
@@ -82,8 +107,9 @@ impl Planner {
         target: &TargetTopics,
     ) -> Result<Changes> {
         let mut changes = Changes::default();
-        let (names, brokers) = (Vec::from_iter(source.keys().cloned()), clusters.target.nodes());
-        let brokers = brokers.await?.len();
+        let names = Vec::from_iter(source.keys().filter(|it| !target.is_switched(it)).cloned());
+        // A broker that restarts counts too, because a topic keeps its number of replicas.
+        let brokers = clusters.target.endpoints(true).await?.nodes.len();
         for (name, settings) in topic_settings::read_each(clusters.source, &names).await? {
             let (Some(topic), here) = (source.get(&name), target.settings.get(&name)) else {
                 continue;
@@ -123,7 +149,12 @@ impl Planner {
                     "it has {count} partitions here and {wanted} in the source, so keys would move; add them there, or delete the topic here to copy it again"
                 )));
             }
+            let [had, has] = [topic, &target.topics[&name]].map(replicas);
+            changes.notes.extend(
+                (has < had).then(|| format!("{name}: it has {has} instead of {had} replicas")),
+            );
             let differing = differences(&settings, here);
+            changes.same.extend(differing.is_empty().then(|| name.clone()));
             changes.settings.extend((!differing.is_empty()).then_some((name, differing)));
         }
         Ok(changes)
@@ -179,8 +210,7 @@ impl Changes {
         it: TopicSettings,
         brokers: usize,
     ) {
-        // A partition that is being moved has more.
-        let had = topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(1).max(1);
+        let had = replicas(topic);
         if had > brokers {
             self.notes.push(format!("{}: it gets {brokers} instead of {had} replicas", topic.name));
         }
@@ -231,6 +261,11 @@ impl Changes {
 /// Settings about the brokers and the stores of one cluster. The target has its own.
 fn is_of_cluster(name: &str) -> bool {
     !Purpose::Mirror.includes(name)
+}
+
+/// A partition that is being moved has more.
+fn replicas(topic: &TopicDescription) -> usize {
+    topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(1).max(1)
 }
 
 /// The settings that the target must set, or remove.

@@ -1,10 +1,12 @@
 //! The transactions of the source, as their copies in the target show them. Kafka before 2.8 cannot
 //! describe its producers.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_client::admin::AbortTransaction;
+use kalda_model::ProducerId;
 use tokio::time::Instant;
 
 use crate::Result;
@@ -46,6 +48,40 @@ impl Transactions {
         self.seen.take_if(|(seen, _)| *seen != states);
         self.seen.get_or_insert_with(|| (states, Instant::now())).1.elapsed() >= quiet
     }
+}
+
+/// A sentence for each producer whose open transaction may have been committed in another partition.
+pub(super) async fn split_transactions(
+    target: &Admin,
+    partitions: &Offsets,
+) -> Result<Vec<String>> {
+    let mut by_producer = BTreeMap::<i64, Vec<_>>::new();
+    for (partition, _) in partitions.iter().filter(|(_, end)| **end > 0) {
+        for state in target.describe_producers(partition, None).await? {
+            by_producer
+                .entry(ProducerId(state.producer_id).own().0)
+                .or_default()
+                .push((partition, state));
+        }
+    }
+    let mut split = Vec::new();
+    for (id, states) in &by_producer {
+        for (partition, open) in states.iter().filter(|(_, it)| it.current_txn_start_offset >= 0) {
+            // Only a marker gives a producer the epoch of a coordinator.
+            let further = states.iter().find(|(other, it)| {
+                other != partition
+                    && it.coordinator_epoch >= 0
+                    && it.last_timestamp >= open.last_timestamp
+            });
+            split.extend(further.map(|(other, _)| {
+                format!(
+                    "the transaction of producer {id} from offset {} of {partition} is aborted there, and may be committed in {other}",
+                    open.current_txn_start_offset
+                )
+            }));
+        }
+    }
+    Ok(split)
 }
 
 pub(super) async fn open_transactions(

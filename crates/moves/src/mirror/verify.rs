@@ -11,11 +11,11 @@ use kalda_client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
 use super::access::Access;
 use super::compacted::Removed;
 use super::compare::{Likeness, batches, likeness};
-use super::plan::{ORIGIN, switched_groups};
+use super::plan::ORIGIN;
 use super::requests::{self, partitions};
 use super::topics::{self, Planner, TargetTopics};
 use super::views::Views;
-use super::{Clusters, MirrorPlan, Problem, ProducerIds, bounds, groups};
+use super::{Clusters, MirrorPlan, Problem, ProducerIds, bounds, groups, losses, source};
 use crate::error::{refuse, waiting_for};
 use crate::import::view;
 use crate::leaders::Offsets;
@@ -62,7 +62,7 @@ pub async fn verify(
     plan: &MirrorPlan,
     notes: Notes<'_>,
 ) -> Result<Compared> {
-    let source = topics::selected(clusters.source, plan, &plan.filter()?).await?;
+    let source = topics::selected(clusters, plan, &plan.filter()?).await?;
     let here = TargetTopics::read(clusters.target).await?;
     let changes = Planner::default().changes(clusters, plan, &source, &here).await?;
     let mut problems = [changes.pending(), changes.problems].concat();
@@ -93,10 +93,10 @@ pub async fn verify(
     if plan.has("groups") {
         Views::note_missing(clusters.source, &here, notes).await?;
         let ends = Views::in_both(clusters.source, &here).await?.beside(&ends);
-        let listed =
-            groups::list(clusters.source, &switched_groups(clusters.target).await?).await?;
+        let listed = groups::list(clusters.source, &here.progress.switched_groups).await?;
         let (groups, unread) = groups::compare(clusters, listed, &ends).await;
         problems.extend(unread);
+        groups::note_own(clusters, &here, notes).await;
         let (same, behind): (Vec<_>, Vec<_>) = groups.iter().partition(|it| it.missing.is_empty());
         compared.groups = same.len();
         for group in behind {
@@ -113,19 +113,36 @@ pub async fn verify(
         problems.push(Problem::general(text));
     }
     compared.differences = problems.into_iter().map(|it| it.text).collect();
+    compared.differences.extend(source::hidden_topics(clusters.source, plan, notes).await?);
+    let source_ends = losses::unfenced_ends(clusters.source, plan, &source, &here).await?;
+    compared.differences.extend(losses::stranded(&here, &source_ends));
     Ok(compared)
 }
 
-struct Pair<'a> {
-    clusters: Clusters<'a>,
-    name: &'a TopicPartition,
-    original: &'a TopicDescription,
-    copy: &'a TopicDescription,
+/// One partition in both clusters.
+pub(super) struct Pair<'a> {
+    pub(super) clusters: Clusters<'a>,
+    pub(super) name: &'a TopicPartition,
+    pub(super) original: &'a TopicDescription,
+    pub(super) copy: &'a TopicDescription,
     /// `None` unless the topic is compacted.
-    compaction_lag_ms: Option<i64>,
+    pub(super) compaction_lag_ms: Option<i64>,
 }
 
 impl Pair<'_> {
+    /// A difference that two comparisons in a row find. During one, compaction can remove the explanation.
+    pub(super) async fn lasting_difference(&self, ids: ProducerIds) -> Result<Option<String>> {
+        let mut last = None;
+        for _ in 0..ATTEMPTS_MAX {
+            match self.compare(ids, &mut Compared::default()).await {
+                Err(Error::Refused(found)) if last.as_ref() == Some(&found) => break,
+                Err(Error::Refused(found)) => last = Some(found),
+                compared => return compared.map(|_| None),
+            }
+        }
+        Ok(last)
+    }
+
     /// Returns the end offset of the source. Begins again if retention overtakes the comparison.
     async fn compare(&self, ids: ProducerIds, compared: &mut Compared) -> Result<i64> {
         let before = compared.clone();

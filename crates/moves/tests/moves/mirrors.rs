@@ -1,5 +1,8 @@
 //! Mirrors between two brokers in this process.
 
+mod authority;
+mod losses;
+
 use kalda_client::ErrorCode;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
 use kalda_moves::mirror::{
@@ -50,6 +53,18 @@ impl Pair {
         let timeout = Duration::from_secs(timeout_s);
         let options = SwitchOptions { scope, quiet: Duration::ZERO, timeout, is_fenced: false };
         mirror::switch(&self.target.admin, Some(&self.source.admin), &options, &drop).await
+    }
+
+    async fn force(&self) -> Switched {
+        let (quiet, timeout) = (Duration::ZERO, Duration::ZERO);
+        let options = SwitchOptions { scope: Scope::All, quiet, timeout, is_fenced: false };
+        mirror::switch(&self.target.admin, None, &options, &drop).await.unwrap()
+    }
+
+    /// Waits for a whole round of the broker. A new topic lets it compare the rights too.
+    async fn compares(&self, new_topic: &str) {
+        self.source.create(new_topic, 1, &[]).await;
+        self.reports(&format!("name: {new_topic:?}")).await;
     }
 
     async fn differences(&self) -> Vec<String> {
@@ -186,7 +201,7 @@ async fn a_forced_switch_aborts_open_transactions_and_a_mirror_leads_back() {
         is_fenced: false,
     };
     let switched = mirror::switch(&pair.target.admin, None, &options, &drop).await.unwrap();
-    assert_eq!(switched, Switched { topics: vec!["t".into()], aborted: 1 });
+    assert_eq!(switched, Switched { topics: vec!["t".into()], aborted: 1, losses: vec![] });
     write(&pair.target.producer(), "t", "b").await;
 
     pair.source.broker.restart().await;

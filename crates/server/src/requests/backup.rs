@@ -12,6 +12,8 @@ use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use kalda_storage::PARTITION_METADATA;
 use serde_json::json;
 
+use crate::config::settings::InternalTopic;
+use crate::replicas::keys::orders_of;
 use crate::requests::dispatch::RequestContext;
 pub(crate) use schedule::{BackupSettings, Scheduled, erasure_status, has_duty};
 
@@ -20,9 +22,23 @@ pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, 
     let result = match query {
         Query::Facts => {
             let shows = |topic: &str| broker.cluster.access_control.shows_topic(&cx.caller, topic);
+            let (shown, hidden): (Vec<_>, Vec<_>) =
+                image.topics.iter().partition(|it| shows(&it.name));
+            let is_of_user = |name: &str| {
+                InternalTopic::named(name).is_none() && name != kalda_tier::METADATA_TOPIC
+            };
+            let erasures = shown.iter().filter_map(|topic| {
+                let open = orders_of(&image, &topic.name).iter().map(|it| it.time_ms).max();
+                Some((
+                    topic.name.to_string(),
+                    open.or(image.last_erasure(topic.id).map(|it| it.0))?,
+                ))
+            });
             json!(Facts {
                 now_ms: broker.node.clock.wall_ms().0,
-                hidden_topics: image.topics.iter().filter(|topic| !shows(&topic.name)).count(),
+                hidden_topics: hidden.len(),
+                hidden_user_topics: Some(hidden.iter().filter(|it| is_of_user(&it.name)).count()),
+                erasures: erasures.collect(),
                 schedule: broker.backups.state(),
                 next_producer_id: image.next_producer_id,
             })

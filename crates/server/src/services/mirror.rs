@@ -94,6 +94,10 @@ impl Host for MirrorHost {
         led
     }
 
+    fn setting(&self, topic: &str, name: &str) -> Option<String> {
+        self.0.node.image().configs.value(&ConfigResource::topic(topic), name).map(str::to_owned)
+    }
+
     fn report(&self) -> &Mutex<MirrorReport> {
         &self.0.mirror
     }

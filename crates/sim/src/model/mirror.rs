@@ -18,7 +18,7 @@ use super::world::Order;
 use super::{Checked, broken};
 
 /// How often the operator deletes the topics that have stopped, and tries the switch again.
-const ATTEMPTS_MAX: usize = 4;
+const ATTEMPTS_MAX: usize = 8;
 
 impl Player {
     pub(super) async fn mirror(&self, step: &Step) -> Checked<Ended> {
@@ -80,7 +80,7 @@ impl Player {
             }
             (step.trouble, step.company) = (None, None);
             self.heal().await?;
-            soon("a target that cannot be mended", async || self.delete_stopped_topics().await)
+            soon("a target that cannot be mended", async || self.delete_stopped_topics(&why).await)
                 .await?;
         }
         self.move_to_target().await;
@@ -124,11 +124,14 @@ impl Player {
     }
 
     /// The mirror copies a topic again when the operator deletes it in the target.
-    async fn delete_stopped_topics(&self) -> Result<(), Error> {
+    async fn delete_stopped_topics(&self, refusal: &str) -> Result<(), Error> {
         let target = self.target();
         let problems = mirror::status(&target).await?.survey.problems;
         self.log(format_args!("the mirror has the problems {problems:?}"));
-        let stopped = BTreeSet::from_iter(problems.into_iter().filter_map(|it| it.topic));
+        mirror::accept(&target).await?;
+        let mut stopped = BTreeSet::from_iter(problems.into_iter().filter_map(|it| it.topic));
+        let names = self.promises.borrow().names().into_iter();
+        stopped.extend(names.filter(|it| refusal.contains(&format!("erased records in {it}. "))));
         for name in
             topics(&target).await?.into_keys().rev().filter(|it| stopped.contains(split(it).0))
         {

@@ -73,6 +73,7 @@ pub(super) static INTERNAL: &[ConfigKey] = &[
     topic("iceberg.table", String, None, Any, &[], "Name of the topic's table, as namespace.table. By default kalda.TOPIC, in lower case and with underscores for dots and hyphens. A setting of Kalda."),
     topic("internal.segment.bytes", Int, None, Any, &[], ""),
     topic("key.index.enable", Boolean, Some("true"), Any, &[("log.key.index.enable", 1)], "Whether segments get an index of their keys, for a search by key. A setting of Kalda."),
+    topic("mirror.findings", List, None, Any, &[], "Where this copy differs or may differ from its source. The mirror sets it."),
     topic("mirror.origin", String, None, Any, &[], "The cluster and the topic that this one is copied from. kalda mirror sets it."),
     topic("mirror.state", String, None, OneOf(&["following", "switching", "switched"]), &[], "Whether the mirror or producers write to this topic. kalda mirror sets it."),
     topic("retention.min.ms", Long, Some("0"), AtLeast(0), &[("log.retention.min.ms", 1)], "Minimum age of a record for a deletion because of log.retention.total.bytes. A setting of Kalda."),

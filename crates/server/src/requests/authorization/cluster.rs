@@ -2,7 +2,8 @@
 
 use kalda_controller::token_owner;
 use kalda_extensions::settings::is_of_backup_or_mirror;
-use kalda_metadata::{Image, ResourceType};
+use kalda_extensions::state::mirror;
+use kalda_metadata::{ConfigResource, Image, ResourceType};
 
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
@@ -330,6 +331,15 @@ const NOTES: [&str; 4] = [
     kalda_extensions::tables::LOCATIONS,
 ];
 
+/// Whether a change sets or removes the fence in the source of a mirror. That needs no further right, because
+/// `max.message.bytes` can stop the producers too.
+fn is_fence(image: &Image, topic: &str, (name, value): (&str, Option<&str>)) -> bool {
+    let own = |name| image.configs.value(&ConfigResource::topic(topic), name);
+    name == mirror::STATE
+        && own(mirror::ORIGIN).is_none()
+        && [own(mirror::STATE), value].into_iter().flatten().all(|it| it == mirror::SWITCHING)
+}
+
 macro_rules! alter_configs {
     ($($request:ident)*) => {$(
         impl Authorize for $request {
@@ -347,7 +357,10 @@ macro_rules! alter_configs {
                     if kind == ResourceType::Topic as i8 {
                         check_view(access, image, name, resource.configs.iter().map(|it| it.name.as_str()))?;
                     }
-                    let is_guarded = resource.configs.iter().any(|it| is_of_backup_or_mirror(it.name.trim()));
+                    let is_guarded = resource.configs.iter().any(|it| {
+                        is_of_backup_or_mirror(it.name.trim())
+                            && !(kind == ResourceType::Topic as i8 && is_fence(image, name, (&it.name, it.value.as_deref())))
+                    });
                     if is_guarded { access.cluster(Operation::Alter) } else { Ok(()) }
                 });
                 let refusals = refused.into_iter().flat_map(|(resource, error)| {
