@@ -1,0 +1,188 @@
+"""A mirror obeys only its source, leaves alone what is switched, and misses nothing in silence."""
+import contextlib
+import shutil
+import signal
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from checks.checks import KAFKA_TOOLS
+from checks.ledger import CHANGELOG, OUTPUT, Ledger, committed
+from fixtures.broker import apache_broker
+from fixtures.processes import until
+from fixtures.production import users
+from fixtures.production.cluster import Production, Site
+
+WRITER = "--allow-principal User:application --operation Write --topic orders"
+COMPACTED = {"cleanup.policy": "compact", "segment.ms": "100", "delete.retention.ms": "0", "min.cleanable.dirty.ratio": "0"}
+
+
+class Pair:
+    """Two clusters. The application may write to the topic `orders` of the source."""
+
+    def __init__(self, site: Site) -> None:
+        self.source, self.target = Production(site, "source"), Production(site, "target")
+        self.source.kalda("topic create orders --partitions 1")
+        self.source.kalda(f"acls --add {WRITER}")
+
+    def start(self, user: str = "mirror-source") -> None:
+        self.login = f"--source-config {self.source.login_file(user)}"
+        self.switch = f"mirror switch {self.login} --quiet-time 1s"
+        self.target.kalda(f"mirror start --source {self.source.bootstrap} {self.login}", "mirror")
+
+    def compare(self, new_topic: str) -> None:
+        """A new topic lets the mirror compare the ACLs at once."""
+        self.source.kalda(f"topic create {new_topic}")
+        await_status(self.target, f"\n{new_topic}")
+
+
+@pytest.fixture
+def pair(site: Site) -> Pair:
+    return Pair(site)
+
+
+def await_status(target: Production, text: str) -> None:
+    until(f"the status has {text}", lambda: text in target.attempt("mirror status", "mirror").stdout, 90)
+
+
+def send(client: dict[str, Any], topic: str) -> None:
+    producer, errors = Producer({**client, "enable.idempotence": True}), []
+    producer.produce(topic, b"v", on_delivery=lambda error, _: errors.append(error))
+    producer.flush(60)
+    assert errors == [None]
+
+
+@contextlib.contextmanager
+def stopped(cluster: Production) -> Iterator[None]:
+    cluster.stop()
+    yield
+    cluster.start()
+    cluster.await_health()
+
+
+@contextlib.contextmanager
+def apache(site: Site) -> Iterator[dict[str, Any]]:
+    with apache_broker(site.cache.kafka_jars(KAFKA_TOOLS), KAFKA_TOOLS, site.directory) as broker:
+        yield {"bootstrap.servers": broker.bootstrap}
+
+
+def test_switched_topic_keeps_its_acls_and_gets_new_producer_ids(pair: Pair) -> None:
+    source, target = pair.source, pair.target
+    # Some brokers have a block of producer ids.
+    target.kalda("topic create trial --partitions 1")
+    for _ in range(3):
+        send(target.client("admin"), "trial")
+    send(source.client("application"), "orders")
+    pair.start()
+    target.kalda(f"{pair.switch} --topic orders --fence", "mirror")
+    source.kalda(f"acls --remove --force {WRITER}")
+    pair.compare("later")
+    for _ in range(3):
+        send(target.client("application"), "orders")
+    producers = target.kalda("transactions describe-producers --topic orders --partition 0").splitlines()[1:]
+    assert [int(it.split()[0]) > 2**32 for it in producers] == [True] * 4
+    assert "mirror.state=switching" in source.kalda("topics --describe --topic orders"), "producers fail instead of waiting"
+
+
+@pytest.mark.full
+def test_source_on_empty_disks_stops_the_mirror(pair: Pair) -> None:
+    source, target = pair.source, pair.target
+    source.kalda("configs --alter --user application --add-config producer_byte_rate=1000000")
+    pair.start("admin")
+    with stopped(source):
+        for volume in (it for node in source.nodes.values() for it in node.volumes):
+            shutil.rmtree(volume)
+    await_status(target, "has started on empty disks")
+    target.brokers[0].process.kill()
+    target.await_health()
+    await_status(target, "topics and groups are not compared: the source has its old cluster id")
+    assert target.attempt("jobs").returncode != 0
+    target.kalda("mirror accept", "mirror")
+    pair.compare("later")
+    target.kalda("mirror switch --all --force", "mirror")
+    send(target.client("application"), "orders")
+    assert "producer_byte_rate" in target.kalda("configs --describe --user application")
+
+
+@pytest.mark.full
+def test_topic_keeps_its_replicas_while_a_broker_restarts(pair: Pair) -> None:
+    pair.start()
+    pair.target.brokers[2].stop(signal.SIGTERM)
+    pair.compare("later")
+    assert "ReplicationFactor: 3" in pair.target.kalda("topics --describe --topic later")
+
+
+@pytest.mark.full
+def test_dry_run_meets_the_refusals_of_the_switch(pair: Pair) -> None:
+    source, target = pair.source, pair.target
+    source.kalda("topic create secret")
+    target.grant({"store": [users.on_cluster("CREATE DESCRIBE_CONFIGS")]})
+    start = f"mirror start --source {source.bootstrap} --source-config {source.login_file('mirror-source')} --dry-run"
+    assert "the settings of all brokers" in target.attempt(start, "store").stderr
+    pair.start()
+    await_status(target, "\nsecret")
+    for cluster, denial, refusal in [
+        (source, "mirror-source --operation Describe --topic secret", "hides 1 of its topics"),
+        (source, "mirror-source --operation AlterConfigs --topic orders", "of orders in the source"),
+        (target, "mirror --operation Write --topic orders", "the right Write on orders"),
+    ]:
+        cluster.kalda(f"acls --add --deny-principal User:{denial}")
+        for more in ["--dry-run", ""]:
+            done = target.attempt(f"{pair.switch} --all --fence {more}", "mirror")
+            assert done.returncode == 1 and refusal in done.stderr
+        cluster.kalda(f"acls --remove --force --deny-principal User:{denial}")
+    send(source.client("application"), "orders")
+
+
+@pytest.mark.full
+def test_tombstone_that_apache_kafka_has_removed_pauses_the_mirror(production: Production) -> None:
+    with apache(production.site) as client:
+        admin, producer = AdminClient(client), Producer(client)
+        admin.create_topics([NewTopic("state", 1, config=COMPACTED)])["state"].result()
+
+        def write(key: bytes, value: bytes | None) -> set[bytes]:
+            producer.produce("state", value, key)
+            producer.flush(60)
+            return {it.key() for it in committed(client, "state")}
+
+        write(b"anna", b"v")
+        production.kalda(f"mirror start --source {client['bootstrap.servers']}", "mirror")
+        until("the copy", lambda: bool(committed(production.client("admin"), "state")))
+        with stopped(production):
+            write(b"anna", None)
+            until("the tombstone is gone", lambda: write(b"bob", b"v") == {b"bob"})
+        await_status(production, "has missed a tombstone")
+        assert "tombstone" in production.attempt("mirror switch --all --timeout 5s", "mirror").stderr
+        assert production.attempt("mirror verify", "mirror").stdout.startswith("The clusters differ.")
+        production.kalda("topic delete state")
+        production.kalda("mirror switch --all", "mirror")
+    assert {it.key() for it in committed(production.client("admin"), "state")} == {b"bob"}
+
+
+def ledger_in(cluster: Production) -> Ledger:
+    return Ledger(cluster.site.cache, cluster.site.directory, cluster.client("admin"), cluster.login_file("admin").read_text())
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("product", ["kalda", "apache"])
+def test_streams_has_its_exact_state_after_a_switch(site: Site, product: str) -> None:
+    target = Production(site, "target")
+    if product == "kalda":
+        source = Production(site, "source")
+        ledger, login = ledger_in(source), f"--source-config {source.login_file('mirror-source')}"
+    else:
+        ledger, login = Ledger(site.cache, site.directory, site.stack.enter_context(apache(site))), ""
+    ledger.create()
+    with ledger.running():
+        with ledger.fed():
+            ledger.await_compaction()
+            target.kalda(f"mirror start --source {ledger.client['bootstrap.servers']} {login}", "mirror")
+            until("the copy", lambda: bool(committed(target.client("admin"), CHANGELOG)))
+            with stopped(target):
+                counted = len(committed(ledger.client, OUTPUT))
+                until("all counts are replaced", lambda: len(committed(ledger.client, OUTPUT)) > counted + 1500)
+        target.kalda(f"mirror switch --all --fence --quiet-time 5s --timeout 2m {login}", "mirror")
+    ledger_in(target).expect_exact()
