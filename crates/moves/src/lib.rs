@@ -23,6 +23,7 @@ mod meter;
 pub mod mirror;
 mod owner;
 pub mod placement;
+mod producer_ids;
 pub mod query;
 mod repository;
 mod restore;
