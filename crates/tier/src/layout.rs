@@ -133,6 +133,18 @@ impl Layout {
         self.own("undone")
     }
 
+    /// The folder with an object that was written when an operator last kept a snapshot.
+    #[must_use]
+    pub fn kept_snapshot(&self) -> String {
+        self.own("snapshot")
+    }
+
+    /// The folder with the [`Index`](crate::diskless::Index) of each partition of a diskless topic.
+    #[must_use]
+    pub fn indexes(&self, topic: TopicId) -> String {
+        self.own(&format!("indexes/{topic}"))
+    }
+
     /// The key of a topic's [`Description`](crate::Description).
     #[must_use]
     pub fn description(&self, topic: TopicId) -> String {

@@ -149,7 +149,7 @@ pub struct StoredPartition {
     pub start: i64,
     /// The offset after the last record.
     pub end: i64,
-    /// The number of offsets between the two that no object has.
+    /// The number of offsets that the log has had, and that no object has.
     pub missing: i64,
     /// The timestamp of the newest record, if there is one.
     pub newest_ms: Option<i64>,
@@ -157,6 +157,9 @@ pub struct StoredPartition {
     pub leader_epoch: i32,
     /// Whether it has transactions whose markers were only on the disks. A recovery aborts them.
     pub has_undecided: bool,
+    /// Whether one of its recent producers has used transactions.
+    #[serde(default)]
+    pub has_transactions: bool,
     /// The highest id of its recent producers.
     pub producer_max: Option<i64>,
 }

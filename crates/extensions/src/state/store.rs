@@ -1,5 +1,6 @@
 //! What the metadata says about the object store of tiered and diskless topics.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use kalda_model::{LeaderEpoch, TopicId, Uuid};
@@ -9,6 +10,20 @@ use kalda_protocol::messages::elect_leaders::RaisedEpoch;
 pub const NOTE: &str = "cluster.store";
 /// The setting of a topic whose logs begin after its segments in the store. Its value is a [`Recovery`].
 pub const RECOVERY: &str = "store.recovery";
+/// The setting of a topic whose producers wait for the end of its restore. Its value is a [`Restoring`].
+pub const RESTORING: &str = "store.restoring";
+
+/// Where a restore takes the records of a topic from.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Restoring {
+    /// From a backup.
+    Backup,
+    /// From the store, and then from a backup. Transactions stay open until then, because it may have their markers.
+    Store {
+        /// These partitions begin empty, because the backup has more of them.
+        except: BTreeSet<i32>,
+    },
+}
 
 /// What a new topic takes over from one that only the store has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,5 +49,28 @@ impl Recovery {
 impl fmt::Display for Recovery {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}:{}", self.topic_id, self.leader_epoch)
+    }
+}
+
+impl Restoring {
+    /// Reads `backup`, `store` or `store,-0,-3`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut words = text.trim().split(",-");
+        match words.next()? {
+            "backup" => Some(Self::Backup),
+            "store" => Some(Self::Store {
+                except: words.map(|it| it.parse().ok()).collect::<Option<_>>()?,
+            }),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Restoring {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self::Store { except } = self else { return out.write_str("backup") };
+        out.write_str("store")?;
+        except.iter().try_for_each(|index| write!(out, ",-{index}"))
     }
 }

@@ -93,6 +93,9 @@ impl Losses {
 
     /// A new log gets these records from the store.
     pub(crate) fn on_restored(&self, stored: &StoredPartition) {
+        if stored.missing > 0 {
+            return;
+        }
         for entries in self.current.lock().values_mut() {
             let own = of_partition(entries, &stored.topic, stored.partition);
             own.iter_mut().for_each(|it| it.on_restored(&(stored.start..stored.end)));

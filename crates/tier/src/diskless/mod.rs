@@ -2,6 +2,7 @@
 //!
 //! The design is in `docs/decisions/0041-placeholders-in-the-log.md`.
 
+mod index;
 mod inventory;
 mod keys;
 mod object;
@@ -12,6 +13,7 @@ mod salvage;
 #[cfg(test)]
 mod tests;
 
+pub use index::{Index, IndexPart, PartName};
 pub use inventory::{End, Inventory};
 pub use keys::Keys;
 pub use object::{

@@ -17,7 +17,7 @@ use crate::PartitionKey;
 const OWNER_LEN: usize = 16 + 4;
 const FOOTER_LEN: usize = 4 + 4;
 /// No log reaches this offset, and sums below it do not overflow.
-const OFFSET_MAX: i64 = 1 << 62;
+pub(super) const OFFSET_MAX: i64 = 1 << 62;
 /// Objects from this number on have a list. Earlier releases count from 0, and their objects end with bytes of a client.
 pub const LISTED_FROM: i64 = 1 << 32;
 

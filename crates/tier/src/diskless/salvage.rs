@@ -1,13 +1,16 @@
 //! Puts the log of a partition together from the lists of its objects, when all disks are lost.
 //!
 //! An object is written before its batches are accepted. So the lists also have batches that no producer got an
-//! acknowledgement for, some of them twice, and no transaction marker.
+//! acknowledgement for, some of them twice, and no transaction marker. The log is exact as far as its index reaches.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
+use bytes::Bytes;
 use kalda_model::{LeaderEpoch, Offset, WallMs};
-use kalda_records::{BatchHeader, stamp};
+use kalda_records::{BatchHeader, ValidBatch, stamp};
 
+use super::index::{Address, Content, Entry, Index};
 use super::object::Listed;
 
 /// Sequence numbers wrap here.
@@ -35,9 +38,9 @@ pub struct Salvaged {
     pub batches: Vec<u8>,
     /// From the first offset to the one after the last. `None` without a batch.
     pub offsets: Option<(Offset, Offset)>,
-    /// The offsets after the tier, or between two batches, that no batch has.
+    /// The offsets after the tier, in the index, or between two batches, that no batch has.
     pub missing: i64,
-    /// The records of transactions. No object says whether they were committed.
+    /// The records of transactions.
     pub transactional: i64,
     /// The highest timestamp.
     pub newest_ms: Option<WallMs>,
@@ -53,9 +56,22 @@ struct Upload {
 }
 
 impl Salvaged {
-    /// The log with these batches of one partition, in any order. Those below `start` were deleted or converted.
+    /// Like [`Salvaged::with_index`], without an index.
     #[must_use]
     pub fn of(found: Vec<Listed>, start: Offset, tiered: Option<Tiered>) -> Self {
+        Self::with_index(found, None, |_| false, start, tiered)
+    }
+
+    /// The log with these batches of one partition, in any order. Those below `start` were deleted or converted.
+    /// A batch that `needs_entry` counts only if the index has it.
+    #[must_use]
+    pub fn with_index(
+        found: Vec<Listed>,
+        index: Option<&Index>,
+        needs_entry: impl Fn(&Listed) -> bool,
+        start: Offset,
+        tiered: Option<Tiered>,
+    ) -> Self {
         let read = |listed: Listed| {
             Some(Upload { header: BatchHeader::peek(&listed.placeholder).ok()?, listed })
         };
@@ -63,7 +79,16 @@ impl Salvaged {
         uploads.sort_by_key(|Upload { header, listed }| {
             (header.leader_epoch, listed.reference.object, listed.reference.position)
         });
-        let start = uploads.last().map_or(start, |last| last.listed.start.max(start));
+        let last = uploads.iter().rfind(|it| !needs_entry(&it.listed));
+        let start = last.map_or(start, |last| last.listed.start.max(start));
+        let mut log = Self { leader_epoch: tiered.map(|it| it.leader_epoch), ..Self::default() };
+        let mut next = tiered.map(|it| it.end);
+        if let Some(index) = index {
+            let first = index.start.max(next.unwrap_or(Offset::ZERO));
+            next =
+                Some(log.push_indexed(take_indexed(index, &mut uploads), first..index.end, start));
+        }
+        uploads.retain(|it| !needs_entry(&it.listed));
         let has_markers = uploads.iter().any(|it| it.header.is_transactional());
         let mut uploads = without_repeats(uploads);
         uploads.retain(|Upload { header, .. }| {
@@ -77,26 +102,54 @@ impl Salvaged {
             end > start.max(tiered.map_or(start, |it| it.end))
                 || tiered.is_some_and(|it| start <= it.end && has_moved(it))
         });
-        let mut log = Self { leader_epoch: tiered.map(|it| it.leader_epoch), ..Self::default() };
-        let mut next = tiered.map(|it| it.end);
         for (place, batch) in uploads.iter().zip(in_order_of_producers(&uploads)) {
             let offset = place.header.base_offset.max(next.unwrap_or(Offset::ZERO));
             log.missing += next.map_or(0, |next| offset.0 - next.0);
-            next = Some(log.push(batch, offset, place.header.leader_epoch));
+            next = Some(log.push(
+                &batch.header,
+                &batch.listed.placeholder,
+                offset,
+                place.header.leader_epoch,
+            ));
         }
         log
+    }
+
+    /// Adds the batches with the `wanted` offsets, unless they end at `start` or before. Returns the next offset.
+    fn push_indexed(
+        &mut self,
+        batches: Vec<(Entry, Bytes)>,
+        wanted: Range<Offset>,
+        start: Offset,
+    ) -> Offset {
+        let mut next = wanted.start;
+        for (entry, batch) in batches {
+            let Ok(header) = BatchHeader::peek(&batch) else { continue };
+            let offset = Offset(entry.offset);
+            // Only the log start can be within a batch. A log with a tier or a batch has a leader epoch.
+            let is_free = offset >= next || self.leader_epoch.is_none();
+            // A marker below `start` may end a transaction in the tier.
+            let lowest = if header.is_control() { next } else { next.max(start) };
+            if is_free && offset.plus(count(&header)) > lowest {
+                self.missing += (offset.0 - next.0).max(0);
+                next = self.push(&header, &batch, offset, LeaderEpoch(entry.leader_epoch));
+            }
+        }
+        self.missing += (wanted.end.0 - next.0).max(0);
+        next.max(wanted.end)
     }
 
     /// Returns the next offset.
     fn push(
         &mut self,
-        Upload { header, listed }: &Upload,
+        header: &BatchHeader,
+        batch: &[u8],
         offset: Offset,
         epoch: LeaderEpoch,
     ) -> Offset {
         let (at, end) = (self.batches.len(), offset.plus(count(header)));
         let epoch = *self.leader_epoch.insert(self.leader_epoch.unwrap_or(epoch).max(epoch));
-        self.batches.extend_from_slice(&listed.placeholder);
+        self.batches.extend_from_slice(batch);
         stamp(&mut self.batches[at..], offset, epoch);
         self.offsets = Some((self.offsets.map_or(offset, |(first, _)| first), end));
         self.transactional += if header.is_transactional() { count(header) } else { 0 };
@@ -105,6 +158,32 @@ impl Salvaged {
             self.producer_max.max(Some(header.producer_id.own().0).filter(|id| *id >= 0));
         end
     }
+}
+
+/// The batch of each entry whose object exists. Leaves the `uploads` that the leader may have accepted later.
+fn take_indexed(index: &Index, uploads: &mut Vec<Upload>) -> Vec<(Entry, Bytes)> {
+    let ranks: BTreeMap<_, usize> =
+        uploads.iter().map(|it| Address::of(it.listed.reference)).zip(0..).collect();
+    let (mut settled, mut accepted) = (0_usize, BTreeSet::new());
+    let mut batch_of = |content| match content {
+        Content::Marker(marker) => Some(marker.batch()),
+        Content::Batch { at, append_ms } => {
+            let rank = *ranks.get(&at)?;
+            let Upload { header, listed } = &uploads[rank];
+            // Placeholders are appended in the order of their uploads.
+            settled = settled.max(rank + 1);
+            accepted.extend(identity(header));
+            let Some(append_ms) = append_ms else { return Some(listed.placeholder.clone()) };
+            let mut batch = ValidBatch::own(listed.placeholder.clone()).ok()?;
+            batch.stamp_append_time(WallMs(append_ms));
+            Some(batch.to_bytes())
+        }
+    };
+    let batches =
+        index.entries.iter().filter_map(|it| Some((*it, batch_of(it.content)?))).collect();
+    uploads.drain(..settled);
+    uploads.retain(|it| identity(&it.header).is_none_or(|it| !accepted.contains(&it)));
+    batches
 }
 
 fn count(header: &BatchHeader) -> i64 {
@@ -116,11 +195,14 @@ fn producer(header: &BatchHeader) -> Option<(i64, i16)> {
     (header.producer_id.0 >= 0).then_some((header.producer_id.0, header.producer_epoch.0))
 }
 
+/// What the copies of an idempotent producer's batch share.
+fn identity(it: &BatchHeader) -> Option<[i64; 5]> {
+    let (id, epoch) = producer(it)?;
+    Some([id, epoch.into(), it.base_sequence.into(), it.last_offset_delta.into(), it.max_timestamp])
+}
+
 /// Of the copies of a batch, the last one with the lowest offset was most likely accepted.
 fn without_repeats(uploads: Vec<Upload>) -> Vec<Upload> {
-    let identity = |it: &BatchHeader| {
-        Some((producer(it)?, it.base_sequence, it.last_offset_delta, it.max_timestamp))
-    };
     let mut chosen = BTreeMap::new();
     for (at, Upload { header, .. }) in uploads.iter().enumerate() {
         let Some(identity) = identity(header) else { continue };
@@ -165,10 +247,11 @@ fn in_order_of_producers(uploads: &[Upload]) -> Vec<&Upload> {
 mod tests {
     use kalda_model::{ProducerEpoch, ProducerId, Uuid};
     use kalda_records::placeholder::{Keeps, ObjectId};
-    use kalda_records::{BatchBuilder, BatchIter, BatchOptions, Producer};
+    use kalda_records::{BatchBuilder, BatchIter, BatchOptions, BatchView, Producer};
 
     use proptest::prelude::*;
 
+    use super::super::IndexPart;
     use super::super::object::{Expected, ObjectWriter, list};
     use super::*;
 
@@ -262,6 +345,38 @@ mod tests {
             (vec![(30, 30)], 10),
             "the tier ends with older timestamps"
         );
+    }
+
+    #[test]
+    fn an_index_decides_which_batches_count_and_where_they_are() {
+        // The second is refused, the fourth is a retry of the third, and the last comes after the index.
+        let uploads = [(0, 0), (10, 90), (20, 10), (20, 10), (20, 20)].into_iter().zip(0..);
+        let lists = Vec::from_iter(uploads.flat_map(|((offset, sequence), number)| {
+            upload(number, (0, offset), (sequence, 0), 0)
+        }));
+        let (mut parts, mut part) = (Vec::new(), IndexPart::default());
+        part.is_complete = true;
+        for (at, offset) in [(0, 0), (2, 10)] {
+            let mut batch = lists[at].placeholder.to_vec();
+            stamp(&mut batch, Offset(offset), LeaderEpoch(0));
+            part.add(&BatchView::new(&batch).unwrap());
+            parts.push(part.clone());
+            part = part.following();
+        }
+        assert_eq!(Index::of(parts[1..].to_vec()), None);
+        let index = Index::of(parts).unwrap();
+        let log = |lists: &[Listed]| {
+            let log =
+                Salvaged::with_index(lists.to_vec(), Some(&index), |_| false, Offset::ZERO, None);
+            let batches = BatchIter::new(&log.batches).flatten();
+            (
+                Vec::from_iter(batches.map(|it| (it.base_offset().0, it.base_sequence()))),
+                log.missing,
+            )
+        };
+        assert_eq!(log(&lists), (vec![(0, 0), (10, 10), (20, 20)], 0));
+        assert_eq!(log(&lists[1..]), (vec![(10, 10), (20, 20)], 10), "the first object is lost");
+        assert_eq!(log(&lists[..1]), (vec![(0, 0)], 10), "the last ones are lost");
     }
 
     #[test]

@@ -59,10 +59,13 @@ pub(super) fn start(tier: &Arc<Tier>) {
                 tier.due.notify_one();
             }
         }
-        for id in outdated.into_keys() {
+        for (id, (description, _)) in outdated {
             tier.confirm(Aim::Write).await?;
             tier.store.delete_key(&layout.description(id)).await?;
             tier.described.lock().remove(&id);
+            if description.is_diskless() {
+                diskless::index::forget(&tier, id).await?;
+            }
         }
         Ok(())
     });

@@ -17,6 +17,7 @@ use kalda_model::{BrokerId, Offset, Uuid};
 use kalda_protocol::ErrorCode;
 use kalda_tier::{Claimant, Mark, Objection};
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::store::{Pages, json_of};
 use super::{Tier, TierError, topics_in_store};
@@ -24,6 +25,8 @@ use crate::cluster::notes::Change;
 
 /// How long a broker waits for metadata that the writer of the mark has seen.
 const LAG_MAX: Duration = Duration::from_secs(2);
+/// An upload counts for this long after a read of the mark has begun. A claim waits as long for the former owner.
+const LEASE: Duration = Duration::from_secs(3);
 /// How much of a place without a mark is searched for objects.
 const PAGES_MAX: usize = 100;
 
@@ -32,6 +35,8 @@ const PAGES_MAX: usize = 100;
 pub(super) struct Ownership {
     /// It stays the same while the store does not respond.
     standing: Mutex<Standing>,
+    /// When the last look began that has found the cluster to be the owner.
+    confirmed: Mutex<Option<Instant>>,
     /// Whether this broker has written objects since it last renewed the mark.
     has_written: AtomicBool,
     /// Whether a replica here has records that only the store has.
@@ -73,6 +78,10 @@ impl Ownership {
         matches!(*self.standing.lock(), Standing::Own(_))
     }
 
+    fn is_confirmed_within(&self, time: Duration) -> bool {
+        self.is_own() && self.confirmed.lock().is_some_and(|it| it.elapsed() < time)
+    }
+
     pub(super) fn was_claimed(&self) -> bool {
         self.was_claimed.load(Ordering::Relaxed)
     }
@@ -104,6 +113,24 @@ impl Tier {
         }
     }
 
+    /// Like [`Tier::confirm`], without a request while no claim of another cluster can have ended.
+    pub(super) async fn hold_lease(&self) -> Result<(), TierError> {
+        let is_held = self.has_leases() && self.ownership.is_confirmed_within(LEASE);
+        if is_held { Ok(()) } else { self.confirm(Aim::Write).await }
+    }
+
+    /// Runs beside an upload, so that producers rarely wait for the mark.
+    pub(super) async fn renew_lease(&self) {
+        if self.has_leases() && !self.ownership.is_confirmed_within(LEASE / 2) {
+            let _logged = self.look(Aim::Write).await;
+        }
+    }
+
+    /// A volume can be unmounted at any time, and a look at it costs little.
+    fn has_leases(&self) -> bool {
+        self.settings.location.directory().is_none()
+    }
+
     /// The look of each round. A store that no topic uses gets no requests.
     pub(super) async fn watch_owner(&self) {
         let is_used = !topics_in_store(&self.node.image()).is_empty();
@@ -119,7 +146,7 @@ impl Tier {
 
     /// Makes this life the only owner of what this broker sees.
     pub(super) async fn claim(&self) -> Result<(), TierError> {
-        let _alone = self.ownership.changing.lock().await;
+        let alone = self.ownership.changing.lock().await;
         let (life, key) = (self.node.image().life(), self.settings.layout.mark());
         let who = Claimant { cluster_id: &self.node.cluster_id, life: life.as_ref() };
         let found = match self.store.raw(async |bucket| bucket.read(&key).await).await {
@@ -130,9 +157,11 @@ impl Tier {
             Some(mark) => Some(self.later_claim(&mark).await?.unwrap_or(mark)),
             None => None,
         };
-        if let Some(Objection::Undone | Objection::Ahead(_)) =
-            found.as_ref().and_then(|it: &Mark| it.objection(who))
-        {
+        let objection = found.as_ref().and_then(|it: &Mark| it.objection(who));
+        if let Some(Objection::Undone | Objection::Ahead(_)) = objection {
+            self.store
+                .put_json(&format!("{}/kept", self.settings.layout.kept_snapshot()), &true)
+                .await?;
             self.store.put_json(&self.settings.layout.undone(), &true).await?;
         }
         if found.as_ref().map(|it| &*it.id) != self.node.image().store_id() {
@@ -144,6 +173,10 @@ impl Tier {
         self.store.put_json(&key, &mark).await?;
         self.note(&mark.id, Change::Set).await?;
         tracing::warn!("an operator has made this cluster the only owner of {}", self.place());
+        drop(alone);
+        if objection.is_some() && self.has_leases() {
+            tokio::time::sleep(LEASE).await;
+        }
         Ok(())
     }
 
@@ -169,12 +202,14 @@ impl Tier {
     }
 
     pub(super) async fn look(&self, aim: Aim) -> Result<Standing, TierError> {
+        let begun = Instant::now();
         let found = match self.judge(aim, None).await {
             Ok(Some(standing)) => Ok(standing),
             Ok(None) => self.change(aim).await,
             Err(error) => Err(error),
         };
         let standing = self.store.observed(found).await?;
+        *self.ownership.confirmed.lock() = matches!(standing, Standing::Own(_)).then_some(begun);
         let before = std::mem::replace(&mut *self.ownership.standing.lock(), standing.clone());
         match (&before, &standing) {
             _ if before == standing => {}
@@ -400,7 +435,7 @@ fn explain(objection: &Objection) -> String {
         Objection::OtherCluster(id) => format!(
             "belongs to the cluster {id}. Give this one another key.prefix. If that cluster is gone, run `kalda store recover` or `kalda store claim`"
         ),
-        Objection::OtherLife => "belongs to another life of this cluster id. If the old disks are not mounted, stop this cluster and mount them. If they are gone, run `kalda store recover` or `kalda store claim`".to_owned(),
+        Objection::OtherLife => "belongs to another life of this cluster id. If the old disks are not mounted, stop this cluster and mount them. If they are gone, run `kalda restore --recover`, or without a backup `kalda store recover` or `kalda store claim`".to_owned(),
         Objection::Undone | Objection::Ahead(_) => "is newer than this cluster, as after a start from a snapshot or a copy of its disks. Start on the newest disks. If they are gone, run `kalda store claim`".to_owned(),
     }
 }

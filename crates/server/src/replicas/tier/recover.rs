@@ -2,7 +2,7 @@
 //!
 //! A recovered topic has its old id and the setting `store.recovery`. Each replica lists the tiered segments in
 //! `__remote_log_metadata`, and creates its log after the last one, with the placeholders that follow. No record is copied.
-//! An only replica whose disk or directory is lost begins in the same way.
+//! A replica whose disk or directory is lost, and that has no leader to copy from, begins in the same way.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kalda_extensions::calls::store::{Finding, StoredTopic, Wanted};
-use kalda_extensions::state::store::{RECOVERY, Recovery};
+use kalda_extensions::state::store::{RECOVERY, RESTORING, Recovery, Restoring};
+use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, PartitionRegistration, TopicImage};
 use kalda_model::{BrokerId, LeaderEpoch, Offset, TopicId, WallMs};
 use kalda_protocol::stored::remote_log::TopicIdPartition;
@@ -39,13 +40,13 @@ const SEGMENTS_PER_WRITE: usize = 200;
 #[derive(Debug, Default)]
 pub(super) struct Awaited(Mutex<BTreeMap<PartitionKey, Option<Beginning>>>);
 
-/// The only replicas that had no log at the start. The lock is held last.
+/// The replicas that had no log at the start. The lock is held last.
 #[derive(Debug, Default)]
 pub(super) struct Absent(Mutex<BTreeSet<PartitionKey>>);
 
 /// A partition whose records are looked for.
 pub(super) struct Sought {
-    name: TopicIdPartition,
+    pub(super) name: TopicIdPartition,
     pub(super) is_diskless: bool,
     /// Only earlier leader epochs count: the other replicas may already write new objects.
     pub(super) below: LeaderEpoch,
@@ -86,17 +87,53 @@ fn first_new_epoch(
 impl Tier {
     /// The start has found no log for this replica.
     pub(crate) fn on_absent(&self, image: &Image, topic: &TopicImage, index: i32) {
-        // A diskless log that continued would let the sweep delete objects that its directory needs if it returns.
-        let is_only_tiered =
-            is_on(image, topic, TIER_ENABLE) && !is_on(image, topic, DISKLESS_ENABLE);
-        if is_only_tiered && self.is_only_replica(topic, index) {
+        // The last placeholders from the store may differ from those that another replica has.
+        let continues = match is_on(image, topic, DISKLESS_ENABLE) {
+            true => self.is_only_replica(topic, index),
+            false => is_on(image, topic, TIER_ENABLE),
+        };
+        if continues && recovery_of(image, topic).is_none() {
             self.absent.0.lock().insert((topic.id, index));
         }
     }
 
     /// Whether a new log of this replica must therefore continue after the records in the store.
     pub(crate) fn is_absent(&self, topic: &TopicImage, index: i32) -> bool {
-        self.absent.0.lock().contains(&(topic.id, index)) && self.is_only_replica(topic, index)
+        let id = self.node.id;
+        let may_lead =
+            |it: &PartitionRegistration| it.leader == BrokerId::NONE || it.isr.contains(&id);
+        self.absent.0.lock().contains(&(topic.id, index))
+            && topic.partitions.get(&index).is_some_and(|it| may_lead(it))
+    }
+
+    /// Why a replica without its directory needs an operator's consent to begin like this.
+    fn objection_to(
+        &self,
+        beginning: &Beginning,
+        lists: &Lists,
+        topic: &TopicImage,
+    ) -> Option<String> {
+        const UNCLEAN: &str = "unclean.leader.election.enable";
+        let (summary, image) = (&beginning.summary, self.node.image());
+        let index = summary.partition;
+        let why = if !self.is_absent(topic, index) {
+            return None;
+        } else if summary.has_undecided && !self.is_only_replica(topic, index) {
+            "the store lacks transaction markers. If another replica has the records, stop this broker"
+        } else if summary.missing > 0 && lists.unlisted > 0 {
+            // The sweep would delete them.
+            "some objects cannot be read without it. If it exists, put it back"
+        } else {
+            return None;
+        };
+        let own = image.configs.of(&ConfigResource::topic(&topic.name)).map(|it| &**it);
+        let value = self.node.config_sources(&image).topic(topic_key(UNCLEAN)?, own).value;
+        let is_accepted = value.is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
+            && [BrokerId::NONE, self.node.id].contains(&topic.partitions[&index].leader);
+        (!is_accepted).then(|| format!(
+            "broker {} lacks the directory of {}-{index}, and {why}. To accept the loss, set {UNCLEAN}=true for the topic",
+            self.node.id, topic.name
+        ))
     }
 
     /// Replicas that are being added have nothing to copy from yet.
@@ -141,21 +178,44 @@ pub(super) fn start(tier: &Arc<Tier>) {
         || "the recovery of topics".to_owned(),
         async move |tier| {
             tier.confirm(Aim::Write).await?;
-            let (mut listed, _) = diskless::lists(&tier, &wanted).await?;
+            let (mut lists, mut result) = (diskless::lists(&tier, &wanted).await?, Ok(()));
             for sought in wanted {
-                let (found, beginning) = sought.find(&tier, &mut listed).await?;
-                if found.segments().len() > 0 {
-                    register(&tier, &sought.name, found.segments()).await?;
+                let Some(topic) = image.topics.by_id(sought.name.id) else { continue };
+                let beginning = sought.begin(&tier, &mut lists, &image).await?;
+                if let Some(why) = tier.objection_to(&beginning, &lists, topic) {
+                    result = Err(TierError::Unavailable(why));
+                    continue;
                 }
                 tier.awaited.0.lock().entry(sought.key()).and_modify(|it| *it = Some(beginning));
             }
-            tier.due.notify_one();
-            Ok(())
+            result.map(|()| tier.due.notify_one())
         },
     );
 }
 
 impl Sought {
+    /// Lists its tiered segments, and returns the log that follows them.
+    async fn begin(
+        &self,
+        tier: &Arc<Tier>,
+        lists: &mut Lists,
+        image: &Image,
+    ) -> Result<Beginning, TierError> {
+        let restoring = image.configs.value(&ConfigResource::topic(&self.name.name), RESTORING);
+        let is_continued = match restoring.and_then(Restoring::parse) {
+            Some(Restoring::Store { except }) if except.contains(&self.name.partition) => {
+                return Ok(Beginning::default());
+            }
+            other => matches!(other, Some(Restoring::Store { .. })),
+        };
+        let (found, mut beginning) = self.find(tier, lists).await?;
+        if found.segments().len() > 0 {
+            register(tier, &self.name, found.segments()).await?;
+        }
+        beginning.is_continued = is_continued;
+        Ok(beginning)
+    }
+
     pub(super) fn key(&self) -> PartitionKey {
         (self.name.id, self.name.partition)
     }
@@ -180,8 +240,7 @@ impl Sought {
         } else {
             find(tier, &self.name, is_wanted).await?
         };
-        let listed = listed.remove(&self.key()).unwrap_or_default();
-        let beginning = Beginning::after(tier, &self.name, &found, listed).await?;
+        let beginning = Beginning::after(tier, self, &found, listed).await?;
         Ok((found, beginning))
     }
 }
@@ -220,8 +279,8 @@ pub(super) async fn inspect(
             });
         }
     }
-    let (mut listed, unlisted) = diskless::lists(tier, &wanted).await?;
-    let mut findings = Vec::new();
+    let mut listed = diskless::lists(tier, &wanted).await?;
+    let (mut findings, unlisted, mut may_revive) = (Vec::new(), listed.unlisted, false);
     if unlisted > 0 {
         findings.push(Finding::Problem(format!(
             "{unlisted} objects of diskless topics are damaged or from an earlier release, so their records are left out"
@@ -230,7 +289,12 @@ pub(super) async fn inspect(
     for sought in wanted {
         let (found, beginning) = sought.find(tier, &mut listed).await?;
         tier.tasks.count(found.segments().len());
+        may_revive |= !beginning.is_after_snapshot;
         findings.push(Finding::Partition(beginning.summary));
+    }
+    if may_revive && tier.store.read_json(&tier.settings.layout.undone()).await? == Some(true) {
+        let why = "the cluster has gone back to a snapshot, and the records that it gave up may come back among the others";
+        findings.push(Finding::Problem(why.to_owned()));
     }
     Ok(findings)
 }
@@ -279,10 +343,6 @@ pub(super) async fn list(tier: &Arc<Tier>) -> Result<Vec<Finding>, TierError> {
     }
     let (defaults, mut findings) =
         (describe::default_retention(tier, &tier.node.image()), Vec::new());
-    if tier.store.read_json(&layout.undone()).await? == Some(true) {
-        let why = "the cluster has gone back to a snapshot, and the records that it gave up may come back among the others";
-        findings.push(Finding::Problem(why.to_owned()));
-    }
     for (id, mut topic) in topics {
         topic.id = id.to_string();
         match tier.store.read_json::<Description>(&layout.description(id)).await {

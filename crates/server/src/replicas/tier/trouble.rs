@@ -70,7 +70,7 @@ impl Tier {
                 job(
                     "metadata",
                     format!(
-                        "broker {} cannot read {METADATA_TOPIC}; its log says why",
+                        "broker {} cannot read {METADATA_TOPIC}; its log says why. If the only replica of a partition is damaged, stop its broker, move that directory away, start the broker, and run `kalda store repair`",
                         self.node.id
                     ),
                 )

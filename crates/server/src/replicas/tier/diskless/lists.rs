@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kalda_bucket::Object;
 use kalda_records::BatchHeader;
 use kalda_records::placeholder::ObjectId;
+use kalda_storage::ObjectSet;
 use kalda_tier::PartitionKey;
 use kalda_tier::diskless::{self, LISTED_FROM, Listed};
 
@@ -19,23 +20,37 @@ const READS: usize = 64;
 /// The first request for an object reads this much, which has the list of about 250 batches.
 const TAIL_BYTES: u64 = 32 << 10;
 
-/// The listed batches of each partition.
-pub(in crate::replicas::tier) type Lists = BTreeMap<PartitionKey, Vec<Listed>>;
+/// What the objects say.
+#[derive(Default)]
+pub(in crate::replicas::tier) struct Lists {
+    pub(in crate::replicas::tier) batches: BTreeMap<PartitionKey, Vec<Listed>>,
+    /// The number of objects without an intact list.
+    pub(in crate::replicas::tier) unlisted: u64,
+    /// The store's time when an operator last kept a snapshot, and the objects from before.
+    pub(in crate::replicas::tier) snapshot_ms: Option<i64>,
+    pub(in crate::replicas::tier) older: Arc<ObjectSet>,
+}
 
-/// The batches of the `wanted` partitions, and the number of objects without an intact list.
+/// The batches of the `wanted` partitions.
 pub(in crate::replicas::tier) async fn lists(
     tier: &Arc<Tier>,
     wanted: &[Sought],
-) -> Result<(Lists, u64), TierError> {
+) -> Result<Lists, TierError> {
     let below: BTreeMap<_, _> =
         wanted.iter().filter(|it| it.is_diskless).map(|it| (it.key(), it.below)).collect();
-    let (mut lists, mut unlisted, keys) = (Lists::new(), 0, &tier.diskless.keys);
+    let (mut lists, keys) = (Lists::default(), &tier.diskless.keys);
+    if below.is_empty() {
+        return Ok(lists);
+    }
+    let kept = Pages::of(tier.settings.layout.kept_snapshot()).next(&tier.store).await?;
+    lists.snapshot_ms = kept.iter().flatten().map(|it| it.modified_ms).max();
     let mut pages = Pages::of(keys.root().to_owned());
-    while !below.is_empty()
-        && let Some(page) = pages.next(&tier.store).await?
-    {
+    while let Some(page) = pages.next(&tier.store).await? {
         let objects: Vec<_> =
             page.into_iter().filter_map(|it| Some((keys.object_at(&it.key)?, it))).collect();
+        for (id, _) in objects.iter().filter(|it| Some(it.1.modified_ms) < lists.snapshot_ms) {
+            Arc::make_mut(&mut lists.older).insert(*id);
+        }
         for some in objects.chunks(READS) {
             tier.tasks.count(some.len());
             for read in
@@ -45,7 +60,7 @@ pub(in crate::replicas::tier) async fn lists(
                     Err(TierError::Damaged(_)) => None,
                     read => read?,
                 };
-                unlisted += u64::from(list.is_none());
+                lists.unlisted += u64::from(list.is_none());
                 for listed in list.into_iter().flatten() {
                     let epoch =
                         BatchHeader::peek(&listed.placeholder).ok().map(|it| it.leader_epoch);
@@ -53,13 +68,13 @@ pub(in crate::replicas::tier) async fn lists(
                         .zip(below.get(&listed.partition))
                         .is_some_and(|(epoch, below)| epoch < *below)
                     {
-                        lists.entry(listed.partition).or_default().push(listed);
+                        lists.batches.entry(listed.partition).or_default().push(listed);
                     }
                 }
             }
         }
     }
-    Ok((lists, unlisted))
+    Ok(lists)
 }
 
 async fn list(

@@ -3,6 +3,7 @@
 //! `kalda_tier::diskless` decides. The store is that of the tier.
 
 mod care;
+pub(super) mod index;
 mod lists;
 mod read;
 mod segment;
@@ -114,6 +115,13 @@ impl Diskless {
 /// Uploads and deletes objects until the broker stops.
 pub(crate) async fn run(replicas: Arc<Replicas>) {
     if let Some(tier) = &replicas.tier {
-        tokio::join!(biased; write::run(tier), sweep::run(&replicas, tier));
+        let indexing = async {
+            tokio::select! {
+                biased;
+                () = tier.node.stopping() => {}
+                () = index::run(&replicas, tier) => {}
+            }
+        };
+        tokio::join!(biased; write::run(tier), sweep::run(&replicas, tier), indexing);
     }
 }

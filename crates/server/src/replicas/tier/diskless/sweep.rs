@@ -323,6 +323,7 @@ async fn sweep(
             // The topic may be diskless again, and then needs a new one.
             tier.described.lock().remove(&id);
             deleted?;
+            super::index::forget(tier, id).await?;
         }
     }
     tier.store.put_json(tier.diskless.keys.inventory(), &next).await?;

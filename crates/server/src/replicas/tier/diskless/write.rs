@@ -26,7 +26,6 @@ use kalda_tier::PartitionKey;
 use kalda_tier::diskless::{Expected, LISTED_FROM, ObjectWriter, Writer};
 use tokio::task::JoinHandle;
 
-use crate::replicas::tier::owner::Aim;
 use crate::replicas::tier::{Tier, TierError, key_of};
 pub(crate) use import::Unsettled;
 
@@ -272,11 +271,9 @@ async fn upload(tier: &Tier, contents: Vec<Content>) -> Result<Placeholders, Tie
             *named = Some(shelf);
         }
         drop(named);
-        put(tier, &diskless.keys.object(id), object.clone()).await?;
-        // A volume can be unmounted at any time, and a look at it costs little.
-        if tier.settings.location.directory().is_some() {
-            tier.confirm(Aim::Write).await?;
-        }
+        let key = diskless.keys.object(id);
+        tokio::join!(biased; put(tier, &key, object.clone()), tier.renew_lease()).0?;
+        tier.hold_lease().await?;
         diskless.counts.uploads.fetch_add(1, Relaxed);
         diskless.counts.uploaded_bytes.fetch_add(object.len() as u64, Relaxed);
         diskless.pieces.lock().on_written(id, object, tier.node.clock.monotonic_ms());
