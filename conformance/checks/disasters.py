@@ -251,15 +251,12 @@ class Drills:
         self.expect_records(records)
 
     def lose_all_disks(self) -> None:
-        records, objects, tiered = self.read(), self.objects(), self.offsets("earliest-local")
+        records, objects = self.read(), self.objects()
         self.stop()
         self.move_disks("data", "lost")
         self.start()
         self.follow("All disks are lost")
-        ends = self.offsets("latest")
-        is_whole = all(end >= local for end, local in zip(ends, tiered, strict=True))
-        expect(is_whole, f"the tier had {tiered} records, and the topic has {ends}")
-        self.expect_records(records | {("clicks", index): records["clicks", index][:end] for index, end in enumerate(ends)})
+        self.expect_records(records)
         self.write()
         self.back_up()
         self.expect_objects(objects)

@@ -87,10 +87,6 @@ def test_view(production: Production, application: Application, before: State) -
 
 
 @pytest.mark.full
-@pytest.mark.xfail(
-    reason="the rights that the manual names for a restore cannot create a view",
-    raises=pytest.RaisesExc(AssertionError, match="view: Authorization failed"),
-)
 def test_restore_of_a_view(production: Production, application: Application, before: State) -> None:
     create_view(production)
     target = restore(production.site, back_up(production, application))

@@ -83,10 +83,6 @@ def test_recovery_refuses_topics_that_it_cannot_see(production: Production, appl
 
 
 @pytest.mark.full
-@pytest.mark.xfail(
-    reason="a tiered topic comes back without the records and groups that only the backup has",
-    raises=pytest.RaisesExc(AssertionError, match="clicks has other records"),
-)
 def test_all_disks_are_lost(production: Production, application: Application, before: State) -> None:
     lose_all_disks(production, application)
     production.grant(users.OPERATORS)

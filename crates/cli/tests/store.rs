@@ -3,6 +3,7 @@
 //! `released/store-31fc2ae7` has a log directory and a store that this commit wrote (`make_store.sh`). They must not change.
 
 mod accidents;
+mod disasters;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -141,6 +142,12 @@ impl Rig {
         [".log", ".batches"].into_iter().flat_map(|part| self.files(part)).collect()
     }
 
+    /// Waits until a part of a diskless partition's index has this field.
+    fn until_indexed(&self, field: &str, value: i64) {
+        let has = |bytes: &Vec<u8>| serde_json::from_slice::<Value>(bytes).unwrap()[field] == value;
+        until("the index", || self.files("kalda/indexes/").values().any(has));
+    }
+
     fn data(&self) -> PathBuf {
         self.broker.directory().join("data")
     }
@@ -252,6 +259,8 @@ async fn a_diskless_topic_comes_back_after_its_tier_and_without_guessing_at_tran
     rig.until("get-offsets --topic t", "t:0:5");
     rig.write("t", "d").await;
     rig.lose_disk().await;
+    // As in the store of an earlier release.
+    rig.files("kalda/indexes/").keys().for_each(|it| fs::remove_file(it).unwrap());
     rig.expect("store recover", 4, "count as aborted");
     rig.write("t", "e").await;
     let read = |level| rig.read_with("t", level);
@@ -290,7 +299,7 @@ async fn a_partition_directory_that_was_away_finds_its_objects_again() {
     until("the inventory", || rig.files("kalda/diskless/").values().any(has_end));
     let (place, away) = (rig.data().join("diskless-0"), home.path().join("away"));
     rig.broker.stop().await;
-    fs::rename(&place, &away).unwrap();
+    fs::rename(&place, &away).and_then(|()| fs::create_dir(&place)).unwrap();
     rig.broker.restart().await;
     rig.until("jobs", "diskless-0 has had records up to offset 4");
     assert_eq!(rig.check("").get("orphan"), None);
@@ -540,8 +549,11 @@ async fn an_erasure_names_the_objects_that_stay_and_no_recovery_undoes_it() {
             .values()
             .any(|it| String::from_utf8_lossy(it).contains(r#""partitions":2"#))
     });
+    // The new partition has an index after the first one has.
+    until("the indexes", || rig.files("kalda/indexes/").keys().any(|it| it.ends_with("1/1-0")));
     rig.lose_disk().await;
-    rig.ok("store recover");
+    // The store cannot know that the converted record was erased.
+    rig.expect("store recover", 4, "Recovered 2 topics");
     assert_eq!([rig.read("t"), rig.read("other")], ["", "0v,"]);
     rig.ok("diskless convert --topic other");
     rig.expect(

@@ -2,14 +2,15 @@
 //! groups. A restore only adds. What the target has already stays as it is.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kalda_client::admin::{
     Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, ConfigSource, QuotaEntity, QuotaMatch,
-    QuotaPart, Quotas, ResourceType,
+    QuotaPart, Quotas, ResourceType, ShareOffset,
 };
-use kalda_client::{Admin, ErrorCode, Uuid};
+use kalda_client::{Admin, ErrorCode, OffsetSpec, Uuid};
 use kalda_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RestoredScramCredential,
 };
@@ -26,6 +27,10 @@ use crate::{Error, Notes, Result};
 const QUOTA_PARTS: [QuotaPart; 3] = [QuotaPart::User, QuotaPart::ClientId, QuotaPart::Ip];
 /// The most ACLs or credentials in one request. A controller limits the records of a decision.
 const CHANGES_MAX: usize = 5000;
+/// A partition without a leader must not stop a backup, which reports it anyway.
+const ENDS_WAIT: Duration = Duration::from_secs(10);
+/// The brokers create it with all settings that decide which records stay.
+const SEGMENTS_TOPIC: &str = "__remote_log_metadata";
 /// How the broker settings begin that topics inherit, or that decide which records a log directory keeps.
 const OF_TOPICS: &[&str] = &[
     "log.",
@@ -47,6 +52,17 @@ pub(crate) struct ClusterState {
     pub(crate) acls: Vec<SavedAcl>,
     /// Topic, partition and start offset, by group.
     pub(crate) share_offsets: BTreeMap<String, Vec<(String, i32, i64)>>,
+    #[serde(default)]
+    pub(crate) share_repeats: Vec<ShareRepeat>,
+}
+
+/// Records above its start offset that a share group has finished. No request tells which, so a copy delivers them again.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ShareRepeat {
+    pub(crate) group: String,
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) count: i64,
 }
 
 /// An ACL with the numbers of Kafka's protocol.
@@ -67,19 +83,60 @@ impl ClusterState {
         keys: Option<&[Credential]>,
         notes: Notes<'_>,
     ) -> Result<Self> {
-        let quotas = Self::read_quotas(admin).await?.quotas;
+        let quotas = if_offered("quotas", Self::read_quotas(admin).await, notes)?.quotas;
+        let acls = if_offered("ACLs", acls(admin).await, notes)?.unwrap_or_default();
         Ok(Self {
-            defaults: own_settings(admin, &defaults(), notes).await?,
+            defaults: if_offered(
+                "settings of brokers",
+                own_settings(admin, &defaults(), notes).await,
+                notes,
+            )?,
             group_settings: settings_of_all(admin, ResourceType::Group, notes).await?,
             client_metrics: settings_of_all(admin, ResourceType::ClientMetrics, notes).await?,
             quotas,
             credentials: match keys {
                 Some(keys) => keys.to_vec(),
-                None => credentials(admin, notes).await?,
+                None => if_offered("SCRAM users", credentials(admin, notes).await, notes)?,
             },
-            acls: acls(admin).await?.unwrap_or_default().iter().map(SavedAcl::of).collect(),
-            share_offsets: share_offsets(admin).await?,
+            acls: acls.iter().map(SavedAcl::of).collect(),
+            ..Self::read_shares(admin).await?
         })
+    }
+
+    /// A state with nothing but the share groups.
+    pub(crate) async fn read_shares(admin: &Admin) -> Result<Self> {
+        let mut state = Self::default();
+        let groups = admin.list_groups().await.map_err(Error::about("groups"))?;
+        let groups = groups.into_iter().filter(|it| it.group_type.eq_ignore_ascii_case("share"));
+        for group in groups.map(|it| it.group_id) {
+            // The ends are older than the lags, so a new record never counts as finished.
+            let with_lag =
+                share_offsets(admin, &group).await?.into_iter().filter(|it| it.lag.is_some());
+            let wanted = with_lag.map(|it| (it.partition, OffsetSpec::Latest)).collect();
+            let ends = tokio::time::timeout(ENDS_WAIT, admin.list_offsets(&wanted)).await;
+            let ends = ends.ok().and_then(|it| it.ok()).unwrap_or_default();
+            for ShareOffset { partition: name, start_offset, lag, .. } in
+                share_offsets(admin, &group).await?
+            {
+                let Some(mut start) = start_offset.filter(|start| *start >= 0) else { continue };
+                let (topic, partition) = (name.topic.to_string(), name.partition);
+                match (ends.get(&name).and_then(|it| Some(it.as_ref().ok()?.offset?.0)), lag) {
+                    (Some(end), Some(0)) => start = start.max(end),
+                    (Some(end), Some(lag @ 1..)) if end - start > lag => {
+                        let (group, topic, count) =
+                            (group.clone(), topic.clone(), end - start - lag);
+                        state.share_repeats.push(ShareRepeat { group, topic, partition, count });
+                    }
+                    _ => {}
+                }
+                state
+                    .share_offsets
+                    .entry(group.clone())
+                    .or_default()
+                    .push((topic, partition, start));
+            }
+        }
+        Ok(state)
     }
 
     /// A state with nothing but the quotas.
@@ -135,9 +192,9 @@ impl ClusterState {
         if of_brokers.keys().any(|name| reaches_topics(name)) {
             let (topics, restored) =
                 (admin.describe_all_topics().await?, BTreeSet::from_iter(restored));
-            if let Some(other) =
-                topics.iter().find(|it| !it.is_internal && !restored.contains(&it.name))
-            {
+            if let Some(other) = topics.iter().find(|it| {
+                !it.is_internal && it.name != SEGMENTS_TOPIC && !restored.contains(&it.name)
+            }) {
                 for (name, value) in of_brokers.iter().filter(|(name, _)| reaches_topics(name)) {
                     notes(format!(
                         "{name}={value} is not restored, because it would change existing topics such as {}.",
@@ -149,6 +206,10 @@ impl ClusterState {
         }
         all.retain(|(_, settings)| !settings.is_empty());
         Ok(all)
+    }
+
+    pub(crate) fn has_quotas(&self) -> bool {
+        !self.quotas.is_empty()
     }
 
     pub(crate) async fn restore_quotas(&self, admin: &Admin) -> Result<()> {
@@ -238,9 +299,44 @@ impl SavedAcl {
 
 /// All ACLs, or `None` if the cluster has no authorizer.
 pub(crate) async fn acls(admin: &Admin) -> Result<Option<Vec<Acl>>> {
-    match admin.describe_acls(&AclFilter::ANY).await {
-        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(None),
-        described => described.map(Some).map_err(Error::about("ACLs")),
+    let all = match admin.describe_acls(&AclFilter::ANY).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Ok(None),
+        described => described.map_err(Error::about("ACLs"))?,
+    };
+    if !all.iter().any(|it| it.principal.name.parse::<u64>().is_ok()) {
+        return Ok(Some(all));
+    }
+    // Confluent Cloud names accounts by internal numbers, except with this filter. Elsewhere it matches nothing.
+    // https://docs.confluent.io/cloud/current/security/access-control/acls/operations.html
+    let filter = AclFilter { principal: Some("UserV2:*".to_owned()), ..AclFilter::ANY };
+    match admin.describe_acls(&filter).await {
+        Err(error) if error.is_retriable() => Err(error.into()),
+        named => Ok(Some(with_account_names(all, named.unwrap_or_default()))),
+    }
+}
+
+/// `named` if it has more than the ACLs of a principal that is really called `UserV2:*`.
+fn with_account_names(all: Vec<Acl>, mut named: Vec<Acl>) -> Vec<Acl> {
+    if named.iter().all(|it| &*it.principal.name == "*") {
+        return all;
+    }
+    for acl in named.iter_mut().filter(|it| &*it.principal.kind == "UserV2") {
+        acl.principal.kind = "User".into();
+    }
+    named
+}
+
+/// Old and managed clusters lack some APIs. A missing right stays an error, because the operator can grant it.
+fn if_offered<T: Default>(what: &str, read: Result<T>, notes: Notes<'_>) -> Result<T> {
+    match read {
+        Err(Error::Cluster(error))
+            if matches!(error, kalda_client::Error::UnsupportedApi { .. })
+                || error.code() == Some(ErrorCode::UnsupportedVersion) =>
+        {
+            notes(format!("The cluster cannot list {what}, so none are saved ({error})."));
+            Ok(T::default())
+        }
+        read => read,
     }
 }
 
@@ -249,16 +345,31 @@ pub(crate) async fn set(
     resource: &ConfigResource,
     settings: &Settings,
 ) -> Result<()> {
+    if settings.is_empty() {
+        return Ok(());
+    }
+    admin.alter_configs(resource, &changes(settings)).await.map_err(Error::about(subject(resource)))
+}
+
+/// Fails if [`set`] would.
+pub(crate) async fn check_set(
+    admin: &Admin,
+    resource: &ConfigResource,
+    settings: &Settings,
+) -> Result<()> {
+    if settings.is_empty() {
+        return Ok(());
+    }
+    admin.check_configs(resource, &changes(settings)).await.map_err(Error::about(subject(resource)))
+}
+
+fn changes(settings: &Settings) -> Vec<ConfigChange> {
     let change = |(name, value): (&String, &String)| ConfigChange {
         name: name.clone(),
         value: Some(value.clone()),
         op: AlterOp::Set,
     };
-    let changes: Vec<_> = settings.iter().map(change).collect();
-    if changes.is_empty() {
-        return Ok(());
-    }
-    admin.alter_configs(resource, &changes).await.map_err(Error::about(subject(resource)))
+    settings.iter().map(change).collect()
 }
 
 async fn send_credentials(admin: &Admin, request: &AlterUserScramCredentialsRequest) -> Result<()> {
@@ -383,19 +494,48 @@ async fn credentials(admin: &Admin, notes: Notes<'_>) -> Result<Vec<Credential>>
     Ok(saved.unwrap_or_default())
 }
 
-async fn share_offsets(admin: &Admin) -> Result<BTreeMap<String, Vec<(String, i32, i64)>>> {
-    let mut all = BTreeMap::new();
-    let groups = admin.list_groups().await.map_err(Error::about("groups"))?;
-    for group in groups.into_iter().filter(|it| it.group_type.eq_ignore_ascii_case("share")) {
-        let listed = match admin.list_share_group_offsets(&group.group_id).await {
-            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => continue,
-            listed => listed.map_err(Error::about(&group.group_id))?,
-        };
-        let offsets = listed.into_iter().filter_map(|it| {
-            let start = it.start_offset.filter(|start| *start >= 0)?;
-            Some((it.partition.topic.to_string(), it.partition.partition, start))
-        });
-        all.insert(group.group_id, offsets.collect());
+async fn share_offsets(admin: &Admin, group: &str) -> Result<Vec<ShareOffset>> {
+    match admin.list_share_group_offsets(group).await {
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(Vec::new()),
+        listed => listed.map_err(Error::about(group)),
     }
-    Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_accounts_of_confluent_cloud_get_their_names() {
+        let of = |principal: &str| {
+            let (resource_name, principal, host) = ("t".into(), principal.into(), "*".into());
+            let saved = SavedAcl {
+                resource_type: 2,
+                resource_name,
+                pattern_type: 3,
+                principal,
+                host,
+                operation: 3,
+                permission_type: 3,
+            };
+            vec![saved.acl().unwrap()]
+        };
+        for (named, wanted) in [
+            (of("User:sa-1"), "User:sa-1"),
+            (of("UserV2:sa-1"), "User:sa-1"),
+            (of("UserV2:*"), "User:7"),
+            (Vec::new(), "User:7"),
+        ] {
+            assert_eq!(with_account_names(of("User:7"), named), of(wanted));
+        }
+    }
+
+    #[test]
+    fn a_missing_api_is_left_out_and_a_missing_right_is_not() {
+        let read = |code: ErrorCode| {
+            if_offered("ACLs", check(code.code(), None).map_err(Error::from), &drop)
+        };
+        assert!(read(ErrorCode::UnsupportedVersion).is_ok());
+        assert!(read(ErrorCode::ClusterAuthorizationFailed).is_err());
+    }
 }

@@ -53,6 +53,11 @@ impl Import {
         }
     }
 
+    /// Continues a log that ends at `end`.
+    pub(crate) fn after(self, end: i64) -> Self {
+        Self { next: end, log_end: end, ..self }
+    }
+
     /// Learns how far an earlier attempt got.
     pub(crate) async fn resume(&mut self) -> Result<()> {
         self.flush(0).await
@@ -156,19 +161,27 @@ impl Import {
 
     async fn is_in_log(&self, batch: &Bytes) -> Result<bool> {
         let own = view(batch);
-        let (name, topic_id, offset) = (self.name.clone(), self.topic_id, own.last_offset().0);
+        let found = self.batch_at(own.last_offset().0).await?;
+        // The log may have its start offset already, or retention may have removed all of it.
+        Ok(found.is_none_or(|it| {
+            (view(&it).base_offset(), view(&it).crc()) == (own.base_offset(), own.crc())
+        }))
+    }
+
+    /// The leader's batch with this offset, or the next one. `None` if the offset is outside of the log.
+    pub(crate) async fn batch_at(&self, offset: i64) -> Result<Option<Bytes>> {
+        let (name, topic_id) = (self.name.clone(), self.topic_id);
         let at = Position { name, topic_id, offset, last_epoch: None, bytes_max: 1 };
         let attempt = async {
             let data =
                 self.leaders.fetch(at, FetchLimits::uncommitted(STORE_WAIT, i32::MAX)).await?;
-            // The log has its start offset already, or retention has removed all of it.
             if data.error_code == ErrorCode::OffsetOutOfRange.code() {
-                return Ok(true);
+                return Ok(None);
             }
             check(data.error_code, None).map_err(Error::about(&self.name))?;
             let records = data.records.unwrap_or_default();
             let found = BatchView::new(&records).map_err(|_| waiting_for(&self.name))?;
-            Ok((found.base_offset(), found.crc()) == (own.base_offset(), own.crc()))
+            Ok(Some(records.slice(..found.size())))
         };
         self.refreshing(attempt.await).await
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kalda_extensions::state::mirror;
+use kalda_extensions::state::store::RESTORING;
 use kalda_extensions::tables;
 use kalda_metadata::Image;
 use kalda_metadata::config::{ConfigKey, ConfigSources, MinInsyncReplicas, topic_key};
@@ -35,7 +36,7 @@ pub struct TopicSettings {
     pub deletes_tier: bool,
     /// `diskless.enable`.
     pub is_diskless: bool,
-    /// `mirror.state` and `shrink.paused`.
+    /// `mirror.state`, `shrink.paused` and `store.restoring`.
     pub writer: Writer,
     /// `shrink.offsets`.
     pub shrunk: Option<Arc<Shrunk>>,
@@ -46,6 +47,8 @@ pub struct TopicSettings {
 pub enum Writer {
     /// Producers and restores.
     Clients,
+    /// Only a restore, until it has filled the topic.
+    Restore,
     /// Only the mirror, because each offset belongs to a record of the source.
     Mirror,
     /// Neither adds records while a switch or a shrink checks the ends of the logs.
@@ -168,6 +171,7 @@ impl View<'_> {
             mirror::FOLLOWING => Writer::Mirror,
             mirror::SWITCHING => Writer::Neither,
             _ if !self.text(shrink::PAUSED).is_empty() => Writer::Neither,
+            _ if !self.text(RESTORING).is_empty() => Writer::Restore,
             _ => Writer::Clients,
         }
     }

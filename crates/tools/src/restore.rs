@@ -61,6 +61,13 @@ const GRAMMAR: Grammar = Grammar {
             Show::Yes,
         ),
         (
+            "recover",
+            Arg::None,
+            "After the loss of all disks: claim the object store, and take the best of it and the backup for each tiered or diskless partition.",
+            Show::Yes,
+        ),
+        ("yes", Arg::None, "Do not ask before the cluster takes the store.", Show::Yes),
+        (
             "dry-run",
             Arg::None,
             "Check and print what would be restored, without doing it.",
@@ -76,6 +83,7 @@ pub fn run(call: &Call) -> Outcome {
     let CommandLine::Run(parsed) = GRAMMAR.parse(call)? else { return Ok(()) };
     GRAMMAR.require(&parsed, &["bootstrap-server", "from"])?;
     GRAMMAR.forbid(&parsed, "at", &["backup"])?;
+    GRAMMAR.forbid(&parsed, "recover", &["at", "rename"])?;
     let format = Format::of(&parsed)?;
     let patterns = |option| {
         parsed.values(option).map(|it| TopicFilter::new(Some(it))).collect::<Outcome<Vec<_>>>()
@@ -91,8 +99,12 @@ pub fn run(call: &Call) -> Outcome {
         renames: pairs(&parsed, "rename")?,
         settings: settings(&parsed)?,
         skipped: skipped.collect::<Outcome<_>>()?,
+        recovers: parsed.has("recover"),
         is_dry_run: parsed.has("dry-run"),
     };
+    if options.recovers && !options.is_dry_run {
+        crate::store::confirm_claim(&parsed)?;
+    }
     let (admin, repository) =
         (admin_client(&parsed, "kalda-restore")?.admin(), open(&parsed, "from")?);
     block_on(async {

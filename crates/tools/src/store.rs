@@ -108,7 +108,7 @@ pub fn run(call: &Call) -> Outcome {
             "recover" => session.recover().await,
             "repair" => session.repair().await,
             _ => {
-                session.confirm_claim()?;
+                confirm_claim(&session.parsed)?;
                 session.show(&store::claim(&session.admin, broker).await?)
             }
         }
@@ -128,15 +128,6 @@ impl Session {
             .map(|it| json!({"broker": it.broker.0, "place": it.place, "problem": it.problem}));
         print(self.format, &Vec::from_iter(all.iter().map(line)).join("\n"), &data.collect())?;
         verdict(all.iter().all(|it| it.problem.is_none()))
-    }
-
-    fn confirm_claim(&self) -> Outcome {
-        let question = "Make this cluster the only owner of the store? Any other cluster that uses it stops writing there.";
-        if self.parsed.has("yes") || !std::io::stdin().is_terminal() || is_agreed(question)? {
-            return Ok(());
-        }
-        complain!("Nothing was changed.");
-        Err(Failure::Reported(Blame::Refused))
     }
 
     async fn work(&self, task: Task) -> Outcome<Vec<Finding>> {
@@ -245,7 +236,7 @@ impl Session {
             ));
         }
         if !is_dry {
-            plan.refusal.iter().try_for_each(|_| self.confirm_claim())?;
+            plan.refusal.iter().try_for_each(|_| confirm_claim(&self.parsed))?;
             plan.perform(&self.admin).await?;
         }
         print(
@@ -253,10 +244,22 @@ impl Session {
             &report(&plan, if is_dry { "Would recover" } else { "Recovered" }),
             &data(&plan),
         )?;
+        complain!(
+            "If you have a backup, `kalda restore --recover` adds its later records and the groups. Keep producers away until then."
+        );
         let is_whole = plan.problems.is_empty()
             && plan.partitions.iter().all(|it| it.missing == 0 && !it.has_undecided);
         if is_whole { Ok(()) } else { Err(Failure::Code(INCOMPLETE)) }
     }
+}
+
+pub(crate) fn confirm_claim(parsed: &Parsed) -> Outcome {
+    let question = "Make this cluster the only owner of the store? Any other cluster that uses it stops writing there.";
+    if parsed.has("yes") || !std::io::stdin().is_terminal() || is_agreed(question)? {
+        return Ok(());
+    }
+    complain!("Nothing was changed.");
+    Err(Failure::Reported(Blame::Refused))
 }
 
 fn verdict(is_fine: bool) -> Outcome {

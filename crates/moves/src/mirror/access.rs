@@ -55,6 +55,12 @@ impl Access {
             access.quotas = shown("quotas", ClusterState::read_quotas(source).await, notes)?;
         }
         if plan.has("groups") {
+            for it in ClusterState::read_shares(source).await.unwrap_or_default().share_repeats {
+                notes(format!(
+                    "Share group {} has finished {} records of {}-{} above its start offset. It gets them again if it is switched before it has caught up.",
+                    it.group, it.count, it.topic, it.partition
+                ));
+            }
             let read = cluster_state::settings_of_all(source, ResourceType::Group, notes).await;
             access.group_settings = shown("settings of groups", read, notes)?;
         }

@@ -178,7 +178,7 @@ fn older_part(view: &BatchView<'_>, at_ms: i64) -> Result<Option<Bytes>, String>
     (older.count() > 0).then(|| older.build()).transpose().map_err(|error| error.to_string())
 }
 
-fn abort(offset: i64, id: ProducerId, epoch: ProducerEpoch, time_ms: i64) -> Bytes {
+pub(super) fn abort(offset: i64, id: ProducerId, epoch: ProducerEpoch, time_ms: i64) -> Bytes {
     let marker = EndTxnMarker { committed: false, coordinator_epoch: 0 };
     let mut batch = BatchBuilder::new(BatchOptions {
         producer: Producer { id, epoch, base_sequence: NO_SEQUENCE },

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use kalda_client::{Admin, CommittedOffset, CommittedOffsets, TopicPartition, Uuid};
+use kalda_client::{Admin, CommittedOffset, CommittedOffsets, ErrorCode, TopicPartition, Uuid};
 use kalda_model::ProducerId;
 use kalda_protocol::DecodeError;
 use kalda_protocol::stored::decode_versioned_lenient;
@@ -16,6 +16,7 @@ use kalda_records::{BatchView, EndTxnMarker, RecordView};
 use super::cut::{Cut, each_record};
 use super::marks::GROUP_PREFIX;
 use super::point::{History, Snapshot};
+use super::reach::Shortfall;
 use super::shrunk::Shrunk;
 use crate::error::refuse;
 use crate::leaders::Offsets;
@@ -32,6 +33,8 @@ type Commit = (i64, Option<(CommittedOffset, Uuid)>);
 pub(super) struct Groups {
     of_consumers: BTreeMap<String, CommittedOffsets>,
     of_shares: BTreeMap<String, Offsets>,
+    /// The groups that get records again.
+    pub(super) shortfalls: Vec<Shortfall>,
 }
 
 #[derive(Default)]
@@ -78,6 +81,11 @@ impl Groups {
             notes(format!(
                 "Group {group} reads {topic} from its start, because its offsets are from before a shrink or a deletion of that topic."
             ));
+            // In a whole backup, the group had no valid offset in the cluster either.
+            if snapshot.numbers.len() > 1 && Shrunk::of(&snapshot.topics[&topic].0).is_some() {
+                let cause = format!("group {group} reads it again from its start");
+                groups.shortfalls.push(Shortfall::of(&topic, None, cause));
+            }
             let offsets = groups.of_consumers.entry(group).or_default();
             for (index, history) in (0..).zip(&snapshot.topics[&topic].1) {
                 let partition = TopicPartition::new(names[&topic].as_str(), index);
@@ -91,7 +99,35 @@ impl Groups {
                 }
             }
         }
+        for it in snapshot.state.share_repeats.iter().filter(|it| names.contains_key(&it.topic)) {
+            let cause =
+                format!("share group {} gets {} finished records again", it.group, it.count);
+            groups.shortfalls.push(Shortfall::of(&it.topic, Some(it.partition), cause));
+        }
         Ok(groups)
+    }
+
+    /// Leaves out what the groups have committed in the `used` topics of the target.
+    pub(super) async fn keep_newer(&mut self, admin: &Admin, used: &BTreeSet<&str>) -> Result<()> {
+        let is_used = |it: &TopicPartition| used.contains(&*it.topic);
+        for (group, offsets) in self.of_consumers.iter_mut().filter(|it| it.1.keys().any(is_used)) {
+            let here = admin.list_group_offsets(group).await.map_err(Error::about(group))?;
+            offsets.retain(|it, _| !is_used(it) || !here.contains_key(it));
+        }
+        for (group, offsets) in self.of_shares.iter_mut().filter(|it| it.1.keys().any(is_used)) {
+            let here = match admin.list_share_group_offsets(group).await {
+                Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => continue,
+                listed => listed.map_err(Error::about(group))?,
+            };
+            offsets.retain(|it, _| !is_used(it) || here.iter().all(|own| own.partition != *it));
+        }
+        self.of_consumers.retain(|_, offsets| !offsets.is_empty());
+        self.of_shares.retain(|_, offsets| !offsets.is_empty());
+        Ok(())
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+        self.of_consumers.keys().chain(self.of_shares.keys())
     }
 
     pub(super) fn len(&self) -> usize {

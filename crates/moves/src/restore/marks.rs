@@ -25,7 +25,7 @@ pub(super) struct Mark {
 }
 
 pub(super) struct Marks {
-    group: String,
+    pub(super) group: String,
     found: CommittedOffsets,
 }
 
@@ -65,6 +65,11 @@ impl Marks {
 
     pub(super) fn has(&self, topic: &str) -> bool {
         self.found.contains_key(&TopicPartition::new(topic, 0))
+    }
+
+    /// Where an earlier attempt has begun to append to a partition, or has ended.
+    pub(super) fn offset(&self, partition: &TopicPartition) -> Option<i64> {
+        self.found.get(partition).map(|it| it.offset)
     }
 
     /// The end of a partition that an earlier attempt has filled.

@@ -3,41 +3,41 @@
 //! It checks all that it can before it changes anything. Then come topics, records and the offsets
 //! of groups. ACLs are last, because they may take rights from the user who restores.
 
+mod closed;
 mod cut;
+mod fill;
 mod groups;
 pub(crate) mod marks;
 mod point;
 mod producers;
 mod reach;
+mod recovered;
+mod replicas;
+mod rights;
 pub(crate) mod room;
 mod shrunk;
+mod tail;
 mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kalda_client::admin::{ConfigResource, NewTopic, ResourceType, TopicDescription};
-use kalda_client::{Admin, OffsetSpec, TopicPartition, Uuid};
-use tokio::task::JoinSet;
+use kalda_client::Admin;
+use kalda_client::admin::{ConfigResource, NewTopic, Operation, ResourceType, TopicDescription};
 
 use crate::cluster_state::{self, ClusterState};
 use crate::error::refuse;
-use crate::import::Import;
-use crate::leaders::{Leaders, Offsets};
-use crate::manifest::{OFFSETS_TOPIC, Settings, Topic};
-use crate::{Error, Notes, Repository, Result};
-use cut::Cut;
+use crate::leaders::Leaders;
+use crate::manifest::{OFFSETS_TOPIC, Topic};
+use crate::{Notes, Repository, Result};
 pub(crate) use cut::each_record;
 use groups::Groups;
-use marks::{Mark, Marks};
+use marks::Marks;
 pub use point::Point;
-use point::{History, Snapshot, Times};
-use producers::ProducerIds;
+use point::{History, Snapshot};
 pub use reach::Shortfall;
+use recovered::Recovered;
 use topics::Planned;
-
-/// The most partitions that are filled at the same time.
-const PARTITIONS_MAX: usize = 8;
 
 /// What a restore brings back beside topics.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -69,6 +69,8 @@ pub struct RestoreOptions<'a> {
     pub settings: BTreeMap<String, String>,
     /// What is not restored.
     pub skipped: BTreeSet<Part>,
+    /// Whether it claims the object store, and takes from there what that has of tiered and diskless topics.
+    pub recovers: bool,
     /// Whether it only checks, and changes nothing.
     pub is_dry_run: bool,
 }
@@ -88,16 +90,6 @@ pub struct Restored {
     pub settings: BTreeMap<String, BTreeMap<String, String>>,
     /// What does not have the wanted state.
     pub shortfalls: Vec<Shortfall>,
-}
-
-/// What all partitions of a restore share.
-struct Filling {
-    leaders: Arc<Leaders>,
-    repository: Repository,
-    times: Times,
-    producers: ProducerIds,
-    is_resumed: bool,
-    backup: Option<u64>,
 }
 
 /// What a restore has checked, and will do.
@@ -125,35 +117,43 @@ pub async fn restore(
     let mut plan =
         RestorePlan::choose(admin, repository, (&source, &numbers), options, notes).await?;
     let mut shortfalls = plan.absent(repository, &numbers, options, notes).await?;
-    let RestorePlan { snapshot, names, views, marks } = &mut plan;
+    let mut recovered =
+        Box::pin(Recovered::plan(admin, repository, &mut plan, options, notes)).await?;
     let of_groups = options.has(Part::Groups).then_some(OFFSETS_TOPIC);
-    let chosen: Vec<_> = names.keys().map(String::as_str).chain(of_groups).collect();
-    room::check_packs(repository, snapshot, &chosen).await?;
-    let time_ms = snapshot.times.decided_ms;
-    shortfalls.extend(reach::survey(repository, snapshot, &chosen).await?);
-    let groups = match options.has(Part::Groups) {
-        true => Groups::read(repository, snapshot, names, notes).await?,
+    let chosen: Vec<_> = plan.names.keys().map(String::as_str).chain(of_groups).collect();
+    room::check_packs(repository, &plan.snapshot, &chosen).await?;
+    let time_ms = plan.snapshot.times.decided_ms;
+    shortfalls.extend(reach::survey(repository, &mut plan.snapshot, &chosen).await?);
+    let mut groups = match options.has(Part::Groups) {
+        true => plan.groups(admin, repository, &recovered, notes).await?,
         false => Groups::default(),
     };
+    shortfalls.append(&mut groups.shortfalls);
     let leaders = Arc::new(Leaders::new(admin));
-    let target = (admin.nodes().await?.len(), admin.environment().clock.wall_ms().0);
-    let mut planned = plan_topics(snapshot, names, views, options, target, notes);
-    topics::check(&leaders, &mut planned, marks).await?;
-    room::check_disks(admin, repository, snapshot, &planned, notes).await?;
-    groups.check_unused(admin).await?;
-    let has_acls = options.has(Part::Acls) && !snapshot.state.acls.is_empty();
-    if has_acls && cluster_state::acls(admin).await?.is_none() {
-        return refuse(
-            "the backup has ACLs, and this cluster has no authorizer: set one, or use --skip acls",
-        );
+    // A broker that restarts gets its replicas too.
+    let target = (admin.endpoints(true).await?.nodes.len(), admin.environment().clock.wall_ms().0);
+    let mut planned = plan_topics(&plan.snapshot, &plan.names, &plan.views, options, target, notes);
+    topics::check(&leaders, &mut planned, &plan.marks).await?;
+    plan.check_rights(admin, &recovered, &groups, options).await?;
+    room::check_disks(admin, repository, &plan.snapshot, &planned, notes).await?;
+    if !options.recovers {
+        room::check_store(admin, &planned).await?;
     }
-    let of_topics = topics::settings(admin, &planned).await?.into_iter();
-    let of_topics = of_topics.map(|(name, it)| (ConfigResource::topic(&name), it));
-    let (backups, topics) = (snapshot.numbers.clone(), names.values().cloned().collect::<Vec<_>>());
-    let (group_count, state) = (groups.len(), std::mem::take(&mut snapshot.state));
-    if !options.is_dry_run {
-        let ends = fill_topics(&leaders, repository, &mut plan, &planned, notes).await?;
-        groups.commit(admin, &ends).await?;
+    groups.check_unused(admin).await?;
+    let of_topics = topics::settings(admin, &planned).await?;
+    topics::check_rules(admin, &planned, &of_topics).await?;
+    let mut topics = Vec::from_iter(plan.names.values().cloned());
+    topics
+        .extend(recovered.names().into_iter().filter(|it| !plan.names.contains_key(*it)).cloned());
+    let (group_count, state) = (groups.len(), std::mem::take(&mut plan.snapshot.state));
+    check_state(admin, &state, &topics, options).await?;
+    if options.is_dry_run {
+        let here = leaders.refresh().await?;
+        recovered.survey(&leaders, repository, &plan.marks, &here).await?;
+    } else {
+        let filling =
+            fill::fill_topics(&leaders, repository, &mut plan, &planned, &mut recovered, notes);
+        groups.commit(admin, &Box::pin(filling).await?).await?;
     }
     // Only now, because a client may have created a topic in the meantime.
     let others = match options.has(Part::Settings) {
@@ -161,10 +161,18 @@ pub async fn restore(
         false => Vec::new(),
     };
     if !options.is_dry_run {
-        restore_state(admin, (&state, &others), options, &plan.marks, notes).await?;
+        // Defaults such as min.insync.replicas apply to the first new record.
+        for (resource, settings) in &others {
+            cluster_state::set(admin, resource, settings).await?;
+        }
+        open_topics(admin, &planned, &recovered).await?;
+        restore_access(admin, &state, options, &plan.marks, notes).await?;
     }
+    shortfalls.append(&mut recovered.shortfalls);
+    let of_topics = of_topics.into_iter().map(|(name, it)| (ConfigResource::topic(&name), it));
     let settings = others.into_iter().chain(of_topics).filter(|(_, it)| !it.is_empty());
     let settings = settings.map(|(resource, it)| (title(&resource), it)).collect();
+    let backups = plan.snapshot.numbers;
     Ok(Restored { backups, time_ms, topics, groups: group_count, settings, shortfalls })
 }
 
@@ -197,6 +205,52 @@ impl RestorePlan {
         of(options.point, notes).await
     }
 
+    async fn groups(
+        &self,
+        admin: &Admin,
+        repository: &Repository,
+        recovered: &Recovered,
+        notes: Notes<'_>,
+    ) -> Result<Groups> {
+        let mut names = self.names.clone();
+        names.extend(recovered.topics.keys().map(|it| (it.clone(), it.clone())));
+        let mut groups = Groups::read(repository, &self.snapshot, &names, notes).await?;
+        let used = recovered.topics.keys().map(String::as_str).collect();
+        groups.keep_newer(admin, &used).await?;
+        Ok(groups)
+    }
+
+    async fn check_rights(
+        &self,
+        admin: &Admin,
+        recovered: &Recovered,
+        groups: &Groups,
+        options: &RestoreOptions<'_>,
+    ) -> Result<()> {
+        let mut on_cluster = vec![Operation::Alter];
+        if options.has(Part::Quotas) && self.snapshot.state.has_quotas() {
+            on_cluster.push(Operation::AlterConfigs);
+        }
+        rights::check_cluster(admin, &on_cluster).await?;
+        let mut on_topics = BTreeMap::new();
+        for name in recovered.names() {
+            let to_fill = recovered.topics.get(name).map(|it| rights::to_fill(&it.histories));
+            on_topics.insert(name.as_str(), to_fill.unwrap_or(vec![Operation::AlterConfigs]));
+        }
+        for (saved, name) in &self.names {
+            let needed = match self.views.contains_key(name) {
+                true => vec![Operation::Read, Operation::DescribeConfigs],
+                false => rights::to_fill(&self.snapshot.topics[saved].1),
+            };
+            on_topics.insert(name.as_str(), needed);
+        }
+        rights::check_topics(admin, &on_topics).await?;
+        for group in groups.names().chain([&self.marks.group]) {
+            rights::check_group(admin, group).await?;
+        }
+        Ok(())
+    }
+
     /// The topics that other backups have, and this one has not.
     async fn absent(
         &self,
@@ -226,51 +280,6 @@ impl RestorePlan {
         }
         Ok(absent)
     }
-}
-
-/// Creates the topics, and returns their end offsets.
-async fn fill_topics(
-    leaders: &Arc<Leaders>,
-    repository: &Repository,
-    RestorePlan { snapshot, names, views, marks }: &mut RestorePlan,
-    planned: &[Planned],
-    notes: Notes<'_>,
-) -> Result<Offsets> {
-    let mut partitions = BTreeMap::new();
-    for (saved, name) in names.iter().filter(|(_, name)| !views.contains_key(*name)) {
-        let histories = snapshot.topics.remove(saved).map(|(_, it)| it).unwrap_or_default();
-        partitions.extend(
-            (0..).zip(histories).map(|(at, it)| (TopicPartition::new(name.as_str(), at), it)),
-        );
-    }
-    let pieces = partitions.values().flat_map(|history| &history.pieces);
-    let blocks = pieces.flat_map(|piece| &piece.producers).copied().collect();
-    let producers = match marks.any() {
-        Some(mark) => ProducerIds::new(blocks, mark.moved_to),
-        None => ProducerIds::reserve(&leaders.admin, blocks).await?,
-    };
-    let ids = topics::create(leaders, planned, notes).await?;
-    let filling = Arc::new(Filling {
-        leaders: Arc::clone(leaders),
-        repository: repository.clone(),
-        times: snapshot.times,
-        producers,
-        is_resumed: marks.any().is_some(),
-        backup: snapshot.numbers.first().copied(),
-    });
-    let mut ends = fill_all(&filling, partitions, &ids, marks).await?;
-    let mut kept = leaders.refresh().await?;
-    kept.retain(|topic| {
-        !ids.contains_key(&topic.name) && views.values().any(|it| *it == topic.name)
-    });
-    ends.extend(leaders.offsets(&Vec::from_iter(&kept), OffsetSpec::Latest).await?);
-    for (view, source) in &*views {
-        for index in 0.. {
-            let Some(&end) = ends.get(&TopicPartition::new(source.as_str(), index)) else { break };
-            ends.insert(TopicPartition::new(view.as_str(), index), end);
-        }
-    }
-    Ok(ends)
 }
 
 fn title(resource: &ConfigResource) -> String {
@@ -388,76 +397,52 @@ fn plan_topics(
         .collect()
 }
 
-/// Returns the end offsets.
-async fn fill_all(
-    filling: &Arc<Filling>,
-    mut partitions: BTreeMap<TopicPartition, History>,
-    ids: &BTreeMap<String, Uuid>,
-    marks: &Marks,
-) -> Result<Offsets> {
-    let (admin, moved_to) = (&filling.leaders.admin, filling.producers.moved_to);
-    let mut ends: Offsets =
-        partitions.keys().filter_map(|it| Some((it.clone(), marks.end(it)?))).collect();
-    partitions.retain(|partition, _| !ends.contains_key(partition));
-    let begun =
-        partitions.keys().filter(|it| it.partition == 0).map(|it| (it.clone(), 0)).collect();
-    marks.write(admin, &begun, Mark { moved_to, is_filled: false, backup: filling.backup }).await?;
-    let pieces = partitions.values().flat_map(|history| &history.pieces);
-    filling.repository.meter().on_due(pieces.map(|piece| piece.len).sum());
-    let (mut waiting, mut running) = (partitions.into_iter(), JoinSet::new());
-    loop {
-        while running.len() < PARTITIONS_MAX
-            && let Some((name, history)) = waiting.next()
-        {
-            let (filling, id) = (Arc::clone(filling), ids[&*name.topic]);
-            running.spawn(async move {
-                fill(&filling, name.clone(), id, history).await.map(|end| (name, end))
-            });
-        }
-        let Some(filled) = running.join_next().await else { break };
-        ends.extend([filled.expect("an import does not panic")?]);
-    }
-    marks.write(admin, &ends, Mark { moved_to, is_filled: true, backup: filling.backup }).await?;
-    Ok(ends)
-}
-
-async fn fill(filling: &Filling, name: TopicPartition, id: Uuid, history: History) -> Result<i64> {
-    let mut import = Import::new(&filling.leaders, name.clone(), id);
-    let mut cut = Cut::new(&history, filling.times);
-    if filling.is_resumed {
-        import.resume().await?;
-    }
-    for piece in &history.pieces {
-        filling.repository.meter().on_done(piece.len);
-        if cut.is_over(piece) {
-            continue;
-        }
-        if cut.is_plain(piece) && import.skip_to(piece.end) {
-            cut.skip(piece);
-            continue;
-        }
-        let damaged = |problem| Error::damaged(&piece.place(), problem);
-        for batch in cut.apply(piece, &filling.repository.piece(piece).await?).map_err(damaged)? {
-            import.push(filling.producers.apply(batch).map_err(damaged)?).await?;
-        }
-    }
-    for marker in cut.finish() {
-        let marker = filling.producers.apply(marker);
-        import.push(marker.map_err(|problem| Error::damaged(&name.to_string(), problem))?).await?;
-    }
-    import.finish(history.start, history.end_min).await
-}
-
-async fn restore_state(
+/// Refuses the settings and ACLs that the cluster would refuse after the `topics` are filled.
+async fn check_state(
     admin: &Admin,
-    (state, settings): (&ClusterState, &[(ConfigResource, Settings)]),
+    state: &ClusterState,
+    topics: &[String],
+    options: &RestoreOptions<'_>,
+) -> Result<()> {
+    let has_acls = options.has(Part::Acls) && !state.acls.is_empty();
+    if has_acls && cluster_state::acls(admin).await?.is_none() {
+        return refuse(
+            "the backup has ACLs, and this cluster has no authorizer: set one, or use --skip acls",
+        );
+    }
+    if options.has(Part::Settings) {
+        for (resource, settings) in state.plan_settings(admin, topics, &drop).await? {
+            match cluster_state::check_set(admin, &resource, &settings).await {
+                Err(error) if !error.is_retriable() => {
+                    return refuse(format!("{error} (--skip settings restores the rest)"));
+                }
+                checked => checked?,
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn open_topics(admin: &Admin, planned: &[Planned], recovered: &Recovered) -> Result<()> {
+    if let Some(recovery) = &recovered.recovery {
+        recovery.end(admin).await?;
+    }
+    for topic in planned.iter().filter(|it| !it.is_view()) {
+        closed::open(admin, topic.name()).await?;
+    }
+    for (name, _) in recovered.topics.iter().filter(|it| it.1.closed.is_some()) {
+        closed::open(admin, name).await?;
+    }
+    Ok(())
+}
+
+async fn restore_access(
+    admin: &Admin,
+    state: &ClusterState,
     options: &RestoreOptions<'_>,
     marks: &Marks,
     notes: Notes<'_>,
 ) -> Result<()> {
-    for (resource, settings) in settings {
-        cluster_state::set(admin, resource, settings).await?;
-    }
     if options.has(Part::Users) {
         state.restore_users(admin, notes).await?;
     }

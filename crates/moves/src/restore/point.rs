@@ -6,6 +6,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use kalda_extensions::state::life::Stamp;
+
+use super::reach::Shortfall;
 use super::shrunk::{self, Shrunk, Verdicts};
 use crate::cluster_state::ClusterState;
 use crate::error::refuse;
@@ -68,6 +71,9 @@ pub(super) struct Snapshot {
     /// As in a [`Manifest`].
     pub(super) left_out: BTreeMap<String, Option<u64>>,
     pub(super) lacks_coordinator: bool,
+    pub(super) stamp: Option<Stamp>,
+    /// The topics whose transactions a shrink may have cut.
+    pub(super) shortfalls: Vec<Shortfall>,
 }
 
 /// `numbers` are those of all backups.
@@ -112,11 +118,11 @@ pub(super) async fn snapshot(
     {
         histories.iter_mut().for_each(|it| it.missing = None);
     }
-    Ok(Snapshot { refusals: shrinks.refusals, ..snapshot })
+    Ok(Snapshot { refusals: shrinks.refusals, shortfalls: shrinks.shortfalls, ..snapshot })
 }
 
 fn whole(manifest: Manifest) -> Snapshot {
-    let Manifest { summary, topics, state, left_out, lacks_coordinator, .. } = manifest;
+    let Manifest { summary, topics, state, left_out, lacks_coordinator, stamp, .. } = manifest;
     let history = |it: Partition| History {
         start: it.start,
         certain: it.certain,
@@ -134,6 +140,7 @@ fn whole(manifest: Manifest) -> Snapshot {
         state,
         left_out,
         lacks_coordinator,
+        stamp,
         ..Snapshot::default()
     }
 }
@@ -164,6 +171,7 @@ fn between([earlier, later]: [Option<Manifest>; 2], at_ms: i64) -> Snapshot {
         // The offsets of share groups have no history.
         snapshot.state = state;
         snapshot.state.share_offsets.clear();
+        snapshot.state.share_repeats.clear();
     }
     snapshot.numbers.push(summary.number);
     snapshot.times.decided_ms = at_ms;

@@ -102,6 +102,8 @@ pub(super) async fn survey(
             cause,
         });
     }
+    let is_chosen = |it: &&Shortfall| it.topic.as_deref().is_some_and(|it| chosen.contains(&it));
+    others.extend(snapshot.shortfalls.iter().filter(is_chosen).cloned());
     Ok([holed, others].concat())
 }
 
@@ -155,6 +157,12 @@ fn cut_transactions(short: &Shortfall) -> String {
         "{short} lacks records ({}), which may be a part of the transactions in this backup: use {leave}, or an earlier --backup",
         short.cause
     )
+}
+
+impl Shortfall {
+    pub(super) fn of(topic: &str, partition: Option<i32>, cause: impl Into<String>) -> Self {
+        Self { topic: Some(topic.to_owned()), partition, reach_ms: None, cause: cause.into() }
+    }
 }
 
 impl std::fmt::Display for Shortfall {

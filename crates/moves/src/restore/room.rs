@@ -67,7 +67,7 @@ pub(super) async fn check_disks(
     for topic in planned.iter().filter(|it| it.stays_on_disks()) {
         let sizes =
             sizes(repository, &snapshot.topics[&topic.saved].1, snapshot.times.at_ms).await?;
-        let (bytes, replicas) = (sizes.iter().sum::<u64>(), topic.replicas());
+        let (bytes, replicas) = (sizes.iter().sum::<u64>(), topic.replicas().min(rooms.len()));
         total += bytes * replicas as u64;
         on_each += if replicas >= rooms.len() { bytes } else { 0 };
         let room = rooms.get(rooms.len().saturating_sub(replicas)).copied().unwrap_or(0);
@@ -84,6 +84,20 @@ pub(super) async fn check_disks(
         Some((needed, room, place)) => refuse(format!(
             "the restore needs {needed} bytes on {place}, and there is room for {room} within {FREE_MIN} and {DIRECTORY_MAX}: make room, or use --topic or --exclude"
         )),
+    }
+}
+
+/// Refuses a diskless topic while a broker may not write to its object store.
+pub(super) async fn check_store(admin: &Admin, planned: &[Planned]) -> Result<()> {
+    let Some(topic) = planned.iter().find(|it| it.is_diskless()) else { return Ok(()) };
+    // An earlier release does not tell it, and an outage may pass.
+    let all = crate::store::status(admin).await.unwrap_or_default();
+    match all.into_iter().find_map(|it| it.place.and(it.problem)) {
+        Some(problem) => refuse(format!(
+            "{} cannot be restored, because it is diskless: {problem}",
+            topic.name()
+        )),
+        None => Ok(()),
     }
 }
 

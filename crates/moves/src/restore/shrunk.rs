@@ -9,6 +9,7 @@ use kalda_model::ProducerId;
 use kalda_records::{BatchIter, BatchView};
 
 use super::cut::each_record;
+use super::reach::Shortfall;
 use crate::manifest::{Manifest, Topic};
 use crate::{Error, Notes, Repository, Result};
 
@@ -50,6 +51,8 @@ pub(super) struct Verdicts {
     pub(super) unchanged: BTreeSet<String>,
     /// Neither backup can tell their transactions.
     pub(super) refusals: BTreeMap<String, String>,
+    /// They may have got their first transactions after the earlier backup.
+    pub(super) shortfalls: Vec<Shortfall>,
 }
 
 /// Takes from `later` each shrunk topic that `earlier` has as it was at `at_ms`.
@@ -61,6 +64,8 @@ pub(super) async fn prefer_earlier(
 ) -> Result<Verdicts> {
     let (mut kept, mut verdicts) = (Vec::new(), Verdicts::default());
     let (times, number) = (earlier.summary.time_ms..=at_ms, earlier.summary.number);
+    let has_markers =
+        later.pieces().any(|it| it.last_marker_ms.or(it.marker_ms) > Some(earlier.summary.time_ms));
     for topic in std::mem::take(&mut later.topics) {
         let old = earlier.topics.iter().find(|it| it.name == topic.name && it.id != topic.id);
         if let Some((old, shrunk)) = old.zip(Shrunk::of(&topic)) {
@@ -79,6 +84,10 @@ pub(super) async fn prefer_earlier(
                     later.summary.number
                 ));
             } else {
+                if has_markers && (is_before || merged.later > 0) {
+                    let cause = "the cluster has had transactions, and a shrink has removed their markers, so a part of one may be restored";
+                    verdicts.shortfalls.push(Shortfall::of(name, None, cause));
+                }
                 notes(format!(
                     "{name} was shrunk between the two backups. It gets its new partitions and offsets, and lacks what retention or compaction had removed by the later one. Its records count by their timestamps, also those of transactions. --backup {number} has the old partitions."
                 ));

@@ -9,6 +9,7 @@ use kalda_extensions::tables;
 use kalda_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 
 use super::marks::Marks;
+use super::{closed, replicas};
 use crate::error::{refuse, waiting_for};
 use crate::leaders::{Leaders, any_broker};
 use crate::manifest::{Settings, Topic, VIEW_SOURCE};
@@ -70,6 +71,17 @@ impl Planned {
 
     pub(super) fn replicas(&self) -> usize {
         self.new.replication_factor.map_or(1, |it| usize::from(it.unsigned_abs()))
+    }
+
+    pub(super) fn is_view(&self) -> bool {
+        self.new.configs.contains_key(VIEW_SOURCE)
+    }
+
+    pub(super) fn is_diskless(&self) -> bool {
+        self.new
+            .configs
+            .get("diskless.enable")
+            .is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
     }
 
     /// False if its records go to the object store, at once or segment by segment.
@@ -143,6 +155,33 @@ pub(super) async fn settings(
     Ok(planned.iter().map(of_topic).collect())
 }
 
+/// Tries the topics with all their [`settings`] against the rights of the user and the rules for topics.
+pub(super) async fn check_rules(
+    admin: &Admin,
+    planned: &[Planned],
+    settings: &BTreeMap<String, Settings>,
+) -> Result<()> {
+    for topic in planned {
+        let configs = settings[topic.name()].clone();
+        let tried = if topic.exists {
+            cluster_state::check_set(admin, &ConfigResource::topic(topic.name()), &configs).await
+        } else {
+            let new = NewTopic { configs, ..topic.new.clone() };
+            admin.create_topic(&new, true).await.map_err(Error::about(topic.name()))
+        };
+        // The source of a view may still be missing, and an invalid default is left out.
+        if let Err(Error::Cluster(error)) = &tried
+            && matches!(
+                error.code(),
+                None | Some(ErrorCode::PolicyViolation | ErrorCode::TopicAuthorizationFailed)
+            )
+        {
+            return tried;
+        }
+    }
+    Ok(())
+}
+
 /// What a new topic would inherit. The response to a trial has it (KIP-525).
 async fn defaults(admin: &Admin, unused: &str) -> Result<Settings> {
     let trial = CreatableTopic {
@@ -158,21 +197,30 @@ async fn defaults(admin: &Admin, unused: &str) -> Result<Settings> {
     Ok(configs.into_iter().filter_map(|it| Some((it.name, it.value?))).collect())
 }
 
-/// Returns the id of each topic when it has its settings.
+/// Returns the id of each topic when it has its settings. Producers must wait until it is [opened](closed::open).
 pub(super) async fn create(
     leaders: &Leaders,
     planned: &[Planned],
     notes: Notes<'_>,
 ) -> Result<BTreeMap<String, Uuid>> {
     let admin = &leaders.admin;
-    for Planned { new, exists, .. } in planned {
-        match exists {
-            true => {
-                cluster_state::set(admin, &ConfigResource::topic(&new.name), &new.configs).await?
+    for topic @ Planned { new, exists, .. } in planned {
+        match (exists, topic.is_view()) {
+            (false, true) => {
+                admin.create_topic(new, false).await.map_err(Error::about(&new.name))?
             }
-            false => admin.create_topic(new, false).await.map_err(Error::about(&new.name))?,
+            (false, false) => closed::create(admin, new, notes).await?,
+            (true, is_view) => {
+                if !is_view {
+                    closed::close(admin, &new.name, notes).await?;
+                }
+                cluster_state::set(admin, &ConfigResource::topic(&new.name), &new.configs).await?;
+            }
         }
     }
+    let existing = planned.iter().filter(|it| it.exists && !it.is_view());
+    let wanted = existing.map(|it| (it.name(), it.replicas())).collect();
+    replicas::add(admin, &wanted).await?;
     let names: Vec<String> = planned.iter().map(|it| it.new.name.clone()).collect();
     if names.is_empty() {
         return Ok(BTreeMap::new());

@@ -50,7 +50,11 @@ pub struct Recovery {
     /// Why further records may be missing.
     pub problems: Vec<String>,
     /// The names of those that an interrupted recovery has created.
-    begun: BTreeSet<String>,
+    pub(crate) begun: BTreeSet<String>,
+    /// The id of each selected topic in the store, also if the cluster has it.
+    pub(crate) ids: BTreeMap<String, String>,
+    /// The compacted partitions that lack offsets.
+    pub(crate) compacted: BTreeSet<TopicPartition>,
 }
 
 impl Recovery {
@@ -65,13 +69,50 @@ impl Recovery {
         seen: Seen<'_>,
         notes: Notes<'_>,
     ) -> Result<Self> {
+        let selects = |it: &StoredTopic| options.selection.has_either(&it.name, &it.id);
+        let mut plan =
+            Self::of_selected(admin, broker, &selects, &options.settings, seen, notes).await?;
+        for it in &plan.partitions {
+            let doubt = plan.doubt_about(it);
+            plan.problems.extend(doubt.map(|why| format!("{}-{}: {why}", it.topic, it.partition)));
+        }
+        Ok(plan)
+    }
+
+    /// What may be wrong with a partition that comes from the store alone, beside what its own fields say.
+    pub(crate) fn doubt_about(&self, stored: &StoredPartition) -> Option<&'static str> {
+        if self.compacted.contains(&TopicPartition::new(stored.topic.as_str(), stored.partition)) {
+            return Some(
+                "it lacks offsets. If compaction has removed a tombstone there, the deleted key may be back",
+            );
+        }
+        (stored.has_transactions && !self.is_diskless(&stored.topic)).then_some(
+            "it ends with its last tiered segment, so it may lack its part of a transaction",
+        )
+    }
+
+    pub(crate) fn is_diskless(&self, topic: &str) -> bool {
+        self.topics.iter().any(|(it, _)| it.name == topic && is_on(&it.configs, DISKLESS))
+    }
+
+    /// Like [`Recovery::plan`], without the doubts about single partitions.
+    pub(crate) async fn of_selected(
+        admin: &Admin,
+        broker: BrokerId,
+        selects: &(dyn Fn(&StoredTopic) -> bool + Sync),
+        settings: &BTreeMap<String, String>,
+        seen: Seen<'_>,
+        notes: Notes<'_>,
+    ) -> Result<Self> {
         let statuses = super::status(admin).await?;
         if let Some(blind) = statuses.iter().find(|it| it.place.is_none()) {
             return refuse(blind.problem.clone().unwrap_or_default());
         }
         let refusal = statuses.iter().find_map(|it| it.problem.clone());
-        let (topics, partitions, problems, begun) = Default::default();
-        let mut plan = Self { broker, refusal, topics, partitions, problems, begun };
+        let (topics, partitions, problems, begun, ids, compacted) = Default::default();
+        let mut plan =
+            Self { broker, refusal, topics, partitions, problems, begun, ids, compacted };
+        let brokers = admin.endpoints(true).await?.nodes;
         let existing: BTreeMap<_, _> = admin
             .describe_all_topics()
             .await?
@@ -81,11 +122,20 @@ impl Recovery {
         let cluster_id = admin.describe_cluster().await?.cluster_id.unwrap_or_default();
         for finding in super::run(admin, broker, Task::List, seen).await? {
             match finding {
-                Finding::Topic(stored)
-                    if options.selection.has_either(&stored.name, &stored.id)
-                        && plan.needs(admin, &stored, existing.get(&stored.name)).await? =>
-                {
-                    let new = new_topic(&stored, options, (&cluster_id, statuses.len()), notes)?;
+                Finding::Topic(stored) if selects(&stored) => {
+                    plan.ids.insert(stored.name.clone(), stored.id.clone());
+                    if !plan.needs(admin, &stored, existing.get(&stored.name)).await? {
+                        continue;
+                    }
+                    if let Some(down) =
+                        brokers.iter().find(|it| it.is_fenced && stored.replicas > statuses.len())
+                    {
+                        return refuse(format!(
+                            "{} needs {} replicas: start broker {}, or unregister it",
+                            stored.name, stored.replicas, down.node.id
+                        ));
+                    }
+                    let new = new_topic(&stored, settings, (&cluster_id, statuses.len()), notes)?;
                     if stored.settings.as_ref().is_some_and(|it| is_on(it, DISKLESS))
                         && !is_on(&new.configs, DISKLESS)
                     {
@@ -117,6 +167,12 @@ impl Recovery {
         if self.topics.is_empty() {
             return Ok(());
         }
+        self.begin(admin).await?;
+        self.end(admin).await
+    }
+
+    /// Until [`Recovery::end`], another plan finds the same records.
+    pub(crate) async fn begin(&self, admin: &Admin) -> Result<()> {
         if self.refusal.is_some()
             && let Some(problem) =
                 super::claim(admin, self.broker).await?.into_iter().find_map(|it| it.problem)
@@ -134,7 +190,10 @@ impl Recovery {
         for (topic, _) in self.topics.iter().filter(|it| !self.begun.contains(&it.0.name)) {
             admin.create_topic(topic, false).await.map_err(Error::about(&topic.name))?;
         }
-        self.await_replicas(admin).await?;
+        self.await_replicas(admin).await
+    }
+
+    pub(crate) async fn end(&self, admin: &Admin) -> Result<()> {
         let end = [ConfigChange { name: RECOVERY.to_owned(), value: None, op: AlterOp::Delete }];
         for (topic, _) in &self.topics {
             admin
@@ -203,10 +262,12 @@ impl Recovery {
             .filter(|it| is_compacted(&it.0.configs))
             .map(|it| &it.0.name)
             .collect();
-        self.partitions
-            .iter_mut()
-            .filter(|it| compacted.contains(&it.topic))
-            .for_each(|it| it.missing = 0);
+        for it in
+            self.partitions.iter_mut().filter(|it| it.missing > 0 && compacted.contains(&it.topic))
+        {
+            self.compacted.insert(TopicPartition::new(it.topic.as_str(), it.partition));
+            it.missing = 0;
+        }
         let mut epochs = BTreeMap::<&str, i32>::new();
         for it in &self.partitions {
             epochs
@@ -294,7 +355,7 @@ async fn check_visible(admin: &Admin, topic: &str) -> Result<()> {
 
 fn new_topic(
     stored: &StoredTopic,
-    options: &RecoveryOptions,
+    settings: &BTreeMap<String, String>,
     (cluster_id, brokers): (&str, usize),
     notes: Notes<'_>,
 ) -> Result<NewTopic> {
@@ -303,7 +364,7 @@ fn new_topic(
         notes(format!("The store lacks the settings of {name}. It gets no limit of retention, and may lack its last partitions."));
         [(TIERED, "true"), ("retention.ms", "-1"), ("retention.bytes", "-1")].map(|(name, value)| (name.to_owned(), value.to_owned())).into()
     });
-    configs.extend(options.settings.clone());
+    configs.extend(settings.clone());
     if is_on(&configs, DISKLESS) && !stored.cluster_id.is_empty() && stored.cluster_id != cluster_id
     {
         let tiered_part = if is_on(&configs, TIERED) {
@@ -314,11 +375,6 @@ fn new_topic(
         return refuse(format!(
             "{name} is diskless, so only a cluster with the id {0} can read its objects. Start the new cluster with CLUSTER_ID={0}, or use --exclude {name}{tiered_part}",
             stored.cluster_id
-        ));
-    }
-    if is_on(&configs, DISKLESS) && is_compacted(&configs) {
-        notes(format!(
-            "{name} is compacted. A deleted key comes back if its value shares an object with a current one, and its tombstone is gone."
         ));
     }
     if stored.replicas > brokers {

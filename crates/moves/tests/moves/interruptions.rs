@@ -131,6 +131,11 @@ async fn a_restore_does_not_continue_a_log_that_a_client_has_written_to() {
     bucket.set_fault_after(bucket.requests() - before - 2, Fault::Unavailable);
     cluster.restore_as(&bucket, Point::Newest, "half").await.unwrap_err();
     bucket.set_fault(None);
+    let client = cluster.broker.client().set("enable.idempotence", "false").set("retries", "0");
+    let impatient = client.build().unwrap().producer().unwrap();
+    let refused = impatient.send(record("half", "early")).await.unwrap().await.unwrap_err();
+    assert_eq!(refused.code(), Some(kalda_client::ErrorCode::NotEnoughReplicas));
+    cluster.alter(&ConfigResource::topic("half"), "store.restoring", None).await;
     write(&cluster.producer(), "half", "foreign").await;
     let error = cluster.restore_as(&bucket, Point::Newest, "half").await.unwrap_err();
     assert!(error.to_string().contains("a client has written to half-0"), "{error}");

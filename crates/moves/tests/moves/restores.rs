@@ -5,7 +5,7 @@ use kalda_client::admin::{
     PatternFilter, PatternKind, Permission, QuotaMatch, QuotaPart, ResourceKind, ResourceType,
     ScramChange, ScramMechanism,
 };
-use kalda_client::{BrokerId, ConsumerGroupMetadata, ErrorCode};
+use kalda_client::{Acknowledge, BrokerId, ConsumerGroupMetadata, ErrorCode};
 use kalda_moves::Part;
 use kalda_moves::query::{self, Credential, Query};
 
@@ -128,6 +128,25 @@ async fn a_running_producer_of_the_target_never_meets_its_own_id() {
     cluster.restore_as(&bucket, Point::Newest, "copy").await.unwrap();
     write(&producer, "copy", "b").await;
     assert_eq!(cluster.values("copy").await, "a b");
+}
+
+#[tokio::test]
+async fn a_share_group_that_gets_finished_records_again_is_named() {
+    let (cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    write(&cluster.producer(), "t", "a b c").await;
+    cluster.admin.alter_share_group_offsets("g", &[(first("t"), 0)].into()).await.unwrap();
+    let client =
+        cluster.broker.client().set("group.id", "g").set("share.acknowledgement.mode", "explicit");
+    let mut consumer = client.build().unwrap().share_consumer(["t"]).unwrap();
+    for it in consumer.poll(Duration::from_secs(60)).await.unwrap() {
+        let with = if it.record.offset.0 == 0 { Acknowledge::Release } else { Acknowledge::Accept };
+        consumer.acknowledge(&it.record, with).unwrap();
+    }
+    consumer.commit().await.unwrap();
+    consumer.close().await.unwrap();
+    cluster.save(&bucket).await.unwrap();
+    let restored = cluster.restore_as(&bucket, Point::Newest, "copy").await.unwrap();
+    assert_eq!(restored.shortfalls[0].cause, "share group g gets 2 finished records again");
 }
 
 #[tokio::test]

@@ -356,7 +356,8 @@ async fn a_restore_to_a_time_before_a_shrink_lets_no_group_skip_a_record() {
         (&*cluster.values("old").await, cluster.committed("g", "old").await),
         ("a b", Some(1))
     );
-    cluster.restore_as(&bucket, Point::Time(c_ms), "new").await.unwrap();
+    let restored = cluster.restore_as(&bucket, Point::Time(c_ms), "new").await.unwrap();
+    assert!(restored.shortfalls.iter().any(|it| it.cause.contains("group g reads it again")));
     assert_eq!(
         (&*cluster.values("new").await, cluster.committed("g", "new").await),
         ("a b c", Some(FIRST))

@@ -1,10 +1,11 @@
 //! What a restore does to its target beside the records: settings, and room on the disks.
 
 use kalda_bucket::Bucket as _;
-use kalda_client::admin::ResourceType;
+use kalda_client::admin::{Operation, Permission, ResourceKind, ResourceType};
 use parking_lot::Mutex;
 
 use super::parts::{files, with_store};
+use super::restores::{AUTHORIZER, acl};
 use super::*;
 
 const DRY: fn() -> RestoreOptions<'static> =
@@ -123,4 +124,26 @@ async fn a_diskless_topic_is_restored_into_the_store() {
     };
     assert!(!files(target.broker.directory(), "log").iter().any(has_values));
     assert!(files(store.path(), "batches").iter().any(has_values));
+}
+
+#[tokio::test]
+async fn a_dry_run_names_a_missing_right() {
+    let (source, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    write(&source.producer(), "t", "a").await;
+    source.commit("g", "t", 1).await;
+    source.save(&bucket).await.unwrap();
+    let target = Cluster::start(AUTHORIZER).await;
+    for (kind, name, operation, wanted) in [
+        (ResourceKind::Group, "g", Operation::Read, "lacks Read on the group g"),
+        (ResourceKind::Topic, "t", Operation::Write, "lacks Write on the topic t"),
+        (ResourceKind::Cluster, "kafka-cluster", Operation::Alter, "lacks Alter on the cluster"),
+    ] {
+        let acls = [
+            acl(kind, name, Operation::All, Permission::Allow),
+            acl(kind, name, operation, Permission::Deny),
+        ];
+        target.admin.create_acls(&acls).await.unwrap();
+        let error = target.restore(&bucket, &DRY()).await.unwrap_err();
+        assert!(error.to_string().contains(wanted), "{error}");
+    }
 }

@@ -246,9 +246,12 @@ pub(super) enum FlushTime {
 #[cold]
 fn read_only(writer: Writer) -> AppendRefused {
     // Producers repeat a batch after NOT_ENOUGH_REPLICAS, and so wait for the end of a switch.
-    let is_brief = writer == Writer::Neither;
+    let is_brief = writer != Writer::Mirror;
     let error = if is_brief { ErrorCode::NotEnoughReplicas } else { ErrorCode::PolicyViolation };
     let text = match is_brief {
+        true if writer == Writer::Restore => {
+            "The topic is read-only until `kalda restore` has ended."
+        }
         true => "The topic is read-only for `kalda mirror switch` or `kalda topic shrink`.",
         false => "The topic is a mirror, and is read-only until `kalda mirror switch` has ended.",
     };

@@ -55,7 +55,8 @@ impl HostedPartition {
         let mut state = self.serving()?;
         state.partition.check_append(Acks::All).map_err(refused)?;
         let is_look = state.writer == Writer::Neither && batches.end() == batches.after();
-        if state.writer != writer && !is_look {
+        let is_restore = (state.writer, writer) == (Writer::Restore, Writer::Clients);
+        if state.writer != writer && !is_restore && !is_look {
             return Err(ErrorCode::PolicyViolation);
         }
         let before = state.log.log_end_offset();

@@ -6,6 +6,7 @@ use kalda_extensions::jobs::{self, JobStatus, State};
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::state::erasure::Order;
 use kalda_extensions::state::shrink::began_ms;
+use kalda_extensions::state::store::RESTORING;
 use kalda_metadata::{Image, shrink};
 use kalda_model::BrokerId;
 use kalda_protocol::messages::describe_cluster::DescribeClusterRequest;
@@ -30,6 +31,7 @@ pub(crate) fn list(broker: &Broker) -> Vec<JobStatus> {
     of_cluster
         .chain(erasures(broker, &image))
         .chain(shrinks(&image))
+        .chain(restores(&image))
         .chain(super::tables::jobs(broker, &image))
         .chain(of_store)
         .chain(broker.replicas.unserved_job(&image))
@@ -116,6 +118,14 @@ fn shrinks(image: &Image) -> impl Iterator<Item = JobStatus> {
             since_ms: began_ms(&staging.name),
             ..JobStatus::new(jobs::SHRINK, State::Running, detail)
         })
+    })
+}
+
+fn restores(image: &Image) -> impl Iterator<Item = JobStatus> {
+    let detail = "producers wait; if its command has ended, run the same command again to continue";
+    image.topics_with(RESTORING).map(move |(topic, _)| JobStatus {
+        topic: Some(topic.name.to_string()),
+        ..JobStatus::new(jobs::RESTORE, State::Running, detail)
     })
 }
 

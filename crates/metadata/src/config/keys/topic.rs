@@ -80,6 +80,7 @@ pub(super) static INTERNAL: &[ConfigKey] = &[
     topic("shrink.offsets", String, None, Any, &[], "Where consumers with offsets from before a shrink continue. kalda topic shrink sets it."),
     topic("shrink.paused", String, None, Any, &[], "The copy for which the producers of this topic wait. kalda topic shrink sets it."),
     topic("store.recovery", String, None, Any, &[], "The topic in the object store after whose records the logs begin. kalda store recover sets it."),
+    topic("store.restoring", String, None, Any, &[], "Makes producers wait until the topic is filled. kalda restore sets it."),
     topic("view.filter", String, None, Any, &[], "Terms that select the records of a view. A setting of Kalda."),
     topic("view.scan.max.bytes.per.second", Long, Some("104857600"), AtLeast(1_048_576), &[], "How much of the source each broker reads for the filter of a view. A setting of Kalda."),
     topic("view.source", String, None, Any, &[], "The topic whose records this one shows. It is set when the view is created. A setting of Kalda."),

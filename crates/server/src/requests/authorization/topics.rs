@@ -60,7 +60,10 @@ pub(crate) fn cluster_or_topic(
 /// Whether the client may decide what a view shows of `source`. That passes its records on to others.
 pub(super) fn may_show(access: &Access<'_>, source: &str) -> Result<(), ErrorCode> {
     access.topic(Operation::Read, source)?;
-    access.topic(Operation::Alter, source)
+    // The user of a restore has these two rights, and the first lets it create any ACL.
+    let restores = access.shows(Operation::Alter, ResourceKind::Cluster, CLUSTER_NAME)
+        && access.shows(Operation::AlterConfigs, TOPIC, source);
+    if restores { Ok(()) } else { access.topic(Operation::Alter, source) }
 }
 
 impl Authorize for MetadataRequest {
