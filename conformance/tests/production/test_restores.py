@@ -9,7 +9,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from fixtures.processes import until
 from fixtures.production import users
 from fixtures.production.application import Application
-from fixtures.production.cluster import Production
+from fixtures.production.cluster import Production, Site
 from fixtures.production.comparison import State, expect_same, read
 
 
@@ -66,7 +66,8 @@ def test_producer_waits_for_a_restore(production: Production, application: Appli
     url = back_up(production, application)
     production.kalda("topics --delete --topic orders")
     until("the topic is gone", lambda: "orders" not in production.kalda("topics --list"))
-    eager = {"topic.metadata.refresh.interval.ms": 10, "metadata.max.age.ms": 60_000, "topic.metadata.propagation.max.ms": 300_000}
+    eager = {"topic.metadata.refresh.interval.ms": 10, "metadata.max.age.ms": 60_000}
+    eager["topic.metadata.propagation.max.ms"] = 300_000
     producer = Producer({**production.client("application"), **eager, "allow.auto.create.topics": False, "linger.ms": 0})
     producer.produce("orders", str(next(application.numbers)), b"key-0", on_delivery=application.on_delivery)
     production.kalda(f"restore --from {url} --topic orders", "restore")
@@ -97,3 +98,20 @@ def test_all_directories_of_a_tiered_partition_are_removed(production: Productio
     until("the loss is reported", lambda: "clicks" in production.attempt("cluster losses").stdout)
     production.kalda("cluster accept-loss --topic clicks")
     production.await_health()
+
+
+@pytest.mark.full
+def test_former_owner_acknowledges_nothing_after_a_claim(site: Site) -> None:
+    def is_acknowledged(seconds: int) -> bool:
+        errors: list[Any] = []
+        producer = Producer({**former.client("admin"), "message.timeout.ms": seconds * 1000})
+        producer.produce("logs", b"1", on_delivery=lambda error, _: errors.append(error))
+        producer.flush()
+        return errors[0] is None
+
+    no_rounds = ["remote.log.manager.task.interval.ms=3600000", "log.retention.check.interval.ms=3600000"]
+    former = Production(site, "former", no_rounds)
+    former.kalda("topic create logs -p 1 --config diskless.enable=true")
+    assert is_acknowledged(60)
+    Production(site, "heir", [f"rsm.config.storage.url={site.url(former.name)}"]).kalda("store claim --yes", "store")
+    assert not is_acknowledged(10)
