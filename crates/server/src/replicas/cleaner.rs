@@ -104,7 +104,13 @@ struct Compacted {
 
 impl Rounds {
     fn new(replicas: Arc<Replicas>, index: usize) -> Self {
-        Self { index, has_begun: false, uncleanable: HashMap::new(), holds: Holds::default(), replicas }
+        Self {
+            index,
+            has_begun: false,
+            uncleanable: HashMap::new(),
+            holds: Holds::default(),
+            replicas,
+        }
     }
 
     /// Compacts every partition that needs it. The first call only waits.

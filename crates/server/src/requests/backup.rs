@@ -12,8 +12,8 @@ use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use kalda_storage::PARTITION_METADATA;
 use serde_json::json;
 
-use crate::node::locations;
 use crate::config::settings::InternalTopic;
+use crate::node::locations;
 use crate::replicas::keys::orders_of;
 use crate::requests::dispatch::RequestContext;
 pub(crate) use schedule::{BackupSettings, Scheduled, erasure_status, has_duty};
