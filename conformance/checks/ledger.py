@@ -13,6 +13,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from fixtures.cache import Cache
 from fixtures.processes import started, until
+from fixtures.production.cluster import Production
 
 from .checks import KAFKA_TOOLS
 from .java_clients import java
@@ -89,6 +90,10 @@ class Ledger:
 
         with self.running():
             until("each payment is counted", is_complete, START_SECONDS_MAX)
+
+
+def ledger_in(cluster: Production) -> Ledger:
+    return Ledger(cluster.site.cache, cluster.site.directory, cluster.client("admin"), cluster.login_file("admin").read_text())
 
 
 def committed(client: dict[str, Any], topic: str) -> list[Any]:

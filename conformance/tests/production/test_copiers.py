@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import Producer
 
-from checks.ledger import CHANGELOG, OUTPUT, Ledger, committed
+from checks.ledger import CHANGELOG, OUTPUT, committed, ledger_in
 from fixtures.processes import until
 from fixtures.production import users
 from fixtures.production.cluster import TOOL_SECONDS_MAX, Production, Site
@@ -79,10 +79,6 @@ def test_backup_has_all_keys_that_transactions_replace_meanwhile(production: Pro
     assert len({it.key() for it in committed(production.client("admin"), "copy")}) == KEYS
     assert during == before, "a replica has not waited"
     until("compaction goes on", lambda: all(map(int.__gt__, compactions(production, "state"), before)))
-
-
-def ledger_in(cluster: Production) -> Ledger:
-    return Ledger(cluster.site.cache, cluster.site.directory, cluster.client("admin"), cluster.login_file("admin").read_text())
 
 
 @pytest.mark.full

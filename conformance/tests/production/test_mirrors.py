@@ -10,7 +10,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from checks.checks import KAFKA_TOOLS
-from checks.ledger import CHANGELOG, OUTPUT, Ledger, committed
+from checks.ledger import CHANGELOG, OUTPUT, Ledger, committed, ledger_in
 from fixtures.broker import apache_broker
 from fixtures.processes import until
 from fixtures.production import users
@@ -160,10 +160,6 @@ def test_tombstone_that_apache_kafka_has_removed_pauses_the_mirror(production: P
         production.kalda("topic delete state")
         production.kalda("mirror switch --all", "mirror")
     assert {it.key() for it in committed(production.client("admin"), "state")} == {b"bob"}
-
-
-def ledger_in(cluster: Production) -> Ledger:
-    return Ledger(cluster.site.cache, cluster.site.directory, cluster.client("admin"), cluster.login_file("admin").read_text())
 
 
 @pytest.mark.full

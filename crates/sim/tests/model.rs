@@ -90,6 +90,7 @@ scripts! {
     a_mirror_follows_a_recovered_source
     a_mirror_passes_a_new_leader_epoch_at_the_start_of_a_segment
     a_new_topic_lists_no_offsets_of_a_deleted_one
+    a_restore_gives_recovered_topics_their_groups
     a_share_commit_reports_dropped_acknowledgements
     an_erasure_reaches_an_earlier_topic_in_the_backups
     copies_keep_groups_and_leave_out_aborted_records

@@ -287,7 +287,7 @@ impl Player {
                 .borrow_mut()
                 .diskless
                 .extend(topic.settings.is_diskless.then_some(1000 + topic.life));
-            // The views of a recovered topic come back without the offsets of their groups.
+            // A recovered topic gets its views and its groups.
             // Those of an earlier topic of the name are left out.
             let (views, id_step) = (topic.views.clone(), topic.id_step);
             match promises.topics.entry(name) {
@@ -295,7 +295,8 @@ impl Player {
                     place.insert(Topic { id_step: self.steps.get(), ..topic });
                 }
                 Entry::Occupied(mut own) if own.get().id_step == id_step => {
-                    own.get_mut().views = views
+                    own.get_mut().views = views;
+                    own.get_mut().groups = topic.groups;
                 }
                 Entry::Occupied(_) => {}
             }

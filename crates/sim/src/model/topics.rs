@@ -140,11 +140,9 @@ impl Player {
         }))
     }
 
-    /// As in Kafka, a replica or a mirror that lags by more than `delete.retention.ms` would miss tombstones.
+    /// As in Kafka, a replica that lags by more than `delete.retention.ms` would miss tombstones, so all nodes run.
     pub(super) async fn purge(&self, step: &Step) -> Checked<Ended> {
-        if !self.promises.borrow_mut().topic(&step.name).settings.is_compacted
-            || self.history.borrow().is_mirrored
-        {
+        if !self.promises.borrow_mut().topic(&step.name).settings.is_compacted {
             return Ok(Ended::Skipped);
         }
         self.heal().await?;
