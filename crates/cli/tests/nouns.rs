@@ -150,6 +150,7 @@ async fn schemas_are_registered_checked_and_deleted() {
     shell.ok("schema register a/b string.avsc --dry-run");
     assert_eq!(shell.ok("schema get a/b"), "\"int\"");
     shell.ok("schema register a/b string.avsc");
+    shell.ok("schema delete a/b --dry-run");
     shell.ok("schema delete a/b 1");
     assert_eq!(shell.ok("schema list a/b"), "2");
     shell.ok("schema delete a/b");
@@ -248,7 +249,11 @@ async fn the_settings_of_a_profile_go_only_to_its_own_address() {
 async fn a_dry_run_needs_the_rights_of_the_real_one() {
     let authorizer =
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
-    let shell = Shell::start(&[authorizer, ("allow.everyone.if.no.acl.found", "true")]).await;
+    let registry = ("schema.registry.listener", "127.0.0.1:0");
+    let shell =
+        Shell::start(&[authorizer, registry, ("allow.everyone.if.no.acl.found", "true")]).await;
+    fs::write(shell.home.path().join("int.avsc"), "\"int\"").unwrap();
+    shell.ok("schema register t-value int.avsc");
     shell.ok("topic create t s");
     shell.ok("topic create v -c view.source=s");
     shell.refuses("topic delete t s", "The view v shows");
@@ -264,6 +269,9 @@ async fn a_dry_run_needs_the_rights_of_the_real_one() {
         "acl deny u read -t t",
     ] {
         shell.refuses(&format!("{line} --dry-run"), "This needs the right");
+    }
+    for line in ["register t-key int.avsc", "compatibility t-value none", "delete t-value"] {
+        shell.refuses(&format!("schema {line} --dry-run"), "User is denied");
     }
 }
 

@@ -80,6 +80,10 @@ fn route(call: &Call<'_>, path: &[&str], cluster_id: &str) -> Result<Decision> {
         }
         ("GET", ["mode", name @ ..]) => settings::mode(call, &call.scope(name, Action::Describe)?)?,
         ("GET", ["contexts"]) => contexts::list(call),
+        // A path instead of a parameter, because an earlier release would ignore that and make the change.
+        (_, ["dry-run", path @ ..]) => {
+            return Ok(Decision { records: Vec::new(), ..change(call, method, path)? });
+        }
         _ => return change(call, method, path),
     };
     Ok(body.into())

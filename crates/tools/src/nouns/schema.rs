@@ -46,6 +46,22 @@ fn send(request: &Request, method: &str, path: &str, body: Option<&Value>) -> Ou
         .connected(async |client| Schemas::send(client, method, path, body).await.map_err(failure))
 }
 
+/// Sends a change, which the registry only checks in a dry run.
+fn change(request: &Request, method: &str, path: &str, body: Option<&Value>) -> Outcome<Value> {
+    if !request.is_dry_run() {
+        return send(request, method, path, body);
+    }
+    request.connected(async |client| {
+        match Schemas::send(client, method, &format!("/dry-run{path}"), body).await {
+            Err(SchemaError { code: 404, .. }) => {
+                complain!("This cluster is too old to check your rights in a dry run.");
+                Ok(Value::Null)
+            }
+            checked => checked.map_err(failure),
+        }
+    })
+}
+
 fn failure(SchemaError { message, .. }: SchemaError) -> Failure {
     Failure::Message(message)
 }
@@ -83,6 +99,7 @@ fn register(request: &Request) -> Outcome {
         if verdict["is_compatible"] != true {
             return Err(Failure::Message(lines(&verdict["messages"])));
         }
+        change(request, "POST", &path, Some(&body))?;
         return request.report(
             ["Registered", "register"],
             &format!("the schema in {name}"),
@@ -123,9 +140,7 @@ fn compatibility(request: &Request) -> Outcome {
             &config,
         );
     };
-    if !request.is_dry_run() {
-        send(request, "PUT", &path, Some(&json!({ "compatibility": level })))?;
-    }
+    change(request, "PUT", &path, Some(&json!({ "compatibility": level })))?;
     let data = json!({ "subject": name, "compatibility": level });
     request.report(["Set", "set"], &format!("the compatibility of {name} to {level}"), data)
 }
@@ -139,9 +154,7 @@ fn delete(request: &Request) -> Outcome {
         None => (format!("all versions of {name}"), String::new()),
     };
     request.confirm(&format!("Delete {what}"))?;
-    if !request.is_dry_run() {
-        send(request, "DELETE", &format!("/subjects/{}{rest}", subject(request)), None)?;
-    }
+    change(request, "DELETE", &format!("/subjects/{}{rest}", subject(request)), None)?;
     request.report(["Deleted", "delete"], &what, json!({ "subject": name, "version": version }))
 }
 
@@ -164,6 +177,10 @@ fn copy(request: &Request) -> Outcome {
         };
         copying.await.map_err(failure)
     })?;
+    if request.is_dry_run() && !only_compares && !plan.steps.is_empty() {
+        // It needs the same right as a copy.
+        change(request, "PUT", "/mode", Some(&json!({ "mode": "READWRITE" })))?;
+    }
     plan.notes.iter().for_each(|note| complain!("{note}."));
     let steps = plan.steps.iter().filter(|_| !only_compares).map(ToString::to_string);
     let steps = Vec::from_iter(steps);
