@@ -7,11 +7,12 @@ use kalda_metadata::config::{OnlyAtStart, broker_key, listener_store_key, only_a
 use kalda_metadata::{ConfigMap, ConfigResource, ResourceType};
 
 use crate::cluster::Cluster;
-use crate::cluster::security::reload;
+use crate::cluster::security::{ListenerKind, reload};
 use crate::config::settings::DynamicSettings;
 use crate::config::{cordoned, dynamic_listeners};
 use crate::node::Node;
 use crate::requests::console;
+use crate::requests::dispatch::RequestContext;
 
 /// The dynamic settings of the broker with this id, or the defaults of all brokers.
 pub(crate) fn stored(node: &Node, broker: &str) -> ConfigMap {
@@ -21,11 +22,15 @@ pub(crate) fn stored(node: &Node, broker: &str) -> ConfigMap {
 
 /// `after` is what [`stored`] would return after the change.
 pub(crate) async fn check(
-    cluster: &Arc<Cluster>,
+    cx: &RequestContext,
     broker: &str,
     after: ConfigMap,
 ) -> Result<(), String> {
-    let node = &cluster.node;
+    // The broker that forwards a request has checked it.
+    if cx.place == ListenerKind::Envelopes {
+        return Ok(());
+    }
+    let (cluster, node) = (&cx.broker.cluster, &cx.broker.node);
     let (before, is_own) = (stored(node, broker), broker == node.id.to_string());
     let is_changed = |name: &str| before.get(name) != after.get(name);
     for (name, value) in after.iter().filter(|(name, _)| is_changed(name)) {

@@ -49,7 +49,7 @@ impl Controlled for AlterConfigsRequest {
                     let after = changes
                         .filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned())))
                         .collect();
-                    let checked = broker_settings::check(&cx.broker.cluster, name, after).await;
+                    let checked = broker_settings::check(cx, name, after).await;
                     checked.map_err(|text| (ErrorCode::InvalidRequest, text))
                 }
                 None => Ok(()),

@@ -127,7 +127,7 @@ async fn check_broker(cx: &RequestContext, resource: &AlterConfigsResource) -> R
             None => after.remove(name),
         };
     }
-    broker_settings::check(&cx.broker.cluster, &resource.resource_name, after).await
+    broker_settings::check(cx, &resource.resource_name, after).await
 }
 
 /// Whether a request cordons log directories that were not.
