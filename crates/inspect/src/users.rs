@@ -118,7 +118,8 @@ pub fn principal(name: &str) -> Principal {
 #[must_use]
 pub fn why_useless(acl: &Acl) -> Option<String> {
     let name = &*acl.name;
-    let is_legal = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+    // `@erase:` and subjects of the registry count as topics, so only the signs of a list or a pattern are wrong.
+    let is_legal = |it: char| !it.is_whitespace() && !",;*?|^[]()\\".contains(it);
     let of_name = match (acl.pattern, name.strip_suffix('*')) {
         (PatternKind::Literal, Some("")) => None,
         (_, Some("")) => {
@@ -150,6 +151,12 @@ pub fn why_nobody(principal: &Principal) -> Option<String> {
     let meant = format!("{}:{}", known(kind)?, name.trim());
     if meant != principal.to_string() {
         return Some(format!("Nobody is `{principal}`. Write {meant}."));
+    }
+    // The name from a certificate has commas too.
+    if name.contains(',') && !name.contains('=') {
+        return Some(format!(
+            "`{principal}` is one name, not a list. Each principal needs its own ACL."
+        ));
     }
     (name.ends_with('*') && meant != "User:*")
         .then(|| format!("The star in {principal} is no wildcard. Only User:* is, for everybody."))

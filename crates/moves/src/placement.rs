@@ -32,6 +32,8 @@ pub struct KeySample {
 pub struct KeyPlacement {
     /// The hash of the topic's producers, if it is certain and not Java's.
     hash: Option<Partitioner>,
+    /// The hashes that some of its producers seem to use.
+    likely: Vec<Partitioner>,
     sample: KeySample,
 }
 
@@ -112,19 +114,33 @@ impl From<KeySample> for KeyPlacement {
                 && fits * 10 >= sample.keys.len() * 9
                 && (sample.count as f64).powf(fits as f64) >= ODDS_MIN
         };
-        Self { hash: Partitioner::HASHES.into_iter().find(is_certain), sample }
+        // After partitions were added, each hash fits some of Java's keys by chance.
+        let others = Vec::from_iter(
+            sample.keys.keys().filter(|key| sample.found_by(Partitioner::Murmur2, key).is_none()),
+        );
+        let is_likely = |hash: &Partitioner| {
+            let fits = others.iter().filter(|key| sample.found_by(*hash, key).is_some()).count();
+            *hash == Partitioner::Murmur2 || fits * 10 >= others.len() * 9
+        };
+        let likely = Partitioner::HASHES.into_iter().filter(is_likely).collect();
+        Self { hash: Partitioner::HASHES.into_iter().find(is_certain), likely, sample }
     }
 }
 
 impl KeyPlacement {
+    /// A topic without keys takes the hash of the topic that its records come from.
+    pub fn inherit(&mut self, source: &Self) {
+        if self.sample.keys.is_empty() && self.sample.count > 0 {
+            self.hash = source.hash;
+        }
+    }
+
     /// Gives a record with a key its partition, unless it has one. Without a certain hash, only a key of the sample gets one.
     pub fn place(&self, record: &mut Record) {
         let (Some(key), None) = (&record.key, record.partition) else { return };
         let index = match self.hash {
             Some(hash) => hash.place(Some(key), self.sample.count),
-            None => {
-                Partitioner::HASHES.into_iter().find_map(|hash| self.sample.found_by(hash, key))
-            }
+            None => self.likely.iter().find_map(|hash| self.sample.found_by(*hash, key)),
         };
         record.partition = index.map(|index| index as i32);
     }
