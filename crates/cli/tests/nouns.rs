@@ -181,11 +181,13 @@ async fn users_get_and_lose_rights() {
         ("Group:guests read -t shop.*", "the prefix shop."),
         ("alice read -g * --prefixed", "literal"),
         ("alice read -t a,b", "No topic"),
+        ("alice,bob read -t a", "not a list"),
         ("group:guests read -t a", "Write Group:guests"),
         ("Group:* read -t a", "User:*"),
     ] {
         shell.refuses(&format!("acl deny {words}"), spelling);
     }
+    shell.ok("acl allow CN=a,O=b delete -t @erase:a -t :.eu:a/b --dry-run");
     shell.refuses("user create alice --dry-run", "exists already");
     shell.refuses("user delete alicia --dry-run", "has no password");
     shell.ok("user delete alice --dry-run");
@@ -382,5 +384,21 @@ async fn a_key_stays_in_the_partition_that_its_producers_chose() {
     assert_eq!(partitions("many"), "3");
     shell.ok("topic copy dlq --to-topic many --keep-partitions");
     assert!(partitions("many").contains('0'));
+    shell.ok("topic create source grown -p 3");
+    shell.ok("topic create empty fresh -p 6");
+    let keys = String::from_iter((0..60).map(|key| format!("{key}:1\n")));
+    produce("source -X partitioner=consistent", &format!("{keys}anna:1\n"));
+    shell.ok("topic copy source --to-topic empty");
+    assert_eq!(partitions("empty"), "3");
+    produce("grown", &keys);
+    shell.ok("topic alter grown -p 6");
+    let [grown, fresh] = ["grown", "fresh"].map(|topic| {
+        produce(topic, &keys.replace(":1", ":new"));
+        let all = shell.ok(&format!("consume {topic} -e -f %k=%p%s,"));
+        std::collections::BTreeSet::from_iter(
+            all.split(',').filter(|it| it.ends_with("new")).map(str::to_owned),
+        )
+    });
+    assert_eq!(grown, fresh);
     shell.refuses("produce few -X partitioner=bogus", "consistent_random");
 }

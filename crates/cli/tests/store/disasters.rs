@@ -54,6 +54,9 @@ async fn one_command_takes_the_best_of_store_and_backup() {
     fs::write(&pack, vec![0; intact.len()]).unwrap();
     rig.expect(&format!("{restore} --recover"), 1, "damaged");
     rig.expect("jobs", 0, "producers wait");
+    for line in ["topic copy late --to-topic half", "topic shrink late --partitions 1"] {
+        rig.expect(line, 1, "its restore has not ended");
+    }
     fs::write(&pack, intact).unwrap();
     rig.expect(&format!("{restore} --recover"), 0, "all brokers: message.max.bytes=77777");
     assert_eq!(read(&rig), before);
@@ -133,4 +136,52 @@ async fn a_diskless_partition_without_its_directory_continues() {
     rig.broker.restart().await;
     rig.write("diskless", "e").await;
     assert_eq!(rig.read("diskless"), "0a,1b,2c,3d,4e,");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_first_segment_comes_from_the_backup_or_keeps_it() {
+    for is_newer in [false, true] {
+        let home = tempfile::tempdir().unwrap();
+        let mut rig = Rig::filled(&home, &[]).await;
+        let restore = rig.back_up();
+        if is_newer {
+            rig.write("tiered", "e f").await;
+            rig.until("get-offsets --topic tiered --time earliest-local", "tiered:0:5");
+        }
+        rig.lose_disk().await;
+        rig.files("/00000000000000000000-").keys().for_each(|it| fs::remove_file(it).unwrap());
+        if is_newer {
+            rig.expect(&format!("{restore} --recover"), 4, "lacks its records below offset 1");
+            rig.ok(&restore.replace("restore --from", "backup take-over --to"));
+            rig.expect(
+                &restore.replace("restore --from", "backup --keep 1 --to"),
+                0,
+                "Backup 1 stays",
+            );
+        } else {
+            rig.ok(&format!("{restore} --recover"));
+            assert_eq!(rig.read("tiered"), "0a,1b,2c,3d,");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_start_within_a_saved_batch_loses_no_record_silently() {
+    for is_one_command in [true, false] {
+        let home = tempfile::tempdir().unwrap();
+        let mut rig = Rig::filled(&home, &[]).await;
+        run(&rig.broker, "produce -t tiered -X linger.ms=1000", "deleted\nkept\n").unwrap();
+        let restore = rig.back_up();
+        let admin = rig.broker.client().build().unwrap().admin();
+        admin.delete_records(&TopicPartition::new("tiered", 0), 5).await.unwrap();
+        until("the start in the store", || rig.files("kalda/").values().any(|it| it == b"5"));
+        rig.lose_disk().await;
+        if is_one_command {
+            rig.ok(&format!("{restore} --recover"));
+            assert_eq!(rig.read("tiered"), "5kept,");
+        } else {
+            rig.ok("store recover");
+            rig.expect(&restore, 4, "lacks the records below offset 6");
+        }
+    }
 }

@@ -147,6 +147,9 @@ pub struct StoredPartition {
     pub partition: i32,
     /// The first offset.
     pub start: i64,
+    /// The offset below which the cluster has deleted records, as far as the store knows.
+    #[serde(default)]
+    pub deleted_below: i64,
     /// The offset after the last record.
     pub end: i64,
     /// The number of offsets that the log has had, and that no object has.

@@ -12,6 +12,8 @@ pub const NOTE: &str = "cluster.store";
 pub const RECOVERY: &str = "store.recovery";
 /// The setting of a topic whose producers wait for the end of its restore. Its value is a [`Restoring`].
 pub const RESTORING: &str = "store.restoring";
+/// Why a topic with [`RESTORING`] is not copied.
+pub const HALF_RESTORED: &str = "its restore has not ended; if that was interrupted, run it again";
 
 /// Where a restore takes the records of a topic from.
 #[derive(Clone, PartialEq, Eq, Debug)]

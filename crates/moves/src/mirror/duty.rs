@@ -121,7 +121,11 @@ async fn round(
     survey
         .source_ends
         .extend(losses::unfenced_ends(clusters.source, plan, &source, &target).await?);
-    let lost = [losses::expired(&target), losses::stranded(&target, &survey.source_ends)].concat();
+    let lost = [
+        losses::expired(&target, &super::Scope::All),
+        losses::stranded(&target, &survey.source_ends),
+    ]
+    .concat();
     survey.problems.extend(lost.into_iter().map(losses::problem));
     if plan.has("groups") {
         let copy = GroupCopy { clusters, plan, views: &views, seen: &mut memory.groups };

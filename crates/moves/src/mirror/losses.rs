@@ -9,7 +9,7 @@ use super::findings::{self, Finding, Kind};
 use super::plan::ORIGIN;
 use super::requests::{self, Topics, partitions};
 use super::topics::TargetTopics;
-use super::{MirrorPlan, Problem, Survey, progress, source, status};
+use super::{MirrorPlan, Problem, Scope, Survey, progress, source, status};
 use crate::Result;
 use crate::error::refuse;
 use crate::leaders::Offsets;
@@ -65,7 +65,7 @@ pub(super) fn problem(loss: String) -> Problem {
 }
 
 /// The topics in which retention has passed the mirror.
-pub(super) fn expired(here: &TargetTopics) -> Vec<String> {
+pub(super) fn expired(here: &TargetTopics, scope: &Scope) -> Vec<String> {
     let of_topic = |name: &String| {
         let lost = here.findings(name).into_iter().find(|it| it.kind == Kind::Lost)?;
         Some(format!(
@@ -73,7 +73,7 @@ pub(super) fn expired(here: &TargetTopics) -> Vec<String> {
             lost.offset, lost.partition
         ))
     };
-    here.topics.keys().filter_map(of_topic).collect()
+    here.topics.keys().filter(|name| scope.has_topic(name)).filter_map(of_topic).collect()
 }
 
 /// The sum of the end offsets in the source of each topic that was switched without a fence.

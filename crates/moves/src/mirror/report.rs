@@ -141,7 +141,8 @@ pub async fn status(target: &Admin) -> Result<Status> {
     survey.problems.extend(problems);
     survey.problems.sort();
     survey.problems.dedup();
-    survey.notes.extend(losses);
+    // An earlier leader reports the same.
+    survey.notes.extend(std::collections::BTreeSet::from_iter(losses));
     Ok(Status { plan: Some(plan), has_begun, survey })
 }
 

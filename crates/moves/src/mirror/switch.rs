@@ -150,6 +150,7 @@ pub async fn switch_with(
                 .await?;
         }
     }
+    lost.extend(losses::expired(&TargetTopics::read(target).await?, scope));
     set_state(target, &Vec::from_iter(&topics), SWITCHED).await?;
     match scope {
         Scope::Topics(names) => {
@@ -535,7 +536,6 @@ async fn end(target: &Admin, notes: Notes<'_>) -> Result<()> {
     holds::await_release(target).await;
     MirrorPlan::remove(target).await?;
     let here = TargetTopics::read(target).await?;
-    losses::expired(&here).into_iter().for_each(|loss| notes(format!("{loss}.")));
     for name in here.topics.keys() {
         match here.own(name, STATE) {
             // A broker may not have seen the last state yet.

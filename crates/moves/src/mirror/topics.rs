@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kalda_client::admin::{ConfigResource, NewTopic, TopicDescription};
 use kalda_client::{Admin, ErrorCode};
 use kalda_extensions::settings::Purpose;
+use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
 
 use super::fence::is_fence;
 use super::findings::{FINDINGS, Finding};
@@ -128,6 +129,10 @@ impl Planner {
             let mut settings = match settings {
                 Ok(settings) if settings.own.contains_key(VIEW_SOURCE) => {
                     changes.problems.push(Problem::of(&name, VIEW));
+                    continue;
+                }
+                Ok(settings) if settings.own.contains_key(RESTORING) => {
+                    changes.problems.push(Problem::of(&name, HALF_RESTORED));
                     continue;
                 }
                 Ok(settings) => settings,

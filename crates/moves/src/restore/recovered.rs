@@ -194,7 +194,12 @@ impl Recovered {
                 // The next attempt must find a diverged log again.
                 let at = |offset| Offsets::from_iter(fits.then(|| (name.clone(), offset)));
                 marks.write(&leaders.admin, &at(tail.seam), filling.mark(false)).await?;
-                end = tail.append(filling).await?;
+                let appended = tail.append(filling).await?;
+                end = appended.end;
+                self.shortfalls.extend(appended.skipped_below.map(|offset| {
+                    let cause = format!("it begins within a saved batch, and lacks the records below offset {offset}; {BESIDE}");
+                    Shortfall::of(&name.topic, Some(name.partition), cause)
+                }));
                 marks.write(&leaders.admin, &at(end), filling.mark(true)).await?;
             }
             ends.extend(fits.then_some((tail.name, end)));
@@ -236,9 +241,17 @@ impl Recovered {
             if let Some(Continued { histories, closed: Some(Restoring::Store { except }) }) =
                 self.topics.get_mut(topic)
             {
+                if let Some(saved) = histories.get_mut(*partition as usize) {
+                    saved.start = saved.start.max(stored.deleted_below.min(saved.end_min));
+                }
                 history = histories.get(*partition as usize);
-                let is_covered = history.is_some_and(|it| it.end_min >= *end);
-                if is_covered && is_flawed(recovery, stored) && !recovery.begun.contains(topic) {
+                let is_better = |it: &History| {
+                    // An empty log can begin within a saved batch, which it could not append.
+                    let is_emptied = start == end && (1..it.end_min).contains(end);
+                    it.end_min >= *end
+                        && (is_flawed(recovery, stored) || lacks_start(stored, it) || is_emptied)
+                };
+                if history.is_some_and(is_better) && !recovery.begun.contains(topic) {
                     except.insert(*partition);
                 }
                 let missing = history.and_then(|it| it.missing.as_ref());
@@ -272,12 +285,21 @@ fn is_flawed(recovery: &Recovery, stored: &StoredPartition) -> bool {
     stored.missing > 0 || is_inexact && recovery.is_diskless(&stored.topic)
 }
 
+/// Whether the backup has records before the first in the store, although nobody has deleted them.
+fn lacks_start(stored: &StoredPartition, history: &History) -> bool {
+    let wanted = history.start.max(stored.deleted_below);
+    wanted < stored.start
+        && history.pieces.iter().any(|it| it.first < stored.start && it.end > wanted)
+}
+
 /// What a partition lacks that begins in the store.
 fn lacks(recovery: &Recovery, stored: &StoredPartition, history: Option<&History>) -> Vec<String> {
     let mut causes = Vec::new();
     if stored.missing > 0 {
         let remedy = history.map_or(String::new(), |_| format!("; {BESIDE}"));
         causes.push(format!("the store lacks {} of its offsets{remedy}", stored.missing));
+    } else if history.is_some_and(|it| lacks_start(stored, it)) {
+        causes.push(format!("the store lacks its records below offset {}; {BESIDE}", stored.start));
     }
     if history.is_none_or(|it| it.end_min < stored.end) {
         let undecided = stored

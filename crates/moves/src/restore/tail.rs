@@ -28,6 +28,12 @@ pub(super) struct Tail {
     pub(super) is_new: bool,
 }
 
+pub(super) struct Appended {
+    pub(super) end: i64,
+    /// The end of a saved batch within which the log had ended.
+    pub(super) skipped_below: Option<i64>,
+}
+
 impl Tail {
     /// Whether the log and the backup have the same batch at the end of the shorter one.
     pub(super) async fn fits(
@@ -56,8 +62,8 @@ impl Tail {
         Ok(own.zip(saved).map_or(is_harmless, |(own, saved)| is_same(&own, &saved)))
     }
 
-    /// Returns the end offset. No transaction stays open.
-    pub(super) async fn append(&self, filling: &Filling) -> Result<i64> {
+    /// No transaction stays open.
+    pub(super) async fn append(&self, filling: &Filling) -> Result<Appended> {
         let Self { name, history, .. } = self;
         // The transactions that begin in the store keep their producer ids.
         let (mut open, mut of_store) = (BTreeMap::new(), BTreeSet::new());
@@ -74,6 +80,7 @@ impl Tail {
         }
         let mut import = Import::new(&filling.leaders, name.clone(), self.id).after(self.log.end);
         let (mut cut, mut end) = (Cut::new(history, filling.times), self.log.end);
+        let mut skipped_below = None;
         for piece in history.pieces.iter().filter(|it| it.end > self.log.end) {
             let damaged = |problem| Error::damaged(&piece.place(), problem);
             for mut batch in
@@ -81,6 +88,8 @@ impl Tail {
             {
                 let saved = view(&batch).header();
                 if saved.base_offset.0 < end {
+                    skipped_below =
+                        skipped_below.or(Some(saved.last_offset().0 + 1).filter(|it| *it > end));
                     continue;
                 } else if !of_store.contains(&saved.producer_id) {
                     batch = filling.producers.apply(batch).map_err(damaged)?;
@@ -99,7 +108,7 @@ impl Tail {
         for (offset, (id, epoch)) in (end..).zip(open) {
             import.push(abort(offset, id, epoch, filling.times.decided_ms)).await?;
         }
-        import.finish(history.start, history.end_min).await
+        Ok(Appended { end: import.finish(history.start, history.end_min).await?, skipped_below })
     }
 }
 

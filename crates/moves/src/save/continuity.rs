@@ -72,6 +72,26 @@ pub(super) async fn diverged(
     }
 }
 
+/// The partitions whose logs begin later than what is `saved`.
+pub(super) fn shortened(
+    saved: &Manifest,
+    topics: &[TopicDescription],
+    starts: &Offsets,
+) -> Vec<TopicPartition> {
+    let (saved, mut shortened) = (saved.by_id(), Vec::new());
+    for topic in topics {
+        let id = topic.id.to_string();
+        let Some(old) = saved.get(&(&*id, &*topic.name)).copied() else { continue };
+        for (index, partition) in (0..).zip(&old.partitions) {
+            let name = TopicPartition::new(topic.name.as_str(), index);
+            if starts.get(&name).is_some_and(|start| *start > partition.start) {
+                shortened.push(name);
+            }
+        }
+    }
+    shortened
+}
+
 /// Whether a batch has a record for each of its offsets. Compaction and erasures remove some.
 pub(crate) fn is_dense(batch: &BatchView<'_>) -> bool {
     i64::from(batch.count()) == i64::from(batch.last_offset_delta()) + 1

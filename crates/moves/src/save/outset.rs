@@ -77,6 +77,11 @@ impl Outset {
             outset.rewound = outset.diverged(readable, previous).await;
             if is_binding {
                 check_losses(repository, readable, previous, &outset.rewound).await?;
+            } else {
+                // A recovery may have lost their first records, so `--keep` must not take that for retention.
+                let starts =
+                    readable.offsets(&Vec::from_iter(&outset.topics), OffsetSpec::Earliest).await?;
+                outset.rewound.extend(continuity::shortened(previous, &outset.topics, &starts));
             }
         }
         Ok(outset)

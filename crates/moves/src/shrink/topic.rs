@@ -7,6 +7,7 @@ use std::time::Duration;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_extensions::calls::copies;
+use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
 use kalda_protocol::messages::write_txn_markers::{
     ImportPartition, ImportResult, WriteTxnMarkersRequest,
 };
@@ -80,6 +81,9 @@ impl Topic {
         described.partitions.sort_by_key(|it| it.index);
         let settings = topic_settings::read(admin, &[name.to_owned()]).await?.remove(name);
         let settings = settings.ok_or_else(|| waiting_for(format!("the settings of {name}")))?;
+        if settings.own.contains_key(RESTORING) {
+            return refuse(format!("{name}: {HALF_RESTORED}"));
+        }
         let life_ms = settings.number("delete.retention.ms").unwrap_or(0).unsigned_abs();
         let tombstone_life = settings.is_compacted().then(|| Duration::from_millis(life_ms));
         let deletes =

@@ -213,7 +213,7 @@ impl Recovery {
         match here {
             None => Ok(true),
             Some(here) if here != id => refuse(format!(
-                "this cluster has another topic {name} than the store: delete it, or use --exclude {id}. If a client has created it, stop the clients first, or set auto.create.topics.enable=false"
+                "this cluster has another topic {name} than the store: delete it, or use --exclude {id} to give up the records in the store. If a client has created it, stop the clients first, or set auto.create.topics.enable=false"
             )),
             Some(_) => {
                 let settings = admin.describe_configs(&ConfigResource::topic(name)).await?;

@@ -21,6 +21,8 @@ use crate::replicas::holds::Holds;
 
 /// How often a compaction looks for an erasure. It takes the partition's lock.
 const ASK_EVERY_BYTES: u64 = 1 << 20;
+/// After this time, a compaction notices that a mistaken rate has been corrected.
+const PAUSE_MS_MAX: i64 = 10_000;
 
 /// The handle to stop the cleaner threads.
 #[derive(Debug, Default)]
@@ -271,7 +273,7 @@ impl<'a> Throttle<'a> {
             return ControlFlow::Continue(());
         }
         let spent_ms = replicas.node.clock.monotonic_ms() - self.since_ms;
-        let early_ms = due_ms as i64 - spent_ms;
+        let early_ms = (due_ms as i64 - spent_ms).min(PAUSE_MS_MAX);
         if early_ms > 0 { replicas.cleaner.wait(early_ms) } else { ControlFlow::Continue(()) }
     }
 }

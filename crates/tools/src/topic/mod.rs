@@ -22,6 +22,7 @@ use std::os::fd::AsFd as _;
 use std::path::Path;
 
 use kalda_client::{Client, OffsetSpec, Properties};
+use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
 
 use crate::call::Call;
 use crate::connect::{block_on, client, client_of, gather};
@@ -224,7 +225,9 @@ async fn refuse_view_of_same(client: &Client, parsed: &Parsed) -> Outcome {
 
 async fn copy(from: &Client, to: &Client, parsed: &Parsed) -> Outcome {
     let (mut range, shape) = open(from, parsed).await?;
+    let source = shape.topic.clone();
     let mut target = open_target(to, shape, parsed).await?;
+    target.learn_from(from, &source).await?;
     let mut progress = Progress::new(Some(range.total), "records");
     while let Some(records) = range.next().await? {
         progress.add(records.len());
@@ -337,6 +340,9 @@ async fn open(client: &Client, parsed: &Parsed) -> Outcome<(OffsetRange, Shape)>
     let range = OffsetRange::open(client, &selection).await?;
     let admin = client.admin();
     let own = settings::own(&admin, &topic).await?.unwrap_or_default();
+    if own.contains_key(RESTORING) {
+        return Err(Failure::Message(format!("{topic}: {HALF_RESTORED}")));
+    }
     let configs = settings::of_copy(&admin, &topic, own).await?;
     let shape = Shape { topic, partitions: range.partition_count, configs, is_counted: true };
     Ok((range, shape))

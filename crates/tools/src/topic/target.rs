@@ -86,6 +86,16 @@ impl Destination {
         Ok(Self { admin, outbox, topic, placement, keys, ends, timestamp_type })
     }
 
+    /// Looks at the keys of the source, if keys get new partitions.
+    pub(super) async fn learn_from(&mut self, client: &Client, topic: &str) -> Outcome {
+        if let Some(keys) = &mut self.keys {
+            keys.inherit(
+                &KeySample::read(&client.admin(), client.consumer()?, topic).await?.into(),
+            );
+        }
+        Ok(())
+    }
+
     /// Sends a record.
     pub(super) async fn send(&mut self, entry: Entry) -> Outcome {
         let Entry { offset, mut record } = entry;

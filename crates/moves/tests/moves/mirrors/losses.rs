@@ -143,7 +143,8 @@ async fn expired_and_stranded_records_are_problems_until_they_are_accepted() {
         pair.target.broker.restart().await;
         pair.reports("first at offset 1 of partition 0").await;
     }
-    pair.switch(Scope::Topics(vec!["t".into()]), 60).await.unwrap();
+    let switched = pair.switch(Scope::Topics(vec!["t".into()]), 60).await.unwrap();
+    assert!(switched.losses.concat().contains("first at offset 1"));
     write(&pair.source.producer(), "t", "d e").await;
     pair.reports("2 offset(s) from after the switch").await;
     assert!(pair.differences().await.concat().contains("2 offset(s)"));

@@ -55,6 +55,7 @@ impl Beginning {
             topic,
             partition,
             start: noted.0,
+            deleted_below: noted.0,
             end: noted.0,
             ..StoredPartition::default()
         };
