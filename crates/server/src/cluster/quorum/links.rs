@@ -37,6 +37,10 @@ impl Links {
         correlation: Correlation,
         request: Request,
     ) {
+        if matches!(request, Request::BeginQuorumEpoch { .. }) {
+            // A vote that waits for a hanging disk would hold back the news of the leader on its connection.
+            self.0.borrow_mut().retain(|id, peer| *id != to || !peer.is_busy());
+        }
         let (cluster, links) = (Arc::clone(cluster), self.clone());
         let is_fetch = matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_));
         spawn_local(async move {
@@ -106,6 +110,11 @@ impl Links {
 }
 
 impl Peer {
+    /// Whether a request has no response yet. The task of each one has a clone.
+    fn is_busy(&self) -> bool {
+        Rc::strong_count(&self.compared) > 1
+    }
+
     /// Fails if `request` would fetch metadata of another history, or win a voter of one.
     async fn check_history(
         &self,
