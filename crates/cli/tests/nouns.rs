@@ -188,6 +188,9 @@ async fn users_get_and_lose_rights() {
         shell.refuses(&format!("acl deny {words}"), spelling);
     }
     shell.ok("acl allow CN=a,O=b delete -t @erase:a -t :.eu:a/b --dry-run");
+    fs::write(shell.home.path().join("f.yaml"), "acls: [{principal: a, topic: '**', deny: All}]")
+        .unwrap();
+    shell.refuses("apply -f f.yaml", "denies nothing");
     shell.refuses("user create alice --dry-run", "exists already");
     shell.refuses("user delete alicia --dry-run", "has no password");
     shell.ok("user delete alice --dry-run");

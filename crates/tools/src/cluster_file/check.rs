@@ -209,6 +209,14 @@ impl Checker<'_> {
         if self.current.is_open {
             return refuse("the cluster has no authorizer; see authorizer.class.name");
         }
+        // A useless allowance shows itself, and a file with one keeps working.
+        if action == Action::Create
+            && rule.permission == Permission::Deny
+            && let Some(acl) = Subject::Acl(rule.clone(), operation).acl()
+            && let Some(why) = kalda_inspect::users::why_useless(&acl)
+        {
+            return refuse(format!("this ACL denies nothing. {why}"));
+        }
         if action == Action::Create && rule.permission == Permission::Allow {
             let denial = Rule { permission: Permission::Deny, ..rule.clone() };
             if let Some((place, _)) = self.wanted.places.get(&Subject::Acl(denial, operation)) {

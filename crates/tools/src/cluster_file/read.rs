@@ -283,17 +283,7 @@ impl Wanted {
         if rule.host.contains('/') && !Host::new(&rule.host).is_useful() {
             return Err(node.error(format!("{} is not a range of addresses", rule.host)));
         }
-        // A useless allowance shows itself, and a file with one keeps working.
-        let subject = Subject::Acl(rule, operation);
-        match subject
-            .acl()
-            .filter(|it| it.permission == Permission::Deny)
-            .as_ref()
-            .and_then(kalda_inspect::users::why_useless)
-        {
-            Some(why) => Err(node.error(format!("this ACL denies nothing. {why}"))),
-            None => self.add(subject, node, Vec::new()),
-        }
+        self.add(Subject::Acl(rule, operation), node, Vec::new())
     }
 }
 
