@@ -83,6 +83,8 @@ impl Round {
             Which::One(index) => vec![index],
             Which::All => (0..nodes.count()).collect(),
         };
+        // A disk without a free block has no room for a new offsets topic.
+        commit(&client).await;
         match self.filler {
             Filler::Producers => produce_until_refused(&nodes.bootstrap()).await,
             Filler::AnotherProgram => {
