@@ -101,7 +101,9 @@ impl Quorum {
             Role::Unattached { deadline } => *deadline,
             Role::Prospective(election) | Role::Candidate(election) => election.deadline,
             Role::Follower(following) => following.fetch_deadline.min(random),
-            Role::Leader(_) | Role::Resigned { .. } => random,
+            // Its longer log keeps it from voting. Without patience, it would in turn depose a slow successor.
+            Role::Leader(_) => random + self.patience_ms,
+            Role::Resigned { .. } => random,
         };
         self.persist(QuorumState { epoch, leader: None, voted: None, ..self.election.clone() });
         self.enter(Role::Unattached { deadline });
