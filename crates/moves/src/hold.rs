@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{Result, query};
 
-/// Each update is a record in the metadata log, so progress is told only this often.
+/// Each update is a record in the metadata log, so a copier reports only this often.
 const UPDATE_PAUSE: Duration = Duration::from_secs(30);
 /// How long a request may take, and the pause after one has failed.
 const ATTEMPT: Duration = Duration::from_secs(5);

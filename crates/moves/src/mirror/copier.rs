@@ -32,7 +32,7 @@ const METADATA_AGE: Duration = Duration::from_secs(30);
 const REFUSED_PAUSE: Duration = Duration::from_secs(10);
 /// The most losses that a broker remembers. All of them are in its log.
 const LOSSES_MAX: usize = 100;
-/// Kafka Streams deletes the records of such topics as soon as it has processed them, so nobody misses them.
+/// Kafka Streams deletes the records of such topics as soon as it has processed them, so they are no loss.
 const REPARTITION: &str = "-repartition";
 
 struct Job {

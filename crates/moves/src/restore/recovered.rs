@@ -285,7 +285,7 @@ fn is_flawed(recovery: &Recovery, stored: &StoredPartition) -> bool {
     stored.missing > 0 || is_inexact && recovery.is_diskless(&stored.topic)
 }
 
-/// Whether the backup has records before the first in the store, although nobody has deleted them.
+/// Whether the store has lost its first records: the backup has them, and the cluster did not delete them.
 fn lacks_start(stored: &StoredPartition, history: &History) -> bool {
     let wanted = history.start.max(stored.deleted_below);
     wanted < stored.start

@@ -48,7 +48,7 @@ struct Acceptors {
     broker: Arc<Broker>,
     limits: Arc<ConnectionLimits>,
     shards: Vec<ShardHandle>,
-    /// Sockets on which nobody accepts yet.
+    /// Bound sockets that have no accept loop yet.
     bound: BTreeMap<usize, Box<dyn kalda_net::Listener>>,
     open: BTreeMap<usize, JoinHandle<()>>,
 }
