@@ -130,6 +130,17 @@ impl Metadata {
         self.snapshots.iter().find(|it| Some(it.snapshot_id) == self.current_snapshot_id)
     }
 
+    /// Fails if the metadata contradicts itself about the current snapshot. The table would look empty, and its files unused.
+    pub(crate) fn check_current(&self) -> Result<()> {
+        let main = self.refs.get(MAIN).and_then(|it| it["snapshot-id"].as_i64());
+        // Java writes -1 for a table without a snapshot: https://iceberg.apache.org/spec/#assignment-of-snapshot-ids-and-current-snapshot-id
+        let mut named = self.current_snapshot_id.filter(|id| *id != -1).into_iter().chain(main);
+        match named.find(|id| self.current().is_none_or(|it| it.snapshot_id != *id)) {
+            Some(id) => Err(damaged("the metadata")(format!("it lacks its current snapshot {id}"))),
+            None => Ok(()),
+        }
+    }
+
     /// The tags and branches of other programs, with their snapshots.
     pub(crate) fn other_refs(&self) -> impl Iterator<Item = (&str, i64)> {
         let others = self.refs.iter().filter(|(name, _)| *name != MAIN);

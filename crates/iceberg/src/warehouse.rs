@@ -222,6 +222,7 @@ impl Table<'_> {
 
     /// Those of the current snapshot.
     pub(crate) async fn manifests(&self) -> Result<Vec<Manifest>> {
+        self.version.metadata.check_current()?;
         match self.version.metadata.current() {
             Some(snapshot) => self.manifests_of(snapshot).await,
             None => Ok(Vec::new()),

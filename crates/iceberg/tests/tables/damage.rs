@@ -1,6 +1,6 @@
 //! Random damage in records and in the store, from a fixed seed.
 
-use kalda_env::{Rng as _, SeededRng};
+use kalda_env::Rng as _;
 use kalda_extensions::state::erasure::ErasureTarget;
 use kalda_inspect::schemas::{Format, Schema, Schemas, Style};
 use serde_json::json;
@@ -72,7 +72,11 @@ async fn every_damaged_value_becomes_one_row() {
 #[tokio::test]
 async fn a_damaged_object_costs_no_data_file() {
     let (mut scene, rng) = (Scene::new().await, SeededRng::new(2));
-    scene.write(0, "a b c").await;
+    for key in ["a", "b", "c"] {
+        // With fixed timestamps, the seed hits the same bytes in each run.
+        let record = Record::to("t").partition(0).key(key).value(key).timestamp(HOUR_MS);
+        scene.producer.send(record).await.unwrap().await.unwrap();
+    }
     scene.turn().await.unwrap();
     let (before, data, mut writer) =
         (scene.bucket.clone(), scene.objects(".parquet"), scene.writer());
@@ -107,4 +111,22 @@ async fn a_data_file_that_was_cut_pauses_its_table() {
     scene.turn().await.unwrap();
     scene.bucket.put(&scene.objects(".parquet")[0], "PAR1".into()).await.unwrap();
     assert!(scene.pause().await.contains("is damaged: it has 4 bytes"));
+}
+
+#[tokio::test]
+async fn metadata_without_its_current_snapshot_pauses_the_table() {
+    let scene = Scene::new().await;
+    scene.write(0, "a").await;
+    scene.turn().await.unwrap();
+    let (key, data) = (scene.objects("v2.metadata.json").remove(0), scene.objects(".parquet"));
+    let whole = String::from_utf8(scene.bucket.objects()[&key].to_vec()).unwrap();
+    for (old, new) in [
+        ("snapshots", "sna0shots"),
+        ("current-snapshot-id", "current-sna0shot-id"),
+        (r#""current-snapshot-id":"#, r#""current-snapshot-id":-"#),
+    ] {
+        scene.bucket.put(&key, whole.replace(old, new).into()).await.unwrap();
+        assert!(scene.pause().await.contains("lacks its current snapshot"), "{new}");
+        assert_eq!(scene.objects(".parquet"), data);
+    }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use kalda_bucket::{Bucket as _, MemoryBucket};
 use kalda_client::admin::NewTopic;
 use kalda_client::{Admin, Environment, Producer, Record, TopicPartition};
-use kalda_env::ManualClock;
+use kalda_env::{ManualClock, SeededRng};
 use kalda_extensions::tables::{Errors, Mode, Name, Settings};
 use kalda_iceberg::{Error, Progress, Warehouse, Wish, Writer};
 use kalda_testing::Broker;
@@ -27,6 +27,7 @@ struct Scene {
     producer: Producer,
     bucket: MemoryBucket,
     clock: Arc<ManualClock>,
+    rng: Arc<SeededRng>,
     wish: Wish,
 }
 
@@ -35,6 +36,7 @@ impl Scene {
         let broker = Broker::start_with(&[
             ("schema.registry.listener", "127.0.0.1:0"),
             ("log.cleaner.backoff.ms", "20"),
+            ("log.retention.ms", "-1"),
         ])
         .await;
         let client = broker.client().build().unwrap();
@@ -46,12 +48,17 @@ impl Scene {
             producer,
             bucket: MemoryBucket::new(),
             clock: Arc::new(ManualClock::at(HOUR_MS)),
+            rng: Arc::new(SeededRng::new(0)),
             wish,
         }
     }
 
     fn warehouse(&self) -> Warehouse {
-        let environment = Environment { clock: self.clock.clone(), ..Environment::default() };
+        let environment = Environment {
+            clock: self.clock.clone(),
+            rng: self.rng.clone(),
+            ..Environment::default()
+        };
         Warehouse::new(Arc::new(self.bucket.clone()), "s3://lake/of", None, environment)
     }
 
