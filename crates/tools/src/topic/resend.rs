@@ -30,7 +30,6 @@ const TOOL: Commands = Commands {
             BROKERS,
             SETTINGS,
             PROFILE,
-            ("again", Arg::None, "Also send the copies that the target has already.", Show::Yes),
             ("dry-run", Arg::None, "Print the copies as JSON, and send nothing.", Show::Yes),
             ("key", Arg::Text("key"), "Select the records with this key.", Show::Yes),
             KEY_HEX,
@@ -63,7 +62,7 @@ const TOOL: Commands = Commands {
             (
                 "resume",
                 Arg::None,
-                "Search the whole target for the copies that it has already, not only its end.",
+                "Continue an interrupted command: leave out the copies that the target has already.",
                 Show::Yes,
             ),
             (
@@ -125,7 +124,6 @@ pub(super) fn run(call: &Call) -> Outcome {
     }
     TOOL.grammar.forbid(&parsed, "tombstone", &["set-value"])?;
     TOOL.grammar.forbid(&parsed, "last", &["match"])?;
-    TOOL.grammar.forbid(&parsed, "again", &["resume"])?;
     let mut properties = Properties::default();
     properties.set("isolation.level", "read_committed");
     properties.set("max.request.size", super::REQUEST_BYTES_MAX);
@@ -284,16 +282,14 @@ impl<'a> Sender<'a> {
 
     async fn finish(self) -> Outcome {
         let Self { to, count, outbox, resent, .. } = self;
-        let present = format!(
-            "{to} has {} of the copies already; --again sends them once more",
-            resent.skipped()
-        );
-        match (count, resent.skipped()) {
-            (_, 0) => {}
-            (0, _) => return Err(Failure::Message(format!("Nothing was sent: {present}"))),
-            _ => complain!("{present}"),
+        match resent.matched() {
+            0 => {}
+            present if resent.resumes => complain!("{to} has {present} of the copies already"),
+            present => complain!(
+                "{to} had {present} of the copies already, and gets them again; --resume leaves them out"
+            ),
         }
-        if count == 0 {
+        if count == 0 && resent.matched() == 0 {
             return Err(Failure::Message("No committed record matches. Nothing was sent".into()));
         }
         let records = if count == 1 { "1 record".to_owned() } else { format!("{count} records") };

@@ -1,4 +1,5 @@
-//! Finds the copies that an earlier `topic resend` has sent, so that a repeated command does not double them.
+//! Finds the copies that an earlier `topic resend` has sent. `--resume` skips them. Otherwise they are only reported,
+//! because scripts retry a record by sending it once more.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -10,7 +11,6 @@ use kalda_inspect::resend::ORIGIN;
 use crate::failure::{Failure, Outcome};
 use crate::offset_range::{OffsetRange, Selection, Start};
 use crate::options::Parsed;
-use crate::output::complain;
 
 /// Without `--resume`, so many of the last offsets of each partition are searched first.
 const RECENT_OFFSETS: i64 = 1000;
@@ -21,47 +21,44 @@ const GROWTH: i64 = 8;
 #[derive(Default)]
 pub(super) struct Resent {
     present: BTreeSet<u64>,
-    /// Those that this command would have sent.
-    skipped: BTreeSet<u64>,
+    /// Those that this command makes too.
+    matched: BTreeSet<u64>,
+    pub(super) resumes: bool,
 }
 
 impl Resent {
     pub(super) async fn find(client: &Client, parsed: &Parsed, topic: &str) -> Outcome<Self> {
-        let present = if parsed.has("again") {
-            BTreeSet::new()
-        } else if parsed.has("resume") {
+        let resumes = parsed.has("resume");
+        let present = if resumes {
             search(client, topic, Start::At(OffsetSpec::Earliest)).await?
         } else {
             match recent(client, topic).await {
                 Err(Failure::Client(it))
                     if it.code() == Some(ErrorCode::TopicAuthorizationFailed) =>
                 {
-                    complain!(
-                        "Without Read on {topic}, copies that were sent before are sent again."
-                    );
                     BTreeSet::new()
                 }
                 found => found?,
             }
         };
-        Ok(Self { present, skipped: BTreeSet::new() })
+        Ok(Self { present, matched: BTreeSet::new(), resumes })
     }
 
-    /// Whether the target has this copy.
+    /// Whether this copy is left out.
     pub(super) fn skips(&mut self, copy: &Record) -> bool {
         let headers = copy.headers.iter().map(|(name, it)| (name.as_bytes(), it));
         let found = self.present.get(&digest([&copy.key, &copy.value], headers));
-        self.skipped.extend(found);
-        found.is_some()
+        self.matched.extend(found);
+        self.resumes && found.is_some()
     }
 
     /// In the topic of its original, a copy matches the same selection.
     pub(super) fn is_skipped_copy(&self, record: &ConsumedRecord) -> bool {
-        digest_of_copy(record).is_some_and(|it| self.skipped.contains(&it))
+        self.resumes && digest_of_copy(record).is_some_and(|it| self.matched.contains(&it))
     }
 
-    pub(super) fn skipped(&self) -> usize {
-        self.skipped.len()
+    pub(super) fn matched(&self) -> usize {
+        self.matched.len()
     }
 }
 
