@@ -83,7 +83,7 @@ impl ClusterState {
         keys: Option<&[Credential]>,
         notes: Notes<'_>,
     ) -> Result<Self> {
-        let quotas = if_offered("quotas", Self::read_quotas(admin).await, notes)?.quotas;
+        let quotas = Self::of_quotas(if_offered("quotas", quotas(admin).await, notes)?).quotas;
         let acls = if_offered("ACLs", acls(admin).await, notes)?.unwrap_or_default();
         Ok(Self {
             defaults: if_offered(
@@ -140,12 +140,12 @@ impl ClusterState {
     }
 
     /// A state with nothing but the quotas.
-    pub(crate) async fn read_quotas(admin: &Admin) -> Result<Self> {
+    pub(crate) fn of_quotas(quotas: BTreeMap<QuotaEntity, Quotas>) -> Self {
         let named = |entity: QuotaEntity| {
             entity.into_iter().map(|(part, name)| (part.name().to_owned(), name)).collect()
         };
-        let quotas = quotas(admin).await?.into_iter().map(|(entity, it)| (named(entity), it));
-        Ok(Self { quotas: quotas.collect(), ..Self::default() })
+        let quotas = quotas.into_iter().map(|(entity, it)| (named(entity), it));
+        Self { quotas: quotas.collect(), ..Self::default() }
     }
 
     /// A state with nothing but these ACLs.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kalda_client::admin::{Acl, ConfigResource, ResourceType};
 
 use super::reach::Reach;
-use super::rights::{by_digest, ignored};
+use super::rights::{by_digest, ignored, quota_digests};
 use super::topics::{self, TargetTopics};
 use super::views::Views;
 use super::{Clusters, MirrorPlan};
@@ -63,7 +63,15 @@ impl Access {
             access.acls = new.into_values().collect();
         }
         if plan.has("quotas") && !target.has_switched() {
-            access.quotas = shown("quotas", ClusterState::read_quotas(source).await, notes)?;
+            let mut quotas = shown("quotas", cluster_state::quotas(source).await, notes)?;
+            for (entity, values) in &mut quotas {
+                // The target may have deleted a quota that was copied.
+                values.retain(|name, value| {
+                    let [_, of_value] = quota_digests(entity, name, Some(*value));
+                    !target.progress.rights.contains(&of_value)
+                });
+            }
+            access.quotas = ClusterState::of_quotas(quotas);
         }
         if plan.has("groups") {
             for it in ClusterState::read_shares(source).await.unwrap_or_default().share_repeats {

@@ -62,7 +62,7 @@ impl Rights {
         {
             progress::write_stamp(target, &stamp).await?;
         }
-        let before =
+        let before: BTreeSet<_> =
             stored.iter().chain(self.0.iter().filter(|_| !stored.is_empty())).cloned().collect();
         let mut changes = Changes::default();
         if let Some(quotas) = quotas {
@@ -71,16 +71,21 @@ impl Rights {
         if here.has_switched() {
             changes.ignored += std::mem::take(&mut changes.quotas).len();
         }
-        if let Some(mut acls) = acls {
-            // With a right on the cluster, an operator of the source could take over the target.
-            let kinds = [ResourceKind::Topic, ResourceKind::Group, ResourceKind::TransactionalId];
-            acls.retain(|acl| kinds.contains(&acl.resource));
+        if let Some(acls) = acls {
+            let (acls, by_tool): (Vec<_>, _) = acls.into_iter().partition(is_followed);
             let own = cluster_state::acls(target).await?;
             if own.is_none() && !acls.is_empty() {
                 return refuse("the source has ACLs, and this cluster has no authorizer");
             }
             let reach = Reach::new(plan, &selected, &here, &Views::in_both(source, &here).await?);
-            changes.add_acls(acls, by_digest(own.unwrap_or_default()), &before, &reach);
+            let own = by_digest(own.unwrap_or_default());
+            // A switch must not copy these again after the target has deleted them.
+            changes.copied.extend(
+                by_digest(by_tool)
+                    .into_keys()
+                    .filter(|it| own.contains_key(it) || before.contains(it)),
+            );
+            changes.add_acls(acls, own, &before, &reach);
         }
         // Apache Kafka shows in no other way that it has started on empty disks.
         let is_gone = |name: &&String| {
@@ -126,7 +131,7 @@ impl Changes {
             }
         }
         for (digest, acl) in here {
-            if !before.contains(&digest) || self.copied.contains(&digest) {
+            if !is_followed(&acl) || !before.contains(&digest) || self.copied.contains(&digest) {
                 continue;
             }
             if reach.is_switched(&acl) {
@@ -150,10 +155,9 @@ impl Changes {
             .flat_map(|(entity, it)| it.keys().map(move |name| (entity, name)));
         for (entity, name) in BTreeSet::from_iter(all) {
             let [is, own] = [source, here].map(|it| it.get(entity)?.get(name).copied());
-            let parts = Vec::from_iter(entity.iter().map(|(part, it)| (part.name(), it)));
-            let [of_name, of_value] = [digest(&(&parts, name)), digest(&(&parts, name, is))];
+            let [of_name, of_value] = quota_digests(entity, name, is);
             let has_changed = before.contains(&of_name) && !before.contains(&of_value);
-            if is != own && (own.is_none() || has_changed) {
+            if is != own && (own.is_none() && !before.contains(&of_name) || has_changed) {
                 self.quotas.entry(entity.clone()).or_default().push((name.clone(), is));
             }
             if is.is_some() {
@@ -177,6 +181,18 @@ impl Changes {
         }
         Ok(())
     }
+}
+
+/// With a right on the cluster, an operator of the source could take over the target.
+fn is_followed(acl: &Acl) -> bool {
+    [ResourceKind::Topic, ResourceKind::Group, ResourceKind::TransactionalId]
+        .contains(&acl.resource)
+}
+
+/// The digests of a quota without and with its value.
+pub(super) fn quota_digests(entity: &QuotaEntity, name: &str, value: Option<f64>) -> [String; 2] {
+    let parts = Vec::from_iter(entity.iter().map(|(part, it)| (part.name(), it)));
+    [digest(&(&parts, name)), digest(&(&parts, name, value))]
 }
 
 pub(super) fn ignored(count: usize) -> Option<String> {

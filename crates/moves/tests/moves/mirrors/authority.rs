@@ -1,6 +1,8 @@
 //! What a mirror may change in the target, and whom it obeys.
 
-use kalda_client::admin::{Acl, AclFilter, Operation, Permission, ResourceKind};
+use kalda_client::admin::{
+    Acl, AclFilter, Operation, Permission, QuotaMatch, QuotaPart, ResourceKind,
+};
 
 use super::*;
 use crate::restores::{AUTHORIZER, acl};
@@ -139,4 +141,45 @@ async fn a_broker_gives_out_no_producer_id_of_a_source_from_its_block() {
             "{producers:?}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_deleted_quota_and_a_deleted_right_on_the_cluster_stay_deleted() {
+    let pair = secured().await;
+    let entity = [(QuotaPart::ClientId, Some("app".to_owned()))].into();
+    let set_rate = async |cluster: &Cluster, rate| {
+        cluster
+            .admin
+            .alter_client_quotas(&entity, &[("producer_byte_rate".into(), rate)])
+            .await
+            .unwrap();
+    };
+    let quotas = async || {
+        pair.target
+            .admin
+            .describe_client_quotas(&[(QuotaPart::ClientId, QuotaMatch::Any)])
+            .await
+            .unwrap()
+    };
+    for cluster in [&pair.source, &pair.target] {
+        cluster
+            .admin
+            .create_acls(&[acl(
+                ResourceKind::Cluster,
+                "kafka-cluster",
+                Operation::All,
+                Permission::Allow,
+            )])
+            .await
+            .unwrap();
+    }
+    set_rate(&pair.source, Some(5e6)).await;
+    pair.compares("w").await;
+    until(async || !quotas().await.is_empty()).await;
+    revoke(&pair.target, "kafka-cluster").await;
+    set_rate(&pair.target, None).await;
+    pair.compares("x").await;
+    pair.switch(Scope::All, 60).await.unwrap();
+    assert_eq!(acls(&pair.target).await, "g t u v");
+    assert_eq!(quotas().await, []);
 }
