@@ -393,6 +393,13 @@ async fn a_key_stays_in_the_partition_that_its_producers_chose() {
     produce("source -X partitioner=consistent", &format!("{keys}anna:1\n"));
     shell.ok("topic copy source --to-topic empty");
     assert_eq!(partitions("empty"), "3");
+    shell.ok("topic create imported of-java -p 6");
+    shell.ok("topic export source --file source.jsonl");
+    shell.ok("topic import --to-topic imported --file source.jsonl");
+    assert_eq!(partitions("imported"), "3");
+    produce("of-java", &keys);
+    shell.ok("topic copy empty --to-topic of-java");
+    assert_eq!(partitions("of-java"), "1");
     produce("grown", &keys);
     shell.ok("topic alter grown -p 6");
     let [grown, fresh] = ["grown", "fresh"].map(|topic| {

@@ -38,13 +38,24 @@ pub struct KeyPlacement {
 }
 
 impl KeySample {
+    /// An empty sample of a topic with `count` partitions.
+    #[must_use]
+    pub fn new(count: i32) -> Self {
+        Self { count: count.max(0) as usize, keys: BTreeMap::new() }
+    }
+
+    /// Adds a key that this partition has.
+    pub fn add(&mut self, key: &[u8], partition: i32) {
+        self.keys.entry(key.to_vec()).or_default().insert(partition as usize);
+    }
+
     /// It is empty if the topic is missing or has one partition, or if the user may not read it.
     ///
     /// # Errors
     /// The cluster cannot be reached.
     pub async fn read(admin: &Admin, mut consumer: Consumer, topic: &str) -> Result<Self> {
         let count = admin.partition_counts(&[topic.to_owned()]).await?.remove(topic).unwrap_or(0);
-        let mut sample = Self { count: count as usize, keys: BTreeMap::new() };
+        let mut sample = Self::new(count);
         // A denied read would alarm the readers of the audit log.
         let may_read = async || {
             let allowed = admin.allowed_operations(ResourceKind::Topic, topic).await;
@@ -84,10 +95,7 @@ impl KeySample {
             for record in consumer.poll(POLL_WAIT).await? {
                 bytes += kalda_inspect::find::size(&record);
                 if let Some(key) = record.key {
-                    self.keys
-                        .entry(key.to_vec())
-                        .or_default()
-                        .insert(record.partition.partition as usize);
+                    self.add(&key, record.partition.partition);
                 }
             }
         }
@@ -100,6 +108,12 @@ impl KeySample {
         self.keys.keys().filter(|key| self.found_by(hash, key).is_some()).count()
     }
 
+    /// Whether nearly all keys fit `hash`, and not by chance.
+    fn proves(&self, hash: Partitioner) -> bool {
+        let fits = self.fits(hash);
+        fits * 10 >= self.keys.len() * 9 && (self.count as f64).powf(fits as f64) >= ODDS_MIN
+    }
+
     fn found_by(&self, hash: Partitioner, key: &[u8]) -> Option<usize> {
         let partitions = self.keys.get(key)?;
         hash.place(Some(key), self.count).filter(|it| partitions.contains(it))
@@ -109,10 +123,7 @@ impl KeySample {
 impl From<KeySample> for KeyPlacement {
     fn from(sample: KeySample) -> Self {
         let is_certain = |hash: &Partitioner| {
-            let fits = sample.fits(*hash);
-            fits > sample.fits(Partitioner::Murmur2)
-                && fits * 10 >= sample.keys.len() * 9
-                && (sample.count as f64).powf(fits as f64) >= ODDS_MIN
+            sample.fits(*hash) > sample.fits(Partitioner::Murmur2) && sample.proves(*hash)
         };
         // After partitions were added, each hash fits some of Java's keys by chance.
         let others = Vec::from_iter(
@@ -128,6 +139,13 @@ impl From<KeySample> for KeyPlacement {
 }
 
 impl KeyPlacement {
+    /// Whether the producers of the two topics certainly use different hashes.
+    #[must_use]
+    pub fn differs_from(&self, other: &Self) -> bool {
+        let is_certain = |it: &Self| it.hash.is_some() || it.sample.proves(Partitioner::Murmur2);
+        self.hash != other.hash && is_certain(self) && is_certain(other)
+    }
+
     /// A topic without keys takes the hash of the topic that its records come from.
     pub fn inherit(&mut self, source: &Self) {
         if self.sample.keys.is_empty() && self.sample.count > 0 {

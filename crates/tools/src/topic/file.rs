@@ -5,16 +5,22 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 
+use kalda_moves::placement::KeySample;
+
 use super::line::{Count, Entry, Shape};
 use crate::failure::{Failure, Outcome};
 use crate::input::unreadable;
 use crate::random_id::random_uuid;
+
+/// The keys of so many lines show the hash of their producers.
+const SAMPLE_RECORDS: u64 = 1000;
 
 /// A file whose lines are valid, as far as they were checked.
 pub(super) struct Export {
     name: String,
     pub(super) shape: Shape,
     pub(super) records: u64,
+    pub(super) keys: KeySample,
     lines: Lines,
 }
 
@@ -73,14 +79,21 @@ impl Export {
         let first = lines.next().map_err(failed)?;
         let first = first.ok_or_else(|| Failure::Message(format!("{name} is empty")))?;
         let shape = Shape::from_line(first).map_err(|why| invalid(1, &why))?;
-        let (mut records, mut count) = (0, None);
+        let (mut records, mut count, mut keys) = (0, None, KeySample::new(shape.partitions));
         while let Some(line) = lines.next().map_err(failed)? {
             if let Some(Count(records)) = Count::from_line(line) {
                 count = Some(records);
                 break;
             }
             let checked = Entry::from_line(line);
-            checked.map_err(|why| invalid(lines.number, &why))?;
+            let Entry { record, .. } = checked.map_err(|why| invalid(lines.number, &why))?;
+            if let Some((key, partition)) = record
+                .key
+                .zip(record.partition)
+                .filter(|_| records < SAMPLE_RECORDS && shape.partitions > 1)
+            {
+                keys.add(&key, partition);
+            }
             records += 1;
         }
         match count {
@@ -100,7 +113,7 @@ impl Export {
         file.seek(io::SeekFrom::Start(start)).map_err(failed)?;
         let mut lines = Lines::new(file);
         lines.next().map_err(failed)?;
-        Ok(Self { name, shape, records, lines })
+        Ok(Self { name, shape, records, keys, lines })
     }
 
     /// The next record.

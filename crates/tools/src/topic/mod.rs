@@ -23,6 +23,7 @@ use std::path::Path;
 
 use kalda_client::{Client, OffsetSpec, Properties};
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
+use kalda_moves::placement::KeySample;
 
 use crate::call::Call;
 use crate::connect::{block_on, client, client_of, gather};
@@ -54,7 +55,7 @@ const TOOL: Commands = Commands {
             (
                 "keep-partitions",
                 Arg::None,
-                "Copy or import: keep the partitions of the source, also if the topic has more.",
+                "Copy or import: keep the partitions of the source, also if the topic has more, or another hash.",
                 Show::Yes,
             ),
             SETTINGS,
@@ -225,9 +226,8 @@ async fn refuse_view_of_same(client: &Client, parsed: &Parsed) -> Outcome {
 
 async fn copy(from: &Client, to: &Client, parsed: &Parsed) -> Outcome {
     let (mut range, shape) = open(from, parsed).await?;
-    let source = shape.topic.clone();
-    let mut target = open_target(to, shape, parsed).await?;
-    target.learn_from(from, &source).await?;
+    let keys = KeySample::read(&from.admin(), from.consumer()?, &shape.topic).await?;
+    let mut target = open_target(to, shape, keys, parsed).await?;
     let mut progress = Progress::new(Some(range.total), "records");
     while let Some(records) = range.next().await? {
         progress.add(records.len());
@@ -296,9 +296,11 @@ async fn import(to: &Client, parsed: &Parsed) -> Outcome {
         Some(dir) => Source::Replica(Replica::open(dir, part)?),
         None => Source::Export(Export::open(parsed.value("file")?)?),
     };
-    let (mut shape, records) = match &source {
-        Source::Export(export) => (export.shape.clone(), export.records),
-        Source::Replica(replica) => (replica.shape(), replica.records),
+    let (mut shape, records, keys) = match &mut source {
+        Source::Export(export) => {
+            (export.shape.clone(), export.records, std::mem::take(&mut export.keys))
+        }
+        Source::Replica(replica) => (replica.shape(), replica.records, KeySample::default()),
     };
     // A user who names another topic does not want the records in the one that they came from.
     if let Some(name) = parsed.value("topic")?
@@ -321,7 +323,7 @@ async fn import(to: &Client, parsed: &Parsed) -> Outcome {
     }
     // Earlier releases exported the settings of a view as they were.
     shape.configs = settings::of_copy(&admin, &shape.topic, shape.configs).await?;
-    let mut target = open_target(to, shape, parsed).await?;
+    let mut target = open_target(to, shape, keys, parsed).await?;
     let mut progress = Progress::new(Some(records), "records");
     while let Some(entry) = source.next()? {
         target.send(entry).await?;
@@ -348,7 +350,12 @@ async fn open(client: &Client, parsed: &Parsed) -> Outcome<(OffsetRange, Shape)>
     Ok((range, shape))
 }
 
-async fn open_target(client: &Client, mut shape: Shape, parsed: &Parsed) -> Outcome<Destination> {
+async fn open_target(
+    client: &Client,
+    mut shape: Shape,
+    keys: KeySample,
+    parsed: &Parsed,
+) -> Outcome<Destination> {
     TOOL.grammar.forbid(parsed, "keep-offsets", &["by-key"])?;
     TOOL.grammar.forbid(parsed, "keep-partitions", &["by-key"])?;
     let placement = match (parsed.has("keep-offsets"), parsed.has("by-key")) {
@@ -361,7 +368,7 @@ async fn open_target(client: &Client, mut shape: Shape, parsed: &Parsed) -> Outc
     if let Some(name) = parsed.value("to-topic")? {
         shape.topic = name.to_owned();
     }
-    Destination::open(client, shape, placement).await
+    Destination::open(client, shape, placement, keys).await
 }
 
 fn finish(progress: &Progress, what: &str) {

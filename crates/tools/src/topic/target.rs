@@ -21,7 +21,7 @@ const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 pub(super) enum Placement {
     /// Its partition.
     Partition,
-    /// Its partition, or its key if the topic has more partitions than the source.
+    /// Its partition, or its key if the topic has more partitions than the source, or another hash.
     Usual,
     /// Its partition and its offset.
     Offset,
@@ -45,7 +45,12 @@ pub(super) struct Destination {
 
 impl Destination {
     /// Creates the topic if it does not exist.
-    pub(super) async fn open(client: &Client, shape: Shape, placement: Placement) -> Outcome<Self> {
+    pub(super) async fn open(
+        client: &Client,
+        shape: Shape,
+        placement: Placement,
+        source: KeySample,
+    ) -> Outcome<Self> {
         let Shape { topic, partitions, mut configs, .. } = shape;
         let admin = client.admin();
         let counts = admin.partition_counts(std::slice::from_ref(&topic)).await?;
@@ -71,29 +76,28 @@ impl Destination {
                 ends.insert(at.partition, found?.offset.map_or(0, |offset| offset.0));
             }
         }
-        let has_more =
-            placement == Placement::Usual && counts.get(&topic).is_some_and(|it| *it > partitions);
-        if has_more {
-            complain!(
-                "{topic} has more partitions than the source, so records with a key go to the partition of that key. --keep-partitions prevents that."
-            );
-        }
-        let keys = match has_more || placement == Placement::Key {
-            true => Some(KeySample::read(&admin, client.consumer()?, &topic).await?.into()),
-            false => None,
+        let keys = match (placement, counts.get(&topic)) {
+            (Placement::Key, count) | (Placement::Usual, count @ Some(_)) => {
+                let (mut keys, source) = (
+                    KeyPlacement::from(KeySample::read(&admin, client.consumer()?, &topic).await?),
+                    source.into(),
+                );
+                let difference = match count > Some(&partitions) {
+                    true => Some("more partitions"),
+                    false => keys.differs_from(&source).then_some("another hash of keys"),
+                };
+                if let Some(what) = difference.filter(|_| placement == Placement::Usual) {
+                    complain!(
+                        "{topic} has {what} than the source, so records with a key go to the partition of that key. --keep-partitions prevents that."
+                    );
+                }
+                keys.inherit(&source);
+                (difference.is_some() || placement == Placement::Key).then_some(keys)
+            }
+            _ => None,
         };
         let outbox = Outbox::new(client)?;
         Ok(Self { admin, outbox, topic, placement, keys, ends, timestamp_type })
-    }
-
-    /// Looks at the keys of the source, if keys get new partitions.
-    pub(super) async fn learn_from(&mut self, client: &Client, topic: &str) -> Outcome {
-        if let Some(keys) = &mut self.keys {
-            keys.inherit(
-                &KeySample::read(&client.admin(), client.consumer()?, topic).await?.into(),
-            );
-        }
-        Ok(())
     }
 
     /// Sends a record.
