@@ -32,18 +32,20 @@ async fn an_erasure_makes_no_older_value_current() {
 }
 
 #[tokio::test]
-async fn a_repeated_resend_sends_only_what_is_missing() {
+async fn a_resumed_resend_sends_only_what_is_missing() {
     let broker = Broker::start().await;
     run(&broker, "produce -t t -K:", "k:a\nk:b\n").unwrap();
     let first = "topic resend -t t --partition 0 --offset 0";
     run(&broker, first, "").unwrap();
-    run(&broker, "topic resend -t t --key k", "").unwrap();
-    refuses(&broker, "topic resend -t t --key k", "", "2 of the copies already");
-    run(&broker, &format!("{first} --set-value c"), "").unwrap();
-    run(&broker, &format!("{first} --again"), "").unwrap();
+    for _ in 0..2 {
+        run(&broker, "topic resend -t t --key k --resume", "").unwrap();
+    }
+    run(&broker, &format!("{first} --set-value c --resume"), "").unwrap();
+    run(&broker, first, "").unwrap();
     assert_eq!(run(&broker, "consume -t t -e -q", "").unwrap(), "a\nb\na\nb\nc\na\n");
     run(&broker, "produce -t t", &"x\n".repeat(1000)).unwrap();
-    refuses(&broker, &format!("{first} --resume"), "", "1 of the copies already");
+    run(&broker, &format!("{first} --resume"), "").unwrap();
+    assert!(run(&broker, "consume -t t -e -q", "").unwrap().ends_with("x\n"));
 }
 
 #[tokio::test]
@@ -55,4 +57,13 @@ async fn a_plan_whose_changes_exceed_a_total_together_changes_nothing() {
     refuses(&broker, "apply -f - --plan", &file(3, 2), "max-partitions=4");
     refuses(&broker, "apply -f -", &file(3, 2), "Nothing was changed");
     run(&broker, "apply -f -", &file(2, 2)).unwrap();
+}
+
+#[tokio::test]
+async fn a_cluster_with_a_half_restored_topic_is_not_healthy() {
+    let broker = Broker::start().await;
+    run(&broker, "topic create t --config store.restoring=backup", "").unwrap();
+    run(&broker, "cluster health", "").unwrap_err();
+    run(&broker, "topic alter t --unset store.restoring", "").unwrap();
+    run(&broker, "cluster health", "").unwrap();
 }

@@ -9,6 +9,7 @@ use kalda_client::{Admin, Error};
 use kalda_extensions::calls::backup::Query;
 use kalda_extensions::calls::losses::ALERT as LOST_RECORDS;
 use kalda_extensions::calls::node::{DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW, NodeQuery, SlowDisk};
+use kalda_extensions::jobs::{self, JobStatus};
 use kalda_model::BrokerId;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -72,6 +73,25 @@ pub(super) async fn refused_locations(admin: &Admin, brokers: &[BrokerEndpoint])
     let refusal = |result: String| serde_json::from_str::<String>(&result).ok();
     let refusals = results.await.into_values().flatten().filter_map(refusal);
     refusals.map(|why| format!("the scheduled backups or the mirror cannot run: {why}")).collect()
+}
+
+/// Names the topics that refuse producers until a restore has filled them.
+pub(super) async fn closed_topics(admin: &Admin, brokers: &[BrokerEndpoint]) -> Option<String> {
+    let results = from_each(brokers, |id| {
+        let admin = admin.clone();
+        async move { admin.query_kalda(id, jobs::QUERY).await }
+    });
+    let parse =
+        |result: String| serde_json::from_str::<Vec<JobStatus>>(&result).unwrap_or_default();
+    let all = results.await.into_values().flatten().flat_map(parse);
+    let closed =
+        BTreeSet::from_iter(all.filter(|it| it.kind == jobs::RESTORE).filter_map(|it| it.topic));
+    (!closed.is_empty()).then(|| {
+        format!(
+            "the producers of {} wait for a restore; if its command has ended, run it again",
+            super::some_of(&Vec::from_iter(closed))
+        )
+    })
 }
 
 /// An alert for each slow disk. Every broker knows them, so it does not matter if one cannot respond.

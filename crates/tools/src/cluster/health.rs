@@ -95,6 +95,7 @@ pub(super) fn run(parsed: &Parsed) -> Outcome {
         }
         disagreements = super::agreement::disagreements(&admin, &properties, &state).await;
         refusals = alerts::refused_locations(&admin, &state.brokers).await;
+        refusals.extend(alerts::closed_topics(&admin, &state.brokers).await);
         Ok(ClusterState { silent: voters::silent(&admin).await?, ..state })
     });
     drop(silence);
