@@ -67,12 +67,22 @@ mod tests {
     #[test]
     fn the_interval_can_change_while_the_broker_runs() {
         let settings = GroupSettings::default();
+        for interval in [
+            &settings.consumer_assignment_interval_ms,
+            &settings.share.assignment_interval_ms,
+            &settings.streams.assignment_interval_ms,
+        ] {
+            expect_changes(&settings, interval);
+        }
+    }
+
+    fn expect_changes(settings: &GroupSettings, interval: &GroupNumber) {
         let mut image = Image::default();
         let mut steps = vec![("none", None, Some(500))];
-        let of_broker = "group.share.assignment.interval.ms";
+        let of_broker = &*format!("group.{}", interval.name);
         steps.push(("all brokers", Some((ResourceType::Broker, "", of_broker, "600")), Some(100)));
         steps.push(("this one", Some((ResourceType::Broker, "0", of_broker, "0")), None));
-        let of_group = (ResourceType::Group, "g", "share.assignment.interval.ms", "60000");
+        let of_group = (ResourceType::Group, "g", interval.name, "60000");
         steps.push(("the group, up to the maximum", Some(of_group), Some(14_500)));
         for (step, change, wait_ms) in steps {
             if let Some((kind, resource, name, value)) = change {
@@ -89,9 +99,8 @@ mod tests {
             let new_member_id = &|| String::new();
             let (now_ms, wall_ms) = (MonotonicMs(0), WallMs(1_500));
             let cx = Context { now_ms, wall_ms, image: &image, new_member_id };
-            let interval = &settings.share.assignment_interval_ms;
             let waits =
-                Turn::new(&cx, &settings, None).assignment_wait_ms(interval, "g", WallMs(1_000));
+                Turn::new(&cx, settings, None).assignment_wait_ms(interval, "g", WallMs(1_000));
             assert_eq!(waits, wait_ms, "{step}");
         }
     }

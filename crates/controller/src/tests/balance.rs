@@ -306,3 +306,15 @@ fn a_drained_broker_gets_nothing() {
     world.settle();
     assert!(world.partitions().all(|it| !it.2.replicas.contains(&BrokerId(4))));
 }
+
+#[test]
+fn the_limits_of_moves_can_change_at_run_time() {
+    let moves = |name, value| {
+        let mut world = World::growing();
+        world.cluster.set_broker_default(name, value);
+        world.step()
+    };
+    let usual = moves("balance.moves.per.broker", "4");
+    assert!(moves("balance.moves.per.broker", "1") < usual);
+    assert!(moves("balance.bytes.per.second", "1024") < usual);
+}

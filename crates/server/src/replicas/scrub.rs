@@ -3,7 +3,6 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use kalda_metadata::config::broker_key;
 use kalda_model::{MonotonicMs, Offset};
 use kalda_storage::AbortedCheck;
 use kalda_tier::PartitionKey;
@@ -11,8 +10,6 @@ use kalda_tier::PartitionKey;
 use crate::node::Node;
 use crate::replicas::Replicas;
 
-const RATE: &str = "log.scrub.bytes.per.second";
-const INTERVAL: &str = "log.scrub.interval.ms";
 /// A starting broker has more urgent work.
 const FIRST_DELAY_MS: i64 = 600_000;
 /// The largest read, and what a small one counts as, because it needs a seek too.
@@ -45,7 +42,7 @@ impl Scrub {
 
     /// Checks the bytes of one second.
     pub(super) fn take_turn(&mut self, replicas: &Replicas, now_ms: MonotonicMs) {
-        let mut budget = usize::try_from(setting(&replicas.node, RATE)).unwrap_or(0);
+        let mut budget = replicas.node.dynamic().scrub_rate;
         if budget > 0 && self.left.is_empty() && self.is_due(&replicas.node, now_ms) {
             self.begin_round(replicas, now_ms);
         }
@@ -72,7 +69,7 @@ impl Scrub {
     }
 
     fn is_due(&self, node: &Node, now_ms: MonotonicMs) -> bool {
-        let interval_ms = setting(node, INTERVAL);
+        let interval_ms = node.dynamic().scrub_interval_ms;
         match self.round_ms {
             Some(round_ms) => now_ms - round_ms >= interval_ms,
             None => now_ms - self.started_ms >= interval_ms.min(FIRST_DELAY_MS),
@@ -86,9 +83,4 @@ impl Scrub {
         let first = replicas.node.rng.below(self.left.len() as u64 + 1);
         self.left.rotate_left(first as usize);
     }
-}
-
-fn setting(node: &Node, name: &str) -> i64 {
-    let (image, key) = (node.image(), broker_key(name).expect("the key is in the table"));
-    node.config_sources(&image).broker(key).value.and_then(|it| it.trim().parse().ok()).unwrap_or(0)
 }

@@ -10,7 +10,7 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use kalda_metadata::config::{Capacity, broker_key};
+use kalda_metadata::config::Capacity;
 use kalda_metadata::shrink::STAGING_PREFIX;
 use kalda_model::WallMs;
 use kalda_partitions::hosted::HostedPartition;
@@ -61,12 +61,6 @@ fn is_internal(partition: &HostedPartition) -> bool {
         || *partition.topic == *kalda_tier::METADATA_TOPIC
 }
 
-fn setting(node: &Node, name: &str) -> Option<Capacity> {
-    let image = node.image();
-    let value = node.config_sources(&image).broker(broker_key(name)?).value?;
-    Capacity::parse(&value)
-}
-
 fn online(node: &Node) -> impl Iterator<Item = &Arc<DataDirectory>> {
     node.directories.iter().filter(|directory| !directory.storage.is_offline())
 }
@@ -87,7 +81,7 @@ pub(crate) fn announce(replicas: &Replicas, bytes: usize) {
 /// The bytes that a directory can take before it reaches its reserve.
 pub(crate) fn spare_bytes(node: &Node, directory: &DataDirectory) -> u64 {
     let Ok(space) = directory.storage.space() else { return 0 };
-    space.usable.saturating_sub(Capacity::free_min(setting(node, FREE_MIN), space.total))
+    space.usable.saturating_sub(Capacity::free_min(node.dynamic().free_min, space.total))
 }
 
 /// The regular look at the free space.
@@ -105,7 +99,7 @@ pub(super) fn watch(replicas: &Replicas) {
 /// `coming` bytes are announced and not yet written.
 #[cold]
 fn look(replicas: &Replicas, coming: i64) {
-    let wanted = setting(&replicas.node, FREE_MIN);
+    let wanted = replicas.node.dynamic().free_min;
     let _alone = replicas.space.looking.lock();
     let (mut tightest, mut has_changed, mut leeway) = (Room::Enough, false, u64::MAX);
     for directory in online(&replicas.node) {
@@ -158,7 +152,7 @@ pub(crate) fn release_reserve(node: &Node, directory: &DataDirectory) {
 
 /// Keeps space for a restart on a full disk.
 pub(super) fn keep_reserve(node: &Node) {
-    let wanted = setting(node, FREE_MIN);
+    let wanted = node.dynamic().free_min;
     for dir in node.config.directories() {
         let Ok(space) = node.disk.space(dir) else { continue };
         if let Err(error) = reserve::keep(&*node.disk, dir, Capacity::free_min(wanted, space.total))
@@ -180,14 +174,14 @@ enum Expendable {
 /// Makes room in directories that are short of space, or above their total size.
 pub(super) fn trim(replicas: &Replicas) {
     let node = &replicas.node;
-    let limit = setting(node, TOTAL_MAX);
+    let limit = node.dynamic().total_max;
     for directory in online(node).filter(|it| limit.is_some() || it.last_room() != Room::Enough) {
         let Ok(space) = directory.storage.space() else { continue };
         let partitions = directory.hosted();
         let sizes = partitions.iter().filter_map(|it| it.with_log(|log, _| log.size_bytes()).ok());
         let excess = limit.map_or(0, |it| sizes.sum::<u64>().saturating_sub(it.of(space.total)));
         // Twice the minimum, so that producers are not refused again at once.
-        let wanted = Capacity::free_min(setting(node, FREE_MIN), space.total).saturating_mul(2);
+        let wanted = Capacity::free_min(node.dynamic().free_min, space.total).saturating_mul(2);
         let lack = if directory.last_room() == Room::Enough {
             0
         } else {

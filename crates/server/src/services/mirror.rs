@@ -50,7 +50,7 @@ async fn follow(broker: &Arc<Broker>, plan: &MirrorPlan) {
     }
 }
 
-fn plan(node: &Node) -> Option<MirrorPlan> {
+pub(crate) fn plan(node: &Node) -> Option<MirrorPlan> {
     MirrorPlan::of(node.image().configs.of(&ConfigResource::broker_default())?)
 }
 

@@ -14,22 +14,32 @@ use super::listener::ConnectionBounds;
 use crate::requests::broker::Broker;
 use crate::{BrokerConfig, Server};
 
-/// Prefixes of settings that have no state to look at, because their users read the metadata each time.
-const READ_AT_EACH_USE: &[&str] = &[
-    "backup.",
+/// Settings that other crates read from the metadata. The tests of those crates change each one at run time.
+const OF_OTHER_CRATES: &[&str] = &[
+    // kalda-controller
     "balance",
+    "balance.bytes.per.second",
+    "balance.hold.ms",
+    "balance.moves.per.broker",
     "broker.decommissioned.list",
-    "errors.deadletterqueue.",
-    "follower.fetch.last.tiered.",
-    "group.",
     "leader.deprioritized.list",
-    "log.dir.",
-    "log.key.index.enable",
-    "log.retention.total.bytes",
-    "log.scrub.",
-    "max.connection.creation.rate",
-    "mirror.",
-    "remote.",
+    "log.dir.slow.avoidance.enable",
+    // kalda-coordinator
+    "group.consumer.assignment.interval.ms",
+    "group.share.assignment.interval.ms",
+    "group.streams.assignment.interval.ms",
+    // kalda-moves, where the mirror stores its progress in them
+    "mirror.copied.rights",
+    "mirror.source.history",
+    "mirror.switched.groups",
+    "mirror.switched.topics",
+];
+
+/// Without these, the other settings of a mirror do not matter. No server can listen on port 0.
+const MIRROR: [(&str, &str); 3] = [
+    ("mirror.source.bootstrap.servers", "127.0.0.1:0"),
+    ("mirror.source.cluster.id", "other"),
+    ("mirror.producer.ids", "0+1"),
 ];
 
 /// Topics with one setting each, without which other settings do not matter.
@@ -44,7 +54,11 @@ const TOPICS: [[&str; 3]; 4] = [
 fn state(broker: &Broker) -> String {
     let (node, replicas) = (&broker.node, &broker.replicas);
     let quotas = &replicas.replication_quotas;
-    let parts: [&dyn std::fmt::Debug; 6] = [
+    let parts: [&dyn std::fmt::Debug; 10] = [
+        &crate::requests::backup::BackupSettings::of(node),
+        &crate::services::mirror::plan(node),
+        &crate::coordinators::shares::dead_letters::dead_letter_prefix(node, &node.image()),
+        &crate::replicas::keys::index::is_enabled(replicas, "gzip"),
         &node.dynamic(),
         &TOPICS.map(|[topic, ..]| super::metadata_publisher::settings(node, &node.image(), topic)),
         &ConnectionBounds::of(broker, 0, IpAddr::from([127, 0, 0, 1])),
@@ -55,8 +69,13 @@ fn state(broker: &Broker) -> String {
     format!("{parts:?}")
 }
 
-fn other_value(key: &ConfigKey) -> &'static str {
+fn other_value<'a>(key: &ConfigKey, path: &'a str) -> &'a str {
     let values: &[&str] = match (key.name, key.kind) {
+        (name, _) if name == "backup.url" || name.ends_with(".file") => &[path],
+        ("mirror.source.bootstrap.servers", _) => &["localhost:0"],
+        ("mirror.source.registry.url", _) => &["http://localhost:0"],
+        ("mirror.producer.ids", _) => &["0+2"],
+        ("mirror.skip", _) => &["acls"],
         ("cordoned.log.dirs", _) => &["*"],
         ("max.connections.per.ip.overrides", _) => &["127.0.0.1:77"],
         (_, ConfigType::Boolean) => &["true", "false"],
@@ -71,7 +90,13 @@ async fn no_dynamic_setting_is_accepted_without_an_effect() {
     let home = tempfile::tempdir().unwrap();
     let (data, store) = (home.path().join("data"), tempfile::tempdir().unwrap());
     let url = format!("file://{}", store.path().display());
+    let [backups, path] = ["backups", "other"].map(|it| home.path().join(it).display().to_string());
+    let allowed = format!(
+        "file://{path},{path}@{backups},{path}@127.0.0.1:0,127.0.0.1:0,localhost:0,http://localhost:0"
+    );
     let settings = [
+        ("allowed.locations", &*allowed),
+        ("backup.url", &backups),
         ("listeners", "PLAINTEXT://127.0.0.1:0"),
         ("log.dirs", data.to_str().unwrap()),
         ("remote.log.storage.system.enable", "true"),
@@ -84,21 +109,30 @@ async fn no_dynamic_setting_is_accepted_without_an_effect() {
         let configs = [(setting.to_owned(), value.to_owned())].into();
         admin.create_topic(&NewTopic { configs, ..NewTopic::new(name, 1) }, false).await.unwrap();
     }
+    let mirror = MIRROR.map(|(name, value)| ConfigChange {
+        name: name.to_owned(),
+        value: Some(value.to_owned()),
+        op: AlterOp::Set,
+    });
     let all = broker_keys().iter().chain(throttle_keys());
     let mut without_effect = Vec::new();
     for key in all.filter(|it| it.is_dynamic() && effect(it.name) == Effect::Applied) {
-        if READ_AT_EACH_USE.iter().any(|prefix| key.name.starts_with(prefix)) {
+        if OF_OTHER_CRATES.contains(&key.name) {
             continue;
         }
-        let id = if key.name == "min.insync.replicas" { "" } else { "1" };
+        let is_of_mirror = key.name.starts_with("mirror.");
+        let id = if is_of_mirror || key.name == "min.insync.replicas" { "" } else { "1" };
         let resource = ConfigResource { kind: ResourceType::Broker, name: id.to_owned() };
         let alter = async |op, value: Option<&str>| {
             let change =
                 ConfigChange { name: key.name.to_owned(), value: value.map(str::to_owned), op };
             admin.alter_configs(&resource, &[change]).await
         };
+        if is_of_mirror {
+            admin.alter_configs(&resource, &mirror).await.unwrap();
+        }
         let before = state(server.broker());
-        let altered = alter(AlterOp::Set, Some(other_value(key))).await;
+        let altered = alter(AlterOp::Set, Some(other_value(key, &path))).await;
         match only_at_start(key.name) {
             Some(OnlyAtStart::Refused) => {
                 assert!(altered.unwrap_err().to_string().contains("restart"))

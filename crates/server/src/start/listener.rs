@@ -207,7 +207,7 @@ impl ConnectionLimits {
         let bound = &broker.cluster.listeners[listener].listener;
         let is_protected =
             bound.is_controllers || bound.name == broker.node.config.inter_broker_listener;
-        let of_all = number(broker, RATE).filter(|_| !is_protected).map(|rate| (None, rate));
+        let of_all = (!is_protected).then(|| (None, broker.node.dynamic().connection_rate_max));
         let own = own_number(broker, listener, RATE).map(|rate| (Some(listener), rate));
         let limits = of_all.into_iter().chain(own).filter(|(_, rate)| *rate < unlimited);
         let mut rates = self.rates.lock().unwrap_or_else(PoisonError::into_inner);

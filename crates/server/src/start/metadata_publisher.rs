@@ -222,7 +222,7 @@ fn apply_settings(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
         changes.configs.iter().filter(|it| it.kind == ResourceType::Broker).peekable();
     if of_brokers.peek().is_some() {
         broker.replicas.replication_quotas.on_settings(&broker.replicas.node, image);
-        broker.replicas.tier.iter().for_each(|tier| tier.on_settings(image));
+        broker.replicas.tier.iter().for_each(|tier| tier.on_settings());
     }
     let topics: Vec<_> = if of_brokers.any(|it| *it != BalanceNote::resource()) {
         cordoned::on_settings(&broker.cluster, image);

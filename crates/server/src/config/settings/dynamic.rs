@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kalda_metadata::config::InvalidConfig;
+use kalda_metadata::config::{Capacity, InvalidConfig};
 
 use super::Reader;
 
@@ -23,6 +23,34 @@ pub(crate) struct DynamicSettings {
     pub(crate) opening_threads: usize,
     /// `transaction.partition.verification.enable`.
     pub(crate) verifies_transactions: bool,
+    /// `max.connection.creation.rate`.
+    pub(crate) connection_rate_max: usize,
+    /// `errors.deadletterqueue.auto.create.topics.enable`.
+    pub(crate) creates_dead_letter_topics: bool,
+    /// `log.dir.free.bytes.min`.
+    pub(crate) free_min: Option<Capacity>,
+    /// `log.retention.total.bytes`.
+    pub(crate) total_max: Option<Capacity>,
+    /// `log.scrub.bytes.per.second`.
+    pub(crate) scrub_rate: usize,
+    /// `log.scrub.interval.ms`.
+    pub(crate) scrub_interval_ms: i64,
+    pub(crate) remote: RemoteSettings,
+}
+
+/// The settings for records in the tier.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) struct RemoteSettings {
+    /// `remote.fetch.max.wait.ms`.
+    pub(crate) fetch_wait: Duration,
+    /// `remote.list.offsets.request.timeout.ms`.
+    pub(crate) lookup_timeout: Duration,
+    /// `remote.log.manager.copy.max.bytes.per.second`.
+    pub(crate) copy_rate_max: i64,
+    /// `remote.log.manager.fetch.max.bytes.per.second`.
+    pub(crate) fetch_rate_max: i64,
+    /// `follower.fetch.last.tiered.offset.enable`.
+    pub(crate) follower_skips_tier: bool,
 }
 
 /// The settings of the log cleaner.
@@ -61,6 +89,20 @@ impl DynamicSettings {
                 .number_if_given("num.recovery.threads.per.data.dir")?
                 .unwrap_or(OPENING_THREADS),
             verifies_transactions: from.flag("transaction.partition.verification.enable"),
+            connection_rate_max: from.number("max.connection.creation.rate")?,
+            creates_dead_letter_topics: from
+                .flag("errors.deadletterqueue.auto.create.topics.enable"),
+            free_min: from.text("log.dir.free.bytes.min").and_then(Capacity::parse),
+            total_max: from.text("log.retention.total.bytes").and_then(Capacity::parse),
+            scrub_rate: from.number("log.scrub.bytes.per.second")?,
+            scrub_interval_ms: from.number("log.scrub.interval.ms")?,
+            remote: RemoteSettings {
+                fetch_wait: from.ms("remote.fetch.max.wait.ms")?,
+                lookup_timeout: from.ms("remote.list.offsets.request.timeout.ms")?,
+                copy_rate_max: from.number("remote.log.manager.copy.max.bytes.per.second")?,
+                fetch_rate_max: from.number("remote.log.manager.fetch.max.bytes.per.second")?,
+                follower_skips_tier: from.flag("follower.fetch.last.tiered.offset.enable"),
+            },
         })
     }
 }

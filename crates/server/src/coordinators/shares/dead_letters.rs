@@ -124,15 +124,16 @@ async fn write(
     Ok(())
 }
 
-/// A setting of this broker, which may change while it runs.
-fn setting(node: &Node, image: &Image, name: &str) -> String {
-    let value = broker_key(name).and_then(|key| node.config_sources(image).broker(key).value);
+/// What the name of each dead letter topic must begin with.
+pub(crate) fn dead_letter_prefix(node: &Node, image: &Image) -> String {
+    let value = broker_key("errors.deadletterqueue.topic.name.prefix")
+        .and_then(|key| node.config_sources(image).broker(key).value);
     value.unwrap_or_default().trim().to_owned()
 }
 
 /// Whether share groups may use the topic.
 fn check(node: &Node, image: &Image, name: &str) -> Result<(), String> {
-    let prefix = setting(node, image, "errors.deadletterqueue.topic.name.prefix");
+    let prefix = dead_letter_prefix(node, image);
     if name.starts_with("__") || !name.starts_with(&prefix) {
         return Err(format!("the name of the topic {name} must start with `{prefix}`"));
     }
@@ -145,10 +146,7 @@ fn check(node: &Node, image: &Image, name: &str) -> Result<(), String> {
 
 /// Creates the topic if the broker may. Returns why the letters cannot be written yet.
 async fn create(coordinators: &Arc<Coordinators>, name: &str) -> String {
-    let image = coordinators.node.image();
-    let may_create =
-        setting(&coordinators.node, &image, "errors.deadletterqueue.auto.create.topics.enable");
-    if !may_create.eq_ignore_ascii_case("true") {
+    if !coordinators.node.dynamic().creates_dead_letter_topics {
         return format!("the topic {name} does not exist; create it with {ENABLE}=true");
     }
     let enable = CreatableTopicConfig { name: ENABLE.to_owned(), value: Some("true".to_owned()) };

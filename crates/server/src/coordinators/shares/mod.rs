@@ -1,7 +1,7 @@
 //! Share groups on this broker (KIP-932): the share coordinators that it hosts, and the partitions
 //! that it leads as share groups read them.
 
-mod dead_letters;
+pub(crate) mod dead_letters;
 mod delayed;
 pub(crate) mod partition;
 pub(crate) mod partitions;

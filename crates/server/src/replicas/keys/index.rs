@@ -133,7 +133,7 @@ impl Known {
     }
 }
 
-fn is_enabled(replicas: &Replicas, topic: &str) -> bool {
+pub(crate) fn is_enabled(replicas: &Replicas, topic: &str) -> bool {
     let image = replicas.node.image();
     let key = topic_key("key.index.enable").expect("the key is in the table");
     let own = image.configs.of(&ConfigResource::topic(topic)).map(|own| &**own);

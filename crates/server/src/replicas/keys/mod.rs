@@ -3,7 +3,7 @@
 //! It holds a partition's lock only to plan and to swap in a segment. It never waits for a compaction or
 //! a move, but tries again.
 
-mod index;
+pub(crate) mod index;
 mod sweep;
 
 use std::collections::BTreeSet;

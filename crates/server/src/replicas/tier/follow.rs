@@ -96,8 +96,7 @@ async fn last_segment(tier: &Tier, leader: &Replica<'_>) -> Result<Segment, Tier
     let mut found: Vec<Segment> =
         metadata.catalog.lock().of(key).segments().filter(reaches).cloned().collect();
     found.sort_by_key(|segment| segment.end);
-    let skips = tier.setting(&tier.node.image(), "follower.fetch.last.tiered.offset.enable");
-    if skips.is_some_and(|it| it.trim().eq_ignore_ascii_case("true")) {
+    if tier.node.dynamic().remote.follower_skips_tier {
         found.reverse();
     }
     for segment in found {

@@ -40,7 +40,6 @@ use std::time::Duration;
 
 use kalda_bucket::BucketError;
 use kalda_env::LogLimit;
-use kalda_metadata::config::broker_key;
 use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, TopicImage};
 use kalda_model::TopicId;
 use kalda_partitions::HostedPartition;
@@ -180,13 +179,13 @@ impl Tier {
     }
 
     /// Applies the broker's settings, which may have changed.
-    pub(crate) fn on_settings(&self, image: &Image) {
+    pub(crate) fn on_settings(&self) {
         let now_ms = self.node.clock.monotonic_ms();
-        let rate = |name| self.number(image, name).filter(|rate| *rate < i64::MAX);
-        let copies =
-            [rate("remote.log.manager.copy.max.bytes.per.second"), self.settings.upload_rate];
+        let remote = self.node.dynamic().remote;
+        let rate = |rate| Some(rate).filter(|rate| *rate < i64::MAX);
+        let copies = [rate(remote.copy_rate_max), self.settings.upload_rate];
         self.copy_quota.set_rate(copies.into_iter().flatten().min(), now_ms);
-        self.fetch_quota.set_rate(rate("remote.log.manager.fetch.max.bytes.per.second"), now_ms);
+        self.fetch_quota.set_rate(rate(remote.fetch_rate_max), now_ms);
     }
 
     /// Logs why records cannot be read. Consumers repeat their requests, so the lines are limited.
@@ -198,24 +197,12 @@ impl Tier {
 
     /// How long a fetch waits for records from the store, even if the client allows less.
     pub(crate) fn fetch_wait(&self) -> Duration {
-        self.duration("remote.fetch.max.wait.ms")
+        self.node.dynamic().remote.fetch_wait
     }
 
     /// How long a lookup by timestamp may take, unless the client says it.
     fn lookup_timeout(&self) -> Duration {
-        self.duration("remote.list.offsets.request.timeout.ms")
-    }
-
-    fn duration(&self, name: &str) -> Duration {
-        Duration::from_millis(self.number(&self.node.image(), name).map_or(0, i64::unsigned_abs))
-    }
-
-    fn number(&self, image: &Image, name: &str) -> Option<i64> {
-        self.setting(image, name)?.trim().parse().ok()
-    }
-
-    fn setting(&self, image: &Image, name: &str) -> Option<String> {
-        self.node.config_sources(image).broker(broker_key(name)?).value
+        self.node.dynamic().remote.lookup_timeout
     }
 
     fn author(&self) -> Author {

@@ -73,7 +73,7 @@ impl Tier {
 /// Runs until the broker stops.
 pub(crate) async fn run(replicas: Arc<Replicas>) {
     let Some(tier) = &replicas.tier else { return replicas.report_unserved() };
-    tier.on_settings(&tier.node.image());
+    tier.on_settings();
     loop {
         probe(&replicas, tier);
         round(&replicas, tier);

@@ -24,6 +24,8 @@ pub(crate) struct Scheduled {
 
 /// The settings `backup.*`.
 #[derive(Clone, PartialEq, Eq)]
+// The URL can contain credentials.
+#[cfg_attr(test, derive(Debug))]
 pub(crate) struct BackupSettings {
     url: String,
     pub(crate) interval_ms: i64,
