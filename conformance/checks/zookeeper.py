@@ -98,9 +98,19 @@ class FromZookeeper:
         eventually(lambda: "Completed migration of metadata from ZooKeeper to KRaft" in self.quorum.output(), "the migration")
         self.kafka(self.broker, self.as_broker())
         eventually(self.read, "the lines")
+        self.refused_at_each_start(self.broker, self.as_broker())
+        self.refused_at_each_start(self.quorum, controller)
+        self.kafka(self.broker, self.as_broker())
         self.kafka(self.quorum, controller)
         eventually(lambda: "Completing the ZK migration" in self.quorum.output(), "the end of the migration")
         self.keeper.end()
+
+    def refused_at_each_start(self, node: Node, lines: list[str]) -> None:
+        node.end()
+        for _ in range(2):
+            done = subprocess.run([self.binary, "start", self.properties(node, lines)], capture_output=True, text=True, timeout=60)
+            expect(done.returncode == 1, f"it ended with exit code {done.returncode}")
+            expect_contains(done.stdout + done.stderr, "from ZooKeeper")
 
     def as_broker(self):
         return ["process.roles=broker", f"node.id={BROKER}", *self.of_broker, *self.common]

@@ -42,7 +42,11 @@ impl Home {
     }
 
     fn fail_with(&self, names: &[&str], settings: &[(&str, &str)]) -> Ended {
-        Broker::spawn(&self.dirs(names), &self.path("failed"), settings).wait()
+        let start = |log| Broker::spawn(&self.dirs(names), &self.path(log), settings).wait();
+        // A supervisor starts the broker again.
+        let (first, second) = (start("failed"), start("failed-again"));
+        assert_eq!(first.status, second.status, "{second:?}");
+        first
     }
 
     /// Creates a topic with ten records in directory `a`, and stops cleanly.

@@ -35,7 +35,11 @@ fn refusal(home: &Path, settings: &[(&str, &str)]) -> String {
     all.extend(settings);
     let all: Vec<_> = all.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
     let (config, _) = BrokerConfig::load(None, [], &all).unwrap();
-    Server::start(config).map(|_| ()).unwrap_err().to_string()
+    // A supervisor starts the node again.
+    let [first, second] =
+        [config.clone(), config].map(|it| Server::start(it).map(|_| ()).unwrap_err().to_string());
+    assert_eq!(first, second);
+    first
 }
 
 /// A cleanly closed directory with one partition of five records.
