@@ -2,6 +2,7 @@
 
 kcat writes and compares every record. The objects are listed through S3, without Kalda.
 """
+import os
 import pathlib
 import re
 import shlex
@@ -76,7 +77,10 @@ class Drills:
         servers = servers or self.cluster.bootstrap()
         real = {"kalda": self.cluster.binary, "localhost:9092": servers, "s3://backups/kalda": self.backups}
         words = [real.get(word, word) for word in shlex.split(line)]
-        return subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=mixed.TOOL_SECONDS_MAX)
+        environment = {**os.environ, "KALDA_BROKERS": servers}
+        return subprocess.run(
+            words, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=mixed.TOOL_SECONDS_MAX
+        )
 
     def tool(self, arguments: str) -> subprocess.CompletedProcess[str]:
         return self.run(f"kalda {arguments} --bootstrap-server localhost:9092")
@@ -204,10 +208,10 @@ class Drills:
         settings = [f"listeners=PLAINTEXT://127.0.0.1:{port}", self.store, *SETTINGS]
         mixed.kalda(other, other.binary, 9, self.directory, port, settings).start()
         try:
-            self.expect_refusal("Two clusters use one place", f"belongs to the cluster {mixed.CLUSTER_ID}", other.bootstrap())
+            self.expect_refusal("Two clusters use one store", f"belongs to the cluster {mixed.CLUSTER_ID}", other.bootstrap())
         finally:
             other.end()
-        self.follow("Two clusters use one place")
+        self.follow("Two clusters use one store")
         self.expect_records(records)
         self.expect_objects(objects)
 

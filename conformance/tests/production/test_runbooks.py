@@ -163,11 +163,11 @@ def test_cluster_has_started_from_an_old_snapshot(production: Production, applic
 
 
 @pytest.mark.full
-def test_two_clusters_use_one_place(production: Production, application: Application, before: State) -> None:
+def test_two_clusters_use_one_store(production: Production, application: Application, before: State) -> None:
     second = Production(production.site, "second", [f"rsm.config.storage.url={production.site.url(production.name)}"])
     with pytest.raises(AssertionError, match=f"belongs to the cluster {production.id}"):
-        follow(second, "Two clusters use one place")
-    follow(production, "Two clusters use one place")
+        follow(second, "Two clusters use one store")
+    follow(production, "Two clusters use one store")
     go_on(production, application, before)
 
 
