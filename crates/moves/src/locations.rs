@@ -82,8 +82,6 @@ impl fmt::Display for Use {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(path) => out.write_str(path),
-            // A bare path would only allow a broker to read files there.
-            Self::Store { url, login: None } if url.starts_with('/') => write!(out, "file://{url}"),
             Self::Store { url: target, login } | Self::Server { address: target, login } => {
                 login.iter().try_for_each(|file| write!(out, "{file}@"))?;
                 out.write_str(target)
@@ -161,12 +159,6 @@ fn target_of<'a>(entry: &'a str, login: Option<&str>) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_suggested_entry_allows_a_store_that_is_named_by_its_path() {
-        let wanted = Use::Store { url: "/mnt/backups".into(), login: None };
-        assert!(Allowed { entries: vec![wanted.to_string()], log_dirs: vec![] }.allows(&wanted));
-    }
 
     fn allowed() -> Allowed {
         let entries = [

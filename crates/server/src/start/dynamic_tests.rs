@@ -69,9 +69,10 @@ fn state(broker: &Broker) -> String {
     format!("{parts:?}")
 }
 
-fn other_value<'a>(key: &ConfigKey, path: &'a str) -> &'a str {
+fn other_value<'a>(key: &ConfigKey, url: &'a str) -> &'a str {
     let values: &[&str] = match (key.name, key.kind) {
-        (name, _) if name == "backup.url" || name.ends_with(".file") => &[path],
+        ("backup.url", _) => &[url],
+        (name, _) if name.ends_with(".file") => &[url.trim_start_matches("file://")],
         ("mirror.source.bootstrap.servers", _) => &["localhost:0"],
         ("mirror.source.registry.url", _) => &["http://localhost:0"],
         ("mirror.producer.ids", _) => &["0+2"],
@@ -91,8 +92,9 @@ async fn no_dynamic_setting_is_accepted_without_an_effect() {
     let (data, store) = (home.path().join("data"), tempfile::tempdir().unwrap());
     let url = format!("file://{}", store.path().display());
     let [backups, path] = ["backups", "other"].map(|it| home.path().join(it).display().to_string());
+    let [backups, other] = [&backups, &path].map(|it| format!("file://{it}"));
     let allowed = format!(
-        "file://{path},{path}@{backups},{path}@127.0.0.1:0,127.0.0.1:0,localhost:0,http://localhost:0"
+        "{other},{path}@{backups},{path}@127.0.0.1:0,127.0.0.1:0,localhost:0,http://localhost:0"
     );
     let settings = [
         ("allowed.locations", &*allowed),
@@ -132,7 +134,7 @@ async fn no_dynamic_setting_is_accepted_without_an_effect() {
             admin.alter_configs(&resource, &mirror).await.unwrap();
         }
         let before = state(server.broker());
-        let altered = alter(AlterOp::Set, Some(other_value(key, &path))).await;
+        let altered = alter(AlterOp::Set, Some(other_value(key, &other))).await;
         match only_at_start(key.name) {
             Some(OnlyAtStart::Refused) => {
                 assert!(altered.unwrap_err().to_string().contains("restart"))
