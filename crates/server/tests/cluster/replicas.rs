@@ -428,6 +428,10 @@ fn a_reassigned_partition_is_copied_before_the_old_replica_is_deleted() {
     await_some("the former replica to delete its log", || {
         (!cluster.has_log(2, "t-0")).then_some(())
     });
-    let refused = read_near(&mut cluster.client(2), "t", 0, "nowhere");
+    // While the deletion waits for the disk, the broker asks its clients to retry.
+    let refused = await_some("the end of the deletion", || {
+        let found = read_near(&mut cluster.client(2), "t", 0, "nowhere");
+        (found.error_code != ErrorCode::KafkaStorageError.code()).then_some(found)
+    });
     assert_eq!(refused.error_code, ErrorCode::NotLeaderOrFollower.code());
 }
