@@ -2,6 +2,7 @@
 //! one without effect.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use kalda_client::Client;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
@@ -67,6 +68,22 @@ fn state(broker: &Broker) -> String {
         &node.directories[0].is_cordoned(),
     ];
     format!("{parts:?}")
+}
+
+/// The tier copies its rates into its quotas after the broker has published them.
+async fn await_tier_quota(broker: &Broker, setting: &str) {
+    let tier = broker.replicas.tier.as_ref().unwrap();
+    let quota = match setting {
+        "remote.log.manager.copy.max.bytes.per.second" => &tier.copy_quota,
+        "remote.log.manager.fetch.max.bytes.per.second" => &tier.fetch_quota,
+        _ => return,
+    };
+    let limited = async {
+        while !quota.is_limited() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(10), limited).await.expect(setting);
 }
 
 fn other_value<'a>(key: &ConfigKey, url: &'a str) -> &'a str {
@@ -144,6 +161,7 @@ async fn no_dynamic_setting_is_accepted_without_an_effect() {
             None if is_store_key(key) || key.name.starts_with("listener") => {}
             None => {
                 altered.expect(key.name);
+                await_tier_quota(server.broker(), key.name).await;
                 without_effect.extend((state(server.broker()) == before).then_some(key.name));
                 alter(AlterOp::Delete, None).await.expect(key.name);
             }

@@ -153,6 +153,7 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
     if dynamic != broker.node.dynamic() {
         Cleaner::start(&broker.replicas);
         Fetchers::on_settings(&broker.replicas);
+        broker.replicas.tier.iter().for_each(|tier| tier.on_settings());
     }
     let has_resumed = |id: &BrokerId| before.is_suspended(*id) && !image.is_suspended(*id);
     if before.avoided_disks() != image.avoided_disks() || image.brokers.keys().any(has_resumed) {
@@ -222,7 +223,6 @@ fn apply_settings(broker: &Arc<Broker>, image: &Image, changes: &Changes) {
         changes.configs.iter().filter(|it| it.kind == ResourceType::Broker).peekable();
     if of_brokers.peek().is_some() {
         broker.replicas.replication_quotas.on_settings(&broker.replicas.node, image);
-        broker.replicas.tier.iter().for_each(|tier| tier.on_settings());
     }
     let topics: Vec<_> = if of_brokers.any(|it| *it != BalanceNote::resource()) {
         cordoned::on_settings(&broker.cluster, image);

@@ -94,8 +94,8 @@ pub(crate) struct Tier {
     pub(crate) diskless: Diskless,
     copies: Semaphore,
     removals: Semaphore,
-    copy_quota: SharedQuota,
-    fetch_quota: SharedQuota,
+    pub(crate) copy_quota: SharedQuota,
+    pub(crate) fetch_quota: SharedQuota,
     damage_lines: LogLimit,
     /// Starts a round before its time.
     due: Notify,
