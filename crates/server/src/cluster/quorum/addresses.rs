@@ -46,8 +46,13 @@ impl Addresses {
         if let Some(configured) = self.config.voters.get(&node) {
             return Some(configured.clone());
         }
-        let recorded = || voters.voter(node).and_then(|voter| self.endpoint(voter));
-        self.learned.get(&node).cloned().or_else(recorded)
+        let voter = voters.voter(node);
+        // Other nodes name the address of the listener that they use, which may have another protocol.
+        let is_new = |learned: &&HostPort| {
+            let mut recorded = voter.iter().flat_map(|it| &it.endpoints);
+            !recorded.any(|it| it.host == learned.host && it.port == learned.port)
+        };
+        self.learned.get(&node).filter(is_new).cloned().or_else(|| self.endpoint(voter?))
     }
 
     fn endpoint(&self, voter: &Voter) -> Option<HostPort> {

@@ -36,7 +36,9 @@ pub(crate) async fn handle(
     }
     let Some(request) = request else { return failed(ErrorCode::InvalidRequest) };
     let names = &cluster.node.config.quorum.listener_names;
-    let named = leader_endpoints.iter().find(|it| names.contains(&it.name.to_ascii_uppercase()));
+    let named = names
+        .iter()
+        .find_map(|name| leader_endpoints.iter().find(|it| it.name.eq_ignore_ascii_case(name)));
     if let Some(endpoint) = named.or(leader_endpoints.first())
         && let Request::BeginQuorumEpoch { leader, .. } | Request::EndQuorumEpoch { leader, .. } =
             &request
