@@ -254,6 +254,17 @@ impl Quorum {
         self.log.voters().contains(&self.local)
     }
 
+    /// Whether it follows a leader that has not accepted a fetch yet, or no longer does.
+    #[must_use]
+    pub fn awaits_leader(&self) -> bool {
+        matches!(&self.role, Role::Follower(following) if !following.has_fetched)
+    }
+
+    /// Changes [`QuorumSettings::auto_join`].
+    pub fn set_auto_join(&mut self, auto_join: bool) {
+        self.settings.auto_join = auto_join;
+    }
+
     fn on_request(&mut self, id: RequestId, request: Request, at: Moment<'_>) {
         match request {
             Request::Vote(vote) => self.on_vote(id, &vote, at),

@@ -99,3 +99,12 @@ fn a_node_with_a_new_disk_joins_as_soon_as_its_old_one_is_removed() {
     let sent = one.take_sent();
     assert!(matches!(sent[..], [(_, _, Request::AddVoter { .. })]), "{sent:?}");
 }
+
+#[test]
+fn a_follower_awaits_its_leader_until_a_fetch_succeeds() {
+    let mut one = One::new(3, voters(3));
+    one.request(begin(1, 3, 4));
+    assert!(one.quorum.awaits_leader());
+    one.respond(1, 4, Some(1), ResponseBody::Fetch(FetchResponse::default()));
+    assert!(!one.quorum.awaits_leader());
+}

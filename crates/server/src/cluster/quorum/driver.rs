@@ -303,6 +303,7 @@ impl QuorumLoop {
             }
         }
         self.cluster.node.set_kraft_version(self.quorum.log().kraft_version());
+        self.quorum.set_auto_join(self.wants_to_vote());
         self.cluster.active_controller.set(self.active_controller());
         if let Some(node) = self.quorum.objector().filter(|_| !self.has_warned_of_objection) {
             self.has_warned_of_objection = true;
@@ -316,6 +317,14 @@ impl QuorumLoop {
                 "the metadata directory of this controller was empty, but others are not: it does not vote until it has followed a leader or received responses from all of controller.quorum.voters. Start the other controllers"
             );
         }
+    }
+
+    /// A decommissioned node must not undo its removal from the voters.
+    fn wants_to_vote(&self) -> bool {
+        let node = &self.cluster.node;
+        node.config.settings.quorum.auto_join
+            && node.config.roles.controller
+            && !self.loader.image().is_decommissioned(node.id)
     }
 
     fn active_controller(&self) -> peer::Active {
@@ -531,6 +540,8 @@ impl QuorumLoop {
         Description {
             leader: self.quorum.leader(),
             is_leader: self.quorum.role() == RoleName::Leader,
+            awaits_leader: self.quorum.awaits_leader(),
+            is_joining: self.wants_to_vote() && !self.quorum.is_voter(),
             role: self.quorum.role(),
             log_end: self.quorum.log().end_offset(),
             epoch: self.quorum.epoch(),

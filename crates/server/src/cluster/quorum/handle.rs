@@ -83,6 +83,10 @@ pub(crate) struct QuorumResponse {
 pub(crate) struct Description {
     pub(crate) leader: Option<BrokerId>,
     pub(crate) is_leader: bool,
+    /// Whether the leader does not accept the fetches of this node.
+    pub(crate) awaits_leader: bool,
+    /// Whether this node has yet to become a voter.
+    pub(crate) is_joining: bool,
     pub(crate) role: RoleName,
     pub(crate) log_end: Offset,
     pub(crate) epoch: LeaderEpoch,

@@ -53,6 +53,17 @@ pub(crate) fn obstacles(broker: &Broker) -> Vec<String> {
     obstacles
 }
 
+/// Why this node does not do its part in the quorum. To know of a leader is not enough.
+pub(crate) async fn outside_quorum(broker: &Broker) -> Option<String> {
+    let why = match tokio::time::timeout(RESPONSIVE, broker.cluster.quorum.describe()).await {
+        Ok(Some(own)) if own.awaits_leader => "the active controller sends this node no metadata",
+        Ok(Some(own)) if own.is_joining => "this controller is not a voter yet",
+        Ok(_) => return None,
+        Err(_) => "the event loop does not respond",
+    };
+    Some(why.to_owned())
+}
+
 /// The replicas of this broker that are not in sync. While there are any, another broker should not
 /// be restarted. New replicas of a reassignment do not count.
 pub(crate) fn behind(broker: &Broker) -> Option<String> {

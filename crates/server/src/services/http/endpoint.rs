@@ -170,6 +170,7 @@ async fn respond<B>(pages: &Pages, request: &Request<B>) -> Response<String> {
             let mut reasons = health::obstacles(&pages.broker);
             if request.uri().query() == Some("replicas=in-sync") {
                 reasons.extend(health::behind(&pages.broker));
+                reasons.extend(health::outside_quorum(&pages.broker).await);
             }
             state(&reasons)
         }
