@@ -3,6 +3,7 @@
 //! It connects as clients do, to the address that each broker advertises. It changes nothing.
 
 mod data;
+mod listeners;
 mod losses;
 mod machine;
 mod nodes;
@@ -142,6 +143,7 @@ async fn examine(
         }
     };
     notes.extend(data::diskless_note(&admin, &state, target).await);
+    notes.extend(listeners::note(&admin, &state).await);
     let brokers = admin.api_versions().await;
     let clocks = nodes::clocks(&admin, &state).await;
     let mut checked = vec![

@@ -94,7 +94,7 @@ fn address(broker: &BrokerVersions, bootstrap: &str, now_ms: i64) -> Vec<Finding
             findings.push(Finding::new(
                 format!("The certificate of broker {id} {when}."),
                 format!(
-                    "Replace the file ssl.keystore.location of broker {id}; it needs no restart"
+                    "Replace the file ssl.keystore.location of broker {id}; it needs no restart. A certificate in ssl.keystore.certificate.chain needs one"
                 ),
             ));
         }
@@ -102,7 +102,7 @@ fn address(broker: &BrokerVersions, bootstrap: &str, now_ms: i64) -> Vec<Finding
     findings
 }
 
-fn is_local(host: &str) -> bool {
+pub(super) fn is_local(host: &str) -> bool {
     let host = host.trim_start_matches('[');
     host.starts_with("localhost") || host.starts_with("127.") || host.starts_with("::1")
 }

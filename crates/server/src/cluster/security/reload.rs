@@ -16,7 +16,7 @@ use kalda_metadata::config::listener_store_key;
 use kalda_security::tls::{OwnCertificate, files};
 
 use super::listener::tls_config;
-use super::warnings::{check_certificates, warn_of_rights};
+use super::warnings::{check_certificates, warn_of_open_listeners, warn_of_rights};
 use super::{ListenerSecurity, ListenerSettings, PeerSecurity};
 use crate::cluster::BoundListener;
 use crate::cluster::Cluster;
@@ -43,6 +43,7 @@ struct Seen {
 /// Replaces the certificates of all listeners and of this node's own connections after a change, until
 /// the node stops.
 pub(crate) async fn run(cluster: Arc<Cluster>) {
+    warn_of_open_listeners(&cluster);
     if with_tls(&cluster).next().is_none() {
         warn_of_rights(&cluster);
         let mut changes = cluster.listeners.changes.subscribe();

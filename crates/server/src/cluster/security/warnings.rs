@@ -32,6 +32,23 @@ pub(super) fn check_certificates(cluster: &Cluster, config: &BrokerConfig) {
     }
 }
 
+/// Warns of listeners through which the network can avoid the protection of the others.
+pub(super) fn warn_of_open_listeners(cluster: &Cluster) {
+    let (open, protected): (Vec<_>, Vec<_>) = cluster
+        .listeners
+        .iter()
+        .partition(|it| it.listener.protocol == SecurityProtocol::Plaintext);
+    let Some(protected) = protected.first() else { return };
+    for bound in open.iter().filter(|it| !it.address.ip().is_loopback()) {
+        tracing::warn!(
+            "listener {} needs neither a login nor TLS, unlike {}: protect it in listener.security.protocol.map, or keep clients away from port {}",
+            bound.listener.name,
+            protected.listener.name,
+            bound.address.port()
+        );
+    }
+}
+
 /// Warns if other nodes with the same settings will refuse the requests of this node.
 pub(super) fn warn_of_rights(cluster: &Cluster) {
     let config = &cluster.node.config;
