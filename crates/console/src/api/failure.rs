@@ -19,6 +19,12 @@ impl Failure {
         Self { status: StatusCode::UNAUTHORIZED, text: "log in first".to_owned() }
     }
 
+    /// The browser has a session that this node does not have.
+    pub(super) fn unknown_session() -> Self {
+        let text = "log in first: the session has ended, or belongs to another node. A load balancer must keep each browser at one node";
+        Self { text: text.to_owned(), ..Self::login() }
+    }
+
     /// The request is invalid.
     pub(crate) fn input(text: String) -> Self {
         Self { status: StatusCode::BAD_REQUEST, text }

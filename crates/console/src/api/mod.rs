@@ -94,7 +94,10 @@ where
     if let Some(response) = session::respond(console, &head, &path, &body).await? {
         return Ok(response);
     }
-    let account = account.ok_or_else(Failure::login)?;
+    let account = account.ok_or_else(|| match session::token(&head.headers) {
+        Some(_) => Failure::unknown_session(),
+        None => Failure::login(),
+    })?;
     let parameters = Parameters::parse(head.uri.query().unwrap_or_default());
     let call = Call { console, account, parameters, body };
     let value = match (head.method, path.as_slice()) {
