@@ -126,6 +126,20 @@ pub async fn post_large(
     send(net, url, tls, large(head, authorization), json).await
 }
 
+/// Sends any request, for a response like that of [`get_large`]. `head` has its method and headers.
+///
+/// # Errors
+/// As [`get`].
+pub async fn request(
+    net: &dyn Net,
+    url: &str,
+    tls: Option<&Arc<ClientConfig>>,
+    head: Builder,
+    body: String,
+) -> Result<String, HttpError> {
+    send(net, url, tls, large(head, None), body).await
+}
+
 fn large(head: Builder, authorization: Option<&str>) -> Builder {
     let head = head.extension(BytesMax(LARGE_BYTES_MAX));
     authorization.into_iter().fold(head, |head, it| head.header(AUTHORIZATION, it))

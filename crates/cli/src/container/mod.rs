@@ -2,8 +2,9 @@
 //!
 //! `start` runs a node with the settings of the environment variables and of a mounted file. `configure` writes the
 //! same settings to a file, because programs that extend images for Kafka expect one. `redpanda start`, `rpk`, `strimzi`
-//! and `kafka-ready` are commands of other images, and `pod-health` is one of the Helm chart.
+//! and `kafka-ready` are commands of other images, `chart` is that of the Helm chart, and `pod-health` that of earlier charts.
 
+mod chart;
 mod commands;
 mod host;
 mod mounted;
@@ -40,6 +41,7 @@ const TOOL: Commands = Commands {
 /// Runs all commands that do not start a node.
 pub(crate) fn run(call: &Call) -> Outcome {
     match call.args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
+        Some(("chart", rest)) => return chart::run(rest),
         Some(("kafka-ready", rest)) => return ready::run(rest),
         Some(("pod-health", rest)) => return pod_health::run(rest),
         Some(("rpk", rest)) => return redpanda::rpk::run(rest),

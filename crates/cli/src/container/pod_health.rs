@@ -1,4 +1,4 @@
-//! `pod-health`: the check of the Helm chart before an upgrade. It requests the readiness of each running node, which
+//! `pod-health`: the check of earlier Helm charts before an upgrade. It requests the readiness of each running node, which
 //! needs no login, and so works with any settings of the old release and of the new one.
 
 use std::io;
