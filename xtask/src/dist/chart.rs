@@ -9,7 +9,7 @@ use super::kit::{Kit, at, run};
 /// Packs the chart.
 pub(super) fn build(kit: &Kit) -> Result<Vec<PathBuf>, String> {
     let work = kit.empty_folder("chart")?;
-    run(Command::new("cp").arg("-r").arg(kit.root.join("packaging/helm/kalda")).arg(&work))?;
+    run(Command::new("cp").arg("-rL").arg(kit.root.join("packaging/helm/kalda")).arg(&work))?;
     let description = work.join("kalda/Chart.yaml");
     let text = fs::read_to_string(&description).map_err(|error| at(&description, &error))?;
     let text = text.replace("0.0.0", &kit.version);

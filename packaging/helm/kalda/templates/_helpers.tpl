@@ -65,6 +65,7 @@ annotations:
 {{- define "kalda.hook" -}}
 helm.sh/hook: {{ . }}
 helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+helm.sh/hook-output-log-policy: hook-failed
 {{- end -}}
 
 {{/* `metadata` of a job's pod, which no service selects. Takes [root, component]. */}}
@@ -72,19 +73,16 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- $root := index . 0 -}}
 {{- $labels := dict "app.kubernetes.io/instance" $root.Release.Name "app.kubernetes.io/component" (index . 1) -}}
 {{- /* With a sidecar, a job does not end. */ -}}
-{{- if eq (index . 1) "health" -}}{{- $_ := set $labels "sidecar.istio.io/inject" "false" -}}{{- end -}}
+{{- if ne (index . 1) "topics" -}}{{- $_ := set $labels "sidecar.istio.io/inject" "false" -}}{{- end -}}
 labels:
   {{- merge $labels ($root.Values.commonLabels | default dict) | toYaml | nindent 2 }}
 {{- end -}}
 
 {{/* What the pods of jobs share. They run where controllers can. */}}
 {{- define "kalda.jobPod" -}}
-automountServiceAccountToken: false
 enableServiceLinks: false
 {{- include "kalda.pullSecrets" . }}
-{{- with .Values.podSecurityContext }}
-securityContext: {{ toJson . }}
-{{- end }}
+securityContext: {{ include "kalda.securityContext" (list . "controller" "podSecurityContext") }}
 {{- with .Values.controller.nodeSelector }}
 nodeSelector: {{ toJson . }}
 {{- end }}
@@ -93,18 +91,42 @@ tolerations: {{ toJson . }}
 {{- end }}
 {{- end -}}
 
+{{/* Takes [root, role, name of the value]. */}}
+{{- define "kalda.securityContext" -}}
+{{- $values := (index . 0).Values -}}
+{{- $context := mergeOverwrite (index $values (last .) | default dict | deepCopy) (index $values (index . 1) (last .) | default dict) -}}
+{{- ternary (omit $context "enabled") dict (dig "enabled" true $context) | toJson -}}
+{{- end -}}
+
+{{/* What all containers share. Takes [root, role, resources]. */}}
+{{- define "kalda.container" -}}
+{{- $root := index . 0 -}}
+image: {{ include "kalda.image" $root }}
+imagePullPolicy: {{ $root.Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+resources: {{ last . | default dict | toJson }}
+securityContext: {{ include "kalda.securityContext" (list $root (index . 1) "containerSecurityContext") }}
+{{- end -}}
+
+{{- define "kalda.jobContainer" -}}
+{{ include "kalda.container" (list . "controller" .Values.jobs.resources) }}
+volumeMounts:
+  {{- include "kalda.adminMounts" . | nindent 2 }}
+{{- end -}}
+
 {{- define "kalda.pullSecrets" -}}
-{{- with .Values.image.pullSecrets }}
+{{- with concat .Values.global.imagePullSecrets .Values.image.pullSecrets }}
 imagePullSecrets:
   {{- range . }}
-  - name: {{ . }}
+  - name: {{ if kindIs "map" . }}{{ .name }}{{ else }}{{ . }}{{ end }}
   {{- end }}
 {{- end }}
 {{- end -}}
 
 {{- define "kalda.image" -}}
 {{- $image := .Values.image -}}
-{{- with $image.registry }}{{ . }}/{{ end }}{{ $image.repository }}:{{ default .Chart.AppVersion $image.tag }}
+{{- with default .Values.global.imageRegistry $image.registry }}{{ . }}/{{ end }}{{ $image.repository }}
+{{- if $image.digest }}@{{ $image.digest }}{{ else }}:{{ default .Chart.AppVersion $image.tag }}{{ end }}
 {{- end -}}
 
 {{- define "kalda.serviceAccount" -}}
@@ -126,11 +148,14 @@ imagePullSecrets:
 {{- define "kalda.has" -}}
 {{- $root := index . 0 -}}
 {{- $layer := index . 1 -}}
-{{- $listeners := list "client" "controller" "interbroker" -}}
-{{- if $root.Values.externalAccess.enabled -}}{{- $listeners = append $listeners "external" -}}{{- end -}}
-{{- range $listeners -}}
-{{- if contains $layer (index $root.Values.listeners . "protocol" | upper) -}}yes{{- end -}}
+{{- range $root.kalda.listeners -}}{{- if contains $layer .protocol -}}yes{{- end -}}{{- end -}}
 {{- end -}}
+
+{{/* The names of the Service whose name has this end, separated by commas. Takes [root, end]. */}}
+{{- define "kalda.serviceNames" -}}
+{{- $root := index . 0 -}}
+{{- $name := print (include "kalda.fullname" $root) (index . 1) -}}
+{{- printf "%[1]s,%[1]s.%[2]s,%[1]s.%[2]s.svc,%[1]s.%[2]s.svc.%[3]s" $name $root.Release.Namespace $root.Values.clusterDomain -}}
 {{- end -}}
 
 {{/* The Secret with the passwords, and that with the certificates. */}}
@@ -150,9 +175,10 @@ imagePullSecrets:
 {{/* The names and addresses in a generated certificate, separated by commas. */}}
 {{- define "kalda.certificateNames" -}}
 {{- $name := include "kalda.fullname" . -}}
-{{- $service := printf "%s.%s" $name .Release.Namespace -}}
 {{- $host := printf "%s-headless.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain -}}
-{{- $names := list (printf "*.%s" $host) $host $name $service (printf "%s.svc" $service) (printf "%s.svc.%s" $service .Values.clusterDomain) "localhost" -}}
+{{- $names := list (printf "*.%s" $host) $host (include "kalda.serviceNames" (list . "")) "localhost" -}}
+{{- range .kalda.web -}}{{- $names = append $names (include "kalda.serviceNames" (list $ (print "-" .name))) -}}{{- end -}}
+{{- $names = concat $names .Values.console.hosts -}}
 {{- range $role := list "controller" "broker" -}}
 {{- $external := (index $.Values.externalAccess $role).service -}}
 {{- $names = concat $names $external.loadBalancerNames $external.loadBalancerIPs (list $external.domain) -}}
@@ -160,35 +186,31 @@ imagePullSecrets:
 {{- concat $names (.Values.tls.autoGenerated.altNames | default list) | compact | uniq | join "," -}}
 {{- end -}}
 
-{{/* Volumes and mounts of nodes and tools with the Secrets that they need. */}}
-{{- define "kalda.secretVolumes" -}}
-{{- if include "kalda.has" (list . "SASL") }}
+{{/* The volumes with the settings and the Secrets. Takes [root, "settings" or "plan"]. A plan precedes its Secrets. */}}
+{{- define "kalda.volumes" -}}
+{{- $root := index . 0 -}}
+{{- $isOptional := eq (index . 1) "plan" -}}
+- name: settings
+  configMap: { name: {{ include "kalda.fullname" $root }}-{{ index . 1 }} }
+{{- if include "kalda.has" (list $root "SASL") }}
 - name: passwords
-  secret: { secretName: {{ include "kalda.passwords" . }}, defaultMode: 0440 }
+  secret: { secretName: {{ include "kalda.passwords" $root }}, defaultMode: 0440, optional: {{ $isOptional }} }
 {{- end }}
-{{- if include "kalda.has" (list . "SSL") }}
+{{- if include "kalda.has" (list $root "SSL") }}
 - name: tls
-  secret: { secretName: {{ include "kalda.certificates" . }}, defaultMode: 0440 }
+  secret: { secretName: {{ include "kalda.certificates" $root }}, defaultMode: 0440, optional: {{ $isOptional }} }
 {{- end }}
 {{- end -}}
-{{- define "kalda.secretMounts" -}}
+
+{{/* What a tool needs to connect as a node does. */}}
+{{- define "kalda.adminMounts" -}}
+- { name: settings, mountPath: /etc/kalda/admin.properties, subPath: admin.conf, readOnly: true }
 {{- if include "kalda.has" (list . "SASL") }}
 - { name: passwords, mountPath: /etc/kalda/passwords, readOnly: true }
 {{- end }}
 {{- if include "kalda.has" (list . "SSL") }}
 - { name: tls, mountPath: /etc/kalda/tls, readOnly: true }
 {{- end }}
-{{- end -}}
-
-{{/* The SCRAM mechanisms of clients, separated by commas. Empty if there are none. */}}
-{{- define "kalda.scram" -}}
-{{- $found := list -}}
-{{- if include "kalda.has" (list . "SASL") -}}
-{{- range .Values.sasl.enabledMechanisms | upper | nospace | splitList "," -}}
-{{- if hasPrefix "SCRAM-" . -}}{{- $found = append $found . -}}{{- end -}}
-{{- end -}}
-{{- end -}}
-{{- join "," $found -}}
 {{- end -}}
 
 {{/* Variables that the settings of a node refer to. */}}
@@ -200,6 +222,15 @@ imagePullSecrets:
 - name: KALDA_KEEP_CLUSTER_ID
   value: "true"
 {{- end }}
+{{- /* The first upgrade that changes the number of controllers adds these keys. */}}
+{{- range $variable, $key := dict "VOTERS" "static-voters" "AUTO_JOIN_ENABLE" "auto-join" }}
+- name: KAFKA_CONTROLLER_QUORUM_{{ $variable }}
+  valueFrom: { secretKeyRef: { name: {{ include "kalda.fullname" $ }}-cluster, key: {{ $key }}, optional: true } }
+{{- end }}
+{{- with .Values.console.oidc.existingSecret }}
+- name: KAFKA_CONSOLE_OIDC_CLIENT_SECRET
+  valueFrom: { secretKeyRef: { name: {{ . }}, key: client-secret } }
+{{- end }}
 - name: POD_NAME
   valueFrom: { fieldRef: { fieldPath: metadata.name } }
 - name: HOST_IP
@@ -210,9 +241,26 @@ imagePullSecrets:
 {{- end }}
 {{- end -}}
 
-{{/* The data, the settings and the Secrets of a node. */}}
-{{- define "kalda.nodeMounts" -}}
-- { name: data, mountPath: /var/lib/kalda }
-- { name: settings, mountPath: /etc/kalda/server.properties, subPathExpr: $(POD_NAME).properties, readOnly: true }
-{{- include "kalda.secretMounts" . }}
+{{/* `affinity` of a node. Takes [root, values of its kind]. */}}
+{{- define "kalda.affinity" -}}
+{{- $group := index . 1 -}}
+{{- with $group.podAntiAffinityPreset }}
+podAntiAffinity:
+  {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "kalda.selector" (first $) | fromYaml)) }}
+  {{- if eq . "hard" }}
+  requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $term }}]
+  {{- else }}
+  preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 1, podAffinityTerm: {{ toJson $term }} }]
+  {{- end }}
+{{- end }}
+{{- $preset := $group.nodeAffinityPreset }}
+{{- with $preset.type }}
+nodeAffinity:
+  {{- $term := dict "matchExpressions" (list (dict "key" $preset.key "operator" "In" "values" $preset.values)) }}
+  {{- if eq . "hard" }}
+  requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{{ toJson $term }}] }
+  {{- else }}
+  preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 1, preference: {{ toJson $term }} }]
+  {{- end }}
+{{- end }}
 {{- end -}}

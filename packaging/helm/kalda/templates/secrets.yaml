@@ -1,13 +1,10 @@
+{{- include "kalda.prepare" . }}
 {{- /* What was generated before stays: in an upgrade, and in a new installation on the old disks. */}}
 {{- $name := include "kalda.fullname" . }}
 {{- $namespace := .Release.Namespace }}
 {{- $keep := dict "helm.sh/resource-policy" "keep" }}
-{{- /* A list is never empty if Helm talks to Kubernetes. Argo CD only runs `helm template`:
-https://argo-cd.readthedocs.io/en/stable/user-guide/helm/#random-data */}}
-{{- $remembers := not (empty (lookup "v1" "Secret" $namespace "")) }}
-{{- $isArgo := and (not $remembers) (or (.Capabilities.APIVersions.Has "argoproj.io/v1alpha1/Application") (.Capabilities.APIVersions.Has "argoproj.io/v1alpha1")) }}
 {{- $cluster := (lookup "v1" "Secret" $namespace (printf "%s-cluster" $name)).data | default dict }}
-{{- $seed := ternary (randAlphaNum 32) (printf "%s/%s/%s" .Values.clusterDomain $namespace $name) $remembers }}
+{{- $seed := ternary (randAlphaNum 32) (printf "%s/%s/%s" .Values.clusterDomain $namespace $name) .kalda.remembers }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -17,46 +14,17 @@ data:
   {{- $id := printf "%sA" (sha256sum $seed | trunc 21) }}
   id: {{ default (default ($id | b64enc) $cluster.id) (.Values.clusterId | b64enc) }}
 {{- if and (include "kalda.has" (list . "SASL")) (not .Values.sasl.existingSecret) }}
-{{- $sasl := .Values.sasl }}
-{{- $known := (lookup "v1" "Secret" $namespace (include "kalda.passwords" .)).data | default dict }}
-{{- $given := splitList "," $sasl.client.passwords }}
-{{- if and $sasl.client.passwords (ne (len $given) (len $sasl.client.users)) }}
-{{- fail "sasl.client.passwords: name as many as there are users, separated by commas" }}
-{{- end }}
-{{- $data := dict }}
-{{- $all := list }}
-{{- $accounts := list }}
-{{- range $listener, $key := dict "interbroker" "inter-broker-password" "controller" "controller-password" }}
-{{- $isUsed := contains "SASL" (index $.Values.listeners $listener "protocol" | upper) }}
-{{- $password := index $sasl $listener "password" }}
-{{- /* A random password that no listener uses would only make two renderings differ. */}}
-{{- if or $isUsed $password (hasKey $known $key) }}{{ $accounts = append $accounts (list $key $password) }}{{ end }}
-{{- end }}
-{{- range $number, $user := $sasl.client.users }}
-{{- $password := "" }}
-{{- if $sasl.client.passwords }}{{ $password = index $given $number }}{{ end }}
-{{- $accounts = append $accounts (list $user $password) }}
-{{- end }}
-{{- range $accounts }}
-{{- if and $isArgo (not (last .)) }}
-{{- fail (printf "Argo CD would replace the generated password %s in each sync: set all passwords under sasl, or name a Secret of your own in sasl.existingSecret. For a running cluster, that is a copy of the Secret %s" (first .) (include "kalda.passwords" $)) }}
-{{- end }}
-{{- $_ := set $data (first .) (default (default (randAlphaNum 24 | b64enc) (index $known (first .))) (last . | b64enc)) }}
-{{- end }}
-{{- range $sasl.client.users }}{{ $all = append $all (index $data . | b64dec) }}{{ end }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
   {{- include "kalda.metadata" (list . (include "kalda.passwords" .) $keep) | nindent 2 }}
 data:
-  {{- toYaml $data | nindent 2 }}
-  # The same, as Bitnami's chart has them.
-  client-passwords: {{ join "," $all | b64enc }}
+  {{- toYaml .kalda.passwords | nindent 2 }}
 {{- end }}
 {{- if and (include "kalda.has" (list . "SSL")) (not .Values.tls.existingSecret) }}
 {{- $secret := lookup "v1" "Secret" $namespace (include "kalda.certificates" .) }}
-{{- if $isArgo }}
+{{- if .kalda.isArgo }}
 {{- fail (printf "Argo CD would replace the generated certificate in each sync: name a Secret of your own in tls.existingSecret. For a running cluster, that is a copy of the Secret %s" (include "kalda.certificates" .)) }}
 {{- end }}
 {{- $known := $secret.data }}

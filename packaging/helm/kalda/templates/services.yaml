@@ -1,5 +1,8 @@
+{{- include "kalda.prepare" . }}
 {{- $name := include "kalda.fullname" . }}
 {{- $root := . }}
+{{- $brokers := include "kalda.selector" . | fromYaml }}
+{{- if .Values.controller.controllerOnly }}{{ $_ := set $brokers "app.kubernetes.io/component" "broker" }}{{ end }}
 # For clients: any broker that is ready.
 apiVersion: v1
 kind: Service
@@ -10,13 +13,37 @@ spec:
   {{- with include "kalda.sourceRanges" .Values.service }}
   {{ . }}
   {{- end }}
-  selector:
-    {{- include "kalda.selector" . | nindent 4 }}
-    {{- if .Values.controller.controllerOnly }}
-    app.kubernetes.io/component: broker
-    {{- end }}
+  selector: {{ toJson $brokers }}
   ports:
+    {{- $client := .Values.listeners.client }}
+    {{- $previous := .Values.listeners.previous.client }}
+    {{- if has $previous .kalda.listeners }}
+    {{- if eq (int $previous.servicePort) (int .Values.service.ports.client) }}
+    {{- fail "service.ports.client: the previous listener has this port. Choose another one" }}
+    {{- end }}
+    {{- /* By number, because old and new pods give the name to different ports. */}}
+    - { name: tcp-client, port: {{ .Values.service.ports.client }}, targetPort: {{ $client.containerPort }} }
+    - { name: tcp-previous, port: {{ $previous.servicePort }}, targetPort: {{ $previous.containerPort }} }
+    {{- else }}
     - { name: tcp-client, port: {{ .Values.service.ports.client }}, targetPort: client }
+    {{- end }}
+{{- range .kalda.web }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "kalda.metadata" (list $root (printf "%s-%s" $name .name) .service.annotations) | nindent 2 }}
+spec:
+  type: {{ .service.type }}
+  {{- with include "kalda.sourceRanges" .service }}
+  {{ . }}
+  {{- end }}
+  # A login of the console and a consumer of the HTTP API exist on one node.
+  sessionAffinity: ClientIP
+  selector: {{ toJson $brokers }}
+  ports:
+    - { name: {{ .scheme }}, port: {{ .service.port }}, targetPort: {{ .port }} }
+{{- end }}
 ---
 # For the names of the pods, also while they start.
 apiVersion: v1

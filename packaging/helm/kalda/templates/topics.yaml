@@ -1,12 +1,13 @@
+{{- include "kalda.prepare" . }}
 {{- if and .Values.provisioning.enabled .Values.provisioning.topics }}
 {{- $root := . }}
 {{- $name := include "kalda.fullname" . }}
-{{- $options := list "--bootstrap-server" (include "kalda.bootstrap" .) "--command-config" "/etc/kalda/client.properties" }}
-{{- $mounts := print "- { name: settings, mountPath: /etc/kalda/client.properties, subPath: client.properties, readOnly: true }" (include "kalda.secretMounts" .) }}
+{{- $options := list "--bootstrap-server" (include "kalda.adminServers" .) "--command-config" "/etc/kalda/admin.properties" }}
+{{- $hook := set (include "kalda.hook" "post-install,post-upgrade" | fromYaml) "helm.sh/hook-weight" "1" }}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "kalda.metadata" (list . (printf "%s-topics" $name) (include "kalda.hook" "post-install,post-upgrade" | fromYaml)) | nindent 2 }}
+  {{- include "kalda.metadata" (list . (printf "%s-topics" $name) $hook) | nindent 2 }}
 spec:
   backoffLimit: 10
   template:
@@ -15,6 +16,7 @@ spec:
     spec:
       restartPolicy: OnFailure
       serviceAccountName: {{ include "kalda.serviceAccount" . }}
+      automountServiceAccountToken: false
       {{- include "kalda.jobPod" . | nindent 6 }}
       # One after the other.
       initContainers:
@@ -29,32 +31,18 @@ spec:
         {{- $configs = append $configs (printf "%s=[%s]" $key (include "kalda.text" $value)) }}
         {{- end }}
         - name: create-{{ $number }}
-          image: {{ include "kalda.image" $root }}
-          imagePullPolicy: {{ $root.Values.image.pullPolicy }}
           command: {{ toJson $create }}
-          securityContext: {{ toJson $root.Values.containerSecurityContext }}
-          volumeMounts:
-            {{- $mounts | nindent 12 }}
+          {{- include "kalda.jobContainer" $root | nindent 10 }}
         {{- if $configs }}
         - name: configure-{{ $number }}
-          image: {{ include "kalda.image" $root }}
-          imagePullPolicy: {{ $root.Values.image.pullPolicy }}
           command: {{ concat (list "kalda" "configs") $options (list "--alter" "--entity-type" "topics" "--entity-name" (include "kalda.text" $topic.name) "--add-config" (join "," $configs)) | toJson }}
-          securityContext: {{ toJson $root.Values.containerSecurityContext }}
-          volumeMounts:
-            {{- $mounts | nindent 12 }}
+          {{- include "kalda.jobContainer" $root | nindent 10 }}
         {{- end }}
         {{- end }}
       containers:
         - name: list
-          image: {{ include "kalda.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: {{ concat (list "kalda" "topics") $options (list "--list") | toJson }}
-          securityContext: {{ toJson .Values.containerSecurityContext }}
-          volumeMounts:
-            {{- $mounts | nindent 12 }}
+          {{- include "kalda.jobContainer" $root | nindent 10 }}
       volumes:
-        - name: settings
-          configMap: { name: {{ $name }}-settings }
-        {{- include "kalda.secretVolumes" . | nindent 8 }}
+        {{- include "kalda.volumes" (list . "settings") | nindent 8 }}
 {{- end }}
