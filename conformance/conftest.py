@@ -37,6 +37,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add("--upgrade-from", type=absolute, metavar="BINARY", help="default: the last release, built from the history")
     add("--packages", type=absolute, metavar="DIRECTORY", default=f"{root}/dist", help="the output of `cargo xtask dist`")
     add("--bootstrap", metavar="HOST:PORT", help="test the clients with a broker that already runs")
+    add("--kubeconfig", type=absolute, metavar="FILE", help="test the chart on this cluster, whose pods and DNS must be in reach")
+    add("--image", metavar="NAME:TAG", help="the image `kalda` in a registry of that cluster")
     add("--apache", action="store_true", help="test the clients and the tools with Apache Kafka instead of Kalda")
     add("--apache-version", metavar="VERSION", default=KAFKA_TOOLS, help="default: %(default)s")
     add("--aiven-plugin", type=absolute, metavar="DIRECTORY", help="the jars of Aiven's plugin for tiered storage")

@@ -29,15 +29,6 @@ class Packages:
             raise Unprepared(f"{self.folder} has no {pattern}; run `cargo xtask dist`")
         return found[-1]
 
-    def kalda(self, directory):
-        """The binary of the wheel."""
-        path = directory / "kalda"
-        if not path.exists():
-            shutil.unpack_archive(self.one("kalda-*manylinux*_x86_64.whl"), directory / "wheel", "zip")
-            shutil.copy(next((directory / "wheel").glob("*.data/scripts/kalda")), path)
-            path.chmod(0o755)
-        return path
-
 
 def own_directory(rig, name):
     """Tests look for directories that brokers have left, which must not be those of other programs."""
@@ -204,23 +195,22 @@ def launched(archive, launcher):
 
 def chart(packages):
     def work(rig):
-        for program, package in (("ip", "iproute2"), ("bwrap", "bubblewrap")):
-            rig.cache.program(program, package)
         interpreter = rig.cache.python(SCHEMAS)
         helm = rig.cache.conda("kubernetes-helm", "4.2.0") / "bin/helm"
         source = packages.one("kalda-chart-*.tgz")
         expect_contains(rig.call([helm, "lint", "--strict", source]).stdout, "0 chart(s) failed")
         values = sorted((ROOM / "clients/packaged/charts").glob("*.yaml"))
-        rig.call([interpreter, ROOM / "clients/packaged/pods.py", helm, source, packages.kalda(rig.directory), *values])
+        rig.call([interpreter, ROOM / "clients/packaged/manifests.py", helm, source, *values])
 
     return work
 
 
-def chart_values(rig):
+def chart_values(rig, *part):
     """The chart of the sources, so that it needs no package."""
     helm = rig.cache.conda("kubernetes-helm", "4.2.0") / "bin/helm"
     source = ROOM.parent / "packaging/helm/kalda"
-    rig.call([rig.cache.python(SCHEMAS), ROOM / "clients/packaged/values.py", helm, source], env={"HOME": str(rig.directory)})
+    # Hundreds of renderings take longer than other clients may take.
+    install(["env", f"HOME={rig.directory}", rig.cache.python(SCHEMAS), ROOM / "clients/packaged/values.py", helm, source, *part])
 
 
 def checks(packages):
@@ -234,5 +224,6 @@ def checks(packages):
         yield Check("ARM", archive.name, Full(launched(archive, emulator)))
     for archive in packages.folder.glob("kalda-*-linux-x86_64.tar.gz"):
         yield Check("glibc 2.28", archive.name, Full(launched(archive, old_loader)))
-    yield Check("Helm", "each value has an effect, and secrets stay", chart_values)
-    yield Check("Helm", "values, schemas, and three clusters from the rendered manifests", Full(chart(packages)), alone=True)
+    yield Check("Helm", "each value for protection applies or is refused, and secrets stay", chart_values)
+    yield Check("Helm", "each value has an effect", Full(lambda rig: chart_values(rig, "each")))
+    yield Check("Helm", "the manifests fit the schemas of Kubernetes", Full(chart(packages)))

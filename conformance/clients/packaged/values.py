@@ -1,6 +1,6 @@
-"""Checks what the Helm chart renders, without a cluster: `values.py HELM CHART`.
+"""Checks what the Helm chart renders, without a cluster: `values.py HELM CHART [each]`.
 
-Each value must change the manifests, and a release must keep its id, passwords and certificate.
+With `each`, each value must change the manifests. Otherwise, protection must hold and a release must keep its secrets.
 """
 
 import base64
@@ -21,17 +21,25 @@ import yaml
 
 Tree = dict[str, Any]
 
-HELM, CHART = sys.argv[1:]
+HELM, CHART = sys.argv[1:3]
 ARGO = ("--api-versions", "argoproj.io/v1alpha1/Application")
 MARK = "marked"
 ADDRESSES = ["192.0.2.1", "192.0.2.2", "2001:db8::3"]
 LISTENERS = ("client", "controller", "interbroker", "external")
 BALANCED = {"service": {"type": "LoadBalancer", "loadBalancerIPs": ADDRESSES, "nodePorts": [30001, 30002, 30003]}}
+TOKENS: Tree = {"enabledMechanisms": "PLAIN,OAUTHBEARER"}
+NEW_LISTENERS: Tree = {name: {"name": f"NEW{number}", "containerPort": 9200 + number} for number, name in enumerate(LISTENERS)}
+PREVIOUS: Tree = {"state": "open", **{name: {"protocol": "SASL_SSL"} for name in LISTENERS[:3]}}
+NEAR: Tree = {"nodeAffinityPreset": {"type": "soft"}}
 # Every part of the chart is turned on, and nothing is random.
 EVERYTHING: Tree = {
-    "broker": {"replicaCount": 1},
+    "controller": NEAR,
+    "broker": {"replicaCount": 1, **NEAR},
+    **{name: {"enabled": True, "service": {"type": "LoadBalancer"}} for name in ("console", "schemaRegistry", "httpApi")},
+    "backup": {"url": "file:///backups"},
+    "networkPolicy": {"enabled": True},
     "listeners": {name: {"protocol": "SASL_SSL"} for name in LISTENERS},
-    "sasl": {"client": {"passwords": "a"}, "interbroker": {"password": "b"}, "controller": {"password": "c"}},
+    "sasl": {"client": {"passwords": "a"}, "interbroker": {"password": "b"}, "controller": {"password": "c"}} | TOKENS,
     "tls": {"existingSecret": "own"},
     "service": {"type": "LoadBalancer"},
     "externalAccess": {"enabled": True, "controller": BALANCED, "broker": BALANCED},
@@ -45,6 +53,11 @@ SAMPLES: Tree = {
     "protocol": "SASL_PLAINTEXT",
     "service.type": "NodePort",
     "podAntiAffinityPreset": "hard",
+    "nodeAffinityPreset.type": "hard",
+    "sslClientAuth": "requested",
+    "state": "used",
+    "maxUnavailable": 0,
+    "config": {MARK: MARK},
     "replicaCount": 2,
     "users": [MARK],
     "nodePorts": [31001, 31002, 31003],
@@ -119,6 +132,10 @@ def has_effect(path: str, value: Any, usual: dict[str, Tree]) -> bool:
     base = EVERYTHING
     if path.endswith((".nodePorts", ".domain")):
         base = merged(base, nested(f"{path.rpartition('.')[0]}.type", "NodePort"))
+    if path.startswith("listeners.previous."):
+        base = merged(base, {"listeners": {**NEW_LISTENERS, "previous": PREVIOUS}, **nested("service.ports.client", 9200)})
+    if path.endswith(".pdb.create"):
+        base = merged(base, nested(path.replace("create", "maxUnavailable"), 0))
     change = nested(path, other_value(path, value))
     if path == "tls.type":
         return "tls.type" in refusal(merged(base, change))
@@ -152,16 +169,40 @@ def values_reach_their_objects() -> None:
     expect(all(pod.get("imagePullSecrets") for pod in pods.values()), "a pod lacks imagePullSecrets")
     settings = pods["Job/r-kalda-topics"]["initContainers"][1]["command"][-1]
     expect(settings == f"a=[0.1],b=[86400000],c=[-1],d=[{2**63 - 1}],e=[compact,delete]", settings)
-    expect(found["Job/r-kalda-health"]["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade", "no hook")
-    # Argo CD runs it before it creates anything.
-    health = pods["Job/r-kalda-health"]
-    expect("serviceAccountName" not in health and all(it["configMap"]["optional"] for it in health["volumes"]), health)
+    # Argo CD runs this job before it creates anything but hooks.
+    early = {name for name, it in found.items() if "pre-upgrade" in it["metadata"]["annotations"].get("helm.sh/hook", "")}
+    needed = {f"{kind}/r-kalda-prepare" for kind in ("Job", "ServiceAccount", "Role", "RoleBinding")}
+    expect(early == needed | {"ConfigMap/r-kalda-plan"}, early)
+    expect(all(it["secret"]["optional"] for it in pods["Job/r-kalda-prepare"]["volumes"][1:]), "the job waits for a Secret")
+
+
+def all_listeners_follow_that_of_the_clients() -> None:
+    values = {"listeners": {"client": {"protocol": "SSL", "sslClientAuth": "required"}}, **GENERATED}
+    values |= {"externalAccess": EVERYTHING["externalAccess"], "extraConfig": "authorizer.class.name=a\nsuper.users=User:b"}
+    settings = render(values)["ConfigMap/r-kalda-settings"]["data"]["r-kalda-controller-0.properties"]
+    expect("PLAINTEXT" not in settings and settings.count("ssl.client.auth=required") == len(LISTENERS), settings)
+    expect(settings.endswith("super.users=User:b;User:CN=r-kalda\n"), settings)
+
+
+def unknown_values_are_named() -> None:
+    paths = ["heapOpts=1", "controller.tolerasions=1", "zookeeper.enabled=false", "sasl.interBrokerMechanism=PLAIN"]
+    command = [HELM, "install", "r", CHART, "--dry-run=client", "--kubeconfig", "/dev/null", "--set", ",".join(paths)]
+    notes = subprocess.run(command, capture_output=True, text=True, check=True).stdout.partition("no effect:")[2]
+    expect(notes.split() == ["controller.tolerasions", "heapOpts", "sasl.interBrokerMechanism", "zookeeper"], notes)
 
 
 def protection_takes_effect_or_is_refused() -> None:
     ports = {"enabled": True, "controller": {"service": {"nodePorts": [30001, 30002, 30003]}}}
     for values, way_out in (
         (nested("sasl.client.passwords", "a"), "listeners.client.protocol"),
+        (nested("sasl.client.users", ["alice"]), "listeners.client.protocol"),
+        (nested("listeners.client.protocol", "TLS"), "protocol"),
+        (nested("listeners.client.protocl", "SSL"), "listeners.client.protocl"),
+        (nested("auth.clientProtocol", "sasl"), "auth.clientProtocol"),
+        (nested("controller.persistence.existingClaim", "old"), "existingClaim"),
+        (nested("networkPolicy.allowExternalEgress", False), "allowExternalEgress"),
+        (nested("overrideConfiguration.log.dirs", "/tmp"), "log.dirs"),
+        (nested("overrideConfiguration.authorizer.class.name", "a"), "SASL"),
         (nested("tls.existingSecret", "own"), "listeners.client.protocol"),
         (nested("listeners.client.sslClientAuth", "required"), "SASL_SSL"),
         (nested("networkPolicy.allowExternal", False), "NetworkPolicy"),
@@ -188,6 +229,7 @@ def names_in(manifests: dict[str, Tree]) -> str:
 
 def argo_cd_renders_the_same_each_time() -> None:
     login = nested("listeners.client.protocol", "SASL_PLAINTEXT")
+    login = merged(login, {"listeners": {name: {"protocol": "PLAINTEXT"} for name in LISTENERS[1:]}})
     for values in ({}, EVERYTHING, login | nested("sasl.client.passwords", "a")):
         expect(render(values, *ARGO) == render(values, *ARGO), f"two renderings differ: {values}")
     expect(contents(secrets(render({}))) != contents(secrets(render({}, "--namespace", "other"))), "two clusters have one id")
@@ -203,6 +245,7 @@ class Kubernetes(http.server.BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         kinds = {"v1": "Secret ConfigMap Service ServiceAccount", "apps/v1": "StatefulSet", "batch/v1": "Job"}
         kinds["policy/v1"] = "PodDisruptionBudget"
+        kinds["rbac.authorization.k8s.io/v1"] = "Role RoleBinding"
         groups = [{"name": it[:-3], "versions": [{"groupVersion": it, "version": "v1"}]} for it in kinds if it != "v1"]
         pages: Tree = {"/version": {"gitVersion": "v1.32.0", "major": "1", "minor": "32"}, "/api": {"versions": ["v1"]}}
         pages["/apis"] = {"groups": groups}
@@ -244,8 +287,11 @@ def a_release_keeps_its_secrets(config: pathlib.Path) -> None:
 
 
 def main() -> None:
-    each_value_has_an_effect()
+    if sys.argv[3:] == ["each"]:
+        return each_value_has_an_effect()
     values_reach_their_objects()
+    all_listeners_follow_that_of_the_clients()
+    unknown_values_are_named()
     protection_takes_effect_or_is_refused()
     argo_cd_renders_the_same_each_time()
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Kubernetes) as server, tempfile.TemporaryDirectory() as directory:

@@ -13,3 +13,5 @@ externalAccess:
   enabled: true
   broker: { service: { nodePorts: [30095, 30096], domain: machines.example } }
 provisioning: { enabled: true, replicationFactor: 2, topics: [{ name: orders }] }
+networkPolicy: { enabled: true, allowExternal: false }
+console: { enabled: true }
