@@ -189,7 +189,7 @@ def wrong_clock(ward):
     # Without the wrapper, which does not pass on signals.
     preload = ward.call([ward.cache.program("faketime"), "-f", "+1h", "printenv", "LD_PRELOAD"]).stdout.strip()
     with ward.node("clock", environment={"LD_PRELOAD": preload, "FAKETIME": "+1h"}) as bootstrap:
-        ward.finds("The clock of controller 1 differs by (3599|3600) s", bootstrap=bootstrap)
+        ward.finds("The clock of node 1 is (3599|3600) s ahead", bootstrap=bootstrap)
 
 
 def old_features(ward):
