@@ -1,7 +1,7 @@
 //! The records of `_schemas`. Compaction compares the bytes of keys, so their attributes have the order
 //! that Confluent's registry writes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -43,6 +43,7 @@ pub(crate) enum Change {
     AddContext(String),
     RemoveContext(String),
     HighestIds(Vec<(String, i32)>),
+    RemovedIds(String, BTreeSet<i32>),
     Nothing,
 }
 
@@ -82,6 +83,10 @@ impl Record {
                 ),
                 ("CONTEXT", Some(_)) => Change::AddContext(context()),
                 ("CONTEXT", None) => Change::RemoveContext(context()),
+                ("NOOP", Some(value)) if value["removedIds"].is_array() => {
+                    let all = value["removedIds"].as_array().into_iter().flatten();
+                    Change::RemovedIds(scope, all.filter_map(integer).collect())
+                }
                 ("NOOP", Some(value)) => {
                     let all = value["highestIds"].as_object().into_iter().flatten();
                     Change::HighestIds(
@@ -152,6 +157,12 @@ impl Record {
         let name = subject::context_name(context);
         let key = json!({ "keytype": "CONTEXT", "tenant": TENANT, "context": name, "magic": 0 });
         Self::new(&key, Some(&json!({ "tenant": TENANT, "context": name })))
+    }
+
+    /// Records with these ids must not get the schemas that the default context has under them.
+    pub(crate) fn removed_ids(subject: &str, ids: &BTreeSet<i32>) -> Self {
+        let key = json!({ "keytype": "NOOP", "subject": subject, "magic": 0 });
+        Self::new(&key, Some(&json!({ "removedIds": ids })))
     }
 
     /// After the compaction of a removed version, another schema would get its id, while clients still

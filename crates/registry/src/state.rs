@@ -22,6 +22,8 @@ pub struct Registry {
     referrers: BTreeSet<(Key, Key)>,
     /// By context, with the ids of removed versions.
     pub(crate) highest_ids: BTreeMap<String, i32>,
+    /// The ids of the removed versions, by subject, outside of the default context.
+    pub(crate) removed_ids: BTreeMap<String, BTreeSet<i32>>,
     /// By scope.
     pub(crate) configs: BTreeMap<String, Arc<Value>>,
     pub(crate) modes: BTreeMap<String, Mode>,
@@ -78,6 +80,7 @@ impl Registry {
             Change::HighestIds(all) => {
                 all.iter().for_each(|(context, id)| self.note_id(context, *id))
             }
+            Change::RemovedIds(subject, ids) => _ = self.removed_ids.insert(subject, ids),
             Change::Nothing => {}
         }
     }

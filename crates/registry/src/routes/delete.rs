@@ -67,7 +67,14 @@ pub(super) fn remove(call: &Call<'_>, versions: &[&Version]) -> Result<Vec<Recor
     let highest = &call.registry.highest_ids;
     let has_highest = versions.iter().any(|it| highest.get(it.context()) == Some(&it.id));
     let removals = versions.iter().rev().map(|it| Record::remove_version(&it.key));
-    Ok(removals.chain(has_highest.then(|| Record::highest_ids(highest))).collect())
+    let mut removed = std::collections::BTreeMap::new();
+    for version in versions.iter().filter(|it| !it.context().is_empty()) {
+        let subject = &*version.key.subject;
+        let known = || call.registry.removed_ids.get(subject).cloned().unwrap_or_default();
+        removed.entry(subject).or_insert_with(known).insert(version.id);
+    }
+    let removed = removed.iter().map(|(subject, ids)| Record::removed_ids(subject, ids));
+    Ok(removed.chain(removals).chain(has_highest.then(|| Record::highest_ids(highest))).collect())
 }
 
 fn remove_settings(call: &Call<'_>, subject: &str) -> Vec<Record> {

@@ -37,8 +37,8 @@ pub(super) fn list(call: &Call<'_>) -> Result<Value> {
 /// The parameter `subject` selects the context. Deserializers know only the topic, so a subject without
 /// a context is searched in all of them.
 pub(super) fn by_id<'a>(call: &Call<'a>, id: &str) -> Result<&'a Version> {
-    let all =
-        call.registry.with_id(SchemaId::Number(id.parse().map_err(|_| Error::unknown_path())?));
+    let number = id.parse().map_err(|_| Error::unknown_path())?;
+    let all = call.registry.with_id(SchemaId::Number(number));
     let name = call.request.parameter("subject").unwrap_or_default();
     let wanted = call.qualified(&name);
     let (target, is_named) = (call.aliased(wanted.clone()), !subject::is_context(&wanted));
@@ -49,6 +49,12 @@ pub(super) fn by_id<'a>(call: &Call<'a>, id: &str) -> Result<&'a Version> {
     if own.is_none() && is_named && call.is_open(&name) {
         own = named.find(|it| subject::split(&it.key.subject).1 == wanted);
         call.certainty.set(if own.is_some() { Certainty::OtherContext } else { Certainty::Guess });
+        let mut removed = call.registry.removed_ids.iter();
+        if own.is_none()
+            && removed.any(|(of, ids)| subject::split(of).1 == wanted && ids.contains(&number))
+        {
+            return Err(Code::SchemaNotFound.with(format!("Schema {id} not found")));
+        }
     }
     let context = own.map_or(subject::context(&wanted), Version::context);
     visible(call, id, &mut own.into_iter().chain(all.filter(|it| it.context() == context)))

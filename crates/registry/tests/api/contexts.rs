@@ -60,3 +60,14 @@ fn a_reference_shows_its_context_if_its_name_alone_leads_to_another_schema() {
     assert_eq!(shown(&mut rig, ""), ":.eu:addr");
     assert_eq!(rig.register(":.eu:orders-value", order(":.eu:addr"))["version"], 1);
 }
+
+#[test]
+fn a_removed_id_does_not_get_the_schema_of_the_default_context() {
+    let mut rig = Rig::default();
+    rig.register("a-value", avro("int"));
+    rig.register(":.eu:b-value", avro("string"));
+    rig.ask("DELETE /subjects/:.eu:b-value");
+    rig.ask("DELETE /subjects/:.eu:b-value?permanent=true");
+    assert_eq!(rig.ask("GET /schemas/ids/1?subject=b-value")["error_code"], 40403);
+    assert_eq!(rig.ask("GET /schemas/ids/1/schema?subject=c-value"), "int");
+}
