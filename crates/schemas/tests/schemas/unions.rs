@@ -64,3 +64,13 @@ fn only_a_branch_that_needs_its_name_gets_it() {
         assert_refused(encode(&schema, r#"{"Y":{"b":"no"}}"#, style), "b: expected int");
     }
 }
+
+#[test]
+fn a_value_that_can_name_a_branch_or_be_a_map_is_refused() {
+    let schema = checked(Avro, r#"["string",{"type":"map","values":"string"}]"#).unwrap();
+    assert_refused(encode(&schema, r#"{"string":"a"}"#, Readable), "can be a string or a map");
+    for json in [r#""a""#, r#"{"map":{"string":"a"}}"#, r#"{"other":"a"}"#] {
+        let data = encode(&schema, json, Readable).unwrap();
+        assert_eq!(schema.decode(None, &data, Readable).unwrap(), json);
+    }
+}
