@@ -40,6 +40,19 @@ pub struct Object {
     pub modified_ms: i64,
 }
 
+/// A request to another service of AWS than S3.
+#[derive(Clone, Debug)]
+pub struct AwsRequest {
+    /// Such as `glue`.
+    pub service: &'static str,
+    /// The region of the service.
+    pub region: String,
+    /// With its query.
+    pub url: String,
+    /// That of a POST. A GET has none.
+    pub body: Option<String>,
+}
+
 /// Objects by key. Keys have `/` between their parts. A write that has succeeded is durable, and a
 /// reader never sees a part of an object.
 pub trait Bucket: Send + Sync + Debug {
@@ -63,6 +76,14 @@ pub trait Bucket: Send + Sync + Debug {
     }
     /// Removes an object. It is no error if it does not exist.
     fn delete<'a>(&'a self, key: &'a str) -> Pending<'a, ()>;
+    /// The URL of the store for Hadoop and Iceberg, if they do not understand that of its location.
+    fn hadoop_url(&self) -> Option<String> {
+        None
+    }
+    /// The headers that sign a request with the keys of this store. `None` unless it is S3 with a login.
+    fn sign(&self, _request: AwsRequest) -> Option<Pending<'_, Vec<(String, String)>>> {
+        None
+    }
 }
 
 /// An object that is written in parts. Readers see nothing until it is finished. After a part has

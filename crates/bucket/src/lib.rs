@@ -13,7 +13,7 @@ mod location;
 mod memory;
 mod small_file;
 
-pub use bucket::{Bucket, BucketError, Object, Pending, Scan, Upload};
+pub use bucket::{AwsRequest, Bucket, BucketError, Object, Pending, Scan, Upload};
 pub use buckets::{Buckets, SystemBuckets};
 #[cfg(feature = "cloud")]
 pub use cloud::aws::account::{AwsAccount, AwsKeys};

@@ -111,6 +111,22 @@ pub async fn get_with_headers(
     send(net, url, tls, head, String::new()).await
 }
 
+/// As [`post_large`], with any headers. They must name the type of the body.
+///
+/// # Errors
+/// As [`get`].
+pub async fn post_with_headers(
+    net: &dyn Net,
+    url: &str,
+    tls: Option<&Arc<ClientConfig>>,
+    headers: &[(&str, String)],
+    body: String,
+) -> Result<String, HttpError> {
+    let head = large(Request::post("/"), None);
+    let head = headers.iter().fold(head, |head, (name, value)| head.header(*name, value));
+    send(net, url, tls, head, body).await
+}
+
 /// Posts JSON, for a response like that of [`get_large`].
 ///
 /// # Errors

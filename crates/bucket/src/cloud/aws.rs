@@ -11,14 +11,16 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use object_store::CredentialProvider;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential, Checksum};
+use object_store::aws::{
+    AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, AwsAuthorizer, AwsCredential, Checksum,
+};
 use parking_lot::Mutex;
 
 use super::transport::Transport;
-use super::{AnyError, Store, Variables, retries, variable};
-use crate::Location;
+use super::{AnyError, Variables, retries, variable};
 use crate::location::is_endpoint;
 use crate::small_file::read_small_text;
+use crate::{AwsRequest, Location};
 
 /// Ways of a profile to log in that need the vendor's SDK.
 const UNSUPPORTED: &[&str] = &["role_arn", "sso_session", "sso_start_url", "credential_process"];
@@ -37,10 +39,7 @@ struct RotatedKeys {
     last: Mutex<Arc<AwsCredential>>,
 }
 
-pub(super) fn store(
-    location: &Location,
-    variables: &Variables,
-) -> Result<Arc<dyn Store>, AnyError> {
+pub(super) fn store(location: &Location, variables: &Variables) -> Result<Arc<AmazonS3>, AnyError> {
     let var = |name| variable(variables, name);
     let profile = Profile::of(location, variables);
     let settings = profile.read();
@@ -63,6 +62,24 @@ pub(super) fn store(
         }
     }
     Ok(Arc::new(with_login(builder, location, variables, profile)?.build()?))
+}
+
+/// The headers of a signature of version 4, without `host`.
+pub(super) async fn sign(
+    store: Arc<AmazonS3>,
+    request: AwsRequest,
+) -> object_store::Result<Vec<(String, String)>> {
+    let keys = store.credentials().get_credential().await?;
+    let method = if request.body.is_some() { "POST" } else { "GET" };
+    let head = hyper::Request::builder().method(method).uri(request.url);
+    let mut signed = head
+        .body(request.body.unwrap_or_default().into())
+        .map_err(|error| object_store::Error::Generic { store: "S3", source: error.into() })?;
+    AwsAuthorizer::new(&keys, request.service, &request.region).try_authorize(&mut signed, None)?;
+    let headers = signed.headers().iter().filter(|(name, _)| *name != "host");
+    Ok(headers
+        .map(|(name, value)| (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into()))
+        .collect())
 }
 
 /// Says where the bucket is, and how that server takes uploads.

@@ -24,10 +24,11 @@ const LOGIN: &[(Key, &str)] = &[
     (Key::MsiEndpoint, "IDENTITY_ENDPOINT"),
 ];
 
+/// Also returns its URL for Hadoop: <https://learn.microsoft.com/azure/storage/blobs/data-lake-storage-introduction-abfs-uri>.
 pub(super) fn store(
     location: &Location,
     variables: &Variables,
-) -> Result<Arc<dyn Store>, AnyError> {
+) -> Result<(Arc<dyn Store>, String), AnyError> {
     let var = |name| variable(variables, name);
     let has_account = location.option("account_name").or(location.option("endpoint")).is_some();
     let of_environment = var("AZURE_STORAGE_CONNECTION_STRING").filter(|_| !has_account);
@@ -63,5 +64,7 @@ pub(super) fn store(
             }
         }
     }
-    Ok(Arc::new(builder.build()?))
+    let suffix = endpoint.and_then(|it| it.split_once(".blob.")).map_or(*suffix, |it| it.1);
+    let url = format!("abfss://{}@{account}.dfs.{suffix}/{}", location.bucket, location.path);
+    Ok((Arc::new(builder.build()?), url.trim_end_matches('/').to_owned()))
 }

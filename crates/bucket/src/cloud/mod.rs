@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use object_store::aws::AmazonS3;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{
@@ -31,7 +32,7 @@ use tokio::task::AbortHandle;
 use self::failure::{Missing, explain};
 use crate::bucket::collect;
 use crate::location::Kind;
-use crate::{Bucket, BucketError, Location, Object, Pending, Scan, Upload, key};
+use crate::{AwsRequest, Bucket, BucketError, Location, Object, Pending, Scan, Upload, key};
 
 /// The environment variables of the process.
 pub(crate) type Variables = BTreeMap<String, String>;
@@ -45,6 +46,9 @@ pub(crate) struct Cloud(Arc<Shared>);
 struct Shared {
     location: Location,
     store: Arc<dyn Store>,
+    /// The same store, if it is S3.
+    s3: Option<Arc<AmazonS3>>,
+    hadoop_url: Option<String>,
     runtime: Handle,
     /// The thread ends when this is dropped.
     _stop: oneshot::Sender<()>,
@@ -72,17 +76,31 @@ struct AbortOnDrop(AbortHandle);
 
 impl Cloud {
     pub(crate) fn open(location: &Location, variables: &Variables) -> Result<Self, BucketError> {
+        let (mut s3, mut hadoop_url) = (None, None);
         let store = match location.kind {
-            Kind::S3 => aws::store(location, variables),
+            Kind::S3 => aws::store(location, variables).map(|store| {
+                s3 = Some(Arc::clone(&store));
+                store as Arc<dyn Store>
+            }),
             Kind::Google => google::store(location, variables),
-            Kind::Azure => azure::store(location, variables),
+            Kind::Azure => azure::store(location, variables).map(|(store, url)| {
+                hadoop_url = Some(url);
+                store
+            }),
             Kind::Directory => Err("is not in a cloud".into()),
         };
         let store = store.map_err(|error| BucketError::Refused(format!("{location}: {error}")))?;
         let (_stop, stopped) = oneshot::channel();
         let runtime = start_thread(stopped)
             .map_err(|error| BucketError::Unavailable(format!("no thread: {error}")))?;
-        Ok(Self(Arc::new(Shared { location: location.clone(), store, runtime, _stop })))
+        Ok(Self(Arc::new(Shared {
+            location: location.clone(),
+            store,
+            s3,
+            hadoop_url,
+            runtime,
+            _stop,
+        })))
     }
 
     /// The text before each key.
@@ -130,6 +148,16 @@ impl Cloud {
 }
 
 impl Bucket for Cloud {
+    fn hadoop_url(&self) -> Option<String> {
+        self.0.hadoop_url.clone()
+    }
+
+    fn sign(&self, request: AwsRequest) -> Option<Pending<'_, Vec<(String, String)>>> {
+        let store =
+            self.0.s3.clone().filter(|_| self.0.location.option("anonymous") != Some("true"))?;
+        Some(Box::pin(self.run("", Missing::Object, Box::pin(aws::sign(store, request)))))
+    }
+
     fn read<'a>(&'a self, key: &'a str) -> Pending<'a, Bytes> {
         self.with(key, Missing::Object, |store, path| async move {
             store.get(&path).await?.bytes().await
