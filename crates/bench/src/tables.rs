@@ -121,13 +121,9 @@ impl Scene {
 }
 
 async fn orders(client: &Client) -> Outcome<Vec<Vec<u8>>> {
-    let registered = Schemas::send(
-        client,
-        "POST",
-        "/subjects/orders/versions",
-        Some(&json!({"schema": SCHEMA})),
-    )
-    .await?;
+    let registered =
+        Schemas::send(client, "POST", "/subjects/Order/versions", Some(&json!({"schema": SCHEMA})))
+            .await?;
     let id = u32::try_from(registered["id"].as_u64().ok_or("the registry returns no id")?)?;
     let (schema, rng) = (Schema::parse(Format::Avro, SCHEMA, &[])?, SeededRng::new(1));
     let order = |number: u64| {

@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// The text of the call that returns a broker's jobs, as a JSON array.
 pub const QUERY: &str = "jobs";
+/// With the name of a topic behind it, the call that returns only the job of that topic's table.
+pub const TABLE_QUERY: &str = "table ";
 
 /// The scheduled backups.
 pub const BACKUP: &str = "backup";

@@ -12,6 +12,12 @@ pub const COMMIT_MS: &str = "iceberg.commit.ms";
 pub const ERRORS: &str = "iceberg.errors";
 /// How long readers can use a snapshot after the next one.
 pub const RETENTION_MS: &str = "iceberg.snapshot.retention.ms";
+/// How long a row stays after its timestamp.
+pub const ROW_RETENTION_MS: &str = "iceberg.retention.ms";
+/// Which records have a row.
+pub const ROWS: &str = "iceberg.rows";
+/// What lies around the fields of a row in a value.
+pub const ENVELOPE: &str = "iceberg.envelope";
 /// The URLs of the tables that brokers have begun for a topic and its views. A store or a catalog that lacks such a
 /// table must not look like one that has never had it.
 pub const LOCATIONS: &str = "iceberg.locations";
@@ -46,6 +52,24 @@ pub enum Errors {
     Continue,
 }
 
+/// The values of [`ROWS`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Rows {
+    /// Each record.
+    All,
+    /// The newest record of each key, unless it is a tombstone.
+    Latest,
+}
+
+/// The values of [`ENVELOPE`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Envelope {
+    /// Nothing.
+    None,
+    /// A change event of Debezium.
+    Debezium,
+}
+
 /// The name of a table. Each part is also a safe name of a directory, and a safe part of a URL.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Name {
@@ -66,6 +90,12 @@ pub struct Settings {
     pub errors: Errors,
     /// [`RETENTION_MS`].
     pub retention_ms: i64,
+    /// [`ROW_RETENTION_MS`], unless rows stay for ever.
+    pub row_retention_ms: Option<i64>,
+    /// [`ROWS`].
+    pub rows: Rows,
+    /// [`ENVELOPE`].
+    pub envelope: Envelope,
 }
 
 impl Mode {
@@ -135,6 +165,12 @@ impl Settings {
                 _ => Errors::Keep,
             },
             retention_ms: number(RETENTION_MS)?,
+            row_retention_ms: number(ROW_RETENTION_MS).filter(|it| *it >= 0),
+            rows: if value(ROWS)?.trim() == "latest" { Rows::Latest } else { Rows::All },
+            envelope: match value(ENVELOPE)?.trim() {
+                "debezium" => Envelope::Debezium,
+                _ => Envelope::None,
+            },
         })
     }
 }

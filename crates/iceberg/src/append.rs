@@ -5,18 +5,20 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicRef;
 use kalda_client::{Client, ClientBuilder};
-use kalda_extensions::tables::Settings;
+use kalda_extensions::tables::{self, Settings};
 use kalda_inspect::schemas::Schemas;
+use parking_lot::Mutex;
+use serde_json::json;
 use tokio::time::Instant;
 
 use crate::catalog::directory;
 use crate::commit::Change;
-use crate::convert::{Converter, own_fields};
+use crate::convert::{Converter, Own};
 use crate::manifests::DataFile;
-use crate::metadata::Update;
+use crate::metadata::{ORIGINS, Update};
 use crate::reading::{self, Logs, Reading};
 use crate::schema::Schema;
-use crate::state::{self, Offsets, Position, Positions};
+use crate::state::{self, BadRows, DIVERGED, Offsets, Position, Positions};
 use crate::upkeep::SNAPSHOTS_MAX;
 use crate::warehouse::{Table, missing};
 use crate::{Error, Listed, Result, Warehouse, compaction};
@@ -25,6 +27,8 @@ use crate::{Error, Listed, Result, Warehouse, compaction};
 const TURN_MAX: Duration = Duration::from_secs(10);
 /// The longest time between two looks for snapshots and files to remove.
 const EXPIRY_MS_MAX: i64 = 3_600_000;
+/// The time between two steps of the check for changed bytes.
+const SCRUB_MS: i64 = 3_600_000;
 
 /// The settings of the writer's client.
 const CLIENT: [(&str, &str); 7] = [
@@ -52,6 +56,17 @@ pub struct Wish {
     pub settings: Settings,
     /// The value of `iceberg.locations` of the source.
     pub locations: Vec<String>,
+    /// The oldest release among the brokers that may write the table next.
+    pub oldest_writer: Release,
+}
+
+/// What a broker knows of tables.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Release {
+    /// Only early columns; see [`kalda_schemas::columns`].
+    Early,
+    /// All.
+    Current,
 }
 
 /// The outcome of a turn.
@@ -63,23 +78,32 @@ pub struct Progress {
     pub lag: i64,
 }
 
-/// Writes any number of tables, one at a time. So its memory does not depend on their number.
+/// Writes any number of tables. Turns of different tables can wait for the store together.
 #[derive(Debug)]
 pub struct Writer {
     client: Client,
     registry: Schemas,
-    /// When old snapshots were last removed, by topic id, for the tables whose last turn has succeeded.
-    expired_ms: BTreeMap<String, i64>,
+    /// Only its holder has data files in memory, so the memory does not depend on the number of tables.
+    memory: tokio::sync::Mutex<()>,
     /// By topic id.
-    reached: BTreeMap<String, Reached>,
+    reached: Mutex<BTreeMap<String, Reached>>,
 }
 
 /// Where the last turn has left a table.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Reached {
-    next: Offsets,
+    /// `None` before the first good turn.
+    next: Option<Offsets>,
     /// The partitions that had records beyond their last stable offset.
     unstable: BTreeMap<i32, OpenTransaction>,
+    bad_rows: BadRows,
+    /// When old snapshots were last removed, if the last turn has succeeded.
+    expired_ms: Option<i64>,
+    /// Whether the removal of old rows has more to do.
+    has_old_rows: bool,
+    /// When files were last compared with their checksums, and the last of them.
+    scrubbed_ms: Option<i64>,
+    scrubbed: String,
 }
 
 /// What a table waits behind.
@@ -112,75 +136,144 @@ impl Writer {
         Ok(Self {
             registry: Schemas::of_cluster(client.clone()),
             client,
-            expired_ms: BTreeMap::new(),
-            reached: BTreeMap::new(),
+            memory: tokio::sync::Mutex::default(),
+            reached: Mutex::default(),
         })
+    }
+
+    /// Takes the schemas from another registry than the cluster's own.
+    #[must_use]
+    pub fn with_registry(self, registry: Schemas) -> Self {
+        Self { registry, ..self }
     }
 
     /// Creates the table if that is needed, adds the new records, and does the upkeep that is due.
     ///
     /// # Errors
     /// The table may lack records. It has each record before its positions once, whatever has failed.
-    pub async fn turn(&mut self, warehouse: &Warehouse, wish: &Wish) -> Result<Progress> {
-        let expired_ms = self.expired_ms.remove(&wish.topic_id);
-        let logs = reading::logs(&self.client, &wish.topic, self.partitions(wish).await?).await?;
-        let unstable = reading::unstable_ends(&self.client, &logs).await?;
-        let mut table = open(warehouse, wish, &logs).await?;
-        let worked = async {
-            let positions = state::positions(&table, wish)?;
-            warehouse.mend(&table.name, &table.version).await?;
-            if expired_ms.is_none() {
-                reading::check_is_same(&self.client, &logs, &positions).await?;
+    pub async fn turn(&self, warehouse: &Warehouse, wish: &Wish) -> Result<Progress> {
+        let mut reached = self.reached(wish);
+        let outcome = self.open_and_work(warehouse, wish, &mut reached).await;
+        reached.expired_ms.take_if(|_| outcome.is_err());
+        self.reached.lock().insert(wish.topic_id.clone(), reached);
+        outcome
+    }
+
+    /// Forgets a topic that has no table here anymore.
+    pub fn forget(&self, wish: &Wish) {
+        self.reached.lock().remove(&wish.topic_id);
+    }
+
+    /// The first offset of each partition that the table lacked after its last good turn.
+    #[must_use]
+    pub fn next_offsets(&self, wish: &Wish) -> Option<BTreeMap<i32, i64>> {
+        self.reached(wish).next
+    }
+
+    /// Those that the table had after its last turn.
+    #[must_use]
+    pub fn bad_rows(&self, wish: &Wish) -> BadRows {
+        self.reached(wish).bad_rows
+    }
+
+    /// Whether the last turn has left rows that are due for removal.
+    #[must_use]
+    pub fn has_old_rows(&self, wish: &Wish) -> bool {
+        self.reached(wish).has_old_rows
+    }
+
+    /// The oldest transaction that has stopped more than one turn.
+    #[must_use]
+    pub fn open_transaction(&self, wish: &Wish) -> Option<OpenTransaction> {
+        let all = self.reached(wish).unstable.into_values();
+        all.filter(|open| open.first_ms < open.last_ms).min_by_key(|open| open.first_ms)
+    }
+
+    fn reached(&self, wish: &Wish) -> Reached {
+        self.reached.lock().get(&wish.topic_id).cloned().unwrap_or_default()
+    }
+
+    async fn open_and_work(
+        &self,
+        warehouse: &Warehouse,
+        wish: &Wish,
+        reached: &mut Reached,
+    ) -> Result<Progress> {
+        let partitions = self.partitions(wish).await?;
+        let mut table = match warehouse.open(&wish.settings.name).await? {
+            Some(table) => table,
+            None => {
+                let logs =
+                    reading::logs(&self.client, &wish.topic, partitions, &Positions::new()).await?;
+                create(warehouse, wish, &logs).await?
             }
-            let (progress, stop) = self.append(&mut table, wish, &logs, positions).await?;
-            if progress.rows > 0 || expired_ms.is_none() {
-                table.merge().await?;
-            }
-            let (now_ms, retention_ms) = (warehouse.now_ms(), wish.settings.retention_ms);
-            let has_room =
-                table.version.metadata.snapshots.len() <= SNAPSHOTS_MAX + SNAPSHOTS_MAX / 10;
-            let recent =
-                expired_ms.filter(|it| has_room && now_ms - it < retention_ms.min(EXPIRY_MS_MAX));
-            if recent.is_none() {
-                table.expire(now_ms.saturating_sub(retention_ms)).await?;
-            }
-            stop.map_or(Ok((progress, recent.unwrap_or(now_ms))), Err)
         };
-        match worked.await {
-            Ok((progress, expired_ms)) => {
-                self.expired_ms.insert(wish.topic_id.clone(), expired_ms);
-                let reached = self.reached.entry(wish.topic_id.clone()).or_default();
-                reached.on_turn(&state::positions(&table, wish)?, unstable, warehouse.now_ms());
-                Ok(progress)
+        let outcome = self.work(&mut table, wish, partitions, reached).await;
+        reached.bad_rows =
+            state::positions(&table, wish).map(|it| BadRows::of(&table, &it)).unwrap_or_default();
+        match outcome {
+            Err(Error::Diverged(why)) if table.property(DIVERGED).is_some() => {
+                state::begin_anew(why)
             }
             Err(Error::Diverged(why)) => {
-                let properties = [(state::DIVERGED.to_owned(), why.clone())].into();
+                let properties = [(DIVERGED.to_owned(), why.clone())].into();
                 // The offsets may have been those of a later topic of this name.
                 self.partitions(wish).await?;
                 table.commit(Change::default(), Update { properties, ..Update::default() }).await?;
                 state::begin_anew(why)
             }
             Err(error) => Err(table.explain(error).await),
+            progress => progress,
         }
     }
 
-    /// Forgets a topic that has no table here anymore.
-    pub fn forget(&mut self, wish: &Wish) {
-        self.expired_ms.remove(&wish.topic_id);
-        self.reached.remove(&wish.topic_id);
-    }
-
-    /// The first offset of each partition that the table lacked after its last good turn.
-    #[must_use]
-    pub fn next_offsets(&self, wish: &Wish) -> Option<&BTreeMap<i32, i64>> {
-        Some(&self.reached.get(&wish.topic_id)?.next)
-    }
-
-    /// The oldest transaction that has stopped more than one turn.
-    #[must_use]
-    pub fn open_transaction(&self, wish: &Wish) -> Option<OpenTransaction> {
-        let all = self.reached.get(&wish.topic_id)?.unstable.values().copied();
-        all.filter(|open| open.first_ms < open.last_ms).min_by_key(|open| open.first_ms)
+    async fn work(
+        &self,
+        table: &mut Table<'_>,
+        wish: &Wish,
+        partitions: i32,
+        reached: &mut Reached,
+    ) -> Result<Progress> {
+        let (positions, is_first) = (state::positions(table, wish)?, reached.expired_ms.is_none());
+        table.warehouse.mend(&table.name, &table.version).await?;
+        if is_first {
+            table.remember_folder(&wish.source).await?;
+        }
+        let now_ms = table.warehouse.now_ms();
+        let is_due = reached.is_expiry_due(table, &wish.settings, now_ms);
+        // Old rows also leave a table that is paused.
+        let mut removal = Ok(true);
+        if let Some(retention_ms) =
+            wish.settings.row_retention_ms.filter(|_| is_due || reached.has_old_rows)
+        {
+            let _held = self.memory.lock().await;
+            removal = table.remove_old_rows(retention_ms).await;
+        }
+        reached.has_old_rows = removal == Ok(false);
+        let logs = reading::logs(&self.client, &wish.topic, partitions, &positions).await?;
+        let unstable = reading::unstable_ends(&self.client, &logs).await?;
+        if let Some(verdict) = table.property(DIVERGED) {
+            reading::refute(&self.client, wish, &logs, &positions, verdict).await?;
+        } else if is_first {
+            let _held = self.memory.lock().await;
+            reading::check_is_same(&self.client, &logs, &positions).await?;
+        }
+        let (progress, stop) = self.append(table, wish, &logs, positions).await?;
+        if progress.rows > 0 || is_first {
+            table.merge(&self.memory).await?;
+        }
+        if is_due {
+            table.expire(now_ms.saturating_sub(wish.settings.retention_ms)).await?;
+            reached.expired_ms = Some(now_ms);
+        }
+        stop.or(removal.err()).map_or(Ok(()), Err)?;
+        reached.on_turn(&state::positions(table, wish)?, unstable, table.warehouse.now_ms());
+        if now_ms - *reached.scrubbed_ms.get_or_insert(now_ms) >= SCRUB_MS {
+            let _held = self.memory.lock().await;
+            table.scrub(&mut reached.scrubbed).await?;
+            reached.scrubbed_ms = Some(now_ms);
+        }
+        Ok(progress)
     }
 
     /// Fails if the name belongs to another topic now.
@@ -205,12 +298,22 @@ impl Writer {
         before: Positions,
     ) -> Result<(Progress, Option<Error>)> {
         let schema = table.version.metadata.schema()?;
-        let mut converter = Converter::new(wish, &self.registry, &schema)?;
+        let is_latest = wish.settings.rows == tables::Rows::Latest;
+        if is_latest && !reading::lags(logs, &before).is_empty() {
+            table.check_can_replace().await?;
+        }
+        let held = self.memory.lock().await;
+        let mut converter =
+            Converter::new(wish, &self.registry, schema.clone(), BadRows::of(table, &before))?;
         let mut rows = Rows { positions: before.clone(), ..Rows::default() };
         let reading = Reading::after(&self.client, wish, logs, &mut rows.positions)?;
         let mut owed = state::owed(table, logs, &before);
         compaction::check(&self.client, wish, &owed).await?;
         let stop = rows.read(reading, &mut converter, table).await?;
+        if let Some(lost @ Error::Diverged(_)) = stop {
+            return Err(lost);
+        }
+
         // Compaction may also pass during the reading. The first check only keeps a paused table from writing files.
         owed.retain(|index, _| rows.positions.get(index) != before.get(index));
         compaction::check(&self.client, wish, &owed).await?;
@@ -219,21 +322,53 @@ impl Writer {
         if rows.files.iter().map(|it| it.record_count).sum::<u64>() != rows.count {
             return Err(stop.unwrap_or(Error::Paused("a data file lacks rows".to_owned())));
         }
-        let progress = Progress { rows: rows.count, lag: reading::lag(logs, &rows.positions) };
-        if rows.positions != before || converter.schema != schema {
+        let lags = reading::lags(logs, &rows.positions);
+        let progress = Progress { rows: rows.count, lag: lags.values().sum() };
+        let change = match is_latest && rows.positions != before {
+            true => {
+                table.replace(converter.keys, rows.files, &Vec::from_iter(lags.into_keys())).await?
+            }
+            false => Change { added: rows.files, ..Change::default() },
+        };
+        drop(held);
+        let removed_property = table.property(DIVERGED).map(|_| DIVERGED);
+        if rows.positions != before || converter.schema != schema || removed_property.is_some() {
             self.partitions(wish).await?;
-            let (schema, properties) =
-                (Some(converter.schema).filter(|it| *it != schema), state::with(&rows.positions));
-            let change = Change { added: rows.files, ..Change::default() };
-            table.commit(change, Update { schema, properties, ..Update::default() }).await?;
+            let mut properties = state::with(wish, &rows.positions);
+            if rows.count > 0 {
+                properties
+                    .insert(state::BAD_ROWS.to_owned(), json!(converter.bad_rows).to_string());
+            }
+            if converter.schema.origins != schema.origins {
+                properties.insert(ORIGINS.to_owned(), json!(converter.schema.origins).to_string());
+            }
+            let schema = Some(converter.schema).filter(|it| it.columns != schema.columns);
+            table
+                .commit(
+                    change,
+                    Update { schema, properties, removed_property, ..Update::default() },
+                )
+                .await?;
         }
         Ok((progress, stop))
     }
 }
 
 impl Reached {
+    fn is_expiry_due(&self, table: &Table<'_>, settings: &Settings, now_ms: i64) -> bool {
+        let is_crowded = table.may_delete()
+            && table.version.metadata.snapshots.len() > SNAPSHOTS_MAX + SNAPSHOTS_MAX / 10;
+        let pause_ms = settings
+            .row_retention_ms
+            .unwrap_or(i64::MAX)
+            .min(settings.retention_ms)
+            .min(EXPIRY_MS_MAX);
+        is_crowded || self.expired_ms.is_none_or(|it| now_ms - it >= pause_ms)
+    }
+
     fn on_turn(&mut self, positions: &Positions, unstable: Offsets, now_ms: i64) {
-        self.next = positions.iter().map(|(index, at)| (*index, at.next.unwrap_or(0))).collect();
+        self.next =
+            Some(positions.iter().map(|(index, at)| (*index, at.next.unwrap_or(0))).collect());
         let open = |(partition, offset): (i32, i64)| {
             let known = self.unstable.get(&partition).filter(|known| known.offset == offset);
             let first_ms = known.map_or(now_ms, |known| known.first_ms);
@@ -252,7 +387,7 @@ impl Rows {
         table: &Table<'_>,
     ) -> Result<Option<Error>> {
         let begun = Instant::now();
-        while begun.elapsed() < TURN_MAX {
+        while begun.elapsed() < TURN_MAX && !converter.keys.is_full() {
             let records = match reading.next().await {
                 Ok(Some(records)) => records,
                 ended => return Ok(ended.err()),
@@ -287,11 +422,9 @@ impl Rows {
     }
 }
 
-async fn open<'a>(warehouse: &'a Warehouse, wish: &Wish, logs: &Logs) -> Result<Table<'a>> {
+async fn create<'a>(warehouse: &'a Warehouse, wish: &Wish, logs: &Logs) -> Result<Table<'a>> {
     let name = wish.settings.name.clone();
-    if let Some(table) = warehouse.open(&name).await? {
-        return Ok(table);
-    }
+
     let end = format!("/{}", directory(&name));
     if let Some(location) = wish.locations.iter().find(|it| it.ends_with(&end)) {
         return Err(missing(location, &wish.source));
@@ -300,15 +433,19 @@ async fn open<'a>(warehouse: &'a Warehouse, wish: &Wish, logs: &Logs) -> Result<
         "there is no table {name}; it begins with the records that {} has now",
         wish.topic
     );
-    warehouse
-        .mark(&Listed {
-            name: name.clone(),
-            topic: wish.topic.clone(),
-            source: wish.source.clone(),
-        })
-        .await?;
-    let schema = Schema::default().with(&own_fields()).map_err(Error::Paused)?;
+    let listed =
+        Listed { name: name.clone(), topic: wish.topic.clone(), source: wish.source.clone() };
+    warehouse.mark(&listed).await?;
+    warehouse.check_is_exclusive(&listed).await?;
+    let own = Own::of(wish, &Schema::default());
+    let (schema, _) = Schema::default().with(own.fields()).map_err(Error::Paused)?;
     let properties =
         state::of_new(wish, &logs.iter().map(|(at, log)| (at.partition, log.end)).collect());
-    Ok(Table { version: warehouse.create(&name, &schema, properties).await?, warehouse, name })
+    let base = warehouse.hadoop_url.as_deref().filter(|_| own > Own::Early);
+    let location = warehouse.url_like(base.unwrap_or_default(), &directory(&name));
+    Ok(Table {
+        version: warehouse.create(&name, location, &schema, properties).await?,
+        warehouse,
+        name,
+    })
 }

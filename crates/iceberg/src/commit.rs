@@ -8,12 +8,15 @@ use std::collections::BTreeSet;
 use serde_json::Map;
 
 use crate::files::{FILE_BYTES_MAX, Finished};
-use crate::manifests::{self, ADDED, DELETED, DataFile, Entry, Manifest};
-use crate::metadata::{Snapshot, Update};
+use crate::manifests::{self, ADDED, DELETED, DataFile, EXISTING, Entry, Manifest};
+use crate::metadata::{Properties, Snapshot, Update};
 use crate::warehouse::Table;
 use crate::{Error, Result};
 
 const OPEN: &str = "open.avro";
+/// The manifest with all of Kalda's delete files.
+const DELETES: &str = "deletes.avro";
+const OPERATION: &str = "operation";
 /// The number of large files in a manifest of their own.
 const SEALED_FILES: usize = 100;
 /// Smaller files are merged.
@@ -25,6 +28,8 @@ pub(crate) struct Change {
     pub(crate) added: Vec<DataFile>,
     /// The paths of data files, and those of the manifests that list them.
     pub(crate) removed: BTreeSet<String>,
+    /// Whether readers find the same rows afterwards.
+    pub(crate) is_merge: bool,
 }
 
 impl Table<'_> {
@@ -32,17 +37,16 @@ impl Table<'_> {
     pub(crate) async fn store(&self, file: Finished) -> Result<DataFile> {
         let columns = file.footer.file_metadata().schema_descr().columns().iter();
         let columns = columns.map(|it| {
-            format!("{} {:?} {};", it.path(), it.physical_type(), it.type_precision().max(0))
+            let id = it.get_basic_info().has_id().then(|| it.get_basic_info().id());
+            format!("{id:?} {} {:?} {};", it.path(), it.physical_type(), it.type_precision().max(0))
         });
         let hash = kalda_records::erase::key_hash(String::from_iter(columns).as_bytes());
-        let key = self.new_key("data", &format!("{hash:08x}.parquet"))?;
-        let described = DataFile::new(self.warehouse.url_of(&key), &file);
-        self.warehouse.bucket.put(&key, file.content).await?;
-        Ok(described)
+        self.put(file, &format!("{hash:08x}.parquet")).await
     }
 
+    /// Whether each commit writes it again.
     pub(crate) fn is_open(&self, manifest: &Manifest) -> bool {
-        self.own_end(&manifest.manifest_path) == Some(OPEN)
+        matches!(self.own_end(&manifest.manifest_path), Some(OPEN | DELETES))
     }
 
     /// Commits `update` with a snapshot, also for an empty change. Then every other writer's commit fails.
@@ -55,33 +59,35 @@ impl Table<'_> {
             parent_snapshot_id: parent.map(|it| it.snapshot_id),
             sequence_number: metadata.last_sequence_number.saturating_add(1),
             timestamp_ms: self.warehouse.now_ms().max(metadata.last_updated_ms),
-            manifest_list: self.warehouse.url_of(&list_key),
+            manifest_list: self.url_of(&list_key),
             summary: Default::default(),
             schema_id: schema["schema-id"].as_i64(),
             other: Map::new(),
         };
+        let is_merge = change.is_merge;
         let (mut all, mut open) = self.rearrange(change, snapshot.snapshot_id).await?;
-        let changed = |status| {
-            open.iter().filter(move |it| it.status == status).map(|it| it.data_file.record_count)
-        };
-        let [added, deleted] = [ADDED, DELETED]
-            .map(|it| (changed(it).count() as u64, changed(it).fold(0, u64::saturating_add)));
+        snapshot.summary = summary(&all, &open);
+        if is_merge {
+            // Readers of changes pass over it.
+            snapshot.summary.insert(OPERATION.to_owned(), "replace".to_owned());
+        }
+        let deletes = Vec::from_iter(open.extract_if(.., |it| it.data_file.content != 0));
         let is_large =
             |it: &mut Entry| it.status != DELETED && it.data_file.file_size_in_bytes >= SMALL_BYTES;
         let mut large = Vec::from_iter(open.extract_if(.., is_large));
         open.extend(large.drain(large.len() / SEALED_FILES * SEALED_FILES..));
-        let written =
-            large.chunks(SEALED_FILES).map(|it| ("sealed.avro", it)).chain([(OPEN, &open[..])]);
+        let written = large
+            .chunks(SEALED_FILES)
+            .map(|it| ("sealed.avro", it))
+            .chain([(DELETES, &deletes[..]), (OPEN, &open[..])]);
         for (end, entries) in written.filter(|it| !it.1.is_empty()) {
             let key = self.new_key("manifests", end)?;
-            let url = self.warehouse.url_of(&key);
+            let url = self.url_of(&key);
             let (manifest, file) =
                 Manifest::write(url, (&schema, spec), &snapshot, entries).map_err(Error::Paused)?;
             self.warehouse.bucket.put(&key, file.into()).await?;
             all.insert(0, manifest);
         }
-        snapshot.summary =
-            summary(added, deleted, &all).map(|(name, value)| (name.to_owned(), value)).collect();
         let list = manifests::write_list(&snapshot, &all).map_err(Error::Paused)?;
         self.warehouse.bucket.put(&list_key, list.into()).await?;
         update.snapshot = Some(snapshot);
@@ -126,37 +132,49 @@ impl Table<'_> {
     }
 }
 
-/// `added` and `deleted` are numbers of files and of rows.
+/// For a snapshot with the `kept` manifests, and new ones for the `entries`.
 ///
 /// <https://iceberg.apache.org/spec/#optional-snapshot-summary-fields>
-fn summary(
-    added: (u64, u64),
-    deleted: (u64, u64),
-    all: &[Manifest],
-) -> impl Iterator<Item = (&'static str, String)> {
-    let total = |content| {
-        let live = all.iter().filter(|it| it.content == content).map(Manifest::live);
-        live.fold((0_u64, 0_u64), |sum, it| {
-            (sum.0.saturating_add(it.0), sum.1.saturating_add(it.1))
-        })
+fn summary(kept: &[Manifest], entries: &[Entry]) -> Properties {
+    let mut figures = Vec::new();
+    for (content, files, rows, gone) in [
+        (0, "data-files", "records", "deleted"),
+        (1, "delete-files", "position-deletes", "removed"),
+    ] {
+        let with = |status| {
+            let all = entries
+                .iter()
+                .filter(move |it| (it.data_file.content, it.status) == (content, status));
+            all.map(|it| (1, it.data_file.record_count))
+        };
+        let old = kept.iter().filter(|it| it.content == content).map(Manifest::live);
+        let total = old.chain(with(EXISTING)).chain(with(ADDED));
+        for (word, (file_count, row_count)) in
+            [("added", sum(with(ADDED))), (gone, sum(with(DELETED))), ("total", sum(total))]
+        {
+            if content == 0 || file_count > 0 || word == "total" {
+                figures.extend([
+                    (format!("{word}-{files}"), file_count),
+                    (format!("{word}-{rows}"), row_count),
+                ]);
+            }
+        }
+    }
+    let mut all =
+        Properties::from_iter(figures.into_iter().map(|(name, count)| (name, count.to_string())));
+    // A manifest list does not tell the kinds of other programs' deletions apart.
+    match kept.iter().any(|it| it.content != 0) {
+        true => all.remove("total-position-deletes"),
+        false => all.insert("total-equality-deletes".to_owned(), "0".to_owned()),
     };
-    // Readers of changes pass over a `replace`, because it has the same rows.
-    let operation = match deleted {
-        (0, _) => "append",
-        (_, rows) if rows == added.1 => "replace",
-        _ => "overwrite",
-    };
-    let figures = [
-        ("added-data-files", added.0),
-        ("added-records", added.1),
-        ("deleted-data-files", deleted.0),
-        ("deleted-records", deleted.1),
-        ("total-data-files", total(0).0),
-        ("total-records", total(0).1),
-        ("total-delete-files", total(1).0),
-    ];
-    figures
-        .map(|(name, count)| (name, count.to_string()))
-        .into_iter()
-        .chain([("operation", operation.to_owned())])
+    let removes =
+        |it: &Entry| it.status == DELETED || (it.status == ADDED && it.data_file.content != 0);
+    let operation = if entries.iter().any(removes) { "overwrite" } else { "append" };
+    all.insert(OPERATION.to_owned(), operation.to_owned());
+    all
+}
+
+/// Of files and of rows.
+fn sum(counts: impl Iterator<Item = (u64, u64)>) -> (u64, u64) {
+    counts.fold((0, 0), |sum, it| (it.0.saturating_add(sum.0), it.1.saturating_add(sum.1)))
 }

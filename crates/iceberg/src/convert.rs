@@ -1,90 +1,205 @@
 //! Turns records into rows. A record whose value does not decode becomes a row with its bytes and the reason.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use kalda_client::ConsumedRecord;
-use kalda_extensions::tables::{ERRORS, Errors, Mode};
+use kalda_extensions::tables::{ERRORS, Envelope, Errors, Mode, Rows};
 use kalda_inspect::schemas::Schemas;
 use kalda_schemas::columns::{Cell, Cells, Columns, Field, Type};
-use kalda_schemas::{Framed, Schema as ValueSchema, SchemaId, Side};
+use kalda_schemas::{Format, SchemaId, Side};
 
-use crate::files::{Finished, NewFile, Plan};
+use crate::envelope::{self, Event};
+use crate::files::{Finished, NewFile, Plan, Row};
+use crate::latest::Keys;
+use crate::lookup::{self, Found, Lookup, SCHEMAS_MAX};
 use crate::schema::Schema;
-use crate::{Error, Result, Wish, pause};
+use crate::state::{self, BadRows};
+use crate::{Error, Release, Result, Wish, pause};
 
 pub(crate) const PARTITION: &str = "_kafka_partition";
 pub(crate) const OFFSET: &str = "_kafka_offset";
+pub(crate) const TIMESTAMP: &str = "_kafka_timestamp";
 pub(crate) const KEY: &str = "_kafka_key";
 pub(crate) const VALUE: &str = "_kafka_value";
-/// The most schemas that are in memory. Data without a schema can look like many different ids.
-const SCHEMAS_MAX: usize = 200;
+pub(crate) const TOMBSTONE: &str = "_kafka_tombstone";
+pub(crate) const KEY_JSON: &str = "_kafka_key_json";
 
-/// The columns of every table.
-pub(crate) fn own_fields() -> Vec<Field> {
-    let header =
-        Type::Struct(vec![Field::new("key", Type::Text), Field::new("value", Type::Bytes)]);
-    vec![
-        Field::new(PARTITION, Type::Int),
-        Field::new(OFFSET, Type::Long),
-        Field::new("_kafka_timestamp", Type::Timestamp),
-        Field::new(KEY, Type::Bytes),
-        Field::new("_kafka_headers", Type::List(header.into())),
-        Field::new("_kafka_error", Type::Text),
-        Field::new(VALUE, Type::Bytes),
-    ]
+const NO_EVENT: &str = "the value is no change event of Debezium";
+const LACKS_A_VALUE: &str =
+    "Debezium has sent a placeholder for a large value. Give its table REPLICA IDENTITY FULL";
+/// The position of the first message of a Protobuf schema.
+const FIRST_MESSAGE: &[u8] = &[0];
+
+/// Which of Kalda's own columns a table has. Each includes the ones before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Own {
+    Early,
+    Tombstone,
+    Schema,
 }
 
 /// The rows of one commit.
 pub(crate) struct Converter<'a> {
     wish: &'a Wish,
-    registry: &'a Schemas,
+    lookup: Lookup<'a>,
+    own: Own,
     /// The schema of the table, with the columns that the records have added.
     pub(crate) schema: Schema,
     file: NewFile,
     /// The files that are ready for the store.
     pub(crate) finished: Vec<Finished>,
+    /// Empty unless the table has only the latest rows.
+    pub(crate) keys: Keys,
+    pub(crate) bad_rows: BadRows,
     /// For rows without columns of a schema.
     plain: Plan,
-    /// The schema of each id, or why there is none.
-    schemas: BTreeMap<SchemaId, Result<Arc<ValueSchema>, String>>,
     /// The columns of each message, and their places in the file.
     plans: BTreeMap<(SchemaId, usize), Result<(Columns, Plan), String>>,
     cells: Cells,
+    /// The values of an envelope.
+    event: Cells,
+}
+
+/// The values of Kalda's own columns.
+#[derive(Clone, Copy)]
+struct Head<'a> {
+    record: &'a ConsumedRecord,
+    key_json: Option<&'a str>,
+    effect: Effect,
+    flaw: Option<&'a str>,
+    bytes: Option<&'a [u8]>,
+    schema_id: Option<i64>,
+    type_name: Option<&'a str>,
+}
+
+/// What a record does to its key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Effect {
+    Set,
+    Delete,
+}
+
+/// Why a value has no columns.
+enum Flaw {
+    /// The row gets the bytes, unless every fault pauses the table.
+    Value(String),
+    /// The table pauses, unless it is to continue at any price.
+    Table(String),
+}
+
+impl Own {
+    pub(crate) fn of(wish: &Wish, schema: &Schema) -> Self {
+        let is_shared = wish.oldest_writer == Release::Early && state::is_plain(wish);
+        match wish.settings.mode {
+            _ if is_shared && schema.origins.last_early_id.is_none() => Self::Early,
+            Mode::Bytes | Mode::Text => Self::Tombstone,
+            Mode::Schema => Self::Schema,
+        }
+    }
+
+    pub(crate) fn fields(self) -> Vec<Field> {
+        let header =
+            Type::Struct(vec![Field::new("key", Type::Text), Field::new("value", Type::Bytes)]);
+        let all = [
+            (Self::Early, PARTITION, Type::Int),
+            (Self::Early, OFFSET, Type::Long),
+            (Self::Early, TIMESTAMP, Type::Timestamp),
+            (Self::Early, KEY, Type::Bytes),
+            (Self::Early, "_kafka_headers", Type::List(header.into())),
+            (Self::Early, "_kafka_error", Type::Text),
+            (Self::Early, VALUE, Type::Bytes),
+            (Self::Tombstone, TOMBSTONE, Type::Boolean),
+            (Self::Schema, KEY_JSON, Type::Text),
+            (Self::Schema, "_kafka_schema_id", Type::Int),
+            (Self::Schema, "_kafka_type", Type::Text),
+        ];
+        all.into_iter()
+            .filter(|it| it.0 <= self)
+            .map(|(_, name, kind)| Field::new(name, kind))
+            .collect()
+    }
+
+    /// The schema with the columns for rows without a schema, and the plan for these.
+    fn plain(self, mode: Mode, schema: &Schema) -> Result<(Schema, Plan)> {
+        let mut fields = self.fields();
+        fields.extend((mode == Mode::Text).then(|| Field::new("value", Type::Text)));
+        let (schema, fields) = schema.with(fields).map_err(Error::Paused)?;
+        let plan = Plan::new(&schema, &fields);
+        Ok((schema, plan))
+    }
 }
 
 impl<'a> Converter<'a> {
-    pub(crate) fn new(wish: &'a Wish, registry: &'a Schemas, schema: &Schema) -> Result<Self> {
-        let fields = plain_fields(wish.settings.mode);
-        let schema = schema.with(&fields).map_err(Error::Paused)?;
-        let (file, plain) = (NewFile::new(&schema)?, Plan::new(&schema, &fields));
-        let (finished, schemas, plans, cells) = Default::default();
-        Ok(Self { wish, registry, schema, file, finished, plain, schemas, plans, cells })
+    pub(crate) fn new(
+        wish: &'a Wish,
+        registry: &'a Schemas,
+        mut schema: Schema,
+        mut bad_rows: BadRows,
+    ) -> Result<Self> {
+        let (own, mut lookup) = (Own::of(wish, &schema), Lookup::new(registry, &wish.source));
+        if own > Own::Early {
+            schema.origins.last_early_id.get_or_insert(schema.last_id);
+        }
+        lookup.expects_registry =
+            schema.columns.iter().any(|it| !it.name.starts_with("_kafka_") && it.name != "value");
+        bad_rows.doubt = None;
+        let (schema, plain) = own.plain(wish.settings.mode, &schema)?;
+        let file = NewFile::new(&schema)?;
+        let (finished, keys, plans, cells, event) = Default::default();
+        Ok(Self {
+            wish,
+            lookup,
+            own,
+            schema,
+            file,
+            finished,
+            keys,
+            bad_rows,
+            plain,
+            plans,
+            cells,
+            event,
+        })
     }
 
     /// Adds the row of a record. After an error, it has added nothing.
     pub(crate) async fn add(&mut self, record: &ConsumedRecord) -> Result<()> {
-        let value = record.value.as_deref();
-        let flaw = match (self.wish.settings.mode, value) {
-            (Mode::Schema, Some(value)) => match self.add_decoded(record, value).await? {
-                Ok(()) => return Ok(()),
-                Err(why) => Some(why),
+        let (settings, value) = (&self.wish.settings, record.value.as_deref());
+        let key_json =
+            if self.own == Own::Schema { self.lookup.key_json(record).await? } else { None };
+        let head = Head::of(record, key_json.as_deref());
+        let flaw = match (settings.mode, value) {
+            (Mode::Schema, Some(value)) => match self.add_decoded(head, value).await? {
+                Ok(effect) => {
+                    self.on_added(Head { effect, ..head });
+                    return Ok(());
+                }
+                Err(flaw) => Some(flaw),
             },
-            (Mode::Text, Some(value)) => {
-                str::from_utf8(value).err().map(|_| "the value is no text in UTF-8".to_owned())
+            (Mode::Text, Some(value)) if str::from_utf8(value).is_err() => {
+                Some(Flaw::Value("the value is no text in UTF-8".to_owned()))
             }
-            _ => None,
+            _ => self.check_key(record).err(),
         };
-        if let Some(why) = flaw.as_ref().filter(|_| self.wish.settings.errors == Errors::Pause) {
-            return pause(format!("{}: {why}. Set {ERRORS}=keep to go on", place(record)));
-        }
-        let is_text = self.wish.settings.mode == Mode::Text;
+        let flaw = match &flaw {
+            Some(Flaw::Value(why)) if settings.errors == Errors::Pause => {
+                return pause(format!("{}: {why}. Set {ERRORS}=keep to go on", place(record)));
+            }
+            Some(Flaw::Table(why)) if settings.errors != Errors::Continue => {
+                let advice = format!("Set {ERRORS}=continue to store such records as bytes");
+                return pause(format!("{}: {why}. {advice}", place(record)));
+            }
+            Some(Flaw::Value(why) | Flaw::Table(why)) => Some(why.as_str()),
+            None => None,
+        };
+        let is_text = settings.mode == Mode::Text;
         let (bytes, text) = if is_text && flaw.is_none() { (None, value) } else { (value, None) };
-        begin_row(&mut self.cells, record, flaw.as_deref(), bytes);
+        let head = Head { flaw, bytes, ..head };
+        head.begin(self.own, &mut self.cells);
         if is_text {
             self.cells.push_bytes(text);
         }
-        self.file.add(&self.plain, &self.cells)
+        self.file.add(&self.plain, &self.cells).map(|()| self.on_added(head))
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -98,112 +213,176 @@ impl<'a> Converter<'a> {
         Ok(())
     }
 
-    /// The inner error says why the value does not decode.
-    async fn add_decoded(
-        &mut self,
-        record: &ConsumedRecord,
-        value: &[u8],
-    ) -> Result<Result<(), String>> {
-        let header = record.headers.iter().rfind(|(name, _)| name == Side::Value.header());
-        let Some(Framed { id, position, mut data }) =
-            Framed::read(value, header.and_then(|(_, value)| value.as_deref()))
-        else {
-            return Ok(Err("the value names no schema".to_owned()));
-        };
-        if !self.schemas.contains_key(&id) {
-            self.load(id).await?;
+    fn on_added(&mut self, head: Head<'_>) {
+        match head.flaw {
+            Some(why) => self.bad_rows.on_bad(format!("{why:.300}")),
+            None if head.record.value.is_some() => self.bad_rows.on_good(),
+            None => {}
         }
-        let schema = match &self.schemas[&id] {
-            Ok(schema) => Arc::clone(schema),
-            Err(why) => return Ok(Err(why.clone())),
-        };
-        let Some(message) = schema.message(position, &mut data) else {
-            return Ok(Err(format!("schema {id} lacks the message of the value")));
-        };
-        if !self.plans.contains_key(&(id, message)) {
-            let plan = self.plan(&schema, message)?;
-            let plan = plan.map_err(|why| format!("schema {id} does not fit the table: {why}"));
-            self.plans.insert((id, message), plan);
-        }
-        let (columns, plan) = match &self.plans[&(id, message)] {
-            Ok(planned) => planned,
-            Err(why) if self.wish.settings.errors == Errors::Continue => {
-                return Ok(Err(why.clone()));
-            }
-            Err(why) => {
-                let advice = format!("Set {ERRORS}=continue to store such records as bytes");
-                return pause(format!("{}: {why}. {advice}", place(record)));
-            }
-        };
-        begin_row(&mut self.cells, record, None, None);
-        let read = schema.read_cells(columns, data, &mut self.cells);
-        match read.and_then(|()| plan.check_size(&self.cells)) {
-            Ok(()) => self.file.add(plan, &self.cells).map(Ok),
-            Err(why) => Ok(Err(format!("schema {id}: {why}"))),
+        if self.wish.settings.rows == Rows::Latest {
+            self.keys.add(head.row());
         }
     }
 
-    /// A registry that does not respond says nothing about the record, so the table waits.
-    async fn load(&mut self, id: SchemaId) -> Result<()> {
-        let loaded = match self.registry.of_values(id, &self.wish.source).await {
-            Ok(schema) => Ok(schema),
-            Err(error) if error.status() == 404 => Err(format!("the registry has no schema {id}")),
-            Err(error) if error.code == 42201 => Err(format!("schema {id} is invalid: {error}")),
-            Err(error) => return Err(Error::Unavailable(format!("schema {id}: {error}"))),
-        };
-        if self.schemas.len() >= SCHEMAS_MAX {
-            (self.schemas, self.plans) = Default::default();
+    fn check_key(&self, record: &ConsumedRecord) -> Result<(), Flaw> {
+        match self.wish.settings.rows == Rows::Latest && record.key.is_none() {
+            true => Err(Flaw::Value("the record has no key".to_owned())),
+            false => Ok(()),
         }
-        self.schemas.insert(id, loaded);
-        Ok(())
+    }
+
+    async fn add_decoded(&mut self, head: Head<'_>, value: &[u8]) -> Result<Result<Effect, Flaw>> {
+        let framed = lookup::framed(head.record, value, Side::Value);
+        let found = match self.lookup.of_value(framed.map(|it| it.id)).await? {
+            Ok(found) => found,
+            Err(why) => return Ok(Err(Flaw::Value(why))),
+        };
+        let (position, mut data) =
+            framed.map_or((Some(FIRST_MESSAGE), value), |it| (it.position, it.data));
+        let Some(message) = found.schema.message(position, &mut data) else {
+            return Ok(Err(Flaw::Value(format!(
+                "schema {} lacks the message of the value",
+                found.id
+            ))));
+        };
+        if !self.plans.contains_key(&(found.id, message)) {
+            let plan = self.plan(&found, message)?;
+            self.plans.insert((found.id, message), plan);
+        }
+        // Binary data also decodes with a wrong schema, so a guess keeps the bytes.
+        let is_guess =
+            (framed.is_none() || found.doubt.is_some()) && found.schema.format() != Format::Json;
+        let head = Head { bytes: is_guess.then_some(value), schema_id: found.number, ..head };
+        let effect = self
+            .read(head, &found, message, data)
+            .and_then(|effect| self.check_key(head.record).map(|()| effect));
+        if let (Ok(_), Ok((_, plan))) = (&effect, &self.plans[&(found.id, message)]) {
+            self.file.add(plan, &self.cells)?;
+            if self.bad_rows.doubt.is_none() {
+                self.bad_rows.doubt.clone_from(&found.doubt);
+            }
+        }
+        Ok(effect)
+    }
+
+    /// Sets the cells of a row whose message has a plan.
+    fn read(
+        &mut self,
+        head: Head<'_>,
+        found: &Found,
+        message: usize,
+        data: &[u8],
+    ) -> Result<Effect, Flaw> {
+        let Found { id, schema, .. } = found;
+        let (columns, plan) = self.plans[&(*id, message)]
+            .as_ref()
+            .map_err(|why| Flaw::Table(format!("schema {id} does not fit the table: {why}")))?;
+        let unfit = |why| Flaw::Value(format!("schema {id}: {why}"));
+        let mut head = Head { type_name: columns.name.as_deref(), ..head };
+        if self.wish.settings.envelope == Envelope::None {
+            head.begin(self.own, &mut self.cells);
+            schema.read_cells(columns, data, &mut self.cells).map_err(unfit)?;
+            return plan.check_size(&self.cells).map(|()| head.effect).map_err(unfit);
+        }
+        self.event.clear();
+        schema.read_cells(columns, data, &mut self.event).map_err(unfit)?;
+        let row = match envelope::open(&columns.fields, &self.event) {
+            Some(Event::Set(row)) => row,
+            Some(Event::Delete(row)) => {
+                head.effect = Effect::Delete;
+                row
+            }
+            Some(Event::Truncate) => {
+                return Err(Flaw::Table(
+                    "the source was truncated, which removes no row here".to_owned(),
+                ));
+            }
+            None => return Err(Flaw::Value(NO_EVENT.to_owned())),
+        };
+        if head.effect == Effect::Set && row.lacks_a_value() {
+            return Err(Flaw::Value(LACKS_A_VALUE.to_owned()));
+        }
+        head.begin(self.own, &mut self.cells);
+        row.append_to(
+            &mut self.cells,
+            envelope::row_fields(&columns.fields).unwrap_or_default().len(),
+        );
+        plan.check_size(&self.event).map(|()| head.effect).map_err(unfit)
     }
 
     /// Gives the table the columns of a message. The inner error says why they do not fit.
-    fn plan(
-        &mut self,
-        schema: &ValueSchema,
-        message: usize,
-    ) -> Result<Result<(Columns, Plan), String>> {
-        let grown = schema.columns(message).and_then(|columns| {
-            let fields = [own_fields(), columns.fields.clone()].concat();
-            Ok((self.schema.with(&fields)?, columns, fields))
+    fn plan(&mut self, found: &Found, message: usize) -> Result<Result<(Columns, Plan), String>> {
+        let columns = match self.own {
+            Own::Early => found.schema.early_columns(message),
+            _ => found.schema.mixed_columns(message, |fields| self.schema.early_paths(fields)),
+        };
+        let grown = columns.and_then(|columns| {
+            let fields = match self.wish.settings.envelope {
+                Envelope::None => &columns.fields[..],
+                Envelope::Debezium => envelope::row_fields(&columns.fields).unwrap_or_default(),
+            };
+            let (grown, fields) = self.schema.with([&self.own.fields()[..], fields].concat())?;
+            let plan = Plan::new(&grown, &fields);
+            Ok((grown, columns, plan))
         });
-        let (grown, columns, fields) = match grown {
+        let (grown, columns, plan) = match grown {
             Ok(grown) => grown,
             Err(why) => return Ok(Err(why)),
         };
-        if grown != self.schema {
-            self.schema = grown;
-            self.plain = Plan::new(&self.schema, &plain_fields(self.wish.settings.mode));
+        if std::mem::replace(&mut self.schema, grown).columns != self.schema.columns {
+            self.plain = self.own.plain(self.wish.settings.mode, &self.schema)?.1;
             self.plans.clear();
             self.finish_file()?;
+        } else if self.plans.len() >= SCHEMAS_MAX {
+            self.plans.clear();
         }
-        Ok(Ok((columns, Plan::new(&self.schema, &fields))))
+        Ok(Ok((columns, plan)))
     }
 }
 
-fn plain_fields(mode: Mode) -> Vec<Field> {
-    let mut fields = own_fields();
-    fields.extend((mode == Mode::Text).then(|| Field::new("value", Type::Text)));
-    fields
-}
-
-/// Sets the cells of the [`own_fields`].
-fn begin_row(row: &mut Cells, record: &ConsumedRecord, flaw: Option<&str>, value: Option<&[u8]>) {
-    let micros = record.timestamp.checked_mul(1000).filter(|_| record.timestamp != -1);
-    row.clear();
-    row.cells.push(Cell::Integer(record.partition.partition.into()));
-    row.cells.push(Cell::Integer(record.offset.0));
-    row.cells.push(micros.map_or(Cell::Null, Cell::Integer));
-    row.push_bytes(record.key.as_deref());
-    row.cells.push(Cell::Items(record.headers.len()));
-    for (name, value) in &record.headers {
-        row.cells.push(Cell::Struct);
-        row.push_bytes(Some(String::from_utf8_lossy(name).as_bytes()));
-        row.push_bytes(value.as_deref());
+impl<'a> Head<'a> {
+    fn of(record: &'a ConsumedRecord, key_json: Option<&'a str>) -> Self {
+        let effect = if record.value.is_some() { Effect::Set } else { Effect::Delete };
+        Self { record, key_json, effect, flaw: None, bytes: None, schema_id: None, type_name: None }
     }
-    row.push_bytes(flaw.map(str::as_bytes));
-    row.push_bytes(value);
+
+    fn row(self) -> Row<'a> {
+        let Self { record, .. } = self;
+        Row {
+            place: Some((record.partition.partition, record.offset.0)),
+            key: record.key.as_deref(),
+            key_json: self.key_json.map(str::as_bytes),
+            timestamp: record.timestamp.checked_mul(1000).filter(|_| record.timestamp != -1),
+            value: self.bytes,
+            is_tombstone: self.effect == Effect::Delete,
+        }
+    }
+
+    /// Sets the cells of [`Own::fields`].
+    fn begin(self, own: Own, row: &mut Cells) {
+        let (record, Row { key, key_json, timestamp, value, .. }) = (self.record, self.row());
+        row.clear();
+        row.cells.push(Cell::Integer(record.partition.partition.into()));
+        row.cells.push(Cell::Integer(record.offset.0));
+        row.cells.push(timestamp.map_or(Cell::Null, Cell::Integer));
+        row.push_bytes(key);
+        row.cells.push(Cell::Items(record.headers.len()));
+        for (name, value) in &record.headers {
+            row.cells.push(Cell::Struct);
+            row.push_bytes(Some(String::from_utf8_lossy(name).as_bytes()));
+            row.push_bytes(value.as_deref());
+        }
+        row.push_bytes(self.flaw.map(str::as_bytes));
+        row.push_bytes(value);
+        if own >= Own::Tombstone {
+            row.cells.push(Cell::Integer((self.effect == Effect::Delete).into()));
+        }
+        if own >= Own::Schema {
+            row.push_bytes(key_json);
+            row.cells.push(self.schema_id.map_or(Cell::Null, Cell::Integer));
+            row.push_bytes(self.type_name.map(str::as_bytes));
+        }
+    }
 }
 
 fn place(record: &ConsumedRecord) -> String {

@@ -5,19 +5,14 @@ use std::collections::BTreeSet;
 use kalda_extensions::state::erasure::{ErasureTarget, Order};
 use kalda_extensions::tables::Name;
 
-use crate::catalog::directory;
 use crate::commit::Change;
-use crate::files::{Row, Stored};
-use crate::manifests::{DataFile, Manifest};
+use crate::files::Row;
+use crate::manifests::Manifest;
 use crate::metadata::Update;
 use crate::state::{self, SOURCE, SOURCE_ID};
+use crate::upkeep::{Left, STEP_BYTES};
 use crate::warehouse::Table;
-use crate::{Error, Result, Warehouse, damaged, pause};
-
-/// How much one step reads, so that the other tables need not wait for a whole erasure.
-const STEP_BYTES: u64 = 256 << 20;
-/// A file is in memory twice while it is copied. Spark writes files of 512 MiB.
-const FILE_BYTES_MAX: u64 = 1 << 30;
+use crate::{Error, Result, Warehouse};
 
 /// The progress of one order. It begins when no log has the records anymore, so no writer reads them again.
 #[derive(Debug)]
@@ -52,24 +47,29 @@ impl Erasure {
         let Some(name) = listed.map(|it| it.name).find(|it| !self.done.contains(it)) else {
             return Ok(true);
         };
-        let is_done = match warehouse.open(&name).await? {
-            Some(table) if table.property(SOURCE) != Some(&self.source) => true,
+        let table = warehouse.open(&name).await?;
+        let own = table.as_ref().and_then(|it| it.directory().ok().map(str::to_owned));
+        // A catalog drops a table without its files.
+        let mut has_dropped_files = false;
+        for folder in warehouse.folders(&self.source, &name).await? {
+            if Some(&folder) != own.as_ref() {
+                let left = warehouse.bucket.list(&format!("{folder}/")).await?;
+                has_dropped_files |= left.iter().any(|it| it.key.ends_with(".parquet"));
+            }
+        }
+        let is_done = match table.filter(|it| it.property(SOURCE) == Some(&self.source)) {
             Some(mut table) => match self.step_in(&mut table).await {
                 Err(Error::Paused(why)) => {
                     return Err(table.explain(Error::Paused(format!("{name}: {why}"))).await);
                 }
                 stepped => stepped?,
             },
-            None => {
-                // A catalog drops a table without its files.
-                let left = warehouse.bucket.list(&format!("{}/", directory(&name))).await?;
-                if left.iter().any(|it| it.key.ends_with(".parquet")) {
-                    self.unreached.push(format!("the files of the dropped table {name}"));
-                }
-                true
-            }
+            None => true,
         };
         if is_done {
+            self.unreached.extend(
+                has_dropped_files.then(|| format!("the files of the dropped table {name}")),
+            );
             self.done.insert(name);
             self.clean.clear();
         }
@@ -86,6 +86,11 @@ impl Erasure {
             return Ok(true);
         }
         let (manifests, mut read) = (table.manifests().await?, 0);
+        let deletes = table.deletes(&manifests).await?;
+        let is_hit = |_, Row { place, key, .. }: Row<'_>| match place.filter(|_| !is_earlier) {
+            Some((partition, offset)) => self.order.covers(partition, offset, key),
+            None => self.order.names_key(key),
+        };
         for manifest in manifests.iter().filter(|it| it.content == 0) {
             let mut change = Change::default();
             let mut count = 0;
@@ -94,23 +99,15 @@ impl Erasure {
                     continue;
                 }
                 read += file.file_size_in_bytes;
-                let (stored, hits) = self.search(table, &file, is_earlier).await?;
+                let mut loaded = table.load_with(file, &deletes).await?;
+                let hits = loaded.search(table, is_hit)?;
                 if hits.is_empty() {
-                    self.clean.insert(file.file_path);
+                    self.clean.insert(loaded.file.file_path);
                     continue;
                 }
-                check_can_copy(table, manifest, &manifests)?;
-                let mut copy = stored.successor()?;
-                stored
-                    .copy(&mut copy, |row| !hits.contains(&row))
-                    .map_err(damaged(&file.file_path))?;
-                change.added.extend(
-                    table
-                        .store_copy(copy, file.record_count.saturating_sub(hits.len() as u64))
-                        .await?,
-                );
-                change.removed.extend([file.file_path, manifest.manifest_path.clone()]);
                 count += hits.len() as u64;
+                loaded.gone.extend(hits);
+                table.rewrite(&loaded, manifest, &deletes, &mut change).await?;
             }
             if count > 0 {
                 self.clean.extend(change.added.iter().map(|it| it.file_path.clone()));
@@ -122,6 +119,11 @@ impl Erasure {
         if read >= STEP_BYTES {
             return Ok(false);
         }
+        self.finish(table, manifests).await.map(|()| true)
+    }
+
+    /// No current file has the rows anymore.
+    async fn finish(&mut self, table: &mut Table<'_>, manifests: Vec<Manifest>) -> Result<()> {
         // This ends a writer that has read the records earlier, and drops the bounds of the removed files.
         let spec = table.version.metadata.own_spec()?;
         let stale = manifests.into_iter().filter(|it| {
@@ -129,58 +131,25 @@ impl Erasure {
         });
         let removed = stale.map(|it| it.manifest_path).collect();
         table.commit(Change { removed, ..Change::default() }, Update::default()).await?;
-        let (foreign, name) = (table.expire(i64::MAX).await?, &table.name);
-        self.count += state::erased(table, self.order.id);
-        let refs = table.version.metadata.other_refs();
+        let count = state::erased(table, self.order.id);
+        // Streaming readers need the earlier snapshots. Those of a table that has only grown lack the rows too.
+        let is_clean = count == 0 && table.version.metadata.has_only_grown();
+        let left = table.expire(if is_clean { i64::MIN } else { i64::MAX }).await?;
+        self.count += count;
+        let (refs, name) = (table.version.metadata.other_refs(), &table.name);
         self.unreached
             .extend(refs.map(|(held, _)| format!("the tag or branch {held} of the table {name}")));
-        if foreign > 0 {
-            self.unreached
-                .push(format!("{foreign} files beside the table {name}, which no snapshot names"));
-        }
-        Ok(true)
+        self.unreached.extend(match left {
+            Left::Foreign(0) => None,
+            Left::Foreign(count) => {
+                Some(format!("{count} files beside the table {name}, which no snapshot names"))
+            }
+            Left::History => {
+                Some(format!("the earlier snapshots of the table {name}, which its catalog keeps"))
+            }
+        });
+        Ok(())
     }
-
-    /// Returns the file, and the numbers of its rows that must go.
-    async fn search(
-        &self,
-        table: &Table<'_>,
-        file: &DataFile,
-        is_earlier: bool,
-    ) -> Result<(Stored, BTreeSet<usize>)> {
-        let url = &file.file_path;
-        if file.file_size_in_bytes > FILE_BYTES_MAX {
-            return pause(format!(
-                "{url} is larger than 1 GiB; let the program that wrote it split it"
-            ));
-        }
-        let stored = Stored::open(table.warehouse.read(url).await?).map_err(damaged(url))?;
-        let (mut hits, mut number) = (BTreeSet::new(), 0);
-        let visit = |Row { place, key, .. }: Row<'_>| {
-            let is_hit = match place.filter(|_| !is_earlier) {
-                Some((partition, offset)) => self.order.covers(partition, offset, key),
-                None => self.order.names_key(key),
-            };
-            hits.extend(is_hit.then_some(number));
-            number += 1;
-        };
-        stored.rows(&table.version.metadata.schema()?, visit).map_err(damaged(url))?;
-        Ok((stored, hits))
-    }
-}
-
-fn check_can_copy(table: &Table<'_>, manifest: &Manifest, all: &[Manifest]) -> Result<()> {
-    if all.iter().any(|it| it.content != 0 && it.live().0 > 0) {
-        return pause(
-            "it has delete files; let the program that wrote them rewrite the data files",
-        );
-    }
-    if manifest.partition_spec_id != table.version.metadata.own_spec()? {
-        return pause(
-            "a partitioned file has the rows; delete them with the program that wrote it",
-        );
-    }
-    Ok(())
 }
 
 impl Warehouse {
@@ -192,10 +161,17 @@ impl Warehouse {
     pub async fn rows(&self, name: &Name, mut visit: impl FnMut(Row<'_>)) -> Result<bool> {
         let Some(table) = self.open(name).await? else { return Ok(false) };
         let schema = table.version.metadata.schema()?;
-        for manifest in table.manifests().await?.iter().filter(|it| it.content == 0) {
+        let manifests = table.manifests().await?;
+        let deletes = table.deletes(&manifests).await?;
+        for manifest in manifests.iter().filter(|it| it.content == 0) {
             for entry in table.entries(manifest).await? {
-                Stored::open(self.read(&entry.data_file.file_path).await?)?
-                    .rows_with_values(&schema, &mut visit)?;
+                let (loaded, mut number) = (table.load_with(entry.data_file, &deletes).await?, 0);
+                loaded.stored.rows_with_values(&schema, |row| {
+                    if !loaded.gone.contains(&number) {
+                        visit(row);
+                    }
+                    number += 1;
+                })?;
             }
         }
         Ok(true)

@@ -11,20 +11,27 @@ mod catalog;
 mod commit;
 mod compaction;
 mod convert;
+mod deletes;
+mod envelope;
 mod erase;
 mod files;
+mod latest;
+mod lookup;
 mod manifests;
 mod metadata;
 mod reading;
+mod retention;
 mod schema;
 mod state;
 mod upkeep;
 mod warehouse;
 
-pub use append::{OpenTransaction, Progress, Wish, Writer};
-pub use catalog::{Login, RestCatalog, serve};
+pub use append::{OpenTransaction, Progress, Release, Wish, Writer};
+pub use catalog::{Access, Login, RestCatalog, serve};
 pub use erase::Erasure;
 pub use files::Row;
+pub use lookup::NO_SCHEMA;
+pub use state::BadRows;
 pub use warehouse::{Listed, Warehouse, missing};
 
 use kalda_bucket::BucketError;
@@ -41,7 +48,8 @@ pub enum Error {
     /// An operator must act.
     #[error("{0}")]
     Paused(String),
-    /// The log has lost records that the table has. A turn stores this in the table, which then stays paused.
+    /// The log has lost records that the table has. A turn stores this in the table, which stays paused until a
+    /// leader shows those records.
     #[error("{0}")]
     Diverged(String),
 }

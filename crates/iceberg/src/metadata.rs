@@ -13,6 +13,9 @@ use crate::{Result, damaged, pause};
 /// The branch that readers see.
 const MAIN: &str = "main";
 
+/// The property with the [`Origins`](crate::schema::Origins).
+pub(crate) const ORIGINS: &str = "kalda.columns";
+
 pub(crate) type Properties = BTreeMap<String, String>;
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -63,6 +66,7 @@ pub(crate) struct Update {
     pub(crate) schema: Option<Schema>,
     pub(crate) snapshot: Option<Snapshot>,
     pub(crate) properties: Properties,
+    pub(crate) removed_property: Option<&'static str>,
     pub(crate) expired: BTreeSet<i64>,
 }
 
@@ -96,9 +100,11 @@ impl Metadata {
 
     pub(crate) fn schema(&self) -> Result<Schema> {
         let columns = Deserialize::deserialize(&self.current_schema()["fields"]);
+        let origins = self.properties.get(ORIGINS).map(|it| serde_json::from_str(it));
         Ok(Schema {
             columns: columns.map_err(damaged("the schema"))?,
             last_id: self.last_column_id,
+            origins: origins.transpose().map_err(damaged(ORIGINS))?.unwrap_or_default(),
         })
     }
 
@@ -141,6 +147,20 @@ impl Metadata {
         }
     }
 
+    /// Whether the snapshots form one line to the current one, along which no row was removed.
+    pub(crate) fn has_only_grown(&self) -> bool {
+        let parent = |of: &&Snapshot| {
+            self.snapshots.iter().find(|it| Some(it.snapshot_id) == of.parent_snapshot_id)
+        };
+        let keeps_rows = |it: &&Snapshot| match it.summary.get("operation").map(String::as_str) {
+            Some("append") => true,
+            Some("replace") => it.summary.get("added-records") == it.summary.get("deleted-records"),
+            _ => false,
+        };
+        let line = std::iter::successors(self.current(), parent).take(self.snapshots.len());
+        line.filter(keeps_rows).count() == self.snapshots.len()
+    }
+
     /// The tags and branches of other programs, with their snapshots.
     pub(crate) fn other_refs(&self) -> impl Iterator<Item = (&str, i64)> {
         let others = self.refs.iter().filter(|(name, _)| *name != MAIN);
@@ -168,6 +188,7 @@ impl Metadata {
             next.snapshots.push(snapshot.clone());
         }
         next.properties.extend(update.properties.clone());
+        next.properties.retain(|name, _| Some(name.as_str()) != update.removed_property);
         next.snapshots.retain(|it| !update.expired.contains(&it.snapshot_id));
         // A query for a time must not find an earlier snapshot in place of an expired one.
         let is_expired =
@@ -205,6 +226,9 @@ impl Metadata {
         }
         if !update.properties.is_empty() {
             updates.push(json!({"action": "set-properties", "updates": update.properties}));
+        }
+        if let Some(name) = update.removed_property {
+            updates.push(json!({"action": "remove-properties", "removals": [name]}));
         }
         // Iceberg's Java library before 1.9 takes only one id in each update.
         updates.extend(

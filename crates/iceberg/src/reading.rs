@@ -1,12 +1,12 @@
 //! Reads the committed records that follow the positions of a table, and notices if the log is no longer the same.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
 use kalda_client::consumer::{ConsumedRecord, Consumer, Seek};
 use kalda_client::{Client, CommittedOffset, OffsetSpec, TopicPartition};
-use kalda_extensions::tables::{ERRORS, Errors};
+use kalda_extensions::tables::{ERRORS, Errors, TABLE};
 use tokio::time::Instant;
 
 use crate::state::{Offsets, Position, Positions};
@@ -16,6 +16,9 @@ use crate::{Error, Result, Wish, pause};
 const POLL_WAIT: Duration = Duration::from_millis(20);
 /// The longest time in which no position advances. It is shorter than a turn, which would else end without an error.
 const STALL_MAX: Duration = Duration::from_secs(8);
+
+/// An offset and a timestamp that no record has.
+const NO_ROW: (i64, i64) = (-1, -1);
 
 /// The readable offsets of each partition.
 pub(crate) type Logs = BTreeMap<TopicPartition, Range<i64>>;
@@ -27,13 +30,30 @@ pub(crate) struct Reading {
     advanced: Instant,
 }
 
-pub(crate) async fn logs(client: &Client, topic: &str, partitions: i32) -> Result<Logs> {
+/// The table with the `positions` must have been loaded before, or another writer may have passed these ends.
+pub(crate) async fn logs(
+    client: &Client,
+    topic: &str,
+    partitions: i32,
+    positions: &Positions,
+) -> Result<Logs> {
     let (consumer, all) = (
         client.consumer()?,
         Vec::from_iter((0..partitions).map(|it| TopicPartition::new(topic, it))),
     );
     let starts = consumer.list_offsets(&all, OffsetSpec::Earliest).await?;
     let ends = consumer.list_offsets(&all, OffsetSpec::Latest).await?;
+    for (at, end) in &ends {
+        let Some(Position { next, epoch, .. }) = positions.get(&at.partition) else { continue };
+        // A leader that was frozen still responds for a moment, with the end and the epoch of that time.
+        if end.offset.is_some_and(|it| Some(it.0) < *next)
+            && (0..epoch.unwrap_or(0)).contains(&end.leader_epoch.0)
+        {
+            return Err(Error::Unavailable(format!(
+                "a former leader has responded, or {at} has lost records that the table has. If this lasts, set {TABLE} to a new name"
+            )));
+        }
+    }
     let range = |at: TopicPartition| match starts
         .get(&at)
         .and_then(|it| it.offset)
@@ -56,20 +76,21 @@ pub(crate) async fn unstable_ends(client: &Client, logs: &Logs) -> Result<Offset
     Ok(unstable.collect())
 }
 
-/// The number of offsets that the table lacks.
-pub(crate) fn lag(logs: &Logs, positions: &Positions) -> i64 {
+/// The number of offsets that the table lacks, for each partition that has such offsets.
+pub(crate) fn lags(logs: &Logs, positions: &Positions) -> Offsets {
     let next =
         |at: &TopicPartition| positions.get(&at.partition).and_then(|it| it.next).unwrap_or(0);
-    logs.iter().map(|(at, log)| (log.end - next(at).max(log.start)).max(0)).sum()
+    let all = logs.iter().map(|(at, log)| (at.partition, log.end - next(at).max(log.start)));
+    all.filter(|it| it.1 > 0).collect()
 }
 
 /// Compares the last row of each partition with its record, which no other one may follow before the position. A record
-/// that is gone proves nothing.
+/// that is gone proves nothing. Returns the partitions that still have that record.
 pub(crate) async fn check_is_same(
     client: &Client,
     logs: &Logs,
     positions: &Positions,
-) -> Result<()> {
+) -> Result<BTreeSet<i32>> {
     let last =
         |at: &TopicPartition| positions.get(&at.partition).and_then(|it| it.last.zip(it.next));
     let wanted = logs.iter().filter_map(|(at, log)| {
@@ -77,6 +98,7 @@ pub(crate) async fn check_is_same(
         Some((at.clone(), offset.max(log.start)..next.min(log.end))).filter(|it| !it.1.is_empty())
     });
     let mut reading = Reading::new(client, wanted.collect())?;
+    let mut same = BTreeSet::new();
     while let Some(records) = reading.next().await? {
         let differs = |it: &&ConsumedRecord| {
             last(&it.partition)
@@ -85,9 +107,35 @@ pub(crate) async fn check_is_same(
         if let Some(record) = records.iter().find(differs) {
             return has_lost(&record.partition);
         }
+        let is_last =
+            |it: &&ConsumedRecord| last(&it.partition).is_some_and(|(row, _)| row.0 == it.offset.0);
+        same.extend(records.iter().filter(is_last).map(|it| it.partition.partition));
         reading.on_read(&mut Positions::new())?;
     }
-    Ok(())
+    Ok(same)
+}
+
+/// Fails unless the log that `verdict` names turns out to have the records of the table.
+pub(crate) async fn refute(
+    client: &Client,
+    wish: &Wish,
+    logs: &Logs,
+    positions: &Positions,
+    verdict: &str,
+) -> Result<()> {
+    // Where the table has no row, the log must have no record before the position.
+    let mut positions = positions.clone();
+    positions.values_mut().for_each(|it| _ = it.last.get_or_insert(NO_ROW));
+    let same = check_is_same(client, logs, &positions).await?;
+    let is_refuted =
+        logs.iter().filter(|(at, _)| verdict.starts_with(&format!("{at} "))).any(|(at, log)| {
+            let Position { next, last, .. } =
+                positions.get(&at.partition).copied().unwrap_or_default();
+            // Whatever records had these offsets, retention has removed them.
+            let is_excused = wish.settings.errors == Errors::Continue && next <= Some(log.start);
+            same.contains(&at.partition) || last == Some(NO_ROW) || is_excused
+        });
+    if is_refuted { Ok(()) } else { Err(Error::Diverged(verdict.to_owned())) }
 }
 
 impl Reading {

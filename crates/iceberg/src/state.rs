@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_extensions::tables::TABLE;
+use kalda_extensions::tables::{ENVELOPE, Envelope, ROWS, Rows, TABLE};
 use serde::{Deserialize, Serialize};
 
 use crate::metadata::Properties;
@@ -16,9 +16,16 @@ const TOPIC_ID: &str = "kalda.topic-id";
 pub(crate) const SOURCE: &str = "kalda.source";
 pub(crate) const SOURCE_ID: &str = "kalda.source-id";
 const POSITIONS: &str = "kalda.positions";
+/// The settings that a table cannot change, unless they have their defaults.
+const SHAPE: &str = "kalda.shape";
+/// The positions of such a table. A release that does not know those settings finds none, and pauses.
+const SHAPED_POSITIONS: &str = "kalda.shaped-positions";
+pub(crate) const BAD_ROWS: &str = "kalda.bad-rows";
+/// After so many bad rows without a good one, an operator must look.
+const BAD_RUN_MAX: u64 = 100;
 /// Where the logs ended when the table began. Below that, it has what compaction had left.
 const FIRST_ENDS: &str = "kalda.first-ends";
-/// Why the table can never continue. The log soon grows again, and then nothing else would show it.
+/// Which log seemed to lack records of the table. The log soon grows again, and then nothing else would show it.
 pub(crate) const DIVERGED: &str = "kalda.diverged";
 const ERASED: &str = "kalda.erased";
 /// So many erasures have their count in the table.
@@ -39,6 +46,60 @@ pub(crate) struct Position {
     pub(crate) last: Option<(i64, i64)>,
 }
 
+/// The rows whose values did not decode.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct BadRows {
+    /// How many were written.
+    pub count: u64,
+    /// That of the last one.
+    pub reason: String,
+    /// Why the columns of the latest rows may be wrong, although their values decode.
+    pub doubt: Option<String>,
+    /// How many follow the last good row. `None` until there is a good one.
+    run: Option<u64>,
+}
+
+impl BadRows {
+    /// Whether the table gets only bad rows.
+    #[must_use]
+    pub fn are_all(&self) -> bool {
+        self.run.map_or(self.count > 0, |run| run >= BAD_RUN_MAX)
+    }
+
+    pub(crate) fn of(table: &Table<'_>, positions: &Positions) -> Self {
+        // An earlier release has not counted.
+        let run = positions.values().any(|it| it.last.is_some()).then_some(0);
+        serde_json::from_str(table.property(BAD_ROWS).unwrap_or_default())
+            .unwrap_or(Self { run, ..Self::default() })
+    }
+
+    pub(crate) fn on_good(&mut self) {
+        self.run = Some(0);
+    }
+
+    pub(crate) fn on_bad(&mut self, reason: String) {
+        self.count = self.count.saturating_add(1);
+        (self.reason, self.run) = (reason, self.run.map(|it| it.saturating_add(1)));
+    }
+}
+
+fn shape(wish: &Wish) -> Option<String> {
+    let rows = (wish.settings.rows == Rows::Latest).then(|| format!("{ROWS}=latest"));
+    let envelope =
+        (wish.settings.envelope == Envelope::Debezium).then(|| format!("{ENVELOPE}=debezium"));
+    rows.into_iter().chain(envelope).reduce(|first, second| format!("{first} and {second}"))
+}
+
+/// Whether a release with only early columns can write the table.
+pub(crate) fn is_plain(wish: &Wish) -> bool {
+    shape(wish).is_none()
+}
+
+fn positions_name(wish: &Wish) -> &'static str {
+    if is_plain(wish) { POSITIONS } else { SHAPED_POSITIONS }
+}
+
 /// The properties of a new table.
 pub(crate) fn of_new(wish: &Wish, ends: &Offsets) -> Properties {
     let own = [
@@ -47,25 +108,35 @@ pub(crate) fn of_new(wish: &Wish, ends: &Offsets) -> Properties {
         (SOURCE, &wish.source),
         (SOURCE_ID, &wish.source_id),
     ];
-    let mut all = with(&ends.keys().map(|it| (*it, Position::default())).collect());
+    let mut all = with(wish, &ends.keys().map(|it| (*it, Position::default())).collect());
+    all.extend(shape(wish).map(|it| (SHAPE.to_owned(), it)));
     all.insert(FIRST_ENDS.to_owned(), serde_json::json!(ends).to_string());
     all.extend(own.map(|(name, value)| (name.to_owned(), value.clone())));
     all
 }
 
-pub(crate) fn with(positions: &Positions) -> Properties {
-    [(POSITIONS.to_owned(), serde_json::to_string(positions).expect("its keys are numbers"))].into()
+pub(crate) fn with(wish: &Wish, positions: &Positions) -> Properties {
+    [(
+        positions_name(wish).to_owned(),
+        serde_json::to_string(positions).expect("its keys are numbers"),
+    )]
+    .into()
 }
 
 /// Fails unless the table belongs to this life of the topic.
 pub(crate) fn positions(table: &Table<'_>, wish: &Wish) -> Result<Positions> {
     let owner = match table.property(TOPIC) {
         Some(_) if table.property(TOPIC_ID) == Some(&wish.topic_id) => {
-            if let Some(why) = table.property(DIVERGED) {
-                return begin_anew(why.to_owned());
+            if table.property(SHAPE) != shape(wish).as_deref() {
+                let plain = format!("{ROWS}=all and {ENVELOPE}=none");
+                return begin_anew(format!(
+                    "the table continues only with {}",
+                    table.property(SHAPE).unwrap_or(&plain)
+                ));
             }
-            return serde_json::from_str(table.property(POSITIONS).unwrap_or_default())
-                .map_err(damaged(POSITIONS));
+            let name = positions_name(wish);
+            return serde_json::from_str(table.property(name).unwrap_or_default())
+                .map_err(damaged(name));
         }
         Some(topic) if topic == wish.topic => "an earlier topic of this name",
         Some(_) => "another topic",

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tokio::sync::Mutex;
+
 use crate::commit::{Change, SMALL_BYTES};
-use crate::files::{FILE_BYTES_MAX, NewFile, Stored};
+use crate::files::{FILE_BYTES_MAX, NewFile};
 use crate::manifests::DataFile;
 use crate::metadata::{Snapshot, Update};
 use crate::warehouse::Table;
@@ -14,36 +16,85 @@ const MERGED_FILES: usize = 10;
 /// Every commit writes the list of the snapshots, and every reader loads it.
 pub(crate) const SNAPSHOTS_MAX: usize = 1000;
 
+/// How much one step of long work reads, so that the other tables need not wait for all of it.
+pub(crate) const STEP_BYTES: u64 = 256 << 20;
+
+/// What an expiry has left in the folder of a table.
+pub(crate) enum Left {
+    /// So many data files that no snapshot has had, and that Kalda has not written for this table.
+    Foreign(usize),
+    /// All files, because the catalog has a history of its own.
+    History,
+}
+
 impl Table<'_> {
-    /// Merges files until no group of them is due.
-    pub(crate) async fn merge(&mut self) -> Result<()> {
+    /// Merges files until no group of them is due. It holds `memory` while it has files in memory.
+    pub(crate) async fn merge(&mut self, memory: &Mutex<()>) -> Result<()> {
         loop {
             let manifests = self.manifests().await?;
-            // Another program's deletions name rows by their file, so a copy would bring those rows back.
-            if manifests.iter().any(|it| it.content != 0 && it.live().0 > 0) {
-                return Ok(());
-            }
-            let Some(open) = manifests.iter().find(|it| self.is_open(it)) else { return Ok(()) };
+            let deletes = self.deletes(&manifests).await?;
+            let open = manifests.iter().find(|it| it.content == 0 && self.is_open(it));
+            let Some(open) = open.filter(|_| !deletes.has_foreign) else { return Ok(()) };
             let files = self.entries(open).await?.into_iter().map(|it| it.data_file);
             let Some(group) = self.due_group(files) else { return Ok(()) };
-            let mut merged = None::<NewFile>;
-            for DataFile { file_path: url, .. } in &group {
-                let stored = Stored::open(self.warehouse.read(url).await?).map_err(damaged(url))?;
+            let held = memory.lock().await;
+            let (mut merged, mut removed, mut rows) = (None::<NewFile>, BTreeSet::new(), 0);
+            for file in group {
+                let from = self.load_with(file, &deletes).await?;
                 let to = match &mut merged {
                     Some(file) => file,
-                    None => merged.insert(stored.successor()?),
+                    None => merged.insert(from.stored.successor()?),
                 };
-                stored.copy(to, |_| true).map_err(damaged(url))?;
+                // The names of older files do not tell a dropped column from a later one of its name.
+                if from.stored.has_columns_of(to) {
+                    from.stored
+                        .copy(to, |row| !from.gone.contains(&row))
+                        .map_err(damaged(&from.file.file_path))?;
+                    rows += from.rows_left();
+                    removed.extend(deletes.paths_for(&from.file));
+                    removed.insert(from.file.file_path);
+                }
             }
-            let added = self
-                .store_copy(
-                    merged.expect("a group has files"),
-                    group.iter().map(|it| it.record_count).sum(),
-                )
-                .await?;
-            let removed = group.into_iter().map(|it| it.file_path).collect();
-            self.commit(Change { added, removed }, Update::default()).await?;
+            let added = self.store_copy(merged.expect("a group has files"), rows).await?;
+            drop(held);
+            let has_shrunk = removed.len() > 1;
+            self.commit(Change { added, removed, is_merge: true }, Update::default()).await?;
+            if !has_shrunk {
+                return Ok(());
+            }
         }
+    }
+
+    /// Compares some files with their checksums, in the order of their paths. `last` is the last good one.
+    pub(crate) async fn scrub(&self, last: &mut String) -> Result<()> {
+        let mut files = Vec::new();
+        for manifest in self.manifests().await? {
+            let all = self.entries(&manifest).await?.into_iter().map(|it| it.data_file);
+            files.extend(
+                all.filter(|it| self.has_checksum(&it.file_path)).map(DataFile::without_figures),
+            );
+        }
+        if last.is_empty() {
+            // Writers that often change would else all check the same files.
+            *last = self.url_of(&self.new_key("data", "")?);
+        }
+        files.sort_by_cached_key(|it| (it.file_path <= *last, it.file_path.clone()));
+        let mut read = 0;
+        for file in files {
+            if read >= STEP_BYTES {
+                break;
+            }
+            self.load(&file).await?;
+            read += file.file_size_in_bytes;
+            *last = file.file_path;
+        }
+        Ok(())
+    }
+
+    /// Nessie forbids it, because its tags and branches have snapshots that the table does not show:
+    /// <https://projectnessie.org/guides/iceberg-rest/>.
+    pub(crate) fn may_delete(&self) -> bool {
+        self.property("gc.enabled").is_none_or(|it| it.eq_ignore_ascii_case("true"))
     }
 
     /// Stores a file that must have this many rows.
@@ -76,8 +127,7 @@ impl Table<'_> {
     }
 
     /// Expires the snapshots that were replaced at `before_ms` or earlier, and deletes what no other snapshot has.
-    /// Returns the number of data files that no snapshot has had, and that Kalda has not written for this table.
-    pub(crate) async fn expire(&mut self, before_ms: i64) -> Result<usize> {
+    pub(crate) async fn expire(&mut self, before_ms: i64) -> Result<Left> {
         let own = format!("{}/", self.directory()?);
         let objects = self.warehouse.bucket.list(&own).await?;
         let sizes = BTreeMap::from_iter(objects.into_iter().map(|it| (it.key, it.size)));
@@ -93,6 +143,9 @@ impl Table<'_> {
             return pause(format!("the store has lost {lost}"));
         }
         self.check_sizes(&sizes).await?;
+        if !self.may_delete() {
+            return Ok(Left::History);
+        }
         let mut known = needed.clone();
         // The files of these snapshots may be gone. What is left of them counts as unknown.
         if let Err(error) = self.add_keys(&expired, &mut known).await {
@@ -108,6 +161,13 @@ impl Table<'_> {
         if !orphans.is_empty() {
             // Another writer may be about to commit them. After this snapshot, it cannot.
             self.commit(Change::default(), update).await?;
+            // A catalog that hides the snapshot before this one may also hide those that have the files.
+            let shown = BTreeSet::from_iter(
+                self.version.metadata.snapshots.iter().map(|it| it.snapshot_id),
+            );
+            if kept.iter().any(|it| !shown.contains(&it.snapshot_id)) {
+                return Ok(Left::History);
+            }
         } else if !expired.is_empty() {
             self.update(&update).await?;
         }
@@ -118,7 +178,7 @@ impl Table<'_> {
         for key in known.difference(&needed).chain(&orphans).filter(|key| key.starts_with(&own)) {
             self.warehouse.bucket.delete(key).await?;
         }
-        Ok(foreign.iter().filter(|key| key.ends_with(".parquet")).count())
+        Ok(Left::Foreign(foreign.iter().filter(|key| key.ends_with(".parquet")).count()))
     }
 
     /// Compares the data files that Kalda has written with their `sizes` in the store.

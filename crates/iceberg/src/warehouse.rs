@@ -5,6 +5,7 @@
 //! | `NAMESPACE/TABLE/data/`, `…/manifests/` | files whose names begin with the UUID of the table |
 //! | `NAMESPACE/TABLE/metadata/` | the versions of the table |
 //! | `topic-tables/of-SOURCE/of-TOPIC/NAMESPACE.TABLE` | nothing. It is written before the table, for listings and erasures |
+//! | `table-folders/of-SOURCE/NAMESPACE.TABLE/UUID` | the folder of a table, if its catalog has chosen another one |
 
 use std::sync::Arc;
 
@@ -14,18 +15,28 @@ use kalda_client::Environment;
 use kalda_extensions::tables::{LOCATIONS, Name};
 
 use crate::catalog::{RestCatalog, Version, directory};
-use crate::manifests::{self, Entry, Manifest};
+use crate::files::{Finished, Stored};
+use crate::manifests::{self, DataFile, Entry, Manifest};
 use crate::metadata::Snapshot;
 use crate::state::{SOURCE, TOPIC};
 use crate::{Error, Result, damaged, pause};
 
 /// No namespace has this name.
 const MARKERS: &str = "topic-tables";
+const FOLDERS: &str = "table-folders";
+
+const CHECKSUM: &str = "_crc";
+/// A file is in memory twice while it is copied. Spark writes files of 512 MiB.
+const LOADED_BYTES_MAX: u64 = 1 << 30;
 
 /// An object store with tables, and their catalog.
 pub struct Warehouse {
     pub(crate) bucket: Arc<dyn Bucket>,
     url: String,
+    /// The same as Java's readers spell it.
+    pub(crate) hadoop_url: Option<String>,
+    /// Whether other nodes write here too.
+    is_shared: bool,
     /// Without one, the store has the versions of each table.
     pub(crate) catalog: Option<RestCatalog>,
     pub(crate) environment: Environment,
@@ -59,7 +70,14 @@ impl Warehouse {
         catalog: Option<RestCatalog>,
         environment: Environment,
     ) -> Self {
-        Self { bucket, url: url.trim_end_matches('/').to_owned(), catalog, environment }
+        let (url, hadoop_url) = (url.trim_end_matches('/').to_owned(), bucket.hadoop_url());
+        Self { bucket, url, hadoop_url, is_shared: true, catalog, environment }
+    }
+
+    /// For a node that is alone, and so has no rival for a commit.
+    #[must_use]
+    pub fn unshared(self) -> Self {
+        Self { is_shared: false, ..self }
     }
 
     /// All tables, or those with records of one topic.
@@ -115,11 +133,34 @@ impl Warehouse {
         Ok(!listed.is_empty() || !locations.is_empty())
     }
 
-    pub(crate) async fn mark(&self, Listed { name, topic, source }: &Listed) -> Result<()> {
-        Ok(self
-            .bucket
-            .put(&format!("{MARKERS}/of-{source}/of-{topic}/{name}"), Bytes::new())
-            .await?)
+    pub(crate) async fn mark(&self, listed: &Listed) -> Result<()> {
+        Ok(self.bucket.put(&listed.key(), Bytes::new()).await?)
+    }
+
+    /// Fails if two writers could both commit the same version. The marker of `listed` exists, and is empty.
+    pub(crate) async fn check_is_exclusive(&self, listed: &Listed) -> Result<()> {
+        if self.catalog.is_some() {
+            return Ok(());
+        }
+        let advice = "Use a store with conditional writes, or set iceberg.catalog.uri";
+        // A client takes equal bytes for those of its own earlier attempt.
+        match self.bucket.create(&listed.key(), "probe".into()).await {
+            Ok(()) if self.is_shared => pause(format!("the store ignores If-None-Match. {advice}")),
+            Ok(()) | Err(BucketError::Exists(_)) => Ok(()),
+            Err(BucketError::Refused(why)) => {
+                pause(format!("the store refuses If-None-Match: {why}. {advice}"))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// The folders that tables of `source` with this name have had.
+    pub(crate) async fn folders(&self, source: &str, name: &Name) -> Result<Vec<String>> {
+        let mut all = vec![directory(name)];
+        for object in self.bucket.list(&format!("{FOLDERS}/of-{source}/{name}")).await? {
+            all.push(String::from_utf8_lossy(&self.bucket.read(&object.key).await?).into_owned());
+        }
+        Ok(all)
     }
 
     pub(crate) async fn open(&self, name: &Name) -> Result<Option<Table<'_>>> {
@@ -134,6 +175,12 @@ impl Warehouse {
         format!("{}/{key}", self.url)
     }
 
+    /// The URL of a key, spelled as that of the table at `location`.
+    pub(crate) fn url_like(&self, location: &str, key: &str) -> String {
+        let base = self.hadoop_url.as_ref().filter(|it| location.starts_with(*it));
+        format!("{}/{key}", base.unwrap_or(&self.url))
+    }
+
     /// Other programs write `s3a://a` for `s3://a`, and `file:/a` or `/a` for `file:///a`.
     pub(crate) fn key_of<'a>(&self, url: &'a str) -> Result<&'a str> {
         fn plain(url: &str) -> &str {
@@ -142,7 +189,8 @@ impl Warehouse {
                 .map_or(url, |it| it.1)
                 .trim_start_matches('/')
         }
-        let key = plain(url).strip_prefix(plain(&self.url)).and_then(|it| it.strip_prefix('/'));
+        let mut bases = [&self.url].into_iter().chain(&self.hadoop_url);
+        let key = bases.find_map(|base| plain(url).strip_prefix(plain(base))?.strip_prefix('/'));
         key.map_or_else(|| pause(format!("{url} is outside of the store {}", self.url)), Ok)
     }
 
@@ -165,6 +213,19 @@ impl Warehouse {
     pub(crate) fn random_id(&self) -> i64 {
         self.environment.rng.below(i64::MAX.unsigned_abs()) as i64 + 1
     }
+}
+
+impl Listed {
+    fn key(&self) -> String {
+        format!("{MARKERS}/of-{}/of-{}/{}", self.source, self.topic, self.name)
+    }
+}
+
+/// The part of a data file's name that shows whether its bytes have changed.
+fn checksum(content: &[u8]) -> String {
+    let mut crc = flate2::Crc::new();
+    crc.update(content);
+    format!("{CHECKSUM}{:08x}-", crc.sum())
 }
 
 /// The error for one of the [`LOCATIONS`] of `topic` that has no table.
@@ -197,6 +258,48 @@ impl Table<'_> {
         Ok(format!("{}/{folder}/{uuid}-{id:016x}-{end}", self.directory()?))
     }
 
+    pub(crate) fn url_of(&self, key: &str) -> String {
+        self.warehouse.url_like(&self.version.metadata.location, key)
+    }
+
+    /// Writes a Parquet file whose name has its checksum, and ends with `end`.
+    pub(crate) async fn put(&self, file: Finished, end: &str) -> Result<DataFile> {
+        let start = self.new_key("data", "")?;
+        let key = format!("{}{}{end}", start.trim_end_matches('-'), checksum(&file.content));
+        let described = DataFile::new(self.url_of(&key), &file);
+        self.warehouse.bucket.put(&key, file.content).await?;
+        Ok(described)
+    }
+
+    pub(crate) fn has_checksum(&self, url: &str) -> bool {
+        self.own_end(url).and(url.rsplit('/').next()).is_some_and(|it| it.contains(CHECKSUM))
+    }
+
+    /// Reads a Parquet file.
+    pub(crate) async fn load(&self, file: &DataFile) -> Result<Stored> {
+        let url = &file.file_path;
+        if file.file_size_in_bytes > LOADED_BYTES_MAX {
+            return pause(format!(
+                "{url} is larger than 1 GiB; let the program that wrote it split it"
+            ));
+        }
+        let content = self.warehouse.read(url).await?;
+        if self.has_checksum(url) && !url.contains(&checksum(&content)) {
+            return pause(format!("{url} is damaged: its bytes have changed. Restore the file"));
+        }
+        Stored::open(content).map_err(damaged(url))
+    }
+
+    /// A catalog may choose the folder, and forgets it when it drops the table. An erasure must still name the files.
+    pub(crate) async fn remember_folder(&self, source: &str) -> Result<()> {
+        let (folder, uuid) = (self.directory()?, &self.version.metadata.table_uuid);
+        if folder != directory(&self.name) {
+            let key = format!("{FOLDERS}/of-{source}/{}/{uuid}", self.name);
+            self.warehouse.bucket.put(&key, folder.to_owned().into()).await?;
+        }
+        Ok(())
+    }
+
     /// The `end` of a file that Kalda has written for this table.
     pub(crate) fn own_end<'a>(&self, path: &'a str) -> Option<&'a str> {
         let rest = path.rsplit('/').next()?.strip_prefix(&self.version.metadata.table_uuid)?;
@@ -206,18 +309,16 @@ impl Table<'_> {
     pub(crate) async fn manifests_of(&self, snapshot: &Snapshot) -> Result<Vec<Manifest>> {
         let url = &snapshot.manifest_list;
         let all = manifests::read_list(&self.warehouse.read(url).await?).map_err(damaged(url))?;
-        let files = all
-            .iter()
-            .filter(|it| it.content == 0)
-            .map(|it| it.live().0)
-            .fold(0, u64::saturating_add);
         // A list that ends after a block looks whole, and the next commit would drop the other manifests.
-        match snapshot.summary.get("total-data-files").and_then(|it| it.parse::<u64>().ok()) {
-            Some(total) if files < total => {
-                Err(damaged(url)(format!("it has {files} of {total} files")))
+        for (content, figure) in [(0, "total-data-files"), (1, "total-delete-files")] {
+            let files = all.iter().filter(|it| it.content == content).map(|it| it.live().0);
+            let files = files.fold(0, u64::saturating_add);
+            let total = snapshot.summary.get(figure).and_then(|it| it.parse::<u64>().ok());
+            if let Some(total) = total.filter(|total| files < *total) {
+                return Err(damaged(url)(format!("it has {files} of {total} files")));
             }
-            _ => Ok(all),
         }
+        Ok(all)
     }
 
     /// Those of the current snapshot.

@@ -19,6 +19,9 @@ pub const KALDA_ALIAS_PRODUCERS: &str = "kalda.alias.producers";
 pub const KALDA_ALLOWED_LOCATIONS: &str = "kalda.allowed.locations";
 /// A feature of a broker that can write Iceberg tables.
 pub const KALDA_TABLES: &str = "kalda.tables";
+/// A feature of a broker that knows today's columns of tables, `iceberg.rows`, `iceberg.envelope` and
+/// `iceberg.retention.ms`.
+pub const KALDA_TABLE_COLUMNS: &str = "kalda.table.columns";
 /// A feature of a controller that enforces the rules for topics.
 pub const KALDA_TOPIC_RULES: &str = "kalda.topic.rules";
 

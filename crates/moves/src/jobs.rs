@@ -1,10 +1,15 @@
 //! Lists the long work of a cluster.
 
+use std::time::Duration;
+
 use kalda_client::{Admin, BrokerId};
 use kalda_extensions::jobs::{self, JobStatus, State};
 
 use crate::Result;
 use crate::restore::marks::GROUP_PREFIX;
+
+/// A description of a topic does not wait longer for its table.
+const TABLE_WAIT: Duration = Duration::from_secs(3);
 
 /// What the running brokers have reported.
 #[derive(Clone, Debug)]
@@ -36,4 +41,18 @@ pub async fn list(admin: &Admin) -> Result<Listed> {
         });
     }
     Ok(Listed { jobs: jobs::merge(all), unable })
+}
+
+/// The job of a topic's table. `None` if it has none, if the user may not read the topic, or if the leader of
+/// partition 0 does not tell.
+pub async fn of_table(admin: &Admin, topic: &str) -> Option<JobStatus> {
+    let asking = async {
+        let described = admin.describe_topic(&topic.into(), i32::MAX).await.ok()?;
+        let leader = described.partitions.iter().find(|it| it.index == 0)?.leader?;
+        // A new client learns the addresses of the brokers from this.
+        let leader = admin.nodes().await.ok()?.into_iter().find(|it| it.id.0 == leader)?.id;
+        let query = format!("{}{topic}", jobs::TABLE_QUERY);
+        crate::query::call::<Vec<JobStatus>>(admin, leader, &query).await.ok()??.pop()
+    };
+    tokio::time::timeout(TABLE_WAIT, asking).await.ok()?
 }

@@ -1,6 +1,9 @@
 //! A schema as the columns of a table, and its data as their values. What has no fixed columns becomes JSON text.
+//!
+//! The first release with tables gave some fields other types, such as a string for a JSON `date-time`. Such an *early*
+//! column keeps its type and its values, so that queries keep their results.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::avro::columns::Step;
 use crate::limits::{self, VALUES_MAX};
@@ -10,6 +13,9 @@ use crate::{Parsed, Schema};
 pub const COLUMNS_MAX: usize = 2_000;
 /// Deeper values become JSON text.
 pub const NESTING_MAX: usize = 16;
+
+/// Fields, each with the names of the fields around it before its own.
+pub type Paths = BTreeSet<Vec<String>>;
 
 /// The type of a column. Every value but the key of a map can be null.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,6 +27,8 @@ pub enum Type {
     Float,
     Double,
     Text,
+    /// Text, which can also be the spelling of a number or a boolean.
+    Scalar,
     /// Text with JSON.
     Json,
     Bytes,
@@ -43,12 +51,14 @@ pub enum Type {
 /// A named column.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Field {
-    /// Its name.
+    /// Its name. The branches of an Avro union are fields with the same name.
     pub name: String,
     /// Its earlier names in Avro.
     pub aliases: Vec<String>,
     /// In Protobuf, the name of its message and its number there.
     pub number: Option<(String, u64)>,
+    /// In Avro, the name of its record, or of the records in its lists and maps.
+    pub record: Option<String>,
     /// Its type.
     pub kind: Type,
 }
@@ -88,6 +98,8 @@ pub struct Cells {
 pub struct Columns {
     /// The fields of the record. A record that has none is the field `value`.
     pub fields: Vec<Field>,
+    /// The full name of its type, if it has one.
+    pub name: Option<String>,
     root: Type,
     reader: Reader,
 }
@@ -106,16 +118,22 @@ pub(crate) struct Room {
     columns: usize,
     /// The types around the current one.
     open: Vec<usize>,
+    /// The current field.
+    path: Vec<String>,
+    /// The fields that have early columns. `None` stands for all.
+    early: Option<Paths>,
 }
 
 impl Schema {
-    /// Tells the kinds of records of one schema apart: returns the number of a Protobuf message, or else 0. `position`
-    /// is that of [`Framed`](crate::Framed). Without it, `data` loses the position at its beginning.
+    /// Tells the kinds of records of one schema apart: returns the number of a Protobuf message or of a branch of
+    /// an Avro union, or else 0. `position` is that of [`Framed`](crate::Framed). Without it, `data` loses
+    /// the position at its beginning.
     #[must_use]
     pub fn message(&self, position: Option<&[u8]>, data: &mut &[u8]) -> Option<usize> {
         match &self.0 {
             Parsed::Protobuf(schema) => schema.message_of(position, data),
-            Parsed::Avro(_) | Parsed::Json(_) => Some(0),
+            Parsed::Avro(schema) => schema.message_of(data),
+            Parsed::Json(_) => Some(0),
         }
     }
 
@@ -124,19 +142,53 @@ impl Schema {
     /// # Errors
     /// There are more than [`COLUMNS_MAX`].
     pub fn columns(&self, message: usize) -> Result<Columns, String> {
-        let room = &mut Room::default();
-        let (root, reader) = match &self.0 {
+        self.columns_of(message, Some(Paths::new()))
+    }
+
+    /// The same, all as early columns.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn early_columns(&self, message: usize) -> Result<Columns, String> {
+        self.columns_of(message, None)
+    }
+
+    /// The same for a table with some early columns. `find` says which of the early fields have one.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn mixed_columns(
+        &self,
+        message: usize,
+        find: impl FnOnce(&[Field]) -> Paths,
+    ) -> Result<Columns, String> {
+        let Ok(early) = self.early_columns(message) else { return self.columns(message) };
+        // The field `value` is the record itself.
+        let skipped = usize::from(!matches!(early.root, Type::Struct(_)));
+        let paths =
+            find(&early.fields).into_iter().flat_map(|path| [Vec::new(), path[skipped..].to_vec()]);
+        self.columns_of(message, Some(paths.collect()))
+    }
+
+    fn columns_of(&self, message: usize, early: Option<Paths>) -> Result<Columns, String> {
+        let room = &mut Room { early, ..Room::default() };
+        let (root, reader, name) = match &self.0 {
             Parsed::Avro(schema) => {
-                schema.columns(room).map(|(root, step)| (root, Reader::Avro(step)))?
+                let (root, step) = schema.columns(message, room)?;
+                (root, Reader::Avro(step), schema.message_name(message))
             }
-            Parsed::Json(schema) => (schema.columns(room)?, Reader::Json),
-            Parsed::Protobuf(schema) => (schema.columns(message, room)?, Reader::Protobuf(message)),
+            Parsed::Json(schema) => (schema.columns(room)?, Reader::Json, schema.title()),
+            Parsed::Protobuf(schema) => (
+                schema.columns(message, room)?,
+                Reader::Protobuf(message),
+                schema.message_name(message),
+            ),
         };
         let fields = match &root {
             Type::Struct(fields) => fields.clone(),
             other => vec![Field::new("value", other.clone())],
         };
-        Ok(Columns { fields, root, reader })
+        Ok(Columns { fields, name: name.map(str::to_owned), root, reader })
     }
 
     /// Appends a value for each field of its own `columns`.
@@ -153,7 +205,7 @@ impl Schema {
         let read = match (&self.0, &columns.reader) {
             (Parsed::Avro(schema), Reader::Avro(step)) => schema.read_cells(step, data, out),
             (Parsed::Json(_), Reader::Json) => {
-                crate::json_schema::read_cells(&columns.root, data, out)
+                crate::json_schema::read_cells(&columns.root, data, out).map(Some)?
             }
             (Parsed::Protobuf(schema), Reader::Protobuf(message)) => {
                 schema.read_cells(*message, &columns.root, data, out)
@@ -173,7 +225,7 @@ impl Field {
     /// A field that only its name identifies.
     #[must_use]
     pub fn new(name: &str, kind: Type) -> Self {
-        Self { name: name.to_owned(), aliases: Vec::new(), number: None, kind }
+        Self { name: name.to_owned(), aliases: Vec::new(), number: None, record: None, kind }
     }
 }
 
@@ -251,6 +303,19 @@ impl Cells {
 }
 
 impl Room {
+    /// Whether the current field has an early column.
+    pub(crate) fn is_early(&self) -> bool {
+        self.early.as_ref().is_none_or(|all| all.contains(&self.path))
+    }
+
+    /// Runs `build` for a field of the current one.
+    pub(crate) fn field<T>(&mut self, name: &str, build: impl FnOnce(&mut Self) -> T) -> T {
+        self.path.push(name.to_owned());
+        let built = build(self);
+        self.path.pop();
+        built
+    }
+
     /// Counts a column.
     pub(crate) fn column(&mut self, kind: Type) -> Result<Type, String> {
         self.columns += 1;

@@ -19,6 +19,7 @@ pub mod varint;
 
 pub use comparison::{Change, Incompatibility, Policy};
 pub use frame::{Framed, Guid, SchemaId, Side};
+pub use json_schema::Sample;
 pub use limits::{IMPORTS_MAX, SCHEMA_BYTES_MAX};
 
 use avro::Avro;

@@ -53,6 +53,20 @@ pub(crate) fn parse_timestamp(text: &str) -> Option<[i64; 2]> {
     (clock(seconds)? == local).then_some([seconds - ahead * 60, nanos])
 }
 
+/// The microseconds since 1970. A time without a zone, as Python writes it, counts as UTC.
+pub(crate) fn parse_micros(text: &str) -> Option<i64> {
+    let [seconds, nanos] = parse_timestamp(text).or_else(|| {
+        let text = text.to_ascii_uppercase().replacen(' ', "T", 1);
+        parse_timestamp(&text).or_else(|| parse_timestamp(&format!("{text}Z")))
+    })?;
+    Some(seconds * 1_000_000 + nanos / 1000)
+}
+
+/// The days since 1970.
+pub(crate) fn parse_date(text: &str) -> Option<i64> {
+    Some(parse_timestamp(&format!("{text}T00:00:00Z"))?[0] / 86_400)
+}
+
 pub(crate) fn parse_duration(text: &str) -> Option<[i64; 2]> {
     let (digits, places) = json::to_decimal(&Value::from(text.strip_suffix('s')?)).ok()?;
     let nanos = digits.checked_mul(10_i128.pow(9_u32.checked_sub(places)?))?;

@@ -92,6 +92,7 @@ scripts! {
     a_new_topic_lists_no_offsets_of_a_deleted_one
     a_restore_gives_recovered_topics_their_groups
     a_share_commit_reports_dropped_acknowledgements
+    a_table_has_the_latest_row_of_each_key
     an_erasure_reaches_an_earlier_topic_in_the_backups
     copies_keep_groups_and_leave_out_aborted_records
     deleted_records_stay_deleted_after_a_blackout

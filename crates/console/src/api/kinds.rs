@@ -11,6 +11,11 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
     let mut out = summary(&kind);
     out["filter"] = kind.view().1.into();
     out["views"] = json!(kind.views);
+    if !kind.is_known() || kind.labels().contains(&"iceberg") {
+        let job = kalda_moves::jobs::of_table(&call.admin(), topic).await;
+        out["table"] =
+            json!(job.map(|it| json!({ "name": it.id, "state": it.state, "detail": it.detail })));
+    }
     out["obstacles"] = json!({
         "produce": kind.obstacle(Change::Produce),
         "grow": kind.obstacle(Change::Grow),

@@ -40,6 +40,8 @@ pub enum Call<'a> {
     Controllers,
     /// Returns the open and the failed jobs.
     Jobs,
+    /// Returns the job of a topic's table.
+    Table(&'a str),
     /// Returns the life of the cluster.
     Life,
     /// Returns alerts or history.
@@ -98,6 +100,8 @@ impl<'a> Call<'a> {
             losses::Query::parse(rest).map(Self::Losses)
         } else if text == crate::jobs::QUERY {
             Some(Self::Jobs)
+        } else if let Some(topic) = text.strip_prefix(crate::jobs::TABLE_QUERY) {
+            Some(Self::Table(topic))
         } else if text == crate::state::life::QUERY {
             Some(Self::Life)
         } else if text == CONTROLLERS_QUERY {
@@ -122,6 +126,7 @@ impl<'a> Call<'a> {
             Self::Life => "DescribeLife",
             Self::Controllers => "ListControllers",
             Self::Jobs => "ListJobs",
+            Self::Table(_) => "DescribeTable",
             Self::Node(_) => "DescribeNode",
         }
     }
@@ -151,6 +156,8 @@ impl<'a> Call<'a> {
             Self::Copies(copies::Query::Hold(_)) => Right::DescribeCluster,
             Self::Copies(copies::Query::Compacted(topic)) => Right::DescribeTopic(topic),
             Self::Copies(copies::Query::Consumers(_)) => Right::AlterCluster,
+            // The handler returns nothing without `Read`.
+            Self::Table(topic) => Right::DescribeTopic(topic),
             Self::Find(_, topic) => Right::ReadTopic(topic),
             Self::Erase(topic, Erase::Place(_) | Erase::Close(_)) => Right::Erase(topic),
             Self::Erase(topic, Erase::List | Erase::Status { .. }) => Right::WatchErasure(topic),

@@ -7,7 +7,7 @@ mod store;
 use kalda_extensions::tables::Name;
 use serde::{Deserialize, Serialize};
 
-pub use rest::{Login, RestCatalog};
+pub use rest::{Access, Login, RestCatalog};
 pub use server::serve;
 
 use crate::metadata::{Metadata, Properties, Update};
@@ -42,10 +42,10 @@ impl Warehouse {
     pub(crate) async fn create(
         &self,
         name: &Name,
+        location: String,
         schema: &Schema,
         properties: Properties,
     ) -> Result<Version> {
-        let location = self.url_of(&directory(name));
         match &self.catalog {
             Some(catalog) => catalog.create(name, &location, schema, &properties).await,
             None => store::create(self, name, location, schema, properties).await,

@@ -28,6 +28,12 @@ pub async fn serve(
     target: &str,
     may_read: &dyn Fn(&str) -> bool,
 ) -> (u16, String) {
+    // Iceberg's Java library before 1.7 reports each scan, and logs a refusal with a stack trace.
+    if let ("POST", ["v1", "namespaces", _, "tables", _, "metrics"]) =
+        (method, &Vec::from_iter(target.split('/'))[..])
+    {
+        return (204, String::new());
+    }
     if !matches!(method, "GET" | "HEAD") {
         let text = "Kalda's catalog only reads. The setting iceberg.mode of a topic writes a table";
         return with_error(403, "ForbiddenException", text);

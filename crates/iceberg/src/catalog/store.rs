@@ -23,8 +23,8 @@ pub(super) async fn load(warehouse: &Warehouse, name: &Name) -> Result<Option<Ve
     }
     let Some(key) = newest.map(|it| key(name, it)) else { return Ok(None) };
     let file = warehouse.read_if_there(&key).await?.ok_or(Error::Conflict)?;
-    let metadata = serde_json::from_slice(&file).map_err(damaged(&key))?;
-    Ok(Some(Version { url: warehouse.url_of(&key), metadata }))
+    let metadata: Metadata = serde_json::from_slice(&file).map_err(damaged(&key))?;
+    Ok(Some(Version { url: warehouse.url_like(&metadata.location, &key), metadata }))
 }
 
 /// A writer can fail between a commit and its hint. Readers without a catalog would not see that commit.
@@ -84,7 +84,7 @@ async fn put(
     for old in all.into_iter().filter(|it| number - it >= VERSIONS_KEPT) {
         warehouse.bucket.delete(&key(name, old)).await?;
     }
-    Ok(Version { url: warehouse.url_of(&own), metadata })
+    Ok(Version { url: warehouse.url_like(&metadata.location, &own), metadata })
 }
 
 async fn numbers(warehouse: &Warehouse, name: &Name) -> Result<Vec<u64>> {

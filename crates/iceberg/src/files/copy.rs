@@ -1,5 +1,6 @@
 //! Reads a stored file, which another program may have written, and copies its rows column by column.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
@@ -7,7 +8,8 @@ use parquet::file::reader::{FileReader, SerializedFileReader};
 
 use super::NewFile;
 use super::leaf::Leaf;
-use crate::convert::{KEY, OFFSET, PARTITION, VALUE};
+use super::positions::POSITION_ID;
+use crate::convert::{KEY, KEY_JSON, OFFSET, PARTITION, TIMESTAMP, TOMBSTONE, VALUE};
 use crate::schema::Schema;
 use crate::{Result, pause};
 
@@ -21,6 +23,12 @@ pub struct Row<'a> {
     pub place: Option<(i32, i64)>,
     /// Its key.
     pub key: Option<&'a [u8]>,
+    /// Its key as JSON, if that has a schema.
+    pub key_json: Option<&'a [u8]>,
+    /// Whether it deletes its key.
+    pub is_tombstone: bool,
+    /// In microseconds.
+    pub timestamp: Option<i64>,
     /// Its value, if the table has it as bytes and the reader has asked for it.
     pub value: Option<&'a [u8]>,
 }
@@ -57,39 +65,69 @@ impl Stored {
         guarded(|| self.copy_rows(to, is_kept))
     }
 
+    pub(crate) fn has_columns_of(&self, other: &NewFile) -> bool {
+        self.0.metadata().file_metadata().schema() == other.writer.schema_descr().root_schema()
+    }
+
+    /// The rows that it deletes, if it is a file of [`positions`](super::positions).
+    pub(crate) fn positions(&self) -> Result<BTreeSet<usize>> {
+        let Some(at) = self.position(POSITION_ID) else { return pause("it has no positions") };
+        let mut all = Vec::new();
+        for group in 0..self.0.num_row_groups() {
+            let leaf = guarded(|| self.read(group, at))?;
+            all.extend(leaf.cells().filter_map(|it| usize::try_from(it.0?).ok()));
+        }
+        Ok(BTreeSet::from_iter(all))
+    }
+
+    fn position(&self, id: i32) -> Option<usize> {
+        let all = self.0.metadata().file_metadata().schema_descr().columns();
+        all.iter().position(|it| it.get_basic_info().has_id() && it.get_basic_info().id() == id)
+    }
+
+    fn read(&self, group: usize, column: usize) -> Result<Leaf> {
+        let group = self.0.get_row_group(group)?;
+        let mut leaf = Leaf::new(group.metadata().column(column).column_descr())?;
+        let mut from = group.get_column_reader(column)?;
+        for rows in batches(group.metadata().num_rows()) {
+            leaf.copy(&mut from, &[true; BATCH_ROWS][..rows])?;
+        }
+        Ok(leaf)
+    }
+
     fn visit_rows(
         &self,
         schema: &Schema,
         value: Option<&str>,
         mut visit: impl FnMut(Row<'_>),
     ) -> Result<()> {
-        let all = self.0.metadata().file_metadata().schema_descr().columns();
-        let position = |name: &str| {
-            let id = schema.columns.iter().find(|it| it.name == name)?.id;
-            all.iter().position(|it| it.get_basic_info().has_id() && it.get_basic_info().id() == id)
-        };
+        let position =
+            |name: &str| self.position(schema.columns.iter().find(|it| it.name == name)?.id);
         let [Some(partition), Some(offset), Some(key)] = [PARTITION, OFFSET, KEY].map(position)
         else {
             return pause(format!("it lacks one of the columns {PARTITION}, {OFFSET} and {KEY}"));
         };
         for group in 0..self.0.num_row_groups() {
-            let group = self.0.get_row_group(group)?;
-            let read = |at: usize| {
-                let (mut leaf, mut from) = (Leaf::new(&all[at])?, group.get_column_reader(at)?);
-                for rows in batches(group.metadata().num_rows()) {
-                    leaf.copy(&mut from, &[true; BATCH_ROWS][..rows])?;
-                }
-                Ok::<_, crate::Error>(leaf)
-            };
+            let read = |at: usize| self.read(group, at);
             let (partitions, offsets, keys) = (read(partition)?, read(offset)?, read(key)?);
-            let values = value.and_then(position).map(read).transpose()?;
-            let mut values = values.iter().flat_map(Leaf::cells);
+            let optional = |name: Option<&str>| name.and_then(position).map(read).transpose();
+            let others = [
+                optional(value)?,
+                optional(Some(KEY_JSON))?,
+                optional(Some(TIMESTAMP))?,
+                optional(Some(TOMBSTONE))?,
+            ];
+            let [mut values, mut texts, mut times, mut flags] =
+                others.each_ref().map(|it| it.iter().flat_map(Leaf::cells));
             for ((partition, offset), key) in
                 partitions.cells().zip(offsets.cells()).zip(keys.cells())
             {
                 visit(Row {
                     place: partition.0.map(|it| it as i32).zip(offset.0),
                     key: key.1,
+                    is_tombstone: flags.next().and_then(|it| it.0) == Some(1),
+                    key_json: texts.next().and_then(|it| it.1),
+                    timestamp: times.next().and_then(|it| it.0),
                     value: values.next().and_then(|it| it.1),
                 });
             }
@@ -98,7 +136,7 @@ impl Stored {
     }
 
     fn copy_rows(&self, to: &mut NewFile, is_kept: impl Fn(usize) -> bool) -> Result<()> {
-        if self.0.metadata().file_metadata().schema() != to.writer.schema_descr().root_schema() {
+        if !self.has_columns_of(to) {
             return pause("the files have different columns");
         }
         let mut next = 0;

@@ -134,7 +134,8 @@ impl Leaf {
                 Values::Bytes(all, ends, _) => {
                     (None, Some(&all[at.checked_sub(1).map_or(0, |it| ends[it])..ends[at]]))
                 }
-                Values::Flags(_) | Values::Floats(_) | Values::Doubles(_) => (None, None),
+                Values::Flags(all) => (Some(all[at].into()), None),
+                Values::Floats(_) | Values::Doubles(_) => (None, None),
             }
         })
     }

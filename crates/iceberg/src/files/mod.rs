@@ -4,16 +4,17 @@ mod copy;
 mod layout;
 mod leaf;
 mod plan;
+pub(crate) mod positions;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kalda_schemas::columns::Cells;
-use parquet::basic::{Compression, ZstdLevel};
+use parquet::basic::{Compression, Type as Physical, ZstdLevel};
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::SerializedFileWriter;
-use parquet::schema::types::TypePtr;
+use parquet::schema::types::{SchemaDescriptor, TypePtr};
 
 pub use copy::Row;
 pub(crate) use copy::Stored;
@@ -48,11 +49,19 @@ impl NewFile {
     }
 
     fn of(message: TypePtr) -> Result<Self> {
-        let properties = WriterProperties::builder()
+        let mut properties = WriterProperties::builder()
             .set_compression(Compression::ZSTD(ZstdLevel::default()))
             .set_statistics_enabled(EnabledStatistics::Chunk)
             // A column with many different values soon gives up its dictionary, whose lookups are slow.
             .set_dictionary_page_size_limit(64 << 10);
+        // Bounds leave out NaN, so DuckDB would skip rows that match.
+        for column in SchemaDescriptor::new(Arc::clone(&message)).columns() {
+            if matches!(column.physical_type(), Physical::FLOAT | Physical::DOUBLE) {
+                properties = properties
+                    .set_column_statistics_enabled(column.path().clone(), EnabledStatistics::None);
+            }
+        }
+
         let writer = SerializedFileWriter::new(Vec::new(), message, Arc::new(properties.build()))?;
         let leaves = writer.schema_descr().columns().iter().map(|it| Leaf::new(it));
         Ok(Self { leaves: leaves.collect::<Result<_>>()?, writer, buffered: 0 })
@@ -72,6 +81,7 @@ impl NewFile {
     pub(crate) fn finish(mut self) -> Result<Option<Finished>> {
         self.flush()?;
         let footer = self.writer.finish()?;
+        use_type_order(self.writer.inner_mut(), self.leaves.len());
         let content = std::mem::take(self.writer.inner_mut()).into();
         Ok((footer.file_metadata().num_rows() > 0).then_some(Finished { content, footer }))
     }
@@ -93,5 +103,19 @@ impl NewFile {
         }
         group.close()?;
         Ok(())
+    }
+}
+
+/// The crate `parquet` declares `IEEE_754_TOTAL_ORDER` for floats, and has no option for the older order. Readers that
+/// do not know it refuse the whole file: <https://github.com/pola-rs/polars/issues/27893>. Without bounds, both mean the same.
+fn use_type_order(file: &mut [u8], columns: usize) {
+    // A union of Thrift with an empty struct in its field 1 or 2.
+    const TYPE_ORDER: [u8; 3] = [0x1c, 0, 0];
+    const TOTAL_ORDER: [u8; 3] = [0x2c, 0, 0];
+    // The orders are the last field of the footer. Its end, its length and `PAR1` follow.
+    let end = file.len() - 9;
+    for order in file[end - columns * TYPE_ORDER.len()..end].as_chunks_mut::<3>().0 {
+        assert!([TYPE_ORDER, TOTAL_ORDER].contains(order), "the footer ends with the orders");
+        *order = TYPE_ORDER;
     }
 }

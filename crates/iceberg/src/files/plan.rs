@@ -1,12 +1,13 @@
 //! Distributes the values of a row to the Parquet columns of a file.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use kalda_schemas::columns::{Cell, Cells, Field, Type};
 
 use super::layout::leaves;
 use super::leaf::{Leaf, Levels};
-use crate::schema::{Column, Kind, Matcher, Nested, Schema};
+use crate::schema::{Column, Kind, Nested, Schema};
 
 /// The most values and nulls that the lists and maps of one record may add to a file.
 const PLACES_MAX: usize = 4_000_000;
@@ -38,7 +39,7 @@ struct Cursor<'a> {
 }
 
 impl Plan {
-    /// `schema` has room for the `fields`.
+    /// The `fields` have the names of their columns in `schema`.
     pub(crate) fn new(schema: &Schema, fields: &[Field]) -> Self {
         let mut widest = 0;
         Self { root: Node::of_struct(&schema.columns, fields, 0, &mut widest), widest }
@@ -63,7 +64,9 @@ impl Plan {
 
 impl Node {
     fn of_struct(columns: &[Column], fields: &[Field], first: usize, widest: &mut usize) -> Self {
-        let (matcher, mut end) = (Matcher::new(columns), first);
+        let by_name =
+            BTreeMap::from_iter(columns.iter().enumerate().map(|(at, it)| (&it.name, at)));
+        let mut end = first;
         let next = |it: &Column| {
             let start = end;
             end += leaves(&it.kind);
@@ -71,7 +74,7 @@ impl Node {
         };
         let mut ranges = Vec::from_iter(columns.iter().map(next));
         let node = |field: &Field| {
-            let at = matcher.find(field).expect("the schema has a column for each field");
+            let at = by_name[&field.name];
             Self::of(&columns[at].kind, &field.kind, std::mem::take(&mut ranges[at]).start, widest)
         };
         let inner = fields.iter().map(node).collect();

@@ -53,12 +53,18 @@ pub(crate) struct Entry {
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct DataFile {
-    content: i32,
+    /// 0 for rows, and 1 for the positions of deleted rows.
+    pub(crate) content: i32,
     pub(crate) file_path: String,
     file_format: String,
     partition: Value,
     pub(crate) record_count: u64,
     pub(crate) file_size_in_bytes: u64,
+    /// `inspect.entries()` of pyiceberg fails if this or the next is null.
+    #[serde(default = "no_figures")]
+    column_sizes: Option<Vec<Pair<u64>>>,
+    #[serde(default = "no_figures")]
+    nan_value_counts: Option<Vec<Pair<u64>>>,
     #[serde(default)]
     value_counts: Option<Vec<Pair<u64>>>,
     #[serde(default)]
@@ -75,6 +81,10 @@ pub(crate) struct DataFile {
 struct Pair<T> {
     key: i32,
     value: T,
+}
+
+fn no_figures() -> Option<Vec<Pair<u64>>> {
+    Some(Vec::new())
 }
 
 impl Manifest {
@@ -108,13 +118,14 @@ impl Manifest {
         snapshot: &Snapshot,
         entries: &[Entry],
     ) -> Result<(Self, Vec<u8>), String> {
+        let content = i32::from(entries.iter().any(|it| it.data_file.content != 0));
         let header = [
             ("schema", schema.to_string()),
             ("schema-id", schema["schema-id"].to_string()),
             ("partition-spec", "[]".to_owned()),
             ("partition-spec-id", spec.to_string()),
             ("format-version", "2".to_owned()),
-            ("content", "data".to_owned()),
+            ("content", if content == 0 { "data" } else { "deletes" }.to_owned()),
         ];
         let file = container::write(&entry_schema(), &header, entries)?;
         let with = |status| entries.iter().filter(move |it| it.status == status);
@@ -126,7 +137,7 @@ impl Manifest {
             manifest_path: path,
             manifest_length: file.len(),
             partition_spec_id: spec,
-            content: 0,
+            content,
             sequence_number: snapshot.sequence_number,
             min_sequence_number: oldest.unwrap_or(snapshot.sequence_number),
             added_snapshot_id: snapshot.snapshot_id,
@@ -198,8 +209,10 @@ fn entry_schema() -> String {
         required(102, "partition", record("r102", &[])),
         required(103, "record_count", "long"),
         required(104, "file_size_in_bytes", "long"),
+        optional(108, "column_sizes", map(117, "long")),
         optional(109, "value_counts", map(119, "long")),
         optional(110, "null_value_counts", map(121, "long")),
+        optional(137, "nan_value_counts", map(138, "long")),
         optional(125, "lower_bounds", map(126, "bytes")),
         optional(128, "upper_bounds", map(129, "bytes")),
     ];

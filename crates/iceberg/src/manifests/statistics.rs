@@ -8,8 +8,9 @@ use parquet::basic::ConvertedType;
 use parquet::file::statistics::Statistics;
 use serde_json::json;
 
-use super::{DataFile, Pair};
+use super::{DataFile, Pair, no_figures};
 use crate::files::Finished;
+use crate::files::positions::PATH_ID;
 
 /// Only so many columns have figures, as in Iceberg's Java library.
 const COLUMNS_MAX: usize = 100;
@@ -24,10 +25,15 @@ impl DataFile {
         let (mut values, mut nulls, mut lower, mut upper) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let columns = about.schema_descr().columns().iter().enumerate();
-        let plain =
-            columns.filter(|(_, it)| it.path().parts().len() == 1 && it.get_basic_info().has_id());
-        for (at, column) in plain.take(COLUMNS_MAX) {
+        let mut plain = Vec::from_iter(
+            columns.filter(|(_, it)| it.max_rep_level() == 0 && it.get_basic_info().has_id()),
+        );
+        plain.sort_by_key(|(_, it)| it.path().parts().len());
+        let mut sizes = Vec::new();
+        for (at, column) in plain.into_iter().take(COLUMNS_MAX) {
             let key = column.get_basic_info().id();
+            let size = groups.iter().map(|it| it.column(at).compressed_size().unsigned_abs()).sum();
+            sizes.push(Pair { key, value: size });
             let of_group = |group: &parquet::file::metadata::RowGroupMetaData| {
                 let statistics = group.column(at).statistics()?;
                 let nulls = statistics.null_count_opt()?;
@@ -59,11 +65,39 @@ impl DataFile {
             partition: json!({}),
             record_count,
             file_size_in_bytes: file.content.len() as u64,
+            column_sizes: Some(sizes),
+            nan_value_counts: no_figures(),
             value_counts: Some(values),
             null_value_counts: Some(nulls),
             lower_bounds: Some(lower),
             upper_bounds: Some(upper),
         }
+    }
+
+    /// As a file that deletes rows of `target`. By the equal bounds, readers apply it only there.
+    pub(crate) fn deleting_in(self, target: &str) -> Self {
+        let bounds = Some(vec![Pair { key: PATH_ID, value: readable(target.as_bytes()) }]);
+        Self { content: 1, lower_bounds: bounds.clone(), upper_bounds: bounds, ..self }
+    }
+
+    /// The figures are most of its memory.
+    pub(crate) fn without_figures(self) -> Self {
+        Self {
+            file_path: self.file_path,
+            file_size_in_bytes: self.file_size_in_bytes,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn lower_bound(&self, id: i32) -> Option<Vec<u8>> {
+        bound(self.lower_bounds.as_deref()?, id)
+    }
+
+    pub(crate) fn has_only_nulls(&self, id: i32) -> bool {
+        self.null_value_counts
+            .iter()
+            .flatten()
+            .any(|it| it.key == id && it.value == self.record_count)
     }
 }
 
@@ -89,4 +123,11 @@ fn readable(bytes: &[u8]) -> String {
         let _ = write!(text, "{byte:02x}");
         text
     })
+}
+
+fn bound(all: &[Pair<String>], id: i32) -> Option<Vec<u8>> {
+    let text = &all.iter().find(|it| it.key == id)?.value;
+    let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
+    let bytes = text.strip_prefix("0x").and_then(|it| it.as_bytes().chunks(2).map(byte).collect());
+    Some(bytes.unwrap_or_else(|| text.clone().into_bytes()))
 }

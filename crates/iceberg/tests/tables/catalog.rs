@@ -28,6 +28,7 @@ async fn a_user_sees_only_the_tables_of_readable_topics_and_changes_none() {
         ("t", "GET", "/kalda/tables", 200),
         ("t", "GET", "/../tables/t", 404),
         ("t", "POST", "/kalda/tables/t", 403),
+        ("t", "POST", "/kalda/tables/t/metrics", 204),
         ("t", "DELETE", "/kalda/tables/t", 403),
         ("other", "GET", "/kalda/tables", 404),
         ("mine", "GET", "/kalda/tables/t", 404),

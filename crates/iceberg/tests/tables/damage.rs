@@ -3,7 +3,6 @@
 use kalda_env::Rng as _;
 use kalda_extensions::state::erasure::ErasureTarget;
 use kalda_inspect::schemas::{Format, Schema, Schemas, Style};
-use serde_json::json;
 
 use super::*;
 
@@ -68,7 +67,7 @@ async fn every_damaged_value_becomes_one_row() {
     }
 }
 
-/// The files have no checksums, so a change can go unnoticed. But it must not end the process, or cost another file.
+/// Only data files have checksums, so a change can go unnoticed. But it must not end the process, or cost another file.
 #[tokio::test]
 async fn a_damaged_object_costs_no_data_file() {
     let (mut scene, rng) = (Scene::new().await, SeededRng::new(2));
@@ -78,8 +77,7 @@ async fn a_damaged_object_costs_no_data_file() {
         scene.producer.send(record).await.unwrap().await.unwrap();
     }
     scene.turn().await.unwrap();
-    let (before, data, mut writer) =
-        (scene.bucket.clone(), scene.objects(".parquet"), scene.writer());
+    let (before, data, writer) = (scene.bucket.clone(), scene.objects(".parquet"), scene.writer());
     for end in ["v2.metadata.json", "list.avro", "open.avro", ".parquet"] {
         let (key, whole) = before.objects().into_iter().find(|it| it.0.ends_with(end)).unwrap();
         for _ in 0..250 {
@@ -128,5 +126,27 @@ async fn metadata_without_its_current_snapshot_pauses_the_table() {
         scene.bucket.put(&key, whole.replace(old, new).into()).await.unwrap();
         assert!(scene.pause().await.contains("lacks its current snapshot"), "{new}");
         assert_eq!(scene.objects(".parquet"), data);
+    }
+}
+
+#[tokio::test]
+async fn a_changed_byte_in_a_data_file_is_found_without_a_reader() {
+    let scene = Scene::new().await;
+    let (writer, warehouse) = (scene.writer(), scene.warehouse());
+    scene.write(0, "a").await;
+    writer.turn(&warehouse, &scene.wish).await.unwrap();
+    let key = &scene.objects(".parquet")[0];
+    let mut content = scene.bucket.objects()[key].to_vec();
+    scene.clock.advance(HOUR_MS);
+    for is_damaged in [true, false] {
+        content[30] ^= 1;
+        scene.bucket.put(key, content.clone().into()).await.unwrap();
+        for _ in 0..2 {
+            let error = writer.turn(&warehouse, &scene.wish).await.err();
+            assert_eq!(
+                error.map(|it| it.to_string().contains("its bytes have changed")),
+                is_damaged.then_some(true)
+            );
+        }
     }
 }

@@ -19,7 +19,7 @@ pub(crate) async fn finish(erasure: &mut Erasure, scene: &Scene) -> Result<(), E
 }
 
 /// The footer of a data file and a manifest both have the lowest and the highest value as plain text.
-fn traces(scene: &Scene) -> Vec<String> {
+pub(crate) fn traces(scene: &Scene) -> Vec<String> {
     let all = scene.bucket.objects().into_iter();
     all.filter(|it| it.1.windows(7).any(|it| it == b"zsecret")).map(|it| it.0).collect()
 }
@@ -102,4 +102,57 @@ async fn a_noted_table_is_found_without_its_marker_and_missed_without_its_metada
         scene.bucket.delete(&key).await.unwrap();
     }
     assert_eq!(warehouse.find_all("t", &noted).await, Err(missing(&noted[0], "t")));
+}
+
+#[tokio::test]
+async fn an_erasure_that_finds_nothing_keeps_the_snapshots() {
+    let scene = Scene::new().await;
+    for key in ["a", "b"] {
+        scene.write(0, key).await;
+        scene.turn().await.unwrap();
+    }
+    finish(&mut erasure(&scene, ErasureTarget::key(b"zsecret", [1; 16]), 2), &scene).await.unwrap();
+    assert_eq!(scene.objects("list.avro").len(), 3);
+}
+
+#[tokio::test]
+async fn a_dropped_table_is_named_in_the_folder_that_its_catalog_has_chosen() {
+    let scene = Scene::new().await;
+    scene.turn().await.unwrap();
+    scene
+        .change_metadata(|it| {
+            it["location"] = "s3://lake/of/kalda/t_1".into();
+            ["snapshots", "refs", "current-snapshot-id"]
+                .iter()
+                .for_each(|name| _ = it.as_object_mut().unwrap().remove(*name));
+        })
+        .await;
+    scene.write(0, "zsecret").await;
+    scene.turn().await.unwrap();
+    for key in [scene.objects(".json"), scene.objects(".text")].concat() {
+        scene.bucket.delete(&key).await.unwrap();
+    }
+    let mut erasure = erasure(&scene, ErasureTarget::Offset, 1);
+    finish(&mut erasure, &scene).await.unwrap();
+    assert_eq!(erasure.unreached, ["the files of the dropped table kalda.t"]);
+}
+
+#[tokio::test]
+async fn a_table_that_forbids_deletions_keeps_the_files_that_it_does_not_show() {
+    let scene = Scene::new().await;
+    for key in ["a", "b"] {
+        scene.write(0, key).await;
+        scene.turn().await.unwrap();
+    }
+    scene
+        .change_metadata(|it| {
+            it["properties"]["gc.enabled"] = "false".into();
+            it["snapshots"].as_array_mut().unwrap().remove(0);
+        })
+        .await;
+    let (before, mut erasure) = (scene.objects(""), erasure(&scene, ErasureTarget::Offset, 1));
+    scene.turn().await.unwrap();
+    finish(&mut erasure, &scene).await.unwrap();
+    assert!(before.iter().all(|it| scene.bucket.objects().contains_key(it)));
+    assert!(erasure.unreached[0].starts_with("the earlier snapshots of the table kalda.t"));
 }

@@ -14,7 +14,7 @@ async fn a_writer_that_fails_at_any_request_doubles_and_skips_no_row() {
     }
     scene.write(1, "j").await;
     scene.clock.advance(2 * HOUR_MS);
-    let (before, mut writer) = (scene.bucket.clone(), scene.writer());
+    let (before, writer) = (scene.bucket.clone(), scene.writer());
     for fault in [Fault::Unavailable, Fault::LoseResponse] {
         for step in 0.. {
             scene.copy(&before).await;
@@ -40,7 +40,7 @@ async fn a_writer_that_fails_at_any_request_doubles_and_skips_no_row() {
 async fn writers_that_run_at_once_add_each_record_once() {
     let scene = Scene::new().await;
     let (warehouse, mut conflicts, mut keys) = (scene.warehouse(), 0, Vec::new());
-    let (mut first, mut second) = (scene.writer(), scene.writer());
+    let (first, second) = (scene.writer(), scene.writer());
     for round in 0..25 {
         keys.push(round.to_string());
         scene.write(0, &round.to_string()).await;

@@ -4,7 +4,6 @@ use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
 use kalda_extensions::calls::copies::Query;
 use kalda_extensions::state::erasure::ErasureTarget;
 use kalda_inspect::schemas::Schemas;
-use serde_json::json;
 
 use super::*;
 
@@ -40,7 +39,7 @@ async fn a_table_has_the_committed_records_of_old_and_new_partitions() {
 async fn a_table_names_the_transaction_that_it_waits_for() {
     let scene = Scene::new().await;
     let client = scene.broker.client().set("transactional.id", "x").build().unwrap();
-    let (producer, mut writer) = (client.producer().unwrap(), scene.writer());
+    let (producer, writer) = (client.producer().unwrap(), scene.writer());
     producer.init_transactions().await.unwrap();
     producer.begin_transaction().unwrap();
     write(&producer, 1, "open").await;
@@ -146,9 +145,11 @@ async fn a_log_that_has_lost_records_pauses_the_table_also_after_it_has_grown() 
 async fn each_kind_of_bad_value_follows_the_setting() {
     let mut scene = Scene::new().await;
     let client = scene.broker.client().build().unwrap();
-    for (subject, kind) in [("first", "long"), ("second", "string")] {
-        let schema =
-            json!({"type": "record", "name": "R", "fields": [{"name": "n", "type": kind}]});
+    for (subject, count) in [("first", 1), ("second", 2001)] {
+        let fields = Value::from_iter(
+            (0..count).map(|it| json!({"name": format!("n{it}"), "type": "long"})),
+        );
+        let schema = json!({"type": "record", "name": "R", "fields": fields});
         let body = json!({"schema": schema.to_string()});
         Schemas::send(&client, "POST", &format!("/subjects/{subject}/versions"), Some(&body))
             .await
@@ -174,9 +175,42 @@ async fn each_kind_of_bad_value_follows_the_setting() {
     assert!(scene.pause().await.starts_with("offset 1 of partition 0: the value names no schema"));
     assert_eq!(scene.keys().await, "fits");
     scene.wish.settings.errors = Errors::Keep;
-    assert!(scene.pause().await.contains("n: its type is string, but its column has long"));
+    assert!(scene.pause().await.contains("the limit of 2000 columns"));
     assert_eq!(scene.keys().await, "fits plain unknown");
     scene.wish.settings.errors = Errors::Continue;
     scene.turn().await.unwrap();
     assert_eq!(scene.keys().await, "fits plain unknown other last");
+}
+
+#[tokio::test]
+async fn a_table_that_was_paused_for_records_that_the_log_has_continues() {
+    let mut scene = Scene::new().await;
+    let verdict =
+        |it: &mut Value| it["properties"]["kalda.diverged"] = "t-0 has lost records".into();
+    scene.write(0, "a").await;
+    scene.turn().await.unwrap();
+    scene.change_metadata(verdict).await;
+    scene.write(0, "b").await;
+    scene.turn().await.unwrap();
+    assert_eq!(scene.metadata().1["properties"].get("kalda.diverged"), None);
+    // Without a record to compare, only the operator can tell.
+    scene.change_metadata(verdict).await;
+    scene.write(0, "c").await;
+    scene.admin.delete_records(&TopicPartition::new("t", 0), 2).await.unwrap();
+    assert!(scene.pause().await.starts_with("t-0 has lost records"));
+    scene.wish.settings.errors = Errors::Continue;
+    scene.turn().await.unwrap();
+    assert_eq!(scene.keys().await, "a b c");
+}
+
+#[tokio::test]
+async fn a_leader_of_an_earlier_epoch_than_the_table_changes_nothing() {
+    let scene = Scene::new().await;
+    scene.write(0, "a").await;
+    scene.turn().await.unwrap();
+    let of_successor = json!({"0": {"next": 2, "epoch": 1, "last": [1, 0]}}).to_string();
+    scene.change_metadata(|it| it["properties"]["kalda.positions"] = of_successor.into()).await;
+    let before = scene.bucket.objects();
+    assert!(matches!(scene.turn().await, Err(Error::Unavailable(_))));
+    assert_eq!(scene.bucket.objects(), before);
 }

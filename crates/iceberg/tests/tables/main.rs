@@ -2,10 +2,13 @@
 #![allow(clippy::unwrap_used)]
 
 mod catalog;
+mod columns;
 mod damage;
 mod erasures;
 mod faults;
+mod latest;
 mod logs;
+mod stores;
 mod upkeep;
 
 use std::sync::Arc;
@@ -14,9 +17,10 @@ use kalda_bucket::{Bucket as _, MemoryBucket};
 use kalda_client::admin::NewTopic;
 use kalda_client::{Admin, Environment, Producer, Record, TopicPartition};
 use kalda_env::{ManualClock, SeededRng};
-use kalda_extensions::tables::{Errors, Mode, Name, Settings};
-use kalda_iceberg::{Error, Progress, Warehouse, Wish, Writer};
+use kalda_extensions::tables::{Envelope, Errors, Mode, Name, Rows, Settings};
+use kalda_iceberg::{Error, Progress, Release, Warehouse, Wish, Writer};
 use kalda_testing::Broker;
+use serde_json::{Value, json};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -93,6 +97,25 @@ impl Scene {
         Vec::from_iter(rows.into_iter().map(|it| it.1)).join(" ")
     }
 
+    async fn send(&self, record: Record) {
+        self.producer.send(record).await.unwrap().await.unwrap();
+    }
+
+    /// The key and the content of the newest version.
+    fn metadata(&self) -> (String, Value) {
+        let key =
+            self.objects(".json").into_iter().max_by_key(|it| (it.len(), it.clone())).unwrap();
+        let content = serde_json::from_slice(&self.bucket.objects()[&key]).unwrap();
+        (key, content)
+    }
+
+    /// As another program or an earlier release would.
+    async fn change_metadata(&self, change: impl FnOnce(&mut Value)) {
+        let (key, mut content) = self.metadata();
+        change(&mut content);
+        self.bucket.put(&key, content.to_string().into()).await.unwrap();
+    }
+
     fn objects(&self, end: &str) -> Vec<String> {
         self.bucket.objects().into_keys().filter(|it| it.ends_with(end)).collect()
     }
@@ -116,6 +139,9 @@ async fn create(admin: &Admin) -> Wish {
         commit_ms: 60_000,
         errors: Errors::Keep,
         retention_ms: HOUR_MS,
+        row_retention_ms: None,
+        rows: Rows::All,
+        envelope: Envelope::None,
     };
     Wish {
         topic: "t".into(),
@@ -124,6 +150,7 @@ async fn create(admin: &Admin) -> Wish {
         source_id: id,
         settings,
         locations: Vec::new(),
+        oldest_writer: Release::Current,
     }
 }
 

@@ -7,7 +7,7 @@ use super::*;
 async fn many_commits_leave_few_files_and_snapshots() {
     let mut scene = Scene::new().await;
     scene.wish.settings.retention_ms = 300_000;
-    let (warehouse, mut writer, keys) =
+    let (warehouse, writer, keys) =
         (scene.warehouse(), scene.writer(), Vec::from_iter((0..120).map(|it| it.to_string())));
     for key in &keys {
         scene.write(0, key).await;
@@ -33,4 +33,39 @@ async fn a_file_of_another_program_stays() {
         .unwrap();
     scene.turn().await.unwrap();
     assert_eq!(scene.objects(".parquet").len(), 1);
+}
+
+#[tokio::test]
+async fn old_rows_leave_also_a_file_that_has_newer_ones() {
+    let mut scene = Scene::new().await;
+    scene.wish.settings.row_retention_ms = Some(5 * HOUR_MS);
+    for (key, hour) in [("zsecret", 1), ("future", 1000), ("b", 4)] {
+        scene
+            .send(Record::to("t").partition(0).key(key).value(key).timestamp(hour * HOUR_MS))
+            .await;
+    }
+    let writer = scene.writer();
+    for left in ["zsecret future b", "zsecret future b", "future b", "future", "future"] {
+        writer.turn(&scene.warehouse(), &scene.wish).await.unwrap();
+        assert_eq!(scene.keys().await, left);
+        scene.clock.advance(3 * HOUR_MS);
+    }
+    assert_eq!(erasures::traces(&scene), [""; 0]);
+}
+
+#[tokio::test]
+async fn merges_go_on_after_another_program_has_dropped_a_column() {
+    let scene = Scene::new().await;
+    let writer = scene.writer();
+    for round in 0..12 {
+        scene.write(0, "a").await;
+        writer.turn(&scene.warehouse(), &scene.wish).await.unwrap();
+        if round == 0 {
+            scene
+                .change_metadata(|it| _ = it["schemas"][1]["fields"].as_array_mut().unwrap().pop())
+                .await;
+        }
+    }
+    let snapshots = scene.metadata().1["snapshots"].take();
+    assert_eq!(snapshots.as_array().unwrap().last().unwrap()["summary"]["total-data-files"], "3");
 }

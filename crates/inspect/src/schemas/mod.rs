@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use crate::remote::Remote;
-pub use kalda_schemas::{Format, Import, Schema, Side, Style, percent};
+pub use kalda_schemas::{Format, Import, Sample, Schema, Side, Style, percent};
 pub use source::SchemaError;
 use source::Source;
 pub use writer::{Wanted, Writer, record_name};
@@ -214,12 +214,17 @@ impl Schemas {
         decode(&*self.reader(&used).await?, framed, style).map_err(SchemaError::unfit)
     }
 
-    /// The schema that the values of a topic name with this id. Loads it if that is needed.
+    /// The schema that the keys or values of a topic name with this id. Loads it if that is needed.
     ///
     /// # Errors
     /// The registry does not return it.
-    pub async fn of_values(&self, id: SchemaId, topic: &str) -> Result<Arc<Schema>, SchemaError> {
-        self.reader(&(id, topic.to_owned(), Side::Value)).await
+    pub async fn with_id(
+        &self,
+        id: SchemaId,
+        topic: &str,
+        side: Side,
+    ) -> Result<Arc<Schema>, SchemaError> {
+        self.reader(&(id, topic.to_owned(), side)).await
     }
 
     fn known(&self, used: &Use) -> Option<Arc<Schema>> {

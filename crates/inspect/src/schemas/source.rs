@@ -37,7 +37,9 @@ impl SchemaError {
         Self { code: 503, message: why.to_string() }
     }
 
-    pub(super) fn is_off(&self) -> bool {
+    /// Whether no running broker has the registry turned on.
+    #[must_use]
+    pub fn is_off(&self) -> bool {
         self.message == OFF
     }
 

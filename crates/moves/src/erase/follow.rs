@@ -81,7 +81,11 @@ pub async fn prepare(
     rng: &dyn Rng,
 ) -> Result<Order> {
     let count = admin.partition_counts(&[topic.to_owned()]).await?.remove(topic);
-    let Some(count) = count else { return refuse(format!("there is no topic {topic}")) };
+    let Some(count) = count else {
+        return refuse(format!(
+            "there is no topic {topic}. To erase from the table of a deleted topic, create the topic again"
+        ));
+    };
     let only = match wanted {
         Wanted::Key(_, partition) => partition,
         Wanted::Record { partition, .. } => Some(partition),

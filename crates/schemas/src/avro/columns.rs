@@ -4,10 +4,12 @@
 
 use super::{Avro, Kind, split};
 use crate::columns::{Cell, Cells, Field, Room, Type};
-use crate::varint;
+use crate::{time, varint};
 
 /// The most digits that a column of decimals has.
 const DIGITS_MAX: u32 = 38;
+/// The most bytes and places of a decimal that becomes text. The work grows with the square of the bytes.
+const NUMBER_SIZE_MAX: usize = 1000;
 const DAY_MICROS: i64 = 86_400_000_000;
 
 /// How a value is read.
@@ -27,6 +29,12 @@ pub(crate) enum Step {
     Bytes(Option<usize>),
     /// The same with the most digits.
     Decimal(Option<usize>, u32),
+    /// A decimal as text, with the size of a fixed type and the scale. Without a scale, the data begins with one.
+    Number(Option<usize>, Option<usize>),
+    /// Debezium's milliseconds. Its numbers for infinity are too large for microseconds.
+    Millis,
+    /// Debezium's timestamp as text.
+    Zoned,
     Uuid,
     Enum(Vec<String>),
     List(Box<Self>),
@@ -35,6 +43,16 @@ pub(crate) enum Step {
     Nullable(Vec<Self>),
     /// Any other union: a struct with a field for each branch but null.
     Union(Vec<Self>),
+    /// The same fields without the struct.
+    Branches(Vec<Self>),
+    /// One branch of a union, whose other values count as null. The numbers are indexes of types.
+    Only {
+        branches: Vec<usize>,
+        chosen: usize,
+        step: Box<Self>,
+    },
+    /// Each step reads the same value, for a field of its own.
+    Each(Vec<Self>),
     Record(Vec<Self>),
     /// With the index of the type.
     Json(usize),
@@ -43,35 +61,104 @@ pub(crate) enum Step {
 type Built = Result<(Type, Step), String>;
 
 impl Avro {
-    pub(crate) fn columns(&self, room: &mut Room) -> Built {
-        self.column(self.root, room)
+    /// The position of the branch, if the schema is a union.
+    pub(crate) fn message_of(&self, mut data: &[u8]) -> Option<usize> {
+        let Kind::Union(branches) = &self.types[self.root].kind else { return Some(0) };
+        size(&mut data).filter(|at| *at < branches.len())
+    }
+
+    pub(crate) fn message_name(&self, message: usize) -> Option<&str> {
+        self.types[self.root_branch(message).unwrap_or(self.root)].full_name.as_deref()
+    }
+
+    pub(crate) fn columns(&self, message: usize, room: &mut Room) -> Built {
+        let chosen = self.root_branch(message).filter(|_| !room.is_early());
+        self.column(self.root, chosen, room)
     }
 
     pub(crate) fn read_cells(&self, step: &Step, mut data: &[u8], out: &mut Cells) -> Option<()> {
         self.cell(step, &mut data, out).filter(|()| data.is_empty())
     }
 
-    fn column(&self, index: usize, room: &mut Room) -> Built {
+    fn root_branch(&self, message: usize) -> Option<usize> {
+        let Kind::Union(branches) = &self.types[self.root].kind else { return None };
+        branches.get(message).copied()
+    }
+
+    /// Adds a column for each branch of a field. So a branch keeps its column when the union gains another one.
+    fn field(
+        &self,
+        field: &super::Field,
+        columns: &mut Vec<Field>,
+        room: &mut Room,
+    ) -> Result<Step, String> {
+        let all = self.alternatives(field.index);
+        let is_split = all.len() > 1 && !room.is_early();
+        let mut add = |index: usize, chosen: Option<usize>| {
+            let (kind, step) = self.column(index, chosen, room)?;
+            let record = match self.alternatives(chosen.unwrap_or(index))[..] {
+                [only] if matches!(self.types[only].kind, Kind::Record(_)) => {
+                    Some(split(self.types[only].name()).1.to_owned())
+                }
+                _ => None,
+            };
+            let aliases = field.notes.aliases.clone();
+            columns.push(Field { aliases, record, ..Field::new(&field.name, kind) });
+            Ok::<_, String>(step)
+        };
+        match &self.types[field.index].kind {
+            _ if !is_split => add(field.index, None),
+            Kind::Union(branches) if branches.contains(&all[0]) => {
+                let step =
+                    |it: &usize| if all.contains(it) { add(*it, None) } else { Ok(Step::Null) };
+                branches.iter().map(step).collect::<Result<_, _>>().map(Step::Branches)
+            }
+            _ => all
+                .iter()
+                .map(|it| add(field.index, Some(*it)))
+                .collect::<Result<_, _>>()
+                .map(Step::Each),
+        }
+    }
+
+    /// The types beside null that a value can have, or the values in its arrays and maps.
+    fn alternatives(&self, index: usize) -> Vec<usize> {
+        match &self.types[index].kind {
+            Kind::Array(inner) | Kind::Map(inner) => self.alternatives(*inner),
+            Kind::Union(branches) => {
+                let mut all = branches.clone();
+                all.retain(|it| !matches!(self.types[*it].kind, Kind::Null));
+                if let [only] = all[..] { self.alternatives(only) } else { all }
+            }
+            _ => vec![index],
+        }
+    }
+
+    /// `chosen` is the only one of its alternatives that the column has.
+    fn column(&self, index: usize, chosen: Option<usize>, room: &mut Room) -> Built {
+        if let Some((kind, step)) = self.revised(index).filter(|_| !room.is_early()) {
+            return Ok((room.column(kind)?, step));
+        }
         let nested = match &self.types[index].kind {
             Kind::Array(items) => room.inside(index, |room| {
-                let (kind, step) = self.column(*items, room)?;
+                let (kind, step) = self.column(*items, chosen, room)?;
                 Ok((Type::List(kind.into()), Step::List(step.into())))
             })?,
             Kind::Map(values) => room.inside(index, |room| {
-                let (key, (kind, step)) = (room.column(Type::Text)?, self.column(*values, room)?);
+                let (key, (kind, step)) =
+                    (room.column(Type::Text)?, self.column(*values, chosen, room)?);
                 Ok((Type::Map(key.into(), kind.into()), Step::Map(step.into())))
             })?,
             Kind::Record(fields) if !fields.is_empty() => room.inside(index, |room| {
                 let (mut columns, mut steps) = (Vec::new(), Vec::new());
                 for field in fields {
-                    let (kind, step) = self.column(field.index, room)?;
-                    let aliases = field.notes.aliases.clone();
-                    columns.push(Field { aliases, ..Field::new(&field.name, kind) });
-                    steps.push(step);
+                    steps.push(
+                        room.field(&field.name, |room| self.field(field, &mut columns, room))?,
+                    );
                 }
                 Ok((Type::Struct(columns), Step::Record(steps)))
             })?,
-            Kind::Union(branches) => self.union(branches, room)?,
+            Kind::Union(branches) => self.union(branches, chosen, room)?,
             _ => None,
         };
         if let Some(nested) = nested {
@@ -82,17 +169,34 @@ impl Avro {
     }
 
     /// `None` if it has no branch with a value, or a union as a branch.
-    fn union(&self, branches: &[usize], room: &mut Room) -> Result<Option<(Type, Step)>, String> {
+    fn union(
+        &self,
+        branches: &[usize],
+        chosen: Option<usize>,
+        room: &mut Room,
+    ) -> Result<Option<(Type, Step)>, String> {
+        if let Some(chosen) = chosen.filter(|it| branches.contains(it)) {
+            let (kind, step) = self.column(chosen, None, room)?;
+            return Ok(Some((
+                kind,
+                Step::Only { branches: branches.to_vec(), chosen, step: step.into() },
+            )));
+        }
+        let count =
+            branches.iter().filter(|it| !matches!(self.types[**it].kind, Kind::Null)).count();
         let (mut fields, mut steps) = (Vec::new(), Vec::new());
         for (index, branch) in branches.iter().map(|it| (*it, &self.types[*it])) {
             match branch.kind {
                 Kind::Null => steps.push(Step::Null),
                 Kind::Union(_) => return Ok(None),
                 _ => {
-                    let (kind, step) = self.column(index, room)?;
                     let name = split(branch.name()).1;
                     let is_taken = fields.iter().any(|it: &Field| it.name == name);
                     let name = if is_taken { &branch.name().replace('.', "_") } else { name };
+                    let (kind, step) = match count {
+                        1 => self.column(index, chosen, room)?,
+                        _ => room.field(name, |room| self.column(index, None, room))?,
+                    };
                     fields.push(Field::new(name, kind));
                     steps.push(step);
                 }
@@ -102,6 +206,41 @@ impl Avro {
             0 => None,
             1 => Some((fields.remove(0).kind, Step::Nullable(steps))),
             _ => Some((Type::Struct(fields), Step::Union(steps))),
+        })
+    }
+
+    /// The types that early columns lack.
+    ///
+    /// <https://debezium.io/documentation/reference/stable/connectors/postgresql.html#postgresql-temporal-types>
+    fn revised(&self, index: usize) -> Option<(Type, Step)> {
+        let own = &self.types[index];
+        let name = own.notes.properties.get("connect.name").and_then(|it| it.as_str());
+        let name = name.unwrap_or(own.name()).strip_prefix("io.debezium.").unwrap_or_default();
+        Some(match (&own.kind, name) {
+            (Kind::Int, "time.Date") => (Type::Date, Step::Int),
+            (Kind::Int, "time.Time") => (Type::Long, Step::Long(1000, 1)),
+            (Kind::Long, "time.NanoTime") => (Type::Long, Step::Long(1, 1000)),
+            (Kind::Long, "time.Timestamp") => (Type::LocalTimestamp, Step::Millis),
+            (Kind::Long, "time.MicroTimestamp") => (Type::LocalTimestamp, Step::Long(1, 1)),
+            (Kind::Long, "time.NanoTimestamp") => (Type::LocalTimestamp, Step::Long(1, 1000)),
+            (Kind::Text, "time.ZonedTimestamp") => (Type::Timestamp, Step::Zoned),
+            (Kind::Record(fields), "data.VariableScaleDecimal")
+                if fields.iter().map(|it| self.types[it.index].name()).eq(["int", "bytes"]) =>
+            {
+                (Type::Text, Step::Number(None, None))
+            }
+            _ => match self.plain(index) {
+                // Spark refuses a whole table that has a column of the type `time`.
+                (Type::Time, step) => (Type::Long, step),
+                // Connect declares 64 digits if it does not know their number. Twenty before the point hold any `long`.
+                (_, Step::Bytes(size)) => match own.scale()? {
+                    scale @ ..=18 if own.number("precision") == Some(64) => {
+                        (Type::Decimal(DIGITS_MAX, scale), Step::Decimal(size, DIGITS_MAX))
+                    }
+                    scale => (Type::Text, Step::Number(size, Some(scale as usize))),
+                },
+                _ => return None,
+            },
         })
     }
 
@@ -164,6 +303,16 @@ impl Avro {
             Step::Text => return out.text(bytes(data, None)?),
             Step::Bytes(size) => return out.binary(bytes(data, *size)?),
             Step::Decimal(size, digits) => Cell::Decimal(decimal(bytes(data, *size)?, *digits)?),
+            Step::Number(fixed, scale) => {
+                let scale = scale.map_or_else(|| integer(data), |it| it.try_into().ok())?;
+                return out.binary(number(bytes(data, *fixed)?, scale)?.as_bytes());
+            }
+            Step::Millis => Cell::Integer(integer(data)?.saturating_mul(1000).max(-i64::MAX)),
+            Step::Zoned => Cell::Integer(match str::from_utf8(bytes(data, None)?).ok()? {
+                "infinity" => i64::MAX,
+                "-infinity" => -i64::MAX,
+                text => time::parse_micros(text)?,
+            }),
             Step::Uuid => return out.text(crate::Guid(array(data)?).to_string().as_bytes()),
             Step::Enum(symbols) => return out.binary(symbols.get(size(data)?)?.as_bytes()),
             Step::List(step) => return blocks(data, out, |data, out| self.cell(step, data, out)),
@@ -177,7 +326,28 @@ impl Avro {
                 return Some(());
             }
             Step::Nullable(steps) => return self.cell(steps.get(size(data)?)?, data, out),
-            Step::Union(steps) => return self.branch(steps, data, out),
+            Step::Union(steps) => match size(data)? {
+                chosen if matches!(steps.get(chosen)?, Step::Null) => Cell::Null,
+                chosen => {
+                    return out
+                        .push(Cell::Struct)
+                        .and_then(|()| self.branch(steps, chosen, data, out));
+                }
+            },
+            Step::Branches(steps) => {
+                return self.branch(steps, size(data).filter(|it| *it < steps.len())?, data, out);
+            }
+            Step::Only { branches, chosen, step } => match branches.get(size(data)?)? {
+                found if found == chosen => return self.cell(step, data, out),
+                other => self.next_json(*other, data).map(|_| Cell::Null)?,
+            },
+            Step::Each(steps) => {
+                let whole = *data;
+                return steps.iter().try_for_each(|step| {
+                    *data = whole;
+                    self.cell(step, data, out)
+                });
+            }
             Step::Record(steps) => {
                 out.push(Cell::Struct)?;
                 return steps.iter().try_for_each(|step| self.cell(step, data, out));
@@ -187,12 +357,13 @@ impl Avro {
         out.push(cell)
     }
 
-    fn branch(&self, steps: &[Step], data: &mut &[u8], out: &mut Cells) -> Option<()> {
-        let chosen = size(data)?;
-        if matches!(steps.get(chosen)?, Step::Null) {
-            return out.push(Cell::Null);
-        }
-        out.push(Cell::Struct)?;
+    fn branch(
+        &self,
+        steps: &[Step],
+        chosen: usize,
+        data: &mut &[u8],
+        out: &mut Cells,
+    ) -> Option<()> {
         let mut fields = steps.iter().enumerate().filter(|(_, it)| !matches!(it, Step::Null));
         fields.try_for_each(|(at, step)| match at == chosen {
             true => self.cell(step, data, out),
@@ -249,4 +420,34 @@ fn decimal(bytes: &[u8], digits: u32) -> Option<i128> {
     let sign = -i128::from(bytes.first().is_some_and(|byte| *byte >= 0x80));
     let shift = |number: i128, byte: &u8| number.checked_mul(256)?.checked_add((*byte).into());
     bytes.iter().try_fold(sign, shift).filter(|it| it.unsigned_abs() < 10_u128.pow(digits))
+}
+
+/// A decimal of any size as text.
+fn number(bytes: &[u8], scale: i64) -> Option<String> {
+    let places = usize::try_from(scale.unsigned_abs())
+        .ok()
+        .filter(|it| bytes.len().max(*it) <= NUMBER_SIZE_MAX)?;
+    let is_negative = bytes.first().is_some_and(|byte| *byte >= 0x80);
+    // The lowest digit is the first.
+    let mut digits = Vec::<u32>::new();
+    let mut shift = |factor: u32, mut carry: u32| {
+        for digit in &mut digits {
+            carry += *digit * factor;
+            (*digit, carry) = (carry % 10, carry / 10);
+        }
+        while carry > 0 {
+            digits.push(carry % 10);
+            carry /= 10;
+        }
+    };
+    bytes.iter().for_each(|byte| shift(256, u32::from(if is_negative { !*byte } else { *byte })));
+    shift(1, is_negative.into());
+    (scale..0).for_each(|_| shift(10, 0));
+    digits.resize(digits.len().max(if scale > 0 { places + 1 } else { 1 }), 0);
+    let mut text =
+        String::from_iter(digits.iter().rev().filter_map(|it| char::from_digit(*it, 10)));
+    if scale > 0 {
+        text.insert(text.len() - places, '.');
+    }
+    Some(if is_negative { format!("-{text}") } else { text })
 }

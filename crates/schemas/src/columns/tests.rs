@@ -41,7 +41,7 @@ fn avro_has_logical_types_a_field_for_each_branch_and_recursion_as_json() {
     let json = format!(r#"{{"at":2,"sum":-1.5,"either":"x","tags":["a",null],"next":{inner}}}"#);
     let (types, shown) = read(Format::Avro, AVRO, &json);
     assert_eq!(types[..2], [Type::Timestamp, Type::Decimal(4, 2)]);
-    assert_eq!(shown, format!("2000 Decimal(-150) Struct Null x Items(2) a Null {inner}"));
+    assert_eq!(shown, format!("2000 Decimal(-150) Null x Items(2) a Null {inner}"));
 }
 
 #[test]
@@ -100,6 +100,91 @@ fn an_open_object_keeps_its_other_properties() {
     let (types, shown) = read(Format::Json, schema, r#"{"n":7,"any":[1],"new":true}"#);
     assert_eq!(types, [Type::Json, Type::Long, Type::Json]);
     assert_eq!(shown, r#"[1] 7 {"new":true}"#);
+}
+
+#[test]
+fn what_generators_of_json_schema_write_gets_plain_types() {
+    for (schema, json, kind, shown) in [
+        (r#"{"enum": ["NEW", "PAID", null]}"#, r#""PAID""#, Type::Text, "PAID"),
+        (r#"{"const": 100}"#, "100", Type::Long, "100"),
+        (
+            r#"{"anyOf": [{"type": "number"}, {"type": "string"}]}"#,
+            r#""19.99""#,
+            Type::Scalar,
+            "19.99",
+        ),
+        (r#"{"anyOf": [{}, {"type": "string"}]}"#, r#""a""#, Type::Json, r#""a""#),
+        (r#"{"type": "string", "format": "date"}"#, r#""1969-12-31""#, Type::Date, "-1"),
+        (
+            r#"{"type": "string", "format": "date-time"}"#,
+            r#""1970-01-01T01:00:01+01:00""#,
+            Type::Timestamp,
+            "1000000",
+        ),
+        (
+            r#"{"type": "string", "format": "date-time"}"#,
+            r#""1970-01-01T00:00:00.5""#,
+            Type::Timestamp,
+            "500000",
+        ),
+    ] {
+        assert_eq!(read(Format::Json, schema, json), (vec![kind], shown.to_owned()), "{schema}");
+    }
+    let parts =
+        r#"[{"properties": {"a": {"type": "integer"}}}, {"properties": {"b": {"const": "x"}}}]"#;
+    for keyword in ["allOf", "anyOf"] {
+        let schema = format!(r#"{{"{keyword}": {parts}}}"#);
+        assert_eq!(read(Format::Json, &schema, r#"{"a":1,"b":"x"}"#).1, "1 x Null");
+        let schema = Schema::parse(Format::Json, &schema, &[]).unwrap();
+        assert_eq!(
+            read_data(&schema, br#"{"a":"secret"}"#).unwrap_err(),
+            "a: expected an integer of 64 bits"
+        );
+    }
+}
+
+#[test]
+fn what_connect_writes_in_avro_gets_times_and_numbers() {
+    let time =
+        |base, name| format!(r#"{{"type": "{base}", "connect.name": "io.debezium.time.{name}"}}"#);
+    let decimal = |digits, scale| {
+        format!(
+            r#"{{"type": "bytes", "logicalType": "decimal", "precision": {digits}, "scale": {scale}}}"#
+        )
+    };
+    let variable = r#"{"type": "record", "name": "io.debezium.data.VariableScaleDecimal",
+        "fields": [{"name": "scale", "type": "int"}, {"name": "value", "type": "bytes"}]}"#;
+    for (schema, json, kind, shown) in [
+        (time("int", "Date"), "3", Type::Date, "3"),
+        (time("long", "Timestamp"), "3", Type::LocalTimestamp, "3000"),
+        (time("long", "MicroTimestamp"), "3", Type::LocalTimestamp, "3"),
+        (
+            time("string", "ZonedTimestamp"),
+            r#""1970-01-01T00:00:00.000003Z""#,
+            Type::Timestamp,
+            "3",
+        ),
+        (r#"{"type": "int", "logicalType": "time-millis"}"#.into(), "3", Type::Long, "3000"),
+        (decimal(64, 2), "19.99", Type::Decimal(38, 2), "Decimal(1999)"),
+        (decimal(50, 4), "-0.0256", Type::Text, "-0.0256"),
+        (variable.into(), r#"{"scale":2,"value":"0x07cf"}"#, Type::Text, "19.99"),
+        (variable.into(), r#"{"scale":-2,"value":"0xff"}"#, Type::Text, "-100"),
+    ] {
+        assert_eq!(read(Format::Avro, &schema, json), (vec![kind], shown.to_owned()), "{schema}");
+    }
+}
+
+#[test]
+fn an_inferred_schema_has_a_column_for_each_value_of_its_sample() {
+    let first =
+        r#"{"at":"1970-01-01T00:00:01Z","id":18446744073709551615,"n":1,"tags":[],"x":null}"#;
+    let mut sample = crate::Sample::default();
+    assert_eq!(
+        [first, r#"{"n":1.5,"tags":["a"]}"#, "7"].map(|it| sample.add(it.as_bytes())),
+        [true, true, false]
+    );
+    let (_, shown) = read(Format::Json, &sample.schema().to_string(), first);
+    assert_eq!(shown, "1000000 18446744073709551615 Float(1.0) Items(0) Null Null");
 }
 
 #[test]

@@ -4,10 +4,10 @@ use kalda_json::{Map, Value};
 
 use super::{JsonSchema, NOTHING, Node};
 use crate::columns::{Cell, Cells, Field, NESTING_MAX, Room, Type};
-use crate::json;
+use crate::{json, limits, time};
 
 /// The column with the properties that the schema of an open object does not name.
-const OTHERS: &str = "_other_properties";
+pub(super) const OTHERS: &str = "_other_properties";
 
 impl JsonSchema {
     pub(crate) fn columns(&self, room: &mut Room) -> Result<Type, String> {
@@ -15,6 +15,9 @@ impl JsonSchema {
     }
 
     fn column(&self, index: usize, room: &mut Room) -> Result<Type, String> {
+        if !room.is_early() {
+            return self.merged_column(&[index], room);
+        }
         let index = self.target(index);
         let node = &self.nodes[index];
         let types = Vec::from_iter(node.types().filter(|it| *it != "null"));
@@ -39,7 +42,7 @@ impl JsonSchema {
     fn object(&self, node: &Node, room: &mut Room) -> Result<Type, String> {
         let mut fields = Vec::new();
         for (name, index) in node.map("properties").iter().filter(|(name, _)| *name != OTHERS) {
-            fields.push(Field::new(name, self.column(*index, room)?));
+            fields.push(Field::new(name, room.field(name, |room| self.column(*index, room))?));
         }
         let is_closed = node.one("additionalProperties") == Some(NOTHING)
             && !node.has("patternProperties")
@@ -64,43 +67,71 @@ impl JsonSchema {
     }
 }
 
-pub(crate) fn read_cells(root: &Type, data: &[u8], out: &mut Cells) -> Option<()> {
-    cell(root, &json::parse(str::from_utf8(data).ok()?).ok()?, out)
+/// The error names the field, but quotes no data: it outlasts an erasure of the record.
+pub(crate) fn read_cells(root: &Type, data: &[u8], out: &mut Cells) -> Result<(), String> {
+    let text = str::from_utf8(data).map_err(|_| "the value is no text in UTF-8")?;
+    cell(root, &json::parse(text)?, out)
 }
 
-fn cell(kind: &Type, value: &Value, out: &mut Cells) -> Option<()> {
-    match (kind, value) {
+fn cell(kind: &Type, value: &Value, out: &mut Cells) -> Result<(), String> {
+    let wrong = || format!("expected {}", expectation(kind));
+    let pushed = match (kind, value) {
         (_, Value::Null) => out.push(Cell::Null),
-        (Type::Json, _) => out.binary(value.to_string().as_bytes()),
+        (Type::Text | Type::Scalar, Value::String(text)) => out.binary(text.as_bytes()),
+        (Type::Json | Type::Scalar, _) => out.binary(value.to_string().as_bytes()),
         (Type::Boolean, Value::Bool(flag)) => out.push(Cell::Integer((*flag).into())),
         (Type::Long, Value::Number(number)) => {
-            out.push(Cell::Integer(number.decimal().scaled(0)?.try_into().ok()?))
+            let whole = number.decimal().scaled(0).and_then(|it| it.try_into().ok());
+            out.push(Cell::Integer(whole.ok_or_else(wrong)?))
         }
-        (Type::Double, Value::Number(_)) => out.push(Cell::Float(json::to_float(value)?)),
-        (Type::Text, Value::String(text)) => out.binary(text.as_bytes()),
+        (Type::Double, Value::Number(_)) => {
+            out.push(Cell::Float(json::to_float(value).ok_or_else(wrong)?))
+        }
+        (Type::Date, Value::String(text)) => {
+            out.push(Cell::Integer(time::parse_date(text).ok_or_else(wrong)?))
+        }
+        (Type::Timestamp, Value::String(text)) => {
+            out.push(Cell::Integer(time::parse_micros(text).ok_or_else(wrong)?))
+        }
         (Type::List(element), Value::Array(all)) => {
-            out.push(Cell::Items(all.len()))?;
-            all.iter().try_for_each(|it| cell(element, it, out))
+            out.push(Cell::Items(all.len())).ok_or_else(limits::undecodable)?;
+            return all.iter().try_for_each(|it| cell(element, it, out));
         }
-        (Type::Struct(fields), Value::Object(all)) => object(fields, all, out),
-        _ => None,
+        (Type::Struct(fields), Value::Object(all)) => return object(fields, all, out),
+        _ => return Err(wrong()),
+    };
+    pushed.ok_or_else(limits::undecodable)
+}
+
+fn expectation(kind: &Type) -> &'static str {
+    match kind {
+        Type::Boolean => "a boolean",
+        Type::Long => "an integer of 64 bits",
+        Type::Double => "a number",
+        Type::Date => "a date like 2026-03-01",
+        Type::Timestamp => "a time like 2026-03-01T12:00:00Z",
+        Type::List(_) => "an array",
+        Type::Struct(_) => "an object",
+        _ => "a string",
     }
 }
 
-/// `None` also if a closed object has a property without a column, which would be lost.
-fn object(fields: &[Field], all: &Map, out: &mut Cells) -> Option<()> {
+/// Also fails if a closed object has a property without a column, which would be lost.
+fn object(fields: &[Field], all: &Map, out: &mut Cells) -> Result<(), String> {
     let is_open = fields.last().is_some_and(|it| it.name == OTHERS);
     let named = &fields[..fields.len() - usize::from(is_open)];
-    out.push(Cell::Struct)?;
+    out.push(Cell::Struct).ok_or_else(limits::undecodable)?;
     for field in named {
-        cell(&field.kind, all.get(&field.name).unwrap_or(&Value::Null), out)?;
+        cell(&field.kind, all.get(&field.name).unwrap_or(&Value::Null), out)
+            .map_err(json::at(&field.name))?;
     }
     let is_other = |name: &String| named.binary_search_by(|it| it.name.cmp(name)).is_err();
     let others = all.iter().filter(|(name, _)| is_other(name));
     let others = Map::from_iter(others.map(|(name, value)| (name.clone(), value.clone())));
     match (is_open, others.is_empty()) {
-        (true, true) => out.push(Cell::Null),
+        (true, true) => cell(&Type::Json, &Value::Null, out),
         (true, false) => cell(&Type::Json, &Value::Object(others), out),
-        (false, is_empty) => is_empty.then_some(()),
+        (false, true) => Ok(()),
+        (false, false) => Err("it has a property that the schema forbids".to_owned()),
     }
 }

@@ -5,6 +5,8 @@
 
 mod columns;
 mod compatibility;
+mod infer;
+mod merged;
 mod parse;
 mod patterns;
 mod shape;
@@ -19,6 +21,7 @@ use kalda_json::Value;
 use crate::{Form, json};
 pub(crate) use columns::read_cells;
 pub(crate) use compatibility::compare;
+pub use infer::Sample;
 use patterns::Patterns;
 
 /// The indexes of the schemas `true` and `false`.
@@ -48,6 +51,8 @@ struct Node {
     named: Vec<(&'static str, BTreeMap<String, usize>)>,
     /// The values of `enum` or `const`, as [`identity`] writes them.
     allowed: Option<BTreeSet<String>>,
+    /// The value of `format`, which asserts nothing.
+    format: Option<String>,
     /// The steps that a look at its keywords costs.
     weight: usize,
 }

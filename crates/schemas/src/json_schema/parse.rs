@@ -86,7 +86,8 @@ impl<'a> Parser<'a> {
         limits::check_parts(index)?;
         self.nodes.push(Node::default());
         let base = &self.identify(schema, base)?;
-        let mut node = Node { plain: Map::new().into(), ..Node::default() };
+        let format = schema["format"].as_str().map(str::to_owned);
+        let mut node = Node { plain: Map::new().into(), format, ..Node::default() };
         for (keyword, value) in keywords {
             let keyword = match (keyword.as_str(), schema["items"].is_array()) {
                 ("items", true) => "prefixItems",

@@ -30,6 +30,10 @@ impl Protobuf {
         self.message_at(&path)
     }
 
+    pub(crate) fn message_name(&self, index: usize) -> Option<&str> {
+        Some(&self.types.messages.get(index)?.name)
+    }
+
     pub(crate) fn columns(&self, index: usize, room: &mut Room) -> Result<Type, String> {
         let message = self.types.messages.get(index).ok_or("the schema has no such message")?;
         let nested = match known(message) {

@@ -25,11 +25,13 @@ impl Node {
             (None, Some(path)) if is_needed => self.create_store(&path)?,
             (None, _) => return Ok(None),
         };
-        let catalog = settings.catalog.clone().map(|it| {
-            RestCatalog::new(&it.uri, it.warehouse, it.login, it.tls, self.client_environment())
-        });
-        let bucket = self.buckets.open(&location)?;
-        Ok(Some(Warehouse::new(bucket, &location.to_string(), catalog, self.client_environment())))
+        let (bucket, environment) = (self.buckets.open(&location)?, self.client_environment());
+        let catalog = settings
+            .catalog
+            .clone()
+            .map(|it| RestCatalog::new(it, bucket.clone(), environment.clone()));
+        let warehouse = Warehouse::new(bucket, &location.to_string(), catalog, environment);
+        Ok(Some(if self.config.is_alone() { warehouse.unshared() } else { warehouse }))
     }
 
     /// It lies beside the log directory, because Apache Kafka does not start with other folders in one.

@@ -27,6 +27,7 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Store(query) => Ok(Box::pin(tier::serve(&broker.replicas, query)).await),
         Call::Losses(query) => Ok(serde_json::json!(Box::pin(losses(cx, query)).await).to_string()),
         Call::Jobs => Ok(serde_json::json!(jobs::shown(cx)).to_string()),
+        Call::Table(topic) => Ok(serde_json::json!(jobs::of_table(cx, topic)).to_string()),
         Call::Life => Ok(serde_json::json!(broker.cluster.history.life(&broker.node)).to_string()),
         Call::Controllers => Ok(controllers(&broker.node)),
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),

@@ -51,6 +51,16 @@ pub(super) fn shown(cx: &RequestContext) -> Vec<JobStatus> {
     all
 }
 
+/// The job of a topic's table, for those to whom the catalog shows that table.
+pub(super) fn of_table(cx: &RequestContext, topic: &str) -> Vec<JobStatus> {
+    if !cx.access().shows(Operation::Read, ResourceKind::Topic, topic) {
+        return Vec::new();
+    }
+    let mut all = super::tables::jobs(&cx.broker, &cx.broker.node.image());
+    all.retain(|job| job.topic.as_deref() == Some(topic));
+    all
+}
+
 /// Only the broker that makes the backups has a state.
 fn backup(broker: &Broker) -> Option<JobStatus> {
     let (plan, schedule) = (BackupSettings::of(&broker.node)?, broker.backups.state());

@@ -9,9 +9,11 @@ use std::sync::Arc;
 use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_extensions::jobs::{self, JobStatus, State};
 use kalda_extensions::tables::{BEHIND_MS_MAX, LOCATIONS, MODE, Settings};
-use kalda_iceberg::{Error, OpenTransaction, Warehouse, Wish, missing};
+use kalda_iceberg::{
+    BadRows, Error, NO_SCHEMA, OpenTransaction, Release, Warehouse, Wish, missing,
+};
 use kalda_metadata::config::topic_key;
-use kalda_metadata::{ConfigResource, Image, KALDA_TABLES, TopicImage};
+use kalda_metadata::{ConfigResource, Image, KALDA_TABLE_COLUMNS, KALDA_TABLES, TopicImage};
 use kalda_model::BrokerId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -28,6 +30,8 @@ pub(crate) struct Tables {
     warehouse: Mutex<Option<Arc<Warehouse>>>,
     /// By topic.
     pub(crate) written: Mutex<BTreeMap<String, Written>>,
+    /// Since when the jobs have shown a table that nobody has begun to write, by topic.
+    unwritten_ms: Mutex<BTreeMap<String, i64>>,
     /// By topic and order, with whether the logs are clean.
     pub(crate) erasures: Mutex<BTreeMap<(String, u64), (bool, ErasurePlace)>>,
     pub(crate) requested: Notify,
@@ -38,11 +42,13 @@ pub(crate) struct Tables {
 pub(crate) struct Written {
     pub(crate) wish: Wish,
     pub(crate) due_ms: i64,
+    pub(crate) is_in_turn: bool,
     /// When the last turn began that has reached the end, or else the first one.
     pub(crate) complete_ms: i64,
     /// The offsets that the last turn has left. `None` before the first.
     pub(crate) lag: Option<i64>,
     pub(crate) open_transaction: Option<OpenTransaction>,
+    pub(crate) bad_rows: BadRows,
     /// The latest error, and since when turns fail.
     pub(crate) failure: Option<(Error, i64)>,
 }
@@ -82,6 +88,12 @@ fn locations(image: &Image, topic: &TopicImage) -> Vec<String> {
 
 /// All tables that topics ask for, each with its writer.
 pub(crate) fn wishes(node: &Node, image: &Image) -> Vec<(Wish, Option<BrokerId>)> {
+    let mut writers = image.brokers.values().filter(|it| it.has_feature(KALDA_TABLES));
+    let oldest_writer = if writers.all(|it| it.has_feature(KALDA_TABLE_COLUMNS)) {
+        Release::Current
+    } else {
+        Release::Early
+    };
     let wish = |(topic, _): (&Arc<TopicImage>, &str)| {
         let own = image.configs.of(&ConfigResource::topic(&topic.name)).map(Arc::as_ref);
         let value = |name: &str| node.config_sources(image).topic(topic_key(name)?, own).value;
@@ -94,6 +106,7 @@ pub(crate) fn wishes(node: &Node, image: &Image) -> Vec<(Wish, Option<BrokerId>)
             source: source.name.to_string(),
             source_id: source.id.to_string(),
             locations: locations(image, source),
+            oldest_writer,
         };
         Some((wish, writer_of(source)))
     };
@@ -102,18 +115,25 @@ pub(crate) fn wishes(node: &Node, image: &Image) -> Vec<(Wish, Option<BrokerId>)
 
 pub(super) fn jobs(broker: &Broker, image: &Image) -> Vec<JobStatus> {
     let (written, now_ms) = (broker.tables.written.lock(), broker.node.clock.monotonic_ms().0);
+    let mut unwritten_ms = broker.tables.unwritten_ms.lock();
+    let before = std::mem::take(&mut *unwritten_ms);
     let job = |(wish, writer): (Wish, Option<BrokerId>)| {
+        let mut waiting = |detail: String| {
+            let since_ms = before.get(&wish.topic).copied().unwrap_or(now_ms);
+            unwritten_ms.insert(wish.topic.clone(), since_ms);
+            (failed_if(now_ms - since_ms > BEHIND_MS_MAX), detail)
+        };
         let (state, detail) = match writer.and_then(|it| image.brokers.get(&it)) {
-            None => (State::Running, format!("waits for a leader of {}-0", wish.source)),
+            None => waiting(format!("waits for a leader of {}-0", wish.source)),
             Some(it) if !it.has_feature(KALDA_TABLES) => (
                 State::Failed,
                 format!("broker {} leads {}-0, and lacks iceberg.store.url", it.id, wish.source),
             ),
-            Some(_) => written
-                .get(&wish.topic)
-                .filter(|it| it.wish == wish)
-                .map(|it| it.status(now_ms))
-                .unwrap_or_default(),
+            Some(_) => match written.get(&wish.topic).filter(|it| it.wish == wish) {
+                Some(written) => written.status(now_ms),
+                None if writer == Some(broker.node.id) => waiting("begins".to_owned()),
+                None => Default::default(),
+            },
         };
         JobStatus {
             id: wish.settings.name.to_string(),
@@ -124,9 +144,27 @@ pub(super) fn jobs(broker: &Broker, image: &Image) -> Vec<JobStatus> {
     wishes(&broker.node, image).into_iter().map(job).collect()
 }
 
+fn failed_if(has_failed: bool) -> State {
+    if has_failed { State::Failed } else { State::Running }
+}
+
 impl Written {
     fn status(&self, now_ms: i64) -> (State, String) {
-        let failed_if = |is_late| if is_late { State::Failed } else { State::Running };
+        let ((state, mut detail), bad) = (self.progress(now_ms), &self.bad_rows);
+        if bad.count > 0 {
+            detail += &format!("; bad rows: {}, the last because {}", bad.count, bad.reason);
+        }
+        if bad.are_all() && bad.reason == NO_SCHEMA {
+            detail += &format!(
+                ". For plain JSON, run `kalda schema infer {} --register`",
+                self.wish.source
+            );
+        }
+        detail.extend(bad.doubt.as_ref().map(|doubt| format!("; {doubt}")));
+        (state.max(failed_if(bad.are_all())), detail)
+    }
+
+    fn progress(&self, now_ms: i64) -> (State, String) {
         let age_ms = now_ms - self.complete_ms;
         let state = failed_if(age_ms - self.wish.settings.commit_ms > BEHIND_MS_MAX);
         match (&self.failure, self.lag) {

@@ -5,12 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_extensions::state::hold::table_writer;
 use kalda_extensions::tables::LOCATIONS;
-use kalda_iceberg::{Erasure, Error, Warehouse, Wish, Writer};
+use kalda_iceberg::{BadRows, Erasure, Error, Warehouse, Wish, Writer};
+use kalda_inspect::schemas::Schemas;
 use kalda_metadata::ConfigResource;
 use kalda_metadata::config::topic_key;
 use kalda_moves::hold::{Hold, Needs};
@@ -28,6 +30,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The longest times until a turn is repeated that has failed, or has paused its table.
 const RETRY_MS: i64 = 2_000;
 const PAUSED_RETRY_MS: i64 = 30_000;
+/// So many turns run together. Most of a short turn is spent waiting for the store.
+const TURNS_MAX: usize = 16;
 
 /// The erasures under way, by topic and order, each with the time of its next step.
 type Erasures = BTreeMap<(String, u64), (Erasure, i64)>;
@@ -97,9 +101,11 @@ fn has_work(broker: &Broker, mut ended: impl FnMut(Wish)) -> bool {
         written.entry(topic).or_insert(Written {
             wish,
             due_ms: now_ms,
+            is_in_turn: false,
             complete_ms: now_ms,
             lag: None,
             open_transaction: None,
+            bad_rows: BadRows::default(),
             failure: None,
         });
     }
@@ -116,31 +122,53 @@ async fn work(broker: &Arc<Broker>, notes: &mpsc::Sender<Note>) -> Result<(), Er
     broker.node.loops.give_way();
     let client =
         duty::builder(broker, "kalda-tables").map_err(|it| Error::Paused(it.to_string()))?;
-    let (admin, mut holds) = (client.clone().build()?.admin(), BTreeMap::new());
+    let (admin, mut holds) =
+        (client.clone().build()?.admin(), BTreeMap::<String, Option<Hold>>::new());
     let (mut writer, mut erasures) = (Writer::new(client)?, Erasures::new());
-    while has_work(broker, |wish| {
-        writer.forget(&wish);
-        holds.remove(&wish.topic_id);
-    }) {
+    if let Some(url) = &broker.node.config.settings.tables.registry {
+        writer = writer.with_registry(Schemas::at(url).map_err(Error::Paused)?);
+    }
+    loop {
+        // Before the tables are listed, or a change in between would go unnoticed.
         let seen = broker.node.image().end_offset;
+        let end = |wish: Wish| {
+            writer.forget(&wish);
+            holds.remove(&wish.topic_id);
+        };
+        if !has_work(broker, end) {
+            return Ok(());
+        }
         // The metadata is read again only after a change.
         while broker.node.image().end_offset == seen {
             let has_erased = erase(broker, &mut erasures).await;
-            match first_due(broker) {
-                Some((wish, due_ms)) if due_ms <= now_ms(broker) => {
-                    turn(broker, notes, &mut writer, &wish).await;
-                    if let Some(needs) = needs(broker, &writer, &wish) {
-                        let hold = holds.entry(wish.topic_id.clone());
-                        hold.or_insert_with(|| new_hold(&admin, &wish)).update(&needs).await;
-                    }
-                }
-                None if erasures.is_empty() => break,
-                _ if has_erased => {}
-                _ => sleep(PAUSE).await,
+            if erasures.is_empty() && broker.tables.written.lock().is_empty() {
+                break;
             }
+            let due = first_due(broker);
+            if due.is_empty() && !has_erased {
+                sleep(PAUSE).await;
+            }
+            let mut own = Vec::from_iter(due.iter().map(|it| holds.remove(&it.topic_id).flatten()));
+            let turns =
+                due.iter().zip(&mut own).map(async |(wish, hold): (&Wish, &mut Option<Hold>)| {
+                    turn(broker, notes, &writer, wish).await;
+                    if let Some(needs) = needs(broker, &writer, wish) {
+                        hold.get_or_insert_with(|| new_hold(&admin, wish)).update(&needs).await;
+                    }
+                });
+            join_all(turns).await;
+            holds.extend(due.into_iter().map(|it| it.topic_id).zip(own));
         }
     }
-    Ok(())
+}
+
+async fn join_all(all: impl Iterator<Item = impl Future<Output = ()>>) {
+    let mut left = Vec::from_iter(all.map(Box::pin));
+    std::future::poll_fn(|context| {
+        left.retain_mut(|it| it.as_mut().poll(context).is_pending());
+        if left.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
 }
 
 /// The next writer of the table replaces it. It outlasts `iceberg.mode=off`, so that the table can continue.
@@ -158,23 +186,22 @@ fn needs(broker: &Broker, writer: &Writer, wish: &Wish) -> Option<Needs> {
     Some(next.iter().map(|(index, offset)| ((source, *index), *offset)).collect())
 }
 
-fn first_due(broker: &Broker) -> Option<(Wish, i64)> {
-    broker
-        .tables
-        .written
-        .lock()
-        .values()
-        .min_by_key(|it| it.due_ms)
-        .map(|it| (it.wish.clone(), it.due_ms))
+fn first_due(broker: &Broker) -> Vec<Wish> {
+    let (written, now_ms) = (broker.tables.written.lock(), now_ms(broker));
+    let mut due = Vec::from_iter(written.values().filter(|it| it.due_ms <= now_ms));
+    due.sort_by_key(|it| it.due_ms);
+    // A turn that has not ended was in a panic, its own or another's. Alone, it stops no other again.
+    let count = due.iter().take(TURNS_MAX).take_while(|it| !it.is_in_turn).count().max(1);
+    due.iter().take(count).map(|it| it.wish.clone()).collect()
 }
 
-async fn turn(broker: &Broker, notes: &mpsc::Sender<Note>, writer: &mut Writer, wish: &Wish) {
+async fn turn(broker: &Broker, notes: &mpsc::Sender<Note>, writer: &Writer, wish: &Wish) {
     let (begun_ms, Wish { settings, .. }) = (now_ms(broker), wish);
     let change = |change: &dyn Fn(&mut Written)| {
         broker.tables.written.lock().get_mut(&wish.topic).map(change)
     };
     // Even a turn that panics lets the other tables go first.
-    change(&|it| it.due_ms = begun_ms + settings.commit_ms);
+    change(&|it| (it.due_ms, it.is_in_turn) = (begun_ms + settings.commit_ms, true));
     let outcome = async {
         let warehouse = warehouse(broker)?;
         let outcome = writer.turn(&warehouse, wish).await;
@@ -184,11 +211,17 @@ async fn turn(broker: &Broker, notes: &mpsc::Sender<Note>, writer: &mut Writer, 
     };
     let outcome = outcome.await;
     let now_ms = now_ms(broker);
+    change(&|it| (it.bad_rows, it.is_in_turn) = (writer.bad_rows(wish), false));
     change(&|it| match &outcome {
         Ok(progress) => {
             (it.lag, it.failure) = (Some(progress.lag), None);
             it.open_transaction = writer.open_transaction(wish);
-            if progress.lag > 0 { it.due_ms = now_ms } else { it.complete_ms = begun_ms }
+            if progress.lag == 0 {
+                it.complete_ms = begun_ms;
+            }
+            if progress.lag > 0 || writer.has_old_rows(wish) {
+                it.due_ms = now_ms;
+            }
         }
         Err(error) => {
             let is_new = it.failure.as_ref().is_none_or(|known| known.0 != *error);

@@ -133,7 +133,7 @@ pub(super) enum Verb {
     /// Deletes the records in the target.
     SpoilMirror,
     Switch,
-    /// Begins another Iceberg table.
+    /// Begins another Iceberg table. With 1, it has only the latest row of each key.
     Table,
     /// Gives each partition other replicas.
     Move,
@@ -243,7 +243,7 @@ pub(super) const VERBS: &[Row] = verbs! {
     Mirror        "mirror"         Mirror       Cluster  ToolBesideClients 0 0  4;
     SpoilMirror   "spoil-mirror"   Mirror       Topic    Fate              0 0  1;
     Switch        "switch"         Mirror       Cluster  ToolBesideClients 0 0  1;
-    Table         "table"          Tables       Name     ToolBesideClients 0 0  2;
+    Table         "table"          Tables       Name     ToolBesideClients 0 1  2;
     Move          "move"           Moves        Topic    ToolBesideClients 0 5  3;
     Voter         "voter"          Voters       Cluster  ToolBesideClients 1 3  2;
     Stop          "stop"           OneNode      Cluster  Fate              1 3  3;

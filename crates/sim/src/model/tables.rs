@@ -1,6 +1,6 @@
 //! Iceberg tables. A table has each readable record once, or its job says why it has paused.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_client::admin::ConfigResource;
@@ -9,10 +9,13 @@ use kalda_extensions::tables::Name;
 use kalda_iceberg::{Row, Warehouse};
 
 use super::player::{Ended, Player};
-use super::promises::{Due, Seen, split};
+use super::promises::{Due, Id, Record, Seen, split};
 use super::script::Step;
 use super::topics::set;
 use super::{Checked, broken};
+
+/// The end of the name of a table with one row for each key.
+const LATEST: &str = "latest";
 
 /// The rows by partition and offset.
 type Rows = BTreeMap<(i32, i64), Vec<Content>>;
@@ -26,10 +29,12 @@ struct Content {
 impl Player {
     /// Begins another table for a topic or view. Its earlier table stays in the store.
     pub(super) async fn table(&self, step: &Step) -> Checked<Ended> {
-        let table = format!("kalda.t{}", self.steps.get());
+        let rows = if step.number == 1 { LATEST } else { "all" };
+        let table = format!("kalda.t{}_{rows}", self.steps.get());
         let settings = [
             ("iceberg.mode", Some("bytes")),
             ("iceberg.table", Some(&*table)),
+            ("iceberg.rows", Some(rows)),
             ("iceberg.commit.ms", Some("400")),
             ("iceberg.snapshot.retention.ms", Some("3000")),
         ];
@@ -66,6 +71,10 @@ impl Player {
                     return Err(format!("{table} of {name} has no job"));
                 }
                 let lacks = |it: &&Seen| {
+                    if table.ends_with(LATEST) {
+                        return is_last(it, topic.records.iter()) && !is_current(it, &rows);
+                    }
+
                     rows.get(&it.place)
                         .is_none_or(|rows| rows[0].key != it.key || rows[0].value != it.value)
                 };
@@ -83,6 +92,10 @@ impl Player {
             let rows = self.insist("a table that lacks a record", complete).await?;
             if let Some((place, keys)) = rows.iter().find(|it| it.1.len() > 1) {
                 return broken("a doubled row", format!("{table} has {keys:?} at {place:?}"));
+            }
+            let keys = BTreeSet::from_iter(rows.values().map(|it| &it[0].key));
+            if table.ends_with(LATEST) && keys.len() < rows.len() {
+                return broken("a key with two rows", format!("{table} has {rows:?}"));
             }
             let gone = topic
                 .records
@@ -121,7 +134,7 @@ impl Player {
         let environment = self.admin().environment().clone();
         let warehouse = Warehouse::new(Arc::new(self.world.store.at(url)), url, None, environment);
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let add = |Row { place, key, value }: Row<'_>| {
+        let add = |Row { place, key, value, .. }: Row<'_>| {
             let content =
                 Content { key: key.map(text).unwrap_or_default(), value: value.map(text) };
             rows.entry(place.expect("Kalda has written the row")).or_default().push(content);
@@ -132,4 +145,19 @@ impl Player {
             .map_err(|it| it.to_string())?;
         Ok(rows)
     }
+}
+
+/// Whether all other records of its key are known to lie before it in its partition.
+fn is_last<'a>(seen: &Seen, all: impl Iterator<Item = (&'a Id, &'a Record)>) -> bool {
+    let mut others =
+        all.filter(|(id, it)| **id != seen.id && it.key == seen.key && it.due != Due::Aborted);
+    others
+        .all(|(_, it)| it.place.is_some_and(|place| place.0 == seen.place.0 && place < seen.place))
+}
+
+/// Whether the row of its key is this record, or is missing for a tombstone.
+fn is_current(seen: &Seen, rows: &Rows) -> bool {
+    let row = rows.iter().find(|it| it.1[0].key == seen.key);
+    row.map(|(place, row)| (*place, &row[0].value))
+        == seen.value.is_some().then_some((seen.place, &seen.value))
 }

@@ -1,7 +1,12 @@
 //! `kalda schema`: the built-in registry, through Kafka's port and with its login.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kalda_client::consumer::Seek;
+use kalda_client::{Client, OffsetSpec, TopicPartition};
 use kalda_inspect::schemas::copy::Plan;
-use kalda_inspect::schemas::{SchemaError, Schemas, percent};
+use kalda_inspect::schemas::{Sample, SchemaError, Schemas, percent};
 use serde_json::{Value, json};
 
 use super::{DRY_RUN, JSON, Request, Verb, YES};
@@ -22,9 +27,23 @@ const LOGIN: Opt = (
 const VERIFY: Opt =
     ("verify", Arg::None, "Only compare, and fail if this cluster lacks something.", Show::Yes);
 
+const REGISTER: Opt = ("register", Arg::None, "Register the schema in TOPIC-value.", Show::Yes);
+const SAMPLE: Opt = (
+    "sample",
+    Arg::Int("count"),
+    "How many of the newest offsets to read. The default is 10000.",
+    Show::Yes,
+);
+const SAMPLE_DEFAULT: u32 = 10_000;
+const POLL_WAIT: Duration = Duration::from_millis(100);
+/// So many polls in a row may return nothing.
+const IDLE_POLLS_MAX: u32 = 300;
+
 const VERBS: &[Verb] = &[
     cluster_verb!("schema" "register" " SUBJECT FILE", "Adds an .avsc, .proto or .json file as the next version of a subject.",
         " orders-value order.avsc", [DRY_RUN, JSON], register),
+    cluster_verb!("schema" "infer" " TOPIC", "Proposes a JSON Schema for the plain JSON in a topic.",
+        " clicks --register", [SAMPLE, REGISTER, DRY_RUN, JSON], infer),
     cluster_verb!("schema" "list" " [SUBJECT]", "Lists the subjects, or the versions of one.", " orders-value", [JSON], list),
     cluster_verb!("schema" "get" " SUBJECT [VERSION]", "Prints a version of a subject, or the latest.", " orders-value 2", [JSON], get),
     cluster_verb!("schema" "compatibility" " SUBJECT [LEVEL]",
@@ -92,7 +111,11 @@ fn register(request: &Request) -> Outcome {
             false => file.register_imports(&schemas).await,
         }
     })?;
-    let path = format!("/subjects/{}/versions", subject(request));
+    add_version(request, name, body)
+}
+
+fn add_version(request: &Request, name: &str, body: Value) -> Outcome {
+    let path = format!("/subjects/{}/versions", percent::encode(name));
     if request.is_dry_run() {
         let verdict =
             send(request, "POST", &format!("/compatibility{path}?verbose=true"), Some(&body))?;
@@ -114,6 +137,66 @@ fn register(request: &Request) -> Outcome {
         &format!("version {version} of {name} with the id {id}"),
         data,
     )
+}
+
+fn infer(request: &Request) -> Outcome {
+    let (topic, count) =
+        (request.name(), request.parsed.number::<u32>(SAMPLE.0)?.unwrap_or(SAMPLE_DEFAULT));
+    let (mut sample, mut objects, mut others) = (Sample::default(), 0, 0);
+    let add = |value: &[u8]| if sample.add(value) { objects += 1 } else { others += 1 };
+    request.connected(async |client| newest_values(client, topic, count, add).await)?;
+    if objects == 0 {
+        return Err(Failure::Message(format!(
+            "The newest records of {topic} have no plain JSON object."
+        )));
+    } else if others > 0 {
+        complain!("Left out {} without a plain JSON object.", counted(others, "record"));
+    }
+    let schema = sample.schema();
+    if !request.parsed.has(REGISTER.0) {
+        return print(Format::of(&request.parsed)?, &format!("{schema:#}"), &schema);
+    }
+    let body = json!({ "schemaType": "JSON", "schema": schema.to_string() });
+    add_version(request, &format!("{topic}-value"), body)
+}
+
+/// Reads an equal share of `count` offsets at the end of each partition.
+async fn newest_values(
+    client: &Client,
+    topic: &str,
+    count: u32,
+    mut visit: impl FnMut(&[u8]),
+) -> Outcome {
+    let partitions = client.admin().describe_topic(&topic.into(), i32::MAX).await?.partitions;
+    let all = Vec::from_iter(partitions.iter().map(|it| TopicPartition::new(topic, it.index)));
+    let share = i64::from(count.div_ceil(all.len().max(1) as u32));
+    let (mut consumer, mut ends) = (client.consumer()?, BTreeMap::new());
+    consumer.assign(all.iter().cloned());
+    let starts = consumer.list_offsets(&all, OffsetSpec::Earliest).await?;
+    for (at, listed) in consumer.list_offsets(&all, OffsetSpec::Latest).await? {
+        let [start, end] = [starts.get(&at).and_then(|it| it.offset), listed.offset]
+            .map(|it| it.map_or(0, |it| it.0));
+        consumer.seek(&at, Seek::Offset(start.max(end - share)))?;
+        ends.insert(at, end);
+    }
+    let mut idle_polls = 0;
+    while let Some((at, _)) =
+        ends.iter().find(|(at, end)| consumer.position(at).is_none_or(|it| it.0 < **end))
+    {
+        idle_polls += 1;
+        if idle_polls > IDLE_POLLS_MAX {
+            return Err(Failure::Message(format!("The records of {at} cannot be read.")));
+        }
+        for record in consumer.poll(POLL_WAIT).await? {
+            if record.offset.0 < ends[&record.partition] {
+                record.value.as_deref().into_iter().for_each(&mut visit);
+                idle_polls = 0;
+            } else {
+                consumer.pause(&[record.partition])?;
+            }
+        }
+    }
+    Ok(())
 }
 
 fn list(request: &Request) -> Outcome {

@@ -60,7 +60,8 @@ const VERBS: &[Verb] = &[
 const OF_RECORDS: [&str; 5] = ["copy", "export", "erase", "resend", "shrink"];
 
 /// The settings that decide which records a broker deletes.
-const DELETING: [&str; 3] = ["retention.ms", "retention.bytes", "cleanup.policy"];
+const DELETING: [&str; 4] =
+    ["retention.ms", "retention.bytes", "cleanup.policy", "iceberg.retention.ms"];
 
 /// Runs the tool.
 pub fn run(call: &Call) -> Outcome {
@@ -168,7 +169,17 @@ fn describe(request: &Request) -> Outcome {
     }
     let format = if request.parsed.has(JSON.0) { "--format=json" } else { "--format=table" };
     let topic = format!("--topic={}", regex_lite::escape(request.name()));
-    request.hand_over(crate::topics::run, &["--describe", &topic, format], &[])
+    request.hand_over(crate::topics::run, &["--describe", &topic, format], &[])?;
+    if request.parsed.has(JSON.0) {
+        return Ok(());
+    }
+    let table = request.connected(async |client| {
+        Ok(kalda_moves::jobs::of_table(&client.admin(), request.name()).await)
+    })?;
+    table.map_or(Ok(()), |job| {
+        let line = format!("\nIceberg table {}: {}", job.id, job.detail);
+        crate::backup::print(Format::of(&request.parsed)?, &line, &serde_json::Value::Null)
+    })
 }
 
 fn offsets(request: &Request) -> Outcome {

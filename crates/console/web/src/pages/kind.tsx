@@ -13,6 +13,8 @@ export type Change = "produce" | "grow" | "empty" | "delete";
 export interface Kind extends Summary {
   filter: string | null;
   views: string[];
+  /** Its Iceberg table, for users who may read the topic. */
+  table?: { name: string; state: string; detail: string } | null;
   /** Why the topic does not take a change. */
   obstacles: Record<Change, string | null>;
 }
@@ -48,6 +50,11 @@ export function Relations({ kind }: { kind: Kind }) {
         </p>
       )}
       {kind.views.length > 0 && <p class="facts">Views: {kind.views.map((name, at) => [at > 0 && ", ", <TopicLink name={name} />])}</p>}
+      {kind.table && (
+        <p class="facts">
+          Iceberg table <code>{kind.table.name}</code> {kind.table.state === "failed" && <Badge tone="bad">failed</Badge>} {kind.table.detail}
+        </p>
+      )}
       {kind.labels.includes("mirrored") && (
         <p class="facts">
           Read-only, because{" "}

@@ -97,6 +97,7 @@ export function EmptyTopic({ topic, kind, onDone }: OfTopic & { kind: Kind }) {
             offsets stay.
           </p>
           {kind.views.length > 0 && <p>Its views lose the records, too: {kind.views.join(", ")}.</p>}
+          {kind.labels.includes("iceberg") && <p>Its Iceberg table keeps its rows.</p>}
           <Field name="name" label="Type the name of the topic" />
         </>
       )}
@@ -120,6 +121,7 @@ export function DeleteTopic({ topic, kind }: { topic: Described; kind: Kind }) {
             This deletes {kind.source ? "the view" : "all records of"} <strong>{topic.name}</strong> and the offsets of its groups. It cannot be undone.
           </p>
           {kind.source ? <p>The records stay in {kind.source}.</p> : kind.labels.includes("mirrored") && <p>The mirror copies the topic again, if its source still has it.</p>}
+          {kind.labels.includes("iceberg") && <p>Its Iceberg table keeps its rows.</p>}
           <Field name="name" label="Type the name of the topic" />
         </>
       )}

@@ -218,6 +218,12 @@ families! { ALL;
         "1 if the last scheduled backup of this broker has failed.";
     FAILED_JOBS: Gauge "kalda_failed_jobs" ["kind", "topic"] "jobs",
         "Jobs that kalda jobs shows as failed. The broker that does the work reports them.";
+    TABLE_LAG: Gauge "kalda_table_lag_seconds" ["topic"] "seconds",
+        "Time since the Iceberg table last had all committed records, or since this broker became its writer.";
+    TABLE_BAD_ROWS: Gauge "kalda_table_bad_rows" ["topic"] "rows",
+        "Rows that were written to the table with an error instead of columns.";
+    TABLE_REASON: Gauge "kalda_table_last_bad_row" ["topic", "reason"] "rows",
+        "Always 1. The label has the error of the table's last bad row.";
     MIRROR_LAG: Gauge "kalda_mirror_lag" ["topic"] "offsets",
         "Offsets that the source of the mirror has and this cluster lacks. The broker with the lowest id reports it.";
     MIRROR_TIME: Gauge "kalda_mirror_time_seconds" [] "seconds",

@@ -13,7 +13,7 @@ use super::families::{
     BACKUP_FAILED, BACKUP_TIME, CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE, DISK_OFFLINE,
     DISK_SHORT, DISK_SLOW, DISK_SYNC, DISK_TOTAL, EARLY_DELETED, FAILED_JOBS, FLUSH_SECONDS,
     JOURNAL_BYTES, MEMORY, MIRROR_LAG, MIRROR_PROBLEMS, MIRROR_TIME, OPEN_FILES, OPEN_FILES_MAX,
-    START_TIME, THREAD_SECONDS,
+    START_TIME, TABLE_BAD_ROWS, TABLE_LAG, TABLE_REASON, THREAD_SECONDS,
 };
 use crate::cluster::disk_watch::{DiskWatch, Samples, WatchedDisk};
 use crate::node::Node;
@@ -46,6 +46,7 @@ pub(super) fn write(broker: &Broker, page: &mut Page) {
     }
     write_mirror(broker, page);
     write_jobs(broker, page);
+    write_tables(broker, page);
     page.family(&CERTIFICATE_EXPIRY);
     for bound in broker.cluster.listeners.iter().filter(|it| !it.is_closed()) {
         let expires_s = bound.security.certificate_expires_s.load(Relaxed);
@@ -66,6 +67,25 @@ fn write_jobs(broker: &Broker, page: &mut Page) {
     page.family(&FAILED_JOBS);
     for ((kind, topic), count) in &failed {
         page.value(&Labels::new([("kind", kind.as_str()), ("topic", topic.as_str())]), *count);
+    }
+}
+
+fn write_tables(broker: &Broker, page: &mut Page) {
+    let (written, now_ms) = (broker.tables.written.lock(), broker.node.clock.monotonic_ms().0);
+    page.family(&TABLE_LAG);
+    for (topic, it) in &*written {
+        page.value(&Labels::new([("topic", topic.as_str())]), (now_ms - it.complete_ms) / 1000);
+    }
+    page.family(&TABLE_BAD_ROWS);
+    for (topic, it) in &*written {
+        page.value(&Labels::new([("topic", topic.as_str())]), it.bad_rows.count);
+    }
+    page.family(&TABLE_REASON);
+    for (topic, it) in written.iter().filter(|it| it.1.bad_rows.count > 0) {
+        page.value(
+            &Labels::new([("topic", topic.as_str()), ("reason", &*it.bad_rows.reason)]),
+            true,
+        );
     }
 }
 

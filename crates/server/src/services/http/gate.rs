@@ -80,10 +80,10 @@ impl Gate {
         from: &Visitor,
     ) -> Response<Body> {
         let origin = self.sites.allowed_origin(request.headers());
-        let request = request.map(|body| Upload::new(body, &self.memory));
+        let mut request = request.map(|body| Upload::new(body, &self.memory));
         let mut response = match self.sites.intercept(from.port.bound, &request) {
             Some(response) => response,
-            None => match (self.identify(&request, from).await, from.port.serves) {
+            None => match (self.identify(&mut request, from).await, from.port.serves) {
                 (None, serves) => self.challenge(serves),
                 (Some(user), HttpPort::Api) if catalog::has(request.uri()) => {
                     let (caller, head) = (caller(user, from), request.into_parts().0);
@@ -101,7 +101,10 @@ impl Gate {
         response
     }
 
-    async fn identify(&self, request: &Request<Upload>, from: &Visitor) -> Option<LoggedIn> {
+    async fn identify(&self, request: &mut Request<Upload>, from: &Visitor) -> Option<LoggedIn> {
+        if from.port.serves == HttpPort::Api && catalog::has(request.uri()) {
+            Box::pin(catalog::translate_login(request)).await;
+        }
         if let Some(principal) = from.principal.clone() {
             return Some(LoggedIn { principal, groups: Groups::default(), lifetime: None });
         }

@@ -1,0 +1,101 @@
+//! Takes the changed row out of an event of Debezium.
+//!
+//! <https://debezium.io/documentation/reference/stable/connectors/postgresql.html#postgresql-change-events-value>
+
+use kalda_schemas::columns::{Cell, Cells, Field, Type};
+
+/// What Debezium sends for a large value that an update has not changed.
+const UNAVAILABLE: &[u8] = b"__debezium_unavailable_value";
+
+/// The cells of one value.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Part<'a> {
+    cells: &'a [Cell],
+    bytes: &'a [u8],
+}
+
+pub(crate) enum Event<'a> {
+    /// With the new row.
+    Set(Part<'a>),
+    /// With what the event has of the old row.
+    Delete(Part<'a>),
+    Truncate,
+}
+
+/// The fields of the row, among those of the event.
+pub(crate) fn row_fields(fields: &[Field]) -> Option<&[Field]> {
+    match &fields.iter().find(|it| it.name == "after")?.kind {
+        Type::Struct(row) => Some(row),
+        _ => None,
+    }
+}
+
+/// `None` if it changes no row.
+pub(crate) fn open<'a>(fields: &[Field], event: &'a Cells) -> Option<Event<'a>> {
+    let mut rest = Part { cells: &event.cells, bytes: &event.bytes };
+    let [mut before, mut after, mut operation] = [Part::default(); 3];
+    for field in fields {
+        let part = rest.take(&field.kind);
+        match (field.name.as_str(), &field.kind) {
+            ("before", Type::Struct(old))
+                if part.is_row() && Some(&old[..]) == row_fields(fields) =>
+            {
+                before = part
+            }
+            ("after", Type::Struct(own)) if std::ptr::eq(&own[..], row_fields(fields)?) => {
+                after = part
+            }
+            ("op", _) => operation = part,
+            _ => {}
+        }
+    }
+    match operation.bytes {
+        b"c" | b"r" | b"u" if after.is_row() => Some(Event::Set(after)),
+        b"d" => Some(Event::Delete(before)),
+        b"t" => Some(Event::Truncate),
+        _ => None,
+    }
+}
+
+impl Part<'_> {
+    /// Appends the values of its `count` fields.
+    pub(crate) fn append_to(self, row: &mut Cells, count: usize) {
+        match self.is_row() {
+            true => row.cells.extend(&self.cells[1..]),
+            false => row.cells.extend(std::iter::repeat_n(Cell::Null, count)),
+        }
+        row.bytes.extend(self.bytes);
+    }
+
+    pub(crate) fn lacks_a_value(self) -> bool {
+        self.cells.contains(&Cell::Bytes(UNAVAILABLE.len()))
+            && self.bytes.windows(UNAVAILABLE.len()).any(|it| it == UNAVAILABLE)
+    }
+
+    fn is_row(self) -> bool {
+        self.cells.first() == Some(&Cell::Struct)
+    }
+
+    /// Splits off its first value.
+    fn take(&mut self, kind: &Type) -> Self {
+        let Self { cells, bytes } = *self;
+        self.cells = &cells[1..];
+        match (cells[0], kind) {
+            (Cell::Bytes(size), _) => self.bytes = &bytes[size..],
+            (Cell::Struct, Type::Struct(fields)) => {
+                fields.iter().for_each(|it| _ = self.take(&it.kind))
+            }
+            (Cell::Items(count), Type::List(element)) => {
+                (0..count).for_each(|_| _ = self.take(element))
+            }
+            (Cell::Items(count), Type::Map(key, value)) => {
+                (0..count).for_each(|_| _ = [self.take(key), self.take(value)])
+            }
+            _ => {}
+        }
+        Self {
+            cells: &cells[..cells.len() - self.cells.len()],
+            bytes: &bytes[..bytes.len() - self.bytes.len()],
+        }
+    }
+}

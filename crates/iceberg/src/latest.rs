@@ -1,0 +1,163 @@
+//! Keeps one row for each key. A commit deletes the rows that its records replace, and finds them by reading the table.
+//! So the table stays the only state.
+
+use std::collections::HashMap;
+
+use kalda_extensions::tables::ROWS;
+
+use crate::commit::Change;
+use crate::files::Row;
+use crate::manifests::DataFile;
+use crate::warehouse::Table;
+use crate::{Result, state};
+
+/// Each commit reads all data files.
+const TABLE_BYTES_MAX: u64 = 2 << 30;
+/// A turn ends when its keys take this much memory.
+const KEYS_BYTES_MAX: usize = 64 << 20;
+/// What a key takes beside its bytes.
+const ENTRY_BYTES: usize = 128;
+
+/// The newest record of each key that a turn has read.
+///
+/// Keys are equal if their bytes or their JSON are, so the id of their schema does not count. Nothing iterates the maps.
+#[derive(Default)]
+pub(crate) struct Keys {
+    by_bytes: HashMap<Box<[u8]>, usize>,
+    by_json: HashMap<Box<[u8]>, usize>,
+    newest: Vec<Newest>,
+    bytes: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Newest {
+    place: (i32, i64),
+    timestamp: Option<i64>,
+}
+
+impl Newest {
+    fn of(row: Row<'_>) -> Self {
+        Self { place: row.place.unwrap_or((-1, -1)), timestamp: row.timestamp }
+    }
+
+    /// A key moves to another partition when the topic grows, or when the key gets another schema.
+    fn follows(self, other: Self) -> bool {
+        match self.place.0 == other.place.0 {
+            true => self.place > other.place,
+            false => (self.timestamp, self.place) > (other.timestamp, other.place),
+        }
+    }
+}
+
+impl Keys {
+    pub(crate) fn add(&mut self, row: Row<'_>) {
+        if row.key.is_none() {
+            return;
+        }
+        let (new, at) = (Newest::of(row), self.find(row).unwrap_or(self.newest.len()));
+        match self.newest.get_mut(at) {
+            Some(known) if new.follows(*known) => *known = new,
+            Some(_) => {}
+            None => self.newest.push(new),
+        }
+        for (map, key) in [(&mut self.by_bytes, row.key), (&mut self.by_json, row.key_json)] {
+            if let Some(key) = key.filter(|it| !map.contains_key(*it)) {
+                map.insert(key.into(), at);
+                self.bytes += key.len() + ENTRY_BYTES;
+            }
+        }
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.bytes >= KEYS_BYTES_MAX
+    }
+
+    fn find(&self, row: Row<'_>) -> Option<usize> {
+        self.by_bytes.get(row.key?).or_else(|| self.by_json.get(row.key_json?)).copied()
+    }
+
+    /// Whether a row of the table must go. If it is the newer one, the new rows of its key go instead.
+    fn replaces(&mut self, row: Row<'_>) -> bool {
+        let Some(at) = self.find(row) else { return false };
+        let old = Newest::of(row);
+        let is_replaced = self.newest[at].follows(old);
+        if !is_replaced {
+            self.newest[at] = old;
+        }
+        is_replaced
+    }
+
+    /// Whether a new row must go.
+    fn drops(&self, row: Row<'_>) -> bool {
+        let newest = self.find(row).map(|at| self.newest[at]);
+        newest.is_some_and(|it| Some(it.place) != row.place)
+    }
+}
+
+impl Table<'_> {
+    /// Pauses a table that has become too large for [`Self::replace`].
+    pub(crate) async fn check_can_replace(&self) -> Result<()> {
+        let mut bytes = 0;
+        for manifest in self.manifests().await? {
+            let sizes = self
+                .entries(&manifest)
+                .await?
+                .into_iter()
+                .map(|it| it.data_file.file_size_in_bytes);
+            bytes = sizes.fold(bytes, u64::saturating_add);
+        }
+        match bytes <= TABLE_BYTES_MAX {
+            true => Ok(()),
+            false => state::begin_anew(format!(
+                "the table exceeds {} GiB, so the topic needs {ROWS}=all",
+                TABLE_BYTES_MAX >> 30
+            )),
+        }
+    }
+
+    /// The change that adds the newest rows of the `new` files, and deletes those that they replace.
+    ///
+    /// A tombstone stays as a row while another partition is `behind`, because an older value of its key may wait there.
+    pub(crate) async fn replace(
+        &self,
+        mut keys: Keys,
+        new: Vec<DataFile>,
+        behind: &[i32],
+    ) -> Result<Change> {
+        let is_spent = |row: Row<'_>| {
+            row.is_tombstone
+                && row.key.is_some()
+                && row.place.is_some_and(|place| behind.iter().all(|it| *it == place.0))
+        };
+        let (manifests, mut change) = (self.manifests().await?, Change::default());
+        let deletes = self.deletes(&manifests).await?;
+        for manifest in manifests.iter().filter(|it| it.content == 0) {
+            for entry in self.entries(manifest).await? {
+                let mut old = self.load_with(entry.data_file, &deletes).await?;
+                let hits = old.search(self, |number, row| {
+                    let is_touched = row.is_tombstone || keys.find(row).is_some();
+                    is_touched
+                        && !old.gone.contains(&number)
+                        && (keys.replaces(row) || is_spent(row))
+                })?;
+                if !hits.is_empty() {
+                    old.gone.extend(hits);
+                    self.hide(&old, manifest, &deletes, &mut change).await?;
+                }
+            }
+        }
+        for file in new {
+            let mut new = self.load_with(file, &deletes).await?;
+            new.gone =
+                new.search(self, |_, row| keys.drops(row) || is_spent(row))?.into_iter().collect();
+            if new.gone.is_empty() {
+                change.added.push(new.file);
+            } else {
+                change.added.extend(self.store_rest(&new).await?);
+                // No snapshot has had it.
+                self.warehouse.bucket.delete(self.warehouse.key_of(&new.file.file_path)?).await?;
+            }
+        }
+        Ok(change)
+    }
+}

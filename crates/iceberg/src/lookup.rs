@@ -1,0 +1,165 @@
+//! Finds the schemas of records. A registry that does not respond says nothing about a record, so the table waits.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kalda_client::ConsumedRecord;
+use kalda_inspect::schemas::{SchemaError, Schemas};
+use kalda_schemas::{Format, Framed, Schema, SchemaId, Side, Style, percent};
+
+use crate::{Error, Result};
+
+/// The most schemas that are in memory. Data without a schema can look like many different ids.
+pub(crate) const SCHEMAS_MAX: usize = 200;
+
+/// The reason of a bad row without an id, if its topic's subject cannot stand in.
+pub const NO_SCHEMA: &str = "the value names no schema";
+/// The registry's code for a schema that does not parse.
+const INVALID: u32 = 42201;
+
+/// What the registry has said during one turn.
+pub(crate) struct Lookup<'a> {
+    registry: &'a Schemas,
+    topic: &'a str,
+    /// Whether the table has columns from a schema. Then a cluster without a registry lacks it only for now.
+    pub(crate) expects_registry: bool,
+    /// Or why there is none. `None` stands for the values without an id.
+    values: BTreeMap<Option<SchemaId>, Result<Arc<Found>, String>>,
+    keys: BTreeMap<SchemaId, Option<Arc<Schema>>>,
+    has_key_subject: Option<bool>,
+}
+
+/// The schema of a value.
+pub(crate) struct Found {
+    pub(crate) id: SchemaId,
+    pub(crate) number: Option<i64>,
+    pub(crate) schema: Arc<Schema>,
+    /// Why the producer may have meant another schema.
+    pub(crate) doubt: Option<String>,
+}
+
+pub(crate) fn framed<'a>(
+    record: &'a ConsumedRecord,
+    data: &'a [u8],
+    side: Side,
+) -> Option<Framed<'a>> {
+    let header = record.headers.iter().rfind(|(name, _)| name == side.header());
+    Framed::read(data, header.and_then(|(_, value)| value.as_deref()))
+}
+
+impl<'a> Lookup<'a> {
+    pub(crate) fn new(registry: &'a Schemas, topic: &'a str) -> Self {
+        let (values, keys) = Default::default();
+        Self { registry, topic, expects_registry: false, values, keys, has_key_subject: None }
+    }
+
+    /// The inner error says why there is no schema.
+    pub(crate) async fn of_value(
+        &mut self,
+        id: Option<SchemaId>,
+    ) -> Result<Result<Arc<Found>, String>> {
+        if let Some(known) = self.values.get(&id) {
+            return Ok(known.clone());
+        }
+        let found = Box::pin(self.find(id)).await?.map(Arc::new);
+        if self.values.len() >= SCHEMAS_MAX {
+            self.values.clear();
+        }
+        self.values.insert(id, found.clone());
+        Ok(found)
+    }
+
+    /// The key as JSON, if it has a schema.
+    pub(crate) async fn key_json(&mut self, record: &ConsumedRecord) -> Result<Option<String>> {
+        let key = record.key.as_deref().and_then(|key| framed(record, key, Side::Key));
+        let Some(Framed { id, position, data }) = key else { return Ok(None) };
+        if self.has_key_subject.is_none() {
+            self.has_key_subject = Some(Box::pin(self.latest(Side::Key)).await?.is_some());
+        }
+        // A number of eight bytes begins like an id.
+        if self.has_key_subject == Some(false) {
+            return Ok(None);
+        }
+        if !self.keys.contains_key(&id) {
+            if self.keys.len() >= SCHEMAS_MAX {
+                self.keys.clear();
+            }
+            let schema = Box::pin(self.load(id, Side::Key)).await?;
+            self.keys.insert(id, schema.ok());
+        }
+        Ok(self.keys[&id].as_ref().and_then(|it| it.decode(position, data, Style::Readable).ok()))
+    }
+
+    async fn find(&self, named: Option<SchemaId>) -> Result<Result<Found, String>> {
+        let id = if named.is_some() { named } else { self.latest(Side::Value).await? };
+        let Some(id) = id else { return Ok(Err(NO_SCHEMA.to_owned())) };
+        let schema = match self.load(id, Side::Value).await? {
+            // Another version would read other values from the same bytes.
+            Ok(schema) if named.is_none() && schema.format() == Format::Avro => {
+                return Ok(Err(NO_SCHEMA.to_owned()));
+            }
+            Ok(schema) => schema,
+            Err(why) => return Ok(Err(why)),
+        };
+        let (number, doubt) = match id {
+            SchemaId::Number(number) => (Some(number.into()), self.doubt(number, &schema).await?),
+            SchemaId::Guid(_) => {
+                (self.get(&format!("/schemas/guids/{id}/ids")).await?[0]["id"].as_i64(), None)
+            }
+        };
+        Ok(Ok(Found { id, number, schema, doubt }))
+    }
+
+    /// Each registry gives out the same numbers. A copy of a topic rightly has those of another subject, so the
+    /// table goes on.
+    async fn doubt(&self, id: i32, schema: &Schema) -> Result<Option<String>> {
+        let own = format!("{}-value", self.topic);
+        let path =
+            format!("/schemas/ids/{id}/subjects?deleted=true&subject={}", percent::encode(&own));
+        let (subjects, names) = (self.get(&path).await?, schema.record_names());
+        let is_own = |subject: &str| {
+            subject.rsplit(':').next() == Some(&own) || names.iter().any(|it| subject.ends_with(it))
+        };
+        let is_foreign = subjects
+            .as_array()
+            .is_some_and(|all| !all.iter().filter_map(|it| it.as_str()).any(is_own));
+        Ok(is_foreign.then(|| {
+            format!("schema {id} is not in {own}. Register it there, or set iceberg.schema.registry.url if the producers use another registry")
+        }))
+    }
+
+    /// Null if the registry does not have the path.
+    async fn get(&self, path: &str) -> Result<serde_json::Value> {
+        match self.registry.call(path, None).await {
+            Err(error) if error.status() >= 500 => Err(unavailable(&error)),
+            response => Ok(response.unwrap_or_default()),
+        }
+    }
+
+    async fn latest(&self, side: Side) -> Result<Option<SchemaId>> {
+        // Not from a cache: a record that follows a registration must get the new columns.
+        let path =
+            format!("/subjects/{}-{}/versions/latest", percent::encode(self.topic), side.name());
+        match self.registry.call(&path, None).await {
+            Ok(latest) => {
+                Ok(latest["id"].as_i64().and_then(|it| it.try_into().ok()).map(SchemaId::Number))
+            }
+            Err(error) if error.status() == 404 => Ok(None),
+            Err(error) if error.is_off() && !self.expects_registry => Ok(None),
+            Err(error) => Err(unavailable(&error)),
+        }
+    }
+
+    async fn load(&self, id: SchemaId, side: Side) -> Result<Result<Arc<Schema>, String>> {
+        Ok(match self.registry.with_id(id, self.topic, side).await {
+            Ok(schema) => Ok(schema),
+            Err(error) if error.status() == 404 => Err(format!("the registry has no schema {id}")),
+            Err(error) if error.code == INVALID => Err(format!("schema {id} is invalid: {error}")),
+            Err(error) => return Err(Error::Unavailable(format!("schema {id}: {error}"))),
+        })
+    }
+}
+
+fn unavailable(error: &SchemaError) -> Error {
+    Error::Unavailable(format!("the registry: {error}"))
+}

@@ -1,0 +1,94 @@
+//! Proposes a JSON Schema for some values. It requires nothing and forbids no property, because a sample cannot show that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kalda_json::Value;
+use serde_json::json;
+
+use crate::columns::NESTING_MAX;
+use crate::{json, time};
+
+/// An object with more names is taken for a map, whose keys are data.
+const PROPERTIES_MAX: usize = 500;
+
+/// What some JSON values have in common.
+#[derive(Debug, Default)]
+pub struct Sample {
+    types: BTreeSet<&'static str>,
+    /// Those of its strings.
+    formats: BTreeSet<Option<&'static str>>,
+    items: Option<Box<Self>>,
+    properties: BTreeMap<String, Self>,
+}
+
+impl Sample {
+    /// Adds a value. Returns whether it is a JSON object; no other counts.
+    pub fn add(&mut self, data: &[u8]) -> bool {
+        let value = str::from_utf8(data).ok().and_then(|it| json::parse(it).ok());
+        value.filter(Value::is_object).inspect(|it| self.add_value(it, 0)).is_some()
+    }
+
+    /// A schema that all values fit.
+    #[must_use]
+    pub fn schema(&self) -> serde_json::Value {
+        let mut schema = self.nullable();
+        schema["type"] = "object".into();
+        schema
+    }
+
+    fn add_value(&mut self, value: &Value, depth: usize) {
+        let kind = match value {
+            _ if depth > NESTING_MAX => return,
+            Value::Null => return,
+            Value::Bool(_) => "boolean",
+            Value::Number(_) if value.to::<i64>().is_some() => "integer",
+            Value::Number(number) => {
+                // A double would round a longer integer. Beside strings, it keeps its digits.
+                self.types.extend(number.is_plain_integer().then_some("string"));
+                "number"
+            }
+            Value::String(text) => {
+                let instant = time::parse_timestamp(text).map(|_| "date-time");
+                self.formats.insert(instant.or_else(|| time::parse_date(text).map(|_| "date")));
+                "string"
+            }
+            Value::Array(all) => {
+                all.iter()
+                    .for_each(|it| self.items.get_or_insert_default().add_value(it, depth + 1));
+                "array"
+            }
+            Value::Object(all) => {
+                for (name, value) in all {
+                    if self.properties.len() <= PROPERTIES_MAX {
+                        self.properties
+                            .entry(name.clone())
+                            .or_default()
+                            .add_value(value, depth + 1);
+                    }
+                }
+                "object"
+            }
+        };
+        self.types.insert(kind);
+    }
+
+    fn nullable(&self) -> serde_json::Value {
+        if self.types.is_empty() {
+            return json!({});
+        }
+        let types =
+            self.types.iter().filter(|it| **it != "integer" || !self.types.contains("number"));
+        let mut schema = json!({"type": Vec::from_iter(types.chain(&["null"]))});
+        if let [Some(format)] = Vec::from_iter(&self.formats)[..] {
+            schema["format"] = (*format).into();
+        }
+        if let Some(items) = &self.items {
+            schema["items"] = items.nullable();
+        }
+        if (1..=PROPERTIES_MAX).contains(&self.properties.len()) {
+            schema["properties"] =
+                self.properties.iter().map(|(name, it)| (name.clone(), it.nullable())).collect();
+        }
+        schema
+    }
+}
