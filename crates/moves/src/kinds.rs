@@ -19,8 +19,17 @@ const DISKLESS: &str = "diskless.enable";
 const SOURCE: &str = "view.source";
 const FILTER: &str = "view.filter";
 /// The settings that decide the kind.
-const SETTINGS: [&str; 8] =
-    [POLICY, TIER, DISKLESS, SOURCE, FILTER, ERASE_ORDERS, mirror::STATE, shrink::LEASE];
+const SETTINGS: [&str; 9] = [
+    POLICY,
+    TIER,
+    DISKLESS,
+    SOURCE,
+    FILTER,
+    ERASE_ORDERS,
+    mirror::STATE,
+    shrink::LEASE,
+    tables::MODE,
+];
 /// The type of resource in DescribeConfigs.
 const TOPIC: i8 = 2;
 const TOPICS_PER_REQUEST: usize = 1_000;
