@@ -27,7 +27,10 @@ from .keys import AUTHORIZER, SECRET, erase, files_with, write
 
 DUCKDB = [f"duckdb{part}==1.5.5" for part in ("", "_extension_avro", "_extension_httpfs", "_extension_iceberg")]
 PACKAGES = ["pyiceberg==0.12.0", "pyarrow==27.0.0", "polars==2.2.0", "fastavro==1.14.0", "confluent-kafka==2.16.1", *DUCKDB]
-SPARK = ["org.apache.spark:spark-sql_2.13:4.1.2", "org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0"]
+SPARK = {
+    "4.0": ["org.apache.spark:spark-sql_2.13:4.0.1", "org.apache.iceberg:iceberg-spark-runtime-4.0_2.13:1.10.1"],
+    "4.1": ["org.apache.spark:spark-sql_2.13:4.1.2", "org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0"],
+}
 PLACES = "SELECT _kafka_partition, _kafka_offset, string(_kafka_key) FROM lake.kalda.orders"
 
 
@@ -40,7 +43,8 @@ class Lake:
     """Nodes whose first one serves the catalog."""
 
     def __init__(self, scene: Scene, count: int, *settings: str) -> None:
-        self.scene, self.s3 = scene, ""
+        self.scene, self.s3, self.packages = scene, "", PACKAGES
+        self.spark_version = "4.1"
         self.api, self.registry = (f"http://127.0.0.1:{port}" for port in free_ports(2))
         self.catalog = f"{self.api}/iceberg"
         self.nodes: list[Node] = cluster.create(scene.binary, scene.folder("nodes"), count, settings)
@@ -60,7 +64,7 @@ class Lake:
         write(self.scene, self.nodes, "orders", records, *arguments)
 
     def python(self, program: str, *arguments: str) -> str:
-        python = self.scene.cache.python(PACKAGES)
+        python = self.scene.cache.python(self.packages)
         return str(call([python, "-B", ROOM / "clients/python" / "tables" / program, *arguments]).stdout)
 
     def await_job(self, topic: str, pattern: str) -> None:
@@ -97,8 +101,8 @@ class Lake:
         return "kalda-tables" in threads.stdout
 
     def java(self) -> list[str]:
-        jars = self.scene.cache.jars("spark-4.1", SPARK)
-        classes = self.scene.cache.compiled("tables", "4.1", jars)
+        jars = self.scene.cache.jars(f"spark-{self.spark_version}", SPARK[self.spark_version])
+        classes = self.scene.cache.compiled("tables", "4.1", self.scene.cache.jars("spark-4.1", SPARK["4.1"]))
         opens = [f"--add-opens=java.base/{it}=ALL-UNNAMED" for it in ("java.nio", "sun.nio.ch", "java.lang")]
         logging = f"-Dlog4j2.configurationFile={jars}/tools.properties"
         return ["env", "-C", str(self.scene.directory), "java", *opens, logging, "-cp", f"{classes}:{jars}/jars/*"]
@@ -215,8 +219,14 @@ def logins(scene: Scene) -> None:
         allow("Describe")
         found = [status(it) for it in (b"", b"alice:wrong", b"alice:secret")]
         expect(found == [401, 401, 404], f"without Read, the catalog responds with {found}")
+        describe = [scene.binary, "topic", "describe", "orders", "-b", f"127.0.0.1:{port}", "-F", alice]
+        allow("DescribeConfigs")
+        until("description", lambda: call(describe, check=False).returncode == 0)
+        expect("Iceberg table" not in call(describe).stdout, "a user without Read sees the table")
         allow("Read")
         until("table for a user with Read", lambda: status(b"alice:secret") == 200)
+        expect_contains(call(describe).stdout, "Iceberg table kalda.orders: ")
+        lake.python("logins.py", lake.catalog)
         allow("All")
         alter = [scene.binary, "topic", "alter", "orders", "-b", f"127.0.0.1:{port}", "-F", alice, "--unset"]
         until("change of a setting", lambda: call([*alter, "iceberg.commit.ms"], check=False).returncode == 0)

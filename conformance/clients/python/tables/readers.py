@@ -22,7 +22,7 @@ def table(catalog: str, name: str, s3: str = "") -> Any:
     return load_catalog("kalda", type="rest", uri=catalog, **(store if s3 else {})).load_table(name)
 
 
-def sql(catalog: str, s3: str = "") -> Any:
+def sql(catalog: str, s3: str = "", login: str = "AUTHORIZATION_TYPE 'none'") -> Any:
     """A connection of DuckDB, in which the catalog has the name `lake`."""
     connection = duckdb.connect(config={"autoinstall_known_extensions": False})
     for package in (duckdb_extension_avro, duckdb_extension_httpfs, duckdb_extension_iceberg):
@@ -32,7 +32,7 @@ def sql(catalog: str, s3: str = "") -> Any:
         place = f"ENDPOINT '{s3.removeprefix('http://')}', URL_STYLE 'path', USE_SSL false"
         connection.sql(f"CREATE SECRET (TYPE s3, KEY_ID '{KEY}', SECRET '{SECRET}', {place})")
     connection.sql("SET TimeZone = 'UTC'")
-    connection.sql(f"ATTACH '' AS lake (TYPE iceberg, ENDPOINT '{catalog}', AUTHORIZATION_TYPE 'none')")
+    connection.sql(f"ATTACH '' AS lake (TYPE iceberg, ENDPOINT '{catalog}', {login})")
     return connection
 
 

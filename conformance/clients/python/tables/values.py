@@ -40,7 +40,7 @@ AVRO: dict[str, tuple[Any, Any, list[Any]]] = {
     "sum": (logical("bytes", "decimal", precision=18, scale=0), pa.decimal128(18, 0), ["-" + "9" * 18, "128", "0"]),
     "huge": (logical("bytes", "decimal", precision=38, scale=9), pa.decimal128(38, 9), ["-1.5", "9" * 29, "0.000000001"]),
     "day": (logical("int", "date"), pa.date32(), [datetime.date(year, 2, 28) for year in (1, 1969, 9999)]),
-    "time": (logical("int", "time-millis"), pa.time64("us"), [datetime.time(hour, 59, 59, 999000) for hour in (0, 9, 23)]),
+    "time": (logical("int", "time-millis"), pa.int64(), [0, 1, 86_399_999]),
     "at": (
         logical("long", "timestamp-millis"),
         pa.timestamp("us", "UTC"),
@@ -86,7 +86,8 @@ def write(bootstrap: str, registry: str) -> None:
 
 def check(catalog: str) -> None:
     columns = pa.schema([*((name, it[1]) for name, it in AVRO.items()), ("added", pa.string())])
-    expected = pa.Table.from_pylist([*ROWS, {"added": "new", "count": 2**40}, {}, {}], columns)
+    rows = [{**row, "time": row["time"] * 1000} for row in ROWS]
+    expected = pa.Table.from_pylist([*rows, {"added": "new", "count": 2**40}, {}, {}], columns)
     for reader in ("pyiceberg", "duckdb", "polars"):
         found = readers.arrow(reader, catalog, "kalda.avro").sort_by("_kafka_offset")
         for name in columns.names:
@@ -109,6 +110,7 @@ def check(catalog: str) -> None:
         assert table.scan(condition).to_arrow().num_rows == 1, condition
         assert sql.sql(f"SELECT count(*) FROM lake.kalda.avro WHERE {condition}").fetchall() == [(1,)], condition
     assert [len(list(table.scan(it).plan_files())) for it in ("count < 0", "_kafka_offset >= 0")] == [1, 2]
+    assert table.inspect.entries().num_rows == 2
 
 
 if sys.argv[1] == "write":

@@ -1,0 +1,242 @@
+"""Tables of the topics that people have, in the readers that they have."""
+import json
+import os
+import random
+import signal
+import socket
+import urllib.request
+
+from fixtures import cluster, last_release
+from fixtures.broker import free_ports
+from fixtures.check import Full, expect, expect_contains
+from fixtures.object_stores import serving
+
+from .backups import Scene, call, servers, until
+from .java_clients import java
+from .keys import write
+from .tables import DUCKDB, PACKAGES, Lake, pid_of
+
+OLD_PACKAGES = ["pyiceberg==0.10.0", "pyarrow==22.0.0", "polars==1.36.1", *(it.replace("1.5.5", "1.4.3") for it in DUCKDB)]
+DEBEZIUM = ["org.apache.kafka:connect-runtime:4.4.0", "io.debezium:debezium-connector-postgres:3.7.1.Final"]
+WORKER = """
+bootstrap.servers={servers}
+listeners=http://127.0.0.1:{port}
+plugin.discovery=service_load
+offset.storage.file.filename=offsets
+producer.enable.idempotence=true
+producer.request.timeout.ms=3000
+key.converter=org.apache.kafka.connect.json.JsonConverter
+key.converter.schemas.enable=false
+value.converter=org.apache.kafka.connect.json.JsonConverter
+value.converter.schemas.enable=false
+"""
+CONNECTOR = """
+name=shop
+connector.class=io.debezium.connector.postgresql.PostgresConnector
+plugin.name=pgoutput
+database.hostname=127.0.0.1
+database.port={port}
+database.user=shop
+database.dbname=postgres
+topic.prefix=shop
+topic.delimiter=_
+"""
+FIELDS = {
+    "id": "long",
+    "price": "double",
+    "opens": {"type": "int", "logicalType": "time-millis"},
+    "_file": "int",
+    "shop": ["null", {"type": "record", "name": "Shop", "fields": [{"name": "zip", "type": "int"}]}],
+}
+
+
+def expect_rows(lake: Lake, topic: str, query: str, expected: list[str]) -> None:
+    rows = lake.python("query.py", lake.catalog, f"kalda.{topic}", query).splitlines()
+    expect(rows == sorted(expected), f"{query} returns {len(rows)} rows for {len(expected)}: {set(rows) ^ set(expected)}")
+
+
+def await_all(lake: Lake, topic: str) -> None:
+    """Waits until the table has passed the last record of each partition."""
+    places = [it.split() for it in lake.scene.read(servers(lake.nodes), topic, "%p %o\n")]
+
+    def has_all() -> bool:
+        try:
+            with urllib.request.urlopen(f"{lake.catalog}/v1/namespaces/kalda/tables/{topic}") as response:
+                properties = json.load(response)["metadata"]["properties"]
+        except OSError:
+            return False
+        positions = json.loads(properties.get("kalda.positions") or properties["kalda.shaped-positions"])
+        return all((positions[partition]["next"] or 0) > int(offset) for partition, offset in places)
+
+    until(f"whole table of {topic}", has_all)
+
+
+def produce(lake: Lake, file: str, schema: object, values: dict[int, object]) -> None:
+    path = lake.scene.directory / file
+    path.write_text(json.dumps(schema))
+    command = [lake.scene.binary, "produce", "orders", "--schema-file", path, "-K", "=", "-b", servers(lake.nodes)]
+    call(command, "".join(f"{key}={json.dumps(value)}\n" for key, value in values.items()))
+    await_all(lake, "orders")
+
+
+def plain_json(scene: Scene) -> None:
+    (port,) = free_ports(1)
+    lake = Lake(scene, 1, f"metrics.listener=127.0.0.1:{port}")
+    clicks = [(it, json.dumps({"ms": it, "at": f"202{it}-03-01T12:00:00Z", "user": {"name": "anna"}})) for it in range(3)]
+    with cluster.running(lake.nodes):
+        lake.configure("create", "clicks", "iceberg.mode=schema", "iceberg.commit.ms=100", partitions=5)
+        write(scene, lake.nodes, "clicks", clicks)
+        lake.await_job("clicks", "bad rows: 3, .*kalda schema infer clicks --register")
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as response:
+            metrics = response.read().decode()
+        expect_contains(metrics, 'kalda_table_bad_rows{topic="clicks"} 3')
+        expect_contains(metrics, 'kalda_failed_jobs{kind="table",topic="clicks"} 1')
+        lake.kalda("schema", "infer", "clicks", "--register")
+        lake.configure("alter", "clicks", "iceberg.table=typed")
+        lake.await_rows("typed", 3)
+        expect_rows(lake, "typed", 'SELECT sum(ms), max(year("at")), min(t.user.name) FROM t', ["3 2022 anna"])
+        lake.configure("create", "view", "view.source=clicks", "iceberg.mode=bytes")
+        expect_contains(lake.kalda("topic", "describe", "view"), "Iceberg table kalda.view: ")
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/topics/clicks/kind") as response:
+            expect(json.load(response)["table"]["name"] == "kalda.typed", "the console shows another table")
+        alter = [scene.binary, "topic", "alter", "view", "-c", "iceberg.envelope=debezium", "-b", servers(lake.nodes)]
+        expect_contains(call(alter, check=False).stderr, "needs iceberg.mode=schema")
+        other = cluster.create(scene.binary, scene.folder("other"), 1, [f"iceberg.schema.registry.url={lake.registry}"])
+        with cluster.running(other):
+            write(scene, other, "clicks", [*clicks, (9, '{"ms": "late"}')])
+            lake.nodes = other
+            lake.configure("alter", "clicks", "iceberg.mode=schema")
+            lake.await_job("clicks", "bad rows: 1, .*ms: expected an integer")
+
+
+def readers(scene: Scene) -> None:
+    lake = Lake(scene, 1)
+    schema = {"type": "record", "name": "Order", "fields": [{"name": name, "type": kind} for name, kind in FIELDS.items()]}
+
+    def order(id: int, price: object) -> object:
+        return {"id": id, "price": price, "opens": 1, "_file": 2, "shop": {"zip": id} if id else None}
+
+    with cluster.running(lake.nodes):
+        lake.configure("create", "orders", "iceberg.mode=schema", "iceberg.rows=latest", "iceberg.commit.ms=100")
+        produce(lake, "order.avsc", schema, {id: order(id, 1 if id else "NaN") for id in range(9)})
+        produce(lake, "order.avsc", schema, {1: order(1, 2.5)})
+        write(scene, lake.nodes, "orders", [(8, "")], "-Z")
+        await_all(lake, "orders")
+        for lake.packages, lake.spark_version in [(PACKAGES, "4.1"), (OLD_PACKAGES, "4.0")]:
+            expect_rows(lake, "orders", "SELECT id FROM t WHERE price <> 1", ["0", "1"])
+            query = "SELECT id, opens, _file_int FROM t WHERE shop.zip > 0"
+            rows = [f"{id} 1000 2" for id in range(1, 8)]
+            expect_rows(lake, "orders", query, rows)
+            view = "CREATE TEMP VIEW t AS SELECT * FROM lake.kalda.orders"
+            expect(lake.spark("rest", lake.catalog, view, "SELECT * FROM t", query) == rows, "Spark finds other rows")
+
+
+def upgrade(scene: Scene) -> None:
+    lake = Lake(scene, 2, f"iceberg.store.url=file://{scene.folder('store')}")
+    old = last_release.binary(scene.cache)
+    properties: dict[str, object] = {}
+    # The first node writes the table. A new column has today's type only when no old broker could become its writer.
+    for number, binaries in enumerate([(old, old), (scene.binary, old), (old, scene.binary), (scene.binary, scene.binary)]):
+        lake.nodes[0].command[0], lake.nodes[1].command[0] = binaries
+        with cluster.running(lake.nodes):
+            if number == 0:
+                scene.kalda("topics", lake.nodes, "--create", "--topic", "orders", "--replica-assignment", "1")
+                lake.configure("alter", "orders", "iceberg.mode=schema", "iceberg.commit.ms=100", "min.insync.replicas=1")
+            cluster.await_whole(scene.binary, lake.nodes)
+            alter = [scene.binary, "topic", "alter", "orders", "-c", "iceberg.retention.ms=1d", "--yes"]
+            is_accepted = call([*alter, "-b", servers(lake.nodes)], check=False).returncode == 0
+            expect(is_accepted == (old not in binaries), f"iceberg.retention.ms is accepted with {binaries}: {is_accepted}")
+            properties[f"s{number}"] = {"enum": ["A"]}
+            schema = {"type": "object", "properties": properties, "additionalProperties": False}
+            produce(lake, "order.json", schema, {number: dict.fromkeys(properties, "A")})
+            if old not in binaries:
+                rows = ['"A"', '"A""A"', '"A""A""A"', '"A""A""A"A']
+                expect_rows(lake, "orders", "SELECT concat(s0, s1, s2, s3) FROM t", rows)
+
+
+def leaders(scene: Scene) -> None:
+    lake = Lake(scene, 3, f"iceberg.store.url=file://{scene.folder('store')}")
+    plan = scene.directory / "plan.json"
+    with cluster.running(lake.nodes):
+        lake.configure("create", "orders", "iceberg.mode=bytes", "iceberg.commit.ms=100", partitions=1)
+        for change in range(200):
+            replicas = [(change + it) % 3 + 1 for it in range(3)]
+            plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": "orders", "partition": 0, "replicas": replicas}]}))
+            scene.kalda("reassign-partitions", lake.nodes, "--execute", "--reassignment-json-file", plan)
+            scene.kalda("leader-election", lake.nodes, "--election-type", "preferred", "--all-topic-partitions", check=False)
+            lake.write(1)
+        lake.compare(readers=["duckdb"])
+        expect(not any("may be used again" in it.output().read_text() for it in lake.nodes), "the table has paused")
+
+
+def debezium(scene: Scene) -> None:
+    lake = Lake(scene, 3, f"iceberg.store.url=file://{scene.folder('store')}")
+    port, rest = free_ports(2)
+    programs, data = scene.cache.conda("postgresql", "17.6") / "bin", scene.folder("postgres")
+    jars = scene.cache.jars("debezium", DEBEZIUM)
+    # PostgreSQL does not run as root.
+    user = ["unshare", "--map-user=65534"] if os.getuid() == 0 else []
+    call([*user, programs / "initdb", "--no-sync", "-U", "shop", data])
+    server = [*user, programs / "postgres", "-D", data, "-F", "-h", "127.0.0.1", "-p", port, "-k", "", "--wal_level=logical"]
+    psql = [programs / "psql", "-Atq", "-F", " ", "-v", "ON_ERROR_STOP=1", f"postgresql://shop@127.0.0.1:{port}/postgres"]
+    worker, connector = scene.directory / "worker.properties", scene.directory / "connector.properties"
+    worker.write_text(WORKER.format(servers=servers(lake.nodes), port=rest))
+    connector.write_text(CONNECTOR.format(port=port))
+    connect = [*java(jars), "org.apache.kafka.connect.cli.ConnectStandalone", worker, connector]
+    topic, chance = "shop_public_orders", random.Random(1)
+
+    def change(marker: int, assignment: str) -> None:
+        """Returns when the topic has the changes."""
+        statements = [
+            "INSERT INTO orders (id, cents) VALUES ({0}, {1}) ON CONFLICT DO NOTHING;",
+            f"UPDATE orders SET {assignment} WHERE id = {{0}};",
+            "DELETE FROM orders WHERE id = {0};",
+        ]
+        script = "".join(chance.choice(statements).format(chance.randrange(600), chance.randrange(9999)) for _ in range(90))
+        call(psql, f"{script} INSERT INTO orders (id, cents) VALUES ({marker}, 0);")
+        until(f"row {marker}", lambda: f'{{"id":{marker}}}' in scene.read(servers(lake.nodes), topic, "%k\n"))
+
+    def prepare() -> None:
+        if call(psql, check=False).returncode:
+            raise OSError("PostgreSQL does not respond")
+
+    with cluster.running(lake.nodes), serving(server, scene.folder("database"), prepare):
+        call(psql, "CREATE TABLE orders (id int PRIMARY KEY, cents bigint, old text);")
+        call(psql, "INSERT INTO orders SELECT n, n, 'x' FROM generate_series(1, 400) n;")
+        lake.configure("create", topic, partitions=3)
+        with serving(connect, scene.folder("connect"), lambda: socket.create_connection(("127.0.0.1", rest)).close()):
+            change(1000, "cents = {1}")
+            lake.kalda("schema", "infer", topic, "--register")
+            lake.configure("alter", topic, *(f"iceberg.{it}" for it in ("mode=schema", "rows=latest", "envelope=debezium")))
+            lake.configure("alter", topic, "iceberg.commit.ms=100")
+            schema = json.loads(lake.kalda("schema", "get", f"{topic}-value"))
+            schema["properties"]["after"]["properties"]["note"] = {"type": ["string", "null"]}
+            (scene.directory / "next.json").write_text(json.dumps(schema))
+            lake.kalda("schema", "compatibility", f"{topic}-value", "NONE")
+            lake.kalda("schema", "register", f"{topic}-value", str(scene.directory / "next.json"))
+            call(psql, "ALTER TABLE orders ADD note text, DROP old;")
+            for number, node in enumerate(lake.nodes * 2):
+                os.kill(pid_of(node), signal.SIGSTOP if number < 3 else signal.SIGKILL)
+                try:
+                    change(1001 + number, "cents = {1}, note = 'n{1}'")
+                finally:
+                    os.kill(pid_of(node), signal.SIGCONT)
+                if number >= 3:
+                    node.stop()
+                    node.start()
+                    node.await_ready()
+                cluster.await_whole(scene.binary, lake.nodes)
+            await_all(lake, topic)
+        query = "SELECT id, cents, coalesce(note, '-') FROM"
+        rows = sorted(call(psql, f"{query} orders").stdout.splitlines())
+        expect_rows(lake, topic, f"{query} t", rows)
+        expect(lake.spark("rest", lake.catalog, f"{query} lake.kalda.{topic}") == rows, "Spark finds other rows")
+
+
+CHECKS = {
+    "plain JSON: bad rows fail the job, and an inferred schema gives columns": Full(plain_json),
+    "Java: new and old readers read floats, times, reserved names and deletions": Full(readers),
+    "two nodes: a table of the last release keeps its columns": Full(upgrade),
+    "three nodes: 200 changes of leader pause no table": Full(leaders),
+    "Java: the table of Debezium's events equals that of PostgreSQL": Full(debezium),
+}
