@@ -1,14 +1,59 @@
-"""Old and new clients log in with keys that keytool and openssl made in five ways. test_clients.py has the usual case."""
+"""A new user logs in with the settings that `kalda user create` prints, and with the names of kcat and rpk."""
+import pathlib
+import re
+import shlex
+import subprocess
+from collections.abc import Callable, Iterator
 
 import pytest
 
-from checks import logins
-from checks.checks import FRANZ_GO, KAFKAJS
-from fixtures.check import Check, Rig
-from plugins.cases import cases
+from fixtures.broker import free_ports
+
+Shell = Callable[[str], subprocess.CompletedProcess[str]]
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("check", cases(logins.matrix(FRANZ_GO, KAFKAJS)))
-def test_login(check: Check, rig: Rig) -> None:
-    check.work(rig)
+@pytest.fixture
+def shell(binary: str, directory: pathlib.Path) -> Iterator[Shell]:
+    """Runs commands beside a secured node, with the profiles `admin` (a password) and `node` (a certificate)."""
+
+    def run(line: str) -> subprocess.CompletedProcess[str]:
+        variables = {"HOME": str(directory), "PATH": f"{pathlib.Path(binary).parent}:/usr/bin:/bin"}
+        done = subprocess.run(shlex.split(line), cwd=directory, env=variables, input="hello\n", capture_output=True, text=True, timeout=60)
+        assert done.returncode == 0, done
+        return done
+
+    ports = dict(zip(["9092", "9093", "9094"], free_ports(3), strict=True))
+    run("kalda secure --dir keys --hosts 127.0.0.1")
+    for file in (directory / "keys").glob("*.properties"):
+        file.write_text(re.sub(":(909[234])", lambda it: f":{ports[it[1]]}", file.read_text()))
+    run("kalda storage format -c keys/127.0.0.1.properties -t MkU3OEVBNTcwNTJENDM2Qg --standalone")
+    run("kalda start -daemon keys/127.0.0.1.properties")
+    try:
+        run("kalda profile create admin -F keys/client.properties")
+        certificate = "-X tls.ca=keys/ca.pem -X tls.cert=keys/127.0.0.1.pem -X tls.key=keys/127.0.0.1.pem"
+        run(f"kalda profile create node -b 127.0.0.1:{ports['9094']} {certificate}")
+        yield run
+    finally:
+        run("kalda stop --dir kalda-data")
+
+
+def test_new_user(shell: Shell, directory: pathlib.Path) -> None:
+    shell("kalda topic create shop.orders other --profile node")
+    created = shell("kalda user create svc --role admin --prefix shop. --profile admin")
+    password = created.stdout.split()[-1]
+    java, librdkafka = created.stderr.replace("PASSWORD", password).strip().split("\n\n")
+    (directory / "java").write_text(java)
+    (directory / "librdkafka").write_text(librdkafka + "\n")
+    shell("kcat -F librdkafka -P -t shop.orders")
+    address = java.splitlines()[1].removeprefix("bootstrap.servers=")
+    login = f"-X user=svc -X pass={password}"
+    rpk = f"-X brokers={address} -X tls.ca=keys/ca.pem {login}"
+    assert not shell(f"kalda profile create svc {rpk}").stderr
+    assert "does not work" in shell(f"kalda profile create wrong {rpk}x").stderr
+    assert password not in shell("kalda profile describe svc").stdout
+    for way in ["-F java", "-F librdkafka", rpk, "--profile svc", f"--profile admin {login}"]:
+        assert shell(f"kalda consume shop.orders -e {way}").stdout == "hello\n"
+        topics = shell(f"kalda topic list {way}").stdout
+        assert "shop.orders" in topics and "other" not in topics
+        shell(f"kalda group list {way}")
+        assert "hello" in shell(f"kalda topic export shop.orders {way}").stdout

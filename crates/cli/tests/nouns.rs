@@ -412,3 +412,18 @@ async fn a_key_stays_in_the_partition_that_its_producers_chose() {
     assert_eq!(grown, fresh);
     shell.refuses("produce few -X partitioner=bogus", "consistent_random");
 }
+
+#[tokio::test]
+async fn json_is_all_that_the_verbs_print() {
+    let shell = Shell::start(&[]).await;
+    shell.refuses("topic create x.y x_y --dry-run", "collide");
+    shell.ok("topic create t -p 2");
+    shell.ok("user create alice");
+    let json = |line: &str| {
+        serde_json::from_str::<serde_json::Value>(&shell.ok(&format!("{line} --json"))).unwrap()
+    };
+    assert_eq!(json("broker list")[0]["leaders"], 2);
+    assert_eq!(json("broker describe 1")["directories"][0]["replicas"], 2);
+    assert_eq!(json("user describe alice")["mechanisms"][0], "SCRAM-SHA-256");
+    assert_eq!(json("group seek g -t t --to 1s-ago").as_array().unwrap().len(), 2);
+}

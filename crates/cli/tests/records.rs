@@ -24,7 +24,7 @@ pub(crate) fn run(broker: &Broker, line: &str, input: &str) -> Result<String, St
 }
 
 /// All records of a topic by partition, without the topic's name.
-async fn content(broker: &Broker, topic: &str) -> Vec<ConsumedRecord> {
+pub(crate) async fn content(broker: &Broker, topic: &str) -> Vec<ConsumedRecord> {
     let client = broker.client().set("auto.offset.reset", "earliest").build().expect("valid");
     let mut consumer = client.consumer().expect("valid");
     let partitions = consumer.partitions_of(topic).await.expect("it exists");

@@ -152,3 +152,16 @@ fn the_cluster_id_of_the_disk_can_win() {
     let ended = container(home.path(), &[("CLUSTER_ID", new)]).wait();
     assert!(ended.output.contains(&format!("set CLUSTER_ID to {old}")), "{ended:?}");
 }
+
+#[test]
+fn stop_with_a_directory_leaves_other_nodes_running() {
+    let home = tempfile::tempdir().unwrap();
+    let path = |name: &str| home.path().join(name);
+    let [first, second] = ["a", "ab"].map(|name| {
+        Broker::start(path(name).to_str().unwrap(), &path(&format!("{name}.log")), &[])
+    });
+    let mut stop = Command::new(env!("CARGO_BIN_EXE_kalda"));
+    assert!(stop.args(["stop", "--dir", "a"]).current_dir(&home).status().unwrap().success());
+    assert!(first.wait().status.success());
+    second.client().create("t", 1, &[]);
+}

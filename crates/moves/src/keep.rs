@@ -65,19 +65,10 @@ impl FromStr for Keep {
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
         let count = text.parse().ok().filter(|count| *count > 0).map(Self::Count);
-        count.or(duration_ms(text).map(Self::Age)).ok_or_else(|| {
+        count.or(crate::duration_ms(text).map(Self::Age)).ok_or_else(|| {
             format!("{text} is neither a number of backups, such as 7, nor a time, such as 30d")
         })
     }
-}
-
-/// The milliseconds of `30s`, `15m`, `6h` or `7d`.
-#[must_use]
-pub fn duration_ms(text: &str) -> Option<i64> {
-    let units = [('s', 1000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)];
-    let (number, unit_ms) =
-        units.into_iter().find_map(|(unit, ms)| Some((text.strip_suffix(unit)?, ms)))?;
-    number.parse::<i64>().ok().filter(|number| *number > 0)?.checked_mul(unit_ms)
 }
 
 impl Keep {

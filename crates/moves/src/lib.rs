@@ -8,6 +8,7 @@
 mod batches;
 mod cluster_state;
 mod convert;
+pub mod dialects;
 pub mod empty;
 pub mod erase;
 mod error;
@@ -36,11 +37,12 @@ pub mod shrink;
 pub mod store;
 mod topic_settings;
 pub mod totals;
+pub mod units;
 mod verify;
 
 pub use convert::convert;
 pub use error::Error;
-pub use keep::{Held, Keep, Pruned, duration_ms};
+pub use keep::{Held, Keep, Pruned};
 pub use manifest::Summary;
 pub use meter::Meter;
 pub use owner::{TakenOver, needed_take_over, take_over};
@@ -49,6 +51,7 @@ pub use restore::{Part, Point, RestoreOptions, Restored, Shortfall, restore};
 pub use save::{SaveOptions, Saved, Scope, has_own_backup, save, save_with};
 pub use seal::Key;
 pub use selection::Selection;
+pub use units::duration_ms;
 pub use verify::{Verified, verify};
 
 /// Receives lines for the operator: what is left out, or differs from the source.

@@ -1,5 +1,7 @@
 //! Checks new topics together against the totals in the rules for topics, before the first one is created.
 
+use std::collections::BTreeMap;
+
 use kalda_client::admin::NewTopic;
 use kalda_client::{Admin, ErrorCode};
 use kalda_protocol::messages::create_topics::{
@@ -13,10 +15,18 @@ use crate::leaders::any_broker;
 /// Each topic must have passed a check of its own.
 ///
 /// # Errors
-/// The topics would exceed `max-topics` or `max-partitions`, or the cluster fails.
+/// Their names collide, they would exceed `max-topics` or `max-partitions`, or the cluster fails.
 pub async fn check(admin: &Admin, topics: &[&NewTopic]) -> Result<()> {
     if topics.len() < 2 {
         return Ok(());
+    }
+    let mut names = BTreeMap::new();
+    for NewTopic { name, .. } in topics {
+        if let Some(other) = names.insert(name.replace('.', "_"), name) {
+            return refuse(format!(
+                "nothing was changed. The names {other} and {name} collide, because metrics write . as _"
+            ));
+        }
     }
     let config = |(name, value): (&String, &String)| CreatableTopicConfig {
         name: name.clone(),

@@ -1,13 +1,14 @@
 //! Creates a client from a tool's options, and runs the tool's async work.
 
 use kalda_client::{Client, ClientBuilder, Error, Properties};
+use kalda_moves::dialects;
 use kalda_security::JvmProperties;
 use kalda_security::sasl::{ALLOWED_URLS, Mechanism};
 use kalda_security::tls::JVM_TRUST_STORE;
 use tracing::subscriber::NoSubscriber;
 
 use crate::failure::{Blame, Failure, Outcome, cause};
-use crate::options::{BROKERS, Parsed, SETTINGS};
+use crate::options::{BROKERS, Parsed, SETTING, SETTINGS};
 use crate::output::complain;
 
 /// The timeout of the first request. It is short, so that a command soon reports a wrong address.
@@ -47,16 +48,22 @@ pub fn gather(parsed: &Parsed, files: &[&str], pairs: &[&str]) -> Outcome<Proper
             properties.extend(properties_file(path)?);
         }
     }
-    for name in pairs {
+    let is_of_client = files.contains(&SETTINGS.0);
+    let mut typed = Properties::default();
+    for name in pairs.iter().chain(is_of_client.then_some(&SETTING.0)) {
         for pair in parsed.values(name) {
             // As in Kafka, a key without a value has an empty value.
             let pair = if pair.contains('=') { pair } else { &format!("{pair}=") };
-            if properties.set_pair(pair).is_err() {
+            if typed.set_pair(pair).is_err() {
                 return Err(Failure::usage(format!(
                     "Invalid command line properties: --{name} {pair}"
                 )));
             }
         }
+    }
+    match is_of_client {
+        true => dialects::overlay(&mut properties, typed),
+        false => properties.extend(typed),
     }
     Ok(properties)
 }
@@ -71,16 +78,8 @@ pub(crate) fn admin_client(parsed: &Parsed, client_id: &str) -> Outcome<Client> 
 /// The client of a command for people, after a broker has responded. Kafka's tools try for a minute instead.
 pub(crate) async fn responding_client(parsed: &Parsed, client_id: &str) -> Outcome<Client> {
     let settings = gather(parsed, &[SETTINGS.0], &[])?;
-    let mut impatient = settings.clone();
-    for name in ["default.api.timeout.ms", "request.timeout.ms"] {
-        impatient.set(name, settings.get(name).unwrap_or(CONTACT_MS));
-    }
-    // The error contains what the client would log.
-    let silence = tracing::subscriber::set_default(NoSubscriber::default());
-    let contact = client(parsed, impatient, client_id)?.admin().nodes().await;
-    drop(silence);
-    match contact {
-        Ok(_) => client(parsed, settings, client_id),
+    match contact(parsed, &settings, client_id).await? {
+        Ok(()) => client(parsed, settings, client_id),
         Err(Error::Timeout(why)) => {
             let servers = parsed.values(BROKERS.0).next().unwrap_or_default();
             complain!("No broker responds at {servers}: {}", cause(&why, servers));
@@ -89,6 +88,21 @@ pub(crate) async fn responding_client(parsed: &Parsed, client_id: &str) -> Outco
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// Sends one request with a short timeout. The outer error is about the settings.
+pub(crate) async fn contact(
+    parsed: &Parsed,
+    settings: &Properties,
+    client_id: &str,
+) -> Outcome<Result<(), Error>> {
+    let mut impatient = settings.clone();
+    for name in ["default.api.timeout.ms", "request.timeout.ms"] {
+        impatient.set(name, settings.get(name).unwrap_or(CONTACT_MS));
+    }
+    // The error contains what the client would log.
+    let _silence = tracing::subscriber::set_default(NoSubscriber::default());
+    Ok(client(parsed, impatient, client_id)?.admin().nodes().await.map(drop))
 }
 
 /// A client for `--bootstrap-server` or `--bootstrap-controller`.
@@ -121,6 +135,7 @@ pub fn client_of(properties: Properties, client_id: &str) -> Outcome<Client> {
     }
     all.extend(properties);
     all.resolve()?;
+    dialects::translate(&mut all).map_err(Failure::Message)?;
     if let Some(account) = account(&all, &jvm)? {
         all.set("sasl.jaas.config", &account);
     }

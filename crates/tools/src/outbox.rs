@@ -10,7 +10,14 @@ use crate::failure::Outcome;
 /// A producer that reports a failed delivery at the next call.
 pub(crate) struct Outbox {
     producer: Producer,
-    failure: Arc<Mutex<Option<Error>>>,
+    deliveries: Arc<Mutex<Deliveries>>,
+}
+
+#[derive(Default)]
+struct Deliveries {
+    stored: u64,
+    failure: Option<Error>,
+    failed_line: Option<u64>,
 }
 
 impl Outbox {
@@ -19,7 +26,7 @@ impl Outbox {
     }
 
     pub(crate) fn of(producer: Producer) -> Self {
-        Self { producer, failure: Arc::default() }
+        Self { producer, deliveries: Arc::default() }
     }
 
     /// Sends a record. `check` sees where the record is.
@@ -28,11 +35,40 @@ impl Outbox {
         record: Record,
         check: impl FnOnce(&RecordMetadata) -> Result<(), Error> + Send + 'static,
     ) -> Outcome {
+        self.submit(record, None, check).await
+    }
+
+    /// Sends the record of a line of the input.
+    pub(crate) async fn send_line(&self, record: Record, line: u64) -> Outcome {
+        self.submit(record, Some(line), |_| Ok(())).await
+    }
+
+    /// The number of records that the brokers have acknowledged.
+    pub(crate) fn stored(&self) -> u64 {
+        self.deliveries.lock().stored
+    }
+
+    /// The line of the first record that has failed.
+    pub(crate) fn failed_line(&self) -> Option<u64> {
+        self.deliveries.lock().failed_line
+    }
+
+    async fn submit(
+        &self,
+        record: Record,
+        line: Option<u64>,
+        check: impl FnOnce(&RecordMetadata) -> Result<(), Error> + Send + 'static,
+    ) -> Outcome {
         self.result()?;
-        let failure = Arc::clone(&self.failure);
+        let deliveries = Arc::clone(&self.deliveries);
         let delivered = move |result: Result<RecordMetadata, Error>| {
-            if let Err(error) = result.and_then(|at| check(&at)) {
-                failure.lock().get_or_insert(error);
+            let mut all = deliveries.lock();
+            match result.and_then(|at| check(&at)) {
+                Ok(()) => all.stored += 1,
+                Err(error) if all.failure.is_none() => {
+                    (all.failure, all.failed_line) = (Some(error), line)
+                }
+                Err(_) => {}
             }
         };
         self.producer.send_with(record, delivered).await;
@@ -46,6 +82,6 @@ impl Outbox {
     }
 
     fn result(&self) -> Outcome {
-        self.failure.lock().clone().map_or(Ok(()), |error| Err(error.into()))
+        self.deliveries.lock().failure.clone().map_or(Ok(()), |error| Err(error.into()))
     }
 }

@@ -10,10 +10,11 @@ use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::PathBuf;
 
 use kalda_client::Properties;
+use kalda_moves::dialects::usual_name;
 
-use crate::connect::properties_file;
+use crate::connect::{gather, properties_file};
 use crate::failure::{Failure, Outcome};
-use crate::options::{BROKERS, PROFILE, Parsed, SETTINGS};
+use crate::options::{BROKERS, PROFILE, Parsed, SETTING, SETTINGS};
 use crate::whole_file::{Readers, WholeFile};
 
 pub(crate) const SERVERS: &str = "bootstrap.servers";
@@ -24,6 +25,9 @@ const CURRENT: &str = "current";
 
 /// Adds the brokers and the client settings that the command line leaves open.
 pub(crate) fn apply(parsed: &mut Parsed) -> Outcome {
+    if let Some(servers) = servers_of(&gather(parsed, &[], &["property", SETTING.0])?) {
+        parsed.set_default(BROKERS.0, &servers);
+    }
     let mut name = parsed.value(PROFILE.0)?.map(str::to_owned);
     if name.is_none() {
         if parsed.has(BROKERS.0) {
@@ -49,7 +53,13 @@ pub(crate) fn apply(parsed: &mut Parsed) -> Outcome {
 pub(crate) fn servers_in(path: &str) -> Outcome<Option<String>> {
     let mut properties = properties_file(path)?;
     properties.resolve()?;
-    Ok(properties.get(SERVERS).filter(|it| !it.is_empty()).map(str::to_owned))
+    Ok(servers_of(&properties))
+}
+
+pub(crate) fn servers_of(settings: &Properties) -> Option<String> {
+    let found =
+        settings.iter().find(|(name, value)| usual_name(name) == SERVERS && !value.is_empty());
+    found.map(|(_, servers)| servers.to_owned())
 }
 
 fn variable(name: &str) -> Option<String> {

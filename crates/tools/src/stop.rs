@@ -2,6 +2,7 @@
 //! they have ended.
 
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use kalda_client::Properties;
@@ -14,8 +15,14 @@ use crate::options::{Arg, CommandLine, Grammar, Parsed, Show, name_of};
 use crate::output::print_line;
 
 const GRAMMAR: Grammar = Grammar {
-    about: "This tool stops the brokers and controllers that run on this machine.\n\nExample: kalda stop\n",
+    about: "This tool stops the brokers and controllers that run on this machine.\n\nExample: kalda stop --dir kalda-data\n",
     options: &[
+        (
+            "dir",
+            Arg::Text("directory"),
+            "Only those with a log directory in this directory.",
+            Show::Yes,
+        ),
         ("node-id", Arg::Int("node id"), "Only the one with this node.id.", Show::Yes),
         (
             "process-role",
@@ -47,8 +54,14 @@ pub fn run(call: &Call) -> Outcome {
         parsed
     };
     let (role, node_id) = (parsed.value("process-role")?, parsed.number::<i32>("node-id")?);
-    let chosen: Vec<Running> =
-        running().into_iter().filter(|it| is_selected(&it.properties, role, node_id)).collect();
+    let mut chosen = running();
+    chosen.retain(|it| is_selected(&it.properties, role, node_id));
+    // Kafka's script ignores other words. But a user who names a directory does not mean all nodes.
+    let word = call.args.first().map(String::as_str).filter(|it| Path::new(it).is_dir());
+    if let Some(dir) = parsed.value("dir")?.or(word) {
+        let dir = fs::canonicalize(dir).map_err(|error| crate::input::unreadable(dir, &error))?;
+        chosen.retain(|it| has_lock_in(it.pid, &dir));
+    }
     if chosen.is_empty() {
         return Err(Failure::Message("No kafka server to stop".to_owned()));
     }
@@ -68,6 +81,13 @@ pub fn run(call: &Call) -> Outcome {
         }
         Ok(())
     })
+}
+
+/// A node keeps the lock file of each log directory open, wherever its settings have come from.
+fn has_lock_in(pid: i32, dir: &Path) -> bool {
+    let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    open.filter_map(|it| fs::read_link(it.path()).ok())
+        .any(|it| it.starts_with(dir) && it.ends_with(".lock"))
 }
 
 /// The signal in the environment variable `SIGNAL`, as in Kafka's script.
@@ -139,7 +159,7 @@ fn start_args(words: &[String]) -> Option<&[String]> {
 }
 
 /// The node's settings: its configuration file in its current state, and its overrides.
-fn settings(args: &[String], directory: &std::path::Path) -> Properties {
+fn settings(args: &[String], directory: &Path) -> Properties {
     let mut properties = Properties::default();
     let mut args = args.iter();
     while let Some(arg) = args.next() {

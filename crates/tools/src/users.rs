@@ -1,10 +1,13 @@
 //! `users`: lists users, adds one with a password and a role, and removes one with all that it has.
 
+use std::io::IsTerminal as _;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kalda_client::{Admin, Error};
+use kalda_client::{Admin, Error, Properties};
 use kalda_env::{OsRng, Rng as _};
 use kalda_inspect::users::{self, Role};
+use kalda_moves::dialects;
 use kalda_security::jaas::JaasConfig;
 
 use crate::call::Call;
@@ -13,7 +16,7 @@ use crate::failure::{Failure, Outcome};
 use crate::options::{
     Arg, BROKERS, Chosen, Commands, Format, Grammar, PROFILE, Parsed, SETTINGS, Show,
 };
-use crate::output::print_line;
+use crate::output::{complain, print_line};
 use crate::table::print_table;
 use crate::text_file;
 
@@ -116,7 +119,47 @@ async fn add(admin: &Admin, name: &str, parsed: &Parsed) -> Outcome {
         return encoding.print(&serde_json::json!({ "name": name, "password": shown }));
     }
     print_line(&format!("Created user {name} with {} ACLs.", acls.len()))?;
-    Ok(shown.map_or(Ok(()), |password| print_line(&format!("Password: {password}")))?)
+    if let Some(password) = &shown {
+        print_line(&format!("Password: {password}"))?;
+    }
+    // Scripts read the password from the last line of the output, and their errors go to logs.
+    let password = shown.filter(|_| std::io::stderr().is_terminal());
+    complain!("\n{}", client_settings(parsed, [name, password.as_deref().unwrap_or("PASSWORD")])?);
+    Ok(())
+}
+
+/// The settings with which a user logs in at the listener that the tool uses.
+fn client_settings(parsed: &Parsed, login @ [user, password]: [&str; 2]) -> Outcome<String> {
+    let own = own_settings(parsed)?;
+    let protocol = own.get("security.protocol").unwrap_or_default().trim().to_ascii_uppercase();
+    let servers = parsed
+        .value(BROKERS.0)?
+        .filter(|_| protocol.starts_with("SASL"))
+        .unwrap_or("LISTENER_WITH_SASL:PORT");
+    let protocol = if protocol.ends_with("SSL") { "SASL_SSL" } else { "SASL_PLAINTEXT" };
+    let mechanism =
+        own.get("sasl.mechanism").filter(|it| it.starts_with("SCRAM")).unwrap_or("SCRAM-SHA-512");
+    let common = format!(
+        "bootstrap.servers={servers}\nsecurity.protocol={protocol}\nsasl.mechanism={mechanism}"
+    );
+    let mut java =
+        format!("sasl.jaas.config={}", dialects::account(mechanism, login).replace('\\', "\\\\"));
+    let mut others = format!("sasl.username={user}\nsasl.password={password}");
+    if let Some(path) = own.get("ssl.truststore.location") {
+        let kind = own.get("ssl.truststore.type").unwrap_or("JKS");
+        java += &format!("\nssl.truststore.type={kind}\nssl.truststore.location={path}");
+        others +=
+            &format!("\nssl.ca.location={}", if kind == "PEM" { path } else { "AUTHORITY.pem" });
+    }
+    Ok(format!(
+        "# Java and Kafka's tools\n{common}\n{java}\n\n# kalda -F, kcat -F, and clients on librdkafka\n{common}\n{others}"
+    ))
+}
+
+fn own_settings(parsed: &Parsed) -> Outcome<Properties> {
+    let mut settings = gather(parsed, &[SETTINGS.0], &[])?;
+    dialects::translate(&mut settings).map_err(Failure::Message)?;
+    Ok(settings)
 }
 
 /// The password in a file, without the end of its line.
@@ -130,8 +173,7 @@ pub(crate) fn password_in(path: &str) -> Result<String, String> {
 
 /// The user of the tool, if `--command-config` names it.
 pub(crate) fn own_user(parsed: &Parsed) -> Outcome<Option<String>> {
-    let mut properties = gather(parsed, &["command-config"], &[])?;
-    properties.resolve()?;
+    let properties = own_settings(parsed)?;
     let account = properties.get("sasl.jaas.config").and_then(|it| it.parse::<JaasConfig>().ok());
     Ok(account.and_then(|account| account.option("username").map(str::to_owned)))
 }

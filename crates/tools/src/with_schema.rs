@@ -60,7 +60,7 @@ impl Encoder {
         !self.writers.is_empty()
     }
 
-    pub(crate) fn encode(&mut self, record: &mut Record) -> Outcome {
+    pub(crate) fn encode(&mut self, record: &mut Record) -> Result<(), String> {
         self.count += 1;
         for (side, writer) in &self.writers {
             let Some(data) = (if *side == Side::Key { &mut record.key } else { &mut record.value })
@@ -70,12 +70,12 @@ impl Encoder {
             let json = str::from_utf8(data).map_err(|error| format!("no JSON in UTF-8: {error}"));
             let encoded = json.and_then(|it| writer.encode(it, Style::Readable));
             let refused = |why| {
-                Failure::Message(format!(
+                format!(
                     "the {} of record {} does not fit schema {}: {why}",
                     side.name(),
                     self.count,
                     writer.id
-                ))
+                )
             };
             *data = encoded.map_err(refused)?.into();
         }

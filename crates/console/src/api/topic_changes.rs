@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, TopicRef};
 use kalda_moves::empty::Emptying;
+use kalda_moves::units::plain;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -32,8 +33,9 @@ struct Seen {
 /// `POST /api/topics`
 pub(super) async fn create(call: &Call<'_>) -> Result<Value, Failure> {
     call.check_changes()?;
-    let Creation { name, partitions, replicas: replication_factor, settings: configs } =
+    let Creation { name, partitions, replicas: replication_factor, settings: mut configs } =
         call.input()?;
+    configs.iter_mut().for_each(|(name, value)| *value = plain(name, value));
     let topic = NewTopic { name, partitions, replication_factor, configs, assignments: Vec::new() };
     call.admin().create_topic(&topic, false).await?;
     Ok(json!({}))
@@ -45,7 +47,7 @@ pub(super) async fn set(call: &Call<'_>, topic: &str) -> Result<Value, Failure> 
     let values: BTreeMap<String, Option<String>> = call.input()?;
     let changes = values.into_iter().map(|(name, value)| {
         let op = if value.is_some() { AlterOp::Set } else { AlterOp::Delete };
-        ConfigChange { name, value, op }
+        ConfigChange { value: value.map(|it| plain(&name, &it)), name, op }
     });
     call.admin().alter_configs(&ConfigResource::topic(topic), &changes.collect::<Vec<_>>()).await?;
     Ok(json!({}))

@@ -164,14 +164,16 @@ impl MirrorPlan {
 
     /// A broker's client of the source. No error quotes the file, because it has secrets.
     pub(super) fn connect(&self, host: &dyn Host) -> Result<Admin> {
+        let mut login = self.login()?;
+        let translated = crate::dialects::translate(&mut login).map_err(drop);
         let builder = Client::builder(&self.servers)
             .client_id("kalda-mirror")
             .environment(host.environment())
             .set("default.api.timeout.ms", &SOURCE_TIMEOUT.as_millis().to_string())
             .set("request.timeout.ms", &SOURCE_TIMEOUT.as_millis().to_string())
-            .properties(self.login()?)
+            .properties(login)
             .set("bootstrap.servers", &self.servers);
-        builder.build().map(|client| client.admin()).or_else(|_| {
+        translated.and_then(|()| builder.build().map_err(drop)).map(|client| client.admin()).or_else(|()| {
             refuse(format!(
                 "a client cannot use {}: a setting is not valid, or needs a file or AWS credentials that this broker lacks",
                 self.config_file.as_ref().unwrap_or(&self.servers)

@@ -6,6 +6,7 @@
 //! the remaining work from the current state of the cluster.
 
 mod drain;
+mod list;
 mod plan;
 
 use kalda_model::BrokerId;
@@ -17,7 +18,7 @@ use crate::options::{Arg, BROKERS, Chosen, Commands, Format, Grammar, PROFILE, S
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
-        about: "usage: kalda broker {drain,undrain,decommission} ID\n\n  drain         moves every leader away from the broker and keeps them away; it keeps its replicas\n  undrain       gives the broker its leaders back, or takes a decommissioned broker back\n  decommission  moves every replica away from the broker, and ends its registration\n\nExample: kalda broker drain 2",
+        about: "usage: kalda broker {list,describe,drain,undrain,decommission} [ID]\n\n  list          lists the brokers, with their addresses and their shares of the partitions\n  describe      shows a broker with its log directories\n  drain         moves every leader away from the broker and keeps them away; it keeps its replicas\n  undrain       gives the broker its leaders back, or takes a decommissioned broker back\n  decommission  moves every replica away from the broker, and ends its registration\n\nExample: kalda broker drain 2",
         options: &[
             BROKERS,
             SETTINGS,
@@ -33,7 +34,7 @@ const TOOL: Commands = Commands {
             ("id", Arg::Int("id"), "The broker id, if it does not follow the command.", Show::Yes),
         ],
     },
-    names: &["drain", "undrain", "decommission"],
+    names: &["list", "describe", "drain", "undrain", "decommission"],
     shorts: &[("-b", "--bootstrap-server"), ("-i", "--id")],
 };
 
@@ -44,6 +45,9 @@ const BATCH: usize = 50;
 pub fn run(call: &Call) -> Outcome {
     let Some(Chosen { command, operand, parsed }) = TOOL.parse(call)? else { return Ok(()) };
     TOOL.require(&call.name, &parsed, &["bootstrap-server"])?;
+    if command == "list" {
+        return block_on(list::list(&parsed));
+    }
     let id = match (operand, parsed.number::<i32>("id")?) {
         (Some(word), None) => word.parse().ok(),
         (None, Some(id)) => Some(id),
@@ -52,6 +56,9 @@ pub fn run(call: &Call) -> Outcome {
     let Some(id) = id.filter(|id| *id >= 0) else {
         return Err(TOOL.refuse(&call.name, &format!("name the broker: {command} ID")));
     };
+    if command == "describe" {
+        return block_on(list::describe(&parsed, BrokerId(id)));
+    }
     let batch = match parsed.number::<i32>("batch")? {
         None => BATCH,
         Some(count) => usize::try_from(count).ok().filter(|count| *count > 0).ok_or_else(|| {

@@ -137,13 +137,19 @@ pub(crate) fn is_forbidden(error: &kalda_client::Error) -> bool {
     error.code() == Some(ErrorCode::ClusterAuthorizationFailed)
 }
 
+/// The brokers, with the fenced ones if the cluster lists those. Kafka does from 4.0 on.
+pub(crate) async fn all_endpoints(
+    admin: &Admin,
+) -> kalda_client::Result<kalda_client::admin::ClusterEndpoints> {
+    match admin.endpoints(true).await {
+        Err(kalda_client::Error::UnsupportedApi { .. }) => admin.endpoints(false).await,
+        endpoints => endpoints,
+    }
+}
+
 /// Requests the state of the cluster.
 pub(crate) async fn fetch_state(admin: &Admin) -> Outcome<ClusterState> {
-    let endpoints = match admin.endpoints(true).await {
-        // Brokers before 4.0 do not list fenced brokers.
-        Err(kalda_client::Error::UnsupportedApi { .. }) => admin.endpoints(false).await?,
-        endpoints => endpoints?,
-    };
+    let endpoints = all_endpoints(admin).await?;
     let mut quorum = match admin.describe_quorum().await {
         // The quorum may work, and this user may not know.
         Err(error) if is_forbidden(&error) => return Err(error.into()),

@@ -10,7 +10,7 @@ mod losses;
 mod voters;
 
 pub(crate) use alerts::from_each;
-pub(crate) use health::{ClusterState, fetch_state, is_forbidden, some_of};
+pub(crate) use health::{ClusterState, all_endpoints, fetch_state, is_forbidden, some_of};
 
 use kalda_client::Error;
 use kalda_model::BrokerId;

@@ -1,14 +1,16 @@
 //! `consume`: prints records with kcat's options and format strings.
 
+mod csv;
 mod key;
 mod template;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::io::Write;
+use std::io::{IsTerminal as _, Write};
 use std::ops::Range;
 use std::time::Duration;
 
 use kalda_client::{Client, ConsumedRecord, OffsetSpec, Properties, Seek};
+use kalda_inspect::RecordFilter;
 use kalda_inspect::schemas::Schemas;
 
 use crate::call::Call;
@@ -21,8 +23,8 @@ use crate::output::{Output, stdout};
 use crate::with_schema;
 
 pub(crate) use key::{KEY_HEX, key_of, last_of};
-use template::Template;
 pub(crate) use template::unescape;
+use template::{Style, Template};
 
 const GRAMMAR: Grammar = Grammar {
     about: "usage: kalda consume TOPIC [-f '%t %p %o %k %s\\n'] [-o OFFSET] [-e]\nPrints records. The options are those of kcat, and have long names too.\n\nExample: kalda consume orders -o 1h-ago -e\n",
@@ -32,6 +34,7 @@ const GRAMMAR: Grammar = Grammar {
         PROFILE,
         ("consumer", Arg::None, "-C: Accepted and ignored.", Show::Old),
         ("count", Arg::Long("count"), "-c: End after this many records.", Show::Yes),
+        ("csv", Arg::None, "Print a table for a spreadsheet.", Show::Yes),
         ("delimiter", Arg::Text("text"), "-D: What follows each record. (default: \\n)", Show::Yes),
         ("exit", Arg::None, "-e: End at the last record that exists now.", Show::Yes),
         (
@@ -60,11 +63,17 @@ const GRAMMAR: Grammar = Grammar {
             "Only the newest records of --key; 1 is its current value.",
             Show::Yes,
         ),
+        (
+            "match",
+            Arg::Text("terms"),
+            "Only the records with these search terms of the console, such as 'timeout $.amount>100'.",
+            Show::Yes,
+        ),
         ("null", Arg::None, "-Z: Print keys and values that are null or empty as NULL.", Show::Yes),
         (
             "offset",
             Arg::Text("offset"),
-            "-o: Where to start: beginning, end, an offset, -N for N records before the end, 1h-ago, s@MS for a time in milliseconds; e@MS is the time to end at. (default: beginning)",
+            "-o: Where to start: beginning, end, an offset, -N for N records before the end, 1h-ago, 2026-03-01T12:00:00Z, or s@MS in milliseconds. A second -o with e@ and a time says where to end. (default: beginning)",
             Show::Yes,
         ),
         ("partition", Arg::Int("partition"), "-p: Only this partition.", Show::Yes),
@@ -114,7 +123,9 @@ const SHORTS: Shorts = &[
 pub fn run(call: &Call) -> Outcome {
     let Some((parsed, words)) = GRAMMAR.parse_short(SHORTS, call)? else { return Ok(()) };
     GRAMMAR.require(&parsed, &["bootstrap-server"])?;
-    GRAMMAR.forbid(&parsed, "group", &["offset", "partition", "key", "key-hex"])?;
+    GRAMMAR.forbid(&parsed, "group", &["offset", "partition", "key", "key-hex", "match"])?;
+    GRAMMAR.forbid(&parsed, "last", &["match"])?;
+    GRAMMAR.forbid(&parsed, "csv", &["json", "template", "delimiter", "key-delimiter"])?;
     let (key, last) = (key_of(&parsed)?, last_of(&parsed)?);
     let topics: Vec<String> = parsed.values("topic").map(str::to_owned).chain(words).collect();
     let [topic] = &topics[..] else {
@@ -158,11 +169,14 @@ fn range(parsed: &Parsed) -> Outcome<(Start, Option<OffsetSpec>)> {
     let mut end = parsed.has("exit").then_some(OffsetSpec::Latest);
     for text in parsed.values("offset") {
         let invalid = |_| Failure::usage(format!("-o {text} is not an offset"));
+        let ms = |time: &str| {
+            crate::units::moment_ms(time).map_or_else(|| time.parse().map_err(invalid), Ok)
+        };
         match text.split_once('@') {
             Some(("s", time)) => {
-                start = Start::At(OffsetSpec::Timestamp(time.parse().map_err(invalid)?));
+                start = Start::At(OffsetSpec::Timestamp(ms(time)?));
             }
-            Some(("e", time)) => end = Some(OffsetSpec::Timestamp(time.parse().map_err(invalid)?)),
+            Some(("e", time)) => end = Some(OffsetSpec::Timestamp(ms(time)?)),
             _ => {
                 if let Some(ms) = crate::units::moment_ms(text) {
                     start = Start::At(OffsetSpec::Timestamp(ms));
@@ -252,51 +266,65 @@ async fn read_in_group(
 /// Prints records up to a number.
 struct Printer {
     template: Template,
-    null: &'static str,
+    style: Style,
+    filter: RecordFilter,
     is_unbuffered: bool,
     /// How many more to print, if there is a limit.
     left: Option<usize>,
     output: Output,
-    /// With `--schema`.
-    schemas: Option<Schemas>,
+    decodes: bool,
+    schemas: Schemas,
 }
 
 impl Printer {
     fn new(parsed: &Parsed) -> Outcome<Self> {
         let delimiter = parsed.value("delimiter")?.unwrap_or("\\n");
         let template = match parsed.value("template")? {
+            _ if parsed.has("csv") => Template::Csv,
             _ if parsed.has("json") => Template::Json,
             Some(text) => Template::parse(text).map_err(Failure::usage)?,
             None => Template::delimited(parsed.value("key-delimiter")?, delimiter),
         };
+        let mut output = stdout();
+        if template == Template::Csv {
+            output.write_all(csv::HEADER.as_bytes())?;
+        }
         Ok(Self {
             template,
-            null: if parsed.has("null") { "NULL" } else { "" },
+            style: Style {
+                null: if parsed.has("null") { "NULL" } else { "" },
+                is_terminal: std::io::stdout().is_terminal(),
+            },
+            filter: RecordFilter::parse(parsed.value("match")?.unwrap_or_default())
+                .map_err(Failure::usage)?,
             is_unbuffered: parsed.has("unbuffered"),
             left: parsed.number("count")?.filter(|count| *count > 0),
-            output: stdout(),
-            schemas: None,
+            output,
+            decodes: parsed.has("schema") || parsed.has("schema-registry"),
+            schemas: Schemas::default(),
         })
     }
 
     fn find_schemas(&mut self, parsed: &Parsed, client: &Client) -> Outcome {
-        if parsed.has("schema") || parsed.has("schema-registry") {
-            self.schemas = Some(with_schema::registry(parsed, client)?);
-        }
+        self.schemas = with_schema::registry(parsed, client)?;
         Ok(())
     }
 
     /// Prints the records, up to the limit.
     async fn print(&mut self, records: &[ConsumedRecord]) -> Outcome {
+        let mut records = std::borrow::Cow::from(records);
+        if !self.filter.is_empty() {
+            self.filter.retain(records.to_mut(), &self.schemas).await;
+        }
         let count = self.left.map_or(records.len(), |left| left.min(records.len()));
         let mut line = Vec::new();
         for record in &records[..count] {
             line.clear();
-            let decoded = match &self.schemas {
-                Some(schemas) => Some(with_schema::decoded(schemas, record).await?),
-                None => None,
+            let decoded = match self.decodes {
+                true => Some(with_schema::decoded(&self.schemas, record).await?),
+                false => None,
             };
-            self.template.write(decoded.as_ref().unwrap_or(record), self.null, &mut line);
+            self.template.write(decoded.as_ref().unwrap_or(record), self.style, &mut line);
             self.output.write_all(&line)?;
             if self.is_unbuffered {
                 self.output.flush()?;

@@ -1,5 +1,7 @@
 //! kcat's format strings: how `consume` prints a record. Pure.
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use kalda_client::ConsumedRecord;
 use kalda_records::TimestampType;
 use serde_json::{Value, json};
@@ -11,6 +13,17 @@ pub(super) enum Template {
     Parts(Vec<Part>),
     /// One JSON object in a line.
     Json,
+    /// A row for a spreadsheet.
+    Csv,
+}
+
+/// What applies to all templates.
+#[derive(Clone, Copy)]
+pub(super) struct Style {
+    /// What is printed for a key or value that is null or empty.
+    pub(super) null: &'static str,
+    /// A terminal would obey the control codes of a record.
+    pub(super) is_terminal: bool,
 }
 
 /// A part of a format string.
@@ -70,11 +83,43 @@ impl Template {
         Self::Parts(key.chain([Part::Value, Part::Text(unescape(delimiter))]).collect())
     }
 
-    /// Appends a record. `null` is printed for a key or value that is null or empty.
-    pub(super) fn write(&self, record: &ConsumedRecord, null: &str, out: &mut Vec<u8>) {
+    /// Appends a record.
+    pub(super) fn write(&self, record: &ConsumedRecord, style: Style, out: &mut Vec<u8>) {
+        let start = out.len();
         match self {
-            Self::Parts(parts) => parts.iter().for_each(|part| part.write(record, null, out)),
+            Self::Parts(parts) => {
+                for part in parts {
+                    let start = out.len();
+                    part.write(record, style.null, out);
+                    // The user's own format can have colours.
+                    if !matches!(part, Part::Text(_)) {
+                        style.escape(out, start);
+                    }
+                }
+                return;
+            }
             Self::Json => out.extend(format!("{}\n", to_json(record)).into_bytes()),
+            Self::Csv => {
+                let mut headers = Vec::new();
+                Part::Headers.write(record, style.null, &mut headers);
+                out.extend(super::csv::row(record, &headers).into_bytes());
+            }
+        }
+        style.escape(out, start);
+    }
+}
+
+impl Style {
+    /// For a terminal, writes the control codes from `start` on as JSON does.
+    fn escape(self, out: &mut Vec<u8>, start: usize) {
+        if !self.is_terminal {
+            return;
+        }
+        for letter in String::from_utf8_lossy(&out.split_off(start)).chars() {
+            match letter.is_control() && !['\n', '\t'].contains(&letter) {
+                true => out.extend(format!("\\u{:04x}", u32::from(letter)).bytes()),
+                false => out.extend(letter.encode_utf8(&mut [0; 4]).bytes()),
+            }
         }
     }
 }
@@ -135,6 +180,23 @@ fn to_json(record: &ConsumedRecord) -> Value {
     }
     object["key"] = json!(record.key.as_deref().map(text));
     object["payload"] = json!(record.value.as_deref().map(text));
+    // The texts lack the bytes that are not UTF-8. `produce -J` prefers these fields.
+    let is_binary =
+        |data: &Option<bytes::Bytes>| data.as_ref().is_some_and(|it| str::from_utf8(it).is_err());
+    let exact =
+        |data: &Option<bytes::Bytes>| json!(data.as_ref().map(|it| BASE64_STANDARD.encode(it)));
+    for (name, data) in [("key_base64", &record.key), ("payload_base64", &record.value)] {
+        if is_binary(data) {
+            object[name] = exact(data);
+        }
+    }
+    if record.headers.iter().any(|(_, value)| is_binary(value)) {
+        object["headers_base64"] = record
+            .headers
+            .iter()
+            .flat_map(|(name, value)| [json!(text(name)), exact(value)])
+            .collect();
+    }
     object
 }
 
@@ -190,9 +252,9 @@ mod tests {
         }
     }
 
-    fn printed(template: &Template, null: &str) -> String {
+    fn printed(template: &Template, null: &'static str) -> String {
         let mut out = Vec::new();
-        template.write(&record(), null, &mut out);
+        template.write(&record(), Style { null, is_terminal: false }, &mut out);
         String::from_utf8(out).unwrap()
     }
 
@@ -206,6 +268,18 @@ mod tests {
             printed(&Template::Json, ""),
             "{\"topic\":\"k\",\"partition\":3,\"offset\":5,\"tstype\":\"create\",\"ts\":1798048318167,\"headers\":[\"h\",\"1\",\"z\",null],\"key\":\"a\",\"payload\":null}\n"
         );
+    }
+
+    #[test]
+    fn a_terminal_gets_control_codes_only_from_the_format() {
+        let (record, mut out) =
+            (ConsumedRecord { value: Some("\x1b[2J\u{9b}\tü".into()), ..record() }, Vec::new());
+        Template::parse("\\x1b[1m%S %s").unwrap().write(
+            &record,
+            Style { null: "", is_terminal: true },
+            &mut out,
+        );
+        assert_eq!(out, "\x1b[1m9 \\u001b[2J\\u009b\tü".as_bytes());
     }
 
     #[test]

@@ -47,6 +47,7 @@ struct ResetOptions {
     topics: Vec<TopicArg>,
     all_topics: bool,
     executes: bool,
+    format: Format,
 }
 
 /// Computes the new offsets of each group, commits them with `--execute`, and prints them.
@@ -111,7 +112,14 @@ pub(crate) async fn plan_topics(
     scenario: Scenario,
     tool: &'static GroupTool,
 ) -> Outcome<Plan> {
-    let options = ResetOptions { tool, scenario, topics, all_topics: false, executes: false };
+    let options = ResetOptions {
+        tool,
+        scenario,
+        topics,
+        all_topics: false,
+        executes: false,
+        format: Format::Text,
+    };
     let planned = plan(admin, output, group, &options).await?;
     planned.map_err(|why| failed(output, &why, Blame::Refused, tool))
 }
@@ -133,7 +141,14 @@ fn checked(
         Ok(scenario) => scenario,
         Err(why) => return Err(failed(output, &why, Blame::Usage, tool)),
     };
-    Ok(ResetOptions { tool, scenario, topics, all_topics, executes: parsed.has("execute") })
+    Ok(ResetOptions {
+        tool,
+        scenario,
+        topics,
+        all_topics,
+        executes: parsed.has("execute"),
+        format: Format::of(parsed)?,
+    })
 }
 
 /// The scenario of the options. The inner error is an invalid value.
@@ -234,6 +249,10 @@ async fn plan(
         Scenario::ShiftBy(by) => {
             clamp(admin, &shift(&partitions, &committed, *by, options.tool.grammar)?).await?
         }
+        // Kafka's warning about a time after the last record would spoil JSON.
+        Scenario::Since(timestamp) if options.format != Format::Text => {
+            since(admin, &mut std::io::sink(), &partitions, *timestamp).await?
+        }
         Scenario::Since(timestamp) => since(admin, output, &partitions, *timestamp).await?,
         Scenario::Current => {
             let (known, new): (Vec<_>, Vec<_>) =
@@ -322,7 +341,7 @@ async fn offsets(admin: &Admin, partitions: &[TopicPartition], spec: OffsetSpec)
 /// The first offsets at or after a timestamp, or the end offsets if there are none.
 async fn since(
     admin: &Admin,
-    output: &mut Output,
+    output: &mut impl std::io::Write,
     partitions: &[TopicPartition],
     timestamp: i64,
 ) -> Outcome<Plan> {

@@ -31,6 +31,7 @@ const VERBS: &[Verb] = &[
     cluster_verb!("acl" "deny" " USER OPERATION...", "Denies a user some operations, whatever other ACLs allow.",
         " alice write -t audit- --prefixed", [TOPIC, GROUP, TRANSACTIONS, CLUSTER, PREFIXED, DRY_RUN, JSON], deny),
     cluster_verb!("acl" "list" " [USER]", "Lists the ACLs, or those of one user.", " alice", [JSON], list),
+    cluster_verb!("acl" "describe" " USER", "Shows the ACLs of a user, or of Group:NAME.", " alice", [JSON], list),
     cluster_verb!("acl" "delete" " USER OPERATION...", "Deletes what `allow` has added with the same words.",
         " alice read -t orders", [TOPIC, GROUP, TRANSACTIONS, CLUSTER, PREFIXED, DENIED, DRY_RUN, YES, JSON], delete),
 ];

@@ -1,11 +1,14 @@
 //! `kalda profile`: saves the address and the login of a cluster under a name.
 
+use kalda_client::Properties;
+use kalda_moves::dialects::usual_name;
+
 use super::{JSON, Request, Verb};
 use crate::call::Call;
-use crate::connect::gather;
+use crate::connect::{block_on, client_of, contact, gather, properties_file};
 use crate::failure::{Failure, Outcome};
 use crate::options::{Arg, Format, Opt, SETTINGS, Show};
-use crate::output::print_line;
+use crate::output::{complain, print_line};
 use crate::profile::{self, SERVERS};
 use crate::table::print_table;
 
@@ -15,10 +18,11 @@ const PROPERTY: Opt =
     ("property", Arg::Text("key=value"), "-X: A client setting. Can be repeated.", Show::Yes);
 
 const VERBS: &[Verb] = &[
-    verb!("profile" "create" " PROFILE", "Saves an address and client settings in a file that only you can read.",
+    verb!("profile" "create" " PROFILE", "Saves an address and client settings in a file that only you can read, and tries them.",
         " prod -b kafka1:9093 -F admin.properties", [ADDRESS, SETTINGS, PROPERTY], create),
     verb!("profile" "use" " [PROFILE]", "Makes a profile the default of Kalda's own commands. Without a name, they use localhost again.", " prod", [], choose),
     verb!("profile" "list" "", "Lists the profiles.", " --json", [JSON], list),
+    verb!("profile" "describe" " PROFILE", "Shows the settings of a profile, without its secrets.", " prod", [JSON], describe),
     verb!("profile" "delete" " PROFILE", "Deletes a profile.", " prod", [], delete),
 ];
 
@@ -36,16 +40,64 @@ fn create(request: &Request) -> Outcome {
         )));
     }
     let mut settings = gather(&request.parsed, &[SETTINGS.0], &[PROPERTY.0])?;
-    if let Some(servers) = request.parsed.value(ADDRESS.0)? {
-        settings.set(SERVERS, servers);
-    }
-    if settings.get(SERVERS).is_none_or(str::is_empty) {
-        return Err(Failure::usage("Name the brokers with -b."));
-    }
+    let servers = request
+        .parsed
+        .value(ADDRESS.0)?
+        .map(str::to_owned)
+        .or_else(|| profile::servers_of(&settings));
+    let none = || Failure::usage("Name the brokers with -b.");
+    settings.set(SERVERS, servers.filter(|it| !it.is_empty()).ok_or_else(none)?);
+    make_paths_absolute(&mut settings);
     profile::save(name, &settings)?;
+    // Scripts save a profile before its cluster or its files exist.
+    if let Err(failure) = block_on(check(request, &settings)) {
+        complain!(
+            "Warning: the profile does not work at the moment. You can edit {}.",
+            path.display()
+        );
+        failure.in_plain_words().report(false);
+    }
     Ok(print_line(&format!(
         "Created profile {name}. `kalda profile use {name}` makes it the default."
     ))?)
+}
+
+/// The profile is used from other directories too.
+fn make_paths_absolute(settings: &mut Properties) {
+    for (name, value) in
+        settings.clone().iter().filter(|it| usual_name(it.0).ends_with(".location"))
+    {
+        if let Some(path) = std::path::absolute(value).ok().filter(|it| it.exists()) {
+            settings.set(name, path.display().to_string());
+        }
+    }
+}
+
+async fn check(request: &Request, settings: &Properties) -> Outcome {
+    // This warns of unknown settings.
+    client_of(settings.clone(), "kalda")?;
+    Ok(contact(&request.parsed, settings, "kalda").await??)
+}
+
+fn describe(request: &Request) -> Outcome {
+    /// Any other setting may be a secret.
+    const SHOWN: [&str; 9] = [
+        ".servers",
+        ".protocol",
+        ".mechanism",
+        ".username",
+        ".location",
+        ".type",
+        ".enabled",
+        ".id",
+        ".ms",
+    ];
+    let settings = properties_file(&profile::checked_path(request.name())?)?;
+    let rows = settings.iter().map(|(name, value)| {
+        let is_shown = SHOWN.iter().any(|end| usual_name(name).ends_with(end));
+        vec![name.to_owned(), if is_shown { value } else { "(hidden)" }.to_owned()]
+    });
+    print_table(Format::of(&request.parsed)?, &["SETTING", "VALUE"], &Vec::from_iter(rows))
 }
 
 fn choose(request: &Request) -> Outcome {

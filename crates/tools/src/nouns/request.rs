@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::call::Call;
 use crate::connect::{block_on, responding_client};
 use crate::failure::{Failure, Outcome};
-use crate::options::{BROKERS, Format, Parsed, SETTINGS};
+use crate::options::{BROKERS, Format, Parsed, SETTING, SETTINGS};
 use crate::output::is_agreed;
 
 pub(super) struct Request {
@@ -101,7 +101,9 @@ impl Request {
         passed: &[&str],
     ) -> Outcome {
         let mut args = Vec::from_iter(args.iter().map(|it| (*it).to_owned()));
-        for name in [BROKERS.0, SETTINGS.0].iter().chain(passed).filter(|it| self.parsed.has(it)) {
+        for name in
+            [BROKERS.0, SETTINGS.0, SETTING.0].iter().chain(passed).filter(|it| self.parsed.has(it))
+        {
             let values =
                 Vec::from_iter(self.parsed.values(name).map(|it| format!("--{name}={it}")));
             args.extend(if values.is_empty() { vec![format!("--{name}")] } else { values });

@@ -2,13 +2,14 @@
 
 use kalda_client::Admin;
 use kalda_client::admin::{Operation, ResourceKind};
+use kalda_security::Principal;
 use serde_json::json;
 
 use super::{DRY_RUN, JSON, Request, Verb, YES};
 use crate::call::Call;
 use crate::failure::Outcome;
-use crate::options::{Arg, Opt, Show};
-use crate::users;
+use crate::options::{Arg, Format, Opt, Show};
+use crate::{table, users};
 
 const ROLE: Opt = (
     "role",
@@ -29,6 +30,7 @@ const VERBS: &[Verb] = &[
     cluster_verb!("user" "create" " USER", "Creates a user with a password for SCRAM, and gives it a role.\nRoles need an authorizer, such as that of `kalda start --secure`.",
         " alice --role writer --prefix orders", [ROLE, PREFIX, PASSWORD, DRY_RUN, JSON], create),
     cluster_verb!("user" "list" "", "Lists the users that have a password or ACLs.", " --json", [JSON], list),
+    cluster_verb!("user" "describe" " USER", "Shows how a user can log in, and its ACLs.", " alice", [JSON], describe),
     cluster_verb!("user" "delete" " USER", "Deletes the password, ACLs and quotas of a user, and closes its connections.",
         " alice", [DRY_RUN, YES, JSON], delete),
 ];
@@ -48,6 +50,25 @@ fn create(request: &Request) -> Outcome {
 fn list(request: &Request) -> Outcome {
     request.connected(async |_| Ok(()))?;
     request.hand_over(users::run, &["list"], &[JSON.0])
+}
+
+fn describe(request: &Request) -> Outcome {
+    const COLUMNS: [&str; 6] = ["PERMISSION", "OPERATION", "RESOURCE", "NAME", "PATTERN", "HOST"];
+    let name = request.name();
+    request.connected(async |client| {
+let acls = kalda_inspect::users::acls(&client.admin()).await?.unwrap_or_default();
+let all = kalda_inspect::users::list(&client.admin(), &acls).await?;
+let unknown = || super::request::unknown("user", name, all.iter().map(|it| &*it.name));
+let mechanisms = &all.iter().find(|it| it.name == name).ok_or_else(unknown)?.mechanisms;
+let own = acls.iter().filter(|it| it.principal == Principal::user(name));
+let rows = Vec::from_iter(own.map(|it| {
+let host = it.host.text();
+[it.permission.name(), it.operation.name(), it.resource.name(), &it.name, it.pattern.name(), host].map(str::to_owned).to_vec()
+}));
+let text = format!("User:       {name}\nMechanisms: {}\n\n{}", mechanisms.join(", "), table::render(&COLUMNS, &rows).trim_end());
+let data = json!({ "name": name, "mechanisms": mechanisms, "acls": table::records(&COLUMNS, &rows) });
+crate::backup::print(Format::of(&request.parsed)?, &text, &data)
+})
 }
 
 fn delete(request: &Request) -> Outcome {

@@ -146,7 +146,7 @@ impl Grammar {
         let takes_value = |arg: &str| {
             let name = arg.trim_start_matches('-');
             let is_it = |(option, takes, ..): &Opt| option.starts_with(name) && *takes != Arg::None;
-            arg == "-F" || arg.starts_with('-') && self.options.iter().any(is_it)
+            ["-F", "-X"].contains(&arg) || arg.starts_with('-') && self.options.iter().any(is_it)
         };
         let is_word =
             |at: &usize| !args[*at].starts_with('-') && (*at == 0 || !takes_value(&args[at - 1]));

@@ -18,7 +18,7 @@ use crate::output::complain;
 pub use commands::{Chosen, Commands};
 pub use format::{Encoding, Format};
 pub use manual::{description, escape};
-pub use shorts::{BROKERS, PROFILE, SETTINGS, Shorts};
+pub use shorts::{BROKERS, PROFILE, SETTING, SETTINGS, Shorts};
 
 /// The argument of an option.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -129,7 +129,10 @@ pub enum CommandLine {
 
 impl Grammar {
     fn find(&self, name: &str) -> Option<&'static Opt> {
-        self.options.iter().chain(COMMON).find(|(option, ..)| *option == name)
+        let named = |name| self.options.iter().chain(COMMON).find(|(option, ..)| *option == name);
+        let is_setting =
+            name == SETTING.0 || self.finds_cluster() && ["X", "property"].contains(&name);
+        named(name).or_else(|| (is_setting && named(SETTINGS.0).is_some()).then_some(&SETTING))
     }
 
     /// The table of options.

@@ -21,8 +21,14 @@ pub const BROKERS: Opt = (
 pub const PROFILE: Opt =
     ("profile", Arg::Text("name"), "Use the address and the login of this profile.", Show::Yes);
 /// The client settings.
-pub const SETTINGS: Opt =
-    ("command-config", Arg::Text("file"), "-F: A file with client settings.", Show::Yes);
+pub const SETTINGS: Opt = (
+    "command-config",
+    Arg::Text("file"),
+    "-F: A file with client settings. -X key=value gives a single one.",
+    Show::Yes,
+);
+/// One client setting. Each tool that takes a file of them has this option.
+pub const SETTING: Opt = ("command-property", Arg::Text("key=value"), "", Show::Old);
 
 impl Grammar {
     /// Parses a call with options of one letter. Returns the words that belong to no option too, and

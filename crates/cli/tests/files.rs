@@ -1,0 +1,75 @@
+//! Files of JSON lines and of spreadsheets go into a topic, and come out again.
+
+use bytes::Bytes;
+use kalda_client::Record;
+use kalda_testing::Broker;
+
+use crate::records::{content, run};
+
+#[tokio::test]
+async fn produce_is_the_exact_reverse_of_consume() {
+    let broker = Broker::start().await;
+    run(&broker, "topic create t copy -p 3", "").unwrap();
+    let (producer, binary) =
+        (broker.client().build().unwrap().producer().unwrap(), Bytes::from_static(b"\0\xff\n"));
+    for record in [
+        Record::to("t")
+            .key(binary.clone())
+            .value(binary.clone())
+            .header("h", Some(binary))
+            .header("h", None),
+        Record::to("t").partition(2).key("tombstone"),
+        Record::to("t").key("").value("null").header("ü", Some(Bytes::new())),
+    ] {
+        producer.send(record).await.unwrap().await.unwrap();
+    }
+    run(&broker, "produce copy -J --keep-partitions", &run(&broker, "consume t -eJ", "").unwrap())
+        .unwrap();
+    assert_eq!(content(&broker, "copy").await, content(&broker, "t").await);
+}
+
+#[tokio::test]
+async fn a_spreadsheet_is_read_in_each_encoding() {
+    let (broker, file) = (Broker::start().await, tempfile::NamedTempFile::new().unwrap());
+    let produce = |bytes: &[u8], more: &str| {
+        std::fs::write(&file, bytes).unwrap();
+        run(&broker, &format!("produce t {} --csv --key-field id{more}", file.path().display()), "")
+    };
+    let (text, latin) = ("\u{feff}id;name\r\n01;Noë\r\n", b"id;name\r\n01;No\xeb\r\n");
+    produce(text.as_bytes(), "").unwrap();
+    produce(text.as_bytes(), " --encoding windows-1252").unwrap();
+    produce(&Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes)), "").unwrap();
+    assert!(produce(latin, "").unwrap_err().contains("--encoding"));
+    produce(latin, " --encoding windows-1252").unwrap();
+    assert_eq!(
+        run(&broker, "consume t -e -K=", "").unwrap(),
+        "01={\"id\":\"01\",\"name\":\"Noë\"}\n".repeat(4)
+    );
+    assert!(run(&broker, "consume t -c1 --csv", "").unwrap().contains(r#","'01","{""id"""#));
+}
+
+#[tokio::test]
+async fn an_error_names_its_line_and_what_was_stored() {
+    let broker = Broker::start().await;
+    for (options, third) in
+        [("--key-field id", "{}".to_owned()), ("-X max.request.size=500", "x".repeat(600))]
+    {
+        let error =
+            run(&broker, &format!("produce t {options}"), &format!("{{\"id\":1}}\n\n{third}\n"))
+                .unwrap_err();
+        assert!(error.contains("line 3 ") && error.contains("1 of the records"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn records_are_selected_by_times_and_by_terms() {
+    let broker = Broker::start().await;
+    run(&broker, "topic create t -c retention.ms=100y", "").unwrap();
+    let lines = (0..5).map(|day| {
+        format!("{{\"ts\":{},\"key\":{day},\"value\":{{\"n\":{day}}}}}\n", day * 86_400_000)
+    });
+    run(&broker, "produce t -J", &String::from_iter(lines)).unwrap();
+    let keys = |options| run(&broker, &format!("consume t -f %k {options}"), "").unwrap();
+    assert_eq!(keys("-o 1970-01-02 -o e@1970-01-04T00:00:00Z"), "12");
+    assert_eq!(keys("-o e@1h-ago --match $.n>1 -c 2"), "23");
+}

@@ -1,0 +1,110 @@
+//! Reads the standard input or a file in pieces, on a thread of its own, so that the producer can send
+//! while the reader waits.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
+
+use encoding_rs::Encoding;
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use tokio::sync::mpsc;
+
+use super::csv::Csv;
+use crate::failure::Outcome;
+use crate::input::unreadable;
+
+/// How many pieces may wait.
+const WAITING_MAX: usize = 256;
+const BUFFER_BYTES: usize = 64 * 1024;
+
+/// How the input is divided.
+#[derive(Clone)]
+pub(super) struct Layout {
+    /// It is not empty.
+    pub(super) delimiter: Vec<u8>,
+    pub(super) csv: Option<Csv>,
+    /// Text is converted to UTF-8, and loses its byte order mark. Other input stays as it is.
+    pub(super) is_text: bool,
+    /// That of a text without a byte order mark.
+    pub(super) encoding: Option<&'static Encoding>,
+}
+
+/// The input for one record, or what is wrong with it.
+pub(super) struct Piece {
+    /// The line in which it begins.
+    pub(super) line: u64,
+    pub(super) content: Result<Vec<u8>, String>,
+}
+
+/// Takes a piece, and returns whether more are wanted.
+pub(super) type Sink<'a> = &'a mut dyn FnMut(Piece) -> bool;
+
+impl Layout {
+    /// Opens a file, or the standard input without one.
+    pub(super) fn open(self, path: Option<&str>) -> Outcome<mpsc::Receiver<io::Result<Piece>>> {
+        let mut input: Box<dyn Read + Send> = match path {
+            Some(path) => Box::new(File::open(path).map_err(|error| unreadable(path, &error))?),
+            None => Box::new(io::stdin()),
+        };
+        if self.is_text {
+            let mut decoder = DecodeReaderBytesBuilder::new();
+            decoder
+                .encoding(self.encoding)
+                .bom_override(true)
+                .utf8_passthru(self.encoding.is_none())
+                .strip_bom(true);
+            input = Box::new(decoder.build(input));
+        }
+        let input = BufReader::with_capacity(BUFFER_BYTES, input);
+        let (sender, pieces) = mpsc::channel(WAITING_MAX);
+        std::thread::spawn(move || {
+            let sink = &mut |piece| sender.blocking_send(Ok(piece)).is_ok();
+            let read = match &self.csv {
+                Some(csv) => csv.read(input, sink),
+                None => split(input, &self.delimiter, sink),
+            };
+            if let Err(error) = read {
+                // The tool may have ended already.
+                let _ = sender.blocking_send(Err(error));
+            }
+        });
+        Ok(pieces)
+    }
+}
+
+pub(super) fn line_breaks(text: &[u8]) -> u64 {
+    text.iter().map(|byte| u64::from(*byte == b'\n')).sum()
+}
+
+fn split(mut input: impl BufRead, delimiter: &[u8], sink: Sink<'_>) -> io::Result<()> {
+    let last = delimiter.last().copied().unwrap_or(b'\n');
+    let mut line = 1;
+    loop {
+        let mut piece = Vec::new();
+        while !piece.ends_with(delimiter) && input.read_until(last, &mut piece)? > 0 {}
+        let (is_whole, lines) = (piece.ends_with(delimiter), line_breaks(&piece));
+        if is_whole {
+            piece.truncate(piece.len() - delimiter.len());
+        }
+        // As in kcat, an empty line is no record.
+        if !piece.is_empty() && !sink(Piece { line, content: Ok(piece) }) || !is_whole {
+            return Ok(());
+        }
+        line += lines;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delimiter_can_have_several_characters() {
+        let mut pieces = Vec::new();
+        let mut sink = |it: Piece| {
+            pieces.push((it.line, it.content.unwrap()));
+            true
+        };
+        split(&b"a\nb\r\n\r\nc"[..], b"\r\n", &mut sink).unwrap();
+        assert_eq!(pieces, [(1, b"a\nb".to_vec()), (4, b"c".to_vec())]);
+    }
+}

@@ -1,0 +1,151 @@
+//! `produce -J`, the reverse of `consume -J`, and `--key-field`. A value that is no string keeps its exact text.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use kalda_client::Record;
+use serde_json::value::RawValue;
+
+type Object<'a> = BTreeMap<String, &'a RawValue>;
+type Header = (String, Option<Bytes>);
+type Decode = fn(&RawValue) -> Result<Option<Bytes>, String>;
+
+/// The fields that say where a record was.
+const IGNORED: [&str; 4] = ["broker", "offset", "topic", "tstype"];
+const WHOLE_LINES: &str = "Without -J, each line is a value, and --key-field names its key";
+
+/// The record of a line, with the partition that the line names.
+pub(super) fn record(line: &[u8], template: &Record) -> Result<Record, String> {
+    let (mut fields, mut record) = (object(text(line)?)?, template.clone());
+    // `consume` adds the exact bytes of what is not text.
+    let mut take = |name: &str| {
+        let shown = fields.remove(name).map(|it| (it, plain as Decode));
+        fields.remove(&format!("{name}_base64")).map(|it| (it, base64 as Decode)).or(shown)
+    };
+    let lacks = || format!("it has neither `payload` nor `value`. {WHOLE_LINES}");
+    let (value, decode) = take("payload").or_else(|| take("value")).ok_or_else(lacks)?;
+    record.value = decode(value)?;
+    if let Some((key, decode)) = take("key") {
+        record.key = decode(key)?.or(record.key);
+    }
+    if let Some((all, decode)) = take("headers") {
+        record.headers.splice(
+            0..0,
+            headers(all, decode)
+                .ok_or("`headers` must be like {\"name\": \"value\"} or [\"name\", \"value\"]")?,
+        );
+    }
+    for (name, value) in fields {
+        let invalid = |_| format!("`{name}` is not a whole number");
+        match &*name {
+            "partition" => record.partition = serde_json::from_str(value.get()).map_err(invalid)?,
+            "ts" | "timestamp" => {
+                let ms: Option<i64> = serde_json::from_str(value.get()).map_err(invalid)?;
+                record.timestamp = ms.filter(|ms| *ms >= 0);
+            }
+            name if IGNORED.contains(&name) => {}
+            _ => return Err(format!("its field {name:?} would be lost. {WHOLE_LINES}")),
+        }
+    }
+    Ok(record)
+}
+
+/// The field of a value with this name, or at a path such as `customer.id`.
+pub(super) fn field(value: &[u8], path: &str) -> Result<Bytes, String> {
+    let (mut fields, mut rest) = (object(text(value)?)?, path.strip_prefix("$.").unwrap_or(path));
+    let lacks = || format!("it has no value in the field {path:?}");
+    loop {
+        if let Some(found) = fields.get(rest) {
+            return plain(found)?.filter(|it| !it.is_empty()).ok_or_else(lacks);
+        }
+        let (outer, inner) = rest.split_once('.').ok_or_else(lacks)?;
+        (fields, rest) =
+            (fields.remove(outer).and_then(|it| object(it.get()).ok()).ok_or_else(lacks)?, inner);
+    }
+}
+
+pub(super) fn text(bytes: &[u8]) -> Result<&str, String> {
+    // UTF-16 without a byte order mark is valid UTF-8 with zeros.
+    let text = str::from_utf8(bytes).ok().filter(|it| !it.contains('\0'));
+    text.ok_or_else(|| {
+        "it is not UTF-8. Name its encoding, such as --encoding windows-1252".to_owned()
+    })
+}
+
+fn object(text: &str) -> Result<Object<'_>, String> {
+    serde_json::from_str(text).map_err(|error| {
+        format!(
+            "it is not one JSON object (column {}). `jq -c` puts each object on one line",
+            error.column()
+        )
+    })
+}
+
+fn plain(value: &RawValue) -> Result<Option<Bytes>, String> {
+    if !value.get().starts_with(['"', 'n']) {
+        return Ok(Some(value.get().to_owned().into()));
+    }
+    let text: Option<String> =
+        serde_json::from_str(value.get()).map_err(|error| error.to_string())?;
+    Ok(text.map(Bytes::from))
+}
+
+fn base64(value: &RawValue) -> Result<Option<Bytes>, String> {
+    let decoded = plain(value)?.map(|it| BASE64_STANDARD.decode(it).map(Bytes::from));
+    decoded.transpose().map_err(|error| format!("it has invalid Base64: {error}"))
+}
+
+/// Reads an object, kcat's names and values in turn, or rpk's objects with `key` and `value`.
+fn headers(all: &RawValue, decode: Decode) -> Option<Vec<Header>> {
+    if let Ok(named) = object(all.get()) {
+        return named.into_iter().map(|(name, it)| Some((name, decode(it).ok()?))).collect();
+    }
+    let items: Option<Vec<&RawValue>> = serde_json::from_str(all.get()).ok()?;
+    let (mut items, mut headers) = (items.into_iter().flatten(), Vec::new());
+    while let Some(item) = items.next() {
+        let (name, value) = match object(item.get()) {
+            Ok(pair) => (*pair.get("key")?, *pair.get("value")?),
+            Err(_) => (item, items.next()?),
+        };
+        headers.push((serde_json::from_str(name.get()).ok()?, decode(value).ok()?));
+    }
+    Some(headers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(line: &str) -> Result<Record, String> {
+        record(line.as_bytes(), &Record::to("t"))
+    }
+
+    #[test]
+    fn values_keep_their_digits_and_headers_have_three_forms() {
+        let wanted =
+            Record::to("t").key("7").value("[1.50, 1e400]").header("h", Some(Bytes::from("1")));
+        for headers in [r#"{"h": 1}"#, r#"["h", "1"]"#, r#"[{"key": "h", "value": "1"}]"#] {
+            assert_eq!(
+                read(&format!(r#"{{"key": 7, "value": [1.50, 1e400], "headers": {headers}}}"#)),
+                Ok(wanted.clone())
+            );
+        }
+    }
+
+    #[test]
+    fn an_ordinary_object_loses_no_field_and_is_no_tombstone() {
+        assert!(read(r#"{"key": "a"}"#).unwrap_err().contains("neither"));
+        assert!(read(r#"{"value": 1, "unit": "m"}"#).unwrap_err().contains("would be lost"));
+    }
+
+    #[test]
+    fn a_field_is_found_by_its_name_or_its_path() {
+        let found = |path| field(br#"{"a.b": "x", "c": {"d": 5, "e": null}}"#, path).ok();
+        assert_eq!(
+            ["a.b", "$.c.d", "c.e", "f"].map(found),
+            [Some("x".into()), Some("5".into()), None, None]
+        );
+    }
+}
