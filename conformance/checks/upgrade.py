@@ -30,6 +30,7 @@ def upgrade(old, new, directory, python):
                 node.start()
                 node.await_ready()
                 await_whole(new, nodes)
+                expect_versions(new, bootstrap, nodes.index(node) + 1, len(nodes))
             finalize = [new, "features", "--bootstrap-server", bootstrap, "upgrade", "--release-version", "4.4"]
             done = subprocess.run(finalize, capture_output=True, text=True)
             if done.returncode != 0:
@@ -42,6 +43,16 @@ def upgrade(old, new, directory, python):
         if clients.returncode != 0:
             raise BrokerFailed(f"the clients failed:\n{errors}")
         return json.loads(seen)
+
+
+def expect_versions(new: str, bootstrap: str, upgraded: int, count: int) -> None:
+    def printed(*command: str) -> str:
+        return subprocess.run([new, *command, "--bootstrap-server", bootstrap], capture_output=True, text=True).stdout
+
+    build = subprocess.check_output([new, "--version"], text=True).removeprefix("kalda ").strip()
+    ids = ", ".join(str(id) for id in range(1, upgraded + 1))
+    assert f"{build} on {ids}\n" in printed("cluster", "health")
+    assert ("Complete the upgrade" in printed("doctor")) == (upgraded < count)
 
 
 def problem_of(seen):

@@ -66,7 +66,13 @@ fn call(text: &str) {
         Call::Store(query) => query.text(),
         Call::Losses(query) => query.text(),
         Call::Node(query) => query.to_string(),
-        Call::Registry(_) | Call::Controllers | Call::Jobs | Call::Life => return,
+        Call::Copies(query) => query.text(),
+        Call::Registry(_)
+        | Call::Controllers
+        | Call::Builds
+        | Call::Table(_)
+        | Call::Jobs
+        | Call::Life => return,
     };
     // The printed text may be longer, and the length of a call is limited.
     assert!(printed.len() > 64 << 10 || Call::parse(&printed) == Some(call));

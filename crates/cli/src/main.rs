@@ -17,6 +17,7 @@ mod watch;
 
 use std::process::ExitCode;
 
+use kalda_extensions::builds::{self, Build};
 use kalda_tools::call::Call;
 use kalda_tools::failure::Outcome;
 use kalda_tools::output::{self, complain};
@@ -24,6 +25,7 @@ use kalda_tools::output::{self, complain};
 use tool::Tool;
 
 fn main() -> ExitCode {
+    builds::set_commit(env!("KALDA_BUILD_COMMIT"));
     let mut args: Vec<String> =
         std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
     let program = if args.is_empty() { String::new() } else { args.remove(0) };
@@ -44,8 +46,8 @@ fn main() -> ExitCode {
             finish(output::print_line(text.trim_end()).map_err(Into::into), false)
         }
         "--version" | "-V" | "version" => {
-            let line = concat!("kalda ", env!("CARGO_PKG_VERSION"));
-            finish(output::print_line(line).map_err(Into::into), false)
+            let line = format!("kalda {}", Build::current());
+            finish(output::print_line(&line).map_err(Into::into), false)
         }
         _ => match Tool::by_name(&name) {
             Some(tool) => run(tool, format!("{program} {name}"), args),

@@ -140,7 +140,7 @@ fn run_node(
     let node = config.node_id;
     let dirs: Vec<_> = config.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
     let server = Server::start(config).map_err(|error| name_file(&error.to_string(), file))?;
-    let version = env!("CARGO_PKG_VERSION");
+    let version = kalda_extensions::builds::Build::current();
     let cluster = server.cluster_id();
     tracing::info!(
         "kalda {version}, node {node} of cluster {cluster}, data in {}",

@@ -425,5 +425,6 @@ async fn json_is_all_that_the_verbs_print() {
     assert_eq!(json("broker list")[0]["leaders"], 2);
     assert_eq!(json("broker describe 1")["directories"][0]["replicas"], 2);
     assert_eq!(json("user describe alice")["mechanisms"][0], "SCRAM-SHA-256");
+    shell.ok(&format!("consumer-groups --bootstrap-server {} --group g --topic t --reset-offsets --to-earliest --execute", json("broker list")[0]["address"].as_str().unwrap()));
     assert_eq!(json("group seek g -t t --to 1s-ago").as_array().unwrap().len(), 2);
 }

@@ -3,6 +3,7 @@
 //! A feature adds a row to each table here, and does not need to know the other features. See
 //! `docs/decisions/0050-one-home-for-own-features.md`.
 
+pub mod builds;
 pub mod calls;
 pub mod conflicts;
 pub mod jobs;

@@ -2,6 +2,7 @@
 //!
 //! It is a client of the cluster, with the rights of its user, and never reads the state of a node.
 
+pub mod builds;
 pub mod find;
 pub mod lag;
 pub mod remote;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kalda_client::admin::{LogDir, QuorumDescription, QuorumReplica, TopicDescription};
 use kalda_client::{Admin, Error, ErrorCode};
+use kalda_extensions::builds;
 use kalda_model::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -30,6 +31,11 @@ pub(super) async fn describe(call: &Call<'_>) -> Result<Value, Failure> {
     let (quorum, mut directories, topics) =
         tokio::join!(quorum(&admin), directories(&admin, &live), admin.describe_all_topics());
     let topics = topics?;
+    let versions = timeout(PATIENCE, kalda_inspect::builds::fetch(&admin, &endpoints.nodes))
+        .await
+        .unwrap_or_default();
+    let versions =
+        BTreeMap::from_iter(versions.iter().map(|(id, it)| (id, builds::name(it.as_ref()))));
     let brokers = endpoints.nodes.iter().map(|it| {
         // A user without the right to describe the cluster sees the rest.
         let directories = directories.remove(&it.node.id).map(|described| match described {
@@ -50,6 +56,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Result<Value, Failure> {
         "id": endpoints.cluster_id,
         "brokers": brokers.collect::<Vec<_>>(),
         "quorum": quorum,
+        "versions": versions,
         "partitions": partitions(&topics),
     }))
 }

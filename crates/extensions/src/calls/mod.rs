@@ -38,6 +38,8 @@ pub enum Call<'a> {
     Losses(losses::Query),
     /// Returns the ids of the nodes with the controller role.
     Controllers,
+    /// Returns the version of each node.
+    Builds,
     /// Returns the open and the failed jobs.
     Jobs,
     /// Returns the job of a topic's table.
@@ -104,6 +106,8 @@ impl<'a> Call<'a> {
             Some(Self::Table(topic))
         } else if text == crate::state::life::QUERY {
             Some(Self::Life)
+        } else if text == crate::builds::QUERY {
+            Some(Self::Builds)
         } else if text == CONTROLLERS_QUERY {
             Some(Self::Controllers)
         } else {
@@ -125,6 +129,7 @@ impl<'a> Call<'a> {
             Self::Losses(losses::Query::Accept(_)) => "AcceptLosses",
             Self::Life => "DescribeLife",
             Self::Controllers => "ListControllers",
+            Self::Builds => "ListBuilds",
             Self::Jobs => "ListJobs",
             Self::Table(_) => "DescribeTable",
             Self::Node(_) => "DescribeNode",
@@ -163,6 +168,7 @@ impl<'a> Call<'a> {
             Self::Erase(topic, Erase::List | Erase::Status { .. }) => Right::WatchErasure(topic),
             Self::Backup(Backup::Facts | Backup::Creations)
             | Self::Controllers
+            | Self::Builds
             | Self::Jobs
             | Self::Life
             | Self::Node(

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use kalda_controller::SUPPORTED_FEATURES;
 use kalda_env::{LogLimit, Rng};
+use kalda_extensions::builds::Build;
 use kalda_metadata::Image;
 use kalda_metadata::{
     KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_OBJECT_STORE,
@@ -517,13 +518,19 @@ fn registration(cluster: &Cluster, previous: Option<BrokerEpoch>) -> BrokerRegis
     });
     let store = cluster.node.config.settings.tier.as_ref().map(|_| &(KALDA_OBJECT_STORE, 0, 1));
     let tables = cluster.node.can_write_tables().then_some(&(KALDA_TABLES, 0, 1));
-    let features = SUPPORTED_FEATURES.iter().chain(&OWN_FEATURES).chain(store).chain(tables).map(
-        |(name, min, max)| Feature {
+    let build = Build::current().feature();
+    let build = [(&*build, 0, 1)];
+    let features = SUPPORTED_FEATURES
+        .iter()
+        .chain(&OWN_FEATURES)
+        .chain(store)
+        .chain(tables)
+        .chain(&build)
+        .map(|(name, min, max)| Feature {
             name: (*name).to_owned(),
             min_supported_version: *min,
             max_supported_version: *max,
-        },
-    );
+        });
     let directories = cluster.node.directories.iter();
     let opened = directories.filter(|directory| directory.id != DirectoryId::ZERO);
     // The first heartbeat reports that they are offline. Without them, the controller would take

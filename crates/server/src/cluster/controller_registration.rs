@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_controller::SUPPORTED_FEATURES;
+use kalda_extensions::builds::Build;
 use kalda_metadata::KALDA_TOPIC_RULES;
 use kalda_model::Uuid;
 use kalda_protocol::messages::controller_registration::{
@@ -33,14 +34,13 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         security_protocol: cluster.node.config.protocol_of(&name).map_or(0, SecurityProtocol::code),
         name,
     });
-    let features =
-        SUPPORTED_FEATURES.iter().chain(&[(KALDA_TOPIC_RULES, 0, 1)]).map(|(name, min, max)| {
-            Feature {
-                name: (*name).to_owned(),
-                min_supported_version: *min,
-                max_supported_version: *max,
-            }
-        });
+    let build = Build::current().feature();
+    let own = [(KALDA_TOPIC_RULES, 0, 1), (&build, 0, 1)];
+    let features = SUPPORTED_FEATURES.iter().chain(&own).map(|(name, min, max)| Feature {
+        name: (*name).to_owned(),
+        min_supported_version: *min,
+        max_supported_version: *max,
+    });
     let request = ControllerRegistrationRequest {
         controller_id: cluster.node.id.0,
         incarnation_id: Uuid::from_bytes(kalda_env::random_uuid_bytes(&*cluster.node.rng)),

@@ -1,5 +1,6 @@
 //! Passes each of Kalda's own calls to its handler. `authorization/calls.rs` has checked its right.
 
+use kalda_extensions::builds::{Build, Builds};
 use kalda_extensions::calls::Call;
 use kalda_extensions::calls::losses::{Query, Reply};
 use kalda_extensions::calls::node::{NodeQuery, SlowDisk};
@@ -29,6 +30,7 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Jobs => Ok(serde_json::json!(jobs::shown(cx)).to_string()),
         Call::Table(topic) => Ok(serde_json::json!(jobs::of_table(cx, topic)).to_string()),
         Call::Life => Ok(serde_json::json!(broker.cluster.history.life(&broker.node)).to_string()),
+        Call::Builds => Ok(serde_json::json!(builds(&broker.node)).to_string()),
         Call::Controllers => Ok(controllers(&broker.node)),
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),
         Call::Node(NodeQuery::Activity) => Ok(clients::json(&broker.clients.metrics.activities)),
@@ -67,6 +69,15 @@ fn controllers(node: &Node) -> String {
     let ids: Vec<_> =
         others.chain(node.config.roles.controller.then_some(&node.id)).map(|id| id.0).collect();
     format!("{ids:?}")
+}
+
+/// For a node with both registrations, that of the broker counts: the other one may be left from an earlier role.
+fn builds(node: &Node) -> Builds {
+    let image = node.image();
+    let controllers = image.controllers.values().map(|it| (it.id, &it.features));
+    let all = controllers.chain(image.brokers.values().map(|it| (it.id, &it.features)));
+    all.map(|(id, features)| (id.0, features.iter().find_map(|it| Build::of_feature(&it.name))))
+        .collect()
 }
 
 fn short_disks(node: &Node) -> String {

@@ -296,6 +296,7 @@ mod tests {
             }],
             moving: BTreeMap::new(),
             min_insync: BTreeMap::from([("foo".to_owned(), min_insync)]),
+            builds: kalda_extensions::builds::Builds::new(),
             alerts: Vec::new(),
         }
     }

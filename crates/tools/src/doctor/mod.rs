@@ -149,7 +149,7 @@ async fn examine(
     let mut checked = vec![
         ("Addresses and certificates", nodes::addresses(&brokers, &state, target, now_ms)),
         ("Controllers and clocks", nodes::controllers(&state, clocks, target, now_ms)),
-        ("Versions", nodes::versions(&admin, &brokers, target).await),
+        ("Versions", nodes::versions(&admin, &state, &brokers, target).await),
         ("Replication", data::replication(&state, target)),
         ("Disks", data::disks(&admin, &state, target).await),
         ("Transactions", work::transactions(&admin, &state, target).await),

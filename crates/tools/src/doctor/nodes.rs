@@ -207,9 +207,12 @@ fn missing_voters(
     outsiders.iter().map(finding).collect()
 }
 
-/// Whether all brokers have the same version, and the cluster uses its features.
+const COMPLETE_UPGRADE: &str = "Complete the upgrade: install the same version on all nodes";
+
+/// Whether all nodes have the same version, and the cluster uses its features.
 pub(super) async fn versions(
     admin: &Admin,
+    state: &ClusterState,
     brokers: &Result<Vec<BrokerVersions>>,
     target: &Target,
 ) -> Vec<Finding> {
@@ -224,7 +227,14 @@ pub(super) async fn versions(
         let groups: Vec<String> = by_api.into_values().map(|ids| ids.join(", ")).collect();
         return vec![Finding::new(
             format!("The brokers have different versions: {}.", groups.join(" | ")),
-            "Complete the upgrade: install the same version on all nodes",
+            COMPLETE_UPGRADE,
+        )];
+    }
+    let builds = kalda_extensions::builds::summary(&state.builds);
+    if builds.len() > 1 {
+        return vec![Finding::new(
+            format!("An upgrade is unfinished. The nodes run {}.", builds.join("; ")),
+            COMPLETE_UPGRADE,
         )];
     }
     match admin.describe_features(None).await {

@@ -33,6 +33,7 @@ interface Named {
 interface Overview {
   id: string;
   brokers: Broker[];
+  versions: Record<number, string | undefined>;
   quorum: { error: string; isMissing: boolean } | { error?: undefined; leader: number; epoch: number; highWatermark: number; voters: Replica[]; observers: Replica[] };
   partitions: { topics: number; total: number; leaderless: Named; underReplicated: Named };
 }
@@ -144,6 +145,7 @@ function Brokers({ data }: { data: Overview }) {
               </>
             ),
           },
+          { name: "Version", wide: true, cell: (broker) => data.versions[broker.id] ?? "–" },
           { name: "Rack", wide: true, cell: (broker) => broker.rack ?? "–" },
           { name: "Leads", right: true, cell: (broker) => count(broker.leads) },
           { name: "Data", right: true, wide: true, cell: (broker) => bytes(disks(broker).length ? disks(broker).reduce((sum, it) => sum + it.size, 0) : null) },
@@ -189,6 +191,7 @@ function Quorum({ data }: { data: Overview }) {
         columns={[
           { name: "Node", cell: (replica) => <strong>{replica.id}</strong> },
           { name: "Role", cell: (replica) => (replica.isActive ? <Badge tone="info">active controller</Badge> : replica.role) },
+          { name: "Version", wide: true, cell: (replica) => data.versions[replica.id] ?? "–" },
           { name: "Records behind", right: true, cell: (replica) => count(replica.lag) },
           { name: "Last caught up", right: true, cell: (replica) => (replica.isActive ? "–" : `${duration(replica.behindMs)} ago`) },
         ]}

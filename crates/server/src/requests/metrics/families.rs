@@ -210,6 +210,8 @@ families! { ALL;
         "Limit of open file descriptors.";
     START_TIME: Gauge "process_start_time_seconds" [] "seconds",
         "When the process started, in seconds since 1970.";
+    BUILD: Gauge "kalda_build_info" ["version", "commit"] "boolean",
+        "Always 1. The labels name the build that this node runs.";
     CERTIFICATE_EXPIRY: Gauge "kalda_certificate_expiry_timestamp_seconds" ["listener"] "seconds",
         "When the certificate of the listener expires, in seconds since 1970.";
     BACKUP_TIME: Gauge "kalda_backup_timestamp_seconds" [] "seconds",

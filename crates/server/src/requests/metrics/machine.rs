@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 
 use kalda_env::clock::cpu_seconds;
+use kalda_extensions::builds::Build;
 use kalda_extensions::jobs::State;
 use kalda_metrics::{Labels, Page};
 use kalda_partitions::Room;
 use rustix::process::{Resource, getrlimit};
 
 use super::families::{
-    BACKUP_FAILED, BACKUP_TIME, CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE, DISK_OFFLINE,
+    BACKUP_FAILED, BACKUP_TIME, BUILD, CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE, DISK_OFFLINE,
     DISK_SHORT, DISK_SLOW, DISK_SYNC, DISK_TOTAL, EARLY_DELETED, FAILED_JOBS, FLUSH_SECONDS,
     JOURNAL_BYTES, MEMORY, MIRROR_LAG, MIRROR_PROBLEMS, MIRROR_TIME, OPEN_FILES, OPEN_FILES_MAX,
     START_TIME, TABLE_BAD_ROWS, TABLE_LAG, TABLE_REASON, THREAD_SECONDS,
@@ -34,6 +35,9 @@ pub(super) fn write(broker: &Broker, page: &mut Page) {
     // The monotonic clock starts with the process.
     let started_ms = broker.node.clock.wall_ms().0 - broker.node.clock.monotonic_ms().0;
     page.single(&START_TIME, started_ms as f64 / 1e3);
+    let build = Build::current();
+    page.family(&BUILD);
+    page.value(&Labels::new([("version", &*build.version), ("commit", &build.commit)]), true);
     page.family(&THREAD_SECONDS);
     for (name, threads) in threads() {
         page.value(&Labels::new([("thread", &*name)]), threads.seconds);
