@@ -11,7 +11,8 @@ SECONDS_MAX = 30
 HEAD = """# Commands
 
 This page lists every command with its options, as `kalda COMMAND --help` prints them. [Tools](tools.md) helps you choose
-a command, and describes the options that they share. The tables leave out `--help` and `--version`.
+a command, and describes the options that they share. The tables leave out `--help` and `--version`, and for Kalda's
+own commands the options that [choose the cluster](tools.md#choose-the-cluster): `-b`, `-F`, `-X` and `--profile`.
 
 <!-- Written by `conformance/run -k test_reference --rewrite`. To change a text, change the help of the command. -->
 """
@@ -19,13 +20,14 @@ SHARED = ("--help", "--version")
 # It takes its first argument for the name of a class, even `--help`.
 WITHOUT_HELP = ("run-class",)
 OPTIONS_HEAD = re.compile(r"^(Option +)Description\n-+ +-+\n", re.MULTILINE)
+CLAP_OPTIONS = re.compile(r"^(?:Options|Cluster):\n((?: .*\n)+)\n?", re.MULTILINE)
 
 
 def help_of(binary: pathlib.Path, command: str) -> str:
     # Some texts contain the name of the program.
     done = subprocess.run(
         ["kalda", *command.split(), "--help"], executable=binary, text=True, timeout=SECONDS_MAX, check=False,
-        stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+        stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env={},
     )
     return done.stdout
 
@@ -42,6 +44,11 @@ def options(table: str, column: int) -> list[tuple[str, str]]:
     return [(name, description) for name, description in found if name and name not in SHARED]
 
 
+def clap_options(table: str) -> list[tuple[str, str]]:
+    found = re.findall(r"^ {2,6}(-.*?)(?:  |$)(.*(?:\n {7}.*)*)", table, re.MULTILINE)
+    return [(name, " ".join(description.split())) for name, description in found if not name.endswith(SHARED)]
+
+
 def cell(text: str) -> str:
     """Keeps Markdown from reading plain text as markup. Parts in backticks stay code."""
     parts = text.split("`")
@@ -50,6 +57,9 @@ def cell(text: str) -> str:
 
 
 def section(level: str, command: str, text: str) -> Iterator[str]:
+    own = CLAP_OPTIONS.search(text) if "\nUsage: kalda" in text else None
+    if own:
+        text = re.sub(r"(?m)^Arguments:\n(?: .*\n)+\n", "", CLAP_OPTIONS.sub("", text))
     head = OPTIONS_HEAD.search(text)
     yield f"{level} kalda {command}\n"
     introduction = (text[: head.start()] if head else text).strip()
@@ -57,7 +67,7 @@ def section(level: str, command: str, text: str) -> Iterator[str]:
         yield f"```text\n{introduction}\n```\n"
     elif introduction:
         yield f"{cell(introduction)}\n"
-    rows = options(text[head.end() :], len(head[1])) if head else []
+    rows = options(text[head.end() :], len(head[1])) if head else clap_options(own[1] if own else "")
     if rows:
         lines = (f"| {cell(f'`{name}`')} | {cell(description)} |\n" for name, description in rows)
         yield "| Option | Description |\n|---|---|\n" + "".join(lines)
@@ -70,10 +80,9 @@ def page(binary: pathlib.Path) -> str:
     for tool, summary in tools:
         text = f"{summary}." if tool in WITHOUT_HELP else help_of(binary, tool)
         parts.extend(section("##", tool, text))
-        verbs = re.search(r"{(.+)}", text) if f"kalda {tool} VERB --help" in text else None
-        for command in (f"{tool} {verb}" for verb in (verbs[1].split(",") if verbs else [])):
-            if (own := help_of(binary, command)) != text:
-                parts.extend(section("###", command, own))
+        verbs = re.search(r"^Commands:\n((?: .*\n)+)", text, re.MULTILINE)
+        for verb in re.findall(r"^  (?!help)(\S+)", verbs[1] if verbs else "", re.MULTILINE):
+            parts.extend(section("###", f"{tool} {verb}", help_of(binary, f"{tool} {verb}")))
     return "\n".join(parts)
 
 

@@ -3,10 +3,11 @@
 
 use std::process::Command;
 
+use clap::ArgAction;
 use kalda_tools::call::Call;
 use kalda_tools::connect::{block_on, client, gather};
 use kalda_tools::failure::Outcome;
-use kalda_tools::options::{Arg, BROKERS, CommandLine, Commands, Grammar, PROFILE, SETTINGS, Show};
+use kalda_tools::options::{Arg, Commands, Grammar, Parsed, Show};
 use kalda_tools::output::print_line;
 
 use crate::tool::Tool;
@@ -21,9 +22,7 @@ const TOOL: Commands = Commands {
 };
 
 /// The options that select the cluster on the line.
-const CONNECTION: Grammar = Grammar { about: "", options: &[BROKERS, SETTINGS, PROFILE] };
-/// The tools whose verbs have their own help.
-const NOUNS: [&str; 6] = ["topic", "group", "schema", "user", "acl", "profile"];
+const CONNECTION: [&str; 4] = ["bootstrap-server", "command-config", "command-property", "profile"];
 
 const TIMEOUT_MS: &str = "2000";
 
@@ -68,69 +67,71 @@ fn candidates(line: &str) -> Outcome<Vec<String>> {
 
 /// The words that can follow a tool and its arguments.
 fn after(tool: &str, arguments: &[&str], current: &str) -> Outcome<Vec<String>> {
-    let program = std::env::current_exe()?;
-    let verb = arguments.first().filter(|it| NOUNS.contains(&tool) && !it.starts_with('-'));
-    let help = Command::new(program).arg(tool).args(verb).arg("--help").output()?.stdout;
+    let root = kalda_tools::commands::syntax(tool).map_or_else(|| syntax_in_help(tool), Ok)?;
+    let verb = arguments.iter().find_map(|word| root.find_subcommand(word));
+    let command = verb.unwrap_or(&root);
+    let mut connection = Parsed::default();
+    for pair in arguments.windows(2) {
+        if let Some(name) = CONNECTION.into_iter().find(|it| option(command, pair[0]) == Some(it)) {
+            connection.push(name, Some(pair[1].to_owned()));
+        }
+    }
+    if let Some(name) = arguments.last().and_then(|word| option(command, word)) {
+        return values(name, connection);
+    }
+    let operand = command
+        .get_positionals()
+        .next()
+        .filter(|_| !current.starts_with('-') && command.get_name() != "create");
+    let names =
+        operand.and_then(|it| values(&it.get_id().as_str().to_lowercase(), connection).ok());
+    let verbs = command.get_subcommands().map(|it| it.get_name().to_owned());
+    let shown = command.get_arguments().filter(|it| !it.is_hide_set());
+    let options = shown.filter_map(|it| Some(format!("--{}", it.get_long()?)));
+    Ok(names.filter(|it| !it.is_empty()).unwrap_or_else(|| verbs.chain(options).collect()))
+}
+
+/// Kafka's tools have another parser, so their commands and options come from their help.
+fn syntax_in_help(tool: &str) -> Outcome<clap::Command> {
+    let help = Command::new(std::env::current_exe()?).args([tool, "--help"]).output()?.stdout;
     let help = String::from_utf8_lossy(&help);
-    let arguments: Vec<&str> = arguments.iter().map(|word| long(word, &help)).collect();
-    if let Some(option) = arguments.last().filter(|word| word.starts_with("--")) {
-        let has_value =
-            |line: &str| line.strip_prefix(option).is_some_and(|it| it.starts_with(" <"));
-        if help.lines().any(has_value) {
-            return values(option, &arguments);
-        }
-    }
-    let is_option = |line: &&str| line.starts_with("--") && !line.starts_with("---");
-    let options = help.lines().filter(is_option);
-    let options = options.filter_map(|line| line.split_whitespace().next());
+    let options = help.lines().filter(|line| !line.starts_with("---")).filter_map(|line| {
+        let (name, rest) =
+            line.strip_prefix("--").map(|it| it.split_once(' ').unwrap_or((it, "")))?;
+        let action = if rest.starts_with('<') { ArgAction::Set } else { ArgAction::SetTrue };
+        Some(clap::Arg::new(name.to_owned()).long(name.to_owned()).action(action))
+    });
+    let command = |name: &str| clap::Command::new(name.to_owned()).args(options.clone());
     let usage = help.lines().next().filter(|line| line.starts_with("usage: "));
-    let commands = usage.and_then(|line| Some(line.split_once('{')?.1.split_once('}')?.0));
-    let commands = commands.into_iter().flat_map(|names| names.split(','));
-    let commands = commands.filter(|name| !arguments.contains(name));
-    let names = match (tool, &arguments[..]) {
-        _ if current.starts_with('-') => Vec::new(),
-        ("topic", ["create" | "list" | "import", ..]) | ("group", ["list", ..]) => Vec::new(),
-        ("topic", [_, ..]) | ("produce" | "consume", _) => {
-            values("--topic", &arguments).unwrap_or_default()
-        }
-        ("profile", ["use" | "delete"]) => kalda_tools::profile::names(),
-        ("group", [_, ..]) => values("--group", &arguments).unwrap_or_default(),
-        _ => Vec::new(),
-    };
-    Ok(if names.is_empty() { commands.chain(options).map(str::to_owned).collect() } else { names })
+    let verbs = usage.and_then(|line| Some(line.split_once('{')?.1.split_once('}')?.0));
+    Ok(command(tool).subcommands(verbs.into_iter().flat_map(|it| it.split(',')).map(command)))
 }
 
-/// The long name of an option of one letter, which begins the description in the help.
-fn long<'a>(word: &'a str, help: &'a str) -> &'a str {
-    let is_letter = word.len() == 2 && word.starts_with('-') && word != "--";
-    let letter = format!("  {word}: ");
-    let line = help.lines().find(|line| is_letter && line.contains(&letter));
-    line.and_then(|line| line.split_whitespace().next()).unwrap_or(word)
+/// The option that a word names, if a value follows it.
+fn option<'a>(command: &'a clap::Command, word: &str) -> Option<&'a str> {
+    let is_named = |it: &&clap::Arg| {
+        word == format!("--{}", it.get_long().unwrap_or(it.get_id().as_str()))
+            || it.get_short().is_some_and(|letter| word == format!("-{letter}"))
+    };
+    let found = command.get_arguments().find(is_named)?;
+    found.get_action().takes_values().then(|| found.get_id().as_str())
 }
 
-/// The values of an option, from the cluster that the line names.
-fn values(option: &str, arguments: &[&str]) -> Outcome<Vec<String>> {
-    if option == "--format" {
-        return Ok(["table", "json", "yaml"].map(str::to_owned).to_vec());
+/// The values of an argument, from the cluster that the line names.
+fn values(option: &str, mut parsed: Parsed) -> Outcome<Vec<String>> {
+    match option {
+        "format" => return Ok(["table", "json", "yaml"].map(str::to_owned).to_vec()),
+        "profile" => return Ok(kalda_tools::profile::names()),
+        "topic" | "group" => kalda_tools::profile::apply(&mut parsed)?,
+        _ => return Ok(Vec::new()),
     }
-    if !["--topic", "--group"].contains(&option) {
-        return Ok(Vec::new());
-    }
-    let of_connection = |pair: &&[&str]| {
-        CONNECTION.options.iter().any(|(name, ..)| pair[0].strip_prefix("--") == Some(name))
-    };
-    let given = arguments.windows(2).filter(of_connection).flatten();
-    let args = given.map(|&word| word.to_owned()).collect();
-    let CommandLine::Run(parsed) = CONNECTION.parse(&Call { name: String::new(), args })? else {
-        return Ok(Vec::new());
-    };
     let mut properties = gather(&parsed, &["command-config"], &[])?;
     properties.set("default.api.timeout.ms", TIMEOUT_MS);
     properties.set("request.timeout.ms", TIMEOUT_MS);
     let admin = client(&parsed, properties, "completions")?.admin();
     block_on(async {
         Ok(match option {
-            "--topic" => admin.list_topics().await?.into_iter().map(|it| it.name).collect(),
+            "topic" => admin.list_topics().await?.into_iter().map(|it| it.name).collect(),
             _ => admin.list_groups().await?.into_iter().map(|it| it.group_id).collect(),
         })
     })

@@ -5,7 +5,7 @@ use std::path::Path;
 use kalda_model::Uuid;
 use kalda_storage::MetaProperties;
 use kalda_tools::failure::{Failure, Outcome};
-use kalda_tools::metadata_quorum::Controller;
+use kalda_tools::kafka::metadata_quorum::Controller;
 
 use crate::node_file::{self, controller_endpoints};
 

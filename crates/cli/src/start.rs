@@ -8,10 +8,10 @@ mod ready;
 use std::process::ExitCode;
 
 use kalda_server::{BrokerConfig, Server, Warning};
+use kalda_tools::commands::secure;
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::options::name_of;
 use kalda_tools::output::{complain, print_line};
-use kalda_tools::secure;
 
 use crate::logging;
 

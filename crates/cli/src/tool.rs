@@ -1,14 +1,14 @@
 //! The table of tools, for dispatch, links and the overview.
 
 use kalda_tools::call::Call;
+use kalda_tools::commands;
 use kalda_tools::failure::{Failure, Outcome};
-use kalda_tools::{
-    acls, backup, balance, broker, broker_api_versions, client_metrics, cluster, cluster_file,
-    configs, console_consumer, console_producer, console_share_consumer, consume, consumer_groups,
-    delegation_tokens, delete_records, diskless, doctor, dump_log, features, get_offsets, groups,
-    jobs, leader_election, log_dirs, metadata_quorum, mirror, nouns, perf, produce,
-    reassign_partitions, replica_verification, restore, secure, share_groups, stop, store,
-    streams_groups, top, topics, transactions, users, verifiable,
+use kalda_tools::kafka::{
+    acls, broker_api_versions, client_metrics, cluster, configs, console_consumer,
+    console_producer, console_share_consumer, consumer_groups, delegation_tokens, delete_records,
+    dump_log, features, get_offsets, groups, leader_election, log_dirs, metadata_quorum, perf,
+    reassign_partitions, replica_verification, share_groups, stop, streams_groups, topics,
+    transactions, verifiable,
 };
 
 use crate::{completions, container, controller_file, links, man, node_file, storage};
@@ -17,17 +17,11 @@ use crate::{completions, container, controller_file, links, man, node_file, stor
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[allow(missing_docs, reason = "the table below describes each tool")]
 pub(crate) enum Tool {
+    /// One of the [`commands`].
+    Own(&'static str),
     Start,
     Stop,
     Topics,
-    Topic,
-    Group,
-    Schema,
-    User,
-    Acl,
-    Profile,
-    Produce,
-    Consume,
     ConsoleProducer,
     ConsoleConsumer,
     ConsumerGroups,
@@ -46,27 +40,13 @@ pub(crate) enum Tool {
     DeleteRecords,
     LogDirs,
     Cluster,
-    Doctor,
-    Top,
-    Apply,
-    ExportConfig,
-    Users,
     MetadataQuorum,
     Features,
     LeaderElection,
     ReassignPartitions,
     ReplicaVerification,
-    Broker,
-    Balance,
-    Backup,
-    Restore,
-    Mirror,
-    Jobs,
-    Store,
-    Diskless,
     BrokerApiVersions,
     Storage,
-    Secure,
     ProducerPerfTest,
     ConsumerPerfTest,
     ShareConsumerPerfTest,
@@ -87,14 +67,14 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     (Tool::Start, "start", &["kafka-server-start"], "Start a node"),
     (Tool::Stop, "stop", &["kafka-server-stop"], "Stop the nodes on this machine"),
     (Tool::Topics, "topics", &["kafka-topics"], "Create, list, describe, alter, delete topics"),
-    (Tool::Topic, "topic", &[], "Create, list, describe, alter, delete and copy topics"),
-    (Tool::Group, "group", &[], "List, describe, seek and delete groups of all kinds"),
-    (Tool::Schema, "schema", &[], "Register, list, print and delete schemas"),
-    (Tool::User, "user", &[], "Create, list and delete users"),
-    (Tool::Acl, "acl", &[], "Allow and deny operations"),
-    (Tool::Profile, "profile", &[], "Save the address and the login of a cluster"),
-    (Tool::Produce, "produce", &[], "Send records, with the options of kcat"),
-    (Tool::Consume, "consume", &[], "Print records, with the options and formats of kcat"),
+    (Tool::Own("topic"), "topic", &[], "Create, list, describe, alter, delete and copy topics"),
+    (Tool::Own("group"), "group", &[], "List, describe, seek and delete groups of all kinds"),
+    (Tool::Own("schema"), "schema", &[], "Register, list, print and delete schemas"),
+    (Tool::Own("user"), "user", &[], "Create, list and delete users"),
+    (Tool::Own("acl"), "acl", &[], "Allow and deny operations"),
+    (Tool::Own("profile"), "profile", &[], "Save the address and the login of a cluster"),
+    (Tool::Own("produce"), "produce", &[], "Send records, with the options of kcat"),
+    (Tool::Own("consume"), "consume", &[], "Print records, with the options and formats of kcat"),
     (
         Tool::ConsoleProducer,
         "console-producer",
@@ -167,11 +147,11 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     (Tool::DeleteRecords, "delete-records", &["kafka-delete-records"], "Delete old records"),
     (Tool::LogDirs, "log-dirs", &["kafka-log-dirs"], "Show the replicas in the log directories"),
     (Tool::Cluster, "cluster", &["kafka-cluster"], "Show the cluster's id, nodes and health"),
-    (Tool::Doctor, "doctor", &[], "Find common problems, with the commands that fix them"),
-    (Tool::Top, "top", &[], "Show the busiest topics, groups and consumers"),
-    (Tool::Apply, "apply", &[], "Make topics, settings, users and ACLs what a file says"),
-    (Tool::ExportConfig, "export-config", &[], "Write the file of a cluster for apply"),
-    (Tool::Users, "users", &[], "List, add and remove users with their rights"),
+    (Tool::Own("doctor"), "doctor", &[], "Find common problems, with the commands that fix them"),
+    (Tool::Own("top"), "top", &[], "Show the busiest topics, groups and consumers"),
+    (Tool::Own("apply"), "apply", &[], "Make topics, settings, users and ACLs what a file says"),
+    (Tool::Own("export-config"), "export-config", &[], "Write the file of a cluster for apply"),
+    (Tool::Own("users"), "users", &[], "List, add and remove users with their rights"),
     (
         Tool::MetadataQuorum,
         "metadata-quorum",
@@ -202,15 +182,30 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
         &["kafka-replica-verification"],
         "Compare the replicas of topics",
     ),
-    (Tool::Broker, "broker", &[], "Move leaders or all replicas off a broker"),
-    (Tool::Balance, "balance", &[], "Show how the cluster shares out disk, traffic and leaders"),
-    (Tool::Backup, "backup", &[], "Save a cluster in an object store, now or on a schedule"),
-    (Tool::Restore, "restore", &[], "Bring a backup back, with the same offsets"),
-    (Tool::Mirror, "mirror", &[], "Follow another cluster with the same offsets, and take over"),
-    (Tool::Jobs, "jobs", &[], "List backups, erasures and other long work, and what has failed"),
-    (Tool::Store, "store", &[], "Check the object store, or recover topics from it"),
+    (Tool::Own("broker"), "broker", &[], "List brokers, and move leaders or replicas off one"),
     (
-        Tool::Diskless,
+        Tool::Own("balance"),
+        "balance",
+        &[],
+        "Show how the cluster shares out disk, traffic and leaders",
+    ),
+    (Tool::Own("backup"), "backup", &[], "Save a cluster in an object store, now or on a schedule"),
+    (Tool::Own("restore"), "restore", &[], "Bring a backup back, with the same offsets"),
+    (
+        Tool::Own("mirror"),
+        "mirror",
+        &[],
+        "Follow another cluster with the same offsets, and take over",
+    ),
+    (
+        Tool::Own("jobs"),
+        "jobs",
+        &[],
+        "List backups, erasures and other long work, and what has failed",
+    ),
+    (Tool::Own("store"), "store", &[], "Check the object store, or recover topics from it"),
+    (
+        Tool::Own("diskless"),
         "diskless",
         &[],
         "List topics that are only in the object store, or convert them",
@@ -223,7 +218,7 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     ),
     (Tool::DumpLog, "dump-log", &["kafka-dump-log"], "Print the content of log segments"),
     (Tool::Storage, "storage", &["kafka-storage"], "Format log directories, create ids"),
-    (Tool::Secure, "secure", &[], "Create certificates, settings and an administrator"),
+    (Tool::Own("secure"), "secure", &[], "Create certificates, settings and an administrator"),
     (
         Tool::ProducerPerfTest,
         "producer-perf-test",
@@ -358,15 +353,8 @@ impl Tool {
 
     fn call(self, call: &Call) -> Outcome {
         match self {
+            Self::Own(name) => commands::run(name, &call.args, node_file::log_dirs),
             Self::Topics => topics::run(call),
-            Self::Topic => nouns::topic::run(call),
-            Self::Group => nouns::group::run(call),
-            Self::Schema => nouns::schema::run(call),
-            Self::User => nouns::user::run(call),
-            Self::Acl => nouns::acl::run(call),
-            Self::Profile => nouns::profile::run(call),
-            Self::Produce => produce::run(call),
-            Self::Consume => consume::run(call),
             Self::ConsoleProducer => console_producer::run(call),
             Self::ConsoleConsumer => console_consumer::run(call),
             Self::ConsumerGroups => consumer_groups::run(call),
@@ -385,23 +373,10 @@ impl Tool {
             Self::DeleteRecords => delete_records::run(call),
             Self::LogDirs => log_dirs::run(call),
             Self::Cluster => cluster::run(call),
-            Self::Doctor => doctor::run(call, node_file::log_dirs),
-            Self::Top => top::run(call),
-            Self::Apply => cluster_file::apply::run(call),
-            Self::ExportConfig => cluster_file::export::run(call),
-            Self::Users => users::run(call),
             Self::MetadataQuorum => metadata_quorum::run(call, controller_file::read),
             Self::LeaderElection => leader_election::run(call),
             Self::ReassignPartitions => reassign_partitions::run(call),
             Self::ReplicaVerification => replica_verification::run(call),
-            Self::Broker => broker::run(call),
-            Self::Balance => balance::run(call),
-            Self::Backup => backup::run(call),
-            Self::Restore => restore::run(call),
-            Self::Mirror => mirror::run(call),
-            Self::Jobs => jobs::run(call),
-            Self::Store => store::run(call),
-            Self::Diskless => diskless::run(call),
             Self::BrokerApiVersions => broker_api_versions::run(call),
             Self::ProducerPerfTest => perf::producer::run(call),
             Self::ConsumerPerfTest => perf::consumer::run(call),
@@ -413,7 +388,6 @@ impl Tool {
             Self::Stop => stop::run(call),
             Self::Features => features::run(call),
             Self::Storage => storage::run(call),
-            Self::Secure => secure::run(call),
             Self::Container => container::run(call),
             Self::Links => links::run(call),
             Self::Completions => completions::run(call),
@@ -440,17 +414,11 @@ fn run_class(call: &Call) -> Outcome {
 }
 
 /// The tools that fit on the first screen.
-const EVERYDAY: [(&str, &[Tool]); 3] = {
-    use Tool::{
-        Acl, Apply, Backup, Broker, Cluster, Consume, Doctor, Group, Jobs, Mirror, Produce,
-        Profile, Restore, Schema, Start, Stop, Top, Topic, User,
-    };
-    [
-        ("Records", &[Topic, Produce, Consume, Group, Schema]),
-        ("Cluster", &[Start, Stop, Profile, User, Acl, Apply, Broker, Cluster]),
-        ("Operations", &[Doctor, Top, Backup, Restore, Mirror, Jobs]),
-    ]
-};
+const EVERYDAY: [(&str, &[&str]); 3] = [
+    ("Records", &["topic", "produce", "consume", "group", "schema"]),
+    ("Cluster", &["start", "stop", "profile", "user", "acl", "apply", "broker", "cluster"]),
+    ("Operations", &["doctor", "top", "backup", "restore", "mirror", "jobs"]),
+];
 
 /// The output of `kalda` without arguments.
 pub(crate) fn first_screen() -> String {
@@ -458,7 +426,7 @@ pub(crate) fn first_screen() -> String {
         String::from("Usage: kalda COMMAND [OPTIONS], such as: kalda topic create orders -p 3\n");
     for (heading, tools) in EVERYDAY {
         text.push_str(&format!("{heading}:\n"));
-        for (name, what) in tools.iter().map(|tool| tool.description()) {
+        for (name, what) in tools.iter().filter_map(|it| Tool::by_name(it)).map(Tool::description) {
             text.push_str(&format!("  {name:<8}  {what}\n"));
         }
     }

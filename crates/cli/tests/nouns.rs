@@ -100,8 +100,8 @@ async fn topics_are_created_changed_emptied_and_deleted() {
     shell.refuses("topic delete _schemas", "state of the cluster");
     shell.refuses("topic create d d", "twice");
     shell.refuses("acl allow bob read -t axb --dry-run", "no authorizer");
-    shell.refuses("topic craete a", "did you mean create?");
-    shell.refuses("topic describe", "A name is missing");
+    shell.refuses("topic craete a", "'create'");
+    shell.refuses("topic describe", "<TOPIC>");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -425,6 +425,5 @@ async fn json_is_all_that_the_verbs_print() {
     assert_eq!(json("broker list")[0]["leaders"], 2);
     assert_eq!(json("broker describe 1")["directories"][0]["replicas"], 2);
     assert_eq!(json("user describe alice")["mechanisms"][0], "SCRAM-SHA-256");
-    shell.ok(&format!("consumer-groups --bootstrap-server {} --group g --topic t --reset-offsets --to-earliest --execute", json("broker list")[0]["address"].as_str().unwrap()));
-    assert_eq!(json("group seek g -t t --to 1s-ago").as_array().unwrap().len(), 2);
+    assert_eq!(json("group seek g -t t --to 1s-ago --new").as_array().unwrap().len(), 2);
 }

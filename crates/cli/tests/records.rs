@@ -117,10 +117,10 @@ async fn records_go_to_no_other_place_than_the_named_one() {
     let exported = run(&broker, "topic export --topic source", "").unwrap();
     for (line, reason) in [
         ("topic import --topic other", "use --to-topic other"),
-        ("topic import --to-server localhost:1", "import does not take --to-server"),
-        ("topic import source.jsonl", "import does not take source.jsonl"),
-        ("topic export --topic source --to-topic other", "export does not take --to-topic"),
-        ("topic copy --topic source --to-topic other --file x", "copy does not take --file"),
+        ("topic import --to-server localhost:1", "unexpected argument '--to-server'"),
+        ("topic import source.jsonl", "unexpected argument 'source.jsonl'"),
+        ("topic export --topic source --to-topic other", "unexpected argument '--to-topic'"),
+        ("topic copy --topic source --to-topic other --file x", "unexpected argument '--file'"),
     ] {
         let error = run(&broker, line, &exported).unwrap_err();
         assert!(error.contains(reason), "{line}: {error}");

@@ -8,7 +8,7 @@ use kalda_security::tls::JVM_TRUST_STORE;
 use tracing::subscriber::NoSubscriber;
 
 use crate::failure::{Blame, Failure, Outcome, cause};
-use crate::options::{BROKERS, Parsed, SETTING, SETTINGS};
+use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Parsed, SETTING};
 use crate::output::complain;
 
 /// The timeout of the first request. It is short, so that a command soon reports a wrong address.
@@ -48,7 +48,7 @@ pub fn gather(parsed: &Parsed, files: &[&str], pairs: &[&str]) -> Outcome<Proper
             properties.extend(properties_file(path)?);
         }
     }
-    let is_of_client = files.contains(&SETTINGS.0);
+    let is_of_client = files.contains(&COMMAND_CONFIG.0);
     let mut typed = Properties::default();
     for name in pairs.iter().chain(is_of_client.then_some(&SETTING.0)) {
         for pair in parsed.values(name) {
@@ -77,11 +77,11 @@ pub(crate) fn admin_client(parsed: &Parsed, client_id: &str) -> Outcome<Client> 
 
 /// The client of a command for people, after a broker has responded. Kafka's tools try for a minute instead.
 pub(crate) async fn responding_client(parsed: &Parsed, client_id: &str) -> Outcome<Client> {
-    let settings = gather(parsed, &[SETTINGS.0], &[])?;
+    let settings = gather(parsed, &[COMMAND_CONFIG.0], &[])?;
     match contact(parsed, &settings, client_id).await? {
         Ok(()) => client(parsed, settings, client_id),
         Err(Error::Timeout(why)) => {
-            let servers = parsed.values(BROKERS.0).next().unwrap_or_default();
+            let servers = parsed.values(BOOTSTRAP_SERVER.0).next().unwrap_or_default();
             complain!("No broker responds at {servers}: {}", cause(&why, servers));
             complain!("Start one with `kalda start`, or name a cluster with -b or --profile.");
             Err(Failure::Reported(Blame::Unreachable))

@@ -1,74 +1,28 @@
-//! The tools of the `kalda` binary that need no server. Each has a module with a function `run`.
+//! The tools of the `kalda` binary that need no server.
+//!
+//! [`kafka`] has Apache Kafka's tools, and [`commands`] has Kalda's own. Both use the other modules.
 
-pub mod acls;
-pub mod backup;
-pub mod balance;
-pub mod broker;
-pub mod broker_api_versions;
 pub mod call;
-pub mod client_metrics;
-pub mod cluster;
-pub mod cluster_file;
 pub mod columns;
-pub mod configs;
+pub mod commands;
 pub mod connect;
-pub mod console_consumer;
-pub mod console_producer;
-pub mod console_share_consumer;
-pub mod consume;
-pub mod consumer_groups;
-pub mod delegation_tokens;
-pub mod delete_records;
-pub mod diskless;
-pub mod doctor;
-pub mod dump_log;
 pub mod failure;
-pub mod features;
-pub mod get_offsets;
-pub mod groups;
 pub mod input;
-pub mod jobs;
 mod journal;
-pub mod leader_election;
-pub mod log_dirs;
-pub mod metadata_quorum;
-pub mod mirror;
-pub mod nouns;
+pub mod kafka;
 pub mod offset_range;
 pub mod options;
 pub mod outbox;
 pub mod output;
 mod partitioner;
-pub mod perf;
-pub mod produce;
 pub mod profile;
 pub mod progress;
 pub mod random_id;
-pub mod reassign_partitions;
-pub mod replica_verification;
-pub mod restore;
-mod schema_file;
-#[cfg(feature = "authority")]
-pub mod secure;
-#[cfg(not(feature = "authority"))]
-#[path = "secure_left_out.rs"]
-pub mod secure;
+mod report;
 pub mod set_aside;
-pub mod share_groups;
-mod shrink;
-pub mod stop;
-pub mod store;
-pub mod streams_groups;
 pub mod table;
 pub mod text_file;
-pub mod top;
-pub mod topic;
 pub mod topic_filter;
-pub mod topics;
-pub mod transactions;
 mod units;
-pub mod users;
-pub mod verifiable;
 pub mod whole_file;
-mod with_schema;
 pub mod yaml;

@@ -14,7 +14,7 @@ use kalda_moves::dialects::usual_name;
 
 use crate::connect::{gather, properties_file};
 use crate::failure::{Failure, Outcome};
-use crate::options::{BROKERS, PROFILE, Parsed, SETTING, SETTINGS};
+use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, PROFILE, Parsed, SETTING};
 use crate::whole_file::{Readers, WholeFile};
 
 pub(crate) const SERVERS: &str = "bootstrap.servers";
@@ -24,29 +24,29 @@ const ENDING: &str = ".properties";
 const CURRENT: &str = "current";
 
 /// Adds the brokers and the client settings that the command line leaves open.
-pub(crate) fn apply(parsed: &mut Parsed) -> Outcome {
-    if let Some(servers) = servers_of(&gather(parsed, &[], &["property", SETTING.0])?) {
-        parsed.set_default(BROKERS.0, &servers);
+pub fn apply(parsed: &mut Parsed) -> Outcome {
+    if let Some(servers) = servers_of(&gather(parsed, &[], &[SETTING.0])?) {
+        parsed.set_default(BOOTSTRAP_SERVER.0, &servers);
     }
     let mut name = parsed.value(PROFILE.0)?.map(str::to_owned);
     if name.is_none() {
-        if parsed.has(BROKERS.0) {
+        if parsed.has(BOOTSTRAP_SERVER.0) {
             return Ok(());
         }
-        let file = parsed.value(SETTINGS.0)?.map(servers_in).transpose()?.flatten();
+        let file = parsed.value(COMMAND_CONFIG.0)?.map(servers_in).transpose()?.flatten();
         name = variable("KALDA_PROFILE").filter(|_| file.is_none());
         if let Some(servers) = file.or(variable("KALDA_BROKERS").filter(|_| name.is_none())) {
-            parsed.set_default(BROKERS.0, &servers);
+            parsed.set_default(BOOTSTRAP_SERVER.0, &servers);
             return Ok(());
         }
     }
     if let Some(name) = name.map_or_else(current, |name| Ok(Some(name)))? {
         let path = checked_path(&name)?;
         let none = || Failure::Message(format!("{path} lacks {SERVERS}."));
-        parsed.set_default(BROKERS.0, &servers_in(&path)?.ok_or_else(none)?);
-        parsed.set_default(SETTINGS.0, &path);
+        parsed.set_default(BOOTSTRAP_SERVER.0, &servers_in(&path)?.ok_or_else(none)?);
+        parsed.set_default(COMMAND_CONFIG.0, &path);
     }
-    parsed.set_default(BROKERS.0, LOCALHOST);
+    parsed.set_default(BOOTSTRAP_SERVER.0, LOCALHOST);
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use kalda_env::{Clock as _, SystemClock};
 use kalda_moves::duration_ms;
 pub(crate) use kalda_moves::units::plain;
 
-use crate::consumer_groups::reset::moment::datetime_ms;
+use crate::kafka::consumer_groups::reset::moment::datetime_ms;
 
 /// The milliseconds since 1970 of `1h-ago`, or of `2026-03-01T12:00:00Z`. A time without a zone is in UTC.
 pub(crate) fn moment_ms(text: &str) -> Option<i64> {

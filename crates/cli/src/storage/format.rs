@@ -14,7 +14,7 @@ use kalda_security::sasl::scram::record_from_argument;
 use kalda_server::{BrokerConfig, KEEP_CLUSTER_ID, SUPPORTED_FEATURES, existing_cluster_id};
 use kalda_storage::{LogDirectory, MetaProperties, StorageError};
 use kalda_tools::failure::{Failure, Outcome};
-use kalda_tools::features::{METADATA_VERSION, Release, parse_level};
+use kalda_tools::kafka::features::{METADATA_VERSION, Release, parse_level};
 use kalda_tools::options::Parsed;
 use kalda_tools::output::print_line;
 use kalda_tools::random_id::random_uuid;

@@ -13,7 +13,7 @@ mod voters;
 use kalda_server::BrokerConfig;
 use kalda_tools::call::Call;
 use kalda_tools::failure::{Failure, Outcome};
-use kalda_tools::features;
+use kalda_tools::kafka::features;
 use kalda_tools::options::{Arg, Chosen, Commands, Format, Grammar, Parsed, Show};
 use kalda_tools::output::print_line;
 use kalda_tools::random_id::random_uuid;

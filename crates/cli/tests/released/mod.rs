@@ -153,6 +153,10 @@ fn every_option_is_still_there() {
     let recorded = fs::read_to_string(here().join("options.txt")).unwrap();
     let mut helps = BTreeMap::new();
     for (tool, option) in recorded.lines().filter_map(|line| line.split_once(' ')) {
+        if kalda_tools::commands::syntax(tool).is_some() {
+            assert!(is_accepted(tool, option), "{tool} no longer has {option}");
+            continue;
+        }
         let help = helps.entry(tool).or_insert_with(|| {
             let output = Command::new(binary()).args([tool, "--help"]).output().unwrap();
             String::from_utf8(output.stdout).unwrap()
@@ -160,6 +164,19 @@ fn every_option_is_still_there() {
         let is_there = help.split([' ', ',', '\n', '[', ']']).any(|word| word == option);
         assert!(is_there, "{tool} no longer has {option}");
     }
+}
+
+/// Whether one of Kalda's own commands, or one of its verbs, takes an option. Their help hides old spellings.
+fn is_accepted(tool: &str, option: &str) -> bool {
+    let syntax = kalda_tools::commands::syntax(tool).unwrap();
+    let mut verbs = syntax.get_subcommands().map(|it| Some(it.get_name())).chain([None]);
+    verbs.any(|verb| {
+        [format!("{option}=1"), option.to_owned()].iter().any(|typed| {
+            let output =
+                Command::new(binary()).arg(tool).args(verb).args([typed, "--help"]).output();
+            output.unwrap().status.success()
+        })
+    })
 }
 
 /// The page lists what the code reads, which `cargo xtask tidy` checks.

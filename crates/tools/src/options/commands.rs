@@ -1,7 +1,7 @@
 //! Tools with subcommands, such as `cluster cluster-id`. As with argparse4j, options may precede or
 //! follow the command, some have a short name, and help is not an error.
 
-use super::{Arg, CommandLine, Grammar, Opt, Parsed, name_of};
+use super::{Arg, CommandLine, Grammar, Parsed, name_of};
 use crate::call::Call;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_line;
@@ -48,7 +48,7 @@ impl Commands {
         let has_operand = args.get(at).is_some_and(|next| !next.starts_with('-'));
         let operand = has_operand.then(|| args.remove(at));
         let command = self.names[index];
-        if args.is_empty() && !self.grammar.finds_cluster() {
+        if args.is_empty() {
             return Ok(Some(Chosen { command, operand, parsed: Parsed::default() }));
         }
         match self.grammar.parse(&Call { name: call.name.clone(), args })? {
@@ -132,33 +132,6 @@ impl Commands {
                 Err(self.refuse(name, &format!("argument {} is required", self.flag(missing))))
             }
             None => Ok(()),
-        }
-    }
-}
-
-impl Grammar {
-    /// Removes the word that is neither an option nor its value. A misspelt command must not make a backup.
-    pub fn take_command(
-        &self,
-        commands: &[&str],
-        args: &mut Vec<String>,
-    ) -> Outcome<Option<String>> {
-        let takes_value = |arg: &str| {
-            let name = arg.trim_start_matches('-');
-            let is_it = |(option, takes, ..): &Opt| option.starts_with(name) && *takes != Arg::None;
-            ["-F", "-X"].contains(&arg) || arg.starts_with('-') && self.options.iter().any(is_it)
-        };
-        let is_word =
-            |at: &usize| !args[*at].starts_with('-') && (*at == 0 || !takes_value(&args[at - 1]));
-        match (0..args.len()).find(is_word).map(|at| args.remove(at)) {
-            Some(word) if !commands.contains(&word.as_str()) => {
-                let (others, last) = commands.split_at(commands.len() - 1);
-                let (others, last) = (others.join(", "), last[0]);
-                Err(Failure::usage(format!(
-                    "{word} is not a command. There are {others} and {last}."
-                )))
-            }
-            command => Ok(command),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Parses the options of the tools: `--x v`, `--x=v`, the same with one dash, and no abbreviations.
+//! Parses the options of Kafka's tools: `--x v`, `--x=v`, the same with one dash, and no abbreviations.
 //!
 //! A tool declares its options in a table. The parser checks names and types, and the tool checks
 //! combinations. The error texts are those of joptsimple and of Kafka's `CommandLineUtils`.
@@ -6,7 +6,7 @@
 mod commands;
 mod format;
 mod manual;
-mod shorts;
+
 mod table;
 
 use std::collections::BTreeMap;
@@ -18,7 +18,6 @@ use crate::output::complain;
 pub use commands::{Chosen, Commands};
 pub use format::{Encoding, Format};
 pub use manual::{description, escape};
-pub use shorts::{BROKERS, PROFILE, SETTING, SETTINGS, Shorts};
 
 /// The argument of an option.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -92,6 +91,13 @@ pub const BOOTSTRAP_CONTROLLER: Opt = (
 pub const COMMAND_CONFIG: Opt =
     ("command-config", Arg::Text("file"), "A properties file with client settings.", Show::Yes);
 
+/// One client setting. Each tool that takes a file of them has this option.
+pub const SETTING: Opt = ("command-property", Arg::Text("key=value"), "", Show::Old);
+
+/// The profile with the brokers and the client settings.
+pub const PROFILE: Opt =
+    ("profile", Arg::Text("name"), "Use the address and the login of this profile.", Show::Yes);
+
 /// The options of every tool.
 const COMMON: &[Opt] = &[
     ("help", Arg::None, "Print this help.", Show::Yes),
@@ -99,17 +105,8 @@ const COMMON: &[Opt] = &[
     ("version", Arg::None, "Print the version of Kafka that the tools follow.", Show::Yes),
 ];
 
-/// Options that people know from Kafka's tools, the option of Kalda's tool that does the same, and a hint.
-const OF_KAFKAS_TOOLS: &[(&str, &str, &str)] = &[
-    ("from-beginning", "offset", "this tool begins there anyway, and -o names another place"),
-    ("max-messages", "count", "use -c"),
-    ("format", "template", "use -J for JSON, or -f for a format of your own"),
-    ("replication-factor", "replicas", "use -r"),
-    ("add-config", "config", "use -c"),
-];
-
 /// The Kafka version that the tools follow. `--version` prints it, as scripts expect.
-const KAFKA_VERSION: &str = "4.4.0";
+pub(crate) const KAFKA_VERSION: &str = "4.4.0";
 
 /// The parsed options of a call.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -130,9 +127,9 @@ pub enum CommandLine {
 impl Grammar {
     fn find(&self, name: &str) -> Option<&'static Opt> {
         let named = |name| self.options.iter().chain(COMMON).find(|(option, ..)| *option == name);
-        let is_setting =
-            name == SETTING.0 || self.finds_cluster() && ["X", "property"].contains(&name);
-        named(name).or_else(|| (is_setting && named(SETTINGS.0).is_some()).then_some(&SETTING))
+        let is_setting = name == SETTING.0;
+        named(name)
+            .or_else(|| (is_setting && named(COMMAND_CONFIG.0).is_some()).then_some(&SETTING))
     }
 
     /// The table of options.
@@ -150,22 +147,17 @@ impl Grammar {
         Failure::Usage { message: message.into(), table: self.table() }
     }
 
-    /// Whether the tool has a default for its brokers.
-    fn finds_cluster(&self) -> bool {
-        self.options.contains(&BROKERS)
-    }
-
     /// Parses a call. Without arguments, a tool of Kafka returns the help as an error. `--help` prints to the
     /// standard output and is not an error.
     pub fn parse(&self, call: &Call) -> Outcome<CommandLine> {
-        if call.args.is_empty() && !self.finds_cluster() {
+        if call.args.is_empty() {
             return Err(self.usage(self.about));
         }
         let is_zookeeper = |arg: &String| name_of(arg) == Some("zookeeper");
         if self.find("bootstrap-server").is_some() && call.args.iter().any(is_zookeeper) {
             return Err(Failure::usage(without_zookeeper(call)));
         }
-        let mut parsed = self.parse_args(call)?;
+        let parsed = self.parse_args(call)?;
         if parsed.has("help") {
             crate::output::print_line(&format!("{}\n{}", self.about, self.table().trim_end()))?;
             return Ok(CommandLine::Printed);
@@ -178,9 +170,7 @@ impl Grammar {
             crate::output::print_line(KAFKA_VERSION)?;
             return Ok(CommandLine::Printed);
         }
-        if self.finds_cluster() {
-            crate::profile::apply(&mut parsed)?;
-        }
+
         Ok(CommandLine::Run(parsed))
     }
 
@@ -215,8 +205,7 @@ impl Grammar {
                 }
             };
             check_type(option, *takes, value.as_deref())?;
-            parsed.values.entry(option).or_default().push(value);
-            parsed.order.push(option);
+            parsed.push(option, value);
         }
         Ok(parsed)
     }
@@ -227,28 +216,8 @@ impl Grammar {
         self.find(name_of(word)?)
     }
 
-    /// Translates the old name of `--bootstrap-server`, which every tool accepts, and the letters of Kalda's own.
+    /// Translates the old name of `--bootstrap-server`, which every tool accepts.
     fn alias<'a>(&self, name: &'a str) -> &'a str {
-        match name {
-            "b" if self.finds_cluster() => return BROKERS.0,
-            "h" if self.finds_cluster() => return "help",
-            "F" if self.finds_cluster() => return SETTINGS.0,
-            "dry-run"
-                if self.finds_cluster()
-                    && self.find(name).is_none()
-                    && self.find("plan").is_some() =>
-            {
-                return "plan";
-            }
-            "plan"
-                if self.finds_cluster()
-                    && self.find(name).is_none()
-                    && self.find("dry-run").is_some() =>
-            {
-                return "dry-run";
-            }
-            _ => {}
-        }
         let is_old = name == "broker-list" && self.find(name).is_none();
         if !is_old || self.find("bootstrap-server").is_none() {
             return name;
@@ -260,12 +229,7 @@ impl Grammar {
     fn unknown(&self, name: &str) -> Failure {
         let visible = self.options.iter().chain(COMMON).filter(|(.., show)| *show == Show::Yes);
         let mut message = format!("{name} is not a recognized option");
-        let is_meant = |(typed, own, _): &&(&str, &str, &str)| {
-            *typed == name && self.finds_cluster() && self.find(own).is_some()
-        };
-        if let Some((.., hint)) = OF_KAFKAS_TOOLS.iter().find(is_meant) {
-            message.push_str(&format!("; {hint}"));
-        } else if let Some(near) = nearest(name, visible.map(|(name, ..)| *name)) {
+        if let Some(near) = nearest(name, visible.map(|(name, ..)| *name)) {
             message.push_str(&format!("; did you mean --{near}?"));
         }
         Failure::usage(message)
@@ -363,9 +327,10 @@ impl Parsed {
         self.values.contains_key(name)
     }
 
-    /// Whether the option is on the command line, and not a default.
-    pub(crate) fn is_typed(&self, name: &str) -> bool {
-        self.order.contains(&name)
+    /// Adds an option of the command line.
+    pub fn push(&mut self, name: &'static str, value: Option<String>) {
+        self.values.entry(name).or_default().push(value);
+        self.order.push(name);
     }
 
     /// Gives an option a value, unless it has one.

@@ -45,14 +45,15 @@ impl Members {
         if running.ids("controller") != planned.ids("controller") {
             let quorum = block_on(async { Ok(self.admin()?.describe_quorum().await?) })?;
             if quorum.voters.iter().any(|it| it.directory.is_zero()) {
-                kalda_tools::features::run(
+                kalda_tools::kafka::features::run(
                     &self.call("features", "upgrade --feature kraft.version=1"),
                 )?;
             }
             block_on(api.record_dynamic_quorum())?;
         }
         for id in brokers.iter().rev() {
-            kalda_tools::broker::run(&self.call("broker", &format!("decommission {id}")))?;
+            crate::tool::Tool::Own("broker")
+                .run(&self.call("broker", &format!("decommission {id}")))?;
         }
         block_on(async {
             let admin = self.admin()?;

@@ -1,0 +1,192 @@
+//! `kalda acl`: the usual ACLs in a few words.
+
+use kalda_inspect::users::{filter_of, why_useless};
+use kalda_security::{
+    Acl, CLUSTER_NAME, Host, Operation, PatternKind, Permission, Principal, ResourceKind,
+};
+use serde_json::json;
+
+use super::args::{dry_run, flag, json, operand, operands, option, yes};
+use super::{Command, Request};
+use crate::failure::{Failure, Outcome};
+use crate::kafka::acls;
+use crate::options::Format;
+
+pub(super) fn command() -> Command {
+    let resources = || {
+        [
+            option("topic", "TOPIC", "A topic; * is every topic. Can be repeated.").short('t'),
+            option("group", "GROUP", "A group; * is every group. Can be repeated.").short('g'),
+            option("transactional-id", "ID", "A transactional id. Can be repeated."),
+            flag("cluster", "The cluster itself."),
+            flag("prefixed", "All names that begin with the given ones."),
+        ]
+    };
+    Command::noun("acl", "Allows and denies operations.").verbs([
+        Command::of_cluster("allow", "Allows a user, or the members of Group:NAME, some operations.", allow)
+            .notes("They are read, write, create, delete, alter, describe, DescribeConfigs, AlterConfigs and all.\nACLs need an authorizer, such as that of `kalda start --secure`.")
+            .example("acl allow alice read -t orders -g billing")
+            .args(resources())
+            .args([operand("USER"), operands("OPERATION"), dry_run(), json()]),
+        Command::of_cluster("deny", "Denies a user some operations, whatever other ACLs allow.", deny)
+            .example("acl deny alice write -t audit- --prefixed")
+            .args(resources())
+            .args([operand("USER"), operands("OPERATION"), dry_run(), json()]),
+        Command::of_cluster("list", "Lists the ACLs, or those of one user.", list)
+            .example("acl list alice")
+            .args([operand("USER").required(false), json()]),
+        Command::of_cluster("describe", "Shows the ACLs of a user, or of Group:NAME.", list)
+            .example("acl describe alice")
+            .args([operand("USER"), json()]),
+        Command::of_cluster("delete", "Deletes what `allow` has added with the same words.", delete)
+            .example("acl delete alice read -t orders")
+            .args(resources())
+            .args([
+                operand("USER"),
+                operands("OPERATION"),
+                flag("denied", "Delete what `deny` has added, instead of `allow`."),
+                dry_run(),
+                yes(),
+                json(),
+            ]),
+    ])
+}
+
+/// The subject of a certificate can contain a colon, so only two kinds are recognized.
+fn principal(request: &Request) -> Principal {
+    let name = request.name();
+    let has_kind = name.starts_with("User:") || name.starts_with("Group:");
+    name.parse().ok().filter(|_| has_kind).unwrap_or_else(|| Principal::user(name))
+}
+
+/// An ACL for each resource with each operation that it has.
+fn named(request: &Request, permission: Permission) -> Outcome<Vec<Acl>> {
+    let parsed = &request.parsed;
+    let kinds = [
+        ("topic", ResourceKind::Topic),
+        ("group", ResourceKind::Group),
+        ("transactional-id", ResourceKind::TransactionalId),
+    ];
+    let pattern = if parsed.has("prefixed") { PatternKind::Prefixed } else { PatternKind::Literal };
+    let resources = kinds
+        .iter()
+        .flat_map(|(option, kind)| parsed.values(option).map(|name| (*kind, name, pattern)));
+    let cluster = parsed.has("cluster").then_some((
+        ResourceKind::Cluster,
+        CLUSTER_NAME,
+        PatternKind::Literal,
+    ));
+    let resources = Vec::from_iter(resources.chain(cluster));
+    if resources.is_empty() || resources.iter().any(|it| it.1.is_empty()) {
+        return Err(Failure::usage(
+            "Name a resource with -t, -g, --transactional-id or --cluster.",
+        ));
+    }
+    let mut all = Vec::new();
+    for word in &request.words[1..] {
+        let operation: Operation =
+            word.parse().map_err(|error| Failure::usage(format!("{error}")))?;
+        let has_it = |kind: ResourceKind| {
+            operation == Operation::All || kind.operations().contains(&operation)
+        };
+        if !resources.iter().any(|it| has_it(it.0)) {
+            return Err(Failure::usage(format!(
+                "None of these resources has the operation {word}."
+            )));
+        }
+        all.extend(resources.iter().filter(|it| has_it(it.0)).map(|(resource, name, pattern)| {
+            Acl {
+                resource: *resource,
+                pattern: *pattern,
+                name: (*name).into(),
+                principal: principal(request),
+                host: Host::new("*"),
+                operation,
+                permission,
+            }
+        }));
+    }
+    match resources.iter().find(|(kind, ..)| all.iter().all(|it| it.resource != *kind)) {
+        Some((_, name, _)) => {
+            Err(Failure::usage(format!("None of these operations applies to {name}.")))
+        }
+        None => Ok(all),
+    }
+}
+
+fn allow(request: &Request) -> Outcome {
+    add(request, &named(request, Permission::Allow)?)
+}
+
+fn deny(request: &Request) -> Outcome {
+    add(request, &named(request, Permission::Deny)?)
+}
+
+fn add(request: &Request, all: &[Acl]) -> Outcome {
+    if let Some(why) = all.iter().find_map(why_useless) {
+        return Err(Failure::usage(why));
+    }
+    request.require_authorizer()?;
+    request.connected(async |client| {
+        let admin = client.admin();
+        request.check_right(&admin, Operation::Alter, (ResourceKind::Cluster, "")).await?;
+        if request.is_dry_run() { Ok(()) } else { Ok(admin.create_acls(all).await?) }
+    })?;
+    report(request, ["Added", "add"], all)
+}
+
+fn delete(request: &Request) -> Outcome {
+    let all = named(
+        request,
+        if request.parsed.has("denied") { Permission::Deny } else { Permission::Allow },
+    )?;
+    request.require_authorizer()?;
+    request.connected(async |client| {
+        let admin = client.admin();
+        request.check_right(&admin, Operation::Alter, (ResourceKind::Cluster, "")).await?;
+        // A misspelt name must not look like a right that is taken away.
+        for acl in &all {
+            if admin.describe_acls(&filter_of(acl)).await?.is_empty() {
+                return Err(Failure::Message(format!(
+                    "There is no ACL to {}. `kalda acl list` shows them.",
+                    text(acl)
+                )));
+            }
+        }
+        request.confirm(&format!("Delete {} ACL(s) of {}", all.len(), principal(request)))?;
+        if !request.is_dry_run() {
+            admin.delete_acls(&Vec::from_iter(all.iter().map(filter_of))).await?;
+        }
+        Ok(())
+    })?;
+    report(request, ["Deleted", "delete"], &all)
+}
+
+fn text(acl: &Acl) -> String {
+    let Acl { principal, operation, name, .. } = acl;
+    let [permission, kind] = [acl.permission.name(), acl.resource.name()].map(str::to_lowercase);
+    let prefix = if acl.pattern == PatternKind::Prefixed { " prefix" } else { "" };
+    format!("{permission} {principal} {operation:?} on {kind}{prefix} {name}")
+}
+
+fn report(request: &Request, verbs: [&str; 2], all: &[Acl]) -> Outcome {
+    all.iter().try_for_each(|acl| {
+        let data = json!({
+            "principal": acl.principal.to_string(),
+            "permission": acl.permission.name(),
+            "operation": acl.operation.name(),
+            "resourceType": acl.resource.name(),
+            "name": &*acl.name,
+            "patternType": acl.pattern.name(),
+        });
+        request.report(verbs, &format!("the ACL to {}", text(acl)), data)
+    })
+}
+
+fn list(request: &Request) -> Outcome {
+    request.require_authorizer()?;
+    let principals =
+        Vec::from_iter((!request.words.is_empty()).then(|| principal(request).to_string()));
+    let format = Format::of(&request.parsed)?;
+    request.connected(async |client| acls::list(&client.admin(), &[], &principals, format).await)
+}

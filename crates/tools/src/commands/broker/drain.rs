@@ -1,0 +1,369 @@
+//! Implements `broker drain`, `broker undrain` and `broker decommission`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kalda_client::Admin;
+use kalda_client::admin::{
+    AlterOp, BrokerEndpoint, ConfigChange, ConfigResource, ElectionType, FactorChange,
+    QuorumReplica, ResourceType,
+};
+use kalda_extensions::settings::DECOMMISSIONED;
+use kalda_model::{BrokerId, TopicPartition};
+use kalda_protocol::ErrorCode;
+use tokio::time::sleep;
+
+use super::plan::{Orders, Placed, Receiver, led_by, placed, without_replicas};
+use crate::failure::{Failure, Outcome};
+use crate::options::Format;
+use crate::output::{complain, print_line};
+
+/// The interval in which the progress is checked.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// After this many checks without progress, a message says that the command is still waiting.
+const REPORT_EVERY: u32 = 40;
+
+/// The setting with the brokers that become leader only if no other replica can.
+const DEPRIORITIZED: &str = "leader.deprioritized.list";
+
+/// A command for one broker.
+pub(super) struct Work {
+    pub(super) admin: Admin,
+    /// The options that a printed command needs to reach the cluster.
+    pub(super) options: String,
+    pub(super) broker: BrokerId,
+    pub(super) batch: usize,
+    pub(super) is_dry: bool,
+    pub(super) format: Format,
+}
+
+impl Work {
+    /// Reports progress. It must not mix with JSON.
+    fn say(&self, line: &str) -> std::io::Result<()> {
+        if self.format == Format::Text {
+            return print_line(line);
+        }
+        complain!("{line}");
+        Ok(())
+    }
+
+    fn end(&self, text: &str) -> Outcome {
+        let data =
+            serde_json::json!({ "broker": self.broker.0, "dryRun": self.is_dry, "result": text });
+        crate::report::print(self.format, text, &data)
+    }
+
+    /// Moves all leaderships to other brokers, and prevents new ones.
+    pub(super) async fn drain(&self) -> Outcome {
+        let (id, options) = (self.broker, &self.options);
+        self.registered().await?;
+        if self.is_dry {
+            let (led, stuck) = led_by(&self.look().await?, id);
+            return self.end(&format!(
+                "{} partitions would get another leader; {} have no other replica in sync.",
+                led.len(),
+                stuck.len()
+            ));
+        }
+        if !self.listed(DEPRIORITIZED).await?.contains(&id.0) {
+            self.alter(DEPRIORITIZED, AlterOp::Append).await?;
+        }
+        self.move_leaders().await?;
+        self.end(&format!(
+            "Broker {id} leads no partitions. It keeps its replicas, and other brokers are preferred as leaders until `kalda broker undrain {id} {options}`."
+        ))
+    }
+
+    /// Allows the broker to lead again, and moves the partitions back for which it is the preferred
+    /// leader. Allows a decommissioned broker to register again.
+    pub(super) async fn undrain(&self) -> Outcome {
+        let id = self.broker;
+        if let Err(unknown) = self.registered().await {
+            if !self.listed(DECOMMISSIONED).await?.contains(&id.0) {
+                return Err(unknown);
+            }
+            if self.is_dry {
+                return self
+                    .end(&format!("Broker {id} would be allowed to join the cluster again."));
+            }
+            self.unlist(DECOMMISSIONED).await?;
+            return self.end(&format!("Broker {id} joins the cluster again at its next start."));
+        }
+        let all = self.look().await?;
+        let preferred = all.into_iter().filter(|it| it.replicas.first() == Some(&id.0));
+        let away = preferred.filter(|it| it.leader != Some(id.0));
+        let away: Vec<TopicPartition> = away.map(|it| it.partition).collect();
+        if self.is_dry {
+            return self.end(&format!("Broker {id} would lead {} more partitions.", away.len()));
+        }
+        self.unlist(DEPRIORITIZED).await?;
+        self.unlist(DECOMMISSIONED).await?;
+        for some in away.chunks(self.batch) {
+            self.elect(some).await?;
+        }
+        self.end(&format!(
+            "Broker {id} may lead again. It is the preferred leader of {} partitions of other leaders, and will lead each of them once it is in sync.",
+            away.len()
+        ))
+    }
+
+    /// The brokers in a setting, in the order in which they were added.
+    async fn listed(&self, setting: &str) -> Outcome<Vec<i32>> {
+        let configs = self.admin.describe_configs(&all_brokers()).await?;
+        let listed = configs.into_iter().find(|config| config.name == setting);
+        let listed = listed.and_then(|config| config.value).unwrap_or_default();
+        Ok(listed.split(',').filter_map(|id| id.trim().parse().ok()).collect())
+    }
+
+    async fn unlist(&self, setting: &str) -> Outcome {
+        let listed = self.listed(setting).await?;
+        if listed == [self.broker.0] {
+            self.alter(setting, AlterOp::Delete).await
+        } else if listed.contains(&self.broker.0) {
+            self.alter(setting, AlterOp::Subtract).await
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn alter(&self, setting: &str, op: AlterOp) -> Outcome {
+        let value = Some(self.broker.to_string());
+        let change = ConfigChange { name: setting.to_owned(), value, op };
+        Ok(self.admin.alter_configs(&all_brokers(), &[change]).await?)
+    }
+
+    /// Moves all replicas to other brokers, and removes the registration.
+    pub(super) async fn decommission(&self) -> Outcome {
+        let id = self.broker;
+        let brokers = self.registered().await?;
+        let targets: Vec<Receiver> = brokers
+            .iter()
+            .filter(|it| it.node.id != id && !it.is_fenced)
+            .map(|it| Receiver { id: it.node.id.0, rack: it.node.rack.clone() })
+            .collect();
+        if targets.is_empty() {
+            return Err(Failure::Message(format!(
+                "Broker {id} cannot be removed: no other broker is up, so the cluster would end"
+            )));
+        }
+        // Check that there are enough brokers before any replica moves.
+        let orders = self.first_orders(&targets).await?;
+        let voter = self.voter().await?;
+        if self.is_dry {
+            for (partition, replicas) in &orders {
+                self.say(&format!("{partition}: would move to {}", join(replicas)))?;
+            }
+            return self.end(&format!(
+                "{} replicas would leave broker {id}, and its registration would be removed.",
+                orders.len()
+            ));
+        }
+        // The balancer gives a drained broker nothing. Apache Kafka has no such setting, and no balancer.
+        if let Err(error) = self.alter(DEPRIORITIZED, AlterOp::Append).await {
+            tracing::debug!("broker {id} is not drained first: {error:?}");
+        }
+        self.move_replicas(&targets).await?;
+        // Apache Kafka and earlier releases have no such setting.
+        match self.alter(DECOMMISSIONED, AlterOp::Append).await {
+            Err(Failure::Client(error)) if error.code().is_some_and(is_refusal) => complain!(
+                "The controllers cannot keep broker {id} out ({error}). Make sure that nothing restarts it."
+            ),
+            listed => listed?,
+        }
+        self.admin.unregister_broker(id).await?;
+        self.unlist(DEPRIORITIZED).await?;
+        let Some(voter) = voter else {
+            return self.end(&format!(
+                "Broker {id} has no replicas left and is no longer registered; its process ends."
+            ));
+        };
+        // The controller stays in the quorum, because only the operator knows whether another one
+        // replaces it.
+        let options = &self.options;
+        let remove = match voter.directory.is_zero() {
+            true => format!(
+                "`kalda features {options} upgrade --feature kraft.version=1`, because it is static, and then `kalda metadata-quorum {options} remove-controller` with the ids that `describe --status` shows"
+            ),
+            false => format!(
+                "`kalda metadata-quorum {options} remove-controller -i {id} -d {}`, then stop it",
+                voter.directory
+            ),
+        };
+        self.end(&format!(
+            "Broker {id} has no replicas left and is no longer registered; its process continues as a controller. To remove that from the quorum, too: {remove}."
+        ))
+    }
+
+    async fn registered(&self) -> Outcome<Vec<BrokerEndpoint>> {
+        let brokers = self.admin.endpoints(true).await?.nodes;
+        if brokers.iter().any(|it| it.node.id == self.broker) {
+            return Ok(brokers);
+        }
+        let ids: Vec<String> = brokers.iter().map(|it| it.node.id.to_string()).collect();
+        Err(Failure::Message(format!(
+            "Broker {} is not registered; there are {}",
+            self.broker,
+            ids.join(", ")
+        )))
+    }
+
+    /// The voter on the same node, if there is one.
+    async fn voter(&self) -> Outcome<Option<QuorumReplica>> {
+        let quorum = self.admin.describe_quorum().await?;
+        Ok(quorum.voters.into_iter().find(|voter| voter.id == self.broker))
+    }
+
+    async fn look(&self) -> Outcome<Vec<Placed>> {
+        Ok(placed(&self.admin.describe_all_topics().await?))
+    }
+
+    /// The orders for the replicas that the partitions have when their current moves are complete.
+    async fn first_orders(&self, targets: &[Receiver]) -> Outcome<Orders> {
+        const ATTEMPTS: u32 = 8;
+        let mut attempt = 1;
+        loop {
+            let (moving, mut all) = (self.admin.reassignments().await?, self.look().await?);
+            for it in &mut all {
+                let removing = moving.get(&it.partition).map_or(&[][..], |it| &it.removing);
+                it.replicas.retain(|id| !removing.contains(id));
+            }
+            match self.away(&all, targets) {
+                // A move that began between the two requests looks like one more replica.
+                Err(_) if attempt < ATTEMPTS => sleep(LOOK_EVERY).await,
+                orders => return orders,
+            }
+            attempt += 1;
+        }
+    }
+
+    fn away(&self, all: &[Placed], targets: &[Receiver]) -> Outcome<Orders> {
+        without_replicas(all, self.broker, targets).map_err(|needed| {
+            Failure::Message(format!(
+                "Broker {} cannot be removed: there are partitions with {needed} replicas, and only {} other brokers are up; add a broker or give topics fewer replicas",
+                self.broker,
+                targets.len()
+            ))
+        })
+    }
+
+    async fn move_leaders(&self) -> Outcome {
+        let id = self.broker;
+        let mut before = None;
+        let mut looks: u32 = 0;
+        loop {
+            let (led, stuck) = led_by(&self.look().await?, id);
+            if led.is_empty() {
+                return self.report_stuck(&stuck);
+            }
+            if before != Some(led.len()) {
+                self.say(&format!("Broker {id}: {} partitions left to move", led.len()))?;
+                looks = 0;
+            }
+            before = Some(led.len());
+            looks += 1;
+            if looks.is_multiple_of(REPORT_EVERY) {
+                self.say(&format!("Broker {id}: waiting for {} partitions", led.len()))?;
+            }
+            self.elect(&led[..led.len().min(self.batch)]).await?;
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    fn report_stuck(&self, stuck: &[TopicPartition]) -> Outcome {
+        match stuck {
+            [] => Ok(()),
+            [first, ..] => Err(Failure::Message(format!(
+                "Broker {} still leads {} partitions that no other replica in sync could lead, such as {first}; give them more replicas, or wait until those are in sync and run this command again",
+                self.broker,
+                stuck.len()
+            ))),
+        }
+    }
+
+    /// Starts reassignments. Partitions that were deleted in the meantime are ignored.
+    async fn reassign(&self, moves: Orders) -> Outcome {
+        let targets: BTreeMap<TopicPartition, Option<Vec<i32>>> =
+            moves.into_iter().map(|(partition, replicas)| (partition, Some(replicas))).collect();
+        let outcomes = self.admin.alter_reassignments(&targets, FactorChange::Allowed).await?;
+        for (partition, outcome) in outcomes {
+            match outcome {
+                Ok(()) => {}
+                Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {}
+                Err(error) => return Err(Failure::Message(format!("{partition}: {error}"))),
+            }
+        }
+        Ok(())
+    }
+
+    async fn elect(&self, partitions: &[TopicPartition]) -> Outcome {
+        let elected = self.admin.elect_leaders(ElectionType::Preferred, Some(partitions)).await?;
+        for (partition, outcome) in elected {
+            let Err(error) = outcome else { continue };
+            match error.code() {
+                Some(
+                    ErrorCode::ElectionNotNeeded
+                    | ErrorCode::PreferredLeaderNotAvailable
+                    | ErrorCode::UnknownTopicOrPartition,
+                ) => {}
+                _ => return Err(Failure::Message(format!("{partition}: {error}"))),
+            }
+        }
+        Ok(())
+    }
+
+    async fn move_replicas(&self, targets: &[Receiver]) -> Outcome {
+        let id = self.broker;
+        let mut before = None;
+        let mut looks: u32 = 0;
+        loop {
+            let moving = self.admin.reassignments().await?;
+            let all = self.look().await?;
+            let left = all.iter().filter(|it| it.replicas.contains(&id.0)).count();
+            if left == 0 {
+                return Ok(());
+            }
+            if before != Some(left) {
+                self.say(&format!("Broker {id}: {left} replicas left to move"))?;
+                looks = 0;
+            }
+            before = Some(left);
+            looks += 1;
+            if looks.is_multiple_of(REPORT_EVERY) {
+                self.say(&format!("Broker {id}: waiting for {left} replicas"))?;
+            }
+            let leaving = moving.values().filter(|moving| moving.removing.contains(&id.0)).count();
+            let at_rest: Vec<Placed> =
+                all.into_iter().filter(|it| !moving.contains_key(&it.partition)).collect();
+            let orders = match self.away(&at_rest, targets) {
+                // The reassignments and the replicas come from two requests. Between them a move
+                // may have ended, so that the partition seems to have too many replicas.
+                Err(_) if looks < REPORT_EVERY => Orders::new(),
+                orders => orders?,
+            };
+            let room = self.batch.saturating_sub(leaving);
+            let moves: Orders = orders.into_iter().take(room).collect();
+            if !moves.is_empty() {
+                self.reassign(moves).await?;
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+}
+
+fn is_refusal(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::InvalidConfig
+            | ErrorCode::InvalidRequest
+            | ErrorCode::ClusterAuthorizationFailed
+    )
+}
+
+fn join(ids: &[i32]) -> String {
+    ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+}
+
+/// The dynamic settings of all brokers.
+fn all_brokers() -> ConfigResource {
+    ConfigResource { kind: ResourceType::Broker, name: String::new() }
+}

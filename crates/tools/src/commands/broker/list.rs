@@ -1,0 +1,63 @@
+//! `broker list` and `broker describe`.
+
+use std::collections::BTreeMap;
+
+use kalda_client::Admin;
+use kalda_model::BrokerId;
+
+use crate::connect::responding_client;
+use crate::failure::{Failure, Outcome};
+use crate::kafka::cluster::all_endpoints;
+use crate::options::{Format, Parsed};
+use crate::table::{print_table, records, render};
+
+const BROKER: [&str; 6] = ["ID", "ADDRESS", "RACK", "STATE", "LEADERS", "REPLICAS"];
+const DIRECTORY: [&str; 5] = ["DIRECTORY", "STATE", "REPLICAS", "BYTES", "FREE-BYTES"];
+
+pub(super) async fn list(parsed: &Parsed) -> Outcome {
+    let admin = responding_client(parsed, "kalda").await?.admin();
+    print_table(Format::of(parsed)?, &BROKER, &Vec::from_iter(rows(&admin).await?.into_values()))
+}
+
+pub(super) async fn describe(parsed: &Parsed, id: BrokerId) -> Outcome {
+    let admin = responding_client(parsed, "kalda").await?.admin();
+    let unknown =
+        || Failure::Message(format!("There is no broker {id}. `kalda broker list` shows them."));
+    let broker = [rows(&admin).await?.remove(&id).ok_or_else(unknown)?];
+    // A fenced broker cannot respond.
+    let live =
+        Vec::from_iter(admin.nodes().await?.into_iter().map(|it| it.id).filter(|it| *it == id));
+    let directories = admin.describe_log_dirs(&live).await?.into_values().flatten();
+    let directories = Vec::from_iter(directories.map(|it| {
+        vec![
+            it.path,
+            if it.error.is_some() { "offline" } else { "online" }.to_owned(),
+            it.replicas.len().to_string(),
+            it.replicas.iter().map(|replica| replica.size).sum::<i64>().to_string(),
+            it.usable_bytes.map_or("-".to_owned(), |bytes| bytes.to_string()),
+        ]
+    }));
+    let text =
+        format!("{}\n{}", render(&BROKER, &broker), render(&DIRECTORY, &directories).trim_end());
+    let mut data = records(&BROKER, &broker)[0].take();
+    data["directories"] = records(&DIRECTORY, &directories);
+    crate::report::print(Format::of(parsed)?, &text, &data)
+}
+
+async fn rows(admin: &Admin) -> Outcome<BTreeMap<BrokerId, Vec<String>>> {
+    let topics = admin.describe_all_topics().await?;
+    let partitions = || topics.iter().flat_map(|it| &it.partitions);
+    let rows = all_endpoints(admin).await?.nodes.into_iter().map(|broker| {
+        let id = broker.node.id;
+        let row = vec![
+            id.to_string(),
+            broker.node.address.to_string(),
+            broker.node.rack.unwrap_or("-".to_owned()),
+            if broker.is_fenced { "fenced" } else { "up" }.to_owned(),
+            partitions().filter(|it| it.leader == Some(id.0)).count().to_string(),
+            partitions().filter(|it| it.replicas.contains(&id.0)).count().to_string(),
+        ];
+        (id, row)
+    });
+    Ok(rows.collect())
+}

@@ -1,0 +1,276 @@
+//! `consume`: prints records with kcat's options and format strings.
+
+mod csv;
+mod key;
+mod template;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{IsTerminal as _, Write};
+use std::ops::Range;
+use std::time::Duration;
+
+use kalda_client::{Client, ConsumedRecord, OffsetSpec, Properties, Seek};
+use kalda_inspect::RecordFilter;
+use kalda_inspect::schemas::Schemas;
+
+use super::args::{flag, number, operand, option};
+use super::{Command, Request};
+use crate::commands::with_schema;
+use crate::connect::{block_on, client, gather};
+use crate::failure::{Failure, Outcome};
+use crate::kafka::console_consumer::{SIGNAL_CODE, Signals};
+use crate::offset_range::{OffsetRange, Selection, Start};
+use crate::options::Parsed;
+use crate::output::{Output, stdout};
+
+pub(crate) use key::{key_hex, key_of, last_of};
+pub(crate) use template::unescape;
+use template::{Style, Template};
+
+pub(super) fn command() -> Command {
+    Command::of_cluster("consume", "Prints records. The short options are those of kcat.", run)
+        .example("consume orders -o 1h-ago -e")
+        .args([
+            flag("consumer", "Accepted and ignored.").short('C').hide(true),
+            number("count", "COUNT", "End after this many records.").short('c'),
+            flag("csv", "Print a table for a spreadsheet.").conflicts_with_all([
+                "json",
+                "template",
+                "delimiter",
+                "key-delimiter",
+            ]),
+            option("delimiter", "TEXT", "What follows each record. (default: \\n)").short('D'),
+            flag("exit", "End at the last record that exists now.").short('e'),
+            option("group", "GROUP", "Read as a member of this group. It excludes -o and -p.")
+                .short('G')
+                .conflicts_with_all(["offset", "partition", "key", "key-hex", "match"]),
+            flag("json", "Print each record as a JSON object.").short('J'),
+            option("key", "KEY", "Only the records with this key that exist now. The brokers' indexes find them."),
+            key_hex(),
+            option("key-delimiter", "TEXT", "Print keys too, with this text after each.").short('K'),
+            number("last", "COUNT", "Only the newest records of --key; 1 is its current value.").conflicts_with("match"),
+            option("match", "TERMS", "Only the records with these search terms of the console, such as 'timeout $.amount>100'."),
+            flag("null", "Print keys and values that are null or empty as NULL.").short('Z'),
+            option("offset", "OFFSET", "Where to start: beginning, end, an offset, -N for N records before the end, 1h-ago, 2026-03-01T12:00:00Z, or s@MS in milliseconds. A second -o with e@ and a time says where to end. (default: beginning)").short('o'),
+            number("partition", "PARTITION", "Only this partition.").short('p'),
+            flag("quiet", "Accepted and ignored.").short('q').hide(true),
+            flag("schema", "Print keys and values that have a schema as JSON."),
+            option("schema-registry", "URL", "Another schema registry than that of the cluster.").short('r'),
+            option("template", "FORMAT", "How to print a record: %t topic, %p partition, %o offset, %T timestamp, %h headers, %k key, %K its length, %s value, %S its length, %R its length as four bytes; \\n \\t \\xNN.").short('f'),
+            option("topic", "TOPIC", "The topic.").short('t'),
+            flag("unbuffered", "Write each record at once.").short('u'),
+            operand("TOPIC").required(false),
+        ])
+}
+
+fn run(request: &Request) -> Outcome {
+    let parsed = &request.parsed;
+    let (key, last) = (key_of(parsed)?, last_of(parsed)?);
+    let topics: Vec<String> =
+        parsed.values("topic").map(str::to_owned).chain(request.words.clone()).collect();
+    let [topic] = &topics[..] else {
+        return Err(Failure::usage("consume reads one topic: name it with -t"));
+    };
+    let mut printer = Printer::new(parsed)?;
+    let mut properties = Properties::default();
+    properties.set("auto.offset.reset", "earliest");
+    // As in kcat.
+    properties.set("isolation.level", "read_committed");
+    for (name, value) in kalda_inspect::find::CONSUMER.iter().filter(|_| key.is_some()) {
+        properties.set(*name, *value);
+    }
+    properties.extend(gather(parsed, &["command-config"], &[])?);
+    if let Some(group) = parsed.value("group")? {
+        properties.set("group.id", group);
+        let client = client(parsed, properties, "consume")?;
+        printer.find_schemas(parsed, &client)?;
+        return block_on(read_in_group(
+            &client,
+            topic,
+            parsed.has("exit").then_some(OffsetSpec::Latest),
+            &mut printer,
+        ));
+    }
+    let (start, end) = range(parsed)?;
+    let end = end.or(key.is_some().then_some(OffsetSpec::Latest));
+    let partition = parsed.number("partition")?;
+    let selection = Selection { topic: topic.clone(), partition, start, end };
+    let client = client(parsed, properties, "consume")?;
+    printer.find_schemas(parsed, &client)?;
+    match key {
+        Some(key) => block_on(key::read(&client, &selection, (&key, last), &mut printer)),
+        None => block_on(read(&client, &selection, &mut printer)),
+    }
+}
+
+/// Where to start and to end.
+fn range(parsed: &Parsed) -> Outcome<(Start, Option<OffsetSpec>)> {
+    let mut start = Start::At(OffsetSpec::Earliest);
+    let mut end = parsed.has("exit").then_some(OffsetSpec::Latest);
+    for text in parsed.values("offset") {
+        let invalid = |_| Failure::usage(format!("-o {text} is not an offset"));
+        let ms = |time: &str| {
+            crate::units::moment_ms(time).map_or_else(|| time.parse().map_err(invalid), Ok)
+        };
+        match text.split_once('@') {
+            Some(("s", time)) => {
+                start = Start::At(OffsetSpec::Timestamp(ms(time)?));
+            }
+            Some(("e", time)) => end = Some(OffsetSpec::Timestamp(ms(time)?)),
+            _ => {
+                if let Some(ms) = crate::units::moment_ms(text) {
+                    start = Start::At(OffsetSpec::Timestamp(ms));
+                    continue;
+                }
+                start = match text {
+                    "beginning" => Start::At(OffsetSpec::Earliest),
+                    "end" => Start::At(OffsetSpec::Latest),
+                    number => match number.strip_prefix('-') {
+                        Some(count) => Start::BeforeEnd(count.parse().map_err(invalid)?),
+                        None => Start::Offset(number.parse().map_err(invalid)?),
+                    },
+                }
+            }
+        }
+    }
+    Ok((start, end))
+}
+
+async fn read(client: &Client, selection: &Selection, printer: &mut Printer) -> Outcome {
+    let mut range = OffsetRange::open(client, selection).await?;
+    while let Some(records) = range.next().await? {
+        printer.print(&records).await?;
+        if printer.left == Some(0) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Commits only what is printed, and leaves the group at the end and after Ctrl-C.
+async fn read_in_group(
+    client: &Client,
+    topic: &str,
+    end: Option<OffsetSpec>,
+    printer: &mut Printer,
+) -> Outcome {
+    /// How often a quiet member looks whether it has reached its ends.
+    const LOOK_EVERY: Duration = Duration::from_millis(200);
+    let mut ends = None;
+    if end.is_some() {
+        let all = Selection {
+            topic: topic.to_owned(),
+            partition: None,
+            start: Start::At(OffsetSpec::Earliest),
+            end,
+        };
+        ends = Some(OffsetRange::open(client, &all).await?.into_parts().1);
+    }
+    let mut consumer = client.group_consumer(topic)?;
+    let mut unprinted = VecDeque::new();
+    let reading = async {
+        while printer.left != Some(0) {
+            if let Some(record) = unprinted.front() {
+                printer.print(std::slice::from_ref(record)).await?;
+                unprinted.pop_front();
+                continue;
+            }
+            let is_read = |ends: &BTreeMap<_, Range<i64>>| {
+                let is_at_end = |at| {
+                    ends.get(at).is_none_or(|range| {
+                        consumer.position(at).is_some_and(|it| it.0 >= range.end)
+                    })
+                };
+                !consumer.assignment().is_empty() && consumer.assignment().iter().all(is_at_end)
+            };
+            if ends.as_ref().is_some_and(is_read) {
+                break;
+            }
+            unprinted.extend(consumer.poll(LOOK_EVERY).await?);
+        }
+        Ok::<_, Failure>(())
+    };
+    let mut signals = Signals::new()
+        .map_err(|error| Failure::Message(format!("cannot handle signals: {error}")))?;
+    let outcome = tokio::select! {
+        outcome = reading => outcome,
+        signal = signals.next() => Err(Failure::Code(SIGNAL_CODE + signal)),
+    };
+    for record in unprinted.iter().rev() {
+        consumer.seek(&record.partition, Seek::Offset(record.offset.0))?;
+    }
+    consumer.close().await?;
+    outcome
+}
+
+/// Prints records up to a number.
+struct Printer {
+    template: Template,
+    style: Style,
+    filter: RecordFilter,
+    is_unbuffered: bool,
+    /// How many more to print, if there is a limit.
+    left: Option<usize>,
+    output: Output,
+    decodes: bool,
+    schemas: Schemas,
+}
+
+impl Printer {
+    fn new(parsed: &Parsed) -> Outcome<Self> {
+        let delimiter = parsed.value("delimiter")?.unwrap_or("\\n");
+        let template = match parsed.value("template")? {
+            _ if parsed.has("csv") => Template::Csv,
+            _ if parsed.has("json") => Template::Json,
+            Some(text) => Template::parse(text).map_err(Failure::usage)?,
+            None => Template::delimited(parsed.value("key-delimiter")?, delimiter),
+        };
+        let mut output = stdout();
+        if template == Template::Csv {
+            output.write_all(csv::HEADER.as_bytes())?;
+        }
+        Ok(Self {
+            template,
+            style: Style {
+                null: if parsed.has("null") { "NULL" } else { "" },
+                is_terminal: std::io::stdout().is_terminal(),
+            },
+            filter: RecordFilter::parse(parsed.value("match")?.unwrap_or_default())
+                .map_err(Failure::usage)?,
+            is_unbuffered: parsed.has("unbuffered"),
+            left: parsed.number("count")?.filter(|count| *count > 0),
+            output,
+            decodes: parsed.has("schema") || parsed.has("schema-registry"),
+            schemas: Schemas::default(),
+        })
+    }
+
+    fn find_schemas(&mut self, parsed: &Parsed, client: &Client) -> Outcome {
+        self.schemas = with_schema::registry(parsed, client)?;
+        Ok(())
+    }
+
+    /// Prints the records, up to the limit.
+    async fn print(&mut self, records: &[ConsumedRecord]) -> Outcome {
+        let mut records = std::borrow::Cow::from(records);
+        if !self.filter.is_empty() {
+            self.filter.retain(records.to_mut(), &self.schemas).await;
+        }
+        let count = self.left.map_or(records.len(), |left| left.min(records.len()));
+        let mut line = Vec::new();
+        for record in &records[..count] {
+            line.clear();
+            let decoded = match self.decodes {
+                true => Some(with_schema::decoded(&self.schemas, record).await?),
+                false => None,
+            };
+            self.template.write(decoded.as_ref().unwrap_or(record), self.style, &mut line);
+            self.output.write_all(&line)?;
+            if self.is_unbuffered {
+                self.output.flush()?;
+            }
+        }
+        self.left = self.left.map(|left| left - count);
+        Ok(self.output.flush()?)
+    }
+}

@@ -1,0 +1,354 @@
+//! The data: replication and disks.
+
+use std::collections::BTreeMap;
+
+use kalda_client::Admin;
+use kalda_client::admin::{DisklessReplica, LogDir, TieredReplica};
+use kalda_extensions::calls::node::DISK_SLOW;
+use kalda_model::{BrokerId, TopicPartition};
+use serde_json::Value;
+
+use super::{Finding, Target, unchecked};
+use crate::kafka::cluster::{ClusterState, some_of};
+
+/// The free part of a disk below which the tool warns, in percent.
+const FREE_PERCENT_MIN: i64 = 15;
+
+/// Whether all partitions have a leader.
+fn leaders(state: &ClusterState, target: &Target) -> Vec<Finding> {
+    let (mut findings, mut leaderless, mut unelected) = (Vec::new(), Vec::new(), Vec::new());
+    let runs = |id: &i32| state.brokers.iter().any(|it| it.node.id.0 == *id && !it.is_fenced);
+    for topic in &state.topics {
+        for partition in topic.partitions.iter().filter(|it| it.leader.is_none()) {
+            let list =
+                if partition.replicas.iter().all(runs) { &mut unelected } else { &mut leaderless };
+            list.push(format!("{}-{}", topic.name, partition.index));
+        }
+    }
+    if !leaderless.is_empty() {
+        findings.push(Finding::new(
+            format!("Partitions without a leader: {}.", some_of(&leaderless)),
+            format!(
+                "Start their brokers: {}",
+                target.command("topics", "--describe --unavailable-partitions")
+            ),
+        ));
+    }
+    if !unelected.is_empty() {
+        findings.push(Finding::new(
+            format!("Partitions without a leader, whose brokers run but may lack their records: {}.", some_of(&unelected)),
+            format!(
+                "Mount the missing log directory and restart its broker. Or let a replica lead with the records that it has: {}. An only replica whose directory is lost starts empty if you set unclean.leader.election.enable=true for the topic and restart its broker.",
+                target.command("leader-election", "--election-type unclean --all-topic-partitions")
+            ),
+        ));
+    }
+    findings
+}
+
+/// Whether all partitions are available, and stay available if one broker fails.
+pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding> {
+    let mut findings = leaders(state, target);
+    let mut refusing = Vec::new();
+    let mut lacking = Vec::new();
+    let mut single = Vec::new();
+    let mut strict = Vec::new();
+    for topic in &state.topics {
+        let min_insync = state.min_insync.get(&topic.name).copied().unwrap_or(1);
+        for partition in &topic.partitions {
+            let name = TopicPartition::new(topic.name.as_str(), partition.index);
+            if partition.leader.is_none() {
+                continue;
+            }
+            if partition.isr.len() < min_insync.min(partition.replicas.len()) {
+                refusing.push(name.to_string());
+            } else if partition.isr.len() < partition.replicas.len()
+                && !state.moving.contains_key(&name)
+            {
+                lacking.push(name.to_string());
+            }
+        }
+        let replicas = topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(0);
+        if replicas == 1 {
+            single.push(topic.name.clone());
+        } else if min_insync >= replicas {
+            strict.push(topic.name.clone());
+        }
+    }
+    if !refusing.is_empty() {
+        findings.push(Finding::new(
+            format!(
+                "Partitions that refuse records with acks=all, because fewer than min.insync.replicas are in sync: {}.",
+                some_of(&refusing)
+            ),
+            format!(
+                "Start the missing brokers: {}",
+                target.command("topics", "--describe --under-min-isr-partitions")
+            ),
+        ));
+    }
+    if !lacking.is_empty() {
+        let is_disk =
+            slow_disks(state).next().is_some() && state.brokers.iter().all(|it| !it.is_fenced);
+        let remedy = if is_disk { "Repair the slow disk" } else { "Start the missing brokers" };
+        findings.push(Finding::new(
+            format!("Partitions with replicas that are not in sync: {}.", some_of(&lacking)),
+            format!(
+                "{remedy}: {}",
+                target.command("topics", "--describe --under-replicated-partitions")
+            ),
+        ));
+    }
+    if state.brokers.len() > 1 && !single.is_empty() {
+        findings.push(Finding::new(
+            format!("Topics with one replica, which fail with their broker: {}.", some_of(&single)),
+            target.command("reassign-partitions", "--execute --reassignment-json-file FILE"),
+        ));
+    }
+    if let Some(first) = strict.first() {
+        let change =
+            format!("--alter --topic {first} --add-config min.insync.replicas=REPLICAS_MINUS_ONE");
+        findings.push(Finding::new(
+            format!(
+                "Topics that accept no writes while one broker is down, because min.insync.replicas includes all replicas: {}.",
+                some_of(&strict)
+            ),
+            target.command("configs", &change),
+        ));
+    }
+    findings
+}
+
+/// Whether all log directories work and have free space, and whether records went before their time.
+pub(super) async fn disks(admin: &Admin, state: &ClusterState, target: &Target) -> Vec<Finding> {
+    let mut findings = early_deletions(state, target);
+    findings.extend(slow_disks(state));
+    for broker in state.brokers.iter().filter(|broker| !broker.is_fenced) {
+        let id = broker.node.id;
+        match admin.describe_log_dirs(&[id]).await {
+            Ok(all) => {
+                let dirs = all.values().flatten();
+                let tiered = admin.describe_tiered_replicas(&[id]).await.unwrap_or_default();
+                findings.extend(dirs.filter_map(|dir| disk(id, dir, &tiered, target)));
+                findings.extend(failing_copies(id, &tiered, target));
+            }
+            Err(error) => {
+                let what = format!("The log directories of broker {id}");
+                findings.extend(unchecked(&what, &error, "Repeat this command".into()));
+            }
+        }
+    }
+    let diskless = crate::commands::diskless::replicas(admin, state).await.unwrap_or_default();
+    findings.extend(failing_uploads(&diskless, target));
+    findings
+}
+
+/// The diskless topics. They are no fault, but an operator must know them before a move to Apache Kafka.
+pub(super) async fn diskless_note(
+    admin: &Admin,
+    state: &ClusterState,
+    target: &Target,
+) -> Option<String> {
+    let replicas = crate::commands::diskless::replicas(admin, state).await.ok()?;
+    let mut topics: Vec<_> = replicas.iter().map(|it| it.partition.topic.to_string()).collect();
+    topics.sort_unstable();
+    topics.dedup();
+    let convert = target.command("diskless convert", "--all");
+    let names = topics.join(", ");
+    (!topics.is_empty()).then(|| {
+        format!("Apache Kafka cannot read these diskless topics: {names}. Before a move to it: {convert}")
+    })
+}
+
+fn failing_uploads(diskless: &[DisklessReplica], target: &Target) -> Option<Finding> {
+    let (first, error) = diskless.iter().find_map(|it| Some((it, it.error.as_deref()?)))?;
+    Some(Finding::new(
+        format!(
+            "Broker {} cannot use the object store for {}: {error}",
+            first.broker, first.partition
+        ),
+        format!(
+            "Check the object store and the settings rsm.config.storage.*. This shows each topic: {}",
+            target.command("diskless list", "")
+        ),
+    ))
+}
+
+/// One finding for all partitions, because they usually share the reason.
+fn failing_copies(broker: BrokerId, tiered: &[TieredReplica], target: &Target) -> Option<Finding> {
+    let failing: Vec<_> = tiered.iter().filter(|it| it.copy_error.is_some()).collect();
+    let (first, behind) = (failing.first()?, failing.iter().map(|it| it.copy_lag).sum::<i64>());
+    Some(Finding::new(
+        format!(
+            "Broker {broker} cannot copy {} tiered partition(s), and is {} MiB behind. Its disk fills up. {}: {}",
+            failing.len(),
+            behind >> 20,
+            first.partition,
+            first.copy_error.as_deref()?
+        ),
+        format!(
+            "Check the object store and the settings rsm.config.storage.*. This shows each partition: {}",
+            target.command("log-dirs", "--describe")
+        ),
+    ))
+}
+
+fn slow_disks(state: &ClusterState) -> impl Iterator<Item = Finding> {
+    state.alerts.iter().filter(|alert| alert["rule"] == DISK_SLOW).map(|alert| Finding::new(
+format!("A slow disk: {}.", alert["text"].as_str().unwrap_or_default()),
+"Check the volume and its limits, or replace it. Its replicas return by themselves when it is well."))
+}
+
+/// The alerts of the last hour about records that were deleted before their retention.
+fn early_deletions(state: &ClusterState, target: &Target) -> Vec<Finding> {
+    let early = state.alerts.iter().filter(|alert| alert["rule"] == "EarlyDeletion");
+    let finding = |alert: &Value| {
+        let text = alert["text"].as_str().unwrap_or_default();
+        let largest = target.command("log-dirs", "--describe");
+        Finding::new(
+            format!("Too little space: {text}."),
+            format!("Add disk space, or lower the retention of large topics: {largest}"),
+        )
+    };
+    early.map(finding).collect()
+}
+
+fn disk(
+    broker: BrokerId,
+    dir: &LogDir,
+    tiered: &[TieredReplica],
+    target: &Target,
+) -> Option<Finding> {
+    let path = &dir.path;
+    if let Some(error) = &dir.error {
+        return Some(Finding::new(
+            format!("The log directory {path} of broker {broker} is offline: {error}"),
+            "Replace the disk, and restart the broker with an empty directory",
+        ));
+    }
+    let (total, free) = (dir.total_bytes?, dir.usable_bytes?);
+    if free.saturating_mul(100) >= total.saturating_mul(FREE_PERCENT_MIN) {
+        return None;
+    }
+    let mut sizes: BTreeMap<&str, i64> = BTreeMap::new();
+    for replica in &dir.replicas {
+        *sizes.entry(&replica.partition.topic).or_default() += replica.size;
+    }
+    let left = format!("The disk of {path} on broker {broker} has {} MiB left", free >> 20);
+    let of_topics: i64 = sizes.values().sum();
+    let largest = sizes.into_iter().max_by_key(|(_, size)| *size);
+    Some(match largest.filter(|_| of_topics > (total - free) / 2) {
+        // A shorter retention would delete its history in the store.
+        Some((topic, _)) if tiered.iter().any(|it| *it.partition.topic == *topic) => Finding::new(
+            format!("{left}, and the tiered topic {topic} uses the most space."),
+            format!(
+                "A full disk drops the segments that the store has. See whether the copies lag: {}",
+                target.command("log-dirs", "--describe")
+            ),
+        ),
+        Some((topic, _)) => {
+            let change = format!("--alter --topic {topic} --add-config retention.ms=86400000");
+            let problem = format!("{left}, and {topic} uses the most space.");
+            Finding::new(problem, target.command("configs", &change))
+        }
+        None => Finding::new(
+            format!("{left}, and most of the rest is not used by topics."),
+            "Delete other files from this disk",
+        ),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kalda_client::admin::{
+        BrokerEndpoint, LogDirReplica, PartitionDescription, TopicDescription,
+    };
+    use kalda_client::{HostPort, Node};
+    use kalda_model::Uuid;
+
+    fn target() -> Target {
+        Target { bootstrap: "a:1".to_owned(), options: "--bootstrap-server a:1".to_owned() }
+    }
+
+    fn state(brokers: i32, replicas: Vec<i32>, min_insync: usize) -> ClusterState {
+        let address = HostPort { host: "a".to_owned(), port: 1 };
+        let node = |id| Node { id: BrokerId(id), address: address.clone(), rack: None };
+        let partition = PartitionDescription {
+            leader: Some(1),
+            isr: replicas.clone(),
+            replicas,
+            ..PartitionDescription::default()
+        };
+        ClusterState {
+            outsiders: vec![],
+            silent: vec![],
+            cluster_id: "c".to_owned(),
+            brokers: (1..=brokers)
+                .map(|id| BrokerEndpoint { node: node(id), is_fenced: false })
+                .collect(),
+            quorum: Err("unknown".to_owned()),
+            topics: vec![TopicDescription {
+                name: "foo".to_owned(),
+                id: Uuid::ONE,
+                is_internal: false,
+                partitions: vec![partition],
+            }],
+            moving: BTreeMap::new(),
+            min_insync: BTreeMap::from([("foo".to_owned(), min_insync)]),
+            builds: kalda_extensions::builds::Builds::new(),
+            alerts: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn topics_that_a_single_failure_stops_are_problems() {
+        let problems = |state: &ClusterState| replication(state, &target()).len();
+        assert_eq!(problems(&state(1, vec![1], 1)), 0, "a single broker cannot do better");
+        assert_eq!(problems(&state(3, vec![1, 2, 3], 2)), 0);
+        assert_eq!(problems(&state(3, vec![1], 1)), 1);
+        assert_eq!(problems(&state(3, vec![1, 2], 2)), 1);
+        let mut absent = state(3, vec![1, 2, 3], 2);
+        absent.topics[0].partitions[0].isr = vec![1, 2];
+        assert_eq!(problems(&absent), 1);
+        absent.topics[0].partitions[0].isr = vec![1];
+        let found = replication(&absent, &target());
+        assert!(found.len() == 1 && found[0].problem.contains("acks=all"), "{found:?}");
+        absent.topics[0].partitions[0].leader = None;
+        assert_eq!(problems(&absent), 1);
+    }
+
+    #[test]
+    fn early_deletions_are_problems() {
+        let mut state = state(1, vec![1], 1);
+        assert_eq!(early_deletions(&state, &target()), []);
+        let text = "records in /data are deleted before the retention of their topics";
+        state.alerts = vec![serde_json::json!({ "rule": "EarlyDeletion", "text": text })];
+        let found = early_deletions(&state, &target());
+        assert!(found.len() == 1 && found[0].problem.contains(text), "{found:?}");
+    }
+
+    #[test]
+    fn a_full_disk_is_a_problem_with_its_largest_topic() {
+        let replica = |topic: &str, size| LogDirReplica {
+            partition: TopicPartition::new(topic, 0),
+            size,
+            offset_lag: 0,
+            is_future: false,
+        };
+        let mut dir = LogDir {
+            path: "/data".to_owned(),
+            error: None,
+            replicas: vec![replica("small", 1), replica("large", 9)],
+            total_bytes: Some(20),
+            usable_bytes: Some(3),
+        };
+        assert_eq!(disk(BrokerId(1), &dir, &[], &target()), None);
+        dir.usable_bytes = Some(2);
+        let found = disk(BrokerId(1), &dir, &[], &target()).unwrap();
+        assert!(found.fix.contains("--topic large"), "{found:?}");
+        dir.replicas.pop();
+        let found = disk(BrokerId(1), &dir, &[], &target()).unwrap();
+        assert!(found.problem.contains("not used by topics"), "{found:?}");
+    }
+}

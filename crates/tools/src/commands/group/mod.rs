@@ -1,0 +1,115 @@
+//! `kalda group`: the same verbs for consumer, share and streams groups.
+
+mod seek;
+
+use kalda_client::admin::{GroupListing, Operation, ResourceKind};
+use serde_json::json;
+
+use super::args::{dry_run, flag, json, operand, option, yes};
+use super::request::unknown;
+use super::{Command, Request};
+use crate::failure::{Failure, Outcome};
+use crate::kafka::{consumer_groups, share_groups, streams_groups};
+use crate::options::Format;
+use crate::output::stdout;
+use crate::table::print_table;
+use std::io::Write as _;
+
+pub(super) fn command() -> Command {
+    Command::noun("group", "Manages consumer, share and streams groups.").verbs([
+        Command::of_cluster("describe", "Shows the offsets and the lag of a group.", describe)
+            .example("group describe billing")
+            .args([operand("GROUP"), flag("members", "Show the members instead of the offsets."), json()]),
+        Command::of_cluster("list", "Lists the groups of all kinds.", list)
+            .example("group list --json")
+            .args([json()]),
+        Command::of_cluster("seek", "Moves the offsets of a group that has no members.", seek::run)
+            .example("group seek billing --to 1h-ago")
+            .args([
+                operand("GROUP"),
+                option("to", "POSITION", seek::TARGETS).required(true),
+                option("topic", "TOPIC", "Only this topic, or some partitions as in orders:0,1. Can be repeated. (default: all topics of the group)").short('t'),
+                flag("new", "Create a consumer group with these offsets, if there is none. Needs -t."),
+                dry_run(),
+                yes(),
+                json(),
+            ]),
+        Command::of_cluster("delete", "Deletes a group that has no members, with its offsets.", delete)
+            .example("group delete billing")
+            .args([operand("GROUP"), dry_run(), yes(), json()]),
+    ])
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Consumer,
+    Share,
+    Streams,
+}
+
+impl Kind {
+    fn of(group: &GroupListing) -> Self {
+        match &*group.group_type.to_lowercase() {
+            "share" => Self::Share,
+            "streams" => Self::Streams,
+            _ => Self::Consumer,
+        }
+    }
+}
+
+fn groups(request: &Request) -> Outcome<Vec<GroupListing>> {
+    request.connected(async |client| Ok(client.admin().list_groups().await?))
+}
+
+fn find<'a>(request: &Request, all: &'a [GroupListing]) -> Outcome<&'a GroupListing> {
+    let found = all.iter().find(|it| it.group_id == request.name());
+    found.ok_or_else(|| unknown("group", request.name(), all.iter().map(|it| &*it.group_id)))
+}
+
+fn require_idle(group: &GroupListing) -> Outcome {
+    // Brokers before Kafka 2.6 list no state.
+    match ["", "empty", "dead"].contains(&&*group.state.to_lowercase()) {
+        true => Ok(()),
+        false => Err(Failure::Message(format!(
+            "The group {} has members. Stop them first.",
+            group.group_id
+        ))),
+    }
+}
+
+fn list(request: &Request) -> Outcome {
+    let rows = groups(request)?.into_iter().map(|it| vec![it.group_id, it.group_type, it.state]);
+    let mut rows = Vec::from_iter(rows);
+    rows.sort();
+    print_table(Format::of(&request.parsed)?, &["GROUP", "TYPE", "STATE"], &rows)
+}
+
+fn describe(request: &Request) -> Outcome {
+    let kind = Kind::of(find(request, &groups(request)?)?);
+    let (parsed, mut output) = (&request.parsed, stdout());
+    request.connected(async |client| {
+        let (admin, name) = (&client.admin(), request.name());
+        match kind {
+            Kind::Consumer => {
+                consumer_groups::describe(parsed, admin, &mut output, &request.words).await
+            }
+            Kind::Streams => streams_groups::describe(parsed, admin, &mut output, name).await,
+            Kind::Share => {
+                output.write_all(share_groups::describe(parsed, admin, name).await?.as_bytes())?;
+                Ok(output.flush()?)
+            }
+        }
+    })
+}
+
+fn delete(request: &Request) -> Outcome {
+    let name = request.name();
+    require_idle(find(request, &groups(request)?)?)?;
+    request.confirm(&format!("Delete the group {name} with its offsets"))?;
+    request.connected(async |client| {
+        let admin = client.admin();
+        request.check_right(&admin, Operation::Delete, (ResourceKind::Group, name)).await?;
+        if request.is_dry_run() { Ok(()) } else { Ok(admin.delete_group(name).await?) }
+    })?;
+    request.report(["Deleted", "delete"], &format!("group {name}"), json!({ "group": name }))
+}

@@ -1,0 +1,216 @@
+//! Makes records of the input, and sends them.
+
+use std::io::{IsTerminal as _, Write as _};
+
+use bytes::Bytes;
+use encoding_rs::Encoding;
+use kalda_client::Record;
+use kalda_moves::placement::KeyPlacement;
+
+use super::csv::Csv;
+use super::input::{Layout, Piece};
+use super::json;
+use crate::commands::consume::unescape;
+use crate::commands::with_schema::Encoder;
+use crate::failure::{Failure, Outcome};
+use crate::input::unreadable;
+use crate::options::Parsed;
+use crate::outbox::Outbox;
+use crate::output::{complain, stdout};
+use crate::progress::Progress;
+
+/// What becomes of the input.
+pub(super) struct Job {
+    /// What all records have in common.
+    pub(super) template: Record,
+    layout: Layout,
+    is_json: bool,
+    keeps_partitions: bool,
+    key_field: Option<String>,
+    key_delimiter: Option<Vec<u8>>,
+    sends_nulls: bool,
+    prints: bool,
+    pub(super) encoder: Encoder,
+    pub(super) keys: KeyPlacement,
+    pub(super) progress: Progress,
+    /// How many more to send, if there is a limit.
+    left: Option<u64>,
+}
+
+impl Job {
+    pub(super) fn new(parsed: &Parsed) -> Outcome<Self> {
+        let mut template = Record::to(parsed.value("topic")?.unwrap_or_default());
+        template.partition = parsed.number("partition")?.filter(|partition| *partition >= 0);
+        template.key = parsed.value("key")?.map(|key| Bytes::copy_from_slice(key.as_bytes()));
+        for header in parsed.values("header") {
+            let (name, value) =
+                header.split_once('=').map_or((header, None), |(n, v)| (n, Some(v)));
+            let value = value.map(|value| Bytes::copy_from_slice(value.as_bytes()));
+            template = template.header(name, value);
+        }
+        let delimiter = unescape(parsed.value("delimiter")?.unwrap_or("\\n"));
+        let key_delimiter = parsed.value("key-delimiter")?.map(unescape);
+        if delimiter.is_empty() || key_delimiter.as_ref().is_some_and(Vec::is_empty) {
+            return Err(Failure::usage("a delimiter needs at least one character"));
+        }
+        let encoding = parsed.value("encoding")?.map(|name| {
+            Encoding::for_label(name.as_bytes())
+                .ok_or_else(|| Failure::usage(format!("--encoding {name} is unknown")))
+        });
+        let numbers = parsed
+            .values("numbers")
+            .flat_map(|it| it.split(','))
+            .map(|it| it.trim().to_owned())
+            .collect();
+        Ok(Self {
+            template,
+            layout: Layout {
+                delimiter,
+                csv: parsed.has("csv").then_some(Csv { numbers }),
+                is_text: super::OF_TEXT.iter().any(|it| parsed.has(it)),
+                encoding: encoding.transpose()?,
+            },
+            is_json: parsed.has("json"),
+            keeps_partitions: parsed.has("keep-partitions"),
+            key_field: parsed.value("key-field")?.map(str::to_owned),
+            progress: Progress::new(None, "records"),
+            key_delimiter,
+            sends_nulls: parsed.has("null"),
+            encoder: Encoder::default(),
+            keys: KeyPlacement::default(),
+            prints: parsed.has("tee"),
+            left: parsed.number("count")?.filter(|count| *count > 0),
+        })
+    }
+
+    /// Whether the records have keys, and no partitions.
+    pub(super) fn places_keys(&self) -> bool {
+        let has_keys = self.is_json
+            || self.key_field.is_some()
+            || self.key_delimiter.is_some()
+            || self.template.key.is_some();
+        has_keys && self.template.partition.is_none()
+    }
+
+    pub(super) async fn send_lines(&mut self, outbox: &Outbox, file: Option<&str>) -> Outcome {
+        let (name, mut pieces) =
+            (file.unwrap_or("the standard input"), self.layout.clone().open(file)?);
+        // The bar would overwrite what a person types, or what the tool prints.
+        let has_bar = !self.prints && (file.is_some() || !std::io::stdin().is_terminal());
+        while self.left != Some(0)
+            && let Some(piece) = pieces.recv().await
+        {
+            let Piece { line, content } = piece.map_err(|error| unreadable(name, &error))?;
+            let invalid = |why| Failure::Message(format!("line {line} of {name}: {why}"));
+            let mut content = content.map_err(invalid)?;
+            let is_text = self.layout.is_text || self.encoder.is_on();
+            if is_text && content.trim_ascii().is_empty() {
+                continue;
+            }
+            if self.layout.is_text {
+                content.pop_if(|last| *last == b'\r');
+            } else if !is_text && line == 1 && is_of_windows(&content) {
+                complain!(
+                    "Warning: the records keep the byte order mark or the carriage returns of {name}. --encoding utf-8 removes them."
+                );
+            }
+            let record = self.read(&content).map_err(invalid)?;
+            self.print(&record)?;
+            outbox.send_line(self.complete(record).map_err(invalid)?, line).await?;
+            if has_bar {
+                self.progress.add(1);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn send_files(&mut self, outbox: &Outbox, files: &[String]) -> Outcome {
+        for file in files {
+            let read = std::fs::read(file).map_err(|error| unreadable(file, &error))?;
+            let record = Record { value: Some(read.into()), ..self.template.clone() };
+            self.print(&record)?;
+            outbox
+                .send(
+                    self.complete(record)
+                        .map_err(|why| Failure::Message(format!("{file}: {why}")))?,
+                    |_| Ok(()),
+                )
+                .await?;
+        }
+        Ok(())
+    }
+
+    fn print(&self, record: &Record) -> Outcome {
+        if self.prints {
+            let mut output = stdout();
+            output.write_all(record.value.as_deref().unwrap_or_default())?;
+            output.flush()?;
+        }
+        Ok(())
+    }
+
+    /// Encodes a record, chooses its partition, and counts it.
+    fn complete(&mut self, mut record: Record) -> Result<Record, String> {
+        self.encoder.encode(&mut record)?;
+        self.keys.place(&mut record);
+        self.left = self.left.map(|left| left.saturating_sub(1));
+        Ok(record)
+    }
+
+    fn read(&self, line: &[u8]) -> Result<Record, String> {
+        let mut record =
+            if self.is_json { json::record(line, &self.template)? } else { self.record(line) };
+        if !self.keeps_partitions {
+            record.partition = self.template.partition;
+        }
+        if let Some(path) = &self.key_field {
+            record.key = Some(json::field(record.value.as_deref().unwrap_or(b"{}"), path)?);
+        }
+        Ok(record)
+    }
+
+    /// The record of a line, as in kcat.
+    fn record(&self, line: &[u8]) -> Record {
+        let split = self.key_delimiter.as_ref().and_then(|delimiter| {
+            let at = line.windows(delimiter.len()).position(|window| window == delimiter)?;
+            Some((&line[..at], &line[at + delimiter.len()..]))
+        });
+        let (key, value) = split.map_or((None, line), |(key, value)| (Some(key), value));
+        let is_sent = |bytes: &&[u8]| !(self.sends_nulls && bytes.is_empty());
+        let key = key.filter(is_sent).map(Bytes::copy_from_slice);
+        Record {
+            key: key.or_else(|| self.template.key.clone()),
+            value: Some(value).filter(is_sent).map(Bytes::copy_from_slice),
+            ..self.template.clone()
+        }
+    }
+}
+
+fn is_of_windows(line: &[u8]) -> bool {
+    line.ends_with(b"\r") || line.starts_with(b"\xef\xbb\xbf") || line.starts_with(b"\xff\xfe")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::{find, parse};
+
+    fn pair(line: &str, options: &str) -> (Option<Bytes>, Option<Bytes>) {
+        let args = Vec::from_iter(format!("t {options}").split(' ').map(str::to_owned));
+        let command = find("produce").unwrap();
+        let (parsed, _) = command.read(&parse(command, &args).unwrap());
+        let record = Job::new(&parsed).unwrap().record(line.as_bytes());
+        (record.key, record.value)
+    }
+
+    #[test]
+    fn keys_and_nulls_are_those_of_kcat() {
+        let some = |text: &'static str| Some(Bytes::from(text));
+        assert_eq!(pair("a:1:2", "-K:"), (some("a"), some("1:2")));
+        assert_eq!(pair("plain", "-K:"), (None, some("plain")));
+        assert_eq!(pair("b:", "-K:"), (some("b"), some("")));
+        assert_eq!(pair("b:", "-K: -Z"), (some("b"), None));
+        assert_eq!(pair(":c", "-K: -Z -k fix"), (some("fix"), some("c")));
+        assert_eq!(pair("c", "-k fix"), (some("fix"), some("c")));
+    }
+}

@@ -1,0 +1,138 @@
+//! `produce`: sends records from the standard input or from files, with kcat's options.
+
+mod csv;
+mod input;
+mod job;
+mod json;
+
+use kalda_moves::placement::KeySample;
+
+use super::args::{flag, number, operand, operands, option};
+use super::{Command, Request};
+use crate::commands::with_schema::Encoder;
+use crate::connect::{block_on, client, gather};
+use crate::failure::{Failure, Outcome};
+use crate::kafka::console_consumer::{SIGNAL_CODE, Signals};
+use crate::outbox::Outbox;
+use crate::output::complain;
+use crate::partitioner::NamedPartitioner;
+use job::Job;
+
+pub(super) fn command() -> Command {
+    Command::of_cluster("produce", "Sends the lines of the standard input, or each file as one record.", run)
+        .notes("The short options are those of kcat.")
+        .example("produce orders -K: -l orders.txt")
+        .args([
+            option("compression", "CODEC", "gzip, snappy, lz4 or zstd.").short('z'),
+            number("count", "COUNT", "End after this many records.").short('c'),
+            flag("csv", "Send each row as a JSON object. The first row names the columns.").conflicts_with_all(["delimiter", "key-delimiter", "null"]),
+            option("delimiter", "TEXT", "What ends a record. (default: \\n)").short('D'),
+            option("encoding", "NAME", "Convert lines from this encoding, such as windows-1252, and remove carriage returns."),
+            option("header", "NAME=VALUE", "A header; may be repeated.").short('H'),
+            flag("json", "Each line is a record with key, payload and headers, as consume -J prints it.").short('J').conflicts_with_all([
+                "csv",
+                "key-delimiter",
+                "null",
+            ]),
+            flag("keep-partitions", "With -J: use the partitions that the lines name.").requires("json"),
+            option("key", "KEY", "The key of records without one.").short('k'),
+            option("key-delimiter", "TEXT", "What separates key and value.").short('K'),
+            option("key-field", "NAME", "Take the key from this column, or from this field of a JSON value, such as customer.id.").conflicts_with_all([
+                "key",
+                "key-delimiter",
+                "keep-partitions",
+            ]),
+            option("key-message", "NAME", "Like --message, for the keys."),
+            flag("key-schema", "Like --schema, for the keys and TOPIC-key."),
+            option("key-schema-file", "FILE", "Like --schema-file, for the keys."),
+            flag("lines", "Read records from the file as from the input.").short('l'),
+            option("message", "NAME", "The Protobuf message of the values. (default: the first)"),
+            flag("null", "Send empty keys and values as null.").short('Z'),
+            option("numbers", "NAME,...", "With --csv: the columns with numbers. The others are text.").requires("csv"),
+            number("partition", "PARTITION", "The partition of all records.")
+                .short('p')
+                .conflicts_with("keep-partitions"),
+            flag("producer", "Accepted and ignored.").short('P').hide(true),
+            flag("quiet", "Accepted and ignored.").short('q').hide(true),
+            flag("schema", "Encode JSON with the latest schema of TOPIC-value."),
+            option("schema-file", "FILE", "Register this .avsc, .proto or .json schema with its imports, and encode JSON with it."),
+            option("schema-registry", "URL", "Another schema registry than that of the cluster.").short('r'),
+            flag("tee", "Print the values too.").short('T'),
+            option("topic", "TOPIC", "The topic.").short('t'),
+            operand("TOPIC").required(false).required_unless_present("topic"),
+            operands("FILE").required(false),
+        ])
+}
+
+/// With these options, the input is text, and a file has a record in each line.
+const OF_TEXT: [&str; 4] = ["csv", "encoding", "json", "key-field"];
+
+fn run(request: &Request) -> Outcome {
+    let (mut parsed, mut files) = (request.parsed.clone(), request.words.clone());
+    if !parsed.has("topic") && !files.is_empty() {
+        parsed.set_default("topic", &files.remove(0));
+    }
+    let parsed = &parsed;
+    let has_lines = OF_TEXT.iter().chain(&["lines"]).any(|it| parsed.has(it));
+    if has_lines && files.len() > 1 || parsed.has("lines") && files.is_empty() {
+        return Err(Failure::usage(
+            "-l takes one file, and so do -J, --csv, --encoding and --key-field",
+        ));
+    }
+    let mut job = Job::new(parsed)?;
+    let mut properties = gather(parsed, &["command-config"], &[])?;
+    if let Some(codec) = parsed.value("compression")? {
+        properties.set("compression.type", codec);
+    }
+    let named =
+        properties.remove("partitioner").map(|name| NamedPartitioner::parse(&name)).transpose()?;
+    let follows_keys = job.places_keys()
+        && named.is_none()
+        && ["partitioner.class", "partitioner.ignore.keys"]
+            .iter()
+            .all(|it| properties.get(it).is_none());
+    // The first records may wait behind the last fetch of the sample.
+    properties.set("fetch.max.wait.ms", "20");
+    let client = client(parsed, properties, "produce")?;
+    block_on(async {
+        job.encoder = Encoder::open(parsed, &client).await?;
+        if follows_keys {
+            job.keys = KeySample::read(&client.admin(), client.consumer()?, &job.template.topic)
+                .await?
+                .into();
+        }
+        let outbox = match named {
+            Some(named) => Outbox::of(client.producer_with(Box::new(named))?),
+            None => Outbox::new(&client)?,
+        };
+        let sending = async {
+            match &files[..] {
+                [file] if has_lines => job.send_lines(&outbox, Some(file)).await,
+                [] => job.send_lines(&outbox, None).await,
+                files => job.send_files(&outbox, files).await,
+            }
+        };
+        let mut signals = Signals::new()
+            .map_err(|error| Failure::Message(format!("cannot handle signals: {error}")))?;
+        // After Ctrl-C, what was read is still delivered, until a second one.
+        let outcome = tokio::select! {
+            outcome = sending => outcome,
+            signal = signals.next() => Err(Failure::Code(SIGNAL_CODE + signal)),
+        };
+        let outcome = tokio::select! {
+            flushed = outbox.flush() => flushed.and(outcome),
+            signal = signals.next() => Err(Failure::Code(SIGNAL_CODE + signal)),
+        };
+        job.progress.clear();
+        outcome.inspect_err(|_| {
+            let refused = outbox
+                .failed_line()
+                .map(|line| format!(" That of line {line} was the first to fail."));
+            complain!(
+                "{} of the records were stored.{}",
+                outbox.stored(),
+                refused.unwrap_or_default()
+            );
+        })
+    })
+}

@@ -1,0 +1,300 @@
+//! `kalda schema`: the built-in registry, through Kafka's port and with its login.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kalda_client::consumer::Seek;
+use kalda_client::{Client, OffsetSpec, TopicPartition};
+use kalda_inspect::schemas::copy::Plan;
+use kalda_inspect::schemas::{Sample, SchemaError, Schemas, percent};
+use serde_json::{Value, json};
+
+use super::args::{dry_run, flag, json, number, operand, option, yes};
+use super::{Command, Request};
+use crate::commands::schema_file::SchemaFile;
+use crate::commands::with_schema::other_registry;
+use crate::failure::{Blame, Failure, Outcome};
+use crate::options::Format;
+use crate::output::complain;
+use crate::report::{counted, print};
+
+const SAMPLE_DEFAULT: u32 = 10_000;
+const POLL_WAIT: Duration = Duration::from_millis(100);
+/// So many polls in a row may return nothing.
+const IDLE_POLLS_MAX: u32 = 300;
+
+pub(super) fn command() -> Command {
+    Command::noun("schema", "Manages the schemas of the built-in registry.").verbs([
+        Command::of_cluster("register", "Adds an .avsc, .proto or .json file as the next version of a subject.", register)
+            .example("schema register orders-value order.avsc")
+            .args([operand("SUBJECT"), operand("FILE"), dry_run(), json()]),
+        Command::of_cluster("infer", "Proposes a JSON Schema for the plain JSON in a topic.", infer)
+            .example("schema infer clicks --register")
+            .args([
+                operand("TOPIC"),
+                number("sample", "COUNT", "How many of the newest offsets to read. The default is 10000."),
+                flag("register", "Register the schema in TOPIC-value."),
+                dry_run(),
+                json(),
+            ]),
+        Command::of_cluster("list", "Lists the subjects, or the versions of one.", list)
+            .example("schema list orders-value")
+            .args([operand("SUBJECT").required(false), json()]),
+        Command::of_cluster("get", "Prints a version of a subject, or the latest.", get)
+            .example("schema get orders-value 2")
+            .args([
+                operand("SUBJECT"),
+                operand("VERSION").required(false),
+                json(),
+            ]),
+        Command::of_cluster("compatibility", "Shows or sets which changes a subject accepts.", compatibility)
+            .notes("The levels are NONE, BACKWARD, FORWARD and FULL, the last three also with _TRANSITIVE.")
+            .example("schema compatibility orders-value FULL")
+            .args([
+                operand("SUBJECT"),
+                operand("LEVEL").required(false),
+                dry_run(),
+                json(),
+            ]),
+        Command::of_cluster("delete", "Deletes a subject, or one version. Records with its ids stay readable.", delete)
+            .example("schema delete orders-value")
+            .args([
+                operand("SUBJECT"),
+                operand("VERSION").required(false),
+                dry_run(),
+                yes(),
+                json(),
+            ]),
+        Command::of_cluster("copy", "Copies another registry with its ids, deleted versions and settings.", copy)
+            .notes("It can be repeated, and changes nothing if an id here belongs to another schema.")
+            .example("schema copy https://old-registry:8081")
+            .args([
+                operand("URL"),
+                option("source-config", "FILE", "A properties file with basic.auth.user.info, bearer.auth.token or schema.registry.ssl.* for the URL."),
+                flag("verify", "Only compare, and fail if this cluster lacks something."),
+                dry_run(),
+                json(),
+            ]),
+    ])
+}
+
+fn send(request: &Request, method: &str, path: &str, body: Option<&Value>) -> Outcome<Value> {
+    request
+        .connected(async |client| Schemas::send(client, method, path, body).await.map_err(failure))
+}
+
+/// Sends a change, which the registry only checks in a dry run.
+fn change(request: &Request, method: &str, path: &str, body: Option<&Value>) -> Outcome<Value> {
+    if !request.is_dry_run() {
+        return send(request, method, path, body);
+    }
+    request.connected(async |client| {
+        match Schemas::send(client, method, &format!("/dry-run{path}"), body).await {
+            Err(SchemaError { code: 404, .. }) => {
+                complain!("This cluster is too old to check your rights in a dry run.");
+                Ok(Value::Null)
+            }
+            checked => checked.map_err(failure),
+        }
+    })
+}
+
+fn failure(SchemaError { message, .. }: SchemaError) -> Failure {
+    Failure::Message(message)
+}
+
+fn subject(request: &Request) -> String {
+    percent::encode(request.name()).to_string()
+}
+
+fn version_path(request: &Request) -> String {
+    let version = request.words.get(1).map_or("latest", |it| it);
+    format!("/subjects/{}/versions/{}", subject(request), percent::encode(version))
+}
+
+fn text_of(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+fn lines(list: &Value) -> String {
+    Vec::from_iter(list.as_array().into_iter().flatten().map(text_of)).join("\n")
+}
+
+fn register(request: &Request) -> Outcome {
+    let (file, name) = (SchemaFile::read(&request.words[1])?, request.name());
+    let body = request.connected(async |client| {
+        let schemas = Schemas::of_cluster(client.clone());
+        match request.is_dry_run() {
+            true => file.find_imports(&schemas).await,
+            false => file.register_imports(&schemas).await,
+        }
+    })?;
+    add_version(request, name, body)
+}
+
+fn add_version(request: &Request, name: &str, body: Value) -> Outcome {
+    let path = format!("/subjects/{}/versions", percent::encode(name));
+    if request.is_dry_run() {
+        let verdict =
+            send(request, "POST", &format!("/compatibility{path}?verbose=true"), Some(&body))?;
+        if verdict["is_compatible"] != true {
+            return Err(Failure::Message(lines(&verdict["messages"])));
+        }
+        change(request, "POST", &path, Some(&body))?;
+        return request.report(
+            ["Registered", "register"],
+            &format!("the schema in {name}"),
+            json!({ "subject": name }),
+        );
+    }
+    let added = send(request, "POST", &path, Some(&body))?;
+    let (id, version) = (&added["id"], &added["version"]);
+    let data = json!({ "subject": name, "id": id, "version": version });
+    request.report(
+        ["Registered", "register"],
+        &format!("version {version} of {name} with the id {id}"),
+        data,
+    )
+}
+
+fn infer(request: &Request) -> Outcome {
+    let (topic, count) =
+        (request.name(), request.parsed.number::<u32>("sample")?.unwrap_or(SAMPLE_DEFAULT));
+    let (mut sample, mut objects, mut others) = (Sample::default(), 0, 0);
+    let add = |value: &[u8]| if sample.add(value) { objects += 1 } else { others += 1 };
+    request.connected(async |client| newest_values(client, topic, count, add).await)?;
+    if objects == 0 {
+        return Err(Failure::Message(format!(
+            "The newest records of {topic} have no plain JSON object."
+        )));
+    } else if others > 0 {
+        complain!("Left out {} without a plain JSON object.", counted(others, "record"));
+    }
+    let schema = sample.schema();
+    if !request.parsed.has("register") {
+        return print(Format::of(&request.parsed)?, &format!("{schema:#}"), &schema);
+    }
+    let body = json!({ "schemaType": "JSON", "schema": schema.to_string() });
+    add_version(request, &format!("{topic}-value"), body)
+}
+
+/// Reads an equal share of `count` offsets at the end of each partition.
+async fn newest_values(
+    client: &Client,
+    topic: &str,
+    count: u32,
+    mut visit: impl FnMut(&[u8]),
+) -> Outcome {
+    let partitions = client.admin().describe_topic(&topic.into(), i32::MAX).await?.partitions;
+    let all = Vec::from_iter(partitions.iter().map(|it| TopicPartition::new(topic, it.index)));
+    let share = i64::from(count.div_ceil(all.len().max(1) as u32));
+    let (mut consumer, mut ends) = (client.consumer()?, BTreeMap::new());
+    consumer.assign(all.iter().cloned());
+    let starts = consumer.list_offsets(&all, OffsetSpec::Earliest).await?;
+    for (at, listed) in consumer.list_offsets(&all, OffsetSpec::Latest).await? {
+        let [start, end] = [starts.get(&at).and_then(|it| it.offset), listed.offset]
+            .map(|it| it.map_or(0, |it| it.0));
+        consumer.seek(&at, Seek::Offset(start.max(end - share)))?;
+        ends.insert(at, end);
+    }
+    let mut idle_polls = 0;
+    while let Some((at, _)) =
+        ends.iter().find(|(at, end)| consumer.position(at).is_none_or(|it| it.0 < **end))
+    {
+        idle_polls += 1;
+        if idle_polls > IDLE_POLLS_MAX {
+            return Err(Failure::Message(format!("The records of {at} cannot be read.")));
+        }
+        for record in consumer.poll(POLL_WAIT).await? {
+            if record.offset.0 < ends[&record.partition] {
+                record.value.as_deref().into_iter().for_each(&mut visit);
+                idle_polls = 0;
+            } else {
+                consumer.pause(&[record.partition])?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn list(request: &Request) -> Outcome {
+    let path = match request.words.is_empty() {
+        true => "/subjects".to_owned(),
+        false => format!("/subjects/{}/versions", subject(request)),
+    };
+    let all = send(request, "GET", &path, None)?;
+    print(Format::of(&request.parsed)?, &lines(&all), &all)
+}
+
+fn get(request: &Request) -> Outcome {
+    let found = send(request, "GET", &version_path(request), None)?;
+    print(Format::of(&request.parsed)?, text_of(&found["schema"]).trim_end(), &found)
+}
+
+fn compatibility(request: &Request) -> Outcome {
+    let (path, name) = (format!("/config/{}", subject(request)), request.name());
+    let Some(level) = request.words.get(1).map(|it| it.to_uppercase()) else {
+        let config = send(request, "GET", &format!("{path}?defaultToGlobal=true"), None)?;
+        return print(
+            Format::of(&request.parsed)?,
+            &text_of(&config["compatibilityLevel"]),
+            &config,
+        );
+    };
+    change(request, "PUT", &path, Some(&json!({ "compatibility": level })))?;
+    let data = json!({ "subject": name, "compatibility": level });
+    request.report(["Set", "set"], &format!("the compatibility of {name} to {level}"), data)
+}
+
+fn delete(request: &Request) -> Outcome {
+    let (found, name) = (send(request, "GET", &version_path(request), None)?, request.name());
+    // `latest` may be another version by the time that a person has answered.
+    let version = request.words.get(1).map(|_| &found["version"]);
+    let (what, rest) = match version {
+        Some(version) => (format!("version {version} of {name}"), format!("/versions/{version}")),
+        None => (format!("all versions of {name}"), String::new()),
+    };
+    request.confirm(&format!("Delete {what}"))?;
+    change(request, "DELETE", &format!("/subjects/{}{rest}", subject(request)), None)?;
+    request.report(["Deleted", "delete"], &what, json!({ "subject": name, "version": version }))
+}
+
+fn copy(request: &Request) -> Outcome {
+    let source = other_registry(request.name(), &request.parsed)?;
+    let only_compares = request.parsed.has("verify");
+    let (plan, differences) = request.connected(async |client| {
+        let copying = async {
+            let (target, listing) = (client.admin(), source.list().await?);
+            let plan = Plan::new(&listing, &target).await?;
+            let differences = if only_compares {
+                plan.differences()
+            } else if request.is_dry_run() {
+                plan.check().map(|()| Vec::new())?
+            } else {
+                plan.perform(&target).await?;
+                Plan::new(&listing, &target).await?.differences()
+            };
+            Ok((plan, differences))
+        };
+        copying.await.map_err(failure)
+    })?;
+    if request.is_dry_run() && !only_compares && !plan.steps.is_empty() {
+        // It needs the same right as a copy.
+        change(request, "PUT", "/mode", Some(&json!({ "mode": "READWRITE" })))?;
+    }
+    plan.notes.iter().for_each(|note| complain!("{note}."));
+    let steps = plan.steps.iter().filter(|_| !only_compares).map(ToString::to_string);
+    let steps = Vec::from_iter(steps);
+    let verb = if request.is_dry_run() { "Would copy" } else { "Copied" };
+    let mut lines = Vec::from_iter(steps.iter().map(|step| format!("{verb} {step}.")));
+    lines.extend(differences.iter().map(|text| format!("Difference: {text}")));
+    if differences.is_empty() && (steps.is_empty() || !request.is_dry_run()) {
+        let versions = counted(plan.versions as u64, "version");
+        lines.push(format!("This cluster has the settings and the {versions} of the source."));
+    }
+    let data = json!({
+        "versions": plan.versions, "copied": steps, "differences": differences, "dryRun": request.is_dry_run(),
+    });
+    print(Format::of(&request.parsed)?, &lines.join("\n"), &data)?;
+    if differences.is_empty() { Ok(()) } else { Err(Failure::Reported(Blame::Refused)) }
+}

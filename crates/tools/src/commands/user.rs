@@ -1,0 +1,112 @@
+//! `kalda user`: the tool `users`, with a question before a user is deleted.
+
+use kalda_client::Admin;
+use kalda_client::admin::{Operation, ResourceKind};
+use kalda_inspect::users::{check_new, check_removal};
+use kalda_security::Principal;
+use serde_json::json;
+
+use super::args::{dry_run, json, operand, yes};
+use super::users;
+use super::{Command, Request};
+use crate::failure::Outcome;
+use crate::options::Format;
+use crate::table;
+
+pub(super) fn command() -> Command {
+    Command::noun("user", "Manages users.").verbs([
+        Command::of_cluster(
+            "create",
+            "Creates a user with a password for SCRAM, and gives it a role.",
+            create,
+        )
+        .notes("Roles need an authorizer, such as that of `kalda start --secure`.")
+        .example("user create alice --role writer --prefix orders")
+        .args(users::account())
+        .args([operand("USER"), dry_run(), json()]),
+        Command::of_cluster("list", "Lists the users that have a password or ACLs.", list)
+            .example("user list --json")
+            .args([json()]),
+        Command::of_cluster("describe", "Shows how a user can log in, and its ACLs.", describe)
+            .example("user describe alice")
+            .args([operand("USER"), json()]),
+        Command::of_cluster(
+            "delete",
+            "Deletes the password, ACLs and quotas of a user, and closes its connections.",
+            delete,
+        )
+        .example("user delete alice")
+        .args([operand("USER"), dry_run(), yes(), json()]),
+    ])
+}
+
+fn create(request: &Request) -> Outcome {
+    if request.parsed.has("role") {
+        request.require_authorizer()?;
+    }
+    request.connected(async |client| {
+        if request.is_dry_run() {
+            check_right(request, &client.admin()).await?;
+            users::wanted(request.name(), &request.parsed)?;
+            check_new(&client.admin(), request.name()).await?;
+        }
+        Ok(())
+    })?;
+    if request.is_dry_run() { report(request, ["Created", "create"]) } else { users::add(request) }
+}
+
+fn list(request: &Request) -> Outcome {
+    request.connected(async |_| Ok(()))?;
+    users::list(request)
+}
+
+fn describe(request: &Request) -> Outcome {
+    const COLUMNS: [&str; 6] = ["PERMISSION", "OPERATION", "RESOURCE", "NAME", "PATTERN", "HOST"];
+    let name = request.name();
+    request.connected(async |client| {
+        let acls = kalda_inspect::users::acls(&client.admin()).await?.unwrap_or_default();
+        let all = kalda_inspect::users::list(&client.admin(), &acls).await?;
+        let unknown = || super::request::unknown("user", name, all.iter().map(|it| &*it.name));
+        let mechanisms = &all.iter().find(|it| it.name == name).ok_or_else(unknown)?.mechanisms;
+        let own = acls.iter().filter(|it| it.principal == Principal::user(name));
+        let rows = Vec::from_iter(own.map(|it| {
+            let (permission, operation) = (it.permission.name(), it.operation.name());
+            let (resource, pattern) = (it.resource.name(), it.pattern.name());
+            let cells = [permission, operation, resource, &it.name, pattern, it.host.text()];
+            cells.map(str::to_owned).to_vec()
+        }));
+        let text = format!(
+            "User:       {name}\nMechanisms: {}\n\n{}",
+            mechanisms.join(", "),
+            table::render(&COLUMNS, &rows).trim_end()
+        );
+        let acls = table::records(&COLUMNS, &rows);
+        let data = json!({ "name": name, "mechanisms": mechanisms, "acls": acls });
+        crate::report::print(Format::of(&request.parsed)?, &text, &data)
+    })
+}
+
+fn delete(request: &Request) -> Outcome {
+    request.confirm(&format!("Delete the user {} with its ACLs and quotas", request.name()))?;
+    request.connected(async |client| {
+        if request.is_dry_run() {
+            check_right(request, &client.admin()).await?;
+            let own = users::own_user(&request.parsed)?;
+            check_removal(&client.admin(), request.name(), own.as_deref()).await?;
+        }
+        Ok(())
+    })?;
+    if request.is_dry_run() {
+        report(request, ["Deleted", "delete"])
+    } else {
+        users::remove(request)
+    }
+}
+
+fn report(request: &Request, verbs: [&str; 2]) -> Outcome {
+    request.report(verbs, &format!("user {}", request.name()), json!({ "name": request.name() }))
+}
+
+async fn check_right(request: &Request, admin: &Admin) -> Outcome {
+    request.check_right(admin, Operation::Alter, (ResourceKind::Cluster, "")).await
+}

@@ -1,0 +1,29 @@
+//! Apache Kafka's tools, with its options, output and errors. Each has a function `run`.
+
+pub mod acls;
+pub mod broker_api_versions;
+pub mod client_metrics;
+pub mod cluster;
+pub mod configs;
+pub mod console_consumer;
+pub mod console_producer;
+pub mod console_share_consumer;
+pub mod consumer_groups;
+pub mod delegation_tokens;
+pub mod delete_records;
+pub mod dump_log;
+pub mod features;
+pub mod get_offsets;
+pub mod groups;
+pub mod leader_election;
+pub mod log_dirs;
+pub mod metadata_quorum;
+pub mod perf;
+pub mod reassign_partitions;
+pub mod replica_verification;
+pub mod share_groups;
+pub mod stop;
+pub mod streams_groups;
+pub mod topics;
+pub mod transactions;
+pub mod verifiable;
