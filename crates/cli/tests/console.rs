@@ -287,6 +287,16 @@ async fn a_group_of_any_kind_is_deleted_when_it_has_no_members() {
 }
 
 #[tokio::test]
+async fn the_console_has_the_verdict_and_the_versions_of_cluster_health() {
+    let console = Console::start(&[]).await;
+    assert_eq!(console.get("health").await["health"], "healthy");
+    console.tool("topic create t --config store.restoring=backup");
+    console.await_page("health", |it| it["health"] == "degraded").await;
+    let page = console.get("cluster").await;
+    assert!(page["versions"]["1"].as_str().unwrap().starts_with(env!("CARGO_PKG_VERSION")));
+}
+
+#[tokio::test]
 async fn a_read_only_console_and_acls_refuse_each_change() {
     let with_acls = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),

@@ -4,6 +4,7 @@
 
 pub mod builds;
 pub mod find;
+pub mod health;
 pub mod lag;
 pub mod remote;
 pub mod resend;

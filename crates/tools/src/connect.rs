@@ -1,13 +1,14 @@
 //! Creates a client from a tool's options, and runs the tool's async work.
 
 use kalda_client::{Client, ClientBuilder, Error, Properties};
+use kalda_inspect::health::cause;
 use kalda_moves::dialects;
 use kalda_security::JvmProperties;
 use kalda_security::sasl::{ALLOWED_URLS, Mechanism};
 use kalda_security::tls::JVM_TRUST_STORE;
 use tracing::subscriber::NoSubscriber;
 
-use crate::failure::{Blame, Failure, Outcome, cause};
+use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Parsed, SETTING};
 use crate::output::complain;
 

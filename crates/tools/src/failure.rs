@@ -126,9 +126,3 @@ impl Failure {
         ExitCode::from(if is_strict { blame.code() } else { 1 })
     }
 }
-
-/// The last part of a client's error, without the address.
-pub fn cause<'a>(error: &'a str, address: &str) -> &'a str {
-    let last = error.rsplit_once("Last error: ").map_or(error, |(_, last)| last);
-    last.strip_prefix(address).and_then(|rest| rest.strip_prefix(": ")).unwrap_or(last)
-}

@@ -6,6 +6,7 @@ use std::time::Duration;
 use kalda_client::admin::{LogDir, QuorumDescription, QuorumReplica, TopicDescription};
 use kalda_client::{Admin, Error, ErrorCode};
 use kalda_extensions::builds;
+use kalda_inspect::health::{Health, HealthReport, alerts, fetch_state, is_forbidden};
 use kalda_model::{BrokerId, TopicPartition};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -15,6 +16,8 @@ use super::{Call, Failure};
 
 /// How long the page waits for a part of it.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// The verdict needs several responses of each broker.
+const VERDICT_PATIENCE: Duration = Duration::from_secs(10);
 /// The maximum number of partitions in each list of problems.
 const NAMED_MAX: usize = 100;
 
@@ -59,6 +62,33 @@ pub(super) async fn describe(call: &Call<'_>) -> Result<Value, Failure> {
         "versions": versions,
         "partitions": partitions(&topics),
     }))
+}
+
+/// `GET /api/health`: the verdict of `kalda cluster health`. It has no health if the user may not know it.
+pub(super) async fn health(call: &Call<'_>) -> Value {
+    let admin = call.admin();
+    let judge = async {
+        let state = fetch_state(&admin).await?;
+        let mut report = HealthReport::of(&state);
+        if report.health == Health::Healthy {
+            for why in alerts::blocked_work(&admin, &state.brokers).await {
+                report.add(Health::Degraded, why);
+            }
+        }
+        Ok::<_, Error>(report)
+    };
+    let (health, reasons) = match timeout(VERDICT_PATIENCE, judge).await {
+        Ok(Ok(report)) => {
+            (Some(report.health), report.reasons.into_iter().map(|(_, why)| why).collect())
+        }
+        Ok(Err(error)) if is_forbidden(&error) => (None, Vec::new()),
+        Ok(Err(error)) => (Some(Health::Unavailable), vec![error.to_string()]),
+        Err(_) => (
+            Some(Health::Degraded),
+            vec!["a node does not respond; run kalda cluster health".to_owned()],
+        ),
+    };
+    json!({ "health": health.map(Health::name), "reasons": reasons })
 }
 
 /// Ends a question that a failed node or a quorum without a majority leaves open: the page shows the rest.

@@ -102,6 +102,7 @@ where
     let call = Call { console, account, parameters, body };
     let value = match (head.method, path.as_slice()) {
         (Method::GET, ["cluster"]) => cluster::describe(&call).await,
+        (Method::GET, ["health"]) => Ok(cluster::health(&call).await),
         (Method::GET, ["alerts"]) => watch::alerts(&call).await,
         (Method::GET, ["clients"]) => watch::clients(&call).await,
         (Method::GET, ["activity"]) => watch::activity(&call).await,

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::Admin;
 use kalda_client::admin::DisklessReplica;
+use kalda_inspect::health::{ClusterState, fetch_state};
 use serde_json::json;
 
 use super::args::{flag, formats, option};
 use super::{Command, Request};
 use crate::connect::{admin_client, block_on};
 use crate::failure::Outcome;
-use crate::kafka::cluster::{ClusterState, fetch_state};
 use crate::options::Format;
 use crate::output::complain;
 use crate::report::{counted, print};

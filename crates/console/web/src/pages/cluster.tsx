@@ -74,6 +74,7 @@ function Health({ data }: { data: Overview }) {
   const { partitions, brokers } = data;
   const down = brokers.filter((broker) => broker.isFenced);
   const outdated = useOutdated();
+  const verdict = useData<{ health: string | null; reasons: string[] }>("/api/health", 15).data;
   const [tone, text] = outdated
     ? (["quiet", "These are the last known numbers"] as const)
     : data.quorum.error !== undefined && data.quorum.isMissing
@@ -82,12 +83,15 @@ function Health({ data }: { data: Overview }) {
     ? (["bad", `${many(partitions.leaderless.count, "partition")} without a leader`] as const)
     : partitions.underReplicated.count || down.length
       ? (["warn", "Available, but not fully replicated"] as const)
-      : (["good", "Everything is available"] as const);
+      : verdict?.reasons.length
+        ? ([verdict.health === "degraded" ? "warn" : "bad", `The cluster is ${verdict.health}`] as const)
+        : (["good", "Everything is available"] as const);
   const live = brokers.length - down.length;
   const affected = [...new Set([...partitions.leaderless.some, ...partitions.underReplicated.some])];
   return (
     <section class={`health ${tone}`}>
       <strong>{text}</strong>
+      {!outdated && verdict?.reasons.map((reason) => <p class="dim">{reason}</p>)}
       <dl>
         <div>
           <dt>Brokers</dt>

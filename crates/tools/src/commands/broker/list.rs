@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use kalda_client::Admin;
+use kalda_inspect::health::all_endpoints;
 use kalda_model::BrokerId;
 
 use crate::connect::responding_client;
 use crate::failure::{Failure, Outcome};
-use crate::kafka::cluster::all_endpoints;
 use crate::options::{Format, Parsed};
 use crate::table::{print_table, records, render};
 

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use kalda_client::Admin;
 use kalda_client::admin::{DisklessReplica, LogDir, TieredReplica};
 use kalda_extensions::calls::node::DISK_SLOW;
+use kalda_inspect::health::{ClusterState, some_of};
 use kalda_model::{BrokerId, TopicPartition};
 use serde_json::Value;
 
 use super::{Finding, Target, unchecked};
-use crate::kafka::cluster::{ClusterState, some_of};
 
 /// The free part of a disk below which the tool warns, in percent.
 const FREE_PERCENT_MIN: i64 = 15;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use kalda_client::Admin;
 use kalda_client::admin::{ConfigResource, ResourceType};
+use kalda_inspect::health::{ClusterState, from_each};
 
 use super::nodes::is_local;
-use crate::kafka::cluster::{ClusterState, from_each};
 
 /// Names these listeners, as far as the user may read the settings of the brokers.
 pub(super) async fn note(admin: &Admin, state: &ClusterState) -> Option<String> {

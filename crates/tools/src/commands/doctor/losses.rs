@@ -1,10 +1,10 @@
 //! Records that brokers have lost.
 
 use kalda_extensions::calls::losses::ALERT;
+use kalda_inspect::health::ClusterState;
 use serde_json::Value;
 
 use super::{Finding, Target};
-use crate::kafka::cluster::ClusterState;
 
 /// `None` without a loss. The remedies that give up nothing come first.
 pub(super) fn check(state: &ClusterState, target: &Target) -> Option<Vec<Finding>> {

@@ -14,14 +14,15 @@ use std::path::Path;
 
 use kalda_client::{Client, Properties};
 use kalda_env::{Clock as _, SystemClock};
+use kalda_inspect::health::{cause, fetch_state, is_forbidden};
 use serde_json::json;
 use tracing::subscriber::NoSubscriber;
 
 use super::args::formats;
 use super::{Command, Request};
 use crate::connect::{block_on, client, gather};
-use crate::failure::{Failure, Outcome, cause};
-use crate::kafka::cluster::{agreement, fetch_state, is_forbidden};
+use crate::failure::{Failure, Outcome};
+use crate::kafka::cluster::agreement;
 use crate::options::{Format, Parsed};
 use crate::output::print_line;
 
@@ -125,7 +126,7 @@ async fn examine(
     let admin = client.admin();
     let machine = ("This machine", machine::check());
     let now_ms = SystemClock::new().wall_ms().0;
-    let state = match fetch_state(&admin).await {
+    let state = match fetch_state(&admin).await.map_err(Failure::from) {
         Ok(state) => state,
         Err(failure) => {
             let findings = match refusal(&failure, target) {

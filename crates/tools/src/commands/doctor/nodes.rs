@@ -6,11 +6,10 @@ use kalda_client::admin::{BrokerVersions, QuorumDescription};
 use kalda_client::{Admin, Result};
 use kalda_env::{Clock as _, SystemClock};
 use kalda_extensions::calls::node::NodeQuery;
+use kalda_inspect::health::{ClusterState, cause, from_each};
 use kalda_model::BrokerId;
 
 use super::{Finding, Target, unchecked};
-use crate::failure::cause;
-use crate::kafka::cluster::{ClusterState, from_each};
 use crate::kafka::features::levels::{METADATA_VERSION, Release};
 
 /// What to do when a broker's certificate is not accepted.

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::{Admin, Error, ListedOffset, OffsetSpec};
 use kalda_extensions::jobs::{JobStatus, State};
+use kalda_inspect::health::{ClusterState, some_of};
 use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
 
 use super::{Finding, Target, unchecked, why};
-use crate::kafka::cluster::{ClusterState, some_of};
 use crate::kafka::transactions::hanging;
 
 /// The age of the oldest unread record from which a group is behind.

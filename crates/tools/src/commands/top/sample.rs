@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kalda_client::{Admin, OffsetSpec};
 use kalda_extensions::calls::node::NodeQuery;
+use kalda_inspect::health::from_each;
 use kalda_model::TopicPartition;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -12,7 +13,6 @@ use tokio::time::Instant;
 use super::clients::{self, Clients};
 use super::view::{BYTES_IN, BYTES_OUT, RECORDS, Table, rate};
 use crate::failure::Outcome;
-use crate::kafka::cluster::from_each;
 
 /// The next offset that a group reads in each partition.
 type Offsets = BTreeMap<kalda_client::TopicPartition, i64>;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use kalda_client::admin::{BrokerEndpoint, QuorumReplica};
 use kalda_client::{Admin, Properties};
 use kalda_extensions::state::life::{self, Life};
+use kalda_inspect::health::{ClusterState, from_each};
 use tokio::time::timeout;
 
-use super::{ClusterState, from_each};
 use crate::connect::client_of;
 
 /// What to do about a disagreement.

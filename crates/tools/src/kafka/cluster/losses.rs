@@ -1,13 +1,11 @@
 //! `cluster losses` and `cluster accept-loss`: records that brokers had on disk and have lost.
 
-use std::collections::BTreeMap;
-
-use kalda_client::Admin;
-use kalda_extensions::calls::losses::{ALERT, Loss, Query, Reply};
+use kalda_extensions::calls::losses::{Loss, Query};
+use kalda_inspect::health::from_each;
+use kalda_inspect::health::losses::ask;
 use kalda_model::BrokerId;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::{from_each, some_of};
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
 use crate::options::{Format, Parsed};
@@ -62,36 +60,6 @@ pub(super) fn accept(parsed: &Parsed) -> Outcome {
         return Err(Failure::Code(1));
     }
     replies.print(format, &lines.join("\n"))
-}
-
-/// The losses of a broker as alerts, one for each cause. Unlike the broker's own alert, they come at once.
-pub(super) async fn alerts(admin: &Admin, broker: BrokerId) -> kalda_client::Result<Vec<Value>> {
-    let mut losses = ask(admin, broker, &Query::List).await?.unwrap_or_default();
-    losses.sort_by_key(|it| (it.last_offset.is_none(), it.topic.starts_with('_')));
-    let mut by_cause = BTreeMap::<_, Vec<String>>::new();
-    for loss in &losses {
-        by_cause.entry((loss.is_final(), &*loss.cause)).or_default().push(loss.to_string());
-    }
-    let alert = |((is_final, cause), names): ((bool, &str), Vec<String>)| {
-        let what =
-            if is_final { "has lost records" } else { "must copy records from other replicas" };
-        json!({
-            "rule": ALERT,
-            "subject": broker.to_string(),
-            "isCritical": is_final,
-            "text": format!("broker {broker} {what}, because {cause}: {}", some_of(&names)),
-            "command": "cluster losses",
-        })
-    };
-    Ok(by_cause.into_iter().map(alert).collect())
-}
-
-async fn ask(admin: &Admin, broker: BrokerId, query: &Query) -> kalda_client::Result<Reply> {
-    Ok(match &*admin.query_kalda(broker, &query.text()).await? {
-        // Apache Kafka and earlier releases remember no losses.
-        "" => Ok(Vec::new()),
-        text => serde_json::from_str(text).unwrap_or_else(|error| Err(error.to_string())),
-    })
 }
 
 fn ask_all(parsed: &Parsed, query: &Query) -> Outcome<Replies> {

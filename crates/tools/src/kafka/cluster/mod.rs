@@ -3,14 +3,9 @@
 //! Kafka's tool.
 
 pub(crate) mod agreement;
-mod alerts;
 mod endpoints;
 mod health;
 mod losses;
-mod voters;
-
-pub(crate) use alerts::from_each;
-pub(crate) use health::{ClusterState, all_endpoints, fetch_state, is_forbidden, some_of};
 
 use kalda_client::Error;
 use kalda_model::BrokerId;

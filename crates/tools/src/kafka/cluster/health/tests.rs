@@ -1,9 +1,12 @@
 //! The verdicts for states of a cluster.
 
+use std::collections::BTreeMap;
+
 use super::*;
-use kalda_client::admin::QuorumReplica;
+use kalda_client::admin::{PartitionDescription, QuorumReplica, Reassignment, TopicDescription};
 use kalda_client::{HostPort, Node};
-use kalda_model::Uuid;
+use kalda_extensions::builds::Builds;
+use kalda_model::{BrokerId, TopicPartition, Uuid};
 
 fn state() -> ClusterState {
     let broker = |id| BrokerEndpoint {
@@ -64,7 +67,7 @@ fn a_complete_cluster_is_healthy() {
     let report = HealthReport::of(&state);
     assert_eq!(report.health, Health::Healthy, "{report:?}");
     assert_eq!(
-        report.text(&state),
+        as_text(&report, &state),
         "Cluster:                     c
 Health:                      healthy
 Brokers:                     2 of 2 up
@@ -76,7 +79,7 @@ Partitions:                  2 in 1 topics
   being reassigned:          0
 alert: group a has stopped"
     );
-    assert_eq!(report.json(&state)["health"], json!("healthy"));
+    assert_eq!(as_json(&report, &state)["health"], json!("healthy"));
 }
 
 #[test]
@@ -89,7 +92,7 @@ fn a_fenced_broker_means_degraded() {
     assert_eq!(report.health, Health::Degraded);
     assert_eq!(report.under_min_isr, ["foo-1"]);
     assert_eq!(report.under_replicated, ["foo-1"]);
-    let text = report.text(&state);
+    let text = as_text(&report, &state);
     assert!(text.contains("1 of 2 up; fenced: 2\n"), "{text}");
     assert!(text.contains("degraded: broker 2 is fenced\n"), "{text}");
 }
@@ -104,7 +107,7 @@ fn a_missing_leader_means_unavailable() {
     state.alerts = vec![json!({ "rule": "UnreachableBroker", "subject": "2", "text": "a" })];
     let report = HealthReport::of(&state);
     assert_eq!(report.health.code(), 2);
-    let text = report.text(&state);
+    let text = as_text(&report, &state);
     assert!(text.contains("Controllers:                 no active controller\n"), "{text}");
     assert!(text.contains("1 of 2 up; unreachable: 2\n"), "{text}");
 }

@@ -14,7 +14,7 @@ use kalda_model::BrokerId;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::failure::cause;
+use super::cause;
 
 /// Alerts about the current state, which the report contains already.
 const CURRENT: &[&str] = &["LeaderlessPartitions", "UnderMinIsr", DISK_SLOW, LOST_RECORDS];
@@ -26,7 +26,7 @@ const DISK_FULL: &str = "DiskFull";
 const CERTIFICATE: &str = "CertificateExpiry";
 
 /// Asks all live brokers at once, because one that does not respond takes the whole timeout.
-pub(crate) async fn from_each<T, F>(
+pub async fn from_each<T, F>(
     brokers: &[BrokerEndpoint],
     ask: impl Fn(BrokerId) -> F,
 ) -> BTreeMap<BrokerId, T>
@@ -64,8 +64,15 @@ pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Valu
     alerts
 }
 
+/// The backups, mirrors and restores that make a cluster degraded. Ask only if all brokers respond.
+pub async fn blocked_work(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<String> {
+    let mut reasons = refused_locations(admin, brokers).await;
+    reasons.extend(closed_topics(admin, brokers).await);
+    reasons
+}
+
 /// A sentence for each broker that does not allow what the backups or the mirror use, as after its disks were replaced.
-pub(super) async fn refused_locations(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<String> {
+async fn refused_locations(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<String> {
     let results = from_each(brokers, |id| {
         let admin = admin.clone();
         async move { admin.query_kalda(id, &Query::RefusedLocations.text()).await }
@@ -76,7 +83,7 @@ pub(super) async fn refused_locations(admin: &Admin, brokers: &[BrokerEndpoint])
 }
 
 /// Names the topics that refuse producers until a restore has filled them.
-pub(super) async fn closed_topics(admin: &Admin, brokers: &[BrokerEndpoint]) -> Option<String> {
+async fn closed_topics(admin: &Admin, brokers: &[BrokerEndpoint]) -> Option<String> {
     let results = from_each(brokers, |id| {
         let admin = admin.clone();
         async move { admin.query_kalda(id, jobs::QUERY).await }
@@ -145,7 +152,8 @@ fn unreachable(broker: &BrokerEndpoint, error: &Error) -> Value {
 }
 
 /// Whether this client could not reach the broker.
-pub(super) fn is_unreachable(alerts: &[Value], broker: BrokerId) -> bool {
+#[must_use]
+pub fn is_unreachable(alerts: &[Value], broker: BrokerId) -> bool {
     let subject = broker.to_string();
     alerts.iter().any(|it| it["rule"] == UNREACHABLE && it["subject"] == subject.as_str())
 }
