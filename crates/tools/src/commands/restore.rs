@@ -133,7 +133,8 @@ fn time_ms(text: &str) -> Option<i64> {
     if let Ok(ms) = text.parse() {
         return (text.len() >= 12).then_some(ms);
     }
-    crate::units::moment_ms(text)
+    // A day alone may mean its end, and its beginning would leave out the records of that day.
+    crate::units::moment_ms(text).filter(|_| text.contains('T') || text.ends_with("-ago"))
 }
 
 fn pairs(parsed: &Parsed, option: &str) -> Outcome<BTreeMap<String, String>> {
