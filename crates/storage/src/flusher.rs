@@ -259,9 +259,15 @@ impl Shared {
         called.inspect(Waker::wake_by_ref);
     }
 
-    /// Notifies a log. If it has grown much, the keeper will move its resume point.
+    /// Notifies a log. If it has grown much, the keeper will sync its segment or move its resume point.
     fn on_flushed(&self, log: &Log, done: Flushed) {
         log.on_flushed(done);
+        if done.is_busy
+            && let Some(journaled) = self.journaled.get()
+        {
+            self.inbox().on_busy(log);
+            journaled.keeper.wake_by_ref();
+        }
         if Inbox::takes(done.unchecked_bytes)
             && let Some(journaled) = self.journaled.get()
             && self.inbox().on_grown(log, done.unchecked_bytes)

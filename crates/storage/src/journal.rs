@@ -30,7 +30,7 @@ pub use files::{FileName, is_in};
 pub(crate) use format::Piece;
 pub use found::Found;
 pub(crate) use found::Saved;
-pub(crate) use state::Chore;
+pub(crate) use state::{Chore, PACED_LOGS_MAX, PACED_MS};
 
 use state::State;
 use writer::Writer;
@@ -165,6 +165,11 @@ impl Journal {
     /// Whether it takes records.
     pub(crate) fn is_open(&self) -> bool {
         self.is_open.load(Ordering::Relaxed)
+    }
+
+    /// Whether the keeper must hurry: the files are nearly full, or must be removed.
+    pub(crate) fn is_short(&self) -> bool {
+        self.state().is_short()
     }
 
     /// A small append is synced directly. If that is frequent, the journal creates its files.

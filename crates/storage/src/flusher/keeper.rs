@@ -1,7 +1,8 @@
 //! The thread for syncs that no request waits for. It prepares the files of the journal, frees them with
 //! checkpoints, and moves the resume points of logs that have grown.
 //!
-//! Each pass does one step, so that a long checkpoint does not keep the journal from its next file.
+//! Each pass does one step, so that a long checkpoint does not keep the journal from its next file. A step
+//! writes little unless time is short, because the journal's groups queue behind it at the disk.
 
 use std::sync::{Arc, Weak};
 
@@ -11,8 +12,8 @@ use kalda_model::MonotonicMs;
 
 use super::{Flushable, Log, Shared};
 use crate::error::StorageError;
-use crate::journal::{Chore, Journal};
-use crate::log::{BULK_LEN_MIN, RESUME_BYTES_MIN, Reach};
+use crate::journal::{Chore, Journal, PACED_LOGS_MAX, PACED_MS};
+use crate::log::{BULK_LEN_MIN, BackgroundSync, RESUME_BYTES_MIN, Reach};
 
 /// A log with this number of bytes behind its resume point is worth syncs of its own.
 const GROWN_BYTES: u64 = 4 * RESUME_BYTES_MIN;
@@ -29,6 +30,8 @@ pub(super) struct Inbox {
     /// Logs that need a new resume point, by address, with the bytes behind the old one.
     grown: IndexMap<usize, (Weak<dyn Flushable>, u64)>,
     grown_bytes: u64,
+    /// Logs with so much in the journal that they should not wait for a checkpoint, by address.
+    busy: IndexMap<usize, Weak<dyn Flushable>>,
     pub(super) is_stopping: bool,
 }
 
@@ -45,12 +48,18 @@ impl Inbox {
         self.grown_bytes = self.grown_bytes - known.map_or(0, |(_, bytes)| bytes) + bytes;
         is_first || self.grown_bytes >= GROWN_TOTAL_BYTES
     }
+
+    pub(super) fn on_busy(&mut self, log: &Log) {
+        self.busy.insert(super::queue::address(log), Arc::downgrade(log));
+    }
 }
 
 /// Logs to sync, and what follows.
 struct Round {
     logs: Vec<Weak<dyn Flushable>>,
     then: Then,
+    /// From this time on, the remaining logs are synced together.
+    hurry_ms: MonotonicMs,
 }
 
 #[derive(Clone, Copy)]
@@ -106,28 +115,48 @@ impl Keeper {
 
     /// Does one step. If there is none, returns the time of the next.
     fn step(&mut self, now_ms: MonotonicMs) -> Result<Option<MonotonicMs>, StorageError> {
+        let has_busy_logs = self.sync_busy_log()?;
         let journal = &self.journal;
         match (journal.next_chore(now_ms), self.round.take()) {
             (Chore::Create(len), round) => {
                 self.round = round;
                 journal.create_file(len).inspect_err(|_| journal.close())?;
             }
-            (_, Some(round)) => self.continue_round(round)?,
+            (_, Some(round)) => self.continue_round(round, now_ms)?,
             (Chore::Checkpoint, None) => {
                 let (logs, files) = journal.begin_checkpoint(now_ms)?;
-                self.round = Some(Round { logs, then: Then::Free(files) });
+                let hurry_ms = if logs.len() > PACED_LOGS_MAX { now_ms } else { now_ms + PACED_MS };
+                self.round = Some(Round { logs, then: Then::Free(files), hurry_ms });
             }
             (Chore::Remove, None) => {
-                self.round = Some(Round { logs: journal.begin_removal(), then: Then::Remove });
+                let logs = journal.begin_removal();
+                self.round = Some(Round { logs, then: Then::Remove, hurry_ms: now_ms });
             }
             (Chore::Rest(until_ms), None) => {
                 let Some(logs) = self.take_grown(now_ms) else {
-                    return Ok(Some(until_ms.min(self.grown_ms)));
+                    return Ok((!has_busy_logs).then_some(until_ms.min(self.grown_ms)));
                 };
-                self.round = Some(Round { logs, then: Then::Free(0) });
+                self.round = Some(Round { logs, then: Then::Free(0), hurry_ms: now_ms });
             }
         }
         Ok(None)
+    }
+
+    /// Syncs the segment of the first busy log. Returns whether others wait.
+    fn sync_busy_log(&self) -> Result<bool, StorageError> {
+        let mut inbox = self.shared.inbox();
+        if inbox.is_stopping {
+            return Ok(false);
+        }
+        let (first, has_more) = (inbox.busy.shift_remove_index(0), !inbox.busy.is_empty());
+        drop(inbox);
+        if let Some(log) = first.and_then(|(_, log)| log.upgrade())
+            && let Some(work) = log.begin_background(&self.journal, Reach::Segment)?
+            && !work.is_whole()
+        {
+            self.perform(vec![(log, work)])?;
+        }
+        Ok(has_more)
     }
 
     fn take_grown(&mut self, now_ms: MonotonicMs) -> Option<Vec<Weak<dyn Flushable>>> {
@@ -143,9 +172,13 @@ impl Keeper {
         Some(inbox.grown.drain(..).map(|(_, (log, _))| log).collect())
     }
 
-    fn continue_round(&mut self, mut round: Round) -> Result<(), StorageError> {
+    fn continue_round(
+        &mut self,
+        mut round: Round,
+        now_ms: MonotonicMs,
+    ) -> Result<(), StorageError> {
         if !round.logs.is_empty() {
-            let synced = self.sync_some(&mut round.logs);
+            let synced = self.sync_some(&mut round, now_ms);
             self.round = Some(round);
             return synced;
         }
@@ -161,9 +194,10 @@ impl Keeper {
     }
 
     /// Syncs many logs together, or else the last one. Those that are done leave the list.
-    fn sync_some(&self, logs: &mut Vec<Weak<dyn Flushable>>) -> Result<(), StorageError> {
-        let (disk, dir) = (&*self.shared.disk, self.journal.dir());
-        let is_bulk = self.shared.can_bulk && logs.len() >= BULK_LEN_MIN;
+    fn sync_some(&self, round: &mut Round, now_ms: MonotonicMs) -> Result<(), StorageError> {
+        let Round { logs, hurry_ms, .. } = round;
+        let must_hurry = now_ms >= *hurry_ms || self.journal.is_short();
+        let is_bulk = must_hurry && self.shared.can_bulk && logs.len() >= BULK_LEN_MIN;
         let (reach, rest) =
             if is_bulk { (Reach::FileSystem, 0) } else { (Reach::Log, logs.len() - 1) };
         let mut works = Vec::new();
@@ -171,6 +205,17 @@ impl Keeper {
         for log in logs[rest..].iter().filter_map(Weak::upgrade) {
             works.extend(log.begin_background(&self.journal, reach)?.map(|work| (log, work)));
         }
+        // Otherwise each log whose files were closed would sync the whole file system again.
+        if works.iter().any(|(_, work)| work.is_whole()) {
+            *hurry_ms = now_ms;
+        }
+        self.perform(works)?;
+        logs.truncate(rest);
+        Ok(())
+    }
+
+    fn perform(&self, works: Vec<(Log, BackgroundSync)>) -> Result<(), StorageError> {
+        let (disk, dir) = (&*self.shared.disk, self.journal.dir());
         match &works[..] {
             [] => {}
             [(_, work)] => work.perform(disk)?,
@@ -179,7 +224,6 @@ impl Keeper {
         if self.shared.failed.get().is_none() {
             works.into_iter().for_each(|(log, work)| log.end_background(work));
         }
-        logs.truncate(rest);
         Ok(())
     }
 }

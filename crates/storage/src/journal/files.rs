@@ -23,8 +23,9 @@ const PREFIX: &str = "kalda-journal-";
 /// Has the number and the size of each file, so that a start notices if one was removed or cut short. Its name
 /// is hidden, because an operator who removes the files would otherwise remove it too.
 const LIST: &str = ".kalda_journal";
-/// Zeros are synced in pieces of this size, so that a group does not wait for a whole file.
-const ZEROS_BYTES: u64 = 1 << 20;
+/// Zeros are synced in pieces of these sizes, so that a group does not wait for a whole file.
+const ZEROS_BYTES: u64 = 256 << 10;
+const HURRIED_ZEROS_BYTES: u64 = 1 << 20;
 
 /// What the name of a journal's file says.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -101,7 +102,7 @@ impl Journal {
         let (path, salt) = (self.path(number), self.rng.below(u64::MAX));
         let create = || {
             let file = self.disk.open(&path, OpenMode::Create)?;
-            write_zeros(&*file, 0..len)?;
+            self.write_zeros(&*file, 0..len)?;
             file.write_all_at(&format::header(salt), 0)?;
             file.sync_data()?;
             self.disk.sync_dir(&self.dir)
@@ -164,7 +165,7 @@ impl Journal {
             file.write_all_at(&format::header(salt), 0)?;
             file.sync_data()?;
             // Deleted records must not stay in the part that a light load never reaches again.
-            write_zeros(&*file, slot.written..slot.written_before)
+            self.write_zeros(&*file, slot.written..slot.written_before)
         };
         free().map_err(StorageError::disk(&path))?;
         self.change(|state| {
@@ -213,7 +214,7 @@ impl Journal {
     fn void_file(&self, slot: Slot) -> Result<(), StorageError> {
         let path = self.path(slot.number);
         let open = self.disk.open(&path, OpenMode::ReadWrite);
-        let voided = open.and_then(|file| write_zeros(&*file, 0..BLOCK as u64));
+        let voided = open.and_then(|file| self.write_zeros(&*file, 0..BLOCK as u64));
         match voided.map_err(StorageError::disk(&path)) {
             // Also if the file is gone: an earlier attempt may have failed to sync the directory.
             Err(error) if error.blame() != Blame::Disk => {
@@ -240,18 +241,20 @@ impl Journal {
     fn sync_dir(&self) -> Result<(), StorageError> {
         self.disk.sync_dir(&self.dir).map_err(|error| self.failed(error))
     }
-}
 
-fn write_zeros(file: &dyn DiskFile, range: Range<u64>) -> io::Result<()> {
-    let len = range.end.saturating_sub(range.start);
-    let zeros = vec![0; ZEROS_BYTES.min(len) as usize];
-    for at in range.clone().step_by(ZEROS_BYTES as usize) {
-        file.write_all_at(&zeros[..ZEROS_BYTES.min(range.end - at) as usize], at)?;
-        file.sync_data()?;
+    fn write_zeros(&self, file: &dyn DiskFile, range: Range<u64>) -> io::Result<()> {
+        let len = range.end.saturating_sub(range.start);
+        let (zeros, mut at) = (vec![0; HURRIED_ZEROS_BYTES.min(len) as usize], range.start);
+        while at < range.end {
+            let step = if self.is_short() { HURRIED_ZEROS_BYTES } else { ZEROS_BYTES };
+            file.write_all_at(&zeros[..step.min(range.end - at) as usize], at)?;
+            file.sync_data()?;
+            at += step;
+        }
+        // The kernel may keep large writes in large pages, which a small group would write again.
+        file.forget(range.start, len);
+        Ok(())
     }
-    // The kernel may keep large writes in large pages, which a small group would write again.
-    file.forget(range.start, len);
-    Ok(())
 }
 
 /// Whether the file was there.

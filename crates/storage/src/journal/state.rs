@@ -12,8 +12,12 @@ use crate::flusher::Flushable;
 
 /// A group is written when it has this size, so that its first logs do not wait for all.
 pub(super) const GROUP_BYTES_MAX: usize = 1 << 20;
-/// The longest time for which a record is only in the journal, unless the disk is too slow.
-const CHECKPOINT_MS: i64 = 30_000;
+/// The time between checkpoints, and for how long one syncs its logs one at a time. Their sum is the longest time
+/// for which a record is only in the journal, unless the disk is too slow.
+const CHECKPOINT_MS: i64 = 20_000;
+pub(crate) const PACED_MS: i64 = 10_000;
+/// More logs could not be synced one at a time within [`PACED_MS`].
+pub(crate) const PACED_LOGS_MAX: usize = 4_000;
 /// The journal creates its files after this number of small syncs within [`MISSES_MS`]. With fewer, it
 /// would save nothing.
 const MISSES_MIN: u32 = 16;
@@ -181,6 +185,10 @@ impl State {
         !self.is_closing && (self.left > 0 || !self.spare.is_empty())
     }
 
+    pub(super) fn is_short(&self) -> bool {
+        self.is_closing || self.left + bytes(&self.spare) <= self.size_bytes() / 8
+    }
+
     pub(super) fn add(
         &mut self,
         piece: Piece,
@@ -269,7 +277,6 @@ impl State {
     }
 
     pub(super) fn next_chore(&mut self, now_ms: MonotonicMs) -> Chore {
-        let bytes = |slots: &VecDeque<Slot>| slots.iter().map(|slot| slot.len).sum::<u64>();
         let is_time = self.is_wanted && now_ms >= self.checkpoint_ms;
         self.is_closing |= is_time && !self.has_new_records;
         if self.has_old_files && !(self.is_loaded && self.awaited.is_empty()) {
@@ -302,4 +309,8 @@ impl State {
     fn file_bytes_max(&self) -> u64 {
         self.bytes_max / 16
     }
+}
+
+fn bytes(slots: &VecDeque<Slot>) -> u64 {
+    slots.iter().map(|slot| slot.len).sum()
 }

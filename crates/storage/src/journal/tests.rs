@@ -1,6 +1,7 @@
 //! Tests of the journal with real logs and a real flusher, on a disk that loses power.
 
 mod cases;
+mod pace;
 mod power;
 
 use std::collections::BTreeSet;
@@ -115,9 +116,13 @@ struct Rig {
 impl Rig {
     /// Durable logs with one batch each, and a journal that takes records.
     fn new(count: usize, config: LogConfig) -> Self {
+        Self::with_journal_bytes(count, config, BYTES_MAX)
+    }
+
+    fn with_journal_bytes(count: usize, config: LogConfig, bytes_max: u64) -> Self {
         let (disk, steps) = (FaultDisk::default(), Steps::default());
         disk.create_dir_all(DIR.as_ref()).unwrap();
-        let (journal, _) = Journal::open(parts(&disk)).unwrap();
+        let (journal, _) = Journal::open(JournalParts { bytes_max, ..parts(&disk) }).unwrap();
         let threads = Arc::new(steps.clone());
         let flusher =
             Flusher::start(Arc::new(disk.clone()), DIR.as_ref(), threads, |_| {}).unwrap();

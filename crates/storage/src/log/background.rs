@@ -15,6 +15,8 @@ use crate::names::Home;
 /// What the caller of [`Log::begin_background`] will sync.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reach {
+    /// The records of this log. Its resume point stays.
+    Segment,
     /// The files of this log.
     Log,
     /// The whole file system, once for many logs. No file is kept open for that.
@@ -35,6 +37,11 @@ pub struct BackgroundSync {
 }
 
 impl BackgroundSync {
+    /// Whether it syncs the whole file system.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.files.is_none()
+    }
+
     /// # Errors
     /// The disk failed.
     pub(crate) fn perform(&self, disk: &dyn Disk) -> Result<(), StorageError> {
@@ -61,7 +68,8 @@ impl Log {
         reach: Reach,
     ) -> Result<Option<BackgroundSync>, StorageError> {
         let is_plain = self.health == Health::Whole && self.unsynced.has_only_records();
-        let wants_resume = is_plain && self.unchecked_bytes() >= RESUME_BYTES_MIN;
+        let wants_resume =
+            is_plain && reach != Reach::Segment && self.unchecked_bytes() >= RESUME_BYTES_MIN;
         let is_synced = self.unsynced.synced.offset == self.log_end;
         if self.is_gone.load(Ordering::Acquire) {
             return Ok(None);

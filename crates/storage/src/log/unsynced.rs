@@ -9,6 +9,10 @@ use std::sync::Arc;
 use kalda_env::DiskFile;
 use kalda_model::Offset;
 
+/// A segment is synced in the background after about this much has gone through the journal. A disk of a cloud
+/// writes it in 2 ms, and counts it as one write.
+const BUSY_BYTES: u64 = 256 << 10;
+
 /// A place in a log: an offset, and the number of bytes that were appended before it since the log was opened.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Mark {
@@ -64,6 +68,8 @@ pub struct Flushed {
     place: SyncedIn,
     /// The number of bytes behind the log's resume point.
     pub(crate) unchecked_bytes: u64,
+    /// Whether the segment should be synced before the next checkpoint.
+    pub(crate) is_busy: bool,
 }
 
 /// Where a flush puts the records.
@@ -200,6 +206,10 @@ impl Unsynced {
             cuts: if is_all { self.cuts } else { self.cuts_settled },
             place,
             unchecked_bytes,
+            // Only the flush that passes a multiple asks for the sync, and not those that run beside it.
+            is_busy: place == SyncedIn::Journal
+                && self.bytes / BUSY_BYTES > self.durable.bytes / BUSY_BYTES
+                && self.bytes - self.synced.bytes >= BUSY_BYTES / 2,
         }
     }
 

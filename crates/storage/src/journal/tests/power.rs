@@ -24,6 +24,19 @@ fn no_power_cut_takes_a_durable_batch_or_returns_a_truncated_one() {
     assert!(counts.iter().all(|count| *count > 100), "{seen:?}");
 }
 
+#[test]
+fn no_power_cut_takes_a_batch_of_a_log_that_is_synced_beside_its_groups() {
+    let (rng, cuts, seen) = (SeededRng::new(1), SeededRng::new(2), Arc::<Seen>::default());
+    let mut rig = Rig::with_journal_bytes(1, LogConfig::default(), 4 << 20);
+    let promises = rig.promises();
+    rig.disk.before_each_change(move |disk| cut_power(disk, &snapshot(&promises), &cuts, &seen));
+    for _ in 0..50 {
+        rig.append(0, 14_000);
+        rig.clock.advance(100);
+        (0..4 + rng.index(8)).for_each(|_| rig.steps.run_one(&rng));
+    }
+}
+
 fn run(seed: u64, seen: &Arc<Seen>) {
     let rng = SeededRng::new(seed);
     let segment_bytes = [6_000, 1 << 20][rng.index(2)];
