@@ -144,7 +144,11 @@ impl Journal {
         now_ms: MonotonicMs,
     ) -> Result<(Vec<Weak<dyn Flushable>>, usize), StorageError> {
         let mut writer = self.writer();
-        self.switch(&mut writer).inspect_err(|_| self.close())?;
+        // Under a light load, old records would stay in the current file. Otherwise it fills soon.
+        let is_light = self.state().is_time(now_ms);
+        if is_light {
+            self.switch(&mut writer).inspect_err(|_| self.close())?;
+        }
         let mut state = self.state();
         state.on_checkpoint(now_ms);
         Ok((state.take_owners(), state.full.len()))

@@ -18,6 +18,10 @@ const CHECKPOINT_MS: i64 = 20_000;
 pub(crate) const PACED_MS: i64 = 10_000;
 /// More logs could not be synced one at a time within [`PACED_MS`].
 pub(crate) const PACED_LOGS_MAX: usize = 4_000;
+/// With few logs a checkpoint costs less than more files. So it begins early if it frees this much for each log,
+/// and the previous one began this long ago.
+const EARLY_BYTES_PER_LOG: u64 = 512 << 10;
+const EARLY_MS: i64 = 2_000;
 /// The journal creates its files after this number of small syncs within [`MISSES_MS`]. With fewer, it
 /// would save nothing.
 const MISSES_MIN: u32 = 16;
@@ -79,6 +83,8 @@ pub(super) struct State {
     cuts: u64,
     pub(super) durable_cuts: u64,
     logs: BTreeMap<Key, Known>,
+    /// The number of them that the next checkpoint must sync.
+    owners: usize,
     /// The number of logs with bytes in the files that were deleted or moved away.
     departed: usize,
     /// Files that wait for a checkpoint, the oldest first.
@@ -115,6 +121,7 @@ impl State {
             cuts: 0,
             durable_cuts: 0,
             logs: BTreeMap::new(),
+            owners: 0,
             departed: 0,
             full: VecDeque::new(),
             current: None,
@@ -206,7 +213,7 @@ impl State {
         let new = Known { first: piece.after, end: piece.end, owner: None };
         let known = self.logs.entry(piece.key).or_insert(new);
         (known.first, known.end) = (known.first.min(piece.after), piece.end);
-        known.owner = Some(Weak::clone(owner));
+        self.owners += usize::from(known.owner.replace(Weak::clone(owner)).is_none());
         self.has_new_records = true;
         true
     }
@@ -239,6 +246,7 @@ impl State {
 
     /// Takes the logs that a checkpoint must sync.
     pub(super) fn take_owners(&mut self) -> Vec<Weak<dyn Flushable>> {
+        self.owners = 0;
         self.logs.values_mut().filter_map(|known| known.owner.take()).collect()
     }
 
@@ -277,7 +285,7 @@ impl State {
     }
 
     pub(super) fn next_chore(&mut self, now_ms: MonotonicMs) -> Chore {
-        let is_time = self.is_wanted && now_ms >= self.checkpoint_ms;
+        let is_time = self.is_wanted && self.is_time(now_ms);
         self.is_closing |= is_time && !self.has_new_records;
         if self.has_old_files && !(self.is_loaded && self.awaited.is_empty()) {
             return Chore::Rest(MonotonicMs::NEVER);
@@ -288,22 +296,34 @@ impl State {
         if !self.is_wanted {
             return Chore::Rest(MonotonicMs::NEVER);
         }
-        // Files begin small and double, so that a node with little traffic writes few zeros.
+        // Files begin small and grow, so that a node with little traffic writes few zeros.
         let (total, spare) = (self.size_bytes(), bytes(&self.spare));
-        let len = total.clamp(self.file_bytes_max() / 16, self.file_bytes_max());
+        let len = (total / 2).clamp(self.file_bytes_max() / 16, self.file_bytes_max());
         let len = len.next_multiple_of(BLOCK as u64).max(2 * BLOCK as u64);
-        // The spare files must last while a checkpoint frees the others.
-        if spare < (total - spare).max(1) && total + len <= self.bytes_max {
+        // The spare files must last while a checkpoint frees the others. Between the syncs of single logs, the
+        // keeper can create more.
+        let used = total - spare;
+        let wanted = if self.owners > PACED_LOGS_MAX { used } else { used / 4 };
+        if spare < wanted.max(1) && total + len <= self.bytes_max {
             return Chore::Create(len);
         }
-        if is_time || bytes(&self.full) >= self.bytes_max / 2 {
+        let full = bytes(&self.full);
+        let is_cheap = full > self.owners as u64 * EARLY_BYTES_PER_LOG
+            && self.is_time(now_ms + (CHECKPOINT_MS - EARLY_MS));
+        if is_time || is_cheap || full >= self.bytes_max / 2 {
             return Chore::Checkpoint;
         }
         Chore::Rest(self.checkpoint_ms)
     }
 
+    /// Whether a checkpoint is due even if no file is full.
+    pub(super) fn is_time(&self, now_ms: MonotonicMs) -> bool {
+        now_ms >= self.checkpoint_ms
+    }
+
     pub(super) fn on_checkpoint(&mut self, now_ms: MonotonicMs) {
-        (self.has_new_records, self.checkpoint_ms) = (false, now_ms + CHECKPOINT_MS);
+        self.has_new_records &= !self.is_time(now_ms);
+        self.checkpoint_ms = now_ms + CHECKPOINT_MS;
     }
 
     fn file_bytes_max(&self) -> u64 {

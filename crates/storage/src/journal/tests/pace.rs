@@ -43,3 +43,15 @@ fn a_busy_log_does_not_wait_for_a_checkpoint() {
     assert_eq!(points, [1, 15, 28].into());
     assert_eq!(check_start(&rig.disk.after(Cut::Forget), &snapshot(&rig.promises())), 2);
 }
+
+#[test]
+fn the_journal_of_few_logs_stays_small() {
+    let mut rig = Rig::with_journal_bytes(1, LogConfig::default(), 16 << 20);
+    for _ in 0..150 {
+        rig.append(0, 20_000);
+        rig.clock.advance(100);
+        rig.steps.run_all();
+    }
+    assert!(rig.journal.size_bytes() < 2 << 20, "{}", rig.journal.size_bytes());
+    assert_eq!(check_start(&rig.disk.after(Cut::Forget), &snapshot(&rig.promises())), 1);
+}
