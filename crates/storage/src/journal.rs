@@ -9,7 +9,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::Waker;
 
@@ -61,6 +61,8 @@ pub struct Journal {
     state: Mutex<State>,
     /// A copy of [`State::is_open`], which the event loops read without the lock.
     is_open: AtomicBool,
+    /// What the logs of the directory have made durable so far, also without the journal.
+    flushed_bytes: AtomicU64,
     /// The thread that prepares and frees the files.
     keeper: OnceLock<Waker>,
 }
@@ -90,6 +92,7 @@ impl Journal {
             writer: Mutex::default(),
             state: Mutex::new(State::new(parts.bytes_max)),
             is_open: AtomicBool::new(false),
+            flushed_bytes: AtomicU64::new(0),
             keeper: OnceLock::new(),
         })
     }
@@ -170,6 +173,11 @@ impl Journal {
     /// Whether the keeper must hurry: the files are nearly full, or must be removed.
     pub(crate) fn is_short(&self) -> bool {
         self.state().is_short()
+    }
+
+    /// Adds a flush to the total of the directory. Returns the new total.
+    pub(crate) fn count_flushed(&self, bytes: u64) -> u64 {
+        self.flushed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes
     }
 
     /// A small append is synced directly. If that is frequent, the journal creates its files.

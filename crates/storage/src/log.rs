@@ -41,6 +41,7 @@ mod recovery;
 mod resume;
 mod retention;
 mod roll;
+mod route;
 mod skipped;
 mod tier;
 mod torn;

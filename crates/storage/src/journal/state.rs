@@ -28,6 +28,8 @@ const MISSES_MIN: u32 = 16;
 const MISSES_MS: i64 = 1_000;
 /// The journal starts over after this number of its logs were deleted, and so forgets them.
 const DEPARTED_MAX: usize = 100_000;
+/// Even the smallest journal takes batches of this size.
+const PIECE_BYTES: u64 = 32 << 10;
 
 /// A file of the journal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -202,7 +204,8 @@ impl State {
         owner: &Weak<dyn Flushable>,
         read: impl FnOnce(&mut [u8]) -> bool,
     ) -> bool {
-        if !self.is_open() {
+        // A file grows for a group that does not fit, and a small journal must stay small.
+        if !self.is_open() || u64::from(piece.len) > self.file_bytes_max().max(PIECE_BYTES) {
             return false;
         }
         let start = self.group.len();

@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 use kalda_model::{LeaderEpoch, Offset, WallMs};
 use kalda_records::BatchIter;
 
+use super::route::History;
 use super::unsynced::SyncedIn;
 use super::{Flushed, Health, Log};
 use crate::error::{AppendError, StorageError};
@@ -17,8 +18,6 @@ use crate::journal::{Found, Journal, Key, Piece, Saved};
 use crate::names::LOG;
 use crate::reserve;
 
-/// From this size on, writing the batches twice costs more than a sync of their segment.
-const PIECE_BYTES_MAX: u64 = 32 << 10;
 /// The most that a segment has only in the journal. The first records after a roll wait for its sync.
 const UNSYNCED_BYTES_MAX: u64 = 4 << 20;
 /// The kernel drops only whole pages from its cache, and small appends have pages of up to this size.
@@ -32,6 +31,16 @@ pub(super) struct Attachment {
     pub(super) journal: Arc<Journal>,
     pub(super) key: Key,
     pub(super) owner: Weak<dyn Flushable>,
+    history: History,
+}
+
+impl Attachment {
+    /// This number of bytes has become durable, on either route.
+    pub(super) fn on_flushed(&mut self, bytes: u64) {
+        if bytes > 0 {
+            self.history.on_flushed(self.journal.count_flushed(bytes));
+        }
+    }
 }
 
 /// The result of [`Log::take_for_journal`].
@@ -48,17 +57,17 @@ pub enum Taken {
 impl Log {
     /// Lets the log use the journal of its directory. A checkpoint syncs it through `owner`.
     pub fn attach(&mut self, journal: Arc<Journal>, key: Key, owner: Weak<dyn Flushable>) {
-        self.attachment = Some(Attachment { journal, key, owner });
+        self.attachment = Some(Attachment { journal, key, owner, history: History::NEW });
     }
 
     /// The cheapest way to make the new records durable.
     #[must_use]
     pub fn route(&self) -> Route {
         let unsynced = &self.unsynced;
-        let is_small = self.unflushed_bytes() < PIECE_BYTES_MAX
-            && unsynced.bytes - unsynced.synced.bytes < UNSYNCED_BYTES_MAX;
-        match is_small && unsynced.has_only_records() && !self.config.is_relaxed {
-            true => Route::Journal,
+        let history = self.attachment.as_ref().map_or(History::NEW, |it| it.history);
+        let has_room = unsynced.bytes - unsynced.synced.bytes < UNSYNCED_BYTES_MAX;
+        match has_room && unsynced.has_only_records() && !self.config.is_relaxed {
+            true => history.route(self.unflushed_bytes()),
             false => Route::Direct,
         }
     }

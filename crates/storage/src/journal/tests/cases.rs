@@ -63,6 +63,29 @@ fn a_large_append_is_not_written_twice() {
 }
 
 #[test]
+fn the_route_depends_on_what_the_directory_has_flushed_lately() {
+    use crate::flusher::Route::{Direct, Journal};
+    // The number of logs, the size of their batches so far and of the next one, and its route.
+    for (logs, usual, next, route) in [
+        (1, 60_000, 60_000, Journal),
+        (1, 60_000, 300_000, Direct),
+        (1, 200_000, 60_000, Direct),
+        (4, 60_000, 60_000, Direct),
+        (4, 60_000, 16_000, Journal),
+        (12, 16_000, 100_000, Direct),
+    ] {
+        let mut rig = rig(logs);
+        for _ in 0..10 {
+            (0..logs).for_each(|index| rig.append(index, usual));
+            rig.steps.run_all();
+        }
+        rig.append(0, next);
+        assert_eq!(rig.partitions[0].log().0.route(), route, "{logs} logs, {usual}, {next}");
+        assert!(usual < 32_000 || rig.journal.size_bytes() <= BYTES_MAX);
+    }
+}
+
+#[test]
 fn the_recovery_point_waits_for_the_checkpoint_and_an_idle_journal_goes() {
     for count in [1, 40] {
         let mut rig = rig(count);
