@@ -3,6 +3,7 @@
 
 mod device;
 mod keyed;
+pub(crate) mod limited;
 
 use std::cell::RefCell;
 
@@ -12,14 +13,11 @@ use crate::report::{Part, Row};
 use crate::rounds::{Measured, Rounds};
 use crate::subjects::{Subject, System};
 use crate::{Bench, Outcome, idle};
-use device::Device;
 use keyed::{Clients, Load, Run, Target};
 
 /// Records per second on one node, and on three.
 const RATE: u32 = 10_000;
 const CLUSTER_RATE: u32 = 3_000;
-/// What a common disk of a cloud allows each second: gp3 of AWS.
-const WRITES_MAX: u32 = 3_000;
 /// The partitions of the figures in the README's chart.
 const HEADLINE_PARTITIONS: u32 = 100;
 /// A system is warm when its CPU time for a record falls by less than this from one run to the next.
@@ -32,6 +30,8 @@ pub(crate) struct Scale {
     pub(crate) partitions: &'static [u32],
     /// The time of a run at a fixed rate.
     pub(crate) seconds: u32,
+    /// The same on a disk of a cloud: enough for several checkpoints, and for the kernel to write Kafka's pages.
+    pub(crate) limited_seconds: u32,
     /// The records of a run at the highest rate.
     pub(crate) records: u32,
     pub(crate) rounds: usize,
@@ -93,27 +93,6 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
         })?;
     }
     Ok(())
-}
-
-/// One node on a disk that limits its writes. It needs root.
-pub(crate) fn measure_limited(bench: &Bench, part: &mut Part) -> Outcome<()> {
-    const PARTITIONS: u32 = 1_000;
-    part.note(format!(
-        "The highest rate of the part `defaults` with {PARTITIONS} partitions, on a loop device with ext4. \
-         The kernel limits the writes and syncs of the whole device. Kafka responds before it writes."
-    ));
-    let device = Device::create()?;
-    let start = |system| Subject::start_in(bench, system, tempfile::tempdir_in(&device.path)?, &[]);
-    let subjects = idle::brokers(bench).into_iter().map(start).collect::<Outcome<Vec<_>>>()?;
-    let session = Session::warm(bench.scale.defaults, subjects.iter().map(target).collect(), RATE)?;
-    session.with_topic(PARTITIONS, || {
-        let free = session.highest_rate(part, PARTITIONS)?;
-        part.row(Row::rate("no limit: records/s", free));
-        device.limit(WRITES_MAX)?;
-        let limited = session.highest_rate(part, PARTITIONS)?;
-        part.row(Row::rate(format!("{WRITES_MAX} writes/s: records/s"), limited));
-        device.limit(0)
-    })
 }
 
 /// Three nodes with three replicas.

@@ -71,8 +71,14 @@ const PARTS: &[(&str, &str, Measure)] = &[
     (
         "defaults-limited",
         "Defaults on a disk with 3,000 writes a second",
-        defaults::measure_limited,
+        defaults::limited::measure,
     ),
+    (
+        "limited-cluster",
+        "Defaults on three nodes with such disks",
+        defaults::limited::measure_cluster,
+    ),
+    ("limited-bound", "What such a disk can do", defaults::limited::measure_bound),
     ("defaults-cluster", "Defaults on three nodes", defaults::measure_cluster),
     ("machine", "What the machine can do", machine::measure),
     ("start", "Start and stop", idle::start),

@@ -124,6 +124,7 @@ const FULL: Scale = Scale {
     defaults: defaults::Scale {
         partitions: &[1, 16, 100, 1_000, 10_000],
         seconds: 5,
+        limited_seconds: 60,
         records: 500_000,
         rounds: 3,
         warm_ups: 8,
@@ -168,6 +169,7 @@ const QUICK: Scale = Scale {
     defaults: defaults::Scale {
         partitions: &[100],
         seconds: 3,
+        limited_seconds: 3,
         records: 200_000,
         rounds: 1,
         warm_ups: 2,

@@ -159,7 +159,7 @@ fn paced_beside(
 }
 
 /// Syncs every file of at least 1 MiB and drops it from the page cache.
-fn drop_from_cache(directory: &Path) -> Outcome<()> {
+pub(crate) fn drop_from_cache(directory: &Path) -> Outcome<()> {
     for entry in std::fs::read_dir(directory)? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {

@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -60,13 +60,18 @@ struct Node {
 impl Cluster {
     /// Starts all nodes on empty directories and waits until each knows all others.
     pub(crate) fn start(bench: &Bench, system: System) -> Outcome<Self> {
-        Self::start_at(bench, system, &free_ports(2 * NODES.len())?, None)
+        Self::start_on(bench, system, &[])
+    }
+
+    /// Like [`Cluster::start`], with the first nodes in these directories.
+    pub(crate) fn start_on(bench: &Bench, system: System, disks: &[&Path]) -> Outcome<Self> {
+        Self::start_at(bench, system, &free_ports(2 * NODES.len())?, None, disks)
     }
 
     /// Like [`Cluster::start`], with each node in a network namespace.
     pub(super) fn start_apart(bench: &Bench, system: System) -> Outcome<Self> {
         let at = |port| NODES.map(|id| SocketAddr::new(Network::address(id), port));
-        Self::start_at(bench, system, &[at(9092), at(9093)].concat(), Some(Network::create()?))
+        Self::start_at(bench, system, &[at(9092), at(9093)].concat(), Some(Network::create()?), &[])
     }
 
     /// `ports` has the addresses for clients, and then those of the controllers.
@@ -75,6 +80,7 @@ impl Cluster {
         system: System,
         ports: &[SocketAddr],
         network: Option<Network>,
+        disks: &[&Path],
     ) -> Outcome<Self> {
         let directory = tempfile::tempdir()?;
         let (clients, controllers) = ports.split_at(NODES.len());
@@ -83,7 +89,10 @@ impl Cluster {
         let mut nodes = Vec::new();
         for ((id, &address), controller) in NODES.into_iter().zip(clients).zip(controllers) {
             let own = directory.path().join(id.to_string());
-            fs::create_dir(&own)?;
+            match disks.get(nodes.len()) {
+                Some(disk) => std::os::unix::fs::symlink(disk, &own)?,
+                None => fs::create_dir(&own)?,
+            }
             let mut settings = SETTINGS.map(str::to_owned).to_vec();
             settings.extend([
                 format!("node.id={id}"),
@@ -108,7 +117,7 @@ impl Cluster {
     }
 
     /// The directory that contains those of the nodes.
-    pub(crate) fn directory(&self) -> &std::path::Path {
+    pub(crate) fn directory(&self) -> &Path {
         self.directory.path()
     }
 
@@ -133,14 +142,14 @@ impl Cluster {
     }
 
     /// Stops a node with SIGTERM.
-    pub(super) fn stop(&mut self, id: i32) -> Outcome<()> {
+    pub(crate) fn stop(&mut self, id: i32) -> Outcome<()> {
         self.node_mut(id)?.broker.stop_process()?;
         Ok(())
     }
 
     /// Removes all partitions of a stopped node and their checkpoints. Keeps its identity and its
     /// metadata log, because a voter must not forget its vote.
-    pub(super) fn wipe(&self, id: i32) -> Outcome<()> {
+    pub(crate) fn wipe(&self, id: i32) -> Outcome<()> {
         for entry in fs::read_dir(self.own(id).join("data"))? {
             let (entry, path) = entry.map(|entry| (entry.file_name(), entry.path()))?;
             if KEPT.iter().any(|kept| entry.to_string_lossy().starts_with(kept)) {
@@ -156,7 +165,7 @@ impl Cluster {
     }
 
     /// Starts a stopped node without waiting until it is ready.
-    pub(super) fn respawn(&mut self, bench: &Bench, id: i32) -> Outcome<()> {
+    pub(crate) fn respawn(&mut self, bench: &Bench, id: i32) -> Outcome<()> {
         let (system, own) = (self.system, self.own(id));
         let apart = self.network.as_ref().map(|_| id);
         let node = self.node_mut(id)?;
@@ -165,7 +174,7 @@ impl Cluster {
     }
 
     /// Waits until a started node responds and knows all others.
-    pub(super) fn await_ready(&mut self, id: i32) -> Outcome<()> {
+    pub(crate) fn await_ready(&mut self, id: i32) -> Outcome<()> {
         let node = self.node_mut(id)?;
         node.broker.await_ready(|_, metadata| Ok(metadata.brokers.len() == NODES.len()))?;
         Ok(())
@@ -227,7 +236,7 @@ impl Cluster {
 fn spawn(
     bench: &Bench,
     system: System,
-    own: &std::path::Path,
+    own: &Path,
     address: SocketAddr,
     settings: &[String],
     apart: Option<i32>,

@@ -1,19 +1,20 @@
-//! Block devices: what one has written, and one with a limit of writes, as a disk of a cloud has.
+//! Block devices: what one has written, and one with the latency and the limits of a disk of a cloud.
 
-use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
+use std::{fmt, fs};
 
 use rustix::fs::{major, minor};
 use tempfile::TempDir;
 
 use crate::Outcome;
 
-/// A limit of the root group holds for the kernel's own threads too, so for all writes of a device. It counts
-/// a sync as a write. <https://docs.kernel.org/admin-guide/cgroup-v1/blkio-controller.html>
-const LIMIT: &str = "/sys/fs/cgroup/blkio/blkio.throttle.write_iops_device";
-const SIZE_BYTES: u64 = 24 << 30;
+/// What a common disk of a cloud allows: gp3 of AWS. Reads count too.
+pub(super) const WRITES_PER_S: u32 = 3_000;
+pub(super) const MIB_PER_S: u64 = 125;
+const SIZE_MIB: u32 = 3_000;
 
 /// What a device has written since the machine started.
 pub(super) struct Written {
@@ -35,42 +36,69 @@ fn number(path: &Path) -> Outcome<String> {
     Ok(format!("{}:{}", major(device), minor(device)))
 }
 
-/// A loop device with ext4. Dropping it removes it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Kind {
+    pub(super) file_system: &'static str,
+    pub(super) latency_ms: u32,
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, {} ms", self.file_system, self.latency_ms)
+    }
+}
+
+/// A mounted disk whose contents are in memory. Dropping it removes it.
 pub(super) struct Device {
     pub(super) path: PathBuf,
+    /// Runs `device.sh`.
+    script: Child,
     _home: TempDir,
 }
 
 impl Device {
-    pub(super) fn create() -> Outcome<Self> {
-        let groups = fs::read_to_string("/proc/self/cgroup")?;
-        if !groups.lines().any(|line| line.ends_with(":blkio:/")) || !Path::new(LIMIT).exists() {
-            return Err(
-                "it needs root, in the top group of the controller blkio of cgroup v1".into()
-            );
-        }
+    pub(super) fn create(kind: Kind) -> Outcome<Self> {
         let home = tempfile::tempdir()?;
-        let (image, path) = (home.path().join("image"), home.path().join("disk"));
-        File::create(&image)?.set_len(SIZE_BYTES)?;
-        fs::create_dir(&path)?;
-        // Without direct I/O, the image would be a second page cache. The device ends with its mount.
-        let script = "mkfs.ext4 -q -E lazy_itable_init=0,lazy_journal_init=0 image \
-                      && mount -o loop image disk && losetup --direct-io=on $(findmnt -no SOURCE disk)";
-        let device = Self { path, _home: home };
-        let made = Command::new("sh").args(["-c", script]).current_dir(&device._home).status()?;
-        if made.success() { Ok(device) } else { Err("no loop device could be mounted".into()) }
+        let source = include_str!("../../../../conformance/fixtures/cloud_disk.c");
+        fs::write(home.path().join("cloud_disk.c"), source)?;
+        let limits = format!("{SIZE_MIB} {} {WRITES_PER_S} {MIB_PER_S}", kind.latency_ms);
+        let mut command = Command::new("sh");
+        command.args(["-c", include_str!("device.sh"), "device.sh", kind.file_system]);
+        command.args(limits.split(' ')).current_dir(&home);
+        let mut script = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let output = script.stdout.take().ok_or("sh has no output")?;
+        let device = Self { path: home.path().join("disk"), script, _home: home };
+        match BufReader::new(output).lines().next().transpose()?.as_deref() {
+            Some("mounted") => Ok(device),
+            _ => Err("the disk needs root, FUSE, a C compiler, xfsprogs and e2fsprogs".into()),
+        }
     }
 
-    /// Limits the writes and syncs per second; 0 for no limit.
-    pub(super) fn limit(&self, writes: u32) -> Outcome<()> {
-        Ok(fs::write(LIMIT, format!("{} {writes}", number(&self.path)?))?)
+    /// Waits until the disk has all that was written.
+    pub(super) fn sync(&self) -> Outcome<()> {
+        Ok(rustix::fs::syncfs(fs::File::open(&self.path)?)?)
+    }
+
+    /// The bytes per second of a job that syncs after each write.
+    pub(super) fn fio(&self, options: &str) -> Outcome<f64> {
+        const JOB: &str = "--name=job --rw=write --fdatasync=1 --fallocate=none --thread --ramp_time=1 \
+                           --runtime=2 --time_based --unlink=1 --group_reporting --minimal";
+        /// The position of `write_bandwidth_kb`: "Terse output" in `man fio`.
+        const FIELD: usize = 47;
+        let mut command = Command::new("fio");
+        command.args(JOB.split(' ').chain(options.split(' '))).current_dir(&self.path);
+        let output = command.output().map_err(|error| format!("fio: {error}"))?;
+        if !output.status.success() {
+            return Err(format!("fio: {}", String::from_utf8_lossy(&output.stderr)).into());
+        }
+        let line = String::from_utf8(output.stdout)?;
+        Ok(line.split(';').nth(FIELD).ok_or("fio has printed no rate")?.parse::<f64>()? * 1024.0)
     }
 }
 
 impl Drop for Device {
     fn drop(&mut self) {
-        // They fail only if the device was never mounted.
-        let _ = self.limit(0);
-        let _ = Command::new("umount").arg("--lazy").arg(&self.path).status();
+        // This closes its input first. The script prints its own errors.
+        let _ = self.script.wait();
     }
 }

@@ -11,7 +11,7 @@ use super::device;
 use crate::{Outcome, generators::kafka_perf};
 
 /// The size of a record's value.
-const VALUE_BYTES: f64 = 1000.0;
+pub(super) const VALUE_BYTES: f64 = 1000.0;
 
 /// The process. Dropping it kills it.
 pub(super) struct Clients {

@@ -1,0 +1,200 @@
+//! The load of the part `defaults` on imitated disks of a cloud. It needs root.
+
+use std::time::Instant;
+
+use super::device::{Device, Kind, MIB_PER_S, WRITES_PER_S};
+use super::keyed::{Load, Run, Target, VALUE_BYTES};
+use super::{RATE, Session, named, target};
+use crate::cluster::nodes::{Cluster, NODES};
+use crate::load::large;
+use crate::recovery::drop_from_cache;
+use crate::report::{Part, Row};
+use crate::subjects::{Durability, Subject, System};
+use crate::{Bench, Outcome, idle};
+
+const KINDS: [Kind; 4] = [
+    Kind { file_system: "xfs", latency_ms: 1 },
+    Kind { file_system: "ext4", latency_ms: 1 },
+    Kind { file_system: "xfs", latency_ms: 3 },
+    Kind { file_system: "ext4", latency_ms: 3 },
+];
+const BYTES_PER_S: u64 = MIB_PER_S << 20;
+const CLUSTER_RATE: u32 = 1_000;
+/// The partitions of the producers beside a reader of old records, or beside an empty broker.
+const BESIDE_PARTITIONS: u32 = 16;
+
+/// One node.
+pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    part.note(format!(
+        "The load of the part `defaults` for {} s, on a disk with {WRITES_PER_S} operations and {MIB_PER_S} MiB \
+         a second. The highest rate includes the time until the disk has all records.",
+        bench.scale.defaults.limited_seconds
+    ));
+    kinds(bench).iter().try_for_each(|kind| compare(bench, part, *kind, on_one_node))
+}
+
+/// Three nodes with a disk each.
+pub(crate) fn measure_cluster(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    part.note(format!(
+        "The part `defaults-limited` at {CLUSTER_RATE} records/s, with three replicas and a disk for each node."
+    ));
+    compare(bench, part, KINDS[0], on_three_nodes)
+}
+
+/// What the disks allow a program that only writes and syncs.
+pub(crate) fn measure_bound(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    const APPEND: &str = "--size=500m --create_on_open=1";
+    const OVERWRITE: &str = "--size=8m --overwrite=1";
+    const JOBS: [(&str, &str, &str); 7] = [
+        ("a journal, 80 KiB", OVERWRITE, "--bs=80k"),
+        ("1 segment, 80 KB", APPEND, "--bs=80000"),
+        ("1 segment, 160 KB", APPEND, "--bs=160000"),
+        ("16 segments, 80 KB", APPEND, "--bs=80000 --numjobs=16"),
+        ("100 segments, 16 KB", APPEND, "--bs=16000 --numjobs=100"),
+        ("100 segments, 50 KB", APPEND, "--bs=50000 --numjobs=100"),
+        ("100 segments, 100 KB", APPEND, "--bs=100000 --numjobs=100"),
+    ];
+    part.note(
+        "fio syncs after each write. Two Java producers have 160 KB in flight for each of up to 64 partitions, \
+         100 KB for each of 100, and at most one batch of 16 KB for each of 1,000. A sync covers about half of \
+         that, while the rest waits for the next. What goes through a journal is written twice, and so cannot \
+         exceed 0.5.",
+    );
+    for kind in kinds(bench) {
+        let device = Device::create(*kind)?;
+        for (name, files, writes) in JOBS {
+            let rate = device.fio(&format!("{files} {writes}"))? / BYTES_PER_S as f64;
+            let figure = format!("{kind}, {name} a sync: rate ÷ the disk's limit");
+            part.row(Row::rate(figure, vec![("fio", [rate].into_iter().collect())]));
+        }
+    }
+    Ok(())
+}
+
+fn kinds(bench: &Bench) -> &'static [Kind] {
+    if bench.scale.is_quick { &KINDS[..1] } else { &KINDS }
+}
+
+/// Measures one system after the other, because the disks lie in memory.
+fn compare(
+    bench: &Bench,
+    part: &mut Part,
+    kind: Kind,
+    measure: fn(&Bench, System, Kind) -> Outcome<Vec<Row>>,
+) -> Outcome<()> {
+    let mut rows: Vec<Row> = Vec::new();
+    for system in idle::brokers(bench) {
+        let mut own = measure(bench, system, kind)?.into_iter();
+        rows.iter_mut().zip(&mut own).for_each(|(row, own)| row.values.extend(own.values));
+        rows.extend(own);
+    }
+    for row in rows {
+        part.row(Row { figure: format!("{kind}, {}", row.figure), ..row });
+    }
+    Ok(())
+}
+
+fn on_one_node(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>> {
+    const OLD: &str = "old";
+    let (scale, devices) = (bench.scale.defaults, [Device::create(kind)?]);
+    let directory = tempfile::tempdir_in(&devices[0].path)?;
+    let subject = Subject::start_in(bench, system, directory, &["log.segment.delete.delay.ms=0"])?;
+    let session = Session::warm(scale, vec![target(&subject)], RATE)?;
+    let mut rows = session.by_partitions(&devices, RATE)?;
+
+    // Enough to keep the reader busy until the producers have ended.
+    let (address, bytes) = (subject.broker.address, BYTES_PER_S * u64::from(scale.seconds + 1));
+    subject.create_topic(OLD, 1, Durability::PageCache)?;
+    large::produce(address, OLD, bytes)?;
+    drop_from_cache(&subject.directory.path().join(format!("data/{OLD}-0")))?;
+    let load = Load { records: RATE * scale.seconds, rate: RATE };
+    session.with_topic(BESIDE_PARTITIONS, || {
+        let alone = session.once(BESIDE_PARTITIONS, load)?;
+        std::thread::scope(|scope| {
+            let read = || large::fetch(address, OLD, bytes).map_err(|error| error.to_string());
+            let reader = scope.spawn(read);
+            let beside = session.once(BESIDE_PARTITIONS, load)?;
+            reader.join().map_err(|_| "the reader has panicked")??;
+            rows.extend(beside_rows(system, "a reader of old records", [alone, beside]));
+            Ok(())
+        })
+    })?;
+    Ok(rows)
+}
+
+fn on_three_nodes(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>> {
+    let scale = bench.scale.defaults;
+    let devices = NODES.iter().map(|_| Device::create(kind)).collect::<Outcome<Vec<_>>>()?;
+    let paths: Vec<_> = devices.iter().map(|it| it.path.as_path()).collect();
+    let mut cluster = Cluster::start_on(bench, system, &paths)?;
+    let (address, emptied) = (cluster.address(NODES[0])?, NODES[2]);
+    let target = Target {
+        name: system.name(),
+        address,
+        replicas: 3,
+        setting: "",
+        directory: paths[0],
+        cpu_seconds: Box::new(|| Ok(0.0)),
+    };
+    let session = Session::warm(scale, vec![target], CLUSTER_RATE)?;
+    let mut rows = session.by_partitions(&devices, CLUSTER_RATE)?;
+
+    let load = Load { records: CLUSTER_RATE * scale.seconds, rate: CLUSTER_RATE };
+    session.with_topic(BESIDE_PARTITIONS, || {
+        session.once(BESIDE_PARTITIONS, Load { records: 2 * scale.records, rate: 0 })?;
+        cluster.stop(emptied)?;
+        cluster.wipe(emptied)?;
+        // The clients find the new leaders.
+        session.once(BESIDE_PARTITIONS, load)?;
+        paths.iter().try_for_each(|it| drop_from_cache(it))?;
+        let alone = session.once(BESIDE_PARTITIONS, load)?;
+        cluster.respawn(bench, emptied)?;
+        cluster.await_ready(emptied)?;
+        let beside = session.once(BESIDE_PARTITIONS, load)?;
+        rows.extend(beside_rows(system, "a broker that copies its replicas", [alone, beside]));
+        Ok(())
+    })?;
+    Ok(rows)
+}
+
+fn beside_rows(system: System, other: &str, [alone, beside]: [Run; 2]) -> [Row; 2] {
+    [("without", alone), ("beside", beside)].map(|(word, run)| {
+        let values = vec![(system.name(), [run.acknowledged_ms[1]].into_iter().collect())];
+        Row::cost(format!("{word} {other}: until acknowledged, p99 ms"), values)
+    })
+}
+
+impl Session<'_> {
+    fn once(&self, partitions: u32, load: Load) -> Outcome<Run> {
+        self.clients.borrow_mut().run(&self.targets[0], partitions, load)
+    }
+
+    fn by_partitions(&self, devices: &[Device], rate: u32) -> Outcome<Vec<Row>> {
+        let (scale, mut rows) = (self.scale, Vec::new());
+        let one = |value: f64| vec![(self.targets[0].name, [value].into_iter().collect())];
+        for &partitions in scale.partitions.iter().filter(|it| **it <= 1_000) {
+            let name = |figure: &str| format!("{}: {figure}", named(partitions));
+            self.with_topic(partitions, || {
+                devices.iter().try_for_each(Device::sync)?;
+                let load = Load { records: rate * scale.limited_seconds, rate };
+                let paced = self.once(partitions, load)?;
+                devices.iter().try_for_each(Device::sync)?;
+                let fastest = self.once(partitions, Load { records: scale.records, rate: 0 })?;
+                let (ended, records) = (Instant::now(), f64::from(scale.records));
+                devices[0].sync()?;
+                let seconds = records / fastest.records_per_s + ended.elapsed().as_secs_f64();
+                let highest = records * VALUE_BYTES / seconds / BYTES_PER_S as f64;
+                // Only the first disk is counted.
+                let amplification = paced.amplification * devices.len() as f64;
+                rows.extend([
+                    Row::cost(name("until acknowledged, p50 ms"), one(paced.acknowledged_ms[0])),
+                    Row::cost(name("until acknowledged, p99 ms"), one(paced.acknowledged_ms[1])),
+                    Row::cost(name("bytes to the disk ÷ bytes sent"), one(amplification)),
+                    Row::rate(name("highest rate ÷ the disk's limit"), one(highest)),
+                ]);
+                Ok(())
+            })?;
+        }
+        Ok(rows)
+    }
+}
