@@ -170,13 +170,6 @@ impl Writer<'_> {
         // Its name counts only if the value within cannot reach its branch without it.
         let needs_name = !self.is_default && self.union(branches, inner, depth + 1) != Ok(Some(at));
         self.out.truncate(start);
-        let is_map = |at: usize| matches!(types[branches[at]].kind, Kind::Map(_));
-        if !needs_name && !self.is_default && !inner.is_null() && is_map(bare) && !is_map(at) {
-            let name = types[branches[at]].name();
-            return Err(format!(
-                r#"this can be a {name} or a map: write the {name} without its type, or {{"map": …}}"#
-            ));
-        }
         let is_named = needs_name && self.branch(branches, at, inner, depth).is_ok();
         // An attempt that has used up the steps decides nothing.
         self.steps.add(1)?;

@@ -66,10 +66,9 @@ fn only_a_branch_that_needs_its_name_gets_it() {
 }
 
 #[test]
-fn a_value_that_can_name_a_branch_or_be_a_map_is_refused() {
+fn a_map_with_the_name_of_a_branch_stays_a_map() {
     let schema = checked(Avro, r#"["string",{"type":"map","values":"string"}]"#).unwrap();
-    assert_refused(encode(&schema, r#"{"string":"a"}"#, Readable), "can be a string or a map");
-    for json in [r#""a""#, r#"{"map":{"string":"a"}}"#, r#"{"other":"a"}"#] {
+    for json in [r#""a""#, r#"{"string":"a"}"#, r#"{"other":"a"}"#] {
         let data = encode(&schema, json, Readable).unwrap();
         assert_eq!(schema.decode(None, &data, Readable).unwrap(), json);
     }
