@@ -153,7 +153,14 @@ async fn schemas_are_registered_checked_and_deleted() {
     shell.ok("schema delete a/b --dry-run");
     shell.ok("schema delete a/b 1");
     assert_eq!(shell.ok("schema list a/b"), "2");
+    shell.shows("schema describe a/b", "Compatibility: NONE");
+    let described: serde_json::Value = shell.ok("schema describe a/b --json").parse().unwrap();
+    assert_eq!(
+        described["versions"],
+        serde_json::json!([{"version": 2, "id": 2, "format": "AVRO"}])
+    );
     shell.ok("schema delete a/b");
+    shell.refuses("schema describe a/b", "not found");
     assert_eq!(shell.ok("schema list --json"), "[]");
 }
 

@@ -16,6 +16,7 @@ use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{Arg, Format, Opt, Show};
 use crate::output::complain;
 use crate::schema_file::SchemaFile;
+use crate::table;
 use crate::with_schema::other_registry;
 
 const LOGIN: Opt = (
@@ -45,6 +46,8 @@ const VERBS: &[Verb] = &[
     cluster_verb!("schema" "infer" " TOPIC", "Proposes a JSON Schema for the plain JSON in a topic.",
         " clicks --register", [SAMPLE, REGISTER, DRY_RUN, JSON], infer),
     cluster_verb!("schema" "list" " [SUBJECT]", "Lists the subjects, or the versions of one.", " orders-value", [JSON], list),
+    cluster_verb!("schema" "describe" " SUBJECT", "Shows the compatibility of a subject, its versions and its latest schema.",
+        " orders-value", [JSON], describe),
     cluster_verb!("schema" "get" " SUBJECT [VERSION]", "Prints a version of a subject, or the latest.", " orders-value 2", [JSON], get),
     cluster_verb!("schema" "compatibility" " SUBJECT [LEVEL]",
         "Shows or sets which changes a subject accepts.\nThe levels are NONE, BACKWARD, FORWARD and FULL, the last three also with _TRANSITIVE.",
@@ -206,6 +209,29 @@ fn list(request: &Request) -> Outcome {
     };
     let all = send(request, "GET", &path, None)?;
     print(Format::of(&request.parsed)?, &lines(&all), &all)
+}
+
+fn describe(request: &Request) -> Outcome {
+    const COLUMNS: [&str; 3] = ["VERSION", "ID", "FORMAT"];
+    let (name, subject) = (request.name(), subject(request));
+    request.connected(async |client| {
+        let get = async |path: String| Schemas::send(client, "GET", &path, None).await.map_err(failure);
+        let versions = get(format!("/subjects/{subject}/versions")).await?;
+        let (mut rows, mut schema) = (Vec::new(), String::new());
+        for version in versions.as_array().into_iter().flatten() {
+            let found = get(format!("/subjects/{subject}/versions/{version}")).await?;
+            let format = found["schemaType"].as_str().unwrap_or("AVRO");
+            rows.push(vec![version.to_string(), found["id"].to_string(), format.to_owned()]);
+            schema = text_of(&found["schema"]);
+        }
+        let config = get(format!("/config/{subject}?defaultToGlobal=true")).await?;
+        let (level, list) = (text_of(&config["compatibilityLevel"]), table::render(&COLUMNS, &rows));
+        let text = format!("Subject:       {name}\nCompatibility: {level}\n\n{list}\n{schema}");
+        let data = json!({
+            "subject": name, "compatibility": level, "versions": table::records(&COLUMNS, &rows), "schema": schema,
+        });
+        print(Format::of(&request.parsed)?, text.trim_end(), &data)
+    })
 }
 
 fn get(request: &Request) -> Outcome {
