@@ -1,13 +1,17 @@
-"""Tables beside imitations of other catalogs."""
+"""Tables beside imitations of other catalogs, and the tokens of the own one."""
+import base64
 import contextlib
 import dataclasses
 import http.server
 import json
 import threading
+import urllib.error
+import urllib.request
 from collections.abc import Callable, Iterator
 from typing import Any
 
 from fixtures import cluster
+from fixtures.broker import free_ports
 from fixtures.cache import ROOM
 from fixtures.check import Full, expect, expect_contains
 
@@ -107,7 +111,50 @@ def hidden_history(scene: Scene) -> None:
             until("new token without a refusal", lambda: len(tokens) > 2)
 
 
+def own_tokens(scene: Scene) -> None:
+    module = "org.apache.kafka.common.security.plain.PlainLoginModule required"
+    lake = Lake(
+        scene,
+        2,
+        "listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller},USERS://127.0.0.1:0",
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,USERS:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256",
+        f"listener.name.users.plain.sasl.jaas.config={module} user_alice=secret;",
+    )
+    other = f"http://127.0.0.1:{free_ports(1)[0]}"
+    lake.nodes[1].command += ["--override", f"http.listener={other}"]
+    tokens, config = f"{lake.catalog}/v1/oauth/tokens", f"{other}/iceberg/v1/config"
+
+    def ask(url: str, login: str, form: bytes | None = None) -> Any:
+        """Returns None if the login is refused."""
+        try:
+            with urllib.request.urlopen(urllib.request.Request(url, form, {"authorization": login})) as response:
+                return json.load(response)
+        except urllib.error.HTTPError as error:
+            expect(error.code == 401, f"{url}: {error}")
+            return None
+
+    def basic(pair: str) -> str:
+        return f"Basic {base64.b64encode(pair.encode()).decode()}"
+
+    def set_password(password: str) -> None:
+        scene.kalda("configs", lake.nodes, "--alter", "--user", "bob", "--add-config", f"SCRAM-SHA-256=[password={password}]")
+        until("new password", lambda: ask(config, basic(f"bob:{password}")) and ask(tokens, basic(f"bob:{password}"), b""))
+
+    with cluster.running(lake.nodes):
+        set_password("secret")
+        for user in ("alice", "bob"):
+            token = ask(tokens, "", f"client_id={user}&client_secret=secret".encode())["access_token"]
+            expect(basic(f"{user}:secret").split()[1] not in token, "the token has the password")
+            expect(ask(config, f"Bearer {token}"), "another node refuses the token")
+            expect(ask(tokens, f"Bearer {token}", b"")["expires_in"], "the token cannot be renewed")
+            expect(ask(f"{other}/v3/clusters", f"Bearer {token}") is None, "the token opens more than the catalog")
+        set_password("changed")
+        expect(ask(config, f"Bearer {token}") is None, "the token outlasts the password")
+
+
 CHECKS = {
+    "catalogs: a token has no password, works on each node, and ends with the password": Full(own_tokens),
     "catalogs: requests to Glue have the signatures of AWS's signer": Full(glue),
     "catalogs: hidden snapshots keep their files, and tokens are renewed in time": Full(hidden_history),
 }

@@ -1,5 +1,4 @@
 """`logins.py CATALOG`: DuckDB and pyiceberg log in as alice with client credentials, but only with her password."""
-import base64
 import sys
 
 import readers  # type: ignore[import-not-found]
@@ -10,5 +9,3 @@ catalog = sys.argv[1]
 load_catalog("lake", uri=catalog, credential="alice:secret").load_table("kalda.orders")
 readers.sql(catalog, login="CLIENT_ID 'alice', CLIENT_SECRET 'secret'").sql("SELECT count(*) FROM lake.kalda.orders").fetchall()
 assert requests.post(f"{catalog}/v1/oauth/tokens", {"client_id": "alice", "client_secret": "wrong"}).status_code == 401
-outdated = {"authorization": f"Bearer kalda-basic.{base64.b64encode(b'alice:earlier').decode()}"}
-assert requests.get(f"{catalog}/v1/config", headers=outdated).status_code == 401

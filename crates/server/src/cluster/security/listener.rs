@@ -48,6 +48,7 @@ pub(crate) struct ListenerSecurity {
 pub(crate) struct EnabledMechanism {
     pub(crate) mechanism: Mechanism,
     users: PlainUsers,
+    jaas: Option<JaasConfig>,
     /// The rules and the keys for signed tokens.
     tokens: Option<(Rules, Arc<SigningKeys>)>,
     /// `connections.max.reauth.ms`; `None` if sessions have no end.
@@ -215,6 +216,7 @@ impl EnabledMechanism {
         Ok(Self {
             mechanism,
             users: users.unwrap_or_default(),
+            jaas,
             tokens: tokens.transpose()?,
             session_ms_max: Some(session_ms_max).filter(|ms| *ms > 0),
         })
@@ -263,6 +265,11 @@ pub(crate) struct Accounts {
 }
 
 impl Accounts {
+    pub(super) fn plain_password(&self, user: &str) -> Option<&str> {
+        let mut users = self.of(Mechanism::Plain)?.jaas.as_ref()?.users();
+        users.find(|it| it.0 == user).map(|it| it.1)
+    }
+
     fn of(&self, mechanism: Mechanism) -> Option<&EnabledMechanism> {
         self.security.mechanisms.iter().find(|enabled| enabled.mechanism == mechanism)
     }

@@ -10,52 +10,50 @@ use kalda_protocol::ApiKey;
 use kalda_security::{Operation, ResourceKind};
 use serde_json::json;
 
-use crate::cluster::security::{Caller, ListenerKind};
+use crate::cluster::security::{Caller, CatalogTokens, ListenerKind};
 use crate::requests::broker::Broker;
 
 const PATH: &str = "/iceberg/";
 const TOKENS: &str = "/iceberg/v1/oauth/tokens";
-/// A token of the catalog is this, and the user and the password as in a `Basic` login. So each broker accepts it
-/// without a shared key, and it ends with the password.
-const TOKEN_PREFIX: &str = "kalda-basic.";
 const FORM_BYTES_MAX: usize = 8192;
 
 pub(super) fn has(uri: &Uri) -> bool {
     uri.path().starts_with(PATH)
 }
 
-/// Trino and the usual settings of other readers log in only with OAuth's client credentials. This turns those, and
-/// the token for them, into a `Basic` login, which the gate then checks.
+/// Trino and the usual settings of other readers log in only with OAuth's client credentials. This turns those into a
+/// `Basic` login, which the gate then checks.
 pub(super) async fn translate_login(request: &mut Request<Upload>) {
-    let header = request.headers().get(AUTHORIZATION).and_then(|it| it.to_str().ok());
-    let mut pair = header
-        .and_then(|it| it.strip_prefix("Bearer ")?.strip_prefix(TOKEN_PREFIX))
-        .map(str::to_owned);
-    if request.uri().path() == TOKENS
-        && let Ok(form) = request.body_mut().whole(FORM_BYTES_MAX).await
-    {
-        let field =
-            |name: &str| form_urlencoded::parse(&form).find(|it| it.0 == name).map(|it| it.1);
-        if let Some((user, password)) = field("client_id").zip(field("client_secret")) {
-            pair = Some(STANDARD.encode(format!("{user}:{password}")));
-        }
+    if request.uri().path() != TOKENS {
+        return;
     }
-    if let Some(basic) = pair.and_then(|it| HeaderValue::try_from(format!("Basic {it}")).ok()) {
-        request.headers_mut().insert(AUTHORIZATION, basic);
-    }
+    let Ok(form) = request.body_mut().whole(FORM_BYTES_MAX).await else { return };
+    let field = |name: &str| form_urlencoded::parse(&form).find(|it| it.0 == name).map(|it| it.1);
+    let Some((user, password)) = field("client_id").zip(field("client_secret")) else { return };
+    let basic = format!("Basic {}", STANDARD.encode(format!("{user}:{password}")));
+    request.headers_mut().insert(AUTHORIZATION, basic.try_into().expect("it is ASCII"));
+}
+
+/// Whether the request asks for a token with a password, or with an earlier token. Java's readers renew only that way:
+/// <https://github.com/apache/iceberg/blob/main/core/src/main/java/org/apache/iceberg/rest/auth/OAuth2Util.java>.
+pub(super) fn asks_for_token(head: &Parts) -> bool {
+    let login = head.headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok());
+    head.method == Method::POST
+        && head.uri.path() == TOKENS
+        && login.is_some_and(|it| it.starts_with("Basic ") || CatalogTokens::find(it).is_some())
+}
+
+pub(super) fn grant(token: &str) -> Response<String> {
+    let granted = json!({
+        "access_token": token,
+        "token_type": "bearer",
+        "issued_token_type": "urn:ietf:params:oauth:token-type:access_token",
+        "expires_in": CatalogTokens::LIFETIME_S,
+    });
+    response(200, granted.to_string())
 }
 
 pub(super) async fn respond(broker: &Broker, caller: &Caller, head: &Parts) -> Response<String> {
-    let basic =
-        head.headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok()?.strip_prefix("Basic "));
-    if let Some(pair) = basic.filter(|_| head.method == Method::POST && head.uri.path() == TOKENS) {
-        let token = json!({
-            "access_token": format!("{TOKEN_PREFIX}{pair}"),
-            "token_type": "bearer",
-            "issued_token_type": "urn:ietf:params:oauth:token-type:access_token",
-        });
-        return response(200, token.to_string());
-    }
     let access = broker.cluster.access_control.of(caller, ApiKey::Fetch, ListenerKind::Clients);
     let may_read = |topic: &str| access.shows(Operation::Read, ResourceKind::Topic, topic);
     let target =

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::catalog;
 use super::node::ThisNode;
 use crate::cluster::security::{
-    Caller, HttpLogins, LastAllowed, ListenerSecurity, LoggedIn, OwnRow,
+    Caller, CatalogTokens, HttpLogins, LastAllowed, ListenerSecurity, LoggedIn, OwnRow,
 };
 use crate::config::settings::HttpPort;
 use crate::requests::broker::Broker;
@@ -49,6 +49,7 @@ pub(super) struct Gate {
     pub(super) broker: Arc<Broker>,
     sites: Sites,
     logins: HttpLogins,
+    catalog_tokens: CatalogTokens,
     memory: Rc<UploadMemory>,
     api: RestApi,
 }
@@ -68,6 +69,7 @@ impl Gate {
             broker: Arc::clone(broker),
             sites: Sites { hosts: all.http.hosts.clone(), origins: all.http.origins.clone() },
             logins: HttpLogins::new(Arc::clone(&security)),
+            catalog_tokens: CatalogTokens::new(Arc::clone(&security)),
             memory: UploadMemory::new(all.http.request_bytes_max),
             api: RestApi::new(settings, Box::new(ThisNode::new(broker, model))),
             security,
@@ -86,8 +88,7 @@ impl Gate {
             None => match (self.identify(&mut request, from).await, from.port.serves) {
                 (None, serves) => self.challenge(serves),
                 (Some(user), HttpPort::Api) if catalog::has(request.uri()) => {
-                    let (caller, head) = (caller(user, from), request.into_parts().0);
-                    Box::pin(catalog::respond(&self.broker, &caller, &head)).await.map(Body::from)
+                    Box::pin(self.catalog(request, user, from)).await.map(Body::from)
                 }
                 (Some(user), HttpPort::Api) => {
                     self.api.respond(request, self.sender(user, from)).await
@@ -102,14 +103,18 @@ impl Gate {
     }
 
     async fn identify(&self, request: &mut Request<Upload>, from: &Visitor) -> Option<LoggedIn> {
-        if from.port.serves == HttpPort::Api && catalog::has(request.uri()) {
+        let is_catalog = from.port.serves == HttpPort::Api && catalog::has(request.uri());
+        if is_catalog {
             Box::pin(catalog::translate_login(request)).await;
         }
         if let Some(principal) = from.principal.clone() {
             return Some(LoggedIn { principal, groups: Groups::default(), lifetime: None });
         }
         let header = request.headers().get(AUTHORIZATION)?.to_str().ok()?;
-        let checked = self.logins.check(header, &self.broker.cluster).await;
+        let checked = match CatalogTokens::find(header).filter(|_| is_catalog) {
+            Some(token) => Box::pin(self.catalog_tokens.check(token, &self.broker.cluster)).await,
+            None => self.logins.check(header, &self.broker.cluster).await,
+        };
         if let Err(why) = &checked {
             self.report(from.address, why);
             // Slows down clients that try passwords.
@@ -136,6 +141,24 @@ impl Gate {
             login_ends: lifetime.and_then(|time| Instant::now().checked_add(time)),
             scheme: from.port.scheme(),
         }
+    }
+
+    async fn catalog(
+        &self,
+        request: Request<Upload>,
+        user: LoggedIn,
+        from: &Visitor,
+    ) -> Response<String> {
+        let head = request.into_parts().0;
+        if !catalog::asks_for_token(&head) {
+            return catalog::respond(&self.broker, &caller(user, from), &head).await;
+        }
+        let token = match from.principal {
+            // Nobody has checked the password, and the connection needs no token.
+            Some(_) => None,
+            None => self.catalog_tokens.issue(&user.principal.name, &self.broker.cluster).await,
+        };
+        catalog::grant(token.as_deref().unwrap_or("none"))
     }
 
     async fn registry(
