@@ -129,6 +129,7 @@ def one_node(scene: Scene) -> None:
         expect(not files_with(SECRET, lake.directory), f"the key is left in {files_with(SECRET, lake.directory)}")
         lake.compare()
         lake.kalda("topic", "delete", "some", "orders")
+        expect_contains(erase(scene, lake.nodes, "orders", "--key", SECRET, check=False).stderr, "create the topic again")
         lake.configure("create", "orders", "iceberg.mode=text")
         lake.await_job("orders", "paused: the table belongs to an earlier topic")
     lake.directory.rename(scene.directory / "unmounted")
@@ -150,6 +151,10 @@ def empty_store(scene: Scene) -> None:
         lake.await_job("orders", "paused: the table at .*/kalda/orders is missing")
         early = erase(scene, lake.nodes, "orders", "--key", SECRET, "--timeout", 3, check=False)
         expect(early.returncode != 0 and "is missing" in early.stderr, f"the erasure does not wait for the table: {early}")
+        lake.configure("create", "again")
+        write(scene, lake.nodes, "again", [(SECRET, "v")])
+        unlisted = erase(scene, lake.nodes, "again", "--key", SECRET, "--timeout", 3, check=False)
+        expect(unlisted.returncode != 0 and "is missing" in unlisted.stderr, f"the empty store passes as clean: {unlisted}")
         health = [scene.binary, "cluster", "health", "-b", servers(lake.nodes)]
         until("alert", lambda: "alert: the table in orders fails" in call(health, check=False).stdout)
         expect(not list(store.iterdir()), "the empty store has got a table")

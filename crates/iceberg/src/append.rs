@@ -19,7 +19,8 @@ use crate::metadata::{ORIGINS, Update};
 use crate::reading::{self, Logs, Reading};
 use crate::schema::Schema;
 use crate::state::{self, BadRows, DIVERGED, Offsets, Position, Positions};
-use crate::upkeep::SNAPSHOTS_MAX;
+use crate::unread::Unread;
+use crate::upkeep::{SNAPSHOTS_MAX, UNLOCKED_BYTES_MAX};
 use crate::warehouse::{Table, missing};
 use crate::{Error, Listed, Result, Warehouse, compaction};
 
@@ -82,8 +83,10 @@ pub struct Progress {
 #[derive(Debug)]
 pub struct Writer {
     client: Client,
+    /// It also reads behind open transactions.
+    uncommitted: Client,
     registry: Schemas,
-    /// Only its holder has data files in memory, so the memory does not depend on the number of tables.
+    /// Only its holder has large data files in memory, so the memory does not depend on the number of tables.
     memory: tokio::sync::Mutex<()>,
     /// By topic id.
     reached: Mutex<BTreeMap<String, Reached>>,
@@ -131,11 +134,13 @@ impl Writer {
     /// # Errors
     /// The settings of the client are invalid.
     pub fn new(client: ClientBuilder) -> Result<Self> {
-        let client =
-            CLIENT.iter().fold(client, |client, (name, value)| client.set(name, value)).build()?;
+        let client = CLIENT.iter().fold(client, |client, (name, value)| client.set(name, value));
+        let uncommitted = client.clone().set("isolation.level", "read_uncommitted").build()?;
+        let client = client.build()?;
         Ok(Self {
             registry: Schemas::of_cluster(client.clone()),
             client,
+            uncommitted,
             memory: tokio::sync::Mutex::default(),
             reached: Mutex::default(),
         })
@@ -205,7 +210,7 @@ impl Writer {
             None => {
                 let logs =
                     reading::logs(&self.client, &wish.topic, partitions, &Positions::new()).await?;
-                create(warehouse, wish, &logs).await?
+                create(&self.client, warehouse, wish, &logs).await?
             }
         };
         let outcome = self.work(&mut table, wish, partitions, reached).await;
@@ -239,6 +244,7 @@ impl Writer {
         if is_first {
             table.remember_folder(&wish.source).await?;
         }
+        table.check_rollback(wish.settings.errors).await?;
         let now_ms = table.warehouse.now_ms();
         let is_due = reached.is_expiry_due(table, &wish.settings, now_ms);
         // Old rows also leave a table that is paused.
@@ -318,15 +324,19 @@ impl Writer {
         owed.retain(|index, _| rows.positions.get(index) != before.get(index));
         compaction::check(&self.client, wish, &owed).await?;
         converter.finish_file()?;
+        let bytes: usize = converter.finished.iter().map(|it| it.content.len()).sum();
+        let held = (is_latest || bytes as u64 > UNLOCKED_BYTES_MAX).then_some(held);
         rows.store(&mut converter, table).await?;
         if rows.files.iter().map(|it| it.record_count).sum::<u64>() != rows.count {
             return Err(stop.unwrap_or(Error::Paused("a data file lacks rows".to_owned())));
         }
-        let lags = reading::lags(logs, &rows.positions);
-        let progress = Progress { rows: rows.count, lag: lags.values().sum() };
+        let lag = reading::lags(logs, &rows.positions).values().sum();
+        let progress = Progress { rows: rows.count, lag };
         let change = match is_latest && rows.positions != before {
             true => {
-                table.replace(converter.keys, rows.files, &Vec::from_iter(lags.into_keys())).await?
+                let unread =
+                    Unread::find(&self.uncommitted, logs, &rows.positions, &mut converter).await?;
+                table.replace(converter.keys, rows.files, &unread).await?
             }
             false => Change { added: rows.files, ..Change::default() },
         };
@@ -336,6 +346,7 @@ impl Writer {
             self.partitions(wish).await?;
             let mut properties = state::with(wish, &rows.positions);
             if rows.count > 0 {
+                properties.extend(table.as_last_append());
                 properties
                     .insert(state::BAD_ROWS.to_owned(), json!(converter.bad_rows).to_string());
             }
@@ -362,8 +373,11 @@ impl Reached {
             .row_retention_ms
             .unwrap_or(i64::MAX)
             .min(settings.retention_ms)
-            .min(EXPIRY_MS_MAX);
-        is_crowded || self.expired_ms.is_none_or(|it| now_ms - it >= pause_ms)
+            .clamp(1, EXPIRY_MS_MAX);
+        // Tables that began together must not all be due in the same minute.
+        let shift_ms = kalda_records::erase::key_hash(settings.name.to_string().as_bytes());
+        let period = |ms: i64| (ms + i64::from(shift_ms)) / pause_ms;
+        is_crowded || self.expired_ms.is_none_or(|it| period(it) < period(now_ms))
     }
 
     fn on_turn(&mut self, positions: &Positions, unstable: Offsets, now_ms: i64) {
@@ -393,15 +407,16 @@ impl Rows {
                 ended => return Ok(ended.err()),
             };
             for record in &records {
+                let position = self.positions.entry(record.partition.partition).or_default();
+                reading::check_follows(record, position)?;
                 if let Err(stop) = converter.add(record).await {
                     return Ok(Some(stop));
                 }
                 self.count += 1;
                 let (next, epoch) =
                     (Some(record.offset.0 + 1), Some(record.leader_epoch.0).filter(|it| *it >= 0));
-                let position =
+                *position =
                     Position { next, epoch, last: Some((record.offset.0, record.timestamp)) };
-                self.positions.insert(record.partition.partition, position);
                 if converter.is_full() {
                     converter.finish_file()?;
                 }
@@ -422,7 +437,12 @@ impl Rows {
     }
 }
 
-async fn create<'a>(warehouse: &'a Warehouse, wish: &Wish, logs: &Logs) -> Result<Table<'a>> {
+async fn create<'a>(
+    client: &Client,
+    warehouse: &'a Warehouse,
+    wish: &Wish,
+    logs: &Logs,
+) -> Result<Table<'a>> {
     let name = wish.settings.name.clone();
 
     let end = format!("/{}", directory(&name));
@@ -439,8 +459,13 @@ async fn create<'a>(warehouse: &'a Warehouse, wish: &Wish, logs: &Logs) -> Resul
     warehouse.check_is_exclusive(&listed).await?;
     let own = Own::of(wish, &Schema::default());
     let (schema, _) = Schema::default().with(own.fields()).map_err(Error::Paused)?;
-    let properties =
-        state::of_new(wish, &logs.iter().map(|(at, log)| (at.partition, log.end)).collect());
+    let ends = Offsets::from_iter(logs.iter().map(|(at, log)| (at.partition, log.end)));
+    let mut properties = state::of_new(wish, &ends);
+    if wish.settings.rows == tables::Rows::Latest {
+        let mut compacted = Offsets::from_iter(ends.keys().map(|it| (*it, 0)));
+        compacted.extend(compaction::ends(client, &wish.source, &ends).await?);
+        properties.insert(state::FIRST_COMPACTED.to_owned(), json!(compacted).to_string());
+    }
     let base = warehouse.hadoop_url.as_deref().filter(|_| own > Own::Early);
     let location = warehouse.url_like(base.unwrap_or_default(), &directory(&name));
     Ok(Table {

@@ -15,11 +15,30 @@ use crate::{Error, Result, Wish, pause};
 
 /// Pauses the table if a leader has compacted beyond one of the `needed` offsets.
 pub(crate) async fn check(client: &Client, wish: &Wish, needed: &Offsets) -> Result<()> {
-    if needed.is_empty() {
-        return Ok(());
+    for (index, end) in ends(client, &wish.source, needed).await? {
+        let (first, last) = (needed[&index], end - 1);
+        if last < first {
+            continue;
+        }
+        let lack = format!(
+            "the offsets {first} to {last} of {}-{index} were compacted before the table got them",
+            wish.source
+        );
+        if wish.settings.errors != Errors::Continue {
+            return pause(format!("{lack}. Set {ERRORS}=continue to go on with what is left"));
+        }
+        tracing::warn!("the table {}: {lack}", wish.settings.name);
     }
-    let (admin, source) = (client.admin(), &wish.source);
-    let topic = admin.describe_topic(&TopicRef::Name(source.clone()), i32::MAX).await?;
+    Ok(())
+}
+
+/// How far the leaders have compacted the partitions of `needed`.
+pub(crate) async fn ends(client: &Client, source: &str, needed: &Offsets) -> Result<Offsets> {
+    let (admin, mut all) = (client.admin(), Offsets::new());
+    if needed.is_empty() {
+        return Ok(all);
+    }
+    let topic = admin.describe_topic(&TopicRef::Name(source.to_owned()), i32::MAX).await?;
     let mut by_leader = BTreeMap::<_, BTreeSet<i32>>::new();
     for partition in topic.partitions.iter().filter(|it| needed.contains_key(&it.index)) {
         let leaderless =
@@ -30,23 +49,11 @@ pub(crate) async fn check(client: &Client, wish: &Wish, needed: &Offsets) -> Res
             .insert(partition.index);
     }
     for (leader, led) in by_leader {
-        let query = Query::Compacted(source.clone()).text();
+        let query = Query::Compacted(source.to_owned()).text();
         let result = admin.query_kalda(BrokerId(leader), &query).await?;
         // An earlier release returns nothing.
         let compacted: Offsets = serde_json::from_str(&result).unwrap_or_default();
-        for (index, end) in compacted {
-            if !led.contains(&index) || end <= needed[&index] {
-                continue;
-            }
-            let (first, last) = (needed[&index], end - 1);
-            let lack = format!(
-                "the offsets {first} to {last} of {source}-{index} were compacted before the table got them"
-            );
-            if wish.settings.errors != Errors::Continue {
-                return pause(format!("{lack}. Set {ERRORS}=continue to go on with what is left"));
-            }
-            tracing::warn!("the table {}: {lack}", wish.settings.name);
-        }
+        all.extend(compacted.into_iter().filter(|it| led.contains(&it.0)));
     }
-    Ok(())
+    Ok(all)
 }

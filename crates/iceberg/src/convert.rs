@@ -165,8 +165,7 @@ impl<'a> Converter<'a> {
     /// Adds the row of a record. After an error, it has added nothing.
     pub(crate) async fn add(&mut self, record: &ConsumedRecord) -> Result<()> {
         let (settings, value) = (&self.wish.settings, record.value.as_deref());
-        let key_json =
-            if self.own == Own::Schema { self.lookup.key_json(record).await? } else { None };
+        let key_json = self.key_json(record).await?;
         let head = Head::of(record, key_json.as_deref());
         let flaw = match (settings.mode, value) {
             (Mode::Schema, Some(value)) => match self.add_decoded(head, value).await? {
@@ -200,6 +199,10 @@ impl<'a> Converter<'a> {
             self.cells.push_bytes(text);
         }
         self.file.add(&self.plain, &self.cells).map(|()| self.on_added(head))
+    }
+
+    pub(crate) async fn key_json(&mut self, record: &ConsumedRecord) -> Result<Option<String>> {
+        if self.own == Own::Schema { self.lookup.key_json(record).await } else { Ok(None) }
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -300,7 +303,10 @@ impl<'a> Converter<'a> {
             None => return Err(Flaw::Value(NO_EVENT.to_owned())),
         };
         if head.effect == Effect::Set && row.lacks_a_value() {
-            return Err(Flaw::Value(LACKS_A_VALUE.to_owned()));
+            // A bad row would replace the only row that has the value.
+            let flaw =
+                if self.wish.settings.rows == Rows::Latest { Flaw::Table } else { Flaw::Value };
+            return Err(flaw(LACKS_A_VALUE.to_owned()));
         }
         head.begin(self.own, &mut self.cells);
         row.append_to(

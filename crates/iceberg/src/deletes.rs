@@ -31,6 +31,15 @@ pub(crate) struct Loaded {
 }
 
 impl Deletes {
+    pub(crate) fn check_are_own(&self) -> Result<()> {
+        if self.has_foreign {
+            return pause(
+                "it has delete files; let the program that wrote them rewrite the data files",
+            );
+        }
+        Ok(())
+    }
+
     /// What a [`Change`] removes to end the delete file of `file`.
     pub(crate) fn paths_for(&self, file: &DataFile) -> Vec<String> {
         let own = self.own.get(file.file_path.as_bytes()).into_iter();
@@ -134,11 +143,7 @@ impl Table<'_> {
     }
 
     fn check_can_remove(&self, manifest: &Manifest, deletes: &Deletes) -> Result<()> {
-        if deletes.has_foreign {
-            return pause(
-                "it has delete files; let the program that wrote them rewrite the data files",
-            );
-        }
+        deletes.check_are_own()?;
         if manifest.partition_spec_id != self.version.metadata.own_spec()? {
             return pause(
                 "a partitioned file has the rows; delete them with the program that wrote it",

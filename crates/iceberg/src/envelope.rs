@@ -4,8 +4,11 @@
 
 use kalda_schemas::columns::{Cell, Cells, Field, Type};
 
-/// What Debezium sends for a large value that an update has not changed.
+/// What Debezium sends for a large value that an update has not changed. An array of integers gets its bytes:
+/// <https://github.com/debezium/debezium/blob/main/debezium-connector-postgres/src/main/java/io/debezium/connector/postgresql/UnchangedToastedPlaceholder.java>.
 const UNAVAILABLE: &[u8] = b"__debezium_unavailable_value";
+/// The same for binary data in JSON.
+const UNAVAILABLE_BASE64: &[u8] = b"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==";
 
 /// The cells of one value.
 #[derive(Clone, Copy, Default)]
@@ -68,8 +71,21 @@ impl Part<'_> {
     }
 
     pub(crate) fn lacks_a_value(self) -> bool {
-        self.cells.contains(&Cell::Bytes(UNAVAILABLE.len()))
-            && self.bytes.windows(UNAVAILABLE.len()).any(|it| it == UNAVAILABLE)
+        let mut rest = self.bytes;
+        let mut texts = self.cells.iter().filter_map(|cell| match cell {
+            Cell::Bytes(size) => rest.split_off(..*size),
+            _ => None,
+        });
+        // A column can also have it within JSON.
+        let has_it = |text: &[u8]| {
+            text.split(|it| *it == b'"').any(|it| it == UNAVAILABLE || it == UNAVAILABLE_BASE64)
+        };
+        let numbers = UNAVAILABLE.iter().map(|it| Cell::Integer((*it).into()));
+        texts.any(has_it)
+            || self
+                .cells
+                .windows(UNAVAILABLE.len())
+                .any(|it| it.iter().copied().eq(numbers.clone()))
     }
 
     fn is_row(self) -> bool {

@@ -130,7 +130,8 @@ impl Erasure {
             (it.content, it.partition_spec_id) == (0, spec) && it.deleted_files_count > 0
         });
         let removed = stale.map(|it| it.manifest_path).collect();
-        table.commit(Change { removed, ..Change::default() }, Update::default()).await?;
+        let update = Update { properties: table.lasting_rollback(), ..Update::default() };
+        table.commit(Change { removed, ..Change::default() }, update).await?;
         let count = state::erased(table, self.order.id);
         // Streaming readers need the earlier snapshots. Those of a table that has only grown lack the rows too.
         let is_clean = count == 0 && table.version.metadata.has_only_grown();

@@ -8,6 +8,7 @@ use kalda_extensions::tables::ROWS;
 use crate::commit::Change;
 use crate::files::Row;
 use crate::manifests::DataFile;
+use crate::unread::Unread;
 use crate::warehouse::Table;
 use crate::{Result, state};
 
@@ -95,10 +96,11 @@ impl Keys {
 }
 
 impl Table<'_> {
-    /// Pauses a table that has become too large for [`Self::replace`].
+    /// Pauses a table that [`Self::replace`] cannot change, before a turn writes files for it.
     pub(crate) async fn check_can_replace(&self) -> Result<()> {
-        let mut bytes = 0;
-        for manifest in self.manifests().await? {
+        let (manifests, mut bytes) = (self.manifests().await?, 0);
+        self.deletes(&manifests).await?.check_are_own()?;
+        for manifest in manifests {
             let sizes = self
                 .entries(&manifest)
                 .await?
@@ -117,18 +119,15 @@ impl Table<'_> {
 
     /// The change that adds the newest rows of the `new` files, and deletes those that they replace.
     ///
-    /// A tombstone stays as a row while another partition is `behind`, because an older value of its key may wait there.
+    /// A tombstone stays as a row while an older value of its key may be `unread` in another partition.
     pub(crate) async fn replace(
         &self,
         mut keys: Keys,
         new: Vec<DataFile>,
-        behind: &[i32],
+        unread: &Unread,
     ) -> Result<Change> {
-        let is_spent = |row: Row<'_>| {
-            row.is_tombstone
-                && row.key.is_some()
-                && row.place.is_some_and(|place| behind.iter().all(|it| *it == place.0))
-        };
+        let is_spent =
+            |row: Row<'_>| row.is_tombstone && row.key.is_some() && !unread.may_have(row);
         let (manifests, mut change) = (self.manifests().await?, Change::default());
         let deletes = self.deletes(&manifests).await?;
         for manifest in manifests.iter().filter(|it| it.content == 0) {

@@ -21,8 +21,11 @@ mod manifests;
 mod metadata;
 mod reading;
 mod retention;
+mod rollback;
 mod schema;
 mod state;
+mod together;
+mod unread;
 mod upkeep;
 mod warehouse;
 
@@ -32,6 +35,7 @@ pub use erase::Erasure;
 pub use files::Row;
 pub use lookup::NO_SCHEMA;
 pub use state::BadRows;
+pub use together::join_all;
 pub use warehouse::{Listed, Warehouse, missing};
 
 use kalda_bucket::BucketError;

@@ -87,7 +87,13 @@ impl<'a> Lookup<'a> {
             let schema = Box::pin(self.load(id, Side::Key)).await?;
             self.keys.insert(id, schema.ok());
         }
-        Ok(self.keys[&id].as_ref().and_then(|it| it.decode(position, data, Style::Readable).ok()))
+        let Some(schema) = &self.keys[&id] else { return Ok(None) };
+        let json = schema.decode(position, data, Style::Readable).ok();
+        // Two messages with the same fields are different keys.
+        Ok(match schema.later_message(position, data) {
+            Some(name) => json.map(|json| format!(r#"{{"{name}":{json}}}"#)),
+            None => json,
+        })
     }
 
     async fn find(&self, named: Option<SchemaId>) -> Result<Result<Found, String>> {

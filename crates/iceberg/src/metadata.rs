@@ -147,18 +147,22 @@ impl Metadata {
         }
     }
 
-    /// Whether the snapshots form one line to the current one, along which no row was removed.
-    pub(crate) fn has_only_grown(&self) -> bool {
+    /// The current snapshot, its parent, and so on, as far as they have not expired.
+    pub(crate) fn ancestors(&self) -> impl Iterator<Item = &Snapshot> {
         let parent = |of: &&Snapshot| {
             self.snapshots.iter().find(|it| Some(it.snapshot_id) == of.parent_snapshot_id)
         };
+        std::iter::successors(self.current(), parent).take(self.snapshots.len())
+    }
+
+    /// Whether the snapshots form one line to the current one, along which no row was removed.
+    pub(crate) fn has_only_grown(&self) -> bool {
         let keeps_rows = |it: &&Snapshot| match it.summary.get("operation").map(String::as_str) {
             Some("append") => true,
             Some("replace") => it.summary.get("added-records") == it.summary.get("deleted-records"),
             _ => false,
         };
-        let line = std::iter::successors(self.current(), parent).take(self.snapshots.len());
-        line.filter(keeps_rows).count() == self.snapshots.len()
+        self.ancestors().filter(keeps_rows).count() == self.snapshots.len()
     }
 
     /// The tags and branches of other programs, with their snapshots.

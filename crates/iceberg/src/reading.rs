@@ -164,7 +164,8 @@ impl Reading {
                 }
                 tracing::warn!("the table {}: {lack}", wish.settings.name);
             }
-            if next < log.start || log.is_empty() {
+            let is_excused = next == log.start && wish.settings.errors == Errors::Continue;
+            if next < log.start || log.is_empty() || is_excused {
                 (position.next, position.epoch) = (Some(log.start), None);
             }
             left.extend(
@@ -183,7 +184,7 @@ impl Reading {
         Ok(reading)
     }
 
-    fn new(client: &Client, left: Logs) -> Result<Self> {
+    pub(crate) fn new(client: &Client, left: Logs) -> Result<Self> {
         let mut consumer = client.consumer()?;
         consumer.assign(left.keys().cloned());
         left.iter().try_for_each(|(at, range)| consumer.seek(at, Seek::Offset(range.start)))?;
@@ -226,6 +227,14 @@ impl Reading {
             Vec::from_iter(self.left.iter().filter(|it| it.1.is_empty()).map(|it| it.0.clone()));
         self.left.retain(|_, range| !range.is_empty());
         Ok(self.consumer.pause(&ended)?)
+    }
+}
+
+/// Epochs never fall within a log. This also shows old disks when retention has left no record to compare.
+pub(crate) fn check_follows(record: &ConsumedRecord, position: &Position) -> Result<()> {
+    match (0..position.epoch.unwrap_or(0)).contains(&record.leader_epoch.0) {
+        true => has_lost(&record.partition),
+        false => Ok(()),
     }
 }
 

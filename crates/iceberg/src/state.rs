@@ -25,6 +25,9 @@ pub(crate) const BAD_ROWS: &str = "kalda.bad-rows";
 const BAD_RUN_MAX: u64 = 100;
 /// Where the logs ended when the table began. Below that, it has what compaction had left.
 const FIRST_ENDS: &str = "kalda.first-ends";
+/// How far they were compacted then, if the table has only the latest rows. Later compaction can remove the tombstone of
+/// a row that the table has already.
+pub(crate) const FIRST_COMPACTED: &str = "kalda.first-compacted";
 /// Which log seemed to lack records of the table. The log soon grows again, and then nothing else would show it.
 pub(crate) const DIVERGED: &str = "kalda.diverged";
 const ERASED: &str = "kalda.erased";
@@ -147,11 +150,14 @@ pub(crate) fn positions(table: &Table<'_>, wish: &Wish) -> Result<Positions> {
 
 /// The offset from which the table is owed every record, for each partition that has such records.
 pub(crate) fn owed(table: &Table<'_>, logs: &Logs, positions: &Positions) -> Offsets {
-    let first_ends: Offsets =
-        serde_json::from_str(table.property(FIRST_ENDS).unwrap_or_default()).unwrap_or_default();
+    let [first_ends, first_compacted]: [Offsets; 2] = [FIRST_ENDS, FIRST_COMPACTED].map(|name| {
+        serde_json::from_str(table.property(name).unwrap_or_default()).unwrap_or_default()
+    });
     let owed = logs.iter().filter_map(|(at, log)| {
-        let next = positions.get(&at.partition).and_then(|position| position.next);
-        let first = next.max(first_ends.get(&at.partition).copied()).unwrap_or(0).max(log.start);
+        let Position { next, last, .. } = positions.get(&at.partition).copied().unwrap_or_default();
+        let excused =
+            last.and(first_compacted.get(&at.partition)).or(first_ends.get(&at.partition));
+        let first = next.max(excused.copied()).unwrap_or(0).max(log.start);
         (first < log.end).then_some((at.partition, first))
     });
     owed.collect()

@@ -8,6 +8,7 @@ use crate::commit::{Change, SMALL_BYTES};
 use crate::files::{FILE_BYTES_MAX, NewFile};
 use crate::manifests::DataFile;
 use crate::metadata::{Snapshot, Update};
+use crate::together::{REQUESTS_MAX, join_all};
 use crate::warehouse::Table;
 use crate::{Result, damaged, pause};
 
@@ -19,6 +20,9 @@ pub(crate) const SNAPSHOTS_MAX: usize = 1000;
 /// How much one step of long work reads, so that the other tables need not wait for all of it.
 pub(crate) const STEP_BYTES: u64 = 256 << 20;
 
+/// A turn waits for the store with so many bytes of data files while other turns work.
+pub(crate) const UNLOCKED_BYTES_MAX: u64 = 1 << 20;
+
 /// What an expiry has left in the folder of a table.
 pub(crate) enum Left {
     /// So many data files that no snapshot has had, and that Kalda has not written for this table.
@@ -28,7 +32,7 @@ pub(crate) enum Left {
 }
 
 impl Table<'_> {
-    /// Merges files until no group of them is due. It holds `memory` while it has files in memory.
+    /// Merges files until no group of them is due. It holds `memory` while it has large files in memory.
     pub(crate) async fn merge(&mut self, memory: &Mutex<()>) -> Result<()> {
         loop {
             let manifests = self.manifests().await?;
@@ -37,10 +41,11 @@ impl Table<'_> {
             let Some(open) = open.filter(|_| !deletes.has_foreign) else { return Ok(()) };
             let files = self.entries(open).await?.into_iter().map(|it| it.data_file);
             let Some(group) = self.due_group(files) else { return Ok(()) };
-            let held = memory.lock().await;
+            let bytes: u64 = group.iter().map(|it| it.file_size_in_bytes).sum();
+            let held = if bytes > UNLOCKED_BYTES_MAX { Some(memory.lock().await) } else { None };
             let (mut merged, mut removed, mut rows) = (None::<NewFile>, BTreeSet::new(), 0);
-            for file in group {
-                let from = self.load_with(file, &deletes).await?;
+            for from in join_all(group.into_iter().map(|it| self.load_with(it, &deletes))).await {
+                let from = from?;
                 let to = match &mut merged {
                     Some(file) => file,
                     None => merged.insert(from.stored.successor()?),
@@ -175,8 +180,12 @@ impl Table<'_> {
             return pause("the catalog keeps the snapshots that Kalda has expired");
         }
         // Another table may share a file that lies elsewhere.
-        for key in known.difference(&needed).chain(&orphans).filter(|key| key.starts_with(&own)) {
-            self.warehouse.bucket.delete(key).await?;
+        let unused = known.difference(&needed).chain(&orphans).filter(|key| key.starts_with(&own));
+        for keys in Vec::from_iter(unused).chunks(REQUESTS_MAX) {
+            for deleted in join_all(keys.iter().map(|key| self.warehouse.bucket.delete(key))).await
+            {
+                deleted?;
+            }
         }
         Ok(Left::Foreign(foreign.iter().filter(|key| key.ends_with(".parquet")).count()))
     }
@@ -213,13 +222,15 @@ impl Table<'_> {
     /// Adds the keys of all files of these snapshots, or their URLs if they are outside of the store.
     async fn add_keys(&self, snapshots: &[Snapshot], keys: &mut BTreeSet<String>) -> Result<()> {
         let mut add = |url: &str| keys.insert(self.warehouse.key_of(url).unwrap_or(url).to_owned());
-        for snapshot in snapshots {
-            add(&snapshot.manifest_list);
-            for manifest in self.manifests_of(snapshot).await? {
-                if add(&manifest.manifest_path) {
-                    for entry in self.entries(&manifest).await? {
-                        add(&entry.data_file.file_path);
-                    }
+        for snapshots in snapshots.chunks(REQUESTS_MAX) {
+            snapshots.iter().for_each(|it| _ = add(&it.manifest_list));
+            let mut new = Vec::new();
+            for list in join_all(snapshots.iter().map(|it| self.manifests_of(it))).await {
+                new.extend(list?.into_iter().filter(|it| add(&it.manifest_path)));
+            }
+            for manifests in new.chunks(REQUESTS_MAX) {
+                for entries in join_all(manifests.iter().map(|it| self.entries(it))).await {
+                    entries?.iter().for_each(|it| _ = add(&it.data_file.file_path));
                 }
             }
         }

@@ -137,6 +137,14 @@ impl Schema {
         }
     }
 
+    /// The name of the data's Protobuf message, unless that is the first of the schema.
+    #[must_use]
+    pub fn later_message(&self, position: Option<&[u8]>, mut data: &[u8]) -> Option<&str> {
+        let Parsed::Protobuf(schema) = &self.0 else { return None };
+        let first = schema.message_of(Some(&[0]), &mut data);
+        schema.message_name(schema.message_of(position, &mut data).filter(|it| Some(*it) != first)?)
+    }
+
     /// The columns of a [`message`](Self::message).
     ///
     /// # Errors

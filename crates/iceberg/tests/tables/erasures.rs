@@ -156,3 +156,30 @@ async fn a_table_that_forbids_deletions_keeps_the_files_that_it_does_not_show() 
     assert!(before.iter().all(|it| scene.bucket.objects().contains_key(it)));
     assert!(erasure.unreached[0].starts_with("the earlier snapshots of the table kalda.t"));
 }
+
+#[tokio::test]
+async fn a_rollback_pauses_the_table_also_after_an_erasure() {
+    let mut scene = Scene::new().await;
+    for keys in ["a zsecret", "b"] {
+        scene.write(0, keys).await;
+        scene.turn().await.unwrap();
+    }
+    let choose = |number: usize| {
+        move |it: &mut Value| {
+            it["current-snapshot-id"] = it["snapshots"][number]["snapshot-id"].clone();
+            it["refs"]["main"]["snapshot-id"] = it["current-snapshot-id"].clone();
+        }
+    };
+    scene.change_metadata(choose(0)).await;
+    assert!(scene.pause().await.contains("rolled back"));
+    scene.change_metadata(choose(1)).await;
+    scene.turn().await.unwrap();
+    scene.change_metadata(choose(0)).await;
+    finish(&mut erasure(&scene, ErasureTarget::Offset, 2), &scene).await.unwrap();
+    assert_eq!(traces(&scene), [""; 0]);
+    assert!(scene.pause().await.contains("rolled back"));
+    for errors in [Errors::Continue, Errors::Keep] {
+        scene.wish.settings.errors = errors;
+        scene.turn().await.unwrap();
+    }
+}

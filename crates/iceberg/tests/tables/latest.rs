@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kalda_bucket::Fault;
 use kalda_env::Rng as _;
 use kalda_extensions::state::erasure::ErasureTarget;
-use kalda_inspect::schemas::Format::Avro;
+use kalda_inspect::schemas::Format::{Avro, Json, Protobuf};
 
 use super::columns::{avro, record, show};
 use super::erasures::{erasure, finish, traces};
@@ -140,12 +140,141 @@ async fn events_of_debezium_change_one_row_whatever_the_schema_of_its_key() {
             .value(scene.encode("t-value", Avro, &schema, &value).await)
     };
     assert_eq!(show(&scene.row_of(event("int", "c", Some("a")).await).await), "tags.0=a");
-    let lacking =
-        scene.row_of(event("long", "u", Some("__debezium_unavailable_value")).await).await;
-    assert!(lacking["_kafka_error"].ends_with("REPLICA IDENTITY FULL"));
+    assert_eq!(show(&scene.row_of(event("long", "u", Some("b")).await).await), "tags.0=b");
     assert_eq!(offsets(&scene).await, [1]);
     scene.send(event("int", "d", None).await).await;
     scene.send(event("int", "t", None).await).await;
     assert!(scene.pause().await.contains("the source was truncated"));
     assert!(offsets(&scene).await.is_empty());
+}
+
+#[tokio::test]
+async fn a_tombstone_also_deletes_an_older_value_behind_an_open_transaction() {
+    let scene = scene().await;
+    let client = scene.broker.client().set("transactional.id", "x").build().unwrap();
+    let producer = client.producer().unwrap();
+    producer.init_transactions().await.unwrap();
+    producer.begin_transaction().unwrap();
+    write(&producer, 1, "late").await;
+    scene.send(Record::to("t").partition(1).key("k").value("v").timestamp(1)).await;
+    for key in ["k", "other"] {
+        scene.send(Record::to("t").partition(0).key(key).timestamp(2)).await;
+    }
+    scene.turn().await.unwrap();
+    assert!(!scene.keys().await.contains("other"));
+    producer.commit_transaction().await.unwrap();
+    while scene.turn().await.unwrap().rows == 0 {}
+    assert_eq!(scene.keys().await, "late");
+}
+
+#[tokio::test]
+async fn compaction_during_the_first_backlog_pauses_the_table() {
+    let mut scene = scene().await;
+    scene.set(&[("internal.segment.bytes", "300"), ("delete.retention.ms", "0")]).await;
+    scene.write(0, "k").await;
+    scene.send(Record::to("t").partition(0).key("bad").value(vec![0xff])).await;
+    scene.send(Record::to("t").partition(0).key("k")).await;
+    scene.wish.settings.errors = Errors::Pause;
+    scene.write(0, &"z".repeat(90)).await;
+    scene.pause().await;
+    scene.set(&[("cleanup.policy", "compact")]).await;
+    while !scene.is_compacted().await {}
+    scene.wish.settings.errors = Errors::Keep;
+    assert!(scene.pause().await.contains("were compacted before the table got them"));
+
+    // What was compacted before a table began is no loss.
+    scene.wish.settings.name = Name::parse("new").unwrap();
+    scene.wish.settings.errors = Errors::Pause;
+    scene.pause().await;
+    scene.wish.settings.errors = Errors::Keep;
+    scene.turn().await.unwrap();
+}
+
+#[tokio::test]
+async fn keys_of_different_messages_differ() {
+    let mut scene = Scene::with_schemas().await;
+    scene.wish.settings.rows = Rows::Latest;
+    let schema =
+        r#"syntax = "proto3"; message User { int32 id = 1; } message Shop { int32 id = 1; }"#;
+    let user = scene.encode("t-key", Protobuf, schema, &json!({"id": 1})).await;
+    let shop = [&user[..5], &[2, 2], &user[6..]].concat();
+    scene.row_of(Record::to("t").key(user).value("v")).await;
+    let row = scene.row_of(Record::to("t").key(shop).value("v")).await;
+    assert_eq!(offsets(&scene).await, [0, 1]);
+    assert_eq!(row["_kafka_key_json"], r#"{"Shop":{"id":1}}"#);
+}
+
+#[tokio::test]
+async fn no_placeholder_of_debezium_replaces_a_value() {
+    let mut scene = Scene::with_schemas().await;
+    (scene.wish.settings.rows, scene.wish.settings.envelope) = (Rows::Latest, Envelope::Debezium);
+    let text = json!({"type": "string"});
+    let row = json!({"text": text, "numbers": {"type": "array", "items": {"type": "integer"}}});
+    let schema = json!({"properties": {"after": {"properties": row}, "op": text}});
+    scene.encode("t-value", Json, &schema.to_string(), &json!({})).await;
+    let update = |row: Value| {
+        Record::to("t").partition(0).key("k").value(json!({"after": row, "op": "u"}).to_string())
+    };
+    let word = "__debezium_unavailable_value";
+    let lacking = [
+        json!({"text": "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="}),
+        json!({"text": word}),
+        json!({"added": word}),
+        json!({"numbers": word.as_bytes()}),
+    ];
+    for (round, row) in (0..).zip(lacking) {
+        scene.send(update(json!({"text": format!("about {word}")}))).await;
+        scene.send(update(row)).await;
+        scene.wish.settings.errors = Errors::Keep;
+        assert!(scene.pause().await.contains("REPLICA IDENTITY FULL"));
+        assert_eq!(offsets(&scene).await, [round * 2]);
+        scene.wish.settings.errors = Errors::Continue;
+        scene.turn().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn another_programs_delete_files_pause_the_table_before_it_writes_a_file() {
+    let scene = scene().await;
+    for keys in ["a b c d", "a"] {
+        scene.write(0, keys).await;
+        scene.turn().await.unwrap();
+    }
+    // No file has the UUID of the table in its name now.
+    scene.change_metadata(|it| it["table-uuid"] = "other".into()).await;
+    scene.write(0, "b").await;
+    let before = scene.objects("");
+    assert!(scene.pause().await.starts_with("it has delete files"));
+    assert_eq!(scene.objects(""), before);
+}
+
+/// A number as Avro writes it.
+fn long(value: usize) -> Vec<u8> {
+    let mut out = Vec::new();
+    kalda_schemas::varint::write(value as u64 * 2, &mut out);
+    out
+}
+
+#[tokio::test]
+async fn the_table_pauses_above_two_gibibytes() {
+    for (size, is_paused) in [(2 << 30, false), ((2 << 30) + 1, true)] {
+        let scene = scene().await;
+        scene.write(0, "a").await;
+        scene.turn().await.unwrap();
+        let (all, key) = (scene.bucket.objects(), &scene.objects("open.avro")[0]);
+        // The manifest has one block, in which the size follows the format and the count of rows.
+        let split = |data: &[u8], by: &[u8]| {
+            let at = data.windows(by.len()).position(|it| it == by).unwrap() + by.len();
+            (data[..at].to_vec(), data[at..].to_vec())
+        };
+        let (manifest, sync) = all[key].split_at(all[key].len() - 16);
+        let (header, block) = split(manifest, sync);
+        let (start, end) = split(&block[3..], b"PARQUET\x02");
+        let entry = [&start, &long(size), &end[2..]].concat();
+        let manifest = [header, long(1), long(entry.len()), entry, sync.to_vec()].concat();
+        scene.bucket.put(key, manifest.into()).await.unwrap();
+        scene.write(0, "b").await;
+        let reason = if is_paused { "the table exceeds 2 GiB" } else { "is larger than 1 GiB" };
+        assert!(scene.pause().await.contains(reason));
+    }
 }

@@ -1,7 +1,5 @@
 //! What happens to a table when its topic changes.
 
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
-use kalda_extensions::calls::copies::Query;
 use kalda_extensions::state::erasure::ErasureTarget;
 use kalda_inspect::schemas::Schemas;
 
@@ -56,16 +54,10 @@ async fn a_table_names_the_transaction_that_it_waits_for() {
 #[tokio::test]
 async fn compaction_that_overtakes_a_table_pauses_it_but_no_new_one() {
     let mut scene = Scene::new().await;
-    let settings =
-        [("cleanup.policy", "compact"), ("internal.segment.bytes", "300")].map(|(name, value)| {
-            ConfigChange { name: name.into(), value: Some(value.into()), op: AlterOp::Set }
-        });
-    scene.admin.alter_configs(&ConfigResource::topic("t"), &settings).await.unwrap();
+    scene.set(&[("cleanup.policy", "compact"), ("internal.segment.bytes", "300")]).await;
     scene.write(0, "a").await;
     scene.turn().await.unwrap();
-    let (node, query) =
-        (scene.admin.nodes().await.unwrap()[0].id, Query::Compacted("t".into()).text());
-    while scene.admin.query_kalda(node, &query).await.unwrap().contains(r#""0":0"#) {
+    while !scene.is_compacted().await {
         scene.write(0, "b").await;
     }
     assert!(scene.pause().await.contains("of t-0 were compacted before the table got them"));
@@ -213,4 +205,24 @@ async fn a_leader_of_an_earlier_epoch_than_the_table_changes_nothing() {
     let before = scene.bucket.objects();
     assert!(matches!(scene.turn().await, Err(Error::Unavailable(_))));
     assert_eq!(scene.bucket.objects(), before);
+}
+
+#[tokio::test]
+async fn an_earlier_epoch_shows_old_disks_when_no_record_is_left_to_compare() {
+    let mut scene = Scene::new().await;
+    let producer = |scene: &Scene| scene.broker.client().build().unwrap().producer().unwrap();
+    scene.write(0, "a").await;
+    scene.broker.save();
+    for _ in 0..2 {
+        scene.broker.restart().await;
+    }
+    write(&producer(&scene), 0, "lost").await;
+    scene.turn().await.unwrap();
+    scene.broker.crash_to_saved().await;
+    write(&producer(&scene), 0, "missed b").await;
+    scene.admin.delete_records(&TopicPartition::new("t", 0), 2).await.unwrap();
+    assert!(scene.pause().await.starts_with("t-0 has lost records"));
+    scene.wish.settings.errors = Errors::Continue;
+    scene.turn().await.unwrap();
+    assert_eq!(scene.keys().await, "a lost b");
 }

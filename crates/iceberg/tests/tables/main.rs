@@ -14,9 +14,10 @@ mod upkeep;
 use std::sync::Arc;
 
 use kalda_bucket::{Bucket as _, MemoryBucket};
-use kalda_client::admin::NewTopic;
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic};
 use kalda_client::{Admin, Environment, Producer, Record, TopicPartition};
 use kalda_env::{ManualClock, SeededRng};
+use kalda_extensions::calls::copies::Query;
 use kalda_extensions::tables::{Envelope, Errors, Mode, Name, Rows, Settings};
 use kalda_iceberg::{Error, Progress, Release, Warehouse, Wish, Writer};
 use kalda_testing::Broker;
@@ -99,6 +100,22 @@ impl Scene {
 
     async fn send(&self, record: Record) {
         self.producer.send(record).await.unwrap().await.unwrap();
+    }
+
+    async fn set(&self, settings: &[(&str, &str)]) {
+        let changes = Vec::from_iter(settings.iter().map(|&(name, value)| ConfigChange {
+            name: name.into(),
+            value: Some(value.into()),
+            op: AlterOp::Set,
+        }));
+        self.admin.alter_configs(&ConfigResource::topic("t"), &changes).await.unwrap();
+    }
+
+    /// Whether the cleaner has worked on partition 0.
+    async fn is_compacted(&self) -> bool {
+        let node = self.admin.nodes().await.unwrap()[0].id;
+        let ends = self.admin.query_kalda(node, &Query::Compacted("t".into()).text()).await;
+        serde_json::from_str::<Value>(&ends.unwrap()).unwrap()["0"].as_i64() > Some(0)
     }
 
     /// The key and the content of the newest version.

@@ -24,6 +24,9 @@ use crate::node::Node;
 /// A table whose store, catalog or topic fails for longer needs an operator.
 const FAILING_MS_MAX: i64 = 120_000;
 
+/// If the store lacks the tables of so many topics, it is not the right one.
+const WITNESSES_MAX: usize = 10;
+
 /// What this broker knows about the tables that it writes.
 #[derive(Debug, Default)]
 pub(crate) struct Tables {
@@ -221,8 +224,23 @@ pub(super) async fn erasure_status(
 async fn has_tables(broker: &Broker, topic: &TopicImage) -> Result<bool, Error> {
     let noted = locations(&broker.node.image(), topic);
     match (broker.tables.warehouse(&broker.node, false)?, noted.first()) {
-        (Some(warehouse), _) => warehouse.find_all(&topic.name, &noted).await,
+        (Some(warehouse), _) => match warehouse.find_all(&topic.name, &noted).await? {
+            true => Ok(true),
+            false => check_is_mounted(&broker.node.image(), &warehouse).await.map(|()| false),
+        },
         (None, Some(location)) => Err(missing(location, &topic.name)),
         (None, None) => Ok(false),
     }
+}
+
+/// A topic that was created again does not list its earlier tables. Those of other topics show whether the store is there.
+async fn check_is_mounted(image: &Image, warehouse: &Warehouse) -> Result<(), Error> {
+    let witnesses = image.topics_with(LOCATIONS).filter(|it| !it.1.is_empty());
+    let witnesses = Vec::from_iter(witnesses.take(WITNESSES_MAX));
+    for (topic, _) in &witnesses {
+        if !warehouse.list(Some(&topic.name)).await?.is_empty() {
+            return Ok(());
+        }
+    }
+    witnesses.first().map_or(Ok(()), |(topic, location)| Err(missing(location, &topic.name)))
 }

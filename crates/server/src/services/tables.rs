@@ -5,13 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_extensions::state::hold::table_writer;
 use kalda_extensions::tables::LOCATIONS;
-use kalda_iceberg::{BadRows, Erasure, Error, Warehouse, Wish, Writer};
+use kalda_iceberg::{BadRows, Erasure, Error, Warehouse, Wish, Writer, join_all};
 use kalda_inspect::schemas::Schemas;
 use kalda_metadata::ConfigResource;
 use kalda_metadata::config::topic_key;
@@ -160,15 +159,6 @@ async fn work(broker: &Arc<Broker>, notes: &mpsc::Sender<Note>) -> Result<(), Er
             holds.extend(due.into_iter().map(|it| it.topic_id).zip(own));
         }
     }
-}
-
-async fn join_all(all: impl Iterator<Item = impl Future<Output = ()>>) {
-    let mut left = Vec::from_iter(all.map(Box::pin));
-    std::future::poll_fn(|context| {
-        left.retain_mut(|it| it.as_mut().poll(context).is_pending());
-        if left.is_empty() { Poll::Ready(()) } else { Poll::Pending }
-    })
-    .await;
 }
 
 /// The next writer of the table replaces it. It outlasts `iceberg.mode=off`, so that the table can continue.
