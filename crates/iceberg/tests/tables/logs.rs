@@ -210,19 +210,14 @@ async fn a_leader_of_an_earlier_epoch_than_the_table_changes_nothing() {
 #[tokio::test]
 async fn an_earlier_epoch_shows_old_disks_when_no_record_is_left_to_compare() {
     let mut scene = Scene::new().await;
-    let producer = |scene: &Scene| scene.broker.client().build().unwrap().producer().unwrap();
     scene.write(0, "a").await;
-    scene.broker.save();
-    for _ in 0..2 {
-        scene.broker.restart().await;
-    }
-    write(&producer(&scene), 0, "lost").await;
     scene.turn().await.unwrap();
-    scene.broker.crash_to_saved().await;
-    write(&producer(&scene), 0, "missed b").await;
+    let on_lost_disks = json!({"0": {"next": 2, "epoch": 1, "last": [1, 0]}}).to_string();
+    scene.change_metadata(|it| it["properties"]["kalda.positions"] = on_lost_disks.into()).await;
+    scene.write(0, "missed b").await;
     scene.admin.delete_records(&TopicPartition::new("t", 0), 2).await.unwrap();
     assert!(scene.pause().await.starts_with("t-0 has lost records"));
     scene.wish.settings.errors = Errors::Continue;
     scene.turn().await.unwrap();
-    assert_eq!(scene.keys().await, "a lost b");
+    assert_eq!(scene.keys().await, "a b");
 }
