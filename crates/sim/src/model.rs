@@ -67,11 +67,24 @@ type Checked<T = ()> = Result<T, Violation>;
 /// # Errors
 /// A promise was not kept, a node has ended by itself, or a task has panicked.
 pub fn play(script: &Script, is_verbose: bool) -> Result<Coverage, Violation> {
+    play_without(script, None, is_verbose)
+}
+
+/// Plays a script beside a store that never finds the object with this key. This tests the checks themselves.
+///
+/// # Errors
+/// As for [`play`].
+pub fn play_without(
+    script: &Script,
+    key: Option<&str>,
+    is_verbose: bool,
+) -> Result<Coverage, Violation> {
     let _one_at_a_time = ONE_AT_A_TIME.lock();
     panics::watch();
     align_task_ids();
     let (trace, mut sim) = (Trace::new(is_verbose), network_of(script.seed));
     let world = Rc::new(World::new(script, &trace));
+    world.store.set_lost(key.map(str::to_owned));
     let player = Rc::new(Player::new(Rc::clone(&world)));
     let outcome = Rc::new(RefCell::new(None));
     let (own, result, steps) = (Rc::clone(&player), Rc::clone(&outcome), script.steps.clone());

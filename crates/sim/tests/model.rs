@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use kalda_sim::model::{Coverage, Script, play, reduce};
+use kalda_sim::model::{Coverage, Script, play, play_without, reduce};
 
 use crate::{log_nodes, number};
 
@@ -103,4 +103,12 @@ fn the_same_script_gives_the_same_run() {
     let script = "seed 1\nnodes 1\ncreate a 2\ndiskless a 0\nwrite a 9 faults=5\nshare a\nbackup\nrestore a 0";
     let [first, second] = [(); 2].map(|()| play(&script.parse().unwrap(), false).unwrap());
     assert_eq!(first, second);
+}
+
+#[test]
+fn a_table_that_never_begins_is_a_violation() {
+    let script = "seed 1\nnodes 1\ncreate a 1\ntable a 0".parse().unwrap();
+    let first_version = "kalda/t2_all/metadata/v1.metadata.json";
+    let violation = play_without(&script, Some(first_version), false).unwrap_err();
+    assert!(violation.text.contains("kalda.t2_all has not begun"), "{violation}");
 }

@@ -48,9 +48,10 @@ impl Player {
             _ => {}
         }
         let result = work.await;
-        self.world.store.set_lost(None);
-        if matches!(step.trouble, Some(Trouble::Faults(_))) {
-            self.heal().await?;
+        match step.trouble {
+            Some(Trouble::Faults(_)) => self.heal().await?,
+            Some(Trouble::LostObject) => self.world.store.set_lost(None),
+            _ => {}
         }
         Ok(result)
     }

@@ -66,7 +66,12 @@ impl Player {
                 let jobs =
                     kalda_moves::jobs::list(&self.admin()).await.map_err(|it| it.to_string())?.jobs;
                 let job = jobs.into_iter().find(|it| it.kind == TABLE && it.id == *table);
-                let rows = self.rows(table).await?;
+                let rows = match (self.rows(table).await?, &job) {
+                    (None, Some(job)) => {
+                        return Err(format!("{table} has not begun: {}", job.detail));
+                    }
+                    (rows, _) => rows.unwrap_or_default(),
+                };
                 if job.is_none() && self.is_written(name, table).await? {
                     return Err(format!("{table} of {name} has no job"));
                 }
@@ -129,7 +134,8 @@ impl Player {
         Ok(is("iceberg.mode", "bytes") && is("iceberg.table", table))
     }
 
-    async fn rows(&self, table: &str) -> Result<Rows, String> {
+    /// `None` if the table does not exist.
+    async fn rows(&self, table: &str) -> Result<Option<Rows>, String> {
         let (url, mut rows) = (&self.cluster().tables_url, Rows::new());
         let environment = self.admin().environment().clone();
         let warehouse = Warehouse::new(Arc::new(self.world.store.at(url)), url, None, environment);
@@ -139,11 +145,11 @@ impl Player {
                 Content { key: key.map(text).unwrap_or_default(), value: value.map(text) };
             rows.entry(place.expect("Kalda has written the row")).or_default().push(content);
         };
-        warehouse
+        let exists = warehouse
             .rows(&Name::parse(table).expect("it is a name"), add)
             .await
             .map_err(|it| it.to_string())?;
-        Ok(rows)
+        Ok(exists.then_some(rows))
     }
 }
 
