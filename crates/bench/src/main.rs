@@ -106,6 +106,8 @@ const PARTS: &[(&str, &str, Measure)] = &[
     ("http", "The HTTP API", http::api::measure),
     ("registry", "The schema registry", http::registry::measure),
     ("tables", "Iceberg tables", tables::measure),
+    ("latest", "A table with the latest row of each key", tables::measure_latest),
+    ("many-tables", "Many tables in a slow store", tables::measure_many),
     ("generators", "With other clients", generators::measure),
     ("clients", "Clients", clients::measure),
     ("peers", "Other systems", peers::measure),

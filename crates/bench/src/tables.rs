@@ -1,7 +1,11 @@
 //! Iceberg tables: what the conversion of Avro costs the broker and its producers, and the files of a day.
+//! Also updates of many keys, and many tables in a slow store.
+
+mod slow_store;
 
 use std::fs;
 use std::path::Path;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic};
@@ -9,14 +13,16 @@ use kalda_client::{Admin, Client, Record};
 use kalda_env::{Rng as _, SeededRng};
 use kalda_inspect::schemas::{Format, Schema, Schemas, Style};
 use serde_json::json;
+use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::broker::Broker;
 use crate::load::paced::{self, Pace};
 use crate::report::{Part, Row};
 use crate::subjects::KALDA;
 use crate::{Bench, Outcome};
+use slow_store::SlowStore;
 
 const SCHEMA: &str = r#"{"type": "record", "name": "Order", "fields": [
     {"name": "id", "type": "long"}, {"name": "at", "type": {"type": "long", "logicalType": "timestamp-millis"}},
@@ -26,12 +32,22 @@ const SCHEMA: &str = r#"{"type": "record", "name": "Order", "fields": [
 const TOPICS: [&str; 4] = ["a", "b", "c", "d"];
 /// More different values than the window of the compression holds.
 const ORDERS: u64 = 100_000;
+const REGISTRY: &str = "schema.registry.listener=127.0.0.1:0";
+/// Enough for a merge in each table.
+const COMMITS: usize = 13;
 const MIB: f64 = 1024.0 * 1024.0;
 
 struct Scene {
     broker: Broker,
     client: Client,
     runtime: Runtime,
+}
+
+/// What some work has cost the broker.
+struct Spent {
+    seconds: f64,
+    cpu_seconds: f64,
+    peak_mib: f64,
 }
 
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
@@ -43,19 +59,14 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
         bytes >> 20
     ));
     let directory = tempfile::tempdir()?;
-    let broker =
-        bench.kalda.start_with(directory.path(), &["schema.registry.listener=127.0.0.1:0"])?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let client =
-        runtime.block_on(async { Client::builder(&broker.address.to_string()).build() })?;
-    let scene = Scene { broker, client, runtime };
+    let scene = Scene::start(bench, directory.path(), REGISTRY)?;
     let orders = scene.runtime.block_on(orders(&scene.client))?;
     for topic in TOPICS {
         scene.runtime.block_on(write(
             &scene.client,
             topic,
             &orders,
-            bytes * ORDERS as usize / orders.iter().map(Vec::len).sum::<usize>(),
+            0..bytes * ORDERS as usize / orders.iter().map(Vec::len).sum::<usize>(),
         ))?;
     }
     let mut row = |row: fn(String, _) -> Row, name: &str, values: Vec<f64>| {
@@ -98,7 +109,116 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
     Ok(())
 }
 
+pub(crate) fn measure_latest(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    let keys = if bench.scale.is_quick { 500_000 } else { 10_000_000 };
+    part.note(format!(
+        "A table with iceberg.rows=latest has {keys} of the orders of the part tables, in a directory. One commit \
+         updates every hundredth key, and so touches each file."
+    ));
+    let directory = tempfile::tempdir()?;
+    let mut scene = Scene::start(bench, directory.path(), REGISTRY)?;
+    let orders = scene.runtime.block_on(orders(&scene.client))?;
+    let filling = scene.commit_latest(&orders, 0..keys)?;
+    // Another process has another peak of memory.
+    scene.broker.stop()?;
+    scene = Scene::start(bench, directory.path(), REGISTRY)?;
+    let update = scene.commit_latest(&orders, (0..keys).step_by(100))?;
+    let files = fs::read_dir(directory.path().join("data-tables/kalda/state/data"))?;
+    let bytes = files.map(|it| Ok(it?.metadata()?.len())).sum::<Outcome<u64>>()?;
+    cost(part, "MiB of data files", bytes as f64 / MIB);
+    for (name, spent) in [("all keys", filling), ("the updates", update)] {
+        cost(part, &format!("seconds for {name}"), spent.seconds);
+        cost(part, &format!("seconds of CPU for {name}"), spent.cpu_seconds);
+        cost(part, &format!("most resident MiB for {name}"), spent.peak_mib);
+    }
+    Ok(())
+}
+
+pub(crate) fn measure_many(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    let count = if bench.scale.is_quick { 32 } else { 500 };
+    part.note(format!(
+        "One node writes {count} tables to an imitation of S3 that needs {:?} for a request. Each topic gets a record \
+         every second. Each table commits {COMMITS} times as soon as it can, merges its files, and expires snapshots \
+         after a minute.",
+        slow_store::DELAY
+    ));
+    let (directory, address) = (tempfile::tempdir()?, crate::broker::free_address()?);
+    let url = format!("iceberg.store.url=s3://lake?endpoint=http://{address}&anonymous=true");
+    let scene = Scene::start(bench, directory.path(), &url)?;
+    let (listener, store) = (scene.runtime.block_on(TcpListener::bind(address))?, Arc::default());
+    scene.runtime.spawn(slow_store::serve(listener, Arc::clone(&store)));
+    scene.runtime.block_on(feed(&scene.client, count, &store))?;
+    let store = store.lock().expect("nothing panics");
+    let pairs = store.tables.values().flat_map(|it| it.times.windows(2));
+    let gaps = Vec::from_iter(pairs.map(|it| (it[1] - it[0]).as_secs_f64()));
+    let (commits, longest) = (gaps.len() as f64, gaps.iter().copied().fold(0.0, f64::max));
+    cost(part, "mean seconds between two commits of a table", gaps.iter().sum::<f64>() / commits);
+    cost(part, "most seconds between two commits of a table", longest);
+    cost(part, "ms of CPU for a commit", scene.broker.cpu_seconds()? * 1000.0 / commits);
+    cost(part, "most resident MiB", scene.broker.peak_mib()?);
+    Ok(())
+}
+
+fn cost(part: &mut Part, name: &str, value: f64) {
+    part.row(Row::cost(name, vec![(KALDA, [value].into_iter().collect())]));
+}
+
+/// Writes to `count` topics until each table has its commits.
+async fn feed(client: &Client, count: usize, store: &Mutex<SlowStore>) -> Outcome<()> {
+    let (admin, producer) = (client.admin(), client.producer()?);
+    let topics = Vec::from_iter((0..count).map(|it| format!("t{it}")));
+    let settings = [
+        ("iceberg.mode", "text"),
+        ("iceberg.commit.ms", "1000"),
+        ("iceberg.snapshot.retention.ms", "60000"),
+    ];
+    for topic in &topics {
+        admin.create_topic(&NewTopic::new(topic, 1), false).await?;
+        set(&admin, topic, &settings).await?;
+    }
+    // Twice the time that one commit a minute needs.
+    for _ in 0..COMMITS * 120 {
+        for topic in &topics {
+            drop(producer.send(Record::to(topic.as_str()).value("order")).await?);
+        }
+        sleep(Duration::from_secs(1)).await;
+        let store = store.lock().expect("nothing panics");
+        if store.tables.values().filter(|it| it.times.len() > COMMITS).count() == count {
+            return Ok(());
+        }
+    }
+    Err("some tables do not advance".into())
+}
+
 impl Scene {
+    fn start(bench: &Bench, directory: &Path, setting: &str) -> Outcome<Self> {
+        let broker = bench.kalda.start_with(directory, &[setting])?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let client =
+            runtime.block_on(async { Client::builder(&broker.address.to_string()).build() })?;
+        Ok(Self { broker, client, runtime })
+    }
+
+    /// Writes the keys, and then turns their table on until it has them.
+    fn commit_latest(
+        &self,
+        orders: &[Vec<u8>],
+        keys: impl Iterator<Item = usize>,
+    ) -> Outcome<Spent> {
+        self.runtime.block_on(async {
+            write(&self.client, "state", orders, keys).await?;
+            let (admin, begun, before) =
+                (self.client.admin(), Instant::now(), self.broker.cpu_seconds()?);
+            set(&admin, "state", &[("iceberg.mode", "schema"), ("iceberg.rows", "latest")]).await?;
+            while kalda_moves::jobs::of_table(&admin, "state").await.is_none() {}
+            await_tables(&admin).await?;
+            let (seconds, cpu_seconds) =
+                (begun.elapsed().as_secs_f64(), self.broker.cpu_seconds()? - before);
+            set(&admin, "state", &[("iceberg.mode", "off")]).await?;
+            Ok(Spent { seconds, cpu_seconds, peak_mib: self.broker.peak_mib()? })
+        })
+    }
+
     /// Gives each topic a table in this namespace.
     fn begin(&self, topics: &[&str], mode: &str, namespace: &str) -> Outcome<()> {
         topics.iter().try_for_each(|topic| {
@@ -142,9 +262,14 @@ async fn orders(client: &Client) -> Outcome<Vec<Vec<u8>>> {
     (0..ORDERS).map(order).collect()
 }
 
-async fn write(client: &Client, topic: &str, orders: &[Vec<u8>], count: usize) -> Outcome<()> {
+async fn write(
+    client: &Client,
+    topic: &str,
+    orders: &[Vec<u8>],
+    keys: impl Iterator<Item = usize>,
+) -> Outcome<()> {
     let (producer, mut last) = (client.producer()?, None);
-    for (number, order) in orders.iter().cycle().take(count).enumerate() {
+    for (number, order) in keys.zip(orders.iter().cycle()) {
         last = Some(
             producer.send(Record::to(topic).key(number.to_string()).value(order.clone())).await?,
         );
@@ -183,7 +308,7 @@ async fn day(client: &Client, orders: &[Vec<u8>], commits: usize, table: &Path) 
     let settings = [("iceberg.mode", "schema"), ("iceberg.commit.ms", "100")];
     for commit in 0..commits {
         let before = version();
-        write(client, "day", &orders[commit * 100 % orders.len()..], 100).await?;
+        write(client, "day", &orders[commit * 100 % orders.len()..], 0..100).await?;
         if commit == 0 {
             set(&client.admin(), "day", &settings).await?;
         }
