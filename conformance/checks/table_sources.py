@@ -1,4 +1,5 @@
 """Tables of the topics that people have, in the readers that they have."""
+import functools
 import json
 import os
 import random
@@ -9,7 +10,8 @@ import urllib.request
 from fixtures import cluster, last_release
 from fixtures.broker import free_ports
 from fixtures.check import Full, expect, expect_contains
-from fixtures.object_stores import serving
+from fixtures.object_stores import seaweedfs, serving
+from fixtures.slow_link import slow_link
 
 from .backups import Scene, call, servers, until
 from .java_clients import java
@@ -155,18 +157,47 @@ def upgrade(scene: Scene) -> None:
 
 
 def leaders(scene: Scene) -> None:
-    lake = Lake(scene, 3, f"iceberg.store.url=file://{scene.folder('store')}")
-    plan = scene.directory / "plan.json"
+    plan, options = scene.directory / "plan.json", scene.directory / "store.properties"
+
+    def has_moved(lake: Lake, replicas: list[int]) -> bool:
+        plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": "orders", "partition": 0, "replicas": replicas}]}))
+        scene.kalda("reassign-partitions", lake.nodes, "--execute", "--reassignment-json-file", plan)
+        scene.kalda("leader-election", lake.nodes, "--election-type", "preferred", "--all-topic-partitions", check=False)
+        lake.write(1)
+        return f"Leader: {replicas[0]}" in scene.kalda("topics", lake.nodes, "--describe", "--topic", "orders").stdout
+
+    with seaweedfs(scene.cache, scene.folder("s3")) as store, slow_link(store.options["endpoint"], 0.03) as endpoint:
+        options.write_text("".join(f"{name}={value}\n" for name, value in (store.options | {"endpoint": endpoint}).items()))
+        lake = Lake(scene, 3, f"iceberg.store.url={store.url}", f"iceberg.store.config.file={options}")
+        lake.s3 = store.options["endpoint"]
+        with cluster.running(lake.nodes):
+            lake.configure("create", "orders", "iceberg.mode=bytes", "iceberg.commit.ms=100", partitions=1)
+            for change in range(200):
+                until("other leader", functools.partial(has_moved, lake, [(change + it) % 3 + 1 for it in range(3)]))
+            lake.compare(readers=["duckdb"])
+            lake.await_job("orders", "has all records")
+            logs = "".join(it.output().read_text() for it in lake.nodes)
+            expect("another program has changed the table" in logs, "no writer was overtaken")
+            expect("may be used again" not in logs, "the table has paused")
+
+
+def spark_changes(scene: Scene) -> None:
+    lake = Lake(scene, 1)
+    place = f"file://{lake.directory}"
     with cluster.running(lake.nodes):
-        lake.configure("create", "orders", "iceberg.mode=bytes", "iceberg.commit.ms=100", partitions=1)
-        for change in range(200):
-            replicas = [(change + it) % 3 + 1 for it in range(3)]
-            plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": "orders", "partition": 0, "replicas": replicas}]}))
-            scene.kalda("reassign-partitions", lake.nodes, "--execute", "--reassignment-json-file", plan)
-            scene.kalda("leader-election", lake.nodes, "--election-type", "preferred", "--all-topic-partitions", check=False)
-            lake.write(1)
-        lake.compare(readers=["duckdb"])
-        expect(not any("may be used again" in it.output().read_text() for it in lake.nodes), "the table has paused")
+        lake.configure("create", "orders", "iceberg.mode=text", "iceberg.rows=latest", "iceberg.commit.ms=100")
+        for count, value in [(9, "first"), (2, "second")]:
+            write(scene, lake.nodes, "orders", [(it, value) for it in range(count)])
+            await_all(lake, "orders")
+        with urllib.request.urlopen(f"{lake.catalog}/v1/namespaces/kalda/tables/orders") as response:
+            before, last = (it["snapshot-id"] for it in json.load(response)["metadata"]["snapshots"][-2:])
+        lake.spark("hadoop", place, f"CALL lake.system.rollback_to_snapshot('kalda.orders', {before})")
+        lake.await_job("orders", "paused: it was rolled back")
+        merge = "CALL lake.system.rewrite_data_files(table => 'kalda.orders', options => map('rewrite-all', 'true'))"
+        lake.spark("hadoop", place, f"CALL lake.system.set_current_snapshot('kalda.orders', {last})", merge)
+        write(scene, lake.nodes, "orders", [(0, "third"), (8, "third")])
+        await_all(lake, "orders")
+        expect_rows(lake, "orders", "SELECT value, count(*) FROM t GROUP BY value", ["first 6", "second 1", "third 2"])
 
 
 def debezium(scene: Scene) -> None:
@@ -237,6 +268,7 @@ CHECKS = {
     "plain JSON: bad rows fail the job, and an inferred schema gives columns": Full(plain_json),
     "Java: new and old readers read floats, times, reserved names and deletions": Full(readers),
     "two nodes: a table of the last release keeps its columns": Full(upgrade),
-    "three nodes: 200 changes of leader pause no table": Full(leaders),
+    "three nodes: 200 changes of leader beside a slow store pause no table": Full(leaders),
+    "Java: a rollback pauses the latest rows, and they continue after Spark's merge": Full(spark_changes),
     "Java: the table of Debezium's events equals that of PostgreSQL": Full(debezium),
 }

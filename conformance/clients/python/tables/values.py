@@ -111,6 +111,7 @@ def check(catalog: str) -> None:
         assert sql.sql(f"SELECT count(*) FROM lake.kalda.avro WHERE {condition}").fetchall() == [(1,)], condition
     assert [len(list(table.scan(it).plan_files())) for it in ("count < 0", "_kafka_offset >= 0")] == [1, 2]
     assert table.inspect.entries().num_rows == 2
+    assert [table.current_snapshot().summary[f"total-{it}-deletes"] for it in ("equality", "position")] == ["0", "0"]
 
 
 if sys.argv[1] == "write":
