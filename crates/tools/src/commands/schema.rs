@@ -17,6 +17,7 @@ use crate::failure::{Blame, Failure, Outcome};
 use crate::options::Format;
 use crate::output::complain;
 use crate::report::{counted, print};
+use crate::table;
 
 const SAMPLE_DEFAULT: u32 = 10_000;
 const POLL_WAIT: Duration = Duration::from_millis(100);
@@ -40,6 +41,9 @@ pub(super) fn command() -> Command {
         Command::of_cluster("list", "Lists the subjects, or the versions of one.", list)
             .example("schema list orders-value")
             .args([operand("SUBJECT").required(false), json()]),
+        Command::of_cluster("describe", "Shows the compatibility of a subject, its versions and its latest schema.", describe)
+            .example("schema describe orders-value")
+            .args([operand("SUBJECT"), json()]),
         Command::of_cluster("get", "Prints a version of a subject, or the latest.", get)
             .example("schema get orders-value 2")
             .args([
@@ -224,6 +228,29 @@ fn list(request: &Request) -> Outcome {
     };
     let all = send(request, "GET", &path, None)?;
     print(Format::of(&request.parsed)?, &lines(&all), &all)
+}
+
+fn describe(request: &Request) -> Outcome {
+    const COLUMNS: [&str; 3] = ["VERSION", "ID", "FORMAT"];
+    let (name, subject) = (request.name(), subject(request));
+    request.connected(async |client| {
+        let get = async |path: String| Schemas::send(client, "GET", &path, None).await.map_err(failure);
+        let versions = get(format!("/subjects/{subject}/versions")).await?;
+        let (mut rows, mut schema) = (Vec::new(), String::new());
+        for version in versions.as_array().into_iter().flatten() {
+            let found = get(format!("/subjects/{subject}/versions/{version}")).await?;
+            let format = found["schemaType"].as_str().unwrap_or("AVRO");
+            rows.push(vec![version.to_string(), found["id"].to_string(), format.to_owned()]);
+            schema = text_of(&found["schema"]);
+        }
+        let config = get(format!("/config/{subject}?defaultToGlobal=true")).await?;
+        let (level, list) = (text_of(&config["compatibilityLevel"]), table::render(&COLUMNS, &rows));
+        let text = format!("Subject:       {name}\nCompatibility: {level}\n\n{list}\n{schema}");
+        let data = json!({
+            "subject": name, "compatibility": level, "versions": table::records(&COLUMNS, &rows), "schema": schema,
+        });
+        print(Format::of(&request.parsed)?, text.trim_end(), &data)
+    })
 }
 
 fn get(request: &Request) -> Outcome {
