@@ -1,31 +1,27 @@
 //! Single requests over HTTP and HTTPS: to the issuers of signed tokens, schema registries and the
-//! receivers of alerts. Follows no redirect, because the operator has allowed only this URL.
+//! receivers of alerts. Each has a connection of its own, from [`kalda_net::http`].
+//!
+//! The URL alone decides whether a request is encrypted. On the system's network, `HTTPS_PROXY`, `HTTP_PROXY` and
+//! `NO_PROXY` apply.
 
 use std::borrow::Cow;
-use std::convert::Infallible;
-use std::future::poll_fn;
-use std::pin::{Pin, pin};
+use std::io;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use hyper::body::{Body, Frame, Incoming, SizeHint};
-use hyper::client::conn::http1;
-use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, RETRY_AFTER};
 use hyper::http::request::Builder;
-use hyper::http::uri::Scheme;
-use hyper::{Method, Request, Uri};
-use hyper_util::rt::TokioIo;
+use hyper::{Method, Request, Response, Uri};
 use kalda_net::Net;
-use kalda_security::ClientSecurity;
+use kalda_net::http::{BYTES_PER_SECOND_MIN, Client, Failure, Limits, Whole};
 use kalda_security::sasl::TokenRequest;
+use kalda_security::tls::{client_config, explain};
 use rustls::ClientConfig;
+use serde_json::Value;
 use tokio::time::timeout;
 
-/// The longest time from connecting to the end of the response.
+/// The longest time to connect, and the longest silence of a server.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Kubernetes serves its keys only as `jwk-set+json` (RFC 7517).
 const ACCEPTED: &str = "application/json, application/jwk-set+json, */*;q=0.5";
@@ -33,6 +29,9 @@ const ACCEPTED: &str = "application/json, application/jwk-set+json, */*;q=0.5";
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 /// The same for [`get_large`].
 const LARGE_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Where JSON has the reason of an error: in OAuth (RFC 6749), Iceberg, and Confluent's registry and Kubernetes.
+const REASONS: [&str; 4] = ["/error", "/error_description", "/error/message", "/message"];
+const REASON_CHARS_MAX: usize = 1000;
 
 /// Why there is no response.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -42,7 +41,7 @@ pub struct HttpError {
     /// Without the URL, which can contain a secret.
     pub problem: String,
     /// Whether the server refused this client (status 400 to 499), so that a retry cannot help. It can
-    /// after 408 and 429.
+    /// after 407 (from a proxy), 408 and 429.
     pub is_refusal: bool,
     /// The status of the response, if there is one.
     pub status: Option<u16>,
@@ -217,92 +216,77 @@ async fn send(
         status: None,
         retry_after: None,
     };
-    let exchange = exchange(net, url, tls, head, body.into());
-    let (status, retry_after, text) = timeout(PATIENCE, exchange)
-        .await
-        .map_err(|_| failed("no response in time".to_owned()))?
-        .map_err(|error| failed(error.to_string()))?;
+    let response = exchange(net, url, tls.cloned(), head, body.into()).await.map_err(failed)?;
+    // The responses of OpenTelemetry collectors are not text, and nothing reads them.
+    let (status, text) = (response.status(), String::from_utf8_lossy(response.body()));
     if status.is_success() {
-        return Ok(text);
+        return Ok(text.into_owned());
     }
-    // RFC 6749 names the reason, such as invalid_client. A catalog of Iceberg has an object there.
-    let reason = serde_json::from_str::<serde_json::Value>(&text).unwrap_or_default();
-    let reason =
-        reason["error"].as_str().or(reason["error"]["message"].as_str()).unwrap_or_default();
-    let problem = format!("the server responds with {status} {reason}").trim_end().to_owned();
-    let is_temporary = [hyper::StatusCode::REQUEST_TIMEOUT, hyper::StatusCode::TOO_MANY_REQUESTS]
-        .contains(&status);
-    let is_refusal = status.is_client_error() && !is_temporary;
-    Err(HttpError { is_refusal, status: Some(status.as_u16()), retry_after, ..failed(problem) })
+    let problem = format!("the server responds with {status} {}", reason(&text, url));
+    // Some servers send a date instead, which only the caller's own interval replaces.
+    let seconds = response.headers().get(RETRY_AFTER).and_then(|it| it.to_str().ok()?.parse().ok());
+    Err(HttpError {
+        is_refusal: status.is_client_error() && ![407, 408, 429].contains(&status.as_u16()),
+        status: Some(status.as_u16()),
+        retry_after: seconds.map(Duration::from_secs),
+        ..failed(problem.trim_end().to_owned())
+    })
+}
+
+/// What the body of an error says, in one line.
+fn reason(body: &str, url: &str) -> String {
+    let mut text = match serde_json::from_str::<Value>(body) {
+        Ok(json @ Value::Object(_)) => {
+            Vec::from_iter(REASONS.iter().filter_map(|it| json.pointer(it)?.as_str())).join(": ")
+        }
+        _ if body.trim_start().starts_with('<') => {
+            let title = body.split_once("<title>").and_then(|(_, rest)| rest.split('<').next());
+            title.unwrap_or_default().to_owned()
+        }
+        _ => body.to_owned(),
+    };
+    // Servers repeat the path and the query, which are the secret of a webhook.
+    let url = url.parse::<Uri>().unwrap_or_default();
+    for part in url.query().into_iter().chain([url.path()]).filter(|it| it.len() > 1) {
+        text = text.replace(part, "…");
+    }
+    text.trim()
+        .chars()
+        .map(|it| if it.is_control() { ' ' } else { it })
+        .take(REASON_CHARS_MAX)
+        .collect()
 }
 
 /// Marks a request whose response may exceed [`RESPONSE_BYTES_MAX`].
 #[derive(Clone)]
 struct BytesMax(usize);
 
-type AnyError = Box<dyn std::error::Error + Send + Sync>;
-
 async fn exchange(
     net: &dyn Net,
     url: &str,
-    tls: Option<&Arc<ClientConfig>>,
+    tls: Option<Arc<ClientConfig>>,
     head: Builder,
     body: Bytes,
-) -> Result<(hyper::StatusCode, Option<Duration>, String), AnyError> {
-    let uri: Uri = url.parse()?;
-    let host = uri.host().ok_or("the URL has no host")?.trim_matches(['[', ']']);
-    // Whatever the caller has left out, a request to such a URL must not travel as clear text.
-    let default = (tls.is_none() && uri.scheme() == Some(&Scheme::HTTPS))
-        .then(|| kalda_security::tls::client_config(&|_| None))
-        .transpose()?;
-    let tls = tls.or(default.as_ref());
-    let port = uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
-    let mut stream = net.connect(host, port).await?;
-    if let Some(tls) = tls {
-        stream = stream.into_tls_client(Arc::clone(tls), ClientSecurity::server_name(host)?)?;
-        let handshake = stream.handshake().await;
-        handshake.map_err(|error| kalda_security::tls::explain(&error))?;
-    }
-    let (reader, writer) = stream.into_split();
-    let (mut sender, connection) =
-        http1::handshake(TokioIo::new(tokio::io::join(reader, writer))).await?;
-    let authority = uri.authority().map_or(host, |authority| authority.as_str());
-    let (account, authority) = match authority.rsplit_once('@') {
-        Some((account, authority)) => (Some(account), authority),
-        None => (None, authority),
-    };
-    let mut request = head
-        .uri(uri.path_and_query().map_or("/", |path| path.as_str()))
-        .header(HOST, authority)
-        .header(ACCEPT, ACCEPTED)
-        .body(Whole(body))?;
-    if let Some(account) = account {
-        let basic = format!("Basic {}", STANDARD.encode(account));
-        request.headers_mut().insert(AUTHORIZATION, basic.try_into()?);
-    }
-    let bytes_max = request.extensions().get().map_or(RESPONSE_BYTES_MAX, |BytesMax(it)| *it);
-    let mut connection = pin!(connection);
-    let mut response = pin!(async {
-        let response = sender.send_request(request).await?;
-        // Some servers send a date instead, which only the caller's own interval replaces.
-        let seconds =
-            response.headers().get(RETRY_AFTER).and_then(|it| it.to_str().ok()?.parse().ok());
-        let retry_after = seconds.map(Duration::from_secs);
-        Ok::<_, AnyError>((
-            response.status(),
-            retry_after,
-            read(response.into_body(), bytes_max).await?,
-        ))
-    });
-    let mut is_open = true;
-    poll_fn(|context| {
-        // The connection moves the bytes. It may end before the response has been read.
-        if is_open && connection.as_mut().poll(context).is_ready() {
-            is_open = false;
+) -> Result<Response<Bytes>, String> {
+    let sent_bytes = body.len();
+    let request = head.uri(url).header(ACCEPT, ACCEPTED).body(Whole::new(body));
+    let request = request.map_err(|error| error.to_string())?;
+    let response_bytes = request.extensions().get().map_or(RESPONSE_BYTES_MAX, |BytesMax(it)| *it);
+    let trust =
+        move || tls.clone().map_or_else(|| client_config(&|_| None).map_err(io::Error::other), Ok);
+    let client = Client::new(
+        Box::new(trust),
+        Limits { connect: PATIENCE, silence: PATIENCE, response_bytes },
+    );
+    // A server that sends a byte now and then must not hold a login forever.
+    let transfer = Duration::from_secs((sent_bytes + response_bytes) as u64 / BYTES_PER_SECOND_MIN);
+    match timeout(PATIENCE + transfer, Box::pin(client.send(net, request))).await {
+        Ok(Err(Failure::Connect { route, cause })) => {
+            Err(format!("cannot connect to {route}: {}", explain(&cause)))
         }
-        response.as_mut().poll(context)
-    })
-    .await
+        Ok(outcome) => outcome.map_err(|failure| failure.to_string()),
+        Err(_) => Err("no response in time".to_owned()),
+    }
 }
 
 /// A URL without `user:password@`.
@@ -312,43 +296,6 @@ fn without_account(url: &str) -> Cow<'_, str> {
     match rest[..authority].rfind('@') {
         Some(at) => format!("{scheme}://{}", &rest[at + 1..]).into(),
         None => url.into(),
-    }
-}
-
-async fn read(mut body: Incoming, bytes_max: usize) -> Result<String, AnyError> {
-    let mut text = Vec::new();
-    while let Some(frame) = poll_fn(|context| pin!(&mut body).poll_frame(context)).await {
-        let Ok(data) = frame?.into_data() else { continue };
-        if text.len() + data.len() > bytes_max {
-            return Err("the response is too long".into());
-        }
-        text.extend_from_slice(&data);
-    }
-    // The responses of OpenTelemetry collectors are not text, and nothing reads them.
-    Ok(String::from_utf8_lossy(&text).into_owned())
-}
-
-/// The body of a request.
-struct Whole(Bytes);
-
-impl Body for Whole {
-    type Data = Bytes;
-    type Error = Infallible;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let data = std::mem::take(&mut self.0);
-        Poll::Ready((!data.is_empty()).then(|| Ok(Frame::data(data))))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.0.len() as u64)
     }
 }
 
@@ -450,6 +397,22 @@ mod tests {
         ] {
             let (url, _served) = server(response).await;
             assert!(!get(&SystemNet, &url, None).await.unwrap_err().is_refusal);
+        }
+    }
+
+    #[test]
+    fn the_reason_is_one_line_of_the_server() {
+        for (body, expected) in [
+            (
+                r#"{"error":"invalid_client","error_description":"It has\nexpired"}"#,
+                "invalid_client: It has expired",
+            ),
+            (r#"{"error":{"message":"No table","code":404}}"#, "No table"),
+            (r#"{"error_code":40301,"message":"Denied"}"#, "Denied"),
+            ("<html><title>Blocked</title><p>Long", "Blocked"),
+            ("Cannot POST /hooks/secret?key=1\n", "Cannot POST …?…"),
+        ] {
+            assert_eq!(reason(body, "https://a.test/hooks/secret?key=1"), expected);
         }
     }
 }

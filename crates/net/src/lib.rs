@@ -5,6 +5,8 @@
 //! path. This crate does not depend on Kafka's terms.
 
 mod carrier;
+#[cfg(feature = "http")]
+pub mod http;
 mod names;
 mod stream;
 mod system;
@@ -21,7 +23,7 @@ use std::pin::Pin;
 pub use carrier::Carrier;
 pub use names::{Connected, Names, OnResolved, Resolver};
 pub use stream::{Idle, ReadHalf, Stream, WriteHalf};
-pub use system::{SystemNet, address_to_bind, listen};
+pub use system::{DirectNet, SystemNet, address_to_bind, listen};
 
 /// The future of a network operation.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
@@ -45,6 +47,15 @@ pub trait Net: Send + Sync + Debug {
     /// The host names that this network has looked up, if it does that itself.
     fn names(&self) -> Option<&Names> {
         None
+    }
+
+    /// The proxy for an HTTP request. Only [`SystemNet`] takes it from the environment of the process.
+    ///
+    /// # Errors
+    /// The proxy that is set cannot be used.
+    #[cfg(feature = "http")]
+    fn proxy(&self, _url: &hyper::Uri) -> Result<Option<http::Proxy>, String> {
+        Ok(None)
     }
 
     /// Binds an address. Port 0 stands for any free port, an empty host or `0.0.0.0` for all

@@ -40,6 +40,11 @@ impl Net for SystemNet {
         Some(&NAMES)
     }
 
+    #[cfg(feature = "http")]
+    fn proxy(&self, url: &hyper::Uri) -> Result<Option<crate::http::Proxy>, String> {
+        crate::http::Proxy::choose(url, &|name| std::env::var(name).ok())
+    }
+
     fn bind(&self, host: &str, port: u16, backlog: i32) -> io::Result<Box<dyn Listener>> {
         let socket = listen(host, port, backlog)?;
         let mut address = socket.local_addr()?;
@@ -48,6 +53,20 @@ impl Net for SystemNet {
             address.set_ip(Ipv4Addr::UNSPECIFIED.into());
         }
         Ok(Box::new(SystemListener { address, socket: State::Bound(Some(socket)) }))
+    }
+}
+
+/// The sockets of this machine without a proxy, for HTTP requests to the cluster's own nodes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DirectNet;
+
+impl Net for DirectNet {
+    fn connect<'a>(&'a self, host: &'a str, port: u16) -> Pending<'a, Stream> {
+        SystemNet.connect(host, port)
+    }
+
+    fn bind(&self, host: &str, port: u16, backlog: i32) -> io::Result<Box<dyn Listener>> {
+        SystemNet.bind(host, port, backlog)
     }
 }
 

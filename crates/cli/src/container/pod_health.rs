@@ -5,7 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use kalda_client::http;
-use kalda_net::SystemNet;
+use kalda_net::DirectNet;
 use kalda_tools::connect::block_on;
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::output::print_line;
@@ -43,7 +43,7 @@ async fn wait(addresses: &[String], patience: Duration) -> Outcome<&'static str>
         let mut missing = Vec::new();
         for address in addresses {
             let url = format!("http://{address}/readyz?replicas=in-sync");
-            missing.extend(http::get(&SystemNet, &url, None).await.err().map(|it| it.to_string()));
+            missing.extend(http::get(&DirectNet, &url, None).await.err().map(|it| it.to_string()));
         }
         if missing.len() == addresses.len() {
             return Ok("No node is ready, so an upgrade cannot stop one that serves.");

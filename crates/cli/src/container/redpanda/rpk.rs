@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kalda_client::admin::NewTopic;
 use kalda_client::{Admin, ErrorCode, Properties, http};
-use kalda_net::SystemNet;
+use kalda_net::DirectNet;
 use kalda_tools::connect::{block_on, client_of};
 use kalda_tools::failure::{Failure, Outcome};
 use kalda_tools::output::print_line;
@@ -97,7 +97,7 @@ impl Line {
         let host = self.brokers.as_ref().map_or("127.0.0.1".to_owned(), |list| first(list).host);
         let address =
             self.admin.as_ref().map_or(format!("{host}:{ADMIN_PORT}"), |it| first(it).bare());
-        let text = http::get(&SystemNet, &format!("http://{address}{path}"), None).await;
+        let text = http::get(&DirectNet, &format!("http://{address}{path}"), None).await;
         Ok(serde_json::from_str(&text.map_err(|error| error.to_string())?).unwrap_or_default())
     }
 

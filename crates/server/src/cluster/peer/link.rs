@@ -61,6 +61,11 @@ impl Net for PeerNet<'_> {
         })
     }
 
+    /// A login at a peer may request a token first.
+    fn proxy(&self, url: &hyper::Uri) -> Result<Option<kalda_net::http::Proxy>, String> {
+        self.net.proxy(url)
+    }
+
     fn bind(&self, host: &str, port: u16, backlog: i32) -> io::Result<Box<dyn Listener>> {
         self.net.bind(host, port, backlog)
     }
