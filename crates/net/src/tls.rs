@@ -190,9 +190,13 @@ mod tests {
         let mut trusted = RootCertStore::empty();
         trusted.add(made.cert.der().clone()).unwrap();
         let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
-        let server = ServerConfig::builder().with_no_client_auth();
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let server = ServerConfig::builder_with_provider(provider.clone());
+        let server = server.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
         let server = server.with_single_cert(vec![made.cert.der().clone()], key).unwrap();
-        let client = ClientConfig::builder().with_root_certificates(trusted);
+        let client = ClientConfig::builder_with_provider(provider);
+        let client =
+            client.with_safe_default_protocol_versions().unwrap().with_root_certificates(trusted);
         (Arc::new(server), Arc::new(client.with_no_client_auth()))
     }
 

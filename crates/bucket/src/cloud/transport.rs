@@ -14,6 +14,10 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody,
     HttpResponse, HttpService,
 };
+#[cfg(feature = "aws-lc")]
+use rustls::crypto::aws_lc_rs as library;
+#[cfg(not(feature = "aws-lc"))]
+use rustls::crypto::ring as library;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
@@ -111,8 +115,11 @@ fn tls_config(trusted: Option<Vec<CertificateDer<'static>>>) -> Result<ClientCon
     if roots.is_empty() {
         return Err("no certificate authority is trusted; set the option ca_file".into());
     }
-    #[expect(deprecated, reason = "like all connections of Kalda, these use `ring`")]
-    let provider = rustls::crypto::ring::default_provider();
+    #[cfg_attr(
+        not(feature = "aws-lc"),
+        expect(deprecated, reason = "`ring` has no post-quantum key exchange")
+    )]
+    let provider = library::default_provider();
     Ok(ClientConfig::builder_with_provider(provider.into())
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)

@@ -4,6 +4,10 @@ use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::CryptoProvider;
+#[cfg(feature = "aws-lc")]
+use rustls::crypto::aws_lc_rs as library;
+#[cfg(not(feature = "aws-lc"))]
+use rustls::crypto::ring as library;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion, version};
@@ -47,7 +51,7 @@ pub fn server_config(setting: Lookup<'_>) -> Result<Arc<ServerConfig>, InvalidTl
     })?;
     let mut config = builder.with_cert_resolver(Arc::new(certified(identity, &provider)?));
     // Clients that connect again skip the expensive part of the handshake.
-    config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(unusable_key)?;
+    config.ticketer = library::Ticketer::new().map_err(unusable_key)?;
     Ok(Arc::new(config))
 }
 
@@ -95,12 +99,12 @@ fn certified(
 ) -> Result<SingleCertAndKey, InvalidTls> {
     let Identity { key, chain } = identity;
     let own = chain.first().map(|own| CertificateDer::from(readable(own).to_vec()));
-    let certified = CertifiedKey::from_der(own.into_iter().collect(), key, provider);
+    // `aws-lc-rs` could sign with P-521, but the other nodes would refuse the certificate.
+    if let Some(problem) = chain.first().and_then(unsupported_key) {
+        return Err(InvalidTls::new("ssl.keystore.location", problem));
+    }
     let mut certified =
-        certified.map_err(|error| match chain.first().and_then(unsupported_key) {
-            Some(problem) => InvalidTls::new("ssl.keystore.location", problem),
-            None => unusable_key(error),
-        })?;
+        CertifiedKey::from_der(own.into_iter().collect(), key, provider).map_err(unusable_key)?;
     certified.cert = chain;
     Ok(certified.into())
 }
@@ -120,11 +124,13 @@ pub fn ignored_values(setting: Lookup<'_>) -> Vec<String> {
     lines
 }
 
-/// The cryptography of all connections. It cannot do post-quantum key exchange, which is why rustls
-/// advises against it, but it needs neither CMake nor a long build.
-#[expect(deprecated, reason = "see above")]
+/// The cryptography of all connections. Programs with the client keep `ring`, which compiles five times as fast.
+#[cfg_attr(
+    not(feature = "aws-lc"),
+    expect(deprecated, reason = "`ring` has no post-quantum key exchange")
+)]
 pub(super) fn default_provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
+    library::default_provider()
 }
 
 fn provider(setting: Lookup<'_>) -> Result<Arc<CryptoProvider>, InvalidTls> {
@@ -181,4 +187,15 @@ fn no_common_suite(_: rustls::Error) -> InvalidTls {
 
 fn unusable_key(error: rustls::Error) -> InvalidTls {
     InvalidTls::new("ssl.keystore.location", format!("the key cannot be used: {error}"))
+}
+
+#[cfg(all(test, feature = "aws-lc"))]
+mod tests {
+    #[test]
+    fn the_first_key_exchange_is_post_quantum() {
+        assert_eq!(
+            super::default_provider().kx_groups[0].name(),
+            rustls::NamedGroup::X25519MLKEM768
+        );
+    }
 }
