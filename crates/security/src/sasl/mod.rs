@@ -60,7 +60,8 @@ impl SaslFailure {
 
 /// Compares secrets in a time that does not depend on where they differ, nor on their lengths.
 #[cfg(feature = "scram")]
-pub(crate) fn is_same_secret(a: &[u8], b: &[u8]) -> bool {
+#[must_use]
+pub fn is_same_secret(a: &[u8], b: &[u8]) -> bool {
     use ring::digest::{SHA256, digest};
     use subtle::ConstantTimeEq as _;
     digest(&SHA256, a).as_ref().ct_eq(digest(&SHA256, b).as_ref()).into()

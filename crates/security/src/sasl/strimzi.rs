@@ -16,6 +16,12 @@ pub const VALIDATOR: &str = "io.strimzi.kafka.oauth.server.JaasServerOauthValida
 pub const LOGIN: &str = "io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler";
 /// Not a setting of Kafka: the seconds after which keys are dropped if they cannot be read again.
 pub const KEYS_EXPIRY: &str = "oauth.jwks.expiry.seconds";
+/// Nor is this: the seconds between two reads of the keys that tokens with unknown keys cause.
+pub const KEYS_PAUSE: &str = "oauth.jwks.refresh.min.pause.seconds";
+/// The token with which a listener gets the keys, as Kubernetes demands.
+pub const KEYS_TOKEN: &str = "oauth.server.bearer.token";
+/// A file with that token. It comes first.
+pub const KEYS_TOKEN_FILE: &str = "oauth.server.bearer.token.location";
 
 const TRANSLATED: &[&str] = &[
     "oauth.access.token",
@@ -33,6 +39,9 @@ const TRANSLATED: &[&str] = &[
     "oauth.groups.claim.delimiter",
     "oauth.jwks.endpoint.uri",
     KEYS_EXPIRY,
+    KEYS_PAUSE,
+    KEYS_TOKEN,
+    KEYS_TOKEN_FILE,
     "oauth.jwks.refresh.seconds",
     "oauth.scope",
     "oauth.ssl.endpoint.identification.algorithm",
@@ -58,7 +67,6 @@ const WITHOUT_EFFECT: &[&str] = &[
     "oauth.http.retry.pause.millis",
     "oauth.include.accept.header",
     "oauth.jwks.ignore.key.use",
-    "oauth.jwks.refresh.min.pause.seconds",
     "oauth.max.token.expiry.seconds",
     "oauth.read.timeout.seconds",
     "oauth.ssl.secure.random.implementation",
@@ -167,6 +175,7 @@ impl Options {
                 Some(format!("{}000", self.get("oauth.jwks.refresh.seconds").unwrap_or("300")))
             }
             KEYS_EXPIRY => own(KEYS_EXPIRY).or_else(|| Some("360".to_owned())),
+            KEYS_PAUSE => own(KEYS_PAUSE),
             "expected.issuer" => own("oauth.valid.issuer.uri"),
             "token.endpoint.url" => token_url(),
             "client.credentials.client.id" => own("oauth.client.id"),

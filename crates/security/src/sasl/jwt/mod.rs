@@ -51,7 +51,7 @@ pub enum InvalidToken {
     /// `none`, a shared secret, or an algorithm that does not fit the key.
     #[error("the token's algorithm is not accepted")]
     Algorithm,
-    /// The key set may be outdated. Load it again, but at most once a minute for each key id.
+    /// The key set may be outdated. Load it again, but not for each such token.
     #[error("the token was signed with the unknown key {0}")]
     UnknownKey(String),
     /// The signature was not made with the key.
@@ -205,8 +205,11 @@ impl Rules {
         })
     }
 
-    /// A token whose groups cannot be read is refused, because an ACL may deny one of them something.
-    fn groups(&self, claims: &Value) -> Result<Groups, InvalidToken> {
+    /// The groups in the claims of a token.
+    ///
+    /// # Errors
+    /// They cannot be read. Such a token is refused, because an ACL may deny one of them something.
+    pub fn groups(&self, claims: &Value) -> Result<Groups, InvalidToken> {
         let Some((claim, delimiter)) = &self.groups_claim else { return Ok(Groups::default()) };
         let names = match claim.or_nested(claims) {
             // Entra sends a pointer instead of more than 200 groups:

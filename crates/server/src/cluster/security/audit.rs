@@ -37,7 +37,7 @@ pub(super) struct Decided<'a> {
 
 impl fmt::Display for Decided<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Caller { principal, address, .. } = self.caller;
+        let Caller { principal, address, groups, .. } = self.caller;
         let effect = if self.verdict.is_allowed { "Allowed" } else { "Denied" };
         let (operation, kind, name) = (self.operation, title(self.kind), self.name.escape_debug());
         write!(
@@ -46,7 +46,11 @@ impl fmt::Display for Decided<'_> {
             self.api.name(),
             self.verdict.rule
         )?;
-        self.call.map_or(Ok(()), |call| write!(f, " in call {call}"))
+        self.call.map_or(Ok(()), |call| write!(f, " in call {call}"))?;
+        if !self.verdict.is_allowed && !groups.is_empty() {
+            write!(f, " with groups {:?}", groups.names())?;
+        }
+        Ok(())
     }
 }
 
@@ -66,6 +70,9 @@ impl Decided<'_> {
         });
         if let Some(call) = self.call {
             line["call"] = call.into();
+        }
+        if !self.verdict.is_allowed && !self.caller.groups.is_empty() {
+            line["groups"] = self.caller.groups.names().into();
         }
         line.to_string()
     }

@@ -3,7 +3,6 @@
 //! event loop waits for an issuer.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -23,8 +22,6 @@ use crate::cluster::Cluster;
 use crate::node::start_error::StartError;
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
-/// The shortest time between two early reads: every client can send unknown key ids.
-const EARLY_EVERY_MS: i64 = 60_000;
 
 /// The keys of one listener's issuer.
 #[derive(Debug)]
@@ -38,9 +35,31 @@ pub(super) struct SigningKeys {
     /// With Strimzi's options: how long keys stay in use while they cannot be read again.
     expiry: Option<Duration>,
     keys: RwLock<Arc<KeySet>>,
-    /// When a token last caused an early read, in milliseconds since 1970.
-    early_ms: AtomicI64,
+    /// The shortest time between two early reads: every client can send unknown key ids.
+    early_pause: Duration,
+    login: Login,
     is_wanted: Notify,
+}
+
+/// How a listener logs in to get the keys.
+struct Login {
+    token: Option<String>,
+    file: Option<String>,
+}
+
+impl Login {
+    /// Reads the file each time, because Kubernetes renews it.
+    fn token(&self) -> Result<Option<String>, String> {
+        let Some(path) = &self.file else { return Ok(self.token.clone()) };
+        let text = std::fs::read_to_string(path);
+        text.map(Some).map_err(|error| format!("{}: {path}: {error}", strimzi::KEYS_TOKEN_FILE))
+    }
+}
+
+impl std::fmt::Debug for Login {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Login").field("file", &self.file).finish_non_exhaustive()
+    }
 }
 
 impl SigningKeys {
@@ -62,6 +81,10 @@ impl SigningKeys {
             Some(path) => read_file(path).map_err(|error| format!("{URL}: {error}"))?,
             None => KeySet::default(),
         };
+        let option = |name| options.1?.get(name).map(str::to_owned);
+        let login =
+            Login { token: option(strimzi::KEYS_TOKEN), file: option(strimzi::KEYS_TOKEN_FILE) };
+        login.token()?;
         Ok(Self {
             tls: issuer_tls_with(&url, options, setting).map_err(|error| error.to_string())?,
             url,
@@ -76,7 +99,8 @@ impl SigningKeys {
                 .transpose()?
                 .map(|it| it.saturating_mul(1000)),
             keys: RwLock::new(Arc::new(keys)),
-            early_ms: AtomicI64::new(i64::MIN / 2),
+            early_pause: time(strimzi::KEYS_PAUSE, 1)?.saturating_mul(1000),
+            login,
             is_wanted: Notify::new(),
         })
     }
@@ -92,11 +116,7 @@ impl SigningKeys {
         let keys = Arc::clone(&self.keys.read());
         let verified = rules.verify(&keys, token, now_ms);
         if matches!(verified, Err(InvalidToken::UnknownKey(_))) {
-            let last_ms = self.early_ms.load(Ordering::Relaxed);
-            if now_ms - last_ms >= EARLY_EVERY_MS {
-                self.early_ms.store(now_ms, Ordering::Relaxed);
-                self.is_wanted.notify_one();
-            }
+            self.is_wanted.notify_one();
         }
         verified
     }
@@ -105,7 +125,12 @@ impl SigningKeys {
         let keys = match file_url(&self.url) {
             Some(path) => read_file(path)?,
             None => {
-                let text = http::get(net, &self.url, self.tls.as_ref()).await;
+                let text = match self.login.token()? {
+                    Some(token) => {
+                        http::get_with_token(net, &self.url, self.tls.as_ref(), token.trim()).await
+                    }
+                    None => http::get(net, &self.url, self.tls.as_ref()).await,
+                };
                 let text = text.map_err(|error| error.to_string())?;
                 text.parse::<KeySet>().map_err(|error| format!("{}: {error}", self.url))?
             }
@@ -119,6 +144,7 @@ impl SigningKeys {
         let (retry, retry_max) = self.retry;
         let mut outcome = first;
         let (mut failures, mut read_at) = (0_u32, Instant::now());
+        let mut early_at: Option<Instant> = None;
         loop {
             let pause = match &outcome {
                 Ok(()) => {
@@ -136,9 +162,16 @@ impl SigningKeys {
                     retry.saturating_mul(1 << failures.min(10)).min(retry_max)
                 }
             };
+            // An unknown key within the pause is not forgotten: its read follows the pause.
+            let rest =
+                early_at.map_or(Duration::ZERO, |at| self.early_pause.saturating_sub(at.elapsed()));
+            let early = async {
+                tokio::time::sleep(rest).await;
+                self.is_wanted.notified().await;
+            };
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
-                () = self.is_wanted.notified() => {}
+                () = early => early_at = Some(Instant::now()),
             }
             outcome = self.read_again(net).await;
         }
@@ -178,4 +211,37 @@ pub(crate) fn keep_fresh(cluster: &Arc<Cluster>) -> Result<Option<JoinHandle<()>
     // Fails when the sender is dropped, which is the event.
     let _read = is_read.recv() as Result<(), _>;
     thread.map(Some).map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use kalda_security::sasl::ALLOWED_URLS;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stale_token_delays_a_new_key_by_one_second() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let publish = |id: &str| {
+            let key =
+                serde_json::json!({"kty": "OKP", "crv": "Ed25519", "kid": id, "x": "A".repeat(43)});
+            std::fs::write(&file, format!(r#"{{"keys":[{key}]}}"#)).unwrap();
+        };
+        publish("old");
+        let url = format!("file://{}", file.path().display());
+        let setting = |name: &str| {
+            ([URL, ALLOWED_URLS].contains(&name) || name.contains("expected")).then(|| url.clone())
+        };
+        let keys = Arc::new(SigningKeys::load(&setting, (None, None)).unwrap());
+        let (own, rules) = (Arc::clone(&keys), Rules::from_settings(setting).unwrap());
+        spawn(async move { own.keep_fresh(&kalda_net::DirectNet, Ok(())).await });
+        // The header is {"alg":"EdDSA","kid":"new"}.
+        let token = "eyJhbGciOiJFZERTQSIsImtpZCI6Im5ldyJ9.e30.AAAA";
+        for _ in 0..3 {
+            assert!(matches!(keys.verify(&rules, token, 0), Err(InvalidToken::UnknownKey(_))));
+            tokio::time::sleep(Duration::from_millis(400)).await;
+            publish("new");
+        }
+        assert_eq!(keys.verify(&rules, token, 0), Err(InvalidToken::Signature));
+    }
 }
