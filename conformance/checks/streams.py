@@ -3,7 +3,8 @@ import pathlib
 import re
 import tempfile
 
-from fixtures.broker import apache_broker, started
+from fixtures.broker import apache_broker, kalda_broker, started
+from fixtures.cache import ROOM
 from fixtures.check import Check, Full, Rig, expect, expect_contains
 
 from .java_clients import java
@@ -16,16 +17,17 @@ def checks(version, newest):
     yield Check(f"kafka-streams {version}", "word count, exactly_once_v2, killed and started again", killed(version))
     yield Check(f"kafka-streams {newest}", "group.protocol=streams: exactly once, killed, scaled out and in", Full(scaled(newest)))
     yield Check(f"kafka-streams {newest}", "group.protocol=streams: from Apache Kafka to Kalda and back", Full(adopted(newest)), needs_binary=True)
+    yield Check(f"kafka-streams {newest}", "under the manual's rules for topics", Full(lambda rig: under_rules(rig, newest)), needs_binary=True)
 
 
 class WordCount:
     """The application, with a topic of its own."""
 
-    def __init__(self, rig, version, environment):
+    def __init__(self, rig, version, environment, prefix=""):
         self.rig = rig
         self.jars = rig.cache.jars(f"kafka-streams-{version}", [f"org.apache.kafka:kafka-streams:{version}"])
         self.classes = rig.cache.compiled("streams", version, self.jars)
-        self.topic = rig.topic("streams")
+        self.topic = prefix + rig.topic("streams")
         self.directory = pathlib.Path(tempfile.mkdtemp(dir=rig.directory))
         self.environment = environment
         self.call("create")
@@ -50,6 +52,21 @@ def killed(version):
                 count.call("await", first + 300, awaited)
 
     return work
+
+
+def under_rules(rig: Rig, version: str) -> None:
+    home = pathlib.Path(tempfile.mkdtemp(dir=rig.directory))
+    rules = (ROOM.parent / "docs/topic-rules.md").read_text().split("```yaml")[1].split("```")[0]
+    (home / "rules.yaml").write_text(rules)
+    with kalda_broker(rig.broker.binary, home) as broker:
+        # The fixture has no retention, and these are the seven days of a new cluster.
+        change = ["--alter", "--broker-defaults", "--add-config", "log.retention.ms=604800000"]
+        for command in (["configs", *change], ["apply", "-f", home / "rules.yaml"]):
+            rig.call([broker.binary, *command, "--bootstrap-server", broker.bootstrap])
+        count = WordCount(Rig(rig.cache, broker, home), version, {"CONFORMANCE_REPLICAS": "1"}, prefix="tmp.")
+        count.call("feed", 0, 300)
+        with count.running("state"):
+            count.call("await", 300, "all")
 
 
 def scaled(version):

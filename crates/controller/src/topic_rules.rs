@@ -1,6 +1,7 @@
 //! Enforces the operator's rules for topics, in each request that creates or changes one.
 //!
-//! For each limit, the longest prefix that has it decides. The totals of all prefixes of a name hold.
+//! For each limit, the longest suffix that has it decides, or else the longest prefix. A suffix is written as `*-end`.
+//! The totals of all prefixes of a name hold.
 //! A topic that breaks a rule can still change in other ways, and can move toward the allowed range.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +33,7 @@ pub(crate) struct Policy<'a> {
     totals: BTreeMap<String, [usize; 2]>,
 }
 
-/// The rules for one name with their prefixes, the longest first.
+/// The rules for one name with their prefixes or suffixes, in the order in which they decide.
 type Rules = Vec<(String, Rc<TopicRule>)>;
 
 impl<'a> Policy<'a> {
@@ -127,8 +128,6 @@ impl<'a> Policy<'a> {
     fn add(&mut self, additions: &[(&str, [usize; 2])]) -> Result<(), Refusal> {
         let mut changed = BTreeMap::new();
         for (name, more) in additions {
-            let has_total =
-                |rule: &TopicRule| rule.limit(MAX_TOPICS).or(rule.limit(MAX_PARTITIONS)).is_some();
             for rule in self.rules(name)?.into_iter().filter(|(_, rule)| has_total(rule)) {
                 let totals =
                     changed.entry(rule.0.clone()).or_insert_with(|| self.totals_of(&rule.0));
@@ -175,12 +174,13 @@ impl<'a> Policy<'a> {
         let Some(texts) = self.texts.filter(|_| !self.is_exempt(name)) else {
             return Ok(Rules::new());
         };
-        let (mut rules, setting) = (Rules::new(), format!("{TOPIC_RULE}{name}"));
-        for end in (TOPIC_RULE.len()..=setting.len()).rev() {
-            let Some((setting, text)) = setting.get(..end).and_then(|it| texts.get_key_value(it))
-            else {
-                continue;
-            };
+        let suffixes =
+            (0..name.len()).filter_map(|at| Some(format!("{TOPIC_RULE}*{}", name.get(at..)?)));
+        let prefixes = (0..=name.len())
+            .rev()
+            .filter_map(|at| Some(format!("{TOPIC_RULE}{}", name.get(..at)?)));
+        let mut rules = Rules::new();
+        for (setting, text) in suffixes.chain(prefixes).filter_map(|it| texts.get_key_value(&it)) {
             let prefix = &setting[TOPIC_RULE.len()..];
             if !self.parsed.contains_key(prefix) {
                 // Another release may have stored it. A rule that cannot be read must not let everything pass.
@@ -216,26 +216,37 @@ fn check(
         MAX_PARTITIONS => format!("With {topic} there would be {new} partitions"),
         _ => format!("{topic} would have {limit}={new}"),
     };
-    let whose =
-        if prefix.is_empty() { "all topics".to_owned() } else { format!("the prefix '{prefix}'") };
+    let whose = match prefix.strip_prefix('*') {
+        Some(suffix) => format!("the suffix '{suffix}'"),
+        None if prefix.is_empty() => "all topics".to_owned(),
+        None => format!("the prefix '{prefix}'"),
+    };
     Err(violation(format!("{problem}: the rule for {whose} has {limit}={text}")))
 }
 
 /// Checks the setting of a rule before it is stored.
 pub(crate) fn check_rule(resource: &ConfigResource, name: &str, text: &str) -> Result<(), Refusal> {
     let prefix = name.strip_prefix(TOPIC_RULE).unwrap_or(name);
+    let suffix = prefix.strip_prefix('*').filter(|it| !it.is_empty());
     let checked = if !resource.name.is_empty() {
         Err("a rule is for the whole cluster, so set it for all brokers".to_owned())
-    } else if validate_topic_name(&format!("{prefix}x")).is_err() {
-        Err("no name of a topic can begin with this prefix".to_owned())
+    } else if validate_topic_name(&format!("{}x", suffix.unwrap_or(prefix))).is_err() {
+        Err("no name of a topic can begin or end like this".to_owned())
     } else if i16::try_from(text.len()).is_err() {
         Err("it is too long".to_owned())
     } else {
-        text.parse::<TopicRule>().map(drop)
+        text.parse::<TopicRule>().and_then(|rule| match suffix.is_some() && has_total(&rule) {
+            true => Err(format!("only a prefix can have {MAX_TOPICS} and {MAX_PARTITIONS}")),
+            false => Ok(()),
+        })
     };
     checked.map_err(|why| {
         Refusal::new(ErrorCode::InvalidConfig, format!("Invalid rule for '{prefix}': {why}"))
     })
+}
+
+fn has_total(rule: &TopicRule) -> bool {
+    rule.limit(MAX_TOPICS).or(rule.limit(MAX_PARTITIONS)).is_some()
 }
 
 fn violation(text: String) -> Refusal {

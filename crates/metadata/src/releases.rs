@@ -23,6 +23,7 @@ pub const KALDA_TABLES: &str = "kalda.tables";
 /// `iceberg.retention.ms`.
 pub const KALDA_TABLE_COLUMNS: &str = "kalda.table.columns";
 /// A feature of a controller that enforces the rules for topics.
+/// Level 2 also enforces the rules for suffixes.
 pub const KALDA_TOPIC_RULES: &str = "kalda.topic.rules";
 
 /// The highest `metadata.version` of the first release of Kalda: that of Kafka 4.1.

@@ -239,3 +239,25 @@ fn an_invalid_rule_is_refused_and_a_stored_one_lets_nothing_pass() {
     assert_eq!(cluster.change((BROKER, ""), "topic.rule.a", None).0, 0);
     assert_eq!(cluster.make(vec![topic("a", 1, 1)]), [""]);
 }
+
+#[test]
+fn a_suffix_decides_before_every_prefix() {
+    let mut cluster = Cluster::with_rules(&[
+        ("shop.", "retention.ms=..9; partitions=1"),
+        ("*-repartition", "retention.ms=5.."),
+        ("*n", "retention.ms=1"),
+    ]);
+    assert_eq!(cluster.make(vec![retained("shop.a-repartition", "-1")]), [""]);
+    assert!(
+        cluster.make(vec![retained("shop.a-repartitions", "-1")])[0].contains("prefix 'shop.'")
+    );
+    assert!(
+        cluster
+            .tune("shop.a-repartition", "retention.ms", Some("1"))
+            .contains("suffix '-repartition'")
+    );
+    assert!(cluster.grow_to("shop.a-repartition", 2).contains("prefix 'shop.'"));
+    for (name, rule) in [("*", "replicas=1"), ("a*b", "replicas=1"), ("*b", "max-topics=1")] {
+        assert_eq!(cluster.change((BROKER, ""), &format!("topic.rule.{name}"), Some(rule)).0, 40);
+    }
+}

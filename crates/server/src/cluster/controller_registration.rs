@@ -34,7 +34,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         name,
     });
     let features =
-        SUPPORTED_FEATURES.iter().chain(&[(KALDA_TOPIC_RULES, 0, 1)]).map(|(name, min, max)| {
+        SUPPORTED_FEATURES.iter().chain(&[(KALDA_TOPIC_RULES, 0, 2)]).map(|(name, min, max)| {
             Feature {
                 name: (*name).to_owned(),
                 min_supported_version: *min,

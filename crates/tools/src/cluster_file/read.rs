@@ -116,6 +116,9 @@ impl Wanted {
         if limits.is_empty() {
             return Err(node.error("the rule has no limit"));
         }
+        if name.len() > 1 && name.starts_with('*') && name.ends_with('*') {
+            return Err(node.error("a rule is for a prefix or for a suffix"));
+        }
         let prefix = if name == DEFAULT { "" } else { name.trim_end_matches('*') };
         self.add(Subject::TopicRule(prefix.to_owned()), node, limits)
     }

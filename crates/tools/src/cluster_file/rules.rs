@@ -53,16 +53,19 @@ pub(super) fn against_replicas(
     topic: &str,
     [old, new]: [usize; 2],
 ) -> Option<String> {
-    let (prefix, text) = (0..=topic.len()).rev().find_map(|end| {
-        let rule = current.get(&Subject::TopicRule(topic.get(..end)?.to_owned()))?;
-        Some((&topic[..end], rule.get(REPLICAS)?))
+    let suffixes = (0..topic.len()).filter_map(|at| Some(format!("*{}", topic.get(at..)?)));
+    let prefixes = (0..=topic.len()).rev().filter_map(|at| topic.get(..at).map(str::to_owned));
+    let (name, text) = suffixes.chain(prefixes).find_map(|name| {
+        let rule = current.get(&Subject::TopicRule(name.clone()))?;
+        Some((name, rule.get(REPLICAS)?))
     })?;
+    let (kind, part) = name.strip_prefix('*').map_or(("prefix", &*name), |it| ("suffix", it));
     let (from, to) = text.split_once("..").unwrap_or((text, text));
     let (from, to) =
         (from.trim().parse().unwrap_or(0_usize), to.trim().parse().unwrap_or(usize::MAX));
     let distance = |count: usize| from.saturating_sub(count).max(count.saturating_sub(to));
     (distance(new) > 0 && distance(new) >= distance(old)).then(|| {
-        format!("{topic} would have {REPLICAS}={new}: the rule for the prefix '{prefix}' has {REPLICAS}={text}")
+        format!("{topic} would have {REPLICAS}={new}: the rule for the {kind} '{part}' has {REPLICAS}={text}")
     })
 }
 
@@ -76,6 +79,7 @@ mod tests {
             ("topic.rule.", "replicas=3..4"),
             ("topic.rule.a", "replicas=1"),
             ("topic.rule.b", "names=b"),
+            ("topic.rule.*z", "replicas=3"),
         ];
         let state =
             State::from_iter(rules.iter().filter_map(|(name, text)| of_setting(name, text)));
@@ -85,6 +89,7 @@ mod tests {
             ("b", [1, 2], false),
             ("b", [3, 4], false),
             ("ab", [1, 3], true),
+            ("az", [1, 3], false),
             ("ab", [3, 1], false),
         ] {
             assert_eq!(

@@ -87,20 +87,23 @@ pub(super) fn forbidden_change<'a>(
     if resource_type != ResourceType::Broker as i8 {
         return None;
     }
-    let sets_rule =
-        changes.clone().any(|(name, value)| name.starts_with(TOPIC_RULE) && value.is_some());
-    if let Some(which) = sets_rule.then(|| controller_without_rules(&cx.broker.node)).flatten() {
+    let rules =
+        changes.clone().filter_map(|(name, value)| value.and(name.strip_prefix(TOPIC_RULE)));
+    let level = rules.map(|it| if it.starts_with('*') { 2 } else { 1 }).max();
+    if let Some(which) = level.and_then(|it| controller_without_rules(&cx.broker.node, it)) {
         return Some(format!("Rules for topics need this release of Kalda, also on {which}."));
     }
     (cx.place == ListenerKind::Clients)
         .then(|| locations::check_change(&cx.broker.node, name, changes).err())?
 }
 
-fn controller_without_rules(node: &Node) -> Option<String> {
+fn controller_without_rules(node: &Node, level: i16) -> Option<String> {
     let image = node.image();
     let mut all = image.controllers.values();
-    let other = all
-        .find(|it| it.id != node.id && it.features.iter().all(|it| it.name != KALDA_TOPIC_RULES));
+    let other = all.find(|it| {
+        it.id != node.id
+            && it.features.iter().all(|it| it.name != KALDA_TOPIC_RULES || it.max < level)
+    });
     match other {
         Some(other) => Some(format!("controller {}. If it is gone, unregister it", other.id)),
         None if image.controllers.is_empty() && !node.config.roles.controller => {
