@@ -76,7 +76,9 @@ impl Plan {
         }
         for (subject, old) in current.iter().filter(|(it, _)| !wanted.state.contains_key(*it)) {
             let is_whole = exists_without_settings(subject) || subject.resource().is_none();
-            if is_whole && !plan.may_delete(subject.section(), consent) {
+            if wanted.is_paused(subject)
+                || (is_whole && !plan.may_delete(subject.section(), consent))
+            {
                 continue;
             }
             let edits = match exists_without_settings(subject) {

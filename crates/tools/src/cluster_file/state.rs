@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use kalda_client::admin::{ConfigResource, QuotaEntity, ResourceType};
+use kalda_client::admin::{ConfigResource, QuotaEntity, QuotaPart, ResourceType};
 use kalda_extensions::settings::is_topic_state;
 use kalda_security::{Acl, Host, Operation, PatternKind, Permission, Principal, ResourceKind};
 
@@ -71,6 +71,8 @@ pub(super) struct Wanted {
     pub(super) sections: BTreeSet<&'static str>,
     /// The prefixes of topics that belong to others.
     pub(super) ignored: BTreeSet<String>,
+    /// The users that Strimzi would not change.
+    pub(super) paused_users: BTreeSet<String>,
     pub(super) passwords: BTreeMap<String, Password>,
     /// What the files of another tool say beyond that, with its line.
     pub(super) left_out: Vec<String>,
@@ -86,6 +88,18 @@ pub(super) enum Password {
 }
 
 impl Wanted {
+    /// Whether it belongs to a paused user, so that its absence from the files means nothing.
+    pub(super) fn is_paused(&self, subject: &Subject) -> bool {
+        self.paused_users.iter().any(|user| match subject {
+            Subject::User(name) => name == user,
+            Subject::Quota(entity) => {
+                entity.get(&QuotaPart::User).and_then(Option::as_ref) == Some(user)
+            }
+            Subject::Acl(rule, _) => rule.principal == Principal::user(user),
+            _ => false,
+        })
+    }
+
     /// Whether the files decide about a topic. Names with `_` belong to brokers and registries.
     pub(super) fn manages(&self, topic: &str) -> bool {
         let is_ignored = self.ignored.iter().any(|prefix| topic.starts_with(prefix.as_str()));
@@ -168,6 +182,9 @@ impl fmt::Display for Subject {
             Self::ClientMetrics(name) => write!(f, "client metrics {name}"),
             Self::User(name) => write!(f, "user {name}"),
             Self::TopicRule(prefix) if prefix.is_empty() => f.write_str("rule for all topics"),
+            Self::TopicRule(name) if name.starts_with('*') => {
+                write!(f, "rule for the suffix {}", &name[1..])
+            }
             Self::TopicRule(prefix) => write!(f, "rule for the prefix {prefix}"),
             Self::Quota(entity) => {
                 f.write_str("quota of")?;

@@ -187,7 +187,7 @@ fn the_resources_of_strimzi_and_the_values_of_the_chart_mean_the_same_as_a_clust
         head("KafkaUser", "u") + "spec: {authentication: {type: scram-sha-512}, quotas: {producerByteRate: 1048576}}",
         head("KafkaUser", "v") + "spec:\n authentication: {type: tls}\n authorization:\n  type: simple\n  acls:",
         "  - {resource: {type: topic, name: a, patternType: prefix}, operations: [Read, DescribeConfigs]}".to_owned(),
-        "  - {resource: {type: cluster}, operation: Alter, type: deny, host: 10.0.0.1}".to_owned(),
+        "  - {resource: {type: cluster, patternType: prefix}, operation: Alter, type: deny, host: 10.0.0.1}".to_owned(),
         "---\ntopics: [{name: h, replicationFactor: 3, config: {preallocate: on}}]".to_owned(),
     ];
     let own = "topics: {A_1: {partitions: 3, replicas: 2, configs: {retention.ms: 2h}}, b: {}, h: {replicas: 3, configs: {preallocate: true}}}
@@ -207,4 +207,18 @@ acls: [{principal: 'User:CN=v', topic: a*, allow: [Read, DescribeConfigs]}, {pri
         };
         assert!(error.contains(why), "{error}");
     }
+}
+
+#[test]
+fn a_paused_user_of_strimzi_is_neither_changed_nor_deleted() {
+    let current = "users: {u: {}}
+quotas: [{user: u, producer_byte_rate: 1}]
+acls: [{principal: u, topic: a, allow: Read}]";
+    let file = "{users: {}, quotas: [], acls: []}
+---
+apiVersion: kafka.strimzi.io/v1
+kind: KafkaUser
+metadata: {name: u, annotations: {strimzi.io/pause-reconciliation: 'true'}}
+spec: {authorization: {type: simple, acls: [{resource: {type: cluster}, operation: Alter}]}}";
+    assert_eq!(plan(current, file, &DELETABLE), "Nothing to change.");
 }

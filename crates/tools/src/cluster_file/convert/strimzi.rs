@@ -80,15 +80,8 @@ impl Reader<'_> {
             .map(|it| it.only(&["topicName", "partitions", "replicas", "config"]))
             .transpose()?;
         let name = spec("topicName").map_or(Ok(name), Node::text)?;
-        let annotation =
-            |key| at(resource, &["metadata", "annotations", key]).and_then(|it| it.text().ok());
-        if annotation("strimzi.io/managed") == Some("false")
-            || annotation("strimzi.io/pause-reconciliation") == Some("true")
-        {
-            self.wanted.left_out.push(format!(
-                "{}: {name} is left out, because Strimzi would not change it",
-                resource.place
-            ));
+        if annotation(resource, "strimzi.io/managed") == Some("false") || is_paused(resource) {
+            self.leave_out(name, resource);
             self.wanted.ignored.insert(name.to_owned());
             return Ok(());
         }
@@ -97,7 +90,18 @@ impl Reader<'_> {
         self.wanted.topic(name, resource, [spec("partitions"), spec("replicas")], configs)
     }
 
+    fn leave_out(&mut self, name: &str, resource: &Node) {
+        let text =
+            format!("{}: {name} is left out, because Strimzi would not change it", resource.place);
+        self.wanted.left_out.push(text);
+    }
+
     fn user(&mut self, name: &str, resource: &Node) -> Outcome {
+        if is_paused(resource) {
+            self.leave_out(name, resource);
+            self.wanted.paused_users.extend([name.to_owned(), format!("CN={name}")]);
+            return Ok(());
+        }
         let Some(spec) = resource.get("spec") else { return Ok(()) };
         spec.only(&["authentication", "authorization", "quotas", "template"])?;
         let login = spec.get("authentication").map(|it| it.need("type")).transpose()?;
@@ -158,6 +162,8 @@ impl Reader<'_> {
             ("transactionalId", TransactionalId),
         ];
         let resource = choice(of, "type", &kinds)?;
+        // As in Strimzi's `SimpleAclRuleResource`, the cluster is always literal.
+        let prefix = if resource == Cluster { PatternKind::Literal } else { PatternKind::Prefixed };
         let rule = Rule {
             permission: choice(
                 acl,
@@ -171,7 +177,7 @@ impl Reader<'_> {
             pattern: choice(
                 of,
                 "patternType",
-                &[("literal", PatternKind::Literal), ("prefix", PatternKind::Prefixed)],
+                &[("literal", PatternKind::Literal), ("prefix", prefix)],
             )?,
             host: acl.text_or("host", "*")?.to_owned(),
         };
@@ -181,6 +187,15 @@ impl Reader<'_> {
         }
         operations.iter().try_for_each(|it| self.wanted.rule(rule.clone(), it.parsed()?, it))
     }
+}
+
+fn annotation<'a>(resource: &'a Node, key: &str) -> Option<&'a str> {
+    at(resource, &["metadata", "annotations", key])?.text().ok()
+}
+
+fn is_paused(resource: &Node) -> bool {
+    annotation(resource, "strimzi.io/pause-reconciliation")
+        .is_some_and(|it| it.eq_ignore_ascii_case("true"))
 }
 
 /// The meaning of a word. The first is the default.
