@@ -51,7 +51,7 @@ def defaults(rig):
                 expect_contains(text, why)
     with output_of(rig, ["--temporary", "--nodes=2", "--json"], '"ready"') as text:
         ready = json.loads(text.splitlines()[-1])
-        same(len({*ready["httpUrls"], *ready["schemaRegistryUrls"]}), 4)
+        same(len({*ready["httpUrls"], *ready["schemaRegistryUrls"], *ready["consoleUrls"]}), 6)
         for api, path in [(Api(ready["schemaRegistryUrls"][1]), "/subjects"), (Api(ready["httpUrls"][1]), "/topics")]:
             same(json.load(api.open("GET", path)), [])
             api("GET", path, code=40301, host="other.example")

@@ -218,13 +218,16 @@ impl Cluster {
         for (port, field) in
             [(HttpPort::Registry, "schemaRegistryUrls"), (HttpPort::Api, "httpUrls")]
         {
-            let all = urls.values().flatten().filter(|(serves, _)| *serves == port);
-            let all: Vec<&str> = all.map(|(_, url)| url.as_str()).collect();
+            let all = urls.values().filter_map(|own| own.get(port.setting()));
+            let all: Vec<&str> = all.map(String::as_str).collect();
             if !all.is_empty() {
                 text += &format!("The {} is at {}\n", port.title(), all.join(","));
             }
             event[field] = all.into();
         }
+        let consoles = Vec::from_iter(urls.values().filter_map(|own| own.get(http::CONSOLE)));
+        text.extend(consoles.first().map(|url| format!("The console is at {url}/\n")));
+        event["consoleUrls"] = json!(consoles);
         self.report(event, &(text + end));
     }
 
@@ -294,7 +297,7 @@ fn spawn(args: &StartArgs, layout: &Layout, node: &Node) -> Result<Child, String
 
 /// Waits until a node serves requests, then until it ends. Runs on its own thread.
 fn follow(id: u16, mut child: Child, log: &std::path::Path, sender: &UnboundedSender<Event>) {
-    let mut urls = Vec::new();
+    let mut urls = http::Urls::new();
     let pipe = child.stdout.take().map(BufReader::new);
     for line in pipe.into_iter().flat_map(|pipe| pipe.lines().map_while(Result::ok)) {
         if line == super::daemon::READY {

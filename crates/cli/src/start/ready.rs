@@ -22,21 +22,17 @@ pub(super) fn announce(server: &Server, node: BrokerId, place: Surroundings) {
     if let Some(address) = server.controller_address() {
         tracing::info!("listening on {address} for brokers and other controllers");
     }
-    if let Some(address) = server.metrics_address() {
+    if let Some((address, url)) = server.metrics_address().zip(metrics_url(server)) {
         let is_hidden = address.ip().is_loopback() && matches!(place, Surroundings::Image(_));
         let hint = |variables: &str| match is_hidden {
             true => format!(" inside this container; for others, publish 9404 and set {variables}"),
             false => String::new(),
         };
-        let address = match address.ip().is_unspecified() {
-            true => format!("localhost:{}", address.port()),
-            false => address.to_string(),
-        };
-        let (scheme, listener) = (server.metrics_scheme(), "KAFKA_METRICS_LISTENER=:9404");
-        tracing::info!("metrics are at {scheme}://{address}/metrics{}", hint(listener));
+        let listener = "KAFKA_METRICS_LISTENER=:9404";
+        tracing::info!("metrics are at {url}/metrics{}", hint(listener));
         if server.has_console() {
             let hint = hint(&format!("{listener} and KAFKA_CONSOLE_ACCESS=network"));
-            tracing::info!("the console is at {scheme}://{address}/{hint}");
+            tracing::info!("the console is at {url}/{hint}");
         }
     }
     for (port, url) in server.http_urls() {
@@ -54,4 +50,13 @@ pub(super) fn announce(server: &Server, node: BrokerId, place: Surroundings) {
     if let Surroundings::Image(lines) = place {
         lines.iter().for_each(|line| tracing::info!("{line}"));
     }
+}
+
+/// The port of the metrics and the console, for a browser on this machine.
+pub(super) fn metrics_url(server: &Server) -> Option<String> {
+    let (scheme, address) = (server.metrics_scheme(), server.metrics_address()?);
+    Some(match address.ip().is_unspecified() {
+        true => format!("{scheme}://localhost:{}", address.port()),
+        false => format!("{scheme}://{address}"),
+    })
 }

@@ -1,15 +1,18 @@
 //! The HTTP ports of a cluster on one machine. Each node has the next pair: 8081 and 8082, 8083 and 8084.
 //! A port may be taken, so each node tells the parent process which ones it has.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 
 use kalda_model::BrokerId;
-use kalda_server::{HttpPort, Server};
+use kalda_server::Server;
 
 use super::WITH_PARENT;
 
-/// The URLs of a node.
-pub(super) type Urls = Vec<(HttpPort, String)>;
+/// The URLs of a node, by the setting of their port.
+pub(super) type Urls = BTreeMap<String, String>;
+
+pub(super) const CONSOLE: &str = "metrics.listener";
 
 /// By how much the ports of node `id` are higher than those of the first.
 fn shift(id: u16) -> u16 {
@@ -38,11 +41,15 @@ pub(in crate::start) fn tell_parent(server: &Server) {
             // The parent may have ended already.
             let _ = writeln!(std::io::stdout(), "{}={url}", port.setting());
         }
+        if let Some(url) = crate::start::ready::metrics_url(server).filter(|_| server.has_console())
+        {
+            let _ = writeln!(std::io::stdout(), "{CONSOLE}={url}");
+        }
     }
 }
 
 /// Reads a line of [`tell_parent`].
-pub(super) fn told(line: &str) -> Option<(HttpPort, String)> {
+pub(super) fn told(line: &str) -> Option<(String, String)> {
     let (setting, url) = line.split_once('=')?;
-    Some((HttpPort::ALL.into_iter().find(|port| port.setting() == setting)?, url.to_owned()))
+    Some((setting.to_owned(), url.to_owned()))
 }
