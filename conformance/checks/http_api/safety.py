@@ -49,9 +49,12 @@ def defaults(rig):
         for value, why in [(f"127.0.0.1:{taken.getsockname()[1]}", "cannot listen"), ("https://127.0.0.1:0", "has no TLS")]:
             with output_of(rig, [file, listener, f"--override=http.listener={value}"], "kalda: http.listener") as text:
                 expect_contains(text, why)
+    console = f"127.0.0.1:{free_ports(1)[0]}"
+    with output_of(rig, ["--temporary", "--nodes=1", f"--override=metrics.listener={console}"], "Ctrl-C") as text:
+        expect_contains(text, f"The console is at http://{console}/")
     with output_of(rig, ["--temporary", "--nodes=2", "--json"], '"ready"') as text:
         ready = json.loads(text.splitlines()[-1])
-        same(len({*ready["httpUrls"], *ready["schemaRegistryUrls"], *ready["consoleUrls"]}), 6)
+        same(len({*ready["httpUrls"], *ready["schemaRegistryUrls"]}), 4)
         for api, path in [(Api(ready["schemaRegistryUrls"][1]), "/subjects"), (Api(ready["httpUrls"][1]), "/topics")]:
             same(json.load(api.open("GET", path)), [])
             api("GET", path, code=40301, host="other.example")
