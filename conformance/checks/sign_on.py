@@ -54,8 +54,26 @@ def check(rig: Rig, packages: Sequence[str]) -> None:
             expect(sorted(listed) == ["shop.orders", "shop.secret"], f"the HTTP API lists {listed}")
             listed = topics_of_client(rig, f"127.0.0.1:{users}", issuer)
             expect(listed == ["shop.orders", "shop.secret"], f"the client lists {listed}")
-            web_console.browse(rig, packages, "console_sign_on.js", url)
+            web_console.browse(rig, packages, "console_sign_on.js", url, "access")
+        expect_contains((pathlib.Path(rig.directory) / "sign-on/broker.log").read_text(), 'with groups ["shop"]')
+        # As with Google, the access token says nothing, and the ID token has the address and the domain.
+        by_id = [
+            *(it for it in settings if "strimzi" not in it and "jaas" not in it),
+            f"listener.name.users.oauthbearer.sasl.jaas.config={MODULE};",
+            f"sasl.oauthbearer.jwks.endpoint.url={issuer}/jwks",
+            f"org.apache.kafka.sasl.oauthbearer.allowed.urls={issuer}/jwks",
+            f"sasl.oauthbearer.expected.issuer={issuer}",
+            "sasl.oauthbearer.expected.audience=opaque",
+            "sasl.oauthbearer.sub.claim.name=email",
+            "sasl.oauthbearer.groups.claim.name=hd",
+            "console.oidc.client.id=opaque",
+            "console.oidc.token=id",
+        ]
+        with web_console.node(rig, "id-token", bootstrap, console, by_id):
+            rig.call([rig.broker.binary, "acl", "allow", "Group:example.com", "all", "-t", "mail", "-b", bootstrap])
+            web_console.browse(rig, packages, "console_sign_on.js", url, "id")
     for wrong, why in [
+        ("console.oidc.token=id", "expected.audience"),
         (f"listener.name.users.oauthbearer.sasl.jaas.config={MODULE} {options} oauth.check.audiance=true;", "audiance"),
         ("sasl.enabled.mechanisms=SCRAM-SHA-512", "needs a listener with OAUTHBEARER"),
     ]:

@@ -314,6 +314,9 @@ async function phone(page) {
     const width = await page.evaluate(() => document.documentElement.scrollWidth);
     assert(width <= 390, `${place} is ${width} pixels wide`);
   }
+  await open(page, `/topics/orders?q=${encodeURIComponent("-refunded $.order=7")}`);
+  const search = await page.locator(".command code").last().innerText();
+  assert.equal(JSON.parse(execFileSync("sh", ["-c", search.replace("kalda", kalda)])).order, 7);
   await page.emulateMedia({ colorScheme: "dark" });
   await open(page, "/groups/billing");
   await text(page, "400 records behind");

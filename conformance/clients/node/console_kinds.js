@@ -80,7 +80,7 @@ async function schemas(page) {
   await answer(page, "Delete version 2", "which has the id 2");
   await text(page, "id 1 · 1 version");
   await answer(page, "Delete the subject", "with its 1 version", "orders-value");
-  await text(page, "There are no schemas yet");
+  await text(page, "There are no schemas that you may see");
 }
 
 inBrowser(executablePath, url, async (logIn) => {

@@ -29,6 +29,7 @@ async function main() {
     assert.deepEqual(await page.locator(".records .format").allTextContents(), ["plain JSON", "Avro", "Avro"]);
     if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/formats.png` });
     await page.getByRole("link", { name: "Schemas" }).click();
+    await page.getByRole("row", { name: /^orders-value Avro 2 / }).waitFor();
     await page.getByRole("link", { name: "orders-value" }).click();
     await page.getByText("Changes from version 1 to 2").waitFor();
     assert.deepEqual(await page.locator("ins, del").allTextContents(), ['  "doc": "<b>bold</b>",']);

@@ -1,10 +1,10 @@
-// Single sign-on at the web console: node console_sign_on.js URL BROWSER
+// Single sign-on at the web console: node console_sign_on.js URL access|id BROWSER
 // The group `shop` may use topics with the prefix `shop.`, and `guests` are denied `shop.secret`.
 const assert = require("node:assert/strict");
 const { chromium } = require("playwright-core");
 const { button, inspect, text } = require("./browser");
 
-const [baseURL, executablePath] = process.argv.slice(2);
+const [baseURL, token, executablePath] = process.argv.slice(2);
 const BUTTON = "Log in with single sign-on";
 
 const status = async (page) => (await page.request.get("/api/topics")).status();
@@ -96,10 +96,26 @@ async function wrongState(browser) {
   await button(first, "Log out").waitFor();
 }
 
+async function idToken(browser) {
+  const alice = await open(browser, "/login/start?to=/topics");
+  await logIn(alice, "alice");
+  await text(alice, "no topics that you may see");
+  await text(alice, "ACLs know you as User:alice@example.com, Group:example.com.");
+  await inspect(alice, "no-topics");
+  await button(alice, "Account").click();
+  await text(alice.getByRole("dialog"), "alice Noë");
+  await inspect(alice, "account");
+  // Bob's token outlives her first one.
+  const bob = await open(browser, "/login/start?to=/topics");
+  await logIn(bob, "bob");
+  await expiry(bob);
+  assert.equal((await alice.request.post("/api/topics", { data: { name: "mail" } })).status(), 200);
+}
+
 async function main() {
   const browser = await chromium.launch({ executablePath });
   try {
-    for (const step of [rightsRenewalAndLogout, refusals, wrongState]) await step(browser);
+    for (const step of token === "id" ? [idToken] : [rightsRenewalAndLogout, refusals, wrongState]) await step(browser);
   } finally {
     await browser.close();
   }

@@ -13,16 +13,21 @@ const USERS = {
   app: { groups: ["shop"], seconds: 60 },
 };
 const userOf = (context) => USERS[context.oidc.entities.Account?.accountId ?? context.oidc.client.clientId] ?? USERS.app;
+const isOpaque = (context) => context.oidc.client.clientId === "opaque";
 
 async function main() {
   const { default: Provider } = await import(pathToFileURL(require.resolve("oidc-provider")));
   const provider = new Provider(`http://127.0.0.1:${port}`, {
     clients: [
       { client_id: "console", client_secret: "50% secret", grant_types: ["authorization_code", "refresh_token"], redirect_uris: [`${consoleUrl}/login/callback`] },
+      { client_id: "opaque", client_secret: "50% secret", grant_types: ["authorization_code", "refresh_token"], redirect_uris: [`${consoleUrl}/login/callback`] },
       { client_id: "app", client_secret: "secret", grant_types: ["client_credentials"], redirect_uris: [], response_types: [] },
     ],
     jwks: { keys: [generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" })] },
     cookies: { keys: ["for tests"] },
+    claims: { openid: ["sub"], profile: ["name", "email", "hd"] },
+    findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, name: `${sub} Noë`, email: `${sub}@example.com`, hd: "example.com" }) }),
+    ttl: { IdToken: (context) => (isOpaque(context) ? userOf(context).seconds : 60) },
     pkce: { required: () => true },
     rotateRefreshToken: true,
     issueRefreshToken: (context) => !!userOf(context).renews,
@@ -34,7 +39,7 @@ async function main() {
         useGrantedResource: () => true,
         getResourceServerInfo: (context) => {
           const { audience = "kalda", seconds } = userOf(context);
-          return { scope: "", audience, accessTokenTTL: seconds, accessTokenFormat: "jwt" };
+          return { scope: "", audience, accessTokenTTL: seconds, accessTokenFormat: isOpaque(context) ? "opaque" : "jwt" };
         },
       },
     },

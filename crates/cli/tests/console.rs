@@ -228,6 +228,8 @@ async fn schemas_are_registered_and_only_those_on_the_page_are_deleted() {
     post("compatibility", json!({ "compatibility": "NONE" })).await.unwrap();
     assert_eq!(register("string").await.unwrap()["version"], 2);
     assert_eq!(register("int").await.unwrap()["version"], 1, "it is not new");
+    let latest = json!([{ "subject": "t-value", "type": "AVRO", "version": 2, "id": 2 }]);
+    assert_eq!(console.get("schemas").await["latest"], latest);
     let rows = console.get("topics").await["topics"].as_array().unwrap().clone();
     assert!(rows.iter().any(|it| it["name"] == "_schemas" && it["isInternal"] == true));
 
@@ -268,6 +270,8 @@ async fn a_group_of_any_kind_is_deleted_when_it_has_no_members() {
     let mut streams = Client::connect(console.broker.bootstrap_servers().parse().unwrap());
     assert_eq!(streams.call(0, &beat).error_code, 0);
     console.await_page("groups", |it| it["groups"].as_array().unwrap().len() == 4).await;
+    let members = |page: &Value| json!([0, 1, 2, 3].map(|at| &page["groups"][at]["members"]));
+    console.await_page("groups", |it| members(it) == json!([0, 1, 1, 1])).await;
     let delete = async |group| console.post(&format!("groups/{group}/delete"), json!({})).await;
     for group in ["consumer", "share", "streams"] {
         assert_refused(delete(group).await, 409, "stop them first");
@@ -319,4 +323,17 @@ async fn a_read_only_console_and_acls_refuse_each_change() {
         }
         assert_eq!(console.records("t"), 2);
     }
+}
+
+#[tokio::test]
+async fn only_the_metrics_need_their_token() {
+    let console = Console::start(&[("metrics.bearer.token", "secret")]).await;
+    let (net, url) = (Environment::default().net, console.url.replace("/api", "/metrics"));
+    assert_eq!(http::get(&*net, &url, None).await.unwrap_err().status, Some(401));
+    for (token, refusal) in [("", Some(401)), ("secre", Some(401)), ("secret", None)] {
+        let page = http::get_with_token(&*net, &url, None, token).await;
+        assert_eq!(page.err().map(|it| it.status.unwrap()), refusal);
+    }
+    http::get(&*net, &url.replace("metrics", "healthz"), None).await.unwrap();
+    assert_eq!(console.get("session").await["isReady"], true);
 }

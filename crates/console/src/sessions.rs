@@ -138,10 +138,14 @@ impl Sessions {
         Ok(self.add(account, Some(grant)))
     }
 
+    /// The tokens of a session that began with a single sign-on.
+    pub(crate) fn grant(&self, token: Option<&str>) -> Option<Arc<Grant>> {
+        self.by_token.lock().get(token?)?.grant.clone()
+    }
+
     /// Renews the provider's token if it is due, and ends the session if it has no valid one.
     pub(crate) async fn renew(&self, token: Option<&str>) {
-        let grant = token.and_then(|token| self.by_token.lock().get(token)?.grant.clone());
-        if let Some((token, grant)) = token.zip(grant)
+        if let Some((token, grant)) = token.zip(self.grant(token))
             && grant.token().await.is_none()
         {
             self.log_out(token);

@@ -1,6 +1,7 @@
 //! Groups: the list with the total lag, and one with its members and offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use kalda_client::admin::{
     GroupDescription, GroupListing, GroupMember, ResourceKind, ShareGroupDescription,
@@ -10,11 +11,15 @@ use kalda_client::{Admin, Error, OffsetSpec};
 use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
 use serde_json::{Value, json};
+use tokio::task::JoinSet;
 
 use super::{Call, Failure};
 
 /// The maximum number of groups in the list whose lag is computed.
 const LAGS_MAX: usize = 10_000;
+/// How long the list waits for the numbers of members, and how many groups it describes at a time.
+const MEMBERS_TIME: Duration = Duration::from_secs(2);
+const MEMBERS_AT_ONCE: usize = 32;
 
 /// `GET /api/groups`: all groups, or those whose name has all words of `search`, or those with offsets in
 /// `topic`. Their lag is then that in the topic.
@@ -27,14 +32,17 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
         search.split_whitespace().all(|word| it.group_id.to_lowercase().contains(word))
     });
     let lags = lags(&admin, &groups[..groups.len().min(LAGS_MAX)], topic).await?;
-    let rows = groups.iter().filter_map(|group| {
+    let is_lag_complete = groups.len() <= LAGS_MAX;
+    groups.retain(|it| {
+        topic.is_none() || lags.get(&it.group_id).is_some_and(|lags| !lags.is_empty())
+    });
+    let members = member_counts(&admin, &groups).await;
+    let rows = groups.iter().map(|group| {
         let lags = lags.get(&group.group_id);
-        if topic.is_some() && lags.is_none_or(Vec::is_empty) {
-            return None;
-        }
         let behind = lags.into_iter().flatten().filter(|it| it.lag > 0);
-        Some(json!({
+        json!({
             "id": group.group_id,
+            "members": members.get(&group.group_id),
             "state": group.state,
             "type": group.group_type,
             "isOfConsumers": group.is_of_consumers(),
@@ -42,10 +50,39 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
             "worst": behind.max_by_key(|it| it.lag).map(|it| {
                 json!({ "topic": &*it.at.topic, "partition": it.at.partition, "offset": it.offset })
             }),
-        }))
+        })
     });
     // The page must not take the rest for groups without a lag.
-    Ok(json!({ "groups": rows.collect::<Vec<_>>(), "isLagComplete": groups.len() <= LAGS_MAX }))
+    Ok(json!({ "groups": rows.collect::<Vec<_>>(), "isLagComplete": is_lag_complete }))
+}
+
+/// Leaves out the groups that the user may not describe, and those whose coordinator is too slow.
+async fn member_counts(admin: &Admin, groups: &[GroupListing]) -> BTreeMap<String, usize> {
+    let (empty, active): (Vec<_>, Vec<_>) = groups.iter().partition(|it| it.state == "Empty");
+    let mut counts = BTreeMap::from_iter(empty.iter().map(|it| (it.group_id.clone(), 0)));
+    let count = async {
+        let (mut waiting, mut running) = (active.into_iter(), JoinSet::new());
+        loop {
+            for group in waiting.by_ref().take(MEMBERS_AT_ONCE - running.len()) {
+                running.spawn(member_count(admin.clone(), group.clone()));
+            }
+            let Some(counted) = running.join_next().await else { break };
+            counts.extend(counted.ok().flatten());
+        }
+    };
+    let _incomplete = tokio::time::timeout(MEMBERS_TIME, count).await;
+    counts
+}
+
+async fn member_count(admin: Admin, group: GroupListing) -> Option<(String, usize)> {
+    let id = group.group_id;
+    let count = match &*group.group_type.to_lowercase() {
+        "consumer" => admin.describe_group(&id).await.ok()?.members.len(),
+        "share" => admin.describe_share_group(&id).await.ok()?.members.len(),
+        "streams" => admin.describe_streams_group(&id).await.ok()?.group.members.len(),
+        _ => admin.describe_classic_group(&id).await.ok()?.members.len(),
+    };
+    Some((id, count))
 }
 
 /// Where a group is in a partition.

@@ -22,8 +22,16 @@ struct Level {
     compatibility: String,
 }
 
+/// The subjects, and the latest version of each without its text.
 pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
-    Ok(json!({ "subjects": get(call, "/subjects").await? }))
+    let subjects = get(call, "/subjects").await?;
+    // All texts together may be too large for a response. The names are still useful then.
+    let all = get(call, "/schemas?latestOnly=true&subjectPrefix=:*:").await.unwrap_or_default();
+    let latest = all.as_array().into_iter().flatten().map(|it| {
+        let format = it["schemaType"].as_str().unwrap_or("AVRO");
+        json!({ "subject": it["subject"], "type": format, "version": it["version"], "id": it["id"] })
+    });
+    Ok(json!({ "subjects": subjects, "latest": Vec::from_iter(latest) }))
 }
 
 /// The numbers of a subject's versions, and its compatibility level.

@@ -27,7 +27,7 @@ pub(super) async fn respond(
     let current = token(&head.headers);
     let token = match (&head.method, path) {
         (&Method::GET, ["session"]) => {
-            return Ok(Some(super::json(&describe(console, current.as_deref()))));
+            return Ok(Some(super::json(&describe(console, current.as_deref()).await)));
         }
         (&Method::POST, ["login"]) => {
             let login: Login =
@@ -40,7 +40,7 @@ pub(super) async fn respond(
         }
         _ => return Ok(None),
     };
-    let mut response = super::json(&describe(console, token.as_deref()));
+    let mut response = super::json(&describe(console, token.as_deref()).await);
     let sign_on = console.sessions.target.sign_on.as_ref();
     let mut jar = Jar {
         request: &head.headers,
@@ -57,9 +57,15 @@ pub(super) async fn respond(
     Ok(Some(response))
 }
 
-fn describe(console: &Console, token: Option<&str>) -> Value {
+async fn describe(console: &Console, token: Option<&str>) -> Value {
     let account = console.sessions.account(token);
+    let (name, groups) = match console.sessions.grant(token) {
+        Some(grant) => (grant.name.clone(), grant.groups().await),
+        None => (None, None),
+    };
     json!({
+        "name": name,
+        "groups": groups,
         "user": account.as_ref().and_then(|account| account.user.as_deref()),
         "isReady": account.is_some(),
         "needsLogin": console.sessions.needs_login(),

@@ -50,8 +50,12 @@ pub(super) fn record(record: &ConsumedRecord, schemas: &Schemas, part: Part) -> 
 /// A text, or binary data in hexadecimal digits.
 fn data(bytes: Option<&[u8]>, part: Part) -> Value {
     let Some(bytes) = bytes else { return Value::Null };
-    let is_text =
-        |text: &&str| !text.contains(|char: char| char.is_control() && !char.is_whitespace());
+    // Log lines often have a terminal's codes for colours.
+    let is_text = |text: &&str| {
+        !text
+            .split("\x1b[")
+            .any(|part| part.contains(|it: char| it.is_control() && !it.is_whitespace()))
+    };
     match std::str::from_utf8(bytes).ok().filter(is_text) {
         Some(shown) => text(shown, part),
         None => {
@@ -85,7 +89,8 @@ mod tests {
             data(Some("a\n<b>".as_bytes())),
             json!({ "text": "a\n<b>", "size": 5, "isCut": false })
         );
-        for (bytes, digits) in [([0, 0xff], "00ff"), ([0, 1], "0001")] {
+        assert_eq!(data(Some(b"\x1b[31mERROR\x1b[0m"))["text"], "\x1b[31mERROR\x1b[0m");
+        for (bytes, digits) in [([0x1b, b'a'], "1b61"), ([0, 0xff], "00ff"), ([0, 1], "0001")] {
             assert_eq!(data(Some(&bytes)), json!({ "hex": digits, "size": 2, "isCut": false }));
         }
         let long = "ä".repeat(64 * 1024);

@@ -18,13 +18,16 @@ const RETRY_MS: i64 = 5000;
 pub(crate) struct Grant {
     sign_on: SignOn,
     endpoints: Endpoints,
+    /// What people call the user. ACLs do not know it.
+    pub(crate) name: Option<String>,
     /// Locked during a renewal, because a provider may accept a refresh token only once.
     held: Mutex<Held>,
     has_ended: AtomicBool,
 }
 
 struct Held {
-    access: String,
+    /// For the brokers.
+    token: String,
     refresh: Option<String>,
     renew_at_ms: i64,
     expires_at_ms: i64,
@@ -60,11 +63,21 @@ impl Grant {
             .and_then(unverified_claims)
             .ok_or("the response has no ID token")?;
         check_identity(&claims, [&sign_on.issuer, &sign_on.settings.client_id, nonce])?;
-        let held = Mutex::new(Held::of(issued, None));
-        Ok(Self { sign_on: sign_on.clone(), endpoints, held, has_ended: AtomicBool::new(false) })
+        let held = Mutex::new(Held::of(sign_on, issued, None));
+        let name = ["name", "preferred_username", "email"]
+            .iter()
+            .find_map(|it| claims[it].as_str())
+            .map(str::to_owned);
+        Ok(Self {
+            sign_on: sign_on.clone(),
+            endpoints,
+            name,
+            held,
+            has_ended: AtomicBool::new(false),
+        })
     }
 
-    /// A valid access token. `None` if the user must log in again.
+    /// A valid token. `None` if the user must log in again.
     pub(crate) async fn token(&self) -> Option<String> {
         let mut held = self.held.lock().await;
         if self.has_ended.load(Ordering::Relaxed) {
@@ -74,7 +87,11 @@ impl Grant {
             let form = [("grant_type", "refresh_token"), ("refresh_token", &refresh)];
             let response = self.sign_on.request(&self.endpoints, &form).await;
             match response.as_deref().map(serde_json::from_str::<Issued>) {
-                Ok(Ok(issued)) => *held = Held::of(issued, Some(refresh)),
+                // A provider need not renew ID tokens. The session then ends with this one.
+                Ok(Ok(Issued { id_token: None, .. })) if self.sign_on.settings.uses_id_token => {
+                    held.refresh = None
+                }
+                Ok(Ok(issued)) => *held = Held::of(&self.sign_on, issued, Some(refresh)),
                 // The user's session at the provider is over.
                 Err(error) if error.is_refusal => {
                     self.end();
@@ -83,7 +100,15 @@ impl Grant {
                 _ => held.renew_at_ms = now_ms() + RETRY_MS,
             }
         }
-        (now_ms() < held.expires_at_ms).then(|| held.access.clone())
+        (now_ms() < held.expires_at_ms).then(|| held.token.clone())
+    }
+
+    /// The groups that the brokers find in the current token. `None` if they look for none.
+    pub(crate) async fn groups(&self) -> Option<Vec<String>> {
+        let rules = &self.sign_on.rules;
+        rules.groups_claim.as_ref()?;
+        let claims = unverified_claims(&self.held.lock().await.token)?;
+        Some(rules.groups(&claims).ok()?.names())
     }
 
     pub(crate) fn end(&self) {
@@ -93,22 +118,20 @@ impl Grant {
 
 impl Held {
     /// A provider may leave out the refresh token if the `earlier` one stays valid.
-    fn of(issued: Issued, earlier: Option<String>) -> Self {
+    fn of(sign_on: &SignOn, issued: Issued, earlier: Option<String>) -> Self {
+        let token = issued
+            .id_token
+            .filter(|_| sign_on.settings.uses_id_token)
+            .unwrap_or(issued.access_token);
         // The brokers refuse a token without an end.
-        let (now_ms, expires_at_ms) =
-            (now_ms(), claimed_expiry_ms(&issued.access_token).unwrap_or(i64::MAX));
+        let (now_ms, expires_at_ms) = (now_ms(), claimed_expiry_ms(&token).unwrap_or(i64::MAX));
         let renew_at_ms = now_ms.saturating_add(expires_at_ms.saturating_sub(now_ms) / 3 * 2);
-        Self {
-            access: issued.access_token,
-            refresh: issued.refresh_token.or(earlier),
-            renew_at_ms,
-            expires_at_ms,
-        }
+        Self { token, refresh: issued.refresh_token.or(earlier), renew_at_ms, expires_at_ms }
     }
 }
 
-/// Checks that the provider has responded to this login. The ID token comes straight from the provider and gives no
-/// right, so its signature is not checked: <https://openid.net/specs/openid-connect-core-1_0.html#IDTokenValidation>.
+/// Checks that the provider has responded to this login. The ID token comes straight from the provider, so only
+/// brokers check its signature: <https://openid.net/specs/openid-connect-core-1_0.html#IDTokenValidation>.
 fn check_identity(claims: &Value, [issuer, client_id, nonce]: [&str; 3]) -> Result<(), String> {
     let audience = &claims["aud"];
     let checks = [

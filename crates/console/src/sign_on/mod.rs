@@ -105,7 +105,7 @@ async fn start(
         ("nonce", &nonce),
         ("code_challenge", &challenge),
     ];
-    parameters.extend(LOGGED_OUT.read(jar.request).map(|_| ("prompt", "login")));
+    parameters.extend(LOGGED_OUT.read(jar.request).map(|_| ("prompt", sign_on.prompt())));
     let url = sign_on.login_url(&parameters).await.map_err(Failed::Provider)?;
     jar.set(ATTEMPT, &attempt.cookie());
     Ok(url)
@@ -138,9 +138,14 @@ async fn finish(
     let grant =
         Grant::new(sign_on, &form, &attempt.hash("nonce")).await.map_err(Failed::Provider)?;
     let claims = grant.token().await.as_deref().and_then(unverified_claims);
-    let user = claims.and_then(|claims| sign_on.rules.subject(&claims));
-    let user = user.ok_or_else(|| {
-        Failed::Token("the access token is no JSON Web Token with a user name".to_owned())
+    let claims = claims.ok_or_else(|| {
+        Failed::Token(
+            "the access token is no valid JSON Web Token; with Google, set console.oidc.token=id"
+                .to_owned(),
+        )
+    })?;
+    let user = sign_on.rules.subject(&claims).ok_or_else(|| {
+        Failed::Token("the token has no user name; see sasl.oauthbearer.sub.claim.name".to_owned())
     })?;
     let session =
         sessions.sign_on(&user, grant).await.map_err(|error| Failed::Token(error.to_string()))?;

@@ -32,6 +32,8 @@ pub struct OidcSettings {
     pub redirect_url: Option<String>,
     pub scope: String,
     pub parameters: String,
+    /// Whether `console.oidc.token` is `id`.
+    pub uses_id_token: bool,
     /// Whether `metrics.listener` has TLS.
     pub has_tls: bool,
 }
@@ -69,12 +71,15 @@ impl SignOn {
     /// `tls` is how the listener checks the certificate of the issuer, if it gets its keys through HTTPS.
     ///
     /// # Errors
-    /// No setting has the URL of the provider.
+    /// No setting has the URL of the provider, or the listener does not expect the ID tokens of the console.
     pub fn new(
         settings: OidcSettings,
         rules: Rules,
         tls: Option<Arc<TlsConfig>>,
     ) -> Result<Self, String> {
+        if settings.uses_id_token && !rules.audiences.contains(&settings.client_id) {
+            return Err("console.oidc.token=id needs console.oidc.client.id in sasl.oauthbearer.expected.audience".to_owned());
+        }
         let issuer = settings
             .issuer
             .clone()
@@ -97,6 +102,16 @@ impl SignOn {
             .redirect_url
             .as_ref()
             .map_or(self.settings.has_tls, |url| url.starts_with("https://"))
+    }
+
+    /// What makes the provider ask again after a logout. Google has no `login`, and gives a refresh token only after a
+    /// consent: <https://developers.google.com/identity/openid-connect/reference>.
+    pub(super) fn prompt(&self) -> &'static str {
+        if self.issuer == "https://accounts.google.com" {
+            "consent select_account"
+        } else {
+            "login"
+        }
     }
 
     pub(super) fn redirect_url(&self, host: &str) -> String {

@@ -3,6 +3,9 @@ import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 
 export interface Session {
   user: string | null;
+  /** After a single sign-on: what people call the user, and the groups that ACLs can name. */
+  name: string | null;
+  groups: string[] | null;
   isReady: boolean;
   needsLogin: boolean;
   hasPasswords: boolean;

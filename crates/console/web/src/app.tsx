@@ -6,6 +6,7 @@ import { Clients } from "./pages/clients";
 import { Cluster } from "./pages/cluster";
 import { Group } from "./pages/group";
 import { Groups } from "./pages/groups";
+import { Identity } from "./pages/identity";
 import { Jobs } from "./pages/jobs";
 import { Login } from "./pages/login";
 import { Moves } from "./pages/moves";
@@ -125,8 +126,8 @@ function Account({ session, onChange, onKeys }: { session: Session; onChange: (s
   return (
     <footer>
       <span class="who" title={session.allowsChanges ? undefined : "console.write.enable=true allows changes"}>
-        {session.user ?? "Anonymous user"}
-        <small>{session.allowsChanges ? "Changes are allowed" : "Read-only console"}</small>
+        {session.name ?? session.user ?? "Anonymous user"}
+        <small>{!session.allowsChanges ? "Read-only console" : session.needsLogin ? "Changes as your ACLs allow" : "Changes are allowed"}</small>
       </span>
       <Zone />
       <button type="button" class="plain" aria-label="Keyboard shortcuts" title="Keyboard shortcuts" onClick={onKeys}>
@@ -135,6 +136,7 @@ function Account({ session, onChange, onKeys }: { session: Session; onChange: (s
       <button type="button" class="plain" aria-label="Light or dark" title="Light or dark" onClick={() => setScheme(isDark ? "light" : "dark")}>
         {isDark ? "☀" : "☾"}
       </button>
+      {session.user && <Identity />}
       {session.user && (
         <button type="button" class="plain" onClick={() => post<Session>("/api/logout").then(onChange)}>
           Log out

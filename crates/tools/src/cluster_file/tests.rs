@@ -211,7 +211,7 @@ acls: [{principal: 'User:CN=v', topic: a*, allow: [Read, DescribeConfigs]}, {pri
 
 #[test]
 fn a_paused_user_of_strimzi_is_neither_changed_nor_deleted() {
-    let current = "users: {u: {}}
+    let current = "users: {u: {mechanisms: {SCRAM-SHA-512: 4096}}}
 quotas: [{user: u, producer_byte_rate: 1}]
 acls: [{principal: u, topic: a, allow: Read}]";
     let file = "{users: {}, quotas: [], acls: []}

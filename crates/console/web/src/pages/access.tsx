@@ -41,7 +41,7 @@ export function Access() {
             </p>
           )}
           <Card>{tab === "users" ? <Users data={data} search={search} onDone={onDone} /> : <Acls data={data} search={search} onDone={onDone} />}</Card>
-          <Command of={command(tab === "users" ? "users list" : "acls --list")} />
+          <Command of={command(tab === "users" ? "user list" : "acl list")} />
         </>
       )}
     </>

@@ -50,7 +50,7 @@ export function AddUser({ onDone }: { onDone: Done }) {
       verb="Add"
       kind="main"
       send={(value) => changeUser("add", value("name"), value).then(onDone)}
-      command={(value) => `users add ${quoted(value("name"))}${roleOptions(value)}`}
+      command={(value) => `user create ${quoted(value("name"))}${roleOptions(value)}`}
     >
       {(value) => (
         <>
@@ -71,7 +71,7 @@ export function UserActions({ user, onDone }: { user: User; onDone: Done }) {
   const send = (action: string) => (value: Values) => changeUser(action, name, value).then(onDone);
   const grant = (value: Values) => `acls grant --user ${quoted(name)}${roleOptions(value)}`;
   const password = () => `configs --alter --user ${quoted(name)}${option("add-config", mechanisms.map((it) => `${it}=[password=…]`).join(","))}`;
-  const remove = () => `users remove ${quoted(name)}`;
+  const remove = () => `user delete ${quoted(name)}`;
   return (
     <>
       <Action title={`Add role for ${name}`} label="Add role" kind="plain" verb="Add" start={{ role: "reader" }} send={send("grant")} command={grant}>

@@ -18,11 +18,16 @@ export interface Data {
 const DEPTH_MAX = 100;
 const COLOURED_MAX = 200_000;
 
+/** A log line without a terminal's codes, such as those for colours. */
+function withoutCodes(text: string): string {
+  return text.replace(/\x1b\[[\d;?]*[A-Za-z]/g, "");
+}
+
 /** One line for a list. */
 export function preview(data: Data | null): ComponentChildren {
   if (!data) return <i class="dim">null</i>;
   if (data.text === undefined) return <span class="hex">{data.hex!.slice(0, 200).replace(/../g, "$& ")}</span>;
-  return data.text === "" ? <i class="dim">empty</i> : data.text.slice(0, 300);
+  return data.text === "" ? <i class="dim">empty</i> : withoutCodes(data.text).slice(0, 300);
 }
 
 /** The format for a list, which judges a text by its beginning. */
@@ -46,7 +51,7 @@ export function DataView({ name, file, data }: { name: string; file: string; dat
           {kind}
           {data && `, ${bytes(data.size)}`}
         </small>
-        {json && (
+        {(json || text?.includes("\x1b")) && (
           <button type="button" class="plain" onClick={() => setRaw(!isRaw)}>
             {isRaw ? "Format" : "Raw"}
           </button>
@@ -62,7 +67,7 @@ export function DataView({ name, file, data }: { name: string; file: string; dat
           </button>
         )}
       </h2>
-      {text && <pre tabIndex={0}>{json && !isRaw ? coloured(json) : text}</pre>}
+      {text && <pre tabIndex={0}>{isRaw ? text.replaceAll("\x1b", "␛") : json ? coloured(json) : withoutCodes(text)}</pre>}
     </div>
   );
 }

@@ -71,7 +71,7 @@ export function Group({ name }: { name: string }) {
           )}
           <Positions group={data} />
           <Members group={data} />
-          <Command of={command(`${data.type}-groups --describe --group ${quoted(name)}`)} />
+          <Command of={command(`group describe ${quoted(name)}`)} />
           {isResetting && (
             <Reset
               group={data}

@@ -3,6 +3,7 @@ import { useData } from "../api";
 import { count, matches } from "../format";
 import { parameter, to } from "../router";
 import { Badge, Card, Command, Empty, Filter, Header, Search, Table, type Tone, Waiting, useCommand } from "../ui";
+import { NoneVisible } from "./identity";
 
 type At = { topic: string; partition: number; offset: number };
 
@@ -11,6 +12,7 @@ interface Listed {
   state: string;
   type: string;
   isOfConsumers: boolean;
+  members: number | null;
   lag: number | null;
   /** Its position in the partition where it is furthest behind. */
   worst: At | null;
@@ -76,7 +78,8 @@ export function GroupList({ topic = "" }: { topic?: string }) {
   if (!data) return <Waiting error={error} />;
   if (!data.isLagComplete && !isHuge) setHuge(true);
   if (!data.groups.length && !isHuge) {
-    return <Empty title={topic ? "No group has offsets in this topic" : "There are no groups yet"}>A consumer with a group.id creates one.</Empty>;
+    const hint = "A consumer with a group.id creates one.";
+    return topic ? <Empty title="No group has offsets in this topic">{hint}</Empty> : <NoneVisible what="groups">{hint}</NoneVisible>;
   }
   return (
     <>
@@ -102,6 +105,7 @@ export function GroupList({ topic = "" }: { topic?: string }) {
               wide: true,
               cell: ({ worst }) => (worst ? <a class="link" href={recordAt(worst)}>{`${worst.topic} ${worst.partition}:${worst.offset}`}</a> : "–"),
             },
+            { name: "Members", right: true, wide: true, sort: (group) => group.members ?? -1, cell: (group) => count(group.members) },
             { name: "Records behind", right: true, sort: (group) => group.lag ?? -1, cell: (group) => count(group.lag) },
           ]}
         />

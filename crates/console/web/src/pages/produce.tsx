@@ -35,15 +35,12 @@ export function Produce({ topic, partitions, onClose }: { topic: string; partiti
     }
   };
   const pairs = headers.split("\n").filter((line) => line.trim());
-  const input = [pairs.map((line) => line.replace(/:\s*/, ":")).join(","), key, value].filter(Boolean).join("\t");
-  const properties = (pairs.length ? " --property parse.headers=true" : "") + (key ? " --property parse.key=true" : "");
   const withSchema = encoding.options(key ? ["key", "value"] : ["value"]);
-  // `produce` reads one record from each line.
-  const oneLine = isTombstone ? "" : value.replace(/\s*\n\s*/g, " ");
+  // `produce` reads one record from each line, and skips empty ones.
+  const isEmpty = isTombstone || !value;
+  const oneLine = isEmpty ? JSON.stringify({ payload: isTombstone ? null : "" }) : value.replace(/\s*\n\s*/g, " ");
   const options = (key ? ` -k ${quoted(encoding.typed("key", key))}` : "") + pairs.map((line) => ` -H ${quoted(line.replace(/:\s*/, "="))}`).join("");
-  const same = withSchema
-    ? `echo ${quoted(oneLine)} | ${command(`produce --topic ${quoted(topic)}${options}${withSchema}`)}`
-    : `echo ${quoted(input)} | ${command(`console-producer --topic ${quoted(topic)}${properties}`)}`;
+  const same = `printf '%s\\n' ${quoted(oneLine)} | ${command(`produce ${quoted(topic)}${options}${isEmpty ? " -J" : ""}${withSchema}`)}`;
   return (
     <Dialog title={`Produce to ${topic}`} onClose={onClose}>
       <form class="fields" onSubmit={submit}>

@@ -309,26 +309,18 @@ function Syntax() {
 
 function CommandLine({ topic, search, hasSchema }: { topic: string; search: Search; hasSchema: boolean }) {
   const command = useCommand();
-  const consume = `consume --topic ${quoted(topic)}${hasSchema ? " --schema" : ""}`;
-  if (search.key && !search.live) {
-    const start = { newest: `--last ${search.limit}`, time: `-o s@${search.at || 0}`, offset: `-o ${search.at || 0}` }[search.from] ?? `-c ${search.limit}`;
-    return <Command of={command(`${consume} --key ${quoted(search.key)}${search.partition && ` -p ${search.partition}`} ${start}`)} />;
-  }
-  if (hasSchema) {
-    // The consumer of Kafka would print the bytes.
-    const from = { newest: `-o -${search.limit}`, time: `-o s@${search.at || 0}`, offset: `-o ${search.at || 0}` }[search.from] ?? "-o beginning";
-    const range = search.live ? "-o end" : `${from} -e${search.from === "newest" ? "" : ` -c ${search.limit}`}`;
-    return <Command of={command(`${consume}${search.partition && ` -p ${search.partition}`} ${range}`)} />;
-  }
-  if (search.from === "time" && !search.live) {
-    return <Command of={command(`get-offsets --topic ${quoted(topic)} --time ${search.at || 0}`)} />;
-  }
-  // The consumer of Kafka needs a partition for an offset, and cannot begin before the end.
-  const partition = search.partition || (search.from === "offset" ? "0" : "");
-  const start = {
-    oldest: ` --from-beginning --max-messages ${search.limit}`,
-    offset: ` --offset ${search.at || 0} --max-messages ${search.limit}`,
-    newest: ` --from-beginning --timeout-ms 5000 | tail -n ${search.limit}`,
-  }[search.live ? "" : search.from];
-  return <Command of={command(`console-consumer --topic ${quoted(topic)}${partition && ` --partition ${partition}`}${start ?? ""}`)} />;
+  const consume = `consume ${quoted(topic)}${hasSchema ? " --schema" : ""}${search.partition && ` -p ${quoted(search.partition)}`}`;
+  // `--key` finds only the records that exist now.
+  const terms = search.live && search.key ? `${search.q} key:${JSON.stringify(search.key)}`.trim() : search.q;
+  return <Command of={command(`${consume}${terms && ` --match=${quoted(terms)}`} ${range(search)}`)} />;
+}
+
+function range(search: Search): string {
+  if (search.live) return "-o end";
+  const [at, limit] = [quoted(search.at || "0"), quoted(search.limit)];
+  const existing = search.key ? `--key ${quoted(search.key)}` : "-e";
+  if (search.from !== "newest") return `${existing}${{ time: ` -o s@${at}`, offset: ` -o ${at}` }[search.from] ?? ""} -c ${limit}`;
+  // The newest matches can be anywhere in the topic.
+  if (search.q) return `${existing} | tail -n ${limit}`;
+  return `${existing} ${search.key ? `--last ${limit}` : `-o -${limit}`}`;
 }

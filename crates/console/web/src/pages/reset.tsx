@@ -62,14 +62,13 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
   };
   const isActive = group.state !== "Empty" && group.state !== "Dead";
   const option = {
-    earliest: "--to-earliest",
-    latest: "--to-latest",
-    time: `--to-datetime ${isComplete && kind === "time" ? new Date(number).toISOString() : "…"}`,
-    shift: `--shift-by ${value || "…"}`,
-    offset: `--to-offset ${value || "…"}`,
+    earliest: "start",
+    latest: "end",
+    time: isComplete && kind === "time" ? new Date(number).toISOString() : "…",
+    shift: isComplete ? `${number < 0 ? "" : "+"}${number}` : "…",
+    offset: isComplete ? String(Math.max(0, number)) : "…",
   }[kind];
-  const input = group.type === "streams" ? "input-" : "";
-  const scope = topic ? `--${input}topic ${quoted(partition ? `${topic}:${partition}` : topic)}` : `--all-${input}topics`;
+  const scope = topic && ` --topic ${quoted(partition ? `${topic}:${partition}` : topic)}`;
   return (
     <Dialog title={`Move the offsets of ${group.id}`} onClose={onClose}>
       <div class="fields">
@@ -123,7 +122,7 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
             {many(done, "partition")} changed.
           </p>
         )}
-        <Command of={command(`${group.type}-groups --group ${quoted(group.id)} ${scope} --reset-offsets ${option} --execute`)} />
+        <Command of={command(`group seek ${quoted(group.id)}${scope} --to=${option}`)} />
         <div class="buttons">
           {isActive && <small>Stop the members first: offsets cannot move while the group is active.</small>}
           {!session.allowsChanges && <small>The console is read-only. The command above does the same.</small>}

@@ -4,7 +4,8 @@ import { post, useData } from "../api";
 import { difference } from "../difference";
 import { many } from "../format";
 import { setQuery } from "../router";
-import { Card, Command, Empty, Header, Problem, Search, Table, Waiting, useCommand, useSession } from "../ui";
+import { Card, Command, Header, Problem, Search, Table, Waiting, useCommand, useSession } from "../ui";
+import { NoneVisible } from "./identity";
 import { DeleteSchemas, Register, SetCompatibility, address, register } from "./schema_changes";
 import "./schemas.css";
 
@@ -17,13 +18,19 @@ interface Version {
   ruleSet?: object;
 }
 
+type Latest = { subject: string; type: string; version: number; id: number };
+
+const TYPES: Record<string, string> = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
+
 export function Schemas({ query }: { query: URLSearchParams }) {
   const name = query.get("subject");
   return name ? <Subject key={name} name={name} query={query} /> : <Subjects />;
 }
 
 function Subjects() {
-  const { data, error } = useData<{ subjects: string[] }>("/api/schemas");
+  const { data, error } = useData<{ subjects: string[]; latest: Latest[] }>("/api/schemas", 15);
+  const latest = new Map(data?.latest.map((it) => [it.subject, it]));
+  const type = (name: string) => TYPES[latest.get(name)?.type ?? ""] ?? "–";
   const [search, setSearch] = useState("");
   const command = useCommand();
   const session = useSession();
@@ -41,18 +48,24 @@ function Subjects() {
       {!data ? (
         <Waiting error={error} />
       ) : data.subjects.length === 0 ? (
-        <Empty title="There are no schemas yet">
+        <NoneVisible what="schemas">
           <Command of={command("produce --topic orders --schema-file order.avsc")}>Register one and send JSON:</Command>
-        </Empty>
+        </NoneVisible>
       ) : (
         <Card>
           <Table
             rows={data.subjects.filter((name) => name.toLowerCase().includes(search.toLowerCase()))}
             id={(name) => name}
-            columns={[{ name: "Subject", sort: (name) => name, cell: link }]}
+            columns={[
+              { name: "Subject", sort: (name) => name, cell: link },
+              { name: "Type", sort: type, cell: type },
+              { name: "Latest version", right: true, sort: (name) => latest.get(name)?.version ?? 0, cell: (name) => latest.get(name)?.version ?? "–" },
+              { name: "Id", right: true, wide: true, sort: (name) => latest.get(name)?.id ?? 0, cell: (name) => latest.get(name)?.id ?? "–" },
+            ]}
           />
         </Card>
       )}
+      {!!data?.subjects.length && <Command of={command("schema list")} />}
     </>
   );
 }

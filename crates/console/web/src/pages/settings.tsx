@@ -1,5 +1,5 @@
 import { useData } from "../api";
-import { matches } from "../format";
+import { bytes, duration, matches } from "../format";
 import { parameter } from "../router";
 import { Badge, Card, Command, Empty, Header, Problem, Search, Table, Waiting, useCommand } from "../ui";
 
@@ -33,6 +33,19 @@ function reason(setting: Setting): string {
   }
 }
 
+/** A value, and what it means if it is a time or a size. */
+function Value({ name, text }: { name: string; text: string | null }) {
+  const number = Number(text);
+  const unit = name.endsWith(".ms") ? duration : name.endsWith(".bytes") ? bytes : undefined;
+  const isEndless = number > Number.MAX_SAFE_INTEGER || (number === -1 && name.includes("retention."));
+  return (
+    <>
+      <span class="mono setting">{text === "" ? "(empty)" : (text ?? "–")}</span>
+      {unit && (isEndless || number >= 1000) && <small class="dim unbroken"> {isEndless ? "no limit" : unit(number)}</small>}
+    </>
+  );
+}
+
 export function SettingsTable({ settings }: { settings: Setting[] }) {
   if (!settings.length) return <Empty title="Every setting has its default" />;
   return (
@@ -44,9 +57,10 @@ export function SettingsTable({ settings }: { settings: Setting[] }) {
           { name: "Setting", sort: (it) => it.name, cell: (it) => <span class="mono">{it.name}</span> },
           {
             name: "Value",
-            cell: (it) => (it.isSecret ? <Badge>hidden</Badge> : <span class="mono setting">{it.value === "" ? "(empty)" : (it.value ?? "–")}</span>),
+            cell: (it) => (it.isSecret ? <Badge>hidden</Badge> : <Value name={it.name} text={it.value} />),
+            value: (it) => (it.isSecret ? "hidden" : it.value),
           },
-          { name: "Default", wide: true, cell: (it) => <span class="mono setting dim">{it.default === "" ? "(empty)" : (it.default ?? "–")}</span> },
+          { name: "Default", wide: true, cell: (it) => <span class="dim"><Value name={it.name} text={it.default} /></span>, value: (it) => it.default },
           {
             name: "Reason",
             sort: reason,

@@ -183,7 +183,7 @@ function Partitions({ topic }: { topic: Described }) {
           ]}
         />
       </Card>
-      <Command of={command(`topics --describe --topic ${quoted(topic.name)}`)} />
+      <Command of={command(`topic describe ${quoted(topic.name)}`)} />
     </>
   );
 }
@@ -193,7 +193,7 @@ function TopicSettings({ topic }: { topic: Described }) {
   return (
     <>
       {Array.isArray(topic.settings) ? <SettingsTable settings={topic.settings} /> : <Waiting error={topic.settings.error} />}
-      <Command of={command(`configs --describe --topic ${quoted(topic.name)}`)} />
+      <Command of={command(`topic describe ${quoted(topic.name)}`)} />
     </>
   );
 }

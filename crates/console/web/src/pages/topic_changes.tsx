@@ -21,7 +21,7 @@ export function CreateTopic() {
     go(to("topics", value("name")));
   };
   const command = (value: Values) =>
-    `topics --create --topic ${quoted(value("name"))}${option("partitions", value("partitions"))}${option("replication-factor", value("replicas"))}` +
+    `topic create ${quoted(value("name"))}${option("partitions", value("partitions"))}${option("replicas", value("replicas"))}` +
     pairs(value).map((pair) => option("config", pair.join("="))).join("");
   return (
     <Action title="Create a topic" verb="Create" kind="main" send={send} command={command}>
@@ -34,7 +34,7 @@ export function CreateTopic() {
           </div>
           <label>
             Settings, one in each line
-            <textarea name="settings" rows={3} placeholder="cleanup.policy=compact" spellcheck={false} />
+            <textarea name="settings" rows={3} placeholder={"retention.ms=7d\nretention.bytes=10GB"} spellcheck={false} />
           </label>
         </>
       )}
@@ -43,20 +43,22 @@ export function CreateTopic() {
 }
 
 export function ChangeSetting({ topic, onDone }: OfTopic) {
-  const change = (name: string, value: string) =>
-    value ? option("add-config", `${name}=${value.includes(",") ? `[${value}]` : value}`) : option("delete-config", name);
+  const change = (name: string, value: string) => (value ? option("config", `${name}=${value}`) : option("unset", name));
   return (
     <Action
       title="Change a setting"
       verb="Save"
       send={(value) => post(path("topics", topic.name, "settings"), { [value("name")]: value("value") || null }).then(onDone)}
-      command={(value) => `configs --alter --topic ${quoted(topic.name)}${change(value("name"), value("value"))}`}
+      command={(value) => `topic alter ${quoted(topic.name)}${change(value("name"), value("value"))}`}
     >
       {() => (
-        <div class="row">
-          <Field name="name" label="Setting" choices={topic.settingNames} />
-          <Field name="value" label="Value" hint="back to the default" />
-        </div>
+        <>
+          <div class="row">
+            <Field name="name" label="Setting" choices={topic.settingNames} />
+            <Field name="value" label="Value" hint="back to the default" />
+          </div>
+          <p class="dim">Times and sizes can have units, such as 12h, 7d or 10GB.</p>
+        </>
       )}
     </Action>
   );
@@ -68,7 +70,7 @@ export function AddPartitions({ topic, onDone }: OfTopic) {
       title="Add partitions"
       verb="Add"
       send={(value) => post(path("topics", topic.name, "partitions"), { partitions: Number(value("count")) }).then(onDone)}
-      command={(value) => `topics --alter --topic ${pattern(topic)}${option("partitions", value("count"))}`}
+      command={(value) => `topic alter ${quoted(topic.name)}${option("partitions", value("count"))}`}
     >
       {() => (
         <>
@@ -113,7 +115,7 @@ export function DeleteTopic({ topic, kind }: { topic: Described; kind: Kind }) {
       isDangerous
       isReady={(value) => value("name") === topic.name}
       send={() => post(path("topics", topic.name, "delete"), { id: topic.id }).then(() => go("/topics"))}
-      command={() => `topics --delete --topic ${pattern(topic)}`}
+      command={() => `topic delete ${quoted(topic.name)}`}
     >
       {() => (
         <>
@@ -127,9 +129,4 @@ export function DeleteTopic({ topic, kind }: { topic: Described; kind: Kind }) {
       )}
     </Action>
   );
-}
-
-/** The tool takes a regular expression, in which a dot would also match other topics. */
-function pattern(topic: Described): string {
-  return quoted(topic.name.replaceAll(".", "\\."));
 }

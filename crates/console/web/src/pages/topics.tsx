@@ -1,7 +1,8 @@
 import { useData } from "../api";
 import { bytes, count, many, matches } from "../format";
 import { parameter, to } from "../router";
-import { Badge, Card, Command, Empty, Filter, Header, Search, Table, Waiting, useCommand, useSession } from "../ui";
+import { Badge, Card, Command, Filter, Header, Search, Table, Waiting, useCommand, useSession } from "../ui";
+import { NoneVisible } from "./identity";
 import { Labels, type Summary, TopicLink } from "./kind";
 import { CreateTopic } from "./topic_changes";
 
@@ -45,9 +46,9 @@ export function Topics() {
       {!data ? (
         <Waiting error={error} />
       ) : all.length === 0 ? (
-        <Empty title="There are no topics yet">
-          <Command of={command("topics --create --topic orders")}>Create one:</Command>
-        </Empty>
+        <NoneVisible what="topics">
+          <Command of={command("topic create orders")}>Create one:</Command>
+        </NoneVisible>
       ) : (
         <>
           <Card>
@@ -94,7 +95,7 @@ export function Topics() {
               ]}
             />
           </Card>
-          <Command of={command("topics --describe")} />
+          <Command of={command("topic list")} />
         </>
       )}
     </>

@@ -7,12 +7,16 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use hyper::header::{ACCEPT, ALLOW, CONTENT_TYPE, HeaderMap, HeaderValue, SET_COOKIE};
+use hyper::header::{
+    ACCEPT, ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, SET_COOKIE,
+    WWW_AUTHENTICATE,
+};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use kalda_metrics::Format;
 use kalda_net::task::spawn_local;
 use kalda_net::{Listener, Net as _, Stream, SystemNet};
+use kalda_security::sasl::is_same_secret;
 use kalda_web::Body;
 
 use super::connections::{Connection, Connections};
@@ -24,6 +28,7 @@ use crate::requests::broker::Broker;
 use crate::requests::metrics::health;
 use crate::requests::metrics::page::Pages;
 
+const TOKEN: &str = "metrics.bearer.token";
 /// How many ports are tried from the default one, so that several nodes run on one machine.
 const PORTS: u16 = 10;
 /// The connections that wait to be accepted.
@@ -56,6 +61,15 @@ impl MetricsEndpoint {
             return Ok(None);
         };
         let tls_of = has_tls.then(|| listener_with_tls(config)).transpose()?;
+        let has_logins = config.listeners.iter().any(|it| it.protocol.has_sasl());
+        if has_logins
+            && config.settings.console.access == kalda_console::Access::Network
+            && !config.values.contains_key(TOKEN)
+        {
+            tracing::warn!(
+                "everyone who reaches the console sees all names of topics and groups at /metrics; set {TOKEN}"
+            );
+        }
         let bind =
             |port| io::Result::Ok(Self { socket: SystemNet.bind(host, port, BACKLOG)?, tls_of });
         if *is_given {
@@ -160,6 +174,12 @@ async fn respond<B>(pages: &Pages, request: &Request<B>) -> Response<String> {
         return response;
     }
     match request.uri().path() {
+        "/metrics" if !may_scrape(&pages.broker.node.config, request.headers()) => {
+            let mut response =
+                text(StatusCode::UNAUTHORIZED, format!("send the token of {TOKEN}\n"));
+            response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+            response
+        }
         "/metrics" => {
             let accept = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
             let format = Format::accepted(accept.unwrap_or_default());
@@ -177,6 +197,16 @@ async fn respond<B>(pages: &Pages, request: &Request<B>) -> Response<String> {
         "/" => text(StatusCode::OK, "/metrics\n/healthz\n/readyz\n".to_owned()),
         _ => text(StatusCode::NOT_FOUND, "see /metrics, /healthz and /readyz\n".to_owned()),
     }
+}
+
+/// An empty token, as from a missing variable, lets no client in.
+fn may_scrape(config: &BrokerConfig, headers: &HeaderMap) -> bool {
+    let Some(token) = config.values.get(TOKEN) else { return true };
+    let sent = headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok()?.split_once(' '));
+    sent.is_some_and(|(scheme, sent)| {
+        scheme.eq_ignore_ascii_case("bearer")
+            && is_same_secret(sent.as_bytes(), token.trim().as_bytes())
+    })
 }
 
 /// `ok`, or the reasons why not.
