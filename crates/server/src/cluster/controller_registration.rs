@@ -35,7 +35,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         name,
     });
     let build = Build::current().feature();
-    let own = [(KALDA_TOPIC_RULES, 0, 1), (&build, 0, 1)];
+    let own = [(KALDA_TOPIC_RULES, 0, 2), (&build, 0, 1)];
     let features = SUPPORTED_FEATURES.iter().chain(&own).map(|(name, min, max)| Feature {
         name: (*name).to_owned(),
         min_supported_version: *min,
