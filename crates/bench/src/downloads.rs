@@ -25,7 +25,7 @@ pub(crate) fn once(name: &str, make: impl FnOnce(&Path) -> Outcome<()>) -> Outco
 }
 
 /// Whether [`once`] has completed for this name.
-pub(crate) fn is_complete(name: &str) -> Outcome<bool> {
+fn is_complete(name: &str) -> Outcome<bool> {
     Ok(directory(name)?.join("complete").exists())
 }
 

@@ -2,9 +2,15 @@
 
 use std::fmt;
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::Outcome;
+
+/// The latency of a system that the load has saturated. A number would only tell how long the run was.
+pub(crate) const SATURATED: f64 = f64::INFINITY;
+/// No figure counts if the host has taken more than this part of the processors.
+const STOLEN_MAX: f64 = 0.1;
+pub(crate) const TOO_MUCH_STOLEN: &str = "the host took more than a tenth of the processors";
 
 /// Repeated measurements of one figure.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +41,8 @@ impl Samples {
 
     /// The ratios of these samples to those of `other`, where that is not zero.
     pub(crate) fn by(&self, other: &Self) -> Self {
-        Self(self.0.iter().zip(&other.0).map(|(a, b)| a / b).filter(|it| it.is_finite()).collect())
+        let pairs = self.0.iter().zip(&other.0).filter(|(_, b)| b.is_finite());
+        Self(pairs.map(|(a, b)| a / b).filter(|it| it.is_finite()).collect())
     }
 }
 
@@ -43,6 +50,9 @@ impl Samples {
 impl fmt::Display for Samples {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(median) = self.median() else { return f.write_str("not measured") };
+        if median == SATURATED {
+            return f.write_str("did not keep up");
+        }
         let min = self.0.iter().copied().fold(f64::INFINITY, f64::min);
         let max = self.0.iter().copied().fold(f64::NEG_INFINITY, f64::max);
         if self.0.len() == 1 {
@@ -74,6 +84,16 @@ pub(crate) fn stolen_seconds() -> Outcome<f64> {
     let stat = fs::read_to_string("/proc/stat")?;
     let ticks = stat.split_whitespace().nth(8).ok_or("/proc/stat is too short")?;
     Ok(ticks.parse::<f64>()? / TICKS_PER_SECOND)
+}
+
+/// The result of `work`, or `None` if the host has taken too much of the processors meanwhile.
+pub(crate) fn unless_stolen<T>(work: impl FnOnce() -> Outcome<T>) -> Outcome<Option<T>> {
+    let (started, before) = (Instant::now(), stolen_seconds()?);
+    let result = work()?;
+    // The kernel counts in steps of 10 ms, which would disqualify very short work.
+    let seconds = started.elapsed().as_secs_f64().max(0.1);
+    let available = seconds * std::thread::available_parallelism()?.get() as f64;
+    Ok((stolen_seconds()? - before <= STOLEN_MAX * available).then_some(result))
 }
 
 /// The TCP congestion control of this machine.

@@ -1,5 +1,5 @@
 //! `cargo xtask bench`: measures the cost and speed of the release binary as a real process, next
-//! to Apache Kafka, other systems, and the limits of the machine.
+//! to Apache Kafka and the limits of the machine.
 //!
 //! Run by hand; `docs/benchmarks.md` describes the method and the results. Brokers are measured
 //! only from outside: through their sockets and `/proc`.
@@ -26,7 +26,7 @@ mod machine;
 mod memory;
 mod million;
 mod options;
-mod peers;
+
 mod placement;
 mod plot;
 mod recovery;
@@ -116,7 +116,6 @@ const PARTS: &[(&str, &str, Measure)] = &[
     ("many-tables", "Many tables in a slow store", tables::measure_many),
     ("generators", "With other clients", generators::measure),
     ("clients", "Clients", clients::measure),
-    ("peers", "Other systems", peers::measure),
 ];
 
 fn main() -> ExitCode {
@@ -177,7 +176,17 @@ fn measure(options: &options::Options) -> Outcome<()> {
         println!("{title} (after {} s)", started.elapsed().as_secs());
         let mut part = Part::new(name, title);
         let _touched = memory::touch(options.scale.touched_bytes, memory::WRITE_BYTES)?;
-        if let Err(error) = measure(&bench, &mut part) {
+        let mut outcome = Ok(());
+        if figures::unless_stolen(|| {
+            outcome = measure(&bench, &mut part);
+            Ok(())
+        })?
+        .is_none()
+        {
+            part.rows.clear();
+            outcome = Err(figures::TOO_MUCH_STOLEN.into());
+        }
+        if let Err(error) = outcome {
             println!("  FAILED: {error}");
             part.note(format!("This part failed: {error}"));
             failures.push(format!("{name}: {error}"));

@@ -51,7 +51,7 @@ pub(crate) enum LoadKind {
 /// What to measure.
 pub(crate) struct Options {
     pub(crate) scale: Scale,
-    /// Whether to exclude Apache Kafka and the other systems.
+    /// Whether to exclude Apache Kafka.
     pub(crate) is_alone: bool,
     pub(crate) binary: PathBuf,
     /// The parts to run; all if empty.
@@ -99,7 +99,7 @@ pub(crate) struct Scale {
     pub(crate) defaults: defaults::Scale,
     pub(crate) coordinators: coordinators::Scale,
     pub(crate) cluster: cluster::Scale,
-    /// Whether the run should take three minutes, without building other systems.
+    /// Whether the run should take three minutes.
     pub(crate) is_quick: bool,
 }
 
@@ -203,7 +203,7 @@ pub(crate) fn usage() -> String {
     format!(
         "usage: cargo xtask bench [--quick] [--alone] [--only PART,...] [--binary PATH] [--report DIR]\n\n  \
          --quick        three minutes: smaller loads, fewer rounds, the most important parts\n  \
-         --alone        without Apache Kafka and the other peers\n  \
+         --alone        without Apache Kafka\n  \
          --only PART    of {}\n  \
          --partitions N instead of 10000, in the parts held and death\n  \
          --binary PATH  instead of target/dist/kalda\n  \

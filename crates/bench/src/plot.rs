@@ -65,9 +65,13 @@ pub(crate) fn against_kafka(part: &Part) -> Option<String> {
 
 /// The name of a headline figure, both values, and how many times better Kalda's is.
 fn headline(row: &Row) -> Option<(&'static str, String, f64)> {
-    let of = |name| row.values.iter().find(|(of, _)| *of == name)?.1.median();
+    let of = |name| {
+        row.values.iter().find(|(of, _)| *of == name)?.1.median().filter(|it| it.is_finite())
+    };
     let (kalda, kafka) = (of(KALDA)?, of(KAFKA)?);
-    let times = if row.better == Better::Less { kafka / kalda } else { kalda / kafka };
+    // As in the table, this is the median of the ratios of the rounds.
+    let ratio = row.ratios().iter().find(|(of, _)| *of == KAFKA)?.1.median()?;
+    let times = if row.better == Better::Less { 1.0 / ratio } else { ratio };
     Some((row.headline?, format!("Kalda {}, Kafka {}", short(kalda), short(kafka)), times))
 }
 

@@ -138,6 +138,14 @@ mod tests {
     }
 
     #[test]
+    fn a_saturated_system_has_no_latency_and_no_ratio() {
+        let values =
+            vec![("Kalda", samples(&[1.0])), ("Other", samples(&[crate::figures::SATURATED]))];
+        let text = Row::cost("p50", values).to_string();
+        assert!(text.ends_with("Other did not keep up; ÷ Other not measured;"), "{text}");
+    }
+
+    #[test]
     fn ratios_are_taken_within_each_round() {
         let values =
             vec![("Kalda", samples(&[1.0, 2.0, 1.0])), ("Other", samples(&[4.0, 4.0, 8.0]))];

@@ -33,7 +33,12 @@ pub(crate) fn update(directory: &Path, options: &Options, parts: &[Part]) -> Out
         format!("; Apache Kafka {}", apache::VERSION)
     };
     let (machine, control) = (figures::machine()?, figures::congestion_control()?);
-    let source = format!("`{}` on {machine}; congestion control {control}{peer}.", options.command);
+    let version = std::process::Command::new(&options.binary).arg("--version").output()?.stdout;
+    let version = String::from_utf8(version)?.trim().replace("kalda", "Kalda");
+    let source = format!(
+        "{version}: `{}` on {machine}; congestion control {control}{peer}.",
+        options.command
+    );
     let file = directory.join("report.md");
     let kept = fs::read_to_string(&file).unwrap_or_default();
     for (name, title, _) in PARTS {

@@ -1,6 +1,6 @@
 //! Repeats a measurement on all systems in turn until there are enough undisturbed rounds.
 
-use crate::figures::Samples;
+use crate::figures::{Samples, TOO_MUCH_STOLEN, unless_stolen};
 use crate::report::Part;
 use crate::subjects::Subject;
 use crate::{Outcome, memory};
@@ -62,15 +62,18 @@ impl Rounds {
             for turn in 0..subjects.len() {
                 let at = if round % 2 == 0 { turn } else { subjects.len() - 1 - turn };
                 let touched = memory::touch(self.touched_bytes, self.write_bytes)?;
-                found[at] = Some(work(subjects[at], round)?);
+                found[at] = unless_stolen(|| work(subjects[at], round))?;
                 is_touched &= touched.has_lasted()?;
             }
-            if round >= self.warm_up {
+            if round >= self.warm_up && found.iter().all(Option::is_some) {
                 kept.push(Round { measured: found.into_iter().flatten().collect(), is_touched });
             }
             if kept.len() >= self.counted && undisturbed(&kept).len() >= self.counted {
                 break;
             }
+        }
+        if kept.is_empty() {
+            return Err(format!("{TOO_MUCH_STOLEN} in every round").into());
         }
         let mut rounds = undisturbed(&kept);
         let (all, untouched) = (kept.len(), kept.iter().filter(|round| !round.is_touched).count());

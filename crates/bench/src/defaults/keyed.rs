@@ -10,6 +10,8 @@ use tempfile::TempDir;
 use super::device;
 use crate::{Outcome, generators::kafka_perf};
 
+/// A system has kept up if it reaches this part of a fixed rate.
+const KEPT_UP: f64 = 0.9;
 /// The size of a record's value.
 pub(super) const VALUE_BYTES: f64 = 1000.0;
 
@@ -97,11 +99,13 @@ impl Clients {
         };
         let records = f64::from(load.records);
         let payload = records * VALUE_BYTES * f64::from(target.replicas);
+        let has_kept_up = records / seconds >= KEPT_UP * f64::from(load.rate);
+        let latency = |ms| if has_kept_up { ms } else { crate::figures::SATURATED };
         Ok(Run {
             records_per_s: records / seconds,
             stolen: stolen / seconds,
-            acknowledged_ms: [p50, p99],
-            read_ms: [read_p50, read_p99],
+            acknowledged_ms: [p50, p99].map(latency),
+            read_ms: [read_p50, read_p99].map(latency),
             cpu_us: (cpu_seconds - before.0) / records * 1e6,
             disk_writes_per_s: (written.writes - before.1.writes) / seconds,
             amplification: (written.bytes - before.1.bytes) / payload,
