@@ -66,7 +66,8 @@ def test_command_lines_keep_their_results(cache: Cache, binary: str, directory: 
 def test_journal_store_and_backup_open_whole(cache: Cache, binary: str, directory: pathlib.Path) -> None:
     shell = Shell(last_release.binary(cache), directory)
     with cluster.running([shell.node]):
-        shell.ok("kalda topic create tiered -c remote.storage.enable=true -c internal.segment.bytes=100 -c local.retention.bytes=1")
+        small = "-c internal.segment.bytes=100 -c local.retention.bytes=1"
+        shell.ok(f"kalda topic create tiered -c remote.storage.enable=true {small}")
         shell.ok("kalda topic create diskless -c diskless.enable=true; kalda topic create journaled")
         shell.ok("for value in a b c d; do for topic in tiered diskless; do echo $value | kalda produce $topic; done; done")
         local_start = "kalda get-offsets --bootstrap-server $S --topic tiered --time earliest-local"

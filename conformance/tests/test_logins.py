@@ -18,7 +18,9 @@ def shell(binary: str, directory: pathlib.Path) -> Iterator[Shell]:
 
     def run(line: str) -> subprocess.CompletedProcess[str]:
         variables = {"HOME": str(directory), "PATH": f"{pathlib.Path(binary).parent}:/usr/bin:/bin"}
-        done = subprocess.run(shlex.split(line), cwd=directory, env=variables, input="hello\n", capture_output=True, text=True, timeout=60)
+        done = subprocess.run(
+            shlex.split(line), cwd=directory, env=variables, input="hello\n", capture_output=True, text=True, timeout=60
+        )
         assert done.returncode == 0, done
         return done
 
