@@ -129,6 +129,7 @@ def one_node(scene: Scene) -> None:
         expect(not files_with(SECRET, lake.directory), f"the key is left in {files_with(SECRET, lake.directory)}")
         lake.compare()
         lake.kalda("topic", "delete", "some", "orders")
+        expect_contains(erase(scene, lake.nodes, "orders", "--key", SECRET, check=False).stderr, "create it again")
         lake.configure("create", "orders", "iceberg.mode=text")
         lake.await_job("orders", "paused: the table belongs to an earlier topic")
     lake.directory.rename(scene.directory / "unmounted")

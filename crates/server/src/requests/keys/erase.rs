@@ -25,7 +25,9 @@ pub(crate) async fn select(
 async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply, ErrorCode> {
     let (broker, image) = (&cx.broker, cx.broker.node.image());
     let Some(known) = image.topics.by_name(topic) else {
-        return Ok(Reply::Refused(format!("there is no topic {topic}")));
+        return Ok(Reply::Refused(format!(
+            "there is no topic {topic}. To erase from the tables or backups of a deleted topic, create it again"
+        )));
     };
     // A coordinator would keep the state that it has built from the records.
     if InternalTopic::named(topic).is_some() || topic == kalda_tier::METADATA_TOPIC {
