@@ -59,3 +59,6 @@ def test_new_user(shell: Shell, directory: pathlib.Path) -> None:
         assert "shop.orders" in topics and "other" not in topics
         shell(f"kalda group list {way}")
         assert "hello" in shell(f"kalda topic export shop.orders {way}").stdout
+    (directory / "password").write_text(f"{password}x\n")
+    shell("kalda user alter svc --password-file password --profile admin")
+    assert "shop.orders" in shell("kalda topic list --profile wrong").stdout

@@ -2,14 +2,14 @@
 
 use kalda_client::Admin;
 use kalda_client::admin::{Operation, ResourceKind};
-use kalda_inspect::users::{check_new, check_removal};
+use kalda_inspect::users::{check_new, check_removal, set_password};
 use kalda_security::Principal;
 use serde_json::json;
 
-use super::args::{dry_run, json, operand, yes};
+use super::args::{dry_run, json, operand, option, yes};
 use super::users;
 use super::{Command, Request};
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 use crate::options::Format;
 use crate::table;
 
@@ -30,6 +30,10 @@ pub(super) fn command() -> Command {
         Command::of_cluster("describe", "Shows how a user can log in, and its ACLs.", describe)
             .example("user describe alice")
             .args([operand("USER"), json()]),
+        Command::of_cluster("alter", "Changes the password for all mechanisms.", alter)
+            .example("user alter alice --password-file new.txt")
+            .args([operand("USER"), dry_run(), json()])
+            .args([option("password-file", "FILE", "The file with the password.").required(true)]),
         Command::of_cluster(
             "delete",
             "Deletes the password, ACLs and quotas of a user, and closes its connections.",
@@ -84,6 +88,24 @@ fn describe(request: &Request) -> Outcome {
         let data = json!({ "name": name, "mechanisms": mechanisms, "acls": acls });
         crate::report::print(Format::of(&request.parsed)?, &text, &data)
     })
+}
+
+fn alter(request: &Request) -> Outcome {
+    let (name, file) = (request.name(), request.parsed.value("password-file")?);
+    let password = users::password_in(file.unwrap_or_default()).map_err(Failure::Message)?;
+    request.connected(async |client| {
+        let admin = client.admin();
+        check_right(request, &admin).await?;
+        let all = kalda_inspect::users::list(&admin, &[]).await?;
+        if all.iter().all(|it| it.name != name) {
+            return Err(super::request::unknown("user", name, all.iter().map(|it| &*it.name)));
+        }
+        if !request.is_dry_run() {
+            set_password(&admin, name, &password).await?;
+        }
+        Ok(())
+    })?;
+    report(request, ["Changed the password of", "change the password of"])
 }
 
 fn delete(request: &Request) -> Outcome {

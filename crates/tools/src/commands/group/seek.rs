@@ -110,6 +110,8 @@ async fn preview(
         partitions
             .extend(indexes.into_iter().map(|index| TopicPartition::new(name.as_str(), index)));
     }
+    partitions.sort();
+    partitions.dedup();
     let current =
         BTreeMap::from_iter(committed.iter().filter_map(|(at, it)| Some((at.clone(), (*it)?))));
     let leaders = admin.partition_leaders(&partitions).await?;

@@ -44,7 +44,8 @@ impl Csv {
             separator = named;
             head.retain(|byte| b"\r\n".contains(byte));
         }
-        let mut reader = separated_by(separator).from_reader(head.chain(input).chain(END));
+        let strict = StrictQuotes { input: head.chain(input), separator, at: At::CellStart };
+        let mut reader = separated_by(separator).from_reader(strict.chain(END));
         // The parser counts the line of a row with CR LF only when it reads the next row.
         let ending = u64::from(!head.ends_with(b"\r\n"));
         let (mut row, mut names) = (ByteRecord::new(), None::<Vec<String>>);
@@ -115,6 +116,42 @@ impl Csv {
     }
 }
 
+/// The parser accepts text after a closing quote, so a stray quote would swallow the rows up to the next quoted cell.
+/// This ends the input there, within the open quote.
+struct StrictQuotes<R> {
+    input: R,
+    separator: u8,
+    at: At,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum At {
+    CellStart,
+    Unquoted,
+    Quoted,
+    AfterQuote,
+    End,
+}
+
+impl<R: io::Read> io::Read for StrictQuotes<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = if self.at == At::End { 0 } else { self.input.read(buffer)? };
+        for (index, byte) in buffer[..count].iter_mut().enumerate() {
+            self.at = match (self.at, *byte) {
+                (At::Quoted, b'"') => At::AfterQuote,
+                (At::Quoted, _) | (At::CellStart | At::AfterQuote, b'"') => At::Quoted,
+                (_, end) if matches!(end, b'\r' | b'\n') || end == self.separator => At::CellStart,
+                (At::AfterQuote, _) => {
+                    (*byte, self.at) = (b'"', At::End);
+                    return Ok(index + 1);
+                }
+                _ => At::Unquoted,
+            };
+        }
+        Ok(count)
+    }
+}
+
 /// Reads up to the end of the first row.
 fn read_head(input: &mut impl BufRead) -> io::Result<Vec<u8>> {
     let (mut input, mut head, mut is_quoted) = (input.take(HEAD_BYTES_MAX), Vec::new(), false);
@@ -130,7 +167,7 @@ fn read_head(input: &mut impl BufRead) -> io::Result<Vec<u8>> {
 
 fn cells(row: &ByteRecord) -> Result<Vec<&str>, String> {
     if row.as_slice().ends_with(END) {
-        return Err("a quote is never closed".to_owned());
+        return Err("a quote is never closed at the end of a cell".to_owned());
     }
     row.iter().map(super::json::text).collect()
 }
@@ -171,6 +208,7 @@ mod tests {
         for (file, error) in [
             ("a,n\n\"x\ny\",1\nz,\"1,5\"\n", "4 \"1,5\" in the column"),
             ("n,a\n1,\"x\n2,y\n", "2 a quote is never closed"),
+            ("n,a\n1,\"x\n2,y\n3,\"z\"\n4,w\n", "2 a quote is never closed"),
             ("n,a\r\n1\r\n", "2 it ends before"),
             ("n,,\n1,2,3\n", "2 column 2 has no name"),
             ("n,n\n", "1 two columns"),

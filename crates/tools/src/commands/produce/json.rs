@@ -19,6 +19,7 @@ const WHOLE_LINES: &str = "Without -J, each line is a value, and --key-field nam
 /// The record of a line, with the partition that the line names.
 pub(super) fn record(line: &[u8], template: &Record) -> Result<Record, String> {
     let (mut fields, mut record) = (object(text(line)?)?, template.clone());
+    check_unedited(&fields)?;
     // `consume` adds the exact bytes of what is not text.
     let mut take = |name: &str| {
         let shown = fields.remove(name).map(|it| (it, plain as Decode));
@@ -50,6 +51,28 @@ pub(super) fn record(line: &[u8], template: &Record) -> Result<Record, String> {
         }
     }
     Ok(record)
+}
+
+/// The exact bytes count, so an edit of the text beside them would be lost.
+fn check_unedited(fields: &Object<'_>) -> Result<(), String> {
+    for name in ["key", "payload", "value", "headers"] {
+        let Some((shown, exact)) = fields.get(name).zip(fields.get(&format!("{name}_base64")))
+        else {
+            continue;
+        };
+        let is_same = match name {
+            "headers" => headers(shown, plain) == headers(exact, as_shown),
+            _ => plain(shown)? == as_shown(exact)?,
+        };
+        if !is_same {
+            return Err(format!("`{name}` differs from `{name}_base64`. Remove one of them"));
+        }
+    }
+    Ok(())
+}
+
+fn as_shown(exact: &RawValue) -> Result<Option<Bytes>, String> {
+    Ok(base64(exact)?.map(|it| String::from_utf8_lossy(&it).into_owned().into()))
 }
 
 /// The field of a value with this name, or at a path such as `customer.id`.
@@ -138,6 +161,13 @@ mod tests {
     fn an_ordinary_object_loses_no_field_and_is_no_tombstone() {
         assert!(read(r#"{"key": "a"}"#).unwrap_err().contains("neither"));
         assert!(read(r#"{"value": 1, "unit": "m"}"#).unwrap_err().contains("would be lost"));
+    }
+
+    #[test]
+    fn an_edit_beside_the_exact_bytes_is_refused() {
+        let line = |shown| read(&format!(r#"{{"payload": {shown}, "payload_base64": "/w=="}}"#));
+        assert_eq!(line(r#""\ufffd""#).unwrap().value.unwrap(), b"\xff"[..]);
+        assert!(line("null").unwrap_err().contains("differs"));
     }
 
     #[test]
