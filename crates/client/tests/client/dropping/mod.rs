@@ -37,7 +37,7 @@ const CALLS: [(&str, &str); 13] = [
     ("consumer/share/mod.rs", "close commit poll"),
     (
         "http.rs",
-        "get get_large get_with_headers get_with_token post_json post_large post_protobuf request_token",
+        "get get_large get_with_headers get_with_token post_json post_large post_protobuf post_with_headers request request_token",
     ),
     ("offset_manager.rs", "close commit committed"),
     ("producer/mod.rs", "close flush instance_id send send_with shutdown"),

@@ -2,8 +2,8 @@
 
 use kalda_client::config::ClientConfig;
 use kalda_client::http::{
-    get, get_large, get_with_headers, get_with_token, post_json, post_large, post_protobuf,
-    request_token,
+    self, get, get_large, get_with_headers, get_with_token, post_json, post_large, post_protobuf,
+    post_with_headers, request_token,
 };
 use kalda_client::{Connection, Environment, HostPort, Properties, Result};
 use kalda_protocol::messages::metadata::MetadataRequest;
@@ -68,6 +68,11 @@ async fn requests_over_http() {
     let posted = at_each_wait(posted).await;
     let commit = async || ended(post_large(net, &url, None, None, "{}".to_owned()).await);
     assert_eq!(at_each_wait(commit).await, posted);
+    let signed = async || ended(post_with_headers(net, &url, None, &[], "{}".to_owned()).await);
+    assert_eq!(at_each_wait(signed).await, posted);
+    let head = || hyper::Request::put("/");
+    let put = async || ended(http::request(net, &url, None, head(), String::new()).await);
+    assert_eq!(at_each_wait(put).await, posted);
     let token = at_each_wait(async || ended(request_token(net, &request).await)).await;
     assert_eq!([got, large, with_token, posted, token], [(); 5].map(|()| Ok("{}".to_owned())));
     let sent = async || {
