@@ -19,7 +19,7 @@ pub(super) async fn note(admin: &Admin, state: &ClusterState) -> Option<String> 
             Some(open(&value("listeners")?, &value("listener.security.protocol.map")?))
         }
     });
-    let names: BTreeSet<_> = found.await.into_iter().filter_map(|(_, it)| it).flatten().collect();
+    let names: BTreeSet<_> = found.await.into_values().flatten().flatten().collect();
     (!names.is_empty()).then(|| format!(
         "These listeners need neither a login nor TLS, unlike the others: {}. Protect them in listener.security.protocol.map, or keep clients away from their ports.",
         Vec::from_iter(names).join(", ")

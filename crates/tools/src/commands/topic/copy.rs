@@ -235,7 +235,6 @@ impl Source {
 
 async fn import(to: &Client, parsed: &Parsed) -> Outcome {
     let part = if parsed.has("quarantined") { Part::Quarantined } else { Part::Whole };
-    if part == Part::Quarantined {}
     let mut source = match parsed.value("log-dir")? {
         Some(dir) => Source::Replica(Replica::open(dir, part)?),
         None => Source::Export(Export::open(parsed.value("file")?)?),
