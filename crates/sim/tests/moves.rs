@@ -4,13 +4,19 @@ use kalda_sim::{Moves, Options, run_mirror, run_shrinks};
 
 use crate::{log_nodes, number};
 
+/// Whether the tool succeeds during the faults is a matter of chance, so up to this many seeds are added until it has.
+const MORE_SEEDS_MAX: u64 = 20;
+
 /// Returns the sum of all runs.
 fn run_seeds(run: fn(Options) -> Moves) -> Moves {
     log_nodes();
     let (one, first) = (number("KALDA_SIM_SEED"), number("KALDA_SIM_FIRST_SEED").unwrap_or(0));
     let seeds = one.map_or(first..first + number("KALDA_SIM_SEEDS").unwrap_or(4), |it| it..it + 1);
     let (seconds, mut sum) = (number("KALDA_SIM_SECONDS").unwrap_or(30), Moves::default());
-    for seed in seeds {
+    for seed in seeds.start..seeds.end + MORE_SEEDS_MAX {
+        if seed >= seeds.end && is_eventful(sum) {
+            break;
+        }
         print!("KALDA_SIM_SEED={seed}: ");
         let moves = run(Options { seed, seconds, is_verbose: one.is_some(), ..Options::default() });
         println!("{moves:?}");
@@ -23,17 +29,16 @@ fn run_seeds(run: fn(Options) -> Moves) -> Moves {
     sum
 }
 
-fn assert_eventful(sum: Moves) {
-    let is_eventful = sum.done > 0 && sum.killed > 0 && sum.acknowledged > 0;
-    assert!(is_eventful || number("KALDA_SIM_SEED").is_some(), "{sum:?}");
+fn is_eventful(sum: Moves) -> bool {
+    (sum.done > 0 && sum.killed > 0 && sum.acknowledged > 0) || number("KALDA_SIM_SEED").is_some()
 }
 
 #[test]
 fn a_shrink_keeps_records_and_groups() {
-    assert_eventful(run_seeds(run_shrinks));
+    assert!(is_eventful(run_seeds(run_shrinks)));
 }
 
 #[test]
 fn a_mirror_and_its_switch_lose_nothing() {
-    assert_eventful(run_seeds(run_mirror));
+    assert!(is_eventful(run_seeds(run_mirror)));
 }
