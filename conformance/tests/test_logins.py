@@ -53,7 +53,9 @@ def test_new_user(shell: Shell, directory: pathlib.Path) -> None:
     assert not shell(f"kalda profile create svc {rpk}").stderr
     assert "does not work" in shell(f"kalda profile create wrong {rpk}x").stderr
     assert password not in shell("kalda profile describe svc").stdout
-    for way in ["-F java", "-F librdkafka", rpk, "--profile svc", f"--profile admin {login}"]:
+    # The administrator's profile names the mechanism PLAIN.
+    over_admin = f"--profile admin {login} -X sasl.mechanism=SCRAM-SHA-512"
+    for way in ["-F java", "-F librdkafka", rpk, "--profile svc", over_admin]:
         assert shell(f"kalda consume shop.orders -e {way}").stdout == "hello\n"
         topics = shell(f"kalda topic list {way}").stdout
         assert "shop.orders" in topics and "other" not in topics
