@@ -86,3 +86,22 @@ async fn a_late_renewal_of_the_former_owner_does_not_undo_a_claim() {
     former.expect("store claim", 0, "may use");
     rig.expect("store status", 1, "neither writes nor deletes");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erasure_is_incomplete_while_a_segment_from_before_the_recovery_is_unknown() {
+    let home = tempfile::tempdir().unwrap();
+    let mut rig = Rig::filled(&home, &[]).await;
+    rig.lose_disk().await;
+    // The recovery leaves out a segment without its manifest, as after an interrupted upload.
+    let (manifest, _) = rig.files(".rsm-manifest").pop_last().unwrap();
+    fs::remove_file(&manifest).unwrap();
+    rig.ok("store recover --topic tiered");
+    rig.expect(
+        "topic erase tiered --key anna",
+        4,
+        "objects of partition 0 that this cluster does not know",
+    );
+    let left = rig.files(manifest.file_stem().unwrap().to_str().unwrap());
+    left.keys().for_each(|path| fs::remove_file(path).unwrap());
+    rig.expect("topic erase tiered --key anna", 0, "Complete:");
+}

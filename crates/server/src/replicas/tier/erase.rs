@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use kalda_bucket::BucketError;
 use kalda_env::{DiskFile, OpenMode};
 use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_model::{MonotonicMs, Offset, Uuid, WallMs};
@@ -25,7 +26,7 @@ use kalda_tier::{
 use parking_lot::Mutex;
 
 use super::catalogs::MetadataPartition;
-use super::store::{Described, unreadable};
+use super::store::{Described, Pages, unreadable};
 use super::work::Job;
 use super::{Tier, TierError, copy, key_of, name_of, removal};
 use crate::replicas::keys::tier_receipt;
@@ -38,6 +39,8 @@ pub(super) struct Erasures(Mutex<BTreeMap<(PartitionKey, u64), Progress>>);
 struct Progress {
     /// Whether the uploads have ended that this broker began before its own log was erased.
     is_settled: bool,
+    /// The number of objects from before a claim that no catalog lists, once they are counted.
+    unknown: Option<usize>,
     /// The segments without a selected record.
     clean: BTreeSet<Uuid>,
     /// The segments in the catalog when the cache was last emptied.
@@ -100,6 +103,13 @@ impl Tier {
             offsets,
             done_ms: progress.done_ms.map(|ms| ms.0),
             waits_for: problem.unwrap_or_else(|| format!("{left} segments are left")),
+            unreached: match progress.unknown {
+                Some(count @ 1..) => format!(
+                    "{count} objects of partition {} that this cluster does not know: see `kalda store check`",
+                    hosted.index
+                ),
+                _ => String::new(),
+            },
             ..ErasurePlace::default()
         })
     }
@@ -140,7 +150,7 @@ impl Tier {
         let (is_settled, is_clean, has_changed) = self.erasures.with(hosted, erasure.id, |it| {
             it.clean.retain(|id| ids.contains(id));
             let has_changed = it.cached.replace(ids.clone()).as_ref() != Some(&ids);
-            (it.is_settled, it.clean.len() == ids.len(), has_changed)
+            (it.is_settled, it.unknown.is_some() && it.clean.len() == ids.len(), has_changed)
         });
         if has_changed {
             self.loads.expire(MonotonicMs::NEVER);
@@ -157,6 +167,12 @@ impl Tier {
         // As the job that copies, it never runs together with an upload of this partition.
         self.spawn(Job::Copy(key_of(&hosted)), what, async move |tier| {
             for erasure in hosted.erasures()?.iter().filter(|it| it.done_ms.is_some()) {
+                // A follower could see the leader's new segment before the catalog has it.
+                let is_due = tier.erasures.with(&hosted, erasure.id, |it| it.unknown.is_none());
+                if is_due && leads(&metadata, &hosted)? {
+                    let count = unknown_objects(&tier, &hosted).await?;
+                    tier.erasures.with(&hosted, erasure.id, |it| it.unknown = Some(count));
+                }
                 tier.erasures.with(&hosted, erasure.id, |it| it.is_settled = true);
                 Pass { tier: &tier, metadata: &metadata, hosted: &hosted, erasure }.run().await?;
             }
@@ -195,6 +211,33 @@ async fn unlisted(
     let both = tiered.start.max(offsets.start)..tiered.end.min(offsets.end);
     let catalog = metadata.catalog.lock();
     catalog.of(key_of(hosted)).lacks(both).into_iter().find(|gap| !gap.is_empty())
+}
+
+/// Counts the objects of a partition that an earlier owner of the store has left, and that no erasure reads.
+async fn unknown_objects(tier: &Tier, hosted: &HostedPartition) -> Result<usize, TierError> {
+    let (layout, key) = (&tier.settings.layout, key_of(hosted));
+    let Some(folder) = layout.folder(&name_of(hosted)).filter(|_| tier.ownership.was_claimed())
+    else {
+        return Ok(0);
+    };
+    let known = |metadata: Arc<MetadataPartition>| {
+        BTreeSet::from_iter(metadata.catalog.lock().of(key).segments().map(|it| it.id))
+    };
+    // Segments come and go during the listing, so the catalog is read before and after it.
+    let before = known(tier.try_current_catalog(tier.catalog_index(key)).await?);
+    let (mut pages, mut found) = (Pages::of(folder), Vec::new());
+    loop {
+        match pages.next(&tier.store).await {
+            Ok(Some(page)) => {
+                found.extend(page.iter().filter_map(|it| Some(layout.named(&it.key)?.id)))
+            }
+            // The report calls the objects from before the claim unchecked.
+            Ok(None) | Err(BucketError::Refused(_)) => break,
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let after = known(tier.try_current_catalog(tier.catalog_index(key)).await?);
+    Ok(found.iter().filter(|id| !before.contains(id) && !after.contains(id)).count())
 }
 
 /// One pass of a leader over the segments of one erasure.

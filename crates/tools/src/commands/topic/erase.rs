@@ -210,6 +210,9 @@ fn text(report: &ErasureReport, letters: &[Letters]) -> String {
     let is_scheduled = report.places.iter().any(|(_, place)| place.kind == Kind::Backups);
     let scheduled = if is_scheduled { "" } else { "none are scheduled; " };
     lines.push(format!("Backups:    {scheduled}other backups and mirrors are unchanged"));
+    if is_scheduled || report.places.iter().any(|(_, place)| place.kind == Kind::Tier) {
+        lines.push("Counts:     for the store and the backups, exact unless a broker has restarted or a leader has changed".to_owned());
+    }
     lines.extend(unreached(report).iter().map(|it| format!("Unchecked:  {it}")));
     lines.join("\n")
 }
