@@ -60,6 +60,17 @@ async fn a_plan_whose_changes_exceed_a_total_together_changes_nothing() {
 }
 
 #[tokio::test]
+async fn a_plan_whose_new_default_makes_its_topic_break_a_rule_changes_nothing() {
+    let broker = Broker::start().await;
+    run(&broker, "apply -f -", "topic-rules: {t: {retention.ms: ..30d}}").unwrap();
+    let file =
+        |time| format!("brokers: {{<default>: {{log.retention.ms: {time}}}}}\ntopics: {{t: {{}}}}");
+    refuses(&broker, "apply -f - --dry-run", &file("40d"), "with the new defaults");
+    refuses(&broker, "apply -f -", &file("40d"), "Nothing was changed");
+    run(&broker, "apply -f -", &file("20d")).unwrap();
+}
+
+#[tokio::test]
 async fn a_cluster_with_a_half_restored_topic_is_not_healthy() {
     let broker = Broker::start().await;
     run(&broker, "topic create t --config store.restoring=backup", "").unwrap();

@@ -142,6 +142,7 @@ const BESIDE: &[(&str, &[&str])] = &[
         &[
             "kalda-extensions",
             "kalda-model",
+            "kalda-metadata",
             "kalda-env",
             "kalda-moves",
             "kalda-bucket",

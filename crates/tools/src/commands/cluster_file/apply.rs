@@ -26,11 +26,11 @@ use crate::output::{complain, print_line};
 pub(in crate::commands) fn command() -> Command {
     Command::of_cluster("apply", "Creates and changes topics, settings, users, quotas and ACLs as a YAML file says.", run)
         .notes("`kalda export-config` writes such a file.")
-        .example("apply -f cluster.yaml --plan")
+        .example("apply -f cluster.yaml --dry-run")
         .args([
             option("file", "FILE", "A file or a directory, also with Strimzi's KafkaTopic and KafkaUser; may be repeated. - is the standard input.").short('f').required(true),
-            flag("plan", "Check and show the changes, and make none.").alias("dry-run"),
-            option("expect", "ID", "Only apply the plan with this id, which --plan has printed."),
+            flag("dry-run", "Check and show the changes, and make none.").alias("plan"),
+            option("expect", "ID", "Only apply the plan with this id, which --dry-run has printed."),
             option("delete", "KINDS", "Delete what the file does not have: topics, configs, users, quotas, acls or topic-rules, with commas between them, or all."),
             flag("set-passwords", "Also set the passwords of users that exist."),
             yes(),
@@ -39,7 +39,7 @@ pub(in crate::commands) fn command() -> Command {
         .args(formats())
 }
 
-const STALE: &str = "The cluster, the file or the options have changed since the plan was made. Make a new one with --plan.";
+const STALE: &str = "The cluster, the file or the options have changed since the plan was made. Make a new one with --dry-run.";
 
 fn run(request: &Request) -> Outcome {
     let parsed = &request.parsed;
@@ -80,7 +80,7 @@ async fn apply(admin: &Admin, wanted: &Wanted, consent: &Consent, parsed: &Parse
     let own = own_user(parsed)?;
     let mut problems = check::problems(&plan, &current, wanted, own.as_deref()).await?;
     // A review needs no secrets.
-    let passwords = match parsed.has("plan") {
+    let passwords = match parsed.has("dry-run") {
         true => Passwords::new(),
         false => passwords(&plan, wanted, &mut problems),
     };
@@ -93,15 +93,15 @@ async fn apply(admin: &Admin, wanted: &Wanted, consent: &Consent, parsed: &Parse
     };
     match print_line(shown.trim_end()) {
         // A closed pipe counts as a success elsewhere.
-        Err(error) if !parsed.has("plan") => return Err(refusal(&[error.to_string()])),
+        Err(error) if !parsed.has("dry-run") => return Err(refusal(&[error.to_string()])),
         printed => printed?,
     }
     let say = |line: &str| if format == Format::Text { print_line(line) } else { Ok(()) };
     if plan.changes.is_empty() {
         return Ok(());
     }
-    if parsed.has("plan") {
-        return Ok(say(&format!("To apply exactly this, replace --plan with --expect {id}"))?);
+    if parsed.has("dry-run") {
+        return Ok(say(&format!("To apply exactly this, replace --dry-run with --expect {id}"))?);
     }
     if std::io::stdin().is_terminal() && !parsed.has("yes") && !parsed.has("expect") {
         confirm()?;
@@ -111,7 +111,7 @@ async fn apply(admin: &Admin, wanted: &Wanted, consent: &Consent, parsed: &Parse
     }
     if let Err((subject, error)) = current.perform(&plan, &passwords).await {
         complain!("{}", visible(&wanted.locate(subject, &error.to_string())));
-        complain!("A part of the plan may be applied. --plan shows the rest.");
+        complain!("A part of the plan may be applied. --dry-run shows the rest.");
         return Err(Failure::Reported(Blame::of(&error)));
     }
     Ok(say("Applied.")?)

@@ -15,7 +15,7 @@ use super::plan::{Action, Change, Plan};
 use super::problems::PROBLEMS_MAX;
 use super::replicas::resized;
 use super::state::{DEFAULT, PARTITIONS, REPLICAS, Rule, Subject, Wanted, is_temporary};
-use super::{rules, totals, views};
+use super::{defaults, rules, totals, views};
 use crate::commands::topic::VIEW_SOURCE;
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -61,6 +61,8 @@ pub(super) async fn problems(
         }
     }
     if problems.is_empty() && plan.changes.len() > 1 {
+        let refused = defaults::refused(current, plan).await;
+        problems.extend(refused.iter().map(|(subject, why)| wanted.locate(subject, why)));
         let exceeded = totals::exceeded(&current.admin, plan).await?;
         problems.extend(exceeded.map(|(subject, why)| wanted.locate(subject, &why)));
     }

@@ -7,6 +7,7 @@ pub(super) mod apply;
 mod check;
 mod convert;
 mod current;
+mod defaults;
 mod document;
 pub(super) mod export;
 mod files;
