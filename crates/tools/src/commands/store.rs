@@ -229,6 +229,9 @@ impl Session {
         complain!(
             "If you have a backup, `kalda restore --recover` adds its later records and the groups. Keep producers away until then."
         );
+        complain!(
+            "Restart the producers of the lost cluster: one that still retries a batch can store it twice."
+        );
         let is_whole = plan.problems.is_empty()
             && plan.partitions.iter().all(|it| it.missing == 0 && !it.has_undecided);
         if is_whole { Ok(()) } else { Err(Failure::Code(INCOMPLETE)) }
