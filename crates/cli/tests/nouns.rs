@@ -201,6 +201,13 @@ async fn users_get_and_lose_rights() {
     shell.refuses("user create alice --dry-run", "exists already");
     shell.refuses("user delete alicia --dry-run", "has no password");
     shell.ok("user delete alice --dry-run");
+    fs::write(
+        shell.home.path().join("f.yaml"),
+        "quotas: [{user: alice, producer_byte_rate: 1000}]",
+    )
+    .unwrap();
+    shell.ok("apply -f f.yaml");
+    shell.shows("user describe alice", "Quotas:     producer_byte_rate=1000\n");
     shell.shows("user list", "alice");
     shell.ok("user delete alice");
     assert_eq!(shell.ok("user list --json"), "[]");
@@ -282,6 +289,9 @@ async fn a_dry_run_needs_the_rights_of_the_real_one() {
     ] {
         shell.refuses(&format!("{line} --dry-run"), "This needs the right");
     }
+    shell.refuses("topic delete t", "This command needs Delete on the topic.");
+    shell.refuses("produce t int.avsc", "This command needs Write on the topic.");
+    shell.refuses("acl deny u read -t t", "This command needs Alter on the cluster.");
     for line in ["register t-key int.avsc", "compatibility t-value none", "delete t-value"] {
         shell.refuses(&format!("schema {line} --dry-run"), "User is denied");
     }

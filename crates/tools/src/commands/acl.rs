@@ -25,20 +25,25 @@ pub(super) fn command() -> Command {
     Command::noun("acl", "Allows and denies operations.").verbs([
         Command::of_cluster("allow", "Allows a user, or the members of Group:NAME, some operations.", allow)
             .notes("They are read, write, create, delete, alter, describe, DescribeConfigs, AlterConfigs and all.\nACLs need an authorizer, such as that of `kalda start --secure`.")
+            .needs("Alter on the cluster")
             .example("acl allow alice read -t orders -g billing")
             .args(resources())
             .args([operand("USER"), operands("OPERATION"), dry_run(), json()]),
         Command::of_cluster("deny", "Denies a user some operations, whatever other ACLs allow.", deny)
+            .needs("Alter on the cluster")
             .example("acl deny alice write -t audit- --prefixed")
             .args(resources())
             .args([operand("USER"), operands("OPERATION"), dry_run(), json()]),
         Command::of_cluster("list", "Lists the ACLs, or those of one user.", list)
+            .needs("Describe on the cluster")
             .example("acl list alice")
             .args([operand("USER").required(false), json()]),
         Command::of_cluster("describe", "Shows the ACLs of a user, or of Group:NAME.", list)
+            .needs("Describe on the cluster")
             .example("acl describe alice")
             .args([operand("USER"), json()]),
         Command::of_cluster("delete", "Deletes what `allow` has added with the same words.", delete)
+            .needs("Alter on the cluster")
             .example("acl delete alice read -t orders")
             .args(resources())
             .args([

@@ -2,9 +2,10 @@
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches};
+use kalda_client::{Error, ErrorCode};
 
 use super::{ReadLogDirs, Request, args};
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 use crate::options::{KAFKA_VERSION, PROFILE, Parsed};
 
 const HELP_COLUMNS_MAX: usize = 120;
@@ -16,6 +17,8 @@ pub(super) struct Command {
     /// `None` if the command needs a verb.
     run: Option<Run>,
     verbs: Vec<Self>,
+    /// What ACLs must allow. The refusal of a broker does not say.
+    rights: Option<&'static str>,
 }
 
 impl Command {
@@ -42,7 +45,7 @@ impl Command {
             .version(KAFKA_VERSION)
             .disable_version_flag(true)
             .arg(Arg::new("version").long("version").action(ArgAction::Version).hide(true));
-        Self { syntax, run, verbs: Vec::new() }
+        Self { syntax, run, verbs: Vec::new(), rights: None }
     }
 
     fn with(self, change: impl FnOnce(clap::Command) -> clap::Command) -> Self {
@@ -76,6 +79,10 @@ impl Command {
         self.notes(&format!("Example: kalda {line}"))
     }
 
+    pub(super) fn needs(self, rights: &'static str) -> Self {
+        Self { rights: Some(rights), ..self }
+    }
+
     /// Runs this command, or the verb that `matches` names.
     pub(super) fn run(&'static self, matches: &ArgMatches, read_log_dirs: ReadLogDirs) -> Outcome {
         for verb in &self.verbs {
@@ -87,7 +94,24 @@ impl Command {
         if self.syntax.get_arguments().any(|it| it.get_id() == PROFILE.0) {
             crate::profile::apply(&mut parsed)?;
         }
-        self.run.expect("clap demands a verb")(&Request { parsed, words, read_log_dirs })
+        let run = self.run.expect("clap demands a verb");
+        run(&Request { parsed, words, read_log_dirs }).map_err(|it| self.with_rights(it))
+    }
+
+    fn with_rights(&self, mut failure: Failure) -> Failure {
+        use ErrorCode::{
+            ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed,
+        };
+        if let Some(rights) = self.rights
+            && let Failure::Client(Error::Api { code, message }) = &mut failure
+            && matches!(
+                code,
+                ClusterAuthorizationFailed | GroupAuthorizationFailed | TopicAuthorizationFailed
+            )
+        {
+            *message = format!("{message}\nThis command needs {rights}.");
+        }
+        failure
     }
 
     /// All arguments by name, and the positional ones in their order.

@@ -1,7 +1,7 @@
 //! `kalda user`: the tool `users`, with a question before a user is deleted.
 
-use kalda_client::Admin;
-use kalda_client::admin::{Operation, ResourceKind};
+use kalda_client::admin::{Operation, QuotaMatch, QuotaPart, Quotas, ResourceKind};
+use kalda_client::{Admin, ErrorCode};
 use kalda_inspect::users::{check_new, check_removal, set_password};
 use kalda_security::Principal;
 use serde_json::json;
@@ -25,12 +25,19 @@ pub(super) fn command() -> Command {
         .args(users::account())
         .args([operand("USER"), dry_run(), json()]),
         Command::of_cluster("list", "Lists the users that have a password or ACLs.", list)
+            .needs("Describe on the cluster")
             .example("user list --json")
             .args([json()]),
-        Command::of_cluster("describe", "Shows how a user can log in, and its ACLs.", describe)
-            .example("user describe alice")
-            .args([operand("USER"), json()]),
+        Command::of_cluster(
+            "describe",
+            "Shows how a user can log in, its quotas and its ACLs.",
+            describe,
+        )
+        .needs("Describe on the cluster")
+        .example("user describe alice")
+        .args([operand("USER"), json()]),
         Command::of_cluster("alter", "Changes the password for all mechanisms.", alter)
+            .needs("Alter on the cluster")
             .example("user alter alice --password-file new.txt")
             .args([operand("USER"), dry_run(), json()])
             .args([option("password-file", "FILE", "The file with the password.").required(true)]),
@@ -79,15 +86,31 @@ fn describe(request: &Request) -> Outcome {
             let cells = [permission, operation, resource, &it.name, pattern, it.host.text()];
             cells.map(str::to_owned).to_vec()
         }));
+        let quotas = quotas_of(&client.admin(), name).await?;
+        let limits = Vec::from_iter(quotas.iter().flatten().map(|(key, to)| format!("{key}={to}")));
+        let limits = match limits.is_empty() {
+            true => String::new(),
+            false => format!("Quotas:     {}\n", limits.join(", ")),
+        };
         let text = format!(
-            "User:       {name}\nMechanisms: {}\n\n{}",
+            "User:       {name}\nMechanisms: {}\n{limits}\n{}",
             mechanisms.join(", "),
             table::render(&COLUMNS, &rows).trim_end()
         );
         let acls = table::records(&COLUMNS, &rows);
-        let data = json!({ "name": name, "mechanisms": mechanisms, "acls": acls });
+        let data =
+            json!({ "name": name, "mechanisms": mechanisms, "quotas": quotas, "acls": acls });
         crate::report::print(Format::of(&request.parsed)?, &text, &data)
     })
+}
+
+/// The quotas for all clients of a user, or `None` without the right to read them.
+async fn quotas_of(admin: &Admin, name: &str) -> Outcome<Option<Quotas>> {
+    let user = (QuotaPart::User, QuotaMatch::Name(name.to_owned()));
+    match admin.describe_client_quotas(&[user]).await {
+        Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => Ok(None),
+        found => Ok(Some(found?.into_iter().flat_map(|(_, quotas)| quotas).collect())),
+    }
 }
 
 fn alter(request: &Request) -> Outcome {

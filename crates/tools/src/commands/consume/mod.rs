@@ -29,6 +29,7 @@ use template::{Style, Template};
 
 pub(super) fn command() -> Command {
     Command::of_cluster("consume", "Prints records. The short options are those of kcat.", run)
+        .needs("Read on the topic, and with -G on the group")
         .example("consume orders -o 1h-ago -e")
         .args([
             flag("consumer", "Accepted and ignored.").short('C').hide(true),
@@ -186,6 +187,8 @@ async fn read_in_group(
             if ends.as_ref().is_some_and(is_read) {
                 break;
             }
+            // With a backlog, a poll never waits, and Ctrl-C would go unnoticed.
+            tokio::task::yield_now().await;
             unprinted.extend(consumer.poll(LOOK_EVERY).await?);
         }
         Ok::<_, Failure>(())

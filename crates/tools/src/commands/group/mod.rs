@@ -18,12 +18,14 @@ use std::io::Write as _;
 pub(super) fn command() -> Command {
     Command::noun("group", "Manages consumer, share and streams groups.").verbs([
         Command::of_cluster("describe", "Shows the offsets and the lag of a group.", describe)
+            .needs("Describe on the group and its topics")
             .example("group describe billing")
             .args([operand("GROUP"), flag("members", "Show the members instead of the offsets."), json()]),
         Command::of_cluster("list", "Lists the groups of all kinds.", list)
             .example("group list --json")
             .args([json()]),
         Command::of_cluster("seek", "Moves the offsets of a group that has no members.", seek::run)
+            .needs("Read on the group and its topics")
             .example("group seek billing --to 1h-ago")
             .args([
                 operand("GROUP"),
@@ -35,6 +37,7 @@ pub(super) fn command() -> Command {
                 json(),
             ]),
         Command::of_cluster("delete", "Deletes a group that has no members, with its offsets.", delete)
+            .needs("Delete on the group")
             .example("group delete billing")
             .args([operand("GROUP"), dry_run(), yes(), json()]),
     ])

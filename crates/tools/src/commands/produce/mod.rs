@@ -21,6 +21,7 @@ use job::Job;
 pub(super) fn command() -> Command {
     Command::of_cluster("produce", "Sends the lines of the standard input, or each file as one record.", run)
         .notes("The short options are those of kcat.")
+        .needs("Write on the topic")
         .example("produce orders -K: -l orders.txt")
         .args([
             option("compression", "CODEC", "gzip, snappy, lz4 or zstd.").short('z'),

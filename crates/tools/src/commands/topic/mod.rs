@@ -48,6 +48,7 @@ pub(super) fn command() -> Command {
     Command::noun("topic", "Manages topics and their records.").verbs([
         Command::of_cluster("create", "Creates topics. What you leave out has the default of the cluster.", create)
             .notes("A view shows the records of another topic: -c view.source=orders -c view.filter=key=eu")
+            .needs("Create on the topic")
             .example("topic create orders -p 3 -c retention.ms=7d")
             .args([
                 operands("TOPIC"),
@@ -65,6 +66,7 @@ pub(super) fn command() -> Command {
             .example("topic describe orders --offsets")
             .args([operand("TOPIC"), flag("offsets", "Show where each partition begins and ends instead."), json()]),
         Command::of_cluster("alter", "Changes settings, or adds partitions. New partitions change where keys go.", alter)
+            .needs("AlterConfigs on the topic, and Alter to add partitions")
             .example("topic alter orders -c retention.ms=30d")
             .args([
                 operand("TOPIC"),
@@ -76,9 +78,11 @@ pub(super) fn command() -> Command {
                 json(),
             ]),
         Command::of_cluster("empty", "Deletes all records of a topic. The topic and its offsets stay.", empty)
+            .needs("Delete and DescribeConfigs on the topic")
             .example("topic empty orders")
             .args([operand("TOPIC"), dry_run(), yes(), json()]),
         Command::of_cluster("delete", "Deletes topics with all their records.", delete)
+            .needs("Delete on the topic")
             .example("topic delete orders")
             .args([operands("TOPIC"), dry_run(), yes(), json()]),
         copy::copy_command(),

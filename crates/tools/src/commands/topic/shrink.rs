@@ -18,13 +18,13 @@ use crate::report::{counted, print};
 pub(super) fn command() -> Command {
     Command::of_cluster("shrink", "Replaces a topic by one of the same name with fewer partitions.", run)
         .notes("Records keep their order by key, and groups continue where they were.")
-        .example("topic shrink orders --partitions 3 --plan")
+        .example("topic shrink orders --partitions 3 --dry-run")
         .args([
             operand("topic"),
             option("partitions", "COUNT", "Its new number of partitions.")
                 .short('p')
                 .required(true),
-            flag("plan", "Print what would happen, and change nothing.").alias("dry-run"),
+            flag("dry-run", "Print what would happen, and change nothing.").alias("plan"),
             option("partitioner", "NAME", "How the producers place keys: murmur2 (Java), crc32 (librdkafka), fnv1a (Sarama) or none. (default: found out from the records)"),
             flag("allow-repeats", "Let stopped groups without exact offsets get some records again."),
             flag("allow-reordering", "Go on if a key is in several partitions, and its timestamps do not give it one order."),
@@ -44,7 +44,7 @@ fn run(request: &Request) -> Outcome {
         let shrink = Shrink::prepare_with(&admin, options.clone(), key_order).await?;
         let (plan, mut lines) = (shrink.plan(), describe(shrink.plan(), &options));
         let mut data = data(plan, &options);
-        if parsed.has("plan") {
+        if parsed.has("dry-run") {
             lines.extend(plan.obstacles.iter().map(|it| format!("In the way: {it}.")));
             print(format, &lines.join("\n"), &data)?;
             let is_possible = plan.obstacles.is_empty();
