@@ -2,6 +2,10 @@
 
 use std::fs;
 
+use kalda_env::FsDisk;
+use kalda_model::WallMs;
+use kalda_protocol::stored::metadata::{FeatureLevelRecord, MetadataRecord};
+
 use super::nodes::{BOTH, Nodes};
 use super::with_records;
 
@@ -52,6 +56,21 @@ fn the_id_of_a_controller() {
         it.replace("node.id=2", "node.id=1").replace("voters=1@", "bootstrap.servers=")
     });
     refuses_each_start(&nodes, 2, "its own node.id");
+}
+
+#[test]
+fn a_feature_of_a_later_release() {
+    let mut nodes = Nodes::new(&["controller", "broker"], "a");
+    assert!(
+        nodes.kalda(&format!("storage format -c 1.properties -t {}", nodes.cluster_id), "").is_ok
+    );
+    let (disk, volume) = (FsDisk, nodes.path("1a"));
+    let mut records = kalda_raft::read_bootstrap(&disk, &volume).unwrap().unwrap();
+    let later = FeatureLevelRecord { name: "later.version".to_owned(), feature_level: 1 };
+    records.push(MetadataRecord::FeatureLevel(later));
+    kalda_raft::write_bootstrap(&disk, &volume, records, WallMs(0)).unwrap();
+    nodes.start(&[1]);
+    refuses_each_start(&nodes, 2, "does not support the features");
 }
 
 #[test]
