@@ -28,6 +28,7 @@ const PAGE_CACHE: &str = "Kalda, page cache";
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Scale {
     pub(crate) partitions: &'static [u32],
+    pub(crate) cluster_partitions: &'static [u32],
     /// The time of a run at a fixed rate.
     pub(crate) seconds: u32,
     /// The same on a disk of a cloud: enough for several checkpoints, and for the kernel to write Kafka's pages.
@@ -109,7 +110,7 @@ pub(crate) fn measure_cluster(bench: &Bench, part: &mut Part) -> Outcome<()> {
         targets.push(Target { name: PAGE_CACHE, setting, ..cluster_target(cluster)? });
     }
     let session = Session::warm(bench.scale.defaults, targets, CLUSTER_RATE)?;
-    for partitions in [16, 1_000] {
+    for &partitions in bench.scale.defaults.cluster_partitions {
         let rows =
             session.with_topic(partitions, || session.paced(part, partitions, CLUSTER_RATE))?;
         rows.into_iter().for_each(|row| part.row(row));

@@ -73,6 +73,7 @@ const PARTS: &[(&str, &str, Measure)] = &[
         "Defaults on a disk with 3,000 writes a second",
         defaults::limited::measure,
     ),
+    ("limited-kinds", "Defaults on other such disks", defaults::limited::measure_kinds),
     (
         "limited-cluster",
         "Defaults on three nodes with such disks",

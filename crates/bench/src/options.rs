@@ -123,6 +123,7 @@ const FULL: Scale = Scale {
     lag_bytes: 2 << 30,
     defaults: defaults::Scale {
         partitions: &[1, 16, 100, 1_000, 10_000],
+        cluster_partitions: &[16, 1_000],
         seconds: 5,
         limited_seconds: 60,
         records: 500_000,
@@ -168,6 +169,7 @@ const QUICK: Scale = Scale {
     lag_bytes: 256 << 20,
     defaults: defaults::Scale {
         partitions: &[100],
+        cluster_partitions: &[16, 1_000],
         seconds: 3,
         limited_seconds: 3,
         records: 200_000,
@@ -205,7 +207,7 @@ pub(crate) fn usage() -> String {
          --quick        three minutes: smaller loads, fewer rounds, the most important parts\n  \
          --alone        without Apache Kafka\n  \
          --only PART    of {}\n  \
-         --partitions N instead of 10000, in the parts held and death\n  \
+         --partitions N instead of 10000 in held and death; only N in the parts with default settings\n  \
          --binary PATH  instead of target/dist/kalda\n  \
          --report DIR   writes report.md and its charts to DIR\n\n\
          kalda-bench load large|fetch|small:CONNECTIONS|fill|group|share ADDRESS TOPIC AMOUNT\n  \
@@ -279,6 +281,9 @@ pub(crate) fn parse(arguments: &[String]) -> Result<Command, String> {
             "--partitions" => {
                 let count = value()?.parse().map_err(|error| format!("{argument}: {error}"))?;
                 (options.scale.partitions, options.scale.cluster.created) = (count, count);
+                let count = u32::try_from(count).map_err(|error| format!("{argument}: {error}"))?;
+                let (defaults, only) = (&mut options.scale.defaults, &*vec![count].leak());
+                (defaults.partitions, defaults.cluster_partitions) = (only, only);
             }
             "--report" => options.report = Some(PathBuf::from(value()?)),
             "--only" => options.only.extend(value()?.split(',').map(str::to_owned)),

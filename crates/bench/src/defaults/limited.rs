@@ -30,7 +30,13 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
          a second. The highest rate includes the time until the disk has all records.",
         bench.scale.defaults.limited_seconds
     ));
-    kinds(bench).iter().try_for_each(|kind| compare(bench, part, *kind, on_one_node))
+    compare(bench, part, KINDS[0], on_one_node)
+}
+
+/// One node on the other kinds of disks.
+pub(crate) fn measure_kinds(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    part.note("The part `defaults-limited` on ext4, and with 3 ms for an operation.");
+    KINDS[1..].iter().try_for_each(|kind| compare(bench, part, *kind, on_one_node))
 }
 
 /// Three nodes with a disk each.
