@@ -380,7 +380,7 @@ def other_catalog(scene: Scene) -> None:
 
 CHECKS = {
     "one node: existing records, a view, an erasure, and a topic that is created again": one_node,
-    "one node: an empty store pauses the table and holds up an erasure": empty_store,
+    "one node: an empty store pauses the table and holds up an erasure": Full(empty_store),
     "one node: compaction waits for the table, and a record that cannot be read is named": compacted_and_unreadable,
     "one node: the catalog needs a login and Read": logins,
     "one node: only a trusted catalog gets the token": token_over_tls,

@@ -1,15 +1,23 @@
 """The programs of tutorials work with the client releases that they were written for, and with the newest ones."""
+import dataclasses
 import pathlib
 from collections.abc import Iterator
 
 import pytest
 
 from checks.attempts import left_out
-from checks.checks import all_checks
+from checks.checks import KAFKA_GO, SARAMA, all_checks
 from fixtures.broker import Broker, apache_broker, foreign_broker, kalda_broker
 from fixtures.cache import Cache
-from fixtures.check import Check, Rig
+from fixtures.check import Check, Full, Rig
 from plugins.cases import cases
+
+# The gate runs the oldest and the newest release of each client.
+BETWEEN = [*(f"sarama {it}" for it in SARAMA[1:-1]), *(f"kafka-go {it}" for it in KAFKA_GO[1:-1])]
+
+
+def with_level(check: Check) -> Check:
+    return dataclasses.replace(check, work=Full(check.work)) if check.client in BETWEEN else check
 
 
 @pytest.fixture(scope="module")
@@ -25,7 +33,7 @@ def broker(request: pytest.FixtureRequest, cache: Cache, module_directory: pathl
         yield it
 
 
-@pytest.mark.parametrize("check", cases(all_checks()))
+@pytest.mark.parametrize("check", cases(map(with_level, all_checks())))
 def test_client(check: Check, request: pytest.FixtureRequest, cache: Cache, broker: Broker, directory: pathlib.Path) -> None:
     if reason := left_out(check, broker):
         pytest.skip(reason)

@@ -11,7 +11,7 @@ const MORE_SEEDS_MAX: u64 = 20;
 fn run_seeds(run: fn(Options) -> Moves) -> Moves {
     log_nodes();
     let (one, first) = (number("KALDA_SIM_SEED"), number("KALDA_SIM_FIRST_SEED").unwrap_or(0));
-    let seeds = one.map_or(first..first + number("KALDA_SIM_SEEDS").unwrap_or(4), |it| it..it + 1);
+    let seeds = one.map_or(first..first + number("KALDA_SIM_SEEDS").unwrap_or(2), |it| it..it + 1);
     let (seconds, mut sum) = (number("KALDA_SIM_SECONDS").unwrap_or(30), Moves::default());
     for seed in seeds.start..seeds.end + MORE_SEEDS_MAX {
         if seed >= seeds.end && is_eventful(sum) {

@@ -126,7 +126,7 @@ impl Image<'_> {
 fn packed(kit: &Kit, tar: &[u8]) -> Result<Vec<u8>, String> {
     let path = kit.empty_folder("layer")?.join("layer.tar");
     fs::write(&path, tar).map_err(|error| at(&path, &error))?;
-    run(Command::new("gzip").args(["-9", "-n"]).arg(&path))?;
+    run(Command::new("gzip").arg("-n").arg(&path))?;
     let packed = path.with_extension("tar.gz");
     fs::read(&packed).map_err(|error| at(&packed, &error))
 }
