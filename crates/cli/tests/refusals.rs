@@ -61,7 +61,7 @@ async fn a_plan_whose_changes_exceed_a_total_together_changes_nothing() {
 
 #[tokio::test]
 async fn a_plan_whose_new_default_makes_its_topic_break_a_rule_changes_nothing() {
-    let broker = Broker::start().await;
+    let broker = Broker::start_with(&[("log.retention.ms", "604800000")]).await;
     run(&broker, "apply -f -", "topic-rules: {t: {retention.ms: ..30d}}").unwrap();
     let file =
         |time| format!("brokers: {{<default>: {{log.retention.ms: {time}}}}}\ntopics: {{t: {{}}}}");
