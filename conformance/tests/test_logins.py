@@ -64,3 +64,16 @@ def test_new_user(shell: Shell, directory: pathlib.Path) -> None:
     (directory / "password").write_text(f"{password}x\n")
     shell("kalda user alter svc --password-file password --profile admin")
     assert "shop.orders" in shell("kalda topic list --profile wrong").stdout
+
+
+def test_first_request_after_the_login_can_be_large(shell: Shell, directory: pathlib.Path) -> None:
+    shell("kalda topic create shop.orders --profile admin")
+    created = shell("kalda user create svc --role writer --prefix shop. --profile admin")
+    settings = created.stderr.replace("PASSWORD", created.stdout.split()[-1]).split("\n\n")[1]
+    (directory / "librdkafka").write_text(settings)
+    (directory / "record").write_bytes(b"x" * 600_000)
+    # Under another name, the bootstrap connection gets the metadata, and a second one only the record.
+    port = settings.splitlines()[1].rpartition(":")[2]
+    options = f"-b localhost:{port} -X ssl.endpoint.identification.algorithm=none -X retries=0 -X message.timeout.ms=20000"
+    shell(f"kcat -F librdkafka {options} -P -t shop.orders record")
+    assert len(shell("kalda consume shop.orders -e --profile admin").stdout) == 600_001

@@ -347,11 +347,8 @@ impl Connection {
         if protocol.has_tls() && self.stream.tcp().is_none() {
             Box::pin(self.begin_tls()).await?;
         }
+        self.limit_frames();
         loop {
-            self.frames.len_max = match &self.peer.login {
-                Some(login) if !login.is_done() => login.security().login_bytes_max,
-                _ => self.broker.clients.limits.frame_len_max,
-            };
             if self.frames.is_partial() {
                 Box::pin(self.serve_complete_frames()).await?;
             }
@@ -385,6 +382,14 @@ impl Connection {
             }
             self.peer.active_ms.store(self.broker.node.clock.monotonic_ms().0, Ordering::Relaxed);
         }
+    }
+
+    /// Only small requests are read until the client has logged in.
+    fn limit_frames(&mut self) {
+        self.frames.len_max = match &self.peer.login {
+            Some(login) if !login.is_done() => login.security().login_bytes_max,
+            _ => self.broker.clients.limits.frame_len_max,
+        };
     }
 
     /// Completes the TLS handshake and identifies the client by its certificate.
@@ -434,6 +439,8 @@ impl Connection {
                 }
                 Served::Later(response) => self.pending.push_back(response),
             }
+            // The request may have begun or completed a login.
+            self.limit_frames();
         }
         Ok(())
     }
