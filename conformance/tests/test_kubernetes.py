@@ -180,6 +180,49 @@ def test_controllers_grow_and_shrink(shop: Release, brokers: int) -> None:
 
 
 @pytest.mark.full
+def test_an_interrupted_shrink_is_taken_back_and_a_voter_that_is_down_leaves_first(shop: Release) -> None:
+    def succeed(name: str, arguments: str) -> str:
+        done = shop.tool(name, arguments)
+        assert done.returncode == 0, done
+        return done.stdout
+
+    single = {"offsets.topic.num.partitions": 1, "offsets.topic.replication.factor": 1, "default.replication.factor": 1}
+    shop.install({"config": single})
+    succeed("topics", "--create --topic orders --replica-assignment 0")
+    succeed("topics", "--create --topic slow --replica-assignment 1 --config 'leader.replication.throttled.replicas=*'")
+    succeed("configs", "--alter --broker 1 --add-config leader.replication.throttled.rate=1000")
+    shop.run(f"kcat -P -b {shop.host()}:9092 -t slow", ("x" * 999 + "\n") * 15_000)
+    with shop.clients():
+        shop.failure("--set controller.replicaCount=1 --timeout 45s")
+        until("node 2 has left", lambda: "Broker 1: " in shop.run("kubectl logs job/shop-kalda-prepare"))
+        shop.run("helm rollback shop")
+        assert not re.search(r"list=\d", succeed("configs", "--describe --broker-defaults"))
+        succeed("configs", "--alter --broker 1 --delete-config leader.replication.throttled.rate")
+        succeed("topics", "--create --topic new --replica-assignment 2")
+        shop.await_health()
+        succeed("broker decommission", "2")
+        shop.run("kubectl scale statefulset shop-kalda-controller --replicas 2")
+        until("controller 2 is down", lambda: len(shop.pods()) == 2)
+        shop.change("--set controller.replicaCount=1 --force-conflicts")
+        assert voters(shop) == [0]
+    assert len(shop.run(f"kcat -C -e -b {shop.host()}:9092 -t slow").splitlines()) == 15_000
+
+
+@pytest.mark.full
+def test_a_failed_growth_is_taken_back(shop: Release) -> None:
+    shop.install(SMALL)
+    with shop.clients():
+        shop.failure("--set broker.replicaCount=1,broker.nodeSelector.no=machine --timeout 30s")
+        until("the pod of the broker", lambda: len(shop.pods()) == 4)
+        shop.change("--set broker.replicaCount=0")
+        assert len(shop.pods()) == 3
+        assert "num.partitions" in shop.failure("--set broker.replicaCount=1,controller.config.num.partitions=many")
+        shop.change("--set broker.replicaCount=1")
+        shop.change("--set broker.replicaCount=0")
+    shop.await_health()
+
+
+@pytest.mark.full
 def test_a_bad_upgrade_stops_at_its_first_pod(shop: Release) -> None:
     shop.install(SMALL | {"broker": {"replicaCount": 1}})
     before = shop.pods()

@@ -30,13 +30,14 @@ metadata: {{- $metadata }}
 rules:
   - { apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ $name }}-settings, {{ $name }}-plan] }
   - { apiGroups: [""], resources: [pods], verbs: [list] }
+  - { apiGroups: [""], resources: [pods], verbs: [delete], resourceNames: {{ toJson $pods }} }
   - { apiGroups: [apps], resources: [statefulsets], verbs: [list] }
   - { apiGroups: [apps], resources: [statefulsets], verbs: [patch], resourceNames: [{{ $name }}-controller, {{ $name }}-broker] }
   {{- if $isFirst }}
   - { apiGroups: [""], resources: [secrets], verbs: [patch], resourceNames: [{{ $name }}-cluster] }
   - { apiGroups: [batch], resources: [jobs], verbs: [get, delete], resourceNames: [{{ $name }}-roll] }
   {{- else }}
-  - { apiGroups: [""], resources: [pods], verbs: [delete], resourceNames: {{ toJson $pods }} }
+  - { apiGroups: [apps], resources: [statefulsets], verbs: [delete], resourceNames: [{{ $name }}-broker] }
   - { apiGroups: [""], resources: [pods/eviction], verbs: [create], resourceNames: {{ toJson $pods }} }
   {{- end }}
 ---

@@ -6,16 +6,20 @@ use std::sync::Arc;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
 use hyper::{Method, Request};
 use kalda_client::http;
+use kalda_model::BrokerId;
 use kalda_net::SystemNet;
 use kalda_tools::failure::{Failure, Outcome};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::members::Ids;
 use super::pods::Pod;
 use super::release::Release;
 use super::{PAUSE, Stop};
 
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// An annotation of the controllers' StatefulSet.
+const LEAVING: &str = "kalda/leaving";
 const CORE: &str = "api/v1";
 const APPS: &str = "apis/apps/v1";
 /// The server may be restarting, and new rights take a moment.
@@ -120,6 +124,33 @@ impl Api {
             let path = format!("statefulsets/{}-{role}", self.name);
             let patch = json!({ "spec": { "updateStrategy": strategy } });
             self.call(Method::PATCH, APPS, &path, Some(patch)).await?;
+        }
+        Ok(())
+    }
+
+    /// The nodes that an upgrade has begun to remove, and that none has taken back.
+    pub(super) async fn leaving(&self) -> Outcome<Ids> {
+        let sets = self.list(APPS, "statefulsets").await?;
+        let lists = sets.iter().filter_map(|it| it["metadata"]["annotations"][LEAVING].as_str());
+        Ok(lists
+            .flat_map(|it| it.split(','))
+            .filter_map(|id| id.parse().ok())
+            .map(BrokerId)
+            .collect())
+    }
+
+    pub(super) async fn record_leaving(&self, ids: &Ids) -> Outcome {
+        let ids = Vec::from_iter(ids.iter().map(ToString::to_string)).join(",");
+        let path = format!("statefulsets/{}-controller", self.name);
+        let patch = json!({ "metadata": { "annotations": { LEAVING: ids } } });
+        self.call(Method::PATCH, APPS, &path, Some(patch)).await.map(drop)
+    }
+
+    /// Helm deletes only what its last successful revision had, so it leaves the first brokers of a failed one.
+    pub(super) async fn delete_unplanned_brokers(&self, planned: &Release) -> Outcome {
+        let set = format!("{}-broker", self.name);
+        if !planned.nodes.contains_key(&format!("{set}-0")) {
+            self.call(Method::DELETE, APPS, &format!("statefulsets/{set}"), None).await?;
         }
         Ok(())
     }

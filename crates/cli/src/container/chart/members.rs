@@ -20,9 +20,10 @@ use super::release::{Account, Release};
 
 /// The client settings with the account of the nodes.
 const SETTINGS: &str = "/etc/kalda/admin.properties";
+const DEPRIORITIZED: &str = "leader.deprioritized.list";
 const SCRAM_ITERATIONS: i32 = 4096;
 
-type Ids = BTreeSet<BrokerId>;
+pub(super) type Ids = BTreeSet<BrokerId>;
 
 pub(super) struct Members {
     servers: String,
@@ -36,8 +37,8 @@ impl Members {
 
     /// Empties and removes the nodes that leave, and lets the new ones in.
     pub(super) fn resize(&self, api: &Api, running: &Release, planned: &Release) -> Outcome {
-        let all = |it: &Release| &it.ids("broker") | &it.ids("controller");
-        let (leaving, coming) = (&all(running) - &all(planned), &all(planned) - &all(running));
+        let (old, new) = (running.all_ids(), planned.all_ids());
+        let (leaving, coming) = (&old - &new, &new - &old);
         if leaving.is_empty() && coming.is_empty() {
             return Ok(());
         }
@@ -51,24 +52,45 @@ impl Members {
             }
             block_on(api.record_dynamic_quorum())?;
         }
+        block_on(async {
+            api.record_leaving(&(&(&api.leaving().await? | &leaving) - &coming)).await
+        })?;
         for id in brokers.iter().rev() {
             crate::tool::Tool::Own("broker")
                 .run(&self.call("broker", &format!("decommission {id}")))?;
         }
         block_on(async {
             let admin = self.admin()?;
-            for id in leaving.intersection(&running.ids("controller")) {
-                remove_controller(&admin, *id).await?;
+            let mut controllers = Vec::from_iter(&leaving & &running.ids("controller"));
+            // Those that are down go first, or the rest might be no majority.
+            while !controllers.is_empty() {
+                let voters = admin.describe_quorum().await?.voters;
+                controllers.sort_by_key(|id| {
+                    voters.iter().find(|it| it.id == *id).map(|it| it.last_fetch_ms)
+                });
+                remove_controller(&admin, controllers.remove(0)).await?;
             }
-            for id in coming {
-                // Earlier releases have no such list.
+            self.admit(&coming).await
+        })
+    }
+
+    /// Lets these nodes join, lead and get replicas.
+    pub(super) async fn admit(&self, ids: &Ids) -> Outcome {
+        let admin = self.admin()?;
+        for id in ids {
+            for list in [DECOMMISSIONED, DEPRIORITIZED] {
+                // Earlier releases lack the first list.
                 except(
                     ErrorCode::InvalidConfig,
-                    alter_decommissioned(&admin, AlterOp::Subtract, id).await,
+                    alter_list(&admin, list, AlterOp::Subtract, *id).await,
                 )?;
             }
-            Ok(())
-        })
+        }
+        Ok(())
+    }
+
+    pub(super) async fn registered_brokers(&self) -> Outcome<Ids> {
+        Ok(self.admin()?.endpoints(true).await?.nodes.iter().map(|it| it.node.id).collect())
     }
 
     /// Removes the accounts that have left the values. Those of `kalda users` stay.
@@ -106,10 +128,11 @@ impl Members {
         topics.retain(|topic| {
             topic.partitions.iter().any(|it| {
                 let moves = moving.get(&TopicPartition::new(topic.name.as_str(), it.index));
-                it.replicas.len() > staying + moves.map_or(0, |it| it.removing.len())
+                it.replicas.iter().any(|id| going.contains(&BrokerId(*id)))
+                    && it.replicas.len() > staying + moves.map_or(0, |it| it.removing.len())
             })
         });
-        if going.is_empty() || topics.is_empty() {
+        if topics.is_empty() {
             return Ok(going);
         }
         let names: Vec<_> = topics.iter().map(|it| it.name.as_str()).collect();
@@ -134,7 +157,7 @@ impl Members {
 
 async fn remove_controller(admin: &Admin, id: BrokerId) -> Outcome {
     // Otherwise it would join the voters again at once.
-    alter_decommissioned(admin, AlterOp::Append, id).await?;
+    alter_list(admin, DECOMMISSIONED, AlterOp::Append, id).await?;
     if let Some(voter) = admin.describe_quorum().await?.voters.iter().find(|it| it.id == id) {
         except(ErrorCode::VoterNotFound, admin.remove_voter(id, voter.directory).await)?;
     }
@@ -146,13 +169,14 @@ async fn remove_controller(admin: &Admin, id: BrokerId) -> Outcome {
     Ok(print_line(&format!("Controller {id} is no longer a voter."))?)
 }
 
-async fn alter_decommissioned(
+async fn alter_list(
     admin: &Admin,
+    list: &str,
     op: AlterOp,
     id: BrokerId,
 ) -> kalda_client::Result<()> {
     let all = ConfigResource { kind: ResourceType::Broker, name: String::new() };
-    let change = ConfigChange { name: DECOMMISSIONED.to_owned(), value: Some(id.to_string()), op };
+    let change = ConfigChange { name: list.to_owned(), value: Some(id.to_string()), op };
     admin.alter_configs(&all, &[change]).await
 }
 

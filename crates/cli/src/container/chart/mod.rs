@@ -65,6 +65,7 @@ fn prepare(api: &Api, patience: Option<Duration>) -> Outcome {
     block_on(async {
         if let Some(patience) = patience {
             running.check_listeners(&planned, &api.pods().await?).map_err(Failure::Message)?;
+            take_back(api, &running, &planned).await?;
             await_health(api, &planned, patience).await?;
         }
         running.check_remaining(&planned, &api.pods().await?).map_err(Failure::Message)?;
@@ -76,6 +77,29 @@ fn prepare(api: &Api, patience: Option<Duration>) -> Outcome {
         members.remove_accounts(&running, &planned).await?;
         api.set_strategy(patience.map_or(Strategy::RollingUpdate, |_| Strategy::OnDelete)).await
     })
+}
+
+/// Readmits the nodes that an interrupted upgrade has begun to remove, if this one keeps them.
+async fn take_back(api: &Api, running: &Release, planned: &Release) -> Outcome {
+    let (leaving, members) = (api.leaving().await?, Members::of(running, planned));
+    let returning = &leaving & &(&running.all_ids() & &planned.all_ids());
+    if returning.is_empty() {
+        return Ok(());
+    }
+    members.admit(&returning).await?;
+    let unregistered =
+        &(&returning & &running.ids("broker")) - &members.registered_brokers().await?;
+    // A broker registers only when it starts. It may be a voter too, so one restarts at a time.
+    for pod in api.pods().await? {
+        if running.nodes.get(&pod.name).is_some_and(|it| unregistered.contains(&it.id)) {
+            print_line(&replace(api, &pod, Stop::Delete).await?)?;
+            let is_back = |it: &Pod| it.name == pod.name && it.uid != pod.uid && it.is_ready;
+            while !api.pods().await?.iter().any(is_back) {
+                sleep(PAUSE).await;
+            }
+        }
+    }
+    api.record_leaving(&(&leaving - &returning)).await
 }
 
 /// One node may be down, because it is replaced first. If all are, nothing can get worse.
@@ -101,6 +125,7 @@ async fn await_health(api: &Api, planned: &Release, patience: Duration) -> Outco
 async fn roll(api: &Api, stop: Stop) -> Outcome {
     let planned = api.required_release("settings").await?;
     let names: Vec<&str> = planned.nodes.keys().map(String::as_str).collect();
+    api.delete_unplanned_brokers(&planned).await?;
     // Only now: a node that fails later may be a victim of the upgrade, which must not spread.
     let is_broken = |it: &&Pod| it.is_outdated && !it.is_ready && names.contains(&&*it.name);
     for pod in api.pods().await?.iter().filter(is_broken) {
@@ -115,7 +140,7 @@ async fn roll(api: &Api, stop: Stop) -> Outcome {
             Step::Replace(pod) => replace(api, pod, stop).await?,
             Step::GiveUp(pod) => {
                 return Err(Failure::Message(format!(
-                    "{} does not start, so no other node is replaced. Run `helm rollback`, or upgrade with other values.\n{}",
+                    "{} does not start, so no other node is replaced. Upgrade with other values, or run `helm rollback` if the number of nodes has not changed.\n{}",
                     pod.name,
                     pod.crash.as_deref().unwrap_or_default()
                 )));

@@ -19,7 +19,7 @@ pub(super) struct Release {
 
 #[derive(Clone)]
 pub(super) struct Node {
-    id: BrokerId,
+    pub(super) id: BrokerId,
     settings: Properties,
 }
 
@@ -48,6 +48,10 @@ impl Release {
 
     pub(super) fn ids(&self, role: &str) -> BTreeSet<BrokerId> {
         self.nodes.values().filter(|it| it.is(role)).map(|it| it.id).collect()
+    }
+
+    pub(super) fn all_ids(&self) -> BTreeSet<BrokerId> {
+        self.nodes.values().map(|it| it.id).collect()
     }
 
     pub(super) fn inter_broker_listener(&self) -> &str {
@@ -101,12 +105,13 @@ impl Release {
         Ok(())
     }
 
-    /// Refuses to remove nodes while one that stays is down. The rest might be no majority.
+    /// Refuses to remove controllers while a node that stays is down. The rest might be no majority.
     pub(super) fn check_remaining(&self, planned: &Self, pods: &[Pod]) -> Result<(), String> {
-        let (staying, leaving): (Vec<_>, Vec<_>) =
-            self.nodes.keys().partition(|it| planned.nodes.contains_key(*it));
+        if self.ids("controller").is_subset(&planned.ids("controller")) {
+            return Ok(());
+        }
         let is_ready = |name: &str| pods.iter().any(|it| it.name == name && it.is_ready);
-        match staying.into_iter().find(|it| !leaving.is_empty() && !is_ready(it)) {
+        match self.nodes.keys().find(|it| planned.nodes.contains_key(*it) && !is_ready(it)) {
             Some(down) => Err(format!(
                 "{down} is not ready. Repair it first, with the present number of nodes"
             )),
@@ -201,10 +206,11 @@ mod tests {
     }
 
     #[test]
-    fn no_node_leaves_while_another_is_down() {
-        let (running, mut planned) = (release(""), release(""));
+    fn no_controller_leaves_while_another_is_down() {
+        let [running, mut planned] = ["process.roles=controller"; 2].map(release);
         assert_eq!(running.check_remaining(&planned, &[]), Ok(()));
         planned.nodes.remove("b");
+        assert_eq!(release("").check_remaining(&planned, &[]), Ok(()), "a broker may leave");
         for is_ready in [false, true] {
             let pods = [Pod { name: "a".to_owned(), is_ready, ..Pod::default() }];
             assert_eq!(running.check_remaining(&planned, &pods).is_ok(), is_ready);
