@@ -1,4 +1,5 @@
 """Scripts and data of the last release keep working."""
+import json
 import os
 import pathlib
 import re
@@ -49,11 +50,19 @@ class Shell:
         return printed
 
 
+def comparable(printed: str) -> str:
+    """The ACLs of one resource come in the order of their random ids."""
+    text = re.sub(r"(\t\(principal=.*\n)+", lambda it: "".join(sorted(it[0].splitlines(keepends=True))), printed)
+    if text.startswith('[{"resourceType"'):
+        text = "\n".join(sorted(map(json.dumps, json.loads(text))))
+    return VARYING.sub("…", text)
+
+
 def transcript(binary: str, home: pathlib.Path) -> list[str]:
     shell, other = Shell(binary, home / "own"), Shell(binary, home / "other")
     lines = (ROOM / "data/own_commands.txt").read_text().splitlines()[1:]
     with cluster.running([shell.node, other.node]):
-        return [f"$ {line}\n" + VARYING.sub("…", shell.run(line, O=other.node.bootstrap)) for line in lines]
+        return [f"$ {line}\n" + comparable(shell.run(line, O=other.node.bootstrap)) for line in lines]
 
 
 def test_command_lines_keep_their_results(cache: Cache, binary: str, directory: pathlib.Path) -> None:
