@@ -125,7 +125,13 @@ async fn await_health(api: &Api, planned: &Release, patience: Duration) -> Outco
 async fn roll(api: &Api, stop: Stop) -> Outcome {
     let planned = api.required_release("settings").await?;
     let names: Vec<&str> = planned.nodes.keys().map(String::as_str).collect();
-    api.delete_unplanned_brokers(&planned).await?;
+    let members = Members::of(&planned, &planned);
+    // A broker that is still registered has not handed over its replicas.
+    if api.pods().await?.iter().any(|it| !names.contains(&&*it.name))
+        && members.registered_brokers().await.is_ok_and(|it| it.is_subset(&planned.all_ids()))
+    {
+        api.delete_unplanned_brokers(&planned).await?;
+    }
     // Only now: a node that fails later may be a victim of the upgrade, which must not spread.
     let is_broken = |it: &&Pod| it.is_outdated && !it.is_ready && names.contains(&&*it.name);
     for pod in api.pods().await?.iter().filter(is_broken) {
@@ -154,7 +160,7 @@ async fn roll(api: &Api, stop: Stop) -> Outcome {
     }
     // `kubectl rollout` needs it.
     api.set_strategy(Strategy::RollingUpdate).await?;
-    Members::of(&planned, &planned).set_accounts(&planned).await?;
+    members.set_accounts(&planned).await?;
     Ok(print_line("All nodes are up to date and ready.")?)
 }
 
