@@ -11,6 +11,10 @@ class Record:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         self.reports.setdefault(report.nodeid, []).append(report)
+        # pytest shows failures only at the end, which can be hours away.
+        if report.failed:
+            with self.path.with_suffix(".failures").open("a") as file:
+                print(f"=== {report.nodeid}", report.longreprtext, *map("\n".join, report.sections), sep="\n", file=file)
         if report.when != "teardown":
             return
         phases = self.reports.pop(report.nodeid)
