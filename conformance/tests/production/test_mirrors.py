@@ -88,6 +88,33 @@ def test_switched_topic_keeps_its_acls_and_gets_new_producer_ids(pair: Pair) -> 
 
 
 @pytest.mark.full
+def test_producers_wait_at_the_fence(pair: Pair) -> None:
+    pair.start()
+    pair.target.kalda(f"{pair.switch} --topic orders --fence", "mirror")
+    errors: list[Any] = []
+    producer = Producer({**pair.source.client("application"), "message.timeout.ms": 5000})
+    producer.produce("orders", b"v", on_delivery=lambda error, _: errors.append(error))
+    producer.flush()
+    assert errors[0].name() == "_MSG_TIMED_OUT"
+
+
+@pytest.mark.full
+def test_no_producer_id_of_the_source_is_given_out_again(pair: Pair) -> None:
+    def new_ids(cluster: Production, topic: str) -> set[str]:
+        cluster.kalda(f"topic create {topic} --partitions 1")
+        for _ in range(12 if cluster is pair.source else 4):
+            send(cluster.client("admin"), topic)
+        rows = cluster.kalda(f"transactions describe-producers --topic {topic} --partition 0").splitlines()[1:]
+        return {it.split()[0] for it in rows}
+
+    new_ids(pair.target, "trial")
+    used = new_ids(pair.source, "early")
+    pair.start()
+    pair.target.kalda(f"{pair.switch} --all", "mirror")
+    assert used and not used & new_ids(pair.target, "late")
+
+
+@pytest.mark.full
 def test_source_on_empty_disks_stops_the_mirror(pair: Pair) -> None:
     source, target = pair.source, pair.target
     source.kalda("configs --alter --user application --add-config producer_byte_rate=1000000")

@@ -24,6 +24,15 @@ def member(production: Production) -> Any:
     return Consumer({**production.client("application"), "group.id": "of-view"})
 
 
+def lose_all_disks(production: Production) -> None:
+    production.stop()
+    for volume in (volume for node in production.nodes.values() for volume in node.volumes):
+        shutil.rmtree(volume)
+    production.start()
+    production.await_health()
+    production.grant(users.OPERATORS)
+
+
 def test_restore_completes_recovered_topics(production: Production, application: Application, before: State) -> None:
     """Scripts from the runbook of earlier releases exclude the recovered topics."""
     production.kalda("topic create view --config view.source=clicks")
@@ -33,12 +42,7 @@ def test_restore_completes_recovered_topics(production: Production, application:
         consumer.commit(offsets=[position], asynchronous=False)
     production.kalda("configs --alter --entity-type brokers --entity-default --add-config log.retention.ms=604800000")
     url = back_up(production, application)
-    production.stop()
-    for volume in (volume for node in production.nodes.values() for volume in node.volumes):
-        shutil.rmtree(volume)
-    production.start()
-    production.await_health()
-    production.grant(users.OPERATORS)
+    lose_all_disks(production)
     production.kalda("store recover --dry-run", "store")
     production.kalda("store recover --yes", "store")
     assert "log.retention.ms=604800000" in production.kalda(f"restore --from {url} --exclude clicks,logs", "restore")
@@ -48,6 +52,26 @@ def test_restore_completes_recovered_topics(production: Production, application:
     application.connect(production)
     application.advance()
     expect_same(production, application, before)
+
+
+@pytest.mark.full
+def test_restore_appends_what_the_tier_lacks(production: Production, application: Application) -> None:
+    url = back_up(production, application)
+    records = read(production, ["clicks"])["clicks"]
+    lose_all_disks(production)
+    production.kalda("store recover --yes")
+    production.kalda(f"restore --from {url} --exclude clicks,logs")
+    assert set(read(production, ["clicks"], "admin")["clicks"]) == set(records)
+
+
+@pytest.mark.full
+def test_restore_with_a_tiered_topic_keeps_the_defaults(production: Production, application: Application) -> None:
+    defaults = "--entity-type brokers --entity-default"
+    production.kalda(f"configs --alter {defaults} --add-config log.retention.ms=-1")
+    url = back_up(production, application)
+    target = Production(production.site, "target")
+    target.kalda(f"restore --from {url}", "restore")
+    assert "log.retention.ms=-1" in target.kalda(f"configs --describe {defaults}")
 
 
 @pytest.mark.full
