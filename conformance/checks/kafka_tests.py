@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import xml.etree.ElementTree
 
+from fixtures.broker import WORKER, WORKERS
 from fixtures.cache import ROOM
 
 
@@ -65,6 +66,7 @@ def run_class(name, known, binary, path, logging):
         command = [
             "java", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+EnableDynamicAgentLoading", "-Dhttp.keepAlive=false",
             "-Djunit.jupiter.extensions.autodetection.enabled=true", f"-Djava.io.tmpdir={directory}",
+            f"-Dworker={WORKER % WORKERS}", f"-Dworkers={WORKERS}",
             f"-Dkalda={binary}", f"-Dlog4j2.configurationFile={logging}", "-cp", path,
             "org.junit.platform.console.ConsoleLauncher", "execute", "--disable-banner", "--details=none",
             f"--reports-dir={directory}", f"--select-class={name}",
@@ -99,7 +101,7 @@ def judge(name, known, cases):
             explained.add(reason)
         else:
             result = "FAIL"
-            lines.append(f"FAIL  {name}  {case}\n    {problem.strip().splitlines()[0]}")
+            lines.append(f"FAIL  {name}  {case}\n    {problem.strip()[:2000]}")
         results[result] += 1
     for reason in sorted({reason for _, reason in known if not reason.startswith(NOT_RUN)} - explained):
         results["FAIL"] += 1

@@ -283,6 +283,7 @@ class KaldaCluster implements ClusterInstance {
                 }
             });
         }
+        KaldaNode.awaitSameMetadata();
     }
 
     @Override

@@ -14,6 +14,8 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -27,6 +29,9 @@ class KaldaNode {
     private static final String BINARY = System.getProperty("kalda");
     private static final long SECONDS_MAX = 60;
     private static final int PORTS_FROM = 61_000;
+    private static final int WORKER = Integer.getInteger("worker");
+    private static final int WORKERS = Integer.getInteger("workers");
+    private static final Set<KaldaNode> READY = ConcurrentHashMap.newKeySet();
     private static final AtomicInteger NEXT_PORT = new AtomicInteger(ThreadLocalRandom.current().nextInt(10_000));
 
     final int id;
@@ -47,10 +52,10 @@ class KaldaNode {
         settings.setProperty("metrics.listener", "localhost:" + metricsPort);
     }
 
-    /** Below these ports are those of outgoing connections. Each test process begins somewhere else. */
+    /** Below these ports are those of outgoing connections. Each worker of pytest has its own share. */
     static int freePort() {
         while (true) {
-            int port = PORTS_FROM + Math.floorMod(NEXT_PORT.getAndIncrement(), 65_536 - PORTS_FROM);
+            int port = PORTS_FROM + NEXT_PORT.getAndIncrement() % ((65_536 - PORTS_FROM) / WORKERS) * WORKERS + WORKER;
             try (ServerSocket socket = new ServerSocket(port)) {
                 return socket.getLocalPort();
             } catch (IOException taken) {
@@ -93,6 +98,7 @@ class KaldaNode {
 
     void start() {
         try {
+            READY.remove(this);
             Files.deleteIfExists(log().toPath());
             process = run(List.of(BINARY, "start", writeSettings()));
         } catch (IOException error) {
@@ -107,6 +113,26 @@ class KaldaNode {
                 throw new IllegalStateException("node " + id + " does not start:\n" + output());
             }
             Thread.sleep(10);
+        }
+        READY.add(this);
+    }
+
+    /** Kafka's tests expect that all nodes know a change as soon as one does. A node without a controller cannot. */
+    static void awaitSameMetadata() throws InterruptedException {
+        READY.removeIf(node -> !node.isAlive());
+        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(5);
+        try {
+            long newest = 0;
+            for (KaldaNode node : READY) {
+                newest = Math.max(newest, node.metadataEnd());
+            }
+            for (KaldaNode node : READY) {
+                while (node.metadataEnd() < newest && System.nanoTime() < end) {
+                    Thread.sleep(10);
+                }
+            }
+        } catch (IOException error) {
+            throw new IllegalStateException(error);
         }
     }
 

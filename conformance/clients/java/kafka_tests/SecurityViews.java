@@ -95,6 +95,7 @@ final class SecurityViews {
     private static <T> ApiException refusal(KaldaNode node, Call<T> call) {
         try {
             with(node, call);
+            KaldaNode.awaitSameMetadata();
             return null;
         } catch (ExecutionException refused) {
             return (ApiException) refused.getCause();
