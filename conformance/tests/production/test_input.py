@@ -96,6 +96,6 @@ def test_producers_expire_after_the_time_that_was_set_while_brokers_run(site: Si
 
 def test_protection_that_needs_a_restart_is_refused(production: Production) -> None:
     broker = "--entity-type brokers --entity-name 1"
-    refused = production.attempt(f"configs --alter {broker} --add-config listener.name.secure.ssl.client.auth=required")
-    assert refused.returncode != 0 and "ssl.client.auth" in refused.stderr + refused.stdout
-    assert "ssl.client.auth" not in production.kalda(f"configs --describe {broker}")
+    refused = production.attempt(f"configs --alter {broker} --add-config ssl.enabled.protocols=TLSv1.3")
+    assert refused.returncode != 0 and "ssl.enabled.protocols" in refused.stderr + refused.stdout
+    assert "ssl.enabled.protocols" not in production.kalda(f"configs --describe {broker}")
