@@ -34,6 +34,7 @@ function received(count, subscribe) {
     const handler = async (messages) => {
       for (const { offset, message } of messages) {
         const value = message.value.toString("utf8");
+        if (Number(value.slice(1)) < next) fail(new Error(`record ${offset} repeats ${value}`));
         if (value !== `v${next}`) fail(new Error(`record ${offset} is ${value} instead of v${next}`));
         next += 1;
       }
