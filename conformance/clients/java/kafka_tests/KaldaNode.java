@@ -50,6 +50,8 @@ class KaldaNode {
         this.isController = isController;
         this.home = Files.createDirectories(home);
         settings.setProperty("metrics.listener", "localhost:" + metricsPort);
+        // Kafka deletes an expired segment from the tier at once.
+        settings.setProperty("store.delete.delay.ms", "0");
     }
 
     /** Below these ports are those of outgoing connections. Each worker of pytest has its own share. */
