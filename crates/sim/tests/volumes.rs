@@ -54,8 +54,22 @@ fn the_first_cases_have_every_class_and_no_case_comes_twice() {
     assert_eq!(BTreeSet::from_iter(all[..1_024].iter().map(without_ids)).len(), 1_024);
 }
 
+#[test]
+fn each_twentieth_of_the_separate_layout_has_all_fates_in_all_orders_within_the_roles() {
+    let within_roles = |number| {
+        let case = Layout::Separate.case(number).to_string();
+        let (fates, order) = case.split_once(' ').unwrap();
+        let mut ids = order.as_bytes().to_vec();
+        ids.sort_by_key(|id| *id > b'3');
+        Vec::from_iter(ids.iter().map(|id| fates.as_bytes()[2 * usize::from(id - b'1')]))
+    };
+    for first in [0, 7 * 4_096] {
+        assert_eq!(BTreeSet::from_iter((first..first + 4_096).map(within_roles)).len(), 4_096);
+    }
+}
+
 /// Plays `KALDA_SIM_CASES` cases for each layout and outage, from `KALDA_SIM_FIRST_CASE` on. `KALDA_SIM_LAYOUT` selects
-/// one layout, and `KALDA_SIM_CASE` one case, whose events are printed.
+/// one layout, `KALDA_SIM_OUTAGE` one outage, and `KALDA_SIM_CASE` one case, whose events are printed.
 #[test]
 #[ignore = "all cases take days"]
 fn every_combination_of_volumes_in_every_order() {
@@ -66,7 +80,8 @@ fn every_combination_of_volumes_in_every_order() {
     let mut failures = 0;
     for layout in Layout::ALL.into_iter().filter(|it| chosen("KALDA_SIM_LAYOUT", format!("{it:?}")))
     {
-        for outage in [Outage::Stop, Outage::PowerCut] {
+        let outages = [Outage::Stop, Outage::PowerCut].into_iter();
+        for outage in outages.filter(|it| chosen("KALDA_SIM_OUTAGE", format!("{it:?}"))) {
             let (past, mut endings) = (Past::of(layout, outage), BTreeMap::<_, usize>::new());
             log_nodes();
             for step in (first..layout.cases()).take(most) {

@@ -84,7 +84,8 @@ impl Layout {
         let others = roles.iter().filter(|it| **it != roles[0]).count();
         let patterns = (0..1_u32 << roles.len()).filter(|it| it.count_ones() as usize == others);
         let patterns = Vec::from_iter(patterns);
-        let pattern = patterns[digit(&mut class, patterns.len())];
+        // As the highest digit, so that consecutive numbers go through all fates before they repeat one.
+        let pattern = patterns[class / (classes / patterns.len())];
         let mut waiting: [Vec<_>; 2] =
             (0..roles.len()).partition(|it| roles[*it] == roles[0]).into();
         let mut case = Case { fates: vec![Vec::new(); roles.len()], order: Vec::new() };
