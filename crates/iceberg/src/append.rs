@@ -26,6 +26,8 @@ use crate::{Error, Listed, Result, Warehouse, compaction};
 
 /// A turn commits after this time, so that a long backlog does not stop the other tables.
 const TURN_MAX: Duration = Duration::from_secs(10);
+/// The wait for other tables counts towards that time, but leaves this much for reading.
+const READING_MIN: Duration = Duration::from_secs(2);
 /// The longest time between two looks for snapshots and files to remove.
 const EXPIRY_MS_MAX: i64 = 3_600_000;
 /// The time between two steps of the check for changed bytes.
@@ -308,6 +310,7 @@ impl Writer {
         if is_latest && !reading::lags(logs, &before).is_empty() {
             table.check_can_replace().await?;
         }
+        let end = Instant::now() + TURN_MAX;
         let held = self.memory.lock().await;
         let mut converter =
             Converter::new(wish, &self.registry, schema.clone(), BadRows::of(table, &before))?;
@@ -315,7 +318,7 @@ impl Writer {
         let reading = Reading::after(&self.client, wish, logs, &mut rows.positions)?;
         let mut owed = state::owed(table, logs, &before);
         compaction::check(&self.client, wish, &owed).await?;
-        let stop = rows.read(reading, &mut converter, table).await?;
+        let stop = rows.read(reading, &mut converter, table, end).await?;
         if let Some(lost @ Error::Diverged(_)) = stop {
             return Err(lost);
         }
@@ -399,9 +402,10 @@ impl Rows {
         mut reading: Reading,
         converter: &mut Converter<'_>,
         table: &Table<'_>,
+        end: Instant,
     ) -> Result<Option<Error>> {
-        let begun = Instant::now();
-        while begun.elapsed() < TURN_MAX && !converter.keys.is_full() {
+        let end = end.max(Instant::now() + READING_MIN);
+        while Instant::now() < end && !converter.keys.is_full() {
             let records = match reading.next().await {
                 Ok(Some(records)) => records,
                 ended => return Ok(ended.err()),

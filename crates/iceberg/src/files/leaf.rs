@@ -6,8 +6,8 @@ use bytes::Bytes;
 use kalda_schemas::columns::Cell;
 use parquet::basic::Type as Physical;
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
-use parquet::column::writer::ColumnWriter;
-use parquet::data_type::{ByteArray, DataType, FixedLenByteArray};
+use parquet::column::writer::{ColumnWriter, ColumnWriterImpl};
+use parquet::data_type::{ByteArray, DataType};
 use parquet::schema::types::ColumnDescriptor;
 
 use crate::{Result, pause};
@@ -140,38 +140,47 @@ impl Leaf {
         })
     }
 
-    /// Encodes all values, and frees their memory.
+    /// Encodes all values, and removes them.
     pub(super) fn write(&mut self, to: &mut ColumnWriter<'_>) -> Result<()> {
         use ColumnWriter as To;
-        use std::mem::take;
-        let (definitions, repetitions) = (take(&mut self.definitions), take(&mut self.repetitions));
-        let outer = (self.highest.definition > 0).then_some(&definitions[..]);
-        let repeated = (self.highest.repetition > 0).then_some(&repetitions[..]);
+        let levels = BatchLevels {
+            definitions: (self.highest.definition > 0).then_some(&self.definitions[..]),
+            repetitions: (self.highest.repetition > 0).then_some(&self.repetitions[..]),
+        };
         match (to, &mut self.values) {
-            (To::BoolColumnWriter(to), Values::Flags(all)) => {
-                to.write_batch(&take(all), outer, repeated)
-            }
-            (To::Int32ColumnWriter(to), Values::Ints(all)) => {
-                to.write_batch(&take(all), outer, repeated)
-            }
-            (To::Int64ColumnWriter(to), Values::Longs(all)) => {
-                to.write_batch(&take(all), outer, repeated)
-            }
-            (To::FloatColumnWriter(to), Values::Floats(all)) => {
-                to.write_batch(&take(all), outer, repeated)
-            }
-            (To::DoubleColumnWriter(to), Values::Doubles(all)) => {
-                to.write_batch(&take(all), outer, repeated)
-            }
+            (To::BoolColumnWriter(to), Values::Flags(all)) => levels.write(to, all),
+            (To::Int32ColumnWriter(to), Values::Ints(all)) => levels.write(to, all),
+            (To::Int64ColumnWriter(to), Values::Longs(all)) => levels.write(to, all),
+            (To::FloatColumnWriter(to), Values::Floats(all)) => levels.write(to, all),
+            (To::DoubleColumnWriter(to), Values::Doubles(all)) => levels.write(to, all),
             (To::ByteArrayColumnWriter(to), Values::Bytes(all, ends, _)) => {
-                to.write_batch(&Vec::from_iter(split(take(all), take(ends))), outer, repeated)
+                levels.write(to, &mut split(all, ends))
             }
             (To::FixedLenByteArrayColumnWriter(to), Values::Bytes(all, ends, _)) => {
-                let all = split(take(all), take(ends)).map(FixedLenByteArray::from);
-                to.write_batch(&Vec::from_iter(all), outer, repeated)
+                levels.write(to, &mut split(all, ends))
             }
             _ => unreachable!("a leaf has the type of its column"),
         }?;
+        recycle(&mut self.definitions);
+        recycle(&mut self.repetitions);
+        Ok(())
+    }
+}
+
+/// The levels of a leaf while it is encoded.
+struct BatchLevels<'a> {
+    definitions: Option<&'a [i16]>,
+    repetitions: Option<&'a [i16]>,
+}
+
+impl BatchLevels<'_> {
+    fn write<T: DataType>(
+        &self,
+        to: &mut ColumnWriterImpl<'_, T>,
+        values: &mut Vec<T::T>,
+    ) -> Result<()> {
+        to.write_batch(values, self.definitions, self.repetitions)?;
+        recycle(values);
         Ok(())
     }
 }
@@ -223,7 +232,17 @@ fn append(all: &mut Vec<u8>, ends: &mut Vec<usize>, value: &[u8]) -> usize {
     value.len() + TEXT_BYTES
 }
 
-fn split(all: Vec<u8>, ends: Vec<usize>) -> impl Iterator<Item = ByteArray> {
-    let (all, mut start) = (Bytes::from(all), 0);
-    ends.into_iter().map(move |end| all.slice(std::mem::replace(&mut start, end)..end).into())
+/// Empties a buffer. The next row group needs about as much, and growing again costs copies and page faults.
+fn recycle<T>(all: &mut Vec<T>) {
+    all.shrink_to(2 * all.len());
+    all.clear();
+}
+
+fn split<T: From<ByteArray>>(all: &mut Vec<u8>, ends: &mut Vec<usize>) -> Vec<T> {
+    let next = Vec::with_capacity(all.len() + all.len() / 8);
+    let (all, mut start) = (Bytes::from(std::mem::replace(all, next)), 0);
+    let value = |end: &usize| ByteArray::from(all.slice(std::mem::replace(&mut start, *end)..*end));
+    let values = ends.iter().map(value).map(T::from).collect();
+    recycle(ends);
+    values
 }

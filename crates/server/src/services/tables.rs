@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const RETRY_MS: i64 = 2_000;
 const PAUSED_RETRY_MS: i64 = 30_000;
 /// So many turns run together. Most of a short turn is spent waiting for the store.
-const TURNS_MAX: usize = 16;
+const TURNS_MAX: usize = 64;
 
 /// The erasures under way, by topic and order, each with the time of its next step.
 type Erasures = BTreeMap<(String, u64), (Erasure, i64)>;
