@@ -69,6 +69,8 @@ def test_a_year(minutes: float, site: Site) -> None:
     for id, node in production.nodes.items():
         assert not node.endings and "is fenced" not in node.output(), f"see the log of node {id}"
         expect_steady(id, usages[id])
+        # Their growth is too slow for the factor.
+        assert {int(it.stem) for it in node.home.glob("disk/*/__remote_log_metadata-*/*.log")} <= {0}
 
 
 def renew_certificate(cluster: Production) -> None:

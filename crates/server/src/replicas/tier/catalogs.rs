@@ -212,7 +212,7 @@ impl Tier {
         let brokers = i16::try_from(self.node.image().brokers.len()).unwrap_or(REPLICAS);
         let replicas = topic.replication_factor.unwrap_or(brokers.clamp(1, REPLICAS));
         let min_isr = topic.min_isr.unwrap_or(if replicas >= REPLICAS { 2 } else { 1 });
-        let settings = [
+        let mut settings = vec![
             ("cleanup.policy", "delete".to_owned()),
             ("min.insync.replicas", min_isr.to_string()),
             ("remote.storage.enable", "false".to_owned()),
@@ -222,6 +222,10 @@ impl Tier {
             ("flush.messages", "1".to_owned()),
             ("unclean.leader.election.enable", "false".to_owned()),
         ];
+        if topic.retention_ms < 0 {
+            // Each week would add files that stay open for ever.
+            settings.push(("segment.ms", i64::MAX.to_string()));
+        }
         let config = |(name, value): (&str, _)| CreatableTopicConfig {
             name: name.into(),
             value: Some(value),
@@ -230,7 +234,7 @@ impl Tier {
             name: METADATA_TOPIC.to_owned(),
             num_partitions: topic.partitions,
             replication_factor: replicas,
-            configs: settings.map(config).into(),
+            configs: settings.into_iter().map(config).collect(),
             ..CreatableTopic::default()
         }
     }
