@@ -180,6 +180,7 @@ def alerts(scene):
 
 
 def dead_node(scene):
+    expect("KaldaBrokersFenced" not in alerts(scene), "the alert comes before the fault")
     scene.nodes[2].process.kill()
     expected = {"KaldaBrokersFenced", "KaldaPartitionsUnderReplicated"}
     await_value(lambda: expected <= alerts(scene), lambda: f"there is only {alerts(scene)}")

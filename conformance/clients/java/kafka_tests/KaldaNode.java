@@ -52,6 +52,8 @@ class KaldaNode {
         settings.setProperty("metrics.listener", "localhost:" + metricsPort);
         // Kafka deletes an expired segment from the tier at once.
         settings.setProperty("store.delete.delay.ms", "0");
+        // ConfigCommandIntegrationTest names a key store there.
+        settings.setProperty("allowed.locations", "/temp/test.jks");
     }
 
     /** Below these ports are those of outgoing connections. Each worker of pytest has its own share. */
