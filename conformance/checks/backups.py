@@ -274,7 +274,7 @@ def with_apache_kafka(scene):
 
 CHECKS = {
     "under load: transactions and groups survive a backup to S3 and a restore, while nodes are killed": Full(under_load),
-    "schedule: brokers with logins repeat backups and take over; a user comes back with password and ACL": scheduled,
+    "schedule: brokers with logins repeat backups and take over; a user comes back with password and ACL": Full(scheduled),
     "lost disk: a node with the same id leaves its backups alone, is restored, and goes on after a take-over": lost_disk,
     "Apache Kafka: is saved, and starts on the directory of the restore": Full(with_apache_kafka),
 }

@@ -355,11 +355,11 @@ def node_on(scene, data):
 
 CHECKS = {
     "find: the tool, the HTTP API and the console read at most 2 % of a topic": Full(reads_little),
-    "find: a compacted topic has the current value of a key": current_value,
+    "find: a compacted topic has the current value of a key": Full(current_value),
     "erase: from three replicas, the tier and the backups, with a node that is down and one that is killed": everywhere,
     "erase: a node that is killed again and again serves no erased record, and loses no other": Full(while_killed),
-    "erase: a diskless topic is searched, and erased after its conversion": diskless,
-    "erase: needs an ACL of its own, and refuses bad input": rights,
-    "resend: the tool and the console send copies, and a read-only console does not": send_again,
+    "erase: a diskless topic is searched, and erased after its conversion": Full(diskless),
+    "erase: needs an ACL of its own, and refuses bad input": Full(rights),
+    "resend: the tool and the console send copies, and a read-only console does not": Full(send_again),
     "Apache Kafka: starts after erasures, is searched, refuses to erase, and leaves no wrong index": Full(with_apache_kafka),
 }

@@ -355,8 +355,8 @@ CHECKS = {
     "slow store: empty responses below the high watermark get a longer wait, and then are a problem": Full(slow_source.with_a_slow_store),
     "fence with kills: the tool and a node of each cluster are killed during the switch": Full(running_with_kills),
     "no restart: a Java producer and consumers follow their bootstrap address to the target": Full(without_restart),
-    "TLS: a source that needs a certificate; the lag is a metric": over_tls,
+    "TLS: a source that needs a certificate; the lag is a metric": Full(over_tls),
     "kills: the same between two Kalda clusters, while a node of each is killed": Full(with_kills),
     "groups: share, classic and consumer groups move first; Apache Kafka starts on the directory of a running mirror": Full(groups_and_back),
-    "logins: a wrong password and missing rights are named; ACLs move; no password is shown": with_logins,
+    "logins: a wrong password and missing rights are named; ACLs move; no password is shown": Full(with_logins),
 }

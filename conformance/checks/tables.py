@@ -381,9 +381,9 @@ def other_catalog(scene: Scene) -> None:
 CHECKS = {
     "one node: existing records, a view, an erasure, and a topic that is created again": one_node,
     "one node: an empty store pauses the table and holds up an erasure": Full(empty_store),
-    "one node: compaction waits for the table, and a record that cannot be read is named": compacted_and_unreadable,
-    "one node: the catalog needs a login and Read": logins,
-    "one node: only a trusted catalog gets the token": token_over_tls,
+    "one node: compaction waits for the table, and a record that cannot be read is named": Full(compacted_and_unreadable),
+    "one node: the catalog needs a login and Read": Full(logins),
+    "one node: only a trusted catalog gets the token": Full(token_over_tls),
     "values: Avro, Protobuf and JSON Schema equal what pyarrow writes": values,
     "three nodes: each record is one row in S3, while nodes are killed": Full(killed),
     "three nodes: a frozen writer wakes up after its successor has committed": Full(frozen),

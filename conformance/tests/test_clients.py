@@ -6,18 +6,22 @@ from collections.abc import Iterator
 import pytest
 
 from checks.attempts import left_out
-from checks.checks import KAFKA_GO, SARAMA, all_checks
+from checks.checks import KAFKA_CLIENTS, KAFKA_GO, SARAMA, all_checks
 from fixtures.broker import Broker, apache_broker, foreign_broker, kalda_broker
 from fixtures.cache import Cache
 from fixtures.check import Check, Full, Rig
 from plugins.cases import cases
 
-# The gate runs the oldest and the newest release of each client.
-BETWEEN = [*(f"sarama {it}" for it in SARAMA[1:-1]), *(f"kafka-go {it}" for it in KAFKA_GO[1:-1])]
+# The gate runs the newest release of these clients, and the oldest Sarama.
+OLDER = [
+    *(f"sarama {it}" for it in SARAMA[1:-1]),
+    *(f"kafka-go {it}" for it in KAFKA_GO[:-1]),
+    *(f"kafka-clients {it}" for it in KAFKA_CLIENTS[:-1]),
+]
 
 
 def with_level(check: Check) -> Check:
-    return dataclasses.replace(check, work=Full(check.work)) if check.client in BETWEEN else check
+    return dataclasses.replace(check, work=Full(check.work)) if check.client in OLDER else check
 
 
 @pytest.fixture(scope="module")

@@ -25,6 +25,7 @@ def test_http_api(check: Check, rig: Rig) -> None:
     finished.add(check.line())
 
 
+@pytest.mark.full
 def test_each_operation_has_responded_as_described(pytestconfig: pytest.Config, rig: Rig) -> None:
     for check in selected(pytestconfig):
         if check.line() not in finished:

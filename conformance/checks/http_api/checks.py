@@ -1,6 +1,6 @@
 """The HTTP API with curl, Python and a browser. Each check starts its own nodes."""
 
-from fixtures.check import Check
+from fixtures.check import Check, Full
 
 from . import proxy, records, safety
 from .client import Api, same
@@ -10,16 +10,16 @@ def checks(megabytes):
     return [
         Check("v2", "six formats, and what kcat reads of them", proxy.formats),
         Check("v2, v3", "bad requests and records", proxy.errors),
-        Check("v2", "a session: positions and commits", proxy.sessions),
-        Check("v2", "sessions join and expire, and each record is read once", proxy.rebalance),
-        Check("v3", "three nodes: topics, settings, groups and all links", proxy.administration),
-        Check("curl", "lines, pages, searches and live readers", records.pages),
-        Check("chromium", "EventSource across restarts, and a page of another site", records.browser),
-        Check("streams", "flat memory", lambda rig: records.flat_memory(rig, megabytes)),
-        Check("ports", "defaults, taken ports, hosts and origins", safety.defaults),
-        Check("ports", "three nodes: client certificates and ACLs", safety.client_certificates),
+        Check("v2", "a session: positions and commits", Full(proxy.sessions)),
+        Check("v2", "sessions join and expire, and each record is read once", Full(proxy.rebalance)),
+        Check("v3", "three nodes: topics, settings, groups and all links", Full(proxy.administration)),
+        Check("curl", "lines, pages, searches and live readers", Full(records.pages)),
+        Check("chromium", "EventSource across restarts, and a page of another site", Full(records.browser)),
+        Check("streams", "flat memory", Full(lambda rig: records.flat_memory(rig, megabytes))),
+        Check("ports", "defaults, taken ports, hosts and origins", Full(safety.defaults)),
+        Check("ports", "three nodes: client certificates and ACLs", Full(safety.client_certificates)),
         Check("ports", "three nodes: TLS, passwords, tokens and ACLs", safety.logins),
-        Check("ports", "the quota of a user", safety.quotas),
+        Check("ports", "the quota of a user", Full(safety.quotas)),
     ]
 
 

@@ -64,6 +64,7 @@ def slow_backup(production: Production, url: str) -> Iterator[None]:
             backup.kill()
 
 
+@pytest.mark.full
 def test_backup_has_all_keys_that_transactions_replace_meanwhile(production: Production) -> None:
     url = production.site.url("backups")
     production.kalda(f"topic create state {COMPACTED}")

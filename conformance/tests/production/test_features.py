@@ -30,6 +30,7 @@ def restore(site: Site, url: str) -> Production:
     return target
 
 
+@pytest.mark.full
 def test_backup_and_restore(production: Production, application: Application, before: State) -> None:
     url = back_up(production, application)
     production.stop()

@@ -1,6 +1,7 @@
 """Listeners that open and close while a broker runs, whose controller is another node."""
 import socket
 
+import pytest
 from confluent_kafka.admin import AdminClient
 
 from fixtures.broker import free_ports
@@ -14,6 +15,7 @@ def is_open(port: int) -> bool:
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
+@pytest.mark.full
 def test_listener_opens_and_closes(site: Site) -> None:
     cluster = Production(site, "listening", [f"listener.name.more.scram-sha-256.sasl.jaas.config={users.jaas('node')}"])
     [port], first = free_ports(1), f"SECURE://127.0.0.1:{cluster.ports[1]}"
