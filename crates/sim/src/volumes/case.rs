@@ -92,9 +92,13 @@ impl Layout {
         for start in 0..roles.len() {
             let equal = &mut waiting[((pattern >> start) & 1) as usize];
             let node = equal.remove(digit(&mut renaming, equal.len()));
+            case.order.push(node);
+        }
+        let mut by_role = case.order.clone();
+        by_role.sort_by_key(|node| roles[*node] != roles[0]);
+        for node in by_role {
             let fate = |_| FATES[digit(&mut class, FATES.len())];
             case.fates[node] = self.volumes().iter().map(fate).collect();
-            case.order.push(node);
         }
         case
     }
