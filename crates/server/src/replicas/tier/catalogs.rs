@@ -223,7 +223,7 @@ impl Tier {
             ("unclean.leader.election.enable", "false".to_owned()),
         ];
         if topic.retention_ms < 0 {
-            // Each week would add files that stay open for ever.
+            // No segment expires, so a roll by time would only add open files.
             settings.push(("segment.ms", i64::MAX.to_string()));
         }
         let config = |(name, value): (&str, _)| CreatableTopicConfig {
