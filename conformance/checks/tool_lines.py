@@ -15,7 +15,7 @@ VARYING = [
     (r"(?<![\w/-])(?=[\w-]*[A-Z])(?=[\w-]*[a-z])[A-Za-z0-9_-]{22}(?![\w-])", "ID"),
     (r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d)?([.:,]\d{3})?Z?", "DATE"),
     (r"\b1[789]\d{11}\b", "MS"),
-    (r'valueSize: \d+(.*"cluster\.life".*terms).*', r"valueSize: N\1"),
+    (r'valueSize: \d+(.*"cluster\.life".*terms\\":\[\[\d+,)\d+', r"valueSize: N\1N"),
     (r"\b((?:producerId|crc): )\d+", r"\1N"),
     (r"(?m)^ \t", "\t"),
     (r"java.util.concurrent.ExecutionException: ", ""),
