@@ -57,6 +57,8 @@ pub(crate) struct SimStore {
     trace: Trace,
     chance: Arc<Chance>,
     has_faults: Arc<AtomicBool>,
+    /// Whether it ignores the condition when a broker creates the mark of the owner.
+    overwrites_marks: bool,
 }
 
 #[derive(Debug)]
@@ -70,7 +72,8 @@ impl SimStore {
     pub(crate) fn new(seed: u64, trace: &Trace) -> Self {
         let (chance, trace) = (Chance::of(seed, 12_000_000), trace.clone());
         let (objects, places, lost, has_faults) = Default::default();
-        Self { objects, places, lost, trace, chance, has_faults }.at(URL)
+        Self { objects, places, lost, trace, chance, has_faults, overwrites_marks: seed % 2 == 1 }
+            .at(URL)
     }
 
     /// The same store at another URL.
@@ -155,6 +158,9 @@ impl Bucket for SimStore {
     }
 
     fn create<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, ()> {
+        if self.overwrites_marks && key.ends_with("kalda/owner.json") {
+            return self.put(key, content);
+        }
         self.serve(self.objects.create(key, content))
     }
 

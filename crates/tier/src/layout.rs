@@ -119,6 +119,12 @@ impl Layout {
         self.own("claim.json")
     }
 
+    /// The key of the object that proves that the mark has had this id.
+    #[must_use]
+    pub fn receipt(&self, mark_id: &str) -> String {
+        self.own(&format!("receipt-{mark_id}.json"))
+    }
+
     /// If this is the key of the mark of a longer prefix: what that prefix adds to this one.
     #[must_use]
     pub fn neighbour_at<'a>(&self, key: &'a str) -> Option<&'a str> {

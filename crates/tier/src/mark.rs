@@ -108,6 +108,14 @@ impl Mark {
         Self { id: self.id, claims, is_shared: false, owners: BTreeMap::new() }.renewed(owner)
     }
 
+    /// The first mark that another broker of this cluster would have written with `id`. `None` unless this is such a
+    /// mark too, with another id.
+    #[must_use]
+    pub fn rival(&self, id: &str, cluster_id: &str) -> Option<Self> {
+        let is_first = self.claims == 0 && self.owners.keys().eq([cluster_id]);
+        (is_first && self.id != id).then(|| Self { id: id.to_owned(), ..self.clone() })
+    }
+
     /// Whether this is a later claim than `other` knows of.
     #[must_use]
     pub fn overrules(&self, other: &Self) -> bool {

@@ -5,6 +5,9 @@
 //!
 //! A renewal reads the mark and writes it back, so it can overwrite a claim in between. Not every store has
 //! conditional writes, and earlier releases use none. So a claim also writes a copy, which overrules an older mark.
+//!
+//! Without conditional writes, several brokers can also create the first mark, each with another id. The id in the
+//! metadata wins. A receipt in the store proves that this id was there, and not on the volume of another broker.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -227,8 +230,8 @@ impl Tier {
 
     async fn change(&self, aim: Aim) -> Result<Standing, TierError> {
         let alone = self.ownership.changing.lock().await;
-        // Another broker may create the mark between the read and the write.
-        for _ in 0..2 {
+        // Another broker may be faster with the mark, and again with its note.
+        for _ in 0..3 {
             if let Some(standing) = self.judge(aim, Some(&alone)).await? {
                 return Ok(standing);
             }
@@ -272,8 +275,9 @@ impl Tier {
             }
             Err(error) => return Err(error.into()),
         };
-        let claim = self.later_claim(&mark).await?;
-        let (is_overruled, mark) = (claim.is_some(), claim.unwrap_or(mark));
+        let first = self.overwritten_first(&mark, noted.as_deref()).await?;
+        let right = self.later_claim(first.as_ref().unwrap_or(&mark)).await?.or(first);
+        let (is_overruled, mark) = (right.is_some(), right.unwrap_or(mark));
         if noted.as_ref().is_some_and(|id| *id != mark.id) {
             return Ok(Some(self.is_another_store()));
         } else if let Some(objection) = self.objection_of(&mark).await {
@@ -288,9 +292,13 @@ impl Tier {
         if (renews || notes) && lock.is_none() {
             return Ok(None);
         }
-        if notes && !self.note(&mark.id, Change::Append).await? {
-            return Ok(Some(self.is_another_store()));
-        } else if renews {
+        if notes {
+            self.store.put_json(&self.settings.layout.receipt(&mark.id), &true).await?;
+            if !self.note(&mark.id, Change::Append).await? {
+                return Ok(None);
+            }
+        }
+        if renews {
             self.store.put_json(&key, &renewed).await?;
             if self.later_claim(&renewed).await?.is_some() {
                 return Ok(None);
@@ -298,6 +306,23 @@ impl Tier {
         }
         self.ownership.was_claimed.store(mark.was_claimed(), Ordering::Relaxed);
         Ok(Some(Standing::Own(mark.tenure())))
+    }
+
+    /// The mark with the noted id, if another broker of this cluster has overwritten it with its own first `mark`.
+    async fn overwritten_first(
+        &self,
+        mark: &Mark,
+        noted: Option<&str>,
+    ) -> Result<Option<Mark>, TierError> {
+        let Some(first) = noted.and_then(|id| mark.rival(id, &self.node.cluster_id)) else {
+            return Ok(None);
+        };
+        let key = self.settings.layout.receipt(&first.id);
+        match self.store.raw(async |bucket| bucket.read(&key).await).await {
+            Ok(_) => Ok(Some(first)),
+            Err(BucketError::Missing(_) | BucketError::Refused(_)) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// The claim that a renewal has overwritten with `mark`, if there is one.
