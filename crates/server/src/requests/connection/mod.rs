@@ -5,6 +5,7 @@
 
 mod frames;
 mod memory;
+mod page_cache;
 mod response;
 
 use std::collections::VecDeque;

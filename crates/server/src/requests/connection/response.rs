@@ -12,11 +12,11 @@ use kalda_net::Stream;
 use rustix::net::SendFlags;
 use tokio::io::Interest;
 
+use super::page_cache;
+
 /// The maximum size of one `sendfile`, so that one reader cannot block the thread.
 const SENDFILE_LEN_MAX: u64 = 512 * 1024;
-/// How far behind a reader of uncached data its pages are dropped. Other readers may follow
-/// closely.
-const FORGOTTEN_BEHIND: u64 = 8 * 1024 * 1024;
+
 /// The maximum number of slices in one `writev`.
 const SLICES_MAX: usize = 32;
 /// The chunk size for files without a descriptor to send from.
@@ -128,6 +128,8 @@ impl EncodedResponse {
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     pieces: VecDeque<Piece>,
+    /// The bytes at the beginning of the first piece that are known to be in the page cache.
+    cached_len: u64,
 }
 
 impl Outbox {
@@ -166,9 +168,15 @@ impl Outbox {
 
     /// Writes some of the pieces. Waits until the socket accepts data.
     pub(crate) async fn write_some(&mut self, stream: &Stream) -> io::Result<()> {
-        if let Some((file, position, len)) = self.cold_front() {
-            // Boxed because it is rare: an idle connection needs no memory for it.
-            Box::pin(warm(file, position, len)).await?;
+        if self.cached_len == 0
+            && let Some(Piece::File { file, position, len }) = self.pieces.front()
+        {
+            let range = *position..position + (*len).min(SENDFILE_LEN_MAX);
+            if !page_cache::has(&**file, &range) {
+                // Boxed because it is rare: an idle connection needs no memory for it.
+                Box::pin(page_cache::load(Arc::clone(file), range.clone())).await?;
+            }
+            self.cached_len = range.end - range.start;
         }
         poll_fn(|context| {
             loop {
@@ -183,20 +191,13 @@ impl Outbox {
         .await
     }
 
-    /// The next range, if it must be read from the disk.
-    fn cold_front(&self) -> Option<(Arc<dyn DiskFile>, u64, u64)> {
-        let Some(Piece::File { file, position, len }) = self.pieces.front() else { return None };
-        let (position, len) = (*position, (*len).min(SENDFILE_LEN_MAX));
-        let is_cold = len > 0 && !file.is_cached(position + len - 1);
-        is_cold.then(|| (Arc::clone(file), position, len))
-    }
-
     fn try_write_some(&mut self, stream: &Stream) -> io::Result<()> {
         match self.pieces.front_mut() {
             None => Ok(()),
             Some(Piece::Bytes(_)) => self.write_bytes(stream),
             Some(Piece::File { file, position, len }) => {
-                let sent = send_file(stream, file.as_ref(), *position, *len)?;
+                let sent = send_file(stream, file.as_ref(), *position, self.cached_len)?;
+                self.cached_len -= sent;
                 *position += sent;
                 *len -= sent;
                 if *len == 0 {
@@ -239,21 +240,7 @@ impl Outbox {
     }
 }
 
-/// Reads a range into the page cache on another thread, because this thread serves other clients.
-/// Drops the pages far behind such a reader, so that they do not displace the data of other
-/// readers.
-async fn warm(file: Arc<dyn DiskFile>, position: u64, len: u64) -> io::Result<()> {
-    let warm = tokio::task::spawn_blocking(move || {
-        if let Some(behind) = position.checked_sub(FORGOTTEN_BEHIND) {
-            file.forget(behind.saturating_sub(SENDFILE_LEN_MAX), SENDFILE_LEN_MAX);
-        }
-        file.read_ahead(position, len)
-    });
-    warm.await.map_err(io::Error::other)?
-}
-
 fn send_file(stream: &Stream, file: &dyn DiskFile, position: u64, len: u64) -> io::Result<u64> {
-    let len = len.min(SENDFILE_LEN_MAX);
     let sent = match (file.as_fd(), stream.tcp()) {
         (Some(descriptor), Some(socket)) => socket.try_io(Interest::WRITABLE, || {
             let mut position = position;
