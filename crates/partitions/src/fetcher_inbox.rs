@@ -20,6 +20,8 @@ pub type Key = (TopicId, i32);
 pub enum News {
     /// Copy the partition from this fetcher's leader. It is new, or has a new leader epoch.
     Follow(Arc<HostedPartition>),
+    /// Take the partition from another fetcher of the same leader. That is not worth cancelling a fetch.
+    Continue(Arc<HostedPartition>),
     /// Stop copying the partition.
     Leave(Key),
     /// The copied records of the partition are on disk.

@@ -7,8 +7,10 @@
 //!
 //! Modules: `partition` (the state, and what both roles share), `leader` (fetches of followers, the
 //! high watermark), `remote` (a follower as its leader knows it), `isr` (ISR changes,
-//! AlterPartition), `follower` (the leader's responses), `nearest` (KIP-392), `quota` (KIP-73).
+//! AlterPartition), `follower` (the leader's responses), `nearest` (KIP-392), `quota` (KIP-73),
+//! `catch_up` (the size of fetches that are far behind).
 
+mod catch_up;
 mod effects;
 mod follower;
 mod isr;
@@ -18,6 +20,7 @@ mod partition;
 mod quota;
 mod remote;
 
+pub use catch_up::{CatchUp, Progress};
 pub use effects::{Effects, NewRole, Refused};
 pub use follower::{CommittedAtRisk, FetchPosition, NextStep, OutOfRange};
 pub use isr::{AlterRefused, AlterResponse, Proposal};

@@ -372,6 +372,11 @@ impl Shared {
         let own = [
             ("listener.name.sasl_plaintext.plain.sasl.jaas.config", users),
             ("log.journal.bytes", self.journal_bytes.to_string()),
+            // So that even short logs are far behind on one broker, and change between its fetchers.
+            (
+                "replica.fetch.max.bytes",
+                if self.place.number == 3 { "4096" } else { "1048576" }.to_owned(),
+            ),
             ("node.id", self.place.number.to_string()),
             ("controller.quorum.voters", self.voters.clone()),
             ("allowed.locations", crate::shape::Shape::of_source().open_bootstrap()),

@@ -5,24 +5,29 @@
 //! the records of the previous one are flushed, in one group commit. A disk that needs longer than
 //! [`FLUSH_WAIT`] delays only its own partitions.
 
+mod lanes;
 mod response;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_model::Offset;
 use kalda_partitions::fetcher_inbox::{Inbox, News};
 use kalda_partitions::hosted::{HostedPartition, NextFetch, ToFetch};
 use kalda_protocol::messages::fetch::{FetchRequest, FetchResponse, ReplicaState};
+use kalda_replication::CatchUp;
 use tokio::time::{Instant, sleep_until};
 
 use super::session::Session;
-use super::{Key, Slot};
+use super::{Key, Lane, Slot};
 use crate::cluster::peer::{Link, PeerError, PeerListener};
 use crate::replicas::Replicas;
 
 /// How long a fetch waits for flushes. Partitions that are not flushed by then are left out.
 const FLUSH_WAIT: Duration = Duration::from_millis(10);
+/// The same for replicas that catch up. Their writes must not pile up at the disk.
+const CATCH_UP_FLUSH_WAIT: Duration = Duration::from_millis(250);
 /// The first pause after an error; it doubles up to `replica.fetch.backoff.ms`.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 /// The minimum time between two fetches that are cancelled to add a new partition.
@@ -42,6 +47,10 @@ struct Partition {
     hosted: Arc<HostedPartition>,
     /// The pause after the next error.
     backoff: Duration,
+    /// The leader's high watermark in the last response. Only known while it catches up.
+    high_watermark: Option<Offset>,
+    /// Whether it comes from the other lane, and has not been in sync since.
+    has_changed_lanes: bool,
 }
 
 struct Fetcher {
@@ -62,6 +71,8 @@ struct Fetcher {
     backoff: Duration,
     is_failing: bool,
     cancelled_at: Instant,
+    /// Set in [`Lane::CatchUp`].
+    catch_up: Option<CatchUp>,
 }
 
 /// How a fetch ended.
@@ -88,6 +99,7 @@ pub(super) async fn run(replicas: Arc<Replicas>, slot: Slot, inbox: Arc<Inbox>) 
         backoff: BACKOFF_MIN,
         is_failing: false,
         cancelled_at: Instant::now(),
+        catch_up: (slot.lane == Lane::CatchUp).then(CatchUp::default),
         replicas,
     };
     loop {
@@ -104,10 +116,16 @@ pub(super) async fn run(replicas: Arc<Replicas>, slot: Slot, inbox: Arc<Inbox>) 
 impl Fetcher {
     fn take_news(&mut self) {
         for news in self.inbox.take() {
+            let has_changed_lanes = matches!(news, News::Continue(_));
             match news {
-                News::Follow(hosted) => {
+                News::Follow(hosted) | News::Continue(hosted) => {
                     let key = (hosted.topic_id, hosted.index);
-                    let partition = Partition { hosted, backoff: BACKOFF_MIN };
+                    let partition = Partition {
+                        hosted,
+                        backoff: BACKOFF_MIN,
+                        high_watermark: None,
+                        has_changed_lanes,
+                    };
                     self.partitions.insert(key, partition);
                     self.paused.remove(&key);
                     self.changed.insert(key);
@@ -157,7 +175,7 @@ impl Fetcher {
     }
 
     async fn on_failed(&mut self, error: &PeerError) {
-        let (leader, _) = self.slot;
+        let leader = self.slot.leader;
         // Warn only about the first failure. The next message is that copying continues.
         if self.is_failing {
             tracing::debug!("cannot copy from broker {leader}: {error}");
@@ -173,7 +191,7 @@ impl Fetcher {
     fn end_handovers(&self) {
         let now_ms = self.replicas.node.clock.monotonic_ms();
         for Partition { hosted, .. } in self.partitions.values() {
-            if hosted.on_unreachable(self.slot.0, now_ms) {
+            if hosted.on_unreachable(self.slot.leader, now_ms) {
                 self.replicas.on_taken_over(hosted);
             }
         }
@@ -204,14 +222,14 @@ impl Fetcher {
             }
             match partition.hosted.next_fetch() {
                 NextFetch::Ask(to_fetch)
-                    if to_fetch.position.leader == self.slot.0
+                    if to_fetch.position.leader == self.slot.leader
                         && let Some(until) = self.throttled_until(&partition.hosted) =>
                 {
                     self.flushing.remove(&key);
                     self.session.forget(key);
                     self.paused.insert(key, until);
                 }
-                NextFetch::Ask(to_fetch) if to_fetch.position.leader == self.slot.0 => {
+                NextFetch::Ask(to_fetch) if to_fetch.position.leader == self.slot.leader => {
                     self.flushing.remove(&key);
                     let has_room = self.has_room(&partition.hosted);
                     if !has_room {
@@ -247,8 +265,12 @@ impl Fetcher {
     /// Waits for flushes, up to [`FLUSH_WAIT`]. Partitions that are not done are left out of the
     /// next fetch.
     async fn await_flushes(&mut self) {
-        let deadline = Instant::now() + FLUSH_WAIT;
+        let begun = Instant::now();
         while !self.flushing.is_empty() && !self.replicas.node.is_stopping() {
+            // A partition that an earlier fetch has left out may be on a disk that hangs.
+            let is_patient = self.catch_up.is_some()
+                && self.flushing.iter().any(|key| self.session.asked(*key).is_some());
+            let deadline = begun + if is_patient { CATCH_UP_FLUSH_WAIT } else { FLUSH_WAIT };
             let inbox = Arc::clone(&self.inbox);
             tokio::select! {
                 biased;
@@ -319,6 +341,10 @@ impl Fetcher {
             max_bytes: settings.response_bytes_max,
             ..FetchRequest::default()
         };
+        if let Some(catch_up) = &mut self.catch_up {
+            let now_us = self.replicas.node.clock.monotonic_us();
+            request.max_bytes = catch_up.next_fetch(request.max_bytes, now_us);
+        }
         if version >= REPLICA_STATE {
             request.replica_state = ReplicaState { replica_id: node, replica_epoch: epoch };
         } else {
@@ -341,7 +367,7 @@ impl Fetcher {
         if let Some(link) = self.link.as_ref().filter(|link| link.is_open()) {
             return Ok(link.clone());
         }
-        let (leader, _) = self.slot;
+        let leader = self.slot.leader;
         let image = self.replicas.node.image();
         let registered = image.brokers.get(&leader);
         let endpoint =

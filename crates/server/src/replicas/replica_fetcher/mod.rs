@@ -22,8 +22,23 @@ use tokio::sync::Notify;
 
 use crate::replicas::Replicas;
 
-/// A fetcher: its leader, and its index below `num.replica.fetchers`.
-type Slot = (BrokerId, i64);
+/// The identity of a fetcher.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Slot {
+    leader: BrokerId,
+    /// Below `num.replica.fetchers`.
+    index: i64,
+    lane: Lane,
+}
+
+/// Which replicas a fetcher copies.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Lane {
+    /// Those that producers may wait for. Each replica begins here.
+    InSync,
+    /// Those that are far behind.
+    CatchUp,
+}
 
 /// The error code in a response. An unknown code is an error too.
 fn error_of(code: i16) -> ErrorCode {
@@ -78,13 +93,23 @@ impl Fetchers {
                 // Spreads the partitions of one topic, and also partition 0 of many topics.
                 let spread =
                     i64::from(partition.topic_id.to_bytes()[15]) + i64::from(partition.index);
-                (leader, spread.rem_euclid(per_leader))
+                Slot { leader, index: spread.rem_euclid(per_leader), lane: Lane::InSync }
             });
-            state.assign(partition, slot);
+            state.assign(partition, slot, News::Follow);
         }
         let has_new = !state.new.is_empty();
         drop(state);
         if has_new {
+            self.has_new.notify_one();
+        }
+    }
+
+    /// Passes a partition to the other fetcher of its leader, unless new metadata has already taken it away.
+    fn change_lane(&self, partition: &Arc<HostedPartition>, from: Slot, lane: Lane) {
+        let mut state = self.state.lock();
+        if state.by_partition.get(&(partition.topic_id, partition.index)) == Some(&from) {
+            tracing::debug!("{}-{} changes to the lane {lane:?}", partition.topic, partition.index);
+            state.assign(partition, Some(Slot { lane, ..from }), News::Continue);
             self.has_new.notify_one();
         }
     }
@@ -102,7 +127,12 @@ impl Fetchers {
 }
 
 impl Assignment {
-    fn assign(&mut self, partition: &Arc<HostedPartition>, slot: Option<Slot>) {
+    fn assign(
+        &mut self,
+        partition: &Arc<HostedPartition>,
+        slot: Option<Slot>,
+        news: fn(Arc<HostedPartition>) -> News,
+    ) {
         let key = (partition.topic_id, partition.index);
         let before = self.by_partition.get(&key).copied();
         if before != slot
@@ -123,7 +153,7 @@ impl Assignment {
             inbox
         });
         partition.set_fetcher(Arc::downgrade(inbox));
-        inbox.send(News::Follow(Arc::clone(partition)));
+        inbox.send(news(Arc::clone(partition)));
         self.by_partition.insert(key, slot);
     }
 }

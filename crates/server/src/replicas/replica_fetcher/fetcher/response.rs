@@ -32,14 +32,14 @@ impl Fetcher {
                 return self.restart_session();
             }
             error => {
-                tracing::warn!("broker {} refused a fetch: {error}", self.slot.0);
+                tracing::warn!("broker {} refused a fetch: {error}", self.slot.leader);
                 self.restart_session();
                 return self.pause_all().await;
             }
         }
         self.backoff = BACKOFF_MIN;
         if std::mem::take(&mut self.is_failing) {
-            tracing::info!("copying from broker {} continues", self.slot.0);
+            tracing::info!("copying from broker {} continues", self.slot.leader);
         }
         let mut round = Round::default();
         self.on_partitions(&response, version, &mut round);
@@ -122,6 +122,9 @@ impl Fetcher {
             return round.mismatches.push(Mismatch { hosted, asked, evidence });
         }
         let followed = partition.hosted.on_copied(&copied);
+        if matches!(followed, Ok(Followed::Done)) {
+            self.choose_lane(key, &copied);
+        }
         self.on_followed(key, asked, followed);
     }
 
@@ -164,7 +167,7 @@ impl Fetcher {
         let longest = self.backoff_max();
         let Some(partition) = self.partitions.get_mut(&key) else { return };
         let (topic, index) = (&partition.hosted.topic, partition.hosted.index);
-        tracing::debug!("{topic}-{index} is not copied from broker {}: {why}", self.slot.0);
+        tracing::debug!("{topic}-{index} is not copied from broker {}: {why}", self.slot.leader);
         self.paused.insert(key, Instant::now() + partition.backoff);
         partition.backoff = (partition.backoff * 2).min(longest);
         self.changed.insert(key);

@@ -1,0 +1,161 @@
+//! How much a follower fetches at once for replicas that are far behind.
+//!
+//! The writes of producers queue behind such a fetch at the disks. So a round, from one fetch to the next, may take
+//! only about twice as long as the smallest one. That keeps the queues short, and still gives about half of the
+//! highest rate, whatever the disks and the network are. The rounds get longer until the follower copies twice as
+//! fast as producers write.
+
+const BYTES_MIN: i32 = 128 << 10;
+/// A round may always take this much longer than the smallest one, so fast disks lose little of their rate.
+const SLACK_US_MIN: i64 = 4_000;
+/// After this time, the follower looks at the lag, and measures the smallest round again.
+const PERIOD_US: i64 = 5_000_000;
+const URGENCY_MAX: i64 = 64;
+
+/// What one response has brought a replica.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    /// The size of the batches.
+    pub bytes: usize,
+    /// How far the end of its log has moved.
+    pub copied_records: i64,
+    /// How far the leader's high watermark has moved since the previous response.
+    pub produced_records: i64,
+}
+
+/// The pace of one fetcher.
+#[derive(Clone, Debug)]
+pub struct CatchUp {
+    /// The limit of the running fetch.
+    bytes: i32,
+    /// When that fetch began, and what it has brought.
+    begun_us: i64,
+    copied_bytes: usize,
+    /// The time of the smallest round.
+    base_us: i64,
+    /// Multiplies the time that a round may take beyond that.
+    urgency: i64,
+    /// The end of the period, and the records that were copied in it beyond twice the produced ones.
+    period_end_us: Option<i64>,
+    surplus: i64,
+}
+
+impl Default for CatchUp {
+    fn default() -> Self {
+        Self {
+            bytes: BYTES_MIN,
+            begun_us: 0,
+            copied_bytes: 0,
+            base_us: 0,
+            urgency: 1,
+            period_end_us: None,
+            surplus: 0,
+        }
+    }
+}
+
+impl CatchUp {
+    /// The previous response is on disk. Returns the limit of the next one.
+    pub fn next_fetch(&mut self, bytes_max: i32, now_us: i64) -> i32 {
+        // A response with little data says nothing about the limit.
+        if std::mem::take(&mut self.copied_bytes) >= self.bytes.unsigned_abs() as usize / 2 {
+            self.on_round(now_us - self.begun_us);
+        }
+        if now_us >= *self.period_end_us.get_or_insert(now_us + PERIOD_US) {
+            if std::mem::take(&mut self.surplus) < 0 {
+                self.urgency = (self.urgency * 2).min(URGENCY_MAX);
+            }
+            self.period_end_us = None;
+            // Growing again takes time, which an urgent copy does not have.
+            if self.urgency == 1 {
+                self.bytes = BYTES_MIN;
+            }
+        }
+        (self.begun_us, self.bytes) = (now_us, self.bytes.min(bytes_max));
+        self.bytes
+    }
+
+    /// Counts the response for one replica.
+    pub fn on_copied(&mut self, progress: Progress) {
+        self.copied_bytes += progress.bytes;
+        let needed = progress.produced_records.saturating_mul(2);
+        self.surplus = self.surplus.saturating_add(progress.copied_records).saturating_sub(needed);
+    }
+
+    fn on_round(&mut self, took_us: i64) {
+        if self.bytes <= BYTES_MIN || took_us < self.base_us {
+            self.base_us = took_us;
+        }
+        let allowed_us = self.base_us + self.urgency * self.base_us.max(SLACK_US_MIN);
+        let change = if took_us <= allowed_us { self.bytes / 4 } else { -self.bytes / 5 };
+        self.bytes = self.bytes.saturating_add(change).max(BYTES_MIN);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BYTES_MAX: i32 = 10 << 20;
+
+    struct Path {
+        latency_us: i64,
+        mb_per_s: i64,
+        /// What producers add meanwhile.
+        produced_mb_per_s: i64,
+    }
+
+    #[derive(Debug)]
+    struct Minute {
+        mb_per_s: i64,
+        longest_round_us: i64,
+    }
+
+    /// Copies records of one byte during this minute.
+    fn copy(pace: &mut CatchUp, minute: i64, path: &Path) -> Minute {
+        const MINUTE_US: i64 = 60_000_000;
+        let (mut now_us, mut total, mut longest_round_us) = (minute * MINUTE_US, 0, 0);
+        while now_us < (minute + 1) * MINUTE_US {
+            let bytes = i64::from(pace.next_fetch(BYTES_MAX, now_us));
+            assert!(bytes <= BYTES_MAX.into());
+            let took_us = path.latency_us + bytes / path.mb_per_s;
+            pace.on_copied(Progress {
+                bytes: bytes.try_into().unwrap(),
+                copied_records: bytes,
+                produced_records: took_us * path.produced_mb_per_s,
+            });
+            (now_us, total) = (now_us + took_us, total + bytes);
+            longest_round_us = longest_round_us.max(took_us);
+        }
+        Minute { mb_per_s: total / MINUTE_US, longest_round_us }
+    }
+
+    #[test]
+    fn rounds_stay_short_and_use_about_half_of_any_path() {
+        // A local disk, two disks of a cloud, and another region.
+        for (latency_us, mb_per_s) in [(300, 2_000), (3_000, 125), (9_000, 125), (40_000, 100)] {
+            let path = Path { latency_us, mb_per_s, produced_mb_per_s: 1 };
+            let copied = copy(&mut CatchUp::default(), 0, &path);
+            assert!(copied.mb_per_s * 10 >= mb_per_s * 4, "{copied:?}");
+            assert!(copied.longest_round_us < 5 * latency_us / 2 + 6_000, "{copied:?}");
+        }
+    }
+
+    #[test]
+    fn a_replica_gains_on_producers_that_use_most_of_the_path() {
+        let path = Path { latency_us: 3_000, mb_per_s: 125, produced_mb_per_s: 110 };
+        let mut pace = CatchUp::default();
+        copy(&mut pace, 0, &path);
+        assert!(copy(&mut pace, 1, &path).mb_per_s > path.produced_mb_per_s);
+    }
+
+    #[test]
+    fn the_pace_follows_a_disk_that_gets_slow_and_recovers() {
+        let path = |latency_us| Path { latency_us, mb_per_s: 125, produced_mb_per_s: 0 };
+        let mut pace = CatchUp::default();
+        copy(&mut pace, 0, &path(3_000));
+        assert!(copy(&mut pace, 1, &path(30_000)).mb_per_s >= 50);
+        copy(&mut pace, 2, &path(3_000));
+        assert!(copy(&mut pace, 3, &path(3_000)).longest_round_us < 12_000);
+    }
+}
