@@ -29,7 +29,7 @@ def left_out(check, broker):
 # Wrong data always fails the check.
 TRIES_WHILE_KILLED = 3
 GAVE_UP = re.compile(
-    r"connection refused|ECONNREFUSED|connection reset|broken pipe|closed connection|\bEOF\b|deadline exceeded|i/o timeout"
+    r"connection refused|ECONNREFUSED|connection reset|ECONNRESET|broken pipe|closed connection|\bEOF\b|deadline exceeded|i/o timeout"
     # kafka-go 0.4.25 returns this or panics without a connection to the controller.
     r"|Broker Not Available|interface {} is \*(errors.errorString|net.OpError)"
     # A node that has just restarted, or has a new role, may not know the topic yet.

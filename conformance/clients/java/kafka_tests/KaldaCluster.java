@@ -168,6 +168,11 @@ class KaldaCluster implements ClusterInstance {
                 .filter(Objects::nonNull)
                 .forEach(own -> own.propertyOverrides().forEach(settings::setProperty));
         UNSTABLE.forEach(settings::remove);
+        // Without this setting, Kafka's class for tests takes a temporary directory. Kalda puts no records there.
+        if (settings.getProperty("remote.log.storage.manager.class.name", "").endsWith(".LocalTieredStorage")) {
+            String prefix = settings.getProperty("remote.log.storage.manager.impl.prefix", "rsm.config.");
+            settings.putIfAbsent(prefix + "dir", home.resolve("tier").toString());
+        }
     }
 
     private void setUpLogins(Properties settings) {
