@@ -23,6 +23,7 @@ use crate::log::{BackgroundSync, FlushWork, Flushed, Reach, Taken};
 mod journaling;
 mod keeper;
 mod queue;
+mod rounds;
 mod syncer;
 
 pub use journaling::Together;
@@ -39,6 +40,8 @@ pub enum Route {
     Journal,
     /// With a sync of the log's own files.
     Direct,
+    /// The same, in a round with the other logs that have large appends.
+    Round,
 }
 
 /// A log behind its owner's lock. The flusher holds no lock when it calls these methods.
@@ -168,7 +171,7 @@ impl Flusher {
 
     /// Marks `log` for the next sync of its own files. Cheap if it is marked already.
     pub fn mark_dirty(&self, log: Arc<dyn Flushable>) {
-        self.shared.mark_direct(&log);
+        self.shared.queue_sync(&log, Route::Direct);
     }
 
     /// Marks `log` for the next sync on this route.
@@ -190,7 +193,7 @@ impl Flusher {
             Some(it) => it.journal.on_missed(it.clock.monotonic_ms()),
             None => {}
         }
-        shared.mark_direct(&log);
+        shared.queue_sync(&log, route);
     }
 
     /// The log directory `dir` has gone offline. From here on, no sync counts.
@@ -254,8 +257,8 @@ impl Shared {
         lock(&self.inbox)
     }
 
-    fn mark_direct(&self, log: &Log) {
-        let called = self.lock().mark(log);
+    fn queue_sync(&self, log: &Log, route: Route) {
+        let called = self.lock().mark(log, route);
         called.inspect(Waker::wake_by_ref);
     }
 

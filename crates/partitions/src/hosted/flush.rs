@@ -51,7 +51,7 @@ impl Flushable for HostedPartition {
         };
         match taken {
             // The partition stays marked, and goes to the other queue.
-            Taken::Refused => return taken,
+            Taken::Refused | Taken::TooLarge => return taken,
             Taken::Copied(_) => self.on_flush_begun(&mut state),
             Taken::Nothing if state.is_flushing => state.flush_again = true,
             Taken::Nothing => self.on_durable(&mut state),

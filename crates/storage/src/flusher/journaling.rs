@@ -9,7 +9,7 @@ use std::task::Waker;
 
 use kalda_env::Next;
 
-use super::{Log, Shared};
+use super::{Log, Route, Shared};
 use crate::journal::Journal;
 use crate::log::{Flushed, Taken};
 
@@ -48,7 +48,8 @@ impl Journaling {
         while let Some(log) = self.next.pop_front() {
             match log.take_for_journal(&self.journal) {
                 Taken::Copied(done) => self.group.push((log, done)),
-                Taken::Refused => self.shared.mark_direct(&log),
+                Taken::Refused => self.shared.queue_sync(&log, Route::Direct),
+                Taken::TooLarge => self.shared.queue_sync(&log, Route::Round),
                 Taken::Nothing => {}
             }
             if !self.group.is_empty() && self.journal.is_group_full() {
@@ -71,7 +72,7 @@ impl Journaling {
                 None if is_written => shared.on_flushed(&log, done),
                 None => {
                     log.on_put_off();
-                    shared.mark_direct(&log);
+                    shared.queue_sync(&log, Route::Direct);
                 }
             }
         }

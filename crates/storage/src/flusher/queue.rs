@@ -9,7 +9,8 @@ use indexmap::IndexMap;
 use indexmap::map::Entry;
 use kalda_env::{Next, Worker};
 
-use super::Log;
+use super::rounds::Rounds;
+use super::{Log, Route};
 
 /// The largest number of threads. If a sync takes 10 ms, they sync 3,200 logs per second.
 const THREADS_MAX: usize = 32;
@@ -28,9 +29,11 @@ pub(super) struct Queue {
     marked: IndexMap<usize, Log>,
     /// The group from which the threads take, in the order of the marks.
     group: VecDeque<Log>,
-    /// The logs that a thread syncs, and whether they were marked again. No other thread may take
+    /// The logs with large appends, which wait apart from the others.
+    rounds: Rounds<Log>,
+    /// The logs that a thread syncs, with the route if they were marked again. No other thread may take
     /// them.
-    syncing: IndexMap<usize, Again>,
+    syncing: IndexMap<usize, Option<Route>>,
     /// The threads by their places. The first one ends only after [`Queue::stop`].
     workers: Vec<Option<Box<dyn Worker>>>,
     /// One bit for each thread that waits for work.
@@ -44,13 +47,6 @@ pub(super) struct Queue {
 
 const _: () = assert!(THREADS_MAX <= u32::BITS as usize);
 
-/// Whether a log was marked while it was synced.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Again {
-    No,
-    Yes,
-}
-
 /// The identity of a log.
 pub(super) fn address(log: &Log) -> usize {
     Arc::as_ptr(log).cast::<()>() as usize
@@ -60,21 +56,23 @@ pub(super) fn address(log: &Log) -> usize {
 // queue. No method takes the ownership of a log from its caller.
 impl Queue {
     /// Marks a log. Returns the thread to wake.
-    pub(super) fn mark(&mut self, log: &Log) -> Option<Waker> {
+    pub(super) fn mark(&mut self, log: &Log, route: Route) -> Option<Waker> {
         // After the stop no thread takes it out again, and a log that refers to its flusher would
         // never be freed.
         if self.is_stopping {
             return None;
         }
-        self.add(log);
+        self.add(log, route);
         self.call_thread()
     }
 
     /// Adds a log that was marked before.
-    pub(super) fn add(&mut self, log: &Log) {
+    pub(super) fn add(&mut self, log: &Log, route: Route) {
         let address = address(log);
         if let Some(again) = self.syncing.get_mut(&address) {
-            *again = Again::Yes;
+            *again = Some(route);
+        } else if route == Route::Round && self.rounds.has_room() {
+            self.rounds.add(address, Arc::clone(log));
         } else {
             self.marked.entry(address).or_insert_with(|| Arc::clone(log));
         }
@@ -86,7 +84,7 @@ impl Queue {
 
     /// The thread to wake, if fewer are coming than logs wait.
     pub(super) fn call_thread(&mut self) -> Option<Waker> {
-        if self.waiting() <= self.coming.count_ones() as usize {
+        if self.waiting() + self.rounds.ready() <= self.coming.count_ones() as usize {
             return None;
         }
         if self.idle == 0 {
@@ -108,7 +106,8 @@ impl Queue {
         taken: &mut Vec<Log>,
     ) -> Option<Next> {
         self.coming &= !(1 << place);
-        let is_bulk = can_bulk && self.waiting() >= TOGETHER_LEN_MIN;
+        self.take_of_round(taken);
+        let is_bulk = taken.is_empty() && can_bulk && self.waiting() >= TOGETHER_LEN_MIN;
         let len_max = if is_bulk { TOGETHER_LEN_MAX } else { 1 };
         while taken.len() < len_max {
             if self.group.is_empty() {
@@ -117,9 +116,9 @@ impl Queue {
             let Some(log) = self.group.pop_front() else { break };
             match self.syncing.entry(address(&log)) {
                 // It was marked while it was in the group, and another thread was faster.
-                Entry::Occupied(mut again) => *again.get_mut() = Again::Yes,
+                Entry::Occupied(mut again) => *again.get_mut() = Some(Route::Direct),
                 Entry::Vacant(free) => {
-                    free.insert(Again::No);
+                    free.insert(None);
                     taken.push(log);
                 }
             }
@@ -129,6 +128,19 @@ impl Queue {
         }
         self.idle &= !(1 << place);
         None
+    }
+
+    /// A sync of the file system would also write the logs that use the journal, so a round takes one log at a time.
+    fn take_of_round(&mut self, taken: &mut Vec<Log>) {
+        while let Some(log) = self.rounds.take() {
+            let address = address(&log);
+            let Some(again) = self.syncing.get_mut(&address) else {
+                self.syncing.insert(address, None);
+                self.rounds.on_begun(address);
+                return taken.push(log);
+            };
+            *again = Some(Route::Round);
+        }
     }
 
     fn rest(&mut self, place: usize) -> Next {
@@ -149,8 +161,9 @@ impl Queue {
     /// These logs are synced. Those that were marked meanwhile wait again.
     pub(super) fn release(&mut self, logs: &[Log]) {
         for log in logs {
-            if self.syncing.swap_remove(&address(log)) == Some(Again::Yes) {
-                self.add(log);
+            self.rounds.on_ended(address(log));
+            if let Some(Some(route)) = self.syncing.swap_remove(&address(log)) {
+                self.add(log, route);
             }
         }
     }

@@ -8,7 +8,7 @@ use kalda_env::Next;
 use crate::error::{Blame, StorageError};
 use crate::log::{FlushWork, Flushed, perform_all};
 
-use super::{Log, Shared};
+use super::{Log, Route, Shared};
 
 /// The pause before a retry when a resource ran out.
 const AGAIN: Duration = Duration::from_millis(100);
@@ -72,7 +72,7 @@ impl Syncer {
         self.syncs = 0;
         if !self.put_off.is_empty() {
             let mut queue = self.shared.lock();
-            self.put_off.iter().for_each(|log| queue.add(log));
+            self.put_off.iter().for_each(|log| queue.add(log, Route::Direct));
             drop(queue);
             self.put_off.clear();
         }

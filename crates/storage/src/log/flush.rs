@@ -264,7 +264,7 @@ impl Log {
     /// Updates the state after a flush. Returns the offset below which all records are durable.
     pub fn on_flushed(&mut self, done: Flushed) -> Offset {
         let bytes = done.bytes().saturating_sub(self.unsynced.durable.bytes);
-        self.attachment.iter_mut().for_each(|it| it.on_flushed(bytes));
+        self.attachment.iter_mut().for_each(|it| it.on_flushed(bytes, done.place));
         self.unsynced.on_flushed(done);
         self.check();
         self.flushed_offset()

@@ -36,8 +36,9 @@ pub(super) struct Attachment {
 
 impl Attachment {
     /// This number of bytes has become durable, on either route.
-    pub(super) fn on_flushed(&mut self, bytes: u64) {
+    pub(super) fn on_flushed(&mut self, bytes: u64, place: SyncedIn) {
         if bytes > 0 {
+            self.history.on_piece(bytes, place);
             self.history.on_flushed(self.journal.count_flushed(bytes));
         }
     }
@@ -50,6 +51,8 @@ pub enum Taken {
     Copied(Flushed),
     /// The log must be synced directly.
     Refused,
+    /// The same, on [`Route::Round`].
+    TooLarge,
     /// There is nothing to do.
     Nothing,
 }
@@ -67,7 +70,11 @@ impl Log {
         let history = self.attachment.as_ref().map_or(History::NEW, |it| it.history);
         let has_room = unsynced.bytes - unsynced.synced.bytes < UNSYNCED_BYTES_MAX;
         match has_room && unsynced.has_only_records() && !self.config.is_relaxed {
-            true => history.route(self.unflushed_bytes()),
+            true => match history.route(self.unflushed_bytes()) {
+                // Such logs must share their sync of the file system.
+                Route::Round if unsynced.has_closed_files() => Route::Direct,
+                route => route,
+            },
             false => Route::Direct,
         }
     }
@@ -83,8 +90,10 @@ impl Log {
         }
         // A partition that has moved may still be in the queue of its old directory.
         let own = self.attachment.as_ref().filter(|it| std::ptr::eq(&*it.journal, journal));
-        let Some(own) = own.filter(|_| self.route() == Route::Journal) else {
-            return Taken::Refused;
+        let own = match (own, self.route()) {
+            (Some(own), Route::Journal) => own,
+            (Some(_), Route::Round) => return Taken::TooLarge,
+            (None, _) | (_, Route::Direct) => return Taken::Refused,
         };
         let (active, after) = (self.active(), self.unsynced.durable);
         let Ok(file) = active.file(&self.home) else { return Taken::Refused };

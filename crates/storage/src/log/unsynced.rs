@@ -65,7 +65,7 @@ pub struct Flushed {
     generation: u64,
     changes: u64,
     cuts: u64,
-    place: SyncedIn,
+    pub(super) place: SyncedIn,
     /// The number of bytes behind the log's resume point.
     pub(crate) unchecked_bytes: u64,
     /// Whether the segment should be synced before the next checkpoint.
