@@ -1,6 +1,7 @@
 //! What a person sees who replaces Kafka and changes no setting: keyed records from Java producers.
 //! Kalda syncs them before it responds, and Kafka does not.
 
+pub(crate) mod bound;
 mod device;
 mod keyed;
 pub(crate) mod limited;
@@ -109,11 +110,19 @@ pub(crate) fn measure_cluster(bench: &Bench, part: &mut Part) -> Outcome<()> {
     for cluster in clusters.iter().filter(|it| it.system == System::Kalda) {
         targets.push(Target { name: PAGE_CACHE, setting, ..cluster_target(cluster)? });
     }
-    let session = Session::warm(bench.scale.defaults, targets, CLUSTER_RATE)?;
+    // The disk gets as many bytes as with one node.
+    let scale = Scale { records: bench.scale.defaults.records / 3, ..bench.scale.defaults };
+    let session = Session::warm(scale, targets, CLUSTER_RATE)?;
     for &partitions in bench.scale.defaults.cluster_partitions {
-        let rows =
-            session.with_topic(partitions, || session.paced(part, partitions, CLUSTER_RATE))?;
-        rows.into_iter().for_each(|row| part.row(row));
+        session.with_topic(partitions, || {
+            session
+                .paced(part, partitions, CLUSTER_RATE)?
+                .into_iter()
+                .for_each(|row| part.row(row));
+            let rates = session.highest_rate(part, partitions)?;
+            part.row(Row::rate(format!("{}: highest rate, records/s", named(partitions)), rates));
+            Ok(())
+        })?;
     }
     Ok(())
 }

@@ -79,7 +79,7 @@ const PARTS: &[(&str, &str, Measure)] = &[
         "Defaults on three nodes with such disks",
         defaults::limited::measure_cluster,
     ),
-    ("limited-bound", "What such a disk can do", defaults::limited::measure_bound),
+    ("limited-bound", "What such a disk can do", defaults::bound::measure),
     ("defaults-cluster", "Defaults on three nodes", defaults::measure_cluster),
     ("machine", "What the machine can do", machine::measure),
     ("start", "Start and stop", idle::start),

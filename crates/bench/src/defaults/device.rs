@@ -14,7 +14,7 @@ use crate::Outcome;
 /// What a common disk of a cloud allows: gp3 of AWS. Reads count too.
 pub(super) const WRITES_PER_S: u32 = 3_000;
 pub(super) const MIB_PER_S: u64 = 125;
-const SIZE_MIB: u32 = 3_000;
+const SIZE_MIB: u32 = 4_000;
 
 /// What a device has written since the machine started.
 pub(super) struct Written {
@@ -77,22 +77,6 @@ impl Device {
     /// Waits until the disk has all that was written.
     pub(super) fn sync(&self) -> Outcome<()> {
         Ok(rustix::fs::syncfs(fs::File::open(&self.path)?)?)
-    }
-
-    /// The bytes per second of a job that syncs after each write.
-    pub(super) fn fio(&self, options: &str) -> Outcome<f64> {
-        const JOB: &str = "--name=job --rw=write --fdatasync=1 --fallocate=none --thread --ramp_time=1 \
-                           --runtime=2 --time_based --unlink=1 --group_reporting --minimal";
-        /// The position of `write_bandwidth_kb`: "Terse output" in `man fio`.
-        const FIELD: usize = 47;
-        let mut command = Command::new("fio");
-        command.args(JOB.split(' ').chain(options.split(' '))).current_dir(&self.path);
-        let output = command.output().map_err(|error| format!("fio: {error}"))?;
-        if !output.status.success() {
-            return Err(format!("fio: {}", String::from_utf8_lossy(&output.stderr)).into());
-        }
-        let line = String::from_utf8(output.stdout)?;
-        Ok(line.split(';').nth(FIELD).ok_or("fio has printed no rate")?.parse::<f64>()? * 1024.0)
     }
 }
 

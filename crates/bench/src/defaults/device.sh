@@ -16,6 +16,12 @@ loop=$(losetup --find --show --direct-io=on fuse/disk)
 cache=/sys/block/${loop#/dev/}/queue/write_cache
 undo="echo write back >$cache; losetup --detach $loop; $undo"
 echo write through >"$cache"
+# The page cache takes at most two seconds of writes, so that Kafka must write too. This needs Linux 6.2.
+# https://docs.kernel.org/admin-guide/abi-testing.html#abi-sys-class-bdi-bdi-max-bytes
+bdi=/sys/block/${loop#/dev/}/bdi
+undo="echo 0 >$bdi/strict_limit; echo 100 >$bdi/max_ratio; $undo"
+echo $((256 << 20)) >"$bdi/max_bytes"
+echo 1 >"$bdi/strict_limit"
 case $file_system in
 xfs) mkfs.xfs -q -K "$loop" ;;
 *) mkfs.ext4 -q -E nodiscard,lazy_itable_init=0 "$loop" ;;

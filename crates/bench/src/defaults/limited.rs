@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::device::{Device, Kind, MIB_PER_S, WRITES_PER_S};
+use super::device::{self, Device, Kind, MIB_PER_S, WRITES_PER_S};
 use super::keyed::{Load, Run, Target, VALUE_BYTES};
 use super::{RATE, Session, named, target};
 use crate::cluster::nodes::{Cluster, NODES};
@@ -12,16 +12,18 @@ use crate::report::{Part, Row};
 use crate::subjects::{Durability, Subject, System};
 use crate::{Bench, Outcome, idle};
 
-const KINDS: [Kind; 4] = [
+pub(super) const KINDS: [Kind; 4] = [
     Kind { file_system: "xfs", latency_ms: 1 },
     Kind { file_system: "ext4", latency_ms: 1 },
     Kind { file_system: "xfs", latency_ms: 3 },
     Kind { file_system: "ext4", latency_ms: 3 },
 ];
-const BYTES_PER_S: u64 = MIB_PER_S << 20;
+pub(super) const BYTES_PER_S: u64 = MIB_PER_S << 20;
 const CLUSTER_RATE: u32 = 1_000;
 /// The partitions of the producers beside a reader of old records, or beside an empty broker.
 const BESIDE_PARTITIONS: u32 = 16;
+/// The partitions of the topic that this broker copies.
+const OLD_PARTITIONS: u32 = 12;
 
 /// One node.
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
@@ -45,40 +47,6 @@ pub(crate) fn measure_cluster(bench: &Bench, part: &mut Part) -> Outcome<()> {
         "The part `defaults-limited` at {CLUSTER_RATE} records/s, with three replicas and a disk for each node."
     ));
     compare(bench, part, KINDS[0], on_three_nodes)
-}
-
-/// What the disks allow a program that only writes and syncs.
-pub(crate) fn measure_bound(bench: &Bench, part: &mut Part) -> Outcome<()> {
-    const APPEND: &str = "--size=500m --create_on_open=1";
-    const OVERWRITE: &str = "--size=8m --overwrite=1";
-    const JOBS: [(&str, &str, &str); 7] = [
-        ("a journal, 80 KiB", OVERWRITE, "--bs=80k"),
-        ("1 segment, 80 KB", APPEND, "--bs=80000"),
-        ("1 segment, 160 KB", APPEND, "--bs=160000"),
-        ("16 segments, 80 KB", APPEND, "--bs=80000 --numjobs=16"),
-        ("100 segments, 16 KB", APPEND, "--bs=16000 --numjobs=100"),
-        ("100 segments, 50 KB", APPEND, "--bs=50000 --numjobs=100"),
-        ("100 segments, 100 KB", APPEND, "--bs=100000 --numjobs=100"),
-    ];
-    part.note(
-        "fio syncs after each write. Two Java producers have 160 KB in flight for each of up to 64 partitions, \
-         100 KB for each of 100, and at most one batch of 16 KB for each of 1,000. A sync covers about half of \
-         that, while the rest waits for the next. What goes through a journal is written twice, and so cannot \
-         exceed 0.5.",
-    );
-    for kind in kinds(bench) {
-        let device = Device::create(*kind)?;
-        for (name, files, writes) in JOBS {
-            let rate = device.fio(&format!("{files} {writes}"))? / BYTES_PER_S as f64;
-            let figure = format!("{kind}, {name} a sync: rate ÷ the disk's limit");
-            part.row(Row::rate(figure, vec![("fio", [rate].into_iter().collect())]));
-        }
-    }
-    Ok(())
-}
-
-fn kinds(bench: &Bench) -> &'static [Kind] {
-    if bench.scale.is_quick { &KINDS[..1] } else { &KINDS }
 }
 
 /// Measures one system after the other, because the disks lie in memory.
@@ -120,8 +88,9 @@ fn on_one_node(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>> {
             let read = || large::fetch(address, OLD, bytes).map_err(|error| error.to_string());
             let reader = scope.spawn(read);
             let beside = session.once(BESIDE_PARTITIONS, load)?;
-            reader.join().map_err(|_| "the reader has panicked")??;
-            rows.extend(beside_rows(system, "a reader of old records", [alone, beside]));
+            let read = reader.join().map_err(|_| "the reader has panicked")??;
+            let rate = read.bytes as f64 / read.seconds;
+            rows.extend(beside_rows(system, "a reader of old records", [alone, beside], rate));
             Ok(())
         })
     })?;
@@ -145,9 +114,11 @@ fn on_three_nodes(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>
     let session = Session::warm(scale, vec![target], CLUSTER_RATE)?;
     let mut rows = session.by_partitions(&devices, CLUSTER_RATE)?;
 
-    let load = Load { records: CLUSTER_RATE * scale.seconds, rate: CLUSTER_RATE };
+    // The producers' own topic is soon in sync on the empty broker, so that they wait for its disk.
+    session.clients.borrow_mut().open(&session.targets[0], OLD_PARTITIONS)?;
+    session.once(OLD_PARTITIONS, Load { records: 2 * scale.records, rate: 0 })?;
+    let load = Load { records: 2 * CLUSTER_RATE * scale.seconds, rate: CLUSTER_RATE };
     session.with_topic(BESIDE_PARTITIONS, || {
-        session.once(BESIDE_PARTITIONS, Load { records: 2 * scale.records, rate: 0 })?;
         cluster.stop(emptied)?;
         cluster.wipe(emptied)?;
         // The clients find the new leaders.
@@ -156,18 +127,42 @@ fn on_three_nodes(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>
         let alone = session.once(BESIDE_PARTITIONS, load)?;
         cluster.respawn(bench, emptied)?;
         cluster.await_ready(emptied)?;
+        let (begun, before) = (Instant::now(), device::written(paths[2])?);
         let beside = session.once(BESIDE_PARTITIONS, load)?;
-        rows.extend(beside_rows(system, "a broker that copies its replicas", [alone, beside]));
+        let rate =
+            (device::written(paths[2])?.bytes - before.bytes) / begun.elapsed().as_secs_f64();
+        rows.extend(beside_rows(
+            system,
+            "a broker that copies its replicas",
+            [alone, beside],
+            rate,
+        ));
         Ok(())
     })?;
     Ok(rows)
 }
 
-fn beside_rows(system: System, other: &str, [alone, beside]: [Run; 2]) -> [Row; 2] {
-    [("without", alone), ("beside", beside)].map(|(word, run)| {
-        let values = vec![(system.name(), [run.acknowledged_ms[1]].into_iter().collect())];
-        Row::cost(format!("{word} {other}: until acknowledged, p99 ms"), values)
-    })
+fn beside_rows(
+    system: System,
+    other: &str,
+    [alone, beside]: [Run; 2],
+    bytes_per_s: f64,
+) -> [Row; 3] {
+    let one = |value: f64| vec![(system.name(), [value].into_iter().collect())];
+    [
+        Row::cost(
+            format!("without {other}: until acknowledged, p99 ms"),
+            one(alone.acknowledged_ms[1]),
+        ),
+        Row::cost(
+            format!("beside {other}: until acknowledged, p99 ms"),
+            one(beside.acknowledged_ms[1]),
+        ),
+        Row::rate(
+            format!("{other}: rate ÷ the disk's limit"),
+            one(bytes_per_s / BYTES_PER_S as f64),
+        ),
+    ]
 }
 
 impl Session<'_> {
