@@ -31,6 +31,8 @@ pub(super) struct Queue {
     group: VecDeque<Log>,
     /// The logs with large appends, which wait apart from the others.
     rounds: Rounds<Log>,
+    /// Both kinds take turns, so that neither starves when threads are short.
+    is_round_first: bool,
     /// The logs that a thread syncs, with the route if they were marked again. No other thread may take
     /// them.
     syncing: IndexMap<usize, Option<Route>>,
@@ -106,7 +108,10 @@ impl Queue {
         taken: &mut Vec<Log>,
     ) -> Option<Next> {
         self.coming &= !(1 << place);
-        self.take_of_round(taken);
+        self.is_round_first = !self.is_round_first;
+        if self.is_round_first {
+            self.take_of_round(taken);
+        }
         let is_bulk = taken.is_empty() && can_bulk && self.waiting() >= TOGETHER_LEN_MIN;
         let len_max = if is_bulk { TOGETHER_LEN_MAX } else { 1 };
         while taken.len() < len_max {
@@ -122,6 +127,9 @@ impl Queue {
                     taken.push(log);
                 }
             }
+        }
+        if taken.is_empty() {
+            self.take_of_round(taken);
         }
         if taken.is_empty() {
             return Some(self.rest(place));

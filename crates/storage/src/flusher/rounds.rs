@@ -57,9 +57,10 @@ impl<T> Rounds<T> {
         self.running.swap_remove(&address);
     }
 
+    /// One log may be late: its partition can be locked for a move to a disk that hangs.
     fn is_next_due(&self) -> bool {
         self.rest.is_empty()
-            && (self.running.is_empty() || self.running.len() + self.next.len() < LOGS_MIN)
+            && (self.running.len() <= 1 || self.running.len() + self.next.len() < LOGS_MIN)
     }
 }
 
@@ -77,15 +78,15 @@ mod tests {
     }
 
     #[test]
-    fn many_logs_wait_for_the_end_of_their_round() {
+    fn many_logs_wait_for_all_but_one_of_their_round() {
         let mut rounds = running(LOGS_MIN);
-        for log in 0..LOGS_MIN {
+        for log in 1..LOGS_MIN {
             assert_eq!((rounds.ready(), rounds.take()), (0, None));
             rounds.on_ended(log);
             rounds.add(log, log);
         }
-        assert_eq!(rounds.ready(), LOGS_MIN);
-        assert!(std::iter::from_fn(|| rounds.take()).eq(0..LOGS_MIN));
+        assert_eq!(rounds.ready(), LOGS_MIN - 1);
+        assert!(std::iter::from_fn(|| rounds.take()).eq(1..LOGS_MIN));
     }
 
     #[test]
