@@ -10,6 +10,8 @@ const BYTES_MIN: i32 = 128 << 10;
 const SLACK_US_MIN: i64 = 4_000;
 /// After this time, the follower looks at the lag, and measures the smallest round again.
 const PERIOD_US: i64 = 5_000_000;
+/// The limit needs 20 rounds to grow again, which must be a small part of a period.
+const PERIOD_ROUNDS_MIN: i64 = 200;
 const URGENCY_MAX: i64 = 64;
 
 /// What one response has brought a replica.
@@ -35,8 +37,8 @@ pub struct CatchUp {
     base_us: i64,
     /// Multiplies the time that a round may take beyond that.
     urgency: i64,
-    /// The end of the period, and the records that were copied in it beyond twice the produced ones.
-    period_end_us: Option<i64>,
+    /// The beginning of the period, and the records that were copied in it beyond twice the produced ones.
+    period_begun_us: Option<i64>,
     surplus: i64,
 }
 
@@ -48,7 +50,7 @@ impl Default for CatchUp {
             copied_bytes: 0,
             base_us: 0,
             urgency: 1,
-            period_end_us: None,
+            period_begun_us: None,
             surplus: 0,
         }
     }
@@ -61,11 +63,12 @@ impl CatchUp {
         if std::mem::take(&mut self.copied_bytes) >= self.bytes.unsigned_abs() as usize / 2 {
             self.on_round(now_us - self.begun_us);
         }
-        if now_us >= *self.period_end_us.get_or_insert(now_us + PERIOD_US) {
-            if std::mem::take(&mut self.surplus) < 0 {
-                self.urgency = (self.urgency * 2).min(URGENCY_MAX);
-            }
-            self.period_end_us = None;
+        let period_us = PERIOD_US.max(PERIOD_ROUNDS_MIN * self.base_us);
+        if now_us >= *self.period_begun_us.get_or_insert(now_us) + period_us {
+            let is_too_slow = std::mem::take(&mut self.surplus) < 0;
+            let urgency = if is_too_slow { self.urgency * 2 } else { self.urgency / 2 };
+            self.urgency = urgency.clamp(1, URGENCY_MAX);
+            self.period_begun_us = Some(now_us);
             // Growing again takes time, which an urgent copy does not have.
             if self.urgency == 1 {
                 self.bytes = BYTES_MIN;
@@ -132,8 +135,10 @@ mod tests {
 
     #[test]
     fn rounds_stay_short_and_use_about_half_of_any_path() {
-        // A local disk, two disks of a cloud, and another region.
-        for (latency_us, mb_per_s) in [(300, 2_000), (3_000, 125), (9_000, 125), (40_000, 100)] {
+        // A local disk, two disks of a cloud, another region, and a sick disk.
+        for (latency_us, mb_per_s) in
+            [(300, 2_000), (3_000, 125), (9_000, 125), (40_000, 100), (250_000, 20)]
+        {
             let path = Path { latency_us, mb_per_s, produced_mb_per_s: 1 };
             let copied = copy(&mut CatchUp::default(), 0, &path);
             assert!(copied.mb_per_s * 10 >= mb_per_s * 4, "{copied:?}");
@@ -147,6 +152,10 @@ mod tests {
         let mut pace = CatchUp::default();
         copy(&mut pace, 0, &path);
         assert!(copy(&mut pace, 1, &path).mb_per_s > path.produced_mb_per_s);
+
+        let calm = Path { produced_mb_per_s: 1, ..path };
+        copy(&mut pace, 2, &calm);
+        assert!(copy(&mut pace, 3, &calm).longest_round_us < 12_000);
     }
 
     #[test]

@@ -38,6 +38,9 @@ impl Fetcher {
             // A busy partition falls behind during each change of lanes, and would never join the ISR.
             if is_far && !partition.has_changed_lanes { Lane::CatchUp } else { Lane::InSync }
         };
+        // Below `min.insync.replicas`, producers are refused until this replica is back.
+        let is_needed = || partition.hosted.with_log(|_, it| it.is_under_min_isr()) == Ok(true);
+        let lane = if lane == Lane::CatchUp && is_needed() { Lane::InSync } else { lane };
         if lane != self.slot.lane {
             self.replicas.fetchers.change_lane(&partition.hosted, self.slot, lane);
         }
