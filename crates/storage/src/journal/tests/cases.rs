@@ -64,15 +64,16 @@ fn a_large_append_is_not_written_twice() {
 
 #[test]
 fn the_route_depends_on_what_the_directory_has_flushed_lately() {
-    use crate::flusher::Route::{Direct, Journal};
+    use crate::flusher::Route::{Journal, Round};
     // The number of logs, the size of their batches so far and of the next one, and its route.
     for (logs, usual, next, route) in [
         (1, 60_000, 60_000, Journal),
-        (1, 60_000, 300_000, Direct),
-        (1, 200_000, 60_000, Direct),
-        (4, 60_000, 60_000, Direct),
-        (4, 60_000, 16_000, Journal),
-        (12, 16_000, 100_000, Direct),
+        (1, 60_000, 300_000, Round),
+        (1, 200_000, 60_000, Round),
+        (4, 60_000, 60_000, Round),
+        (4, 100_000, 16_000, Round),
+        (12, 16_000, 16_000, Journal),
+        (12, 16_000, 100_000, Round),
     ] {
         let mut rig = rig(logs);
         for _ in 0..10 {
