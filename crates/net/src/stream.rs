@@ -341,6 +341,9 @@ enum ReadKind {
     Layered(Arc<Mutex<Layer>>),
 }
 
+/// The most text in one record: <https://www.rfc-editor.org/rfc/rfc8446#section-5.1>.
+const TLS_RECORD_BYTES: usize = 16 << 10;
+
 impl AsyncRead for ReadHalf {
     fn poll_read(
         mut self: Pin<&mut Self>,
@@ -352,7 +355,9 @@ impl AsyncRead for ReadHalf {
             ReadKind::Layered(layer) => {
                 let mut layer = layer.lock();
                 ready!(layer.poll_read_ready(context, Sends::No))?;
-                let read = layer.try_read(buffer.initialize_unfilled())?;
+                // Each call zeroes its room, which must not be the whole rest of a large response.
+                let len = buffer.remaining().min(TLS_RECORD_BYTES);
+                let read = layer.try_read(buffer.initialize_unfilled_to(len))?;
                 buffer.advance(read);
                 Poll::Ready(Ok(()))
             }
@@ -434,6 +439,19 @@ mod tests {
     #[test]
     fn a_stream_is_no_larger_than_its_socket() {
         assert_eq!(size_of::<Stream>(), size_of::<TcpStream>());
+    }
+
+    #[test]
+    fn a_small_read_does_not_zero_a_large_buffer() {
+        let pieces = Pieces { coming: [b"abc".to_vec()].into(), taken: Arc::default() };
+        let (mut reader, _writer) = Stream::carried(Box::new(pieces)).into_split();
+        let mut memory = Vec::with_capacity(1 << 20);
+        let mut buffer = ReadBuf::uninit(memory.spare_capacity_mut());
+        let read =
+            Pin::new(&mut reader).poll_read(&mut Context::from_waker(Waker::noop()), &mut buffer);
+        assert!(matches!(read, Poll::Ready(Ok(()))));
+        assert_eq!(buffer.filled(), b"abc");
+        assert!(buffer.initialized().len() <= TLS_RECORD_BYTES);
     }
 
     /// Returns the given pieces and accepts two bytes at a time.
