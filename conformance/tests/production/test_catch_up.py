@@ -1,0 +1,72 @@
+"""A replica that is far behind catches up in a fetcher of its own, while producers go on writing."""
+import pytest
+from confluent_kafka import Producer
+
+from fixtures.processes import until
+from fixtures.production.application import Application
+from fixtures.production.cluster import Production
+from fixtures.production.comparison import State, expect_same, read
+
+TOPIC, PARTITIONS, VALUE_BYTES = "backlog", 16, 10_000
+# The backlog of each partition needs several fetches.
+BACKLOG_RECORDS, STEP_RECORDS = 400 * PARTITIONS, 10 * PARTITIONS
+THROTTLE = "follower.replication.throttled.rate"
+
+
+class Writer:
+    """Writes consecutive numbers to the partitions in turn, in large batches."""
+
+    def __init__(self, cluster: Production) -> None:
+        self.producer = Producer({**cluster.client("application"), "enable.idempotence": True})
+        self.count = 0
+
+    def write(self, records: int) -> None:
+        for number in range(self.count, self.count + records):
+            self.producer.produce(TOPIC, str(number).rjust(VALUE_BYTES), partition=number % PARTITIONS)
+        assert not self.producer.flush(120), "records are neither acknowledged nor refused"
+        self.count += records
+
+
+def await_leader(cluster: Production, id: int) -> None:
+    describe = f"topics --describe --topic {TOPIC}"
+    until(f"broker {id} leads", lambda: cluster.attempt(describe).stdout.count(f"Leader: {id}") == PARTITIONS)
+
+
+@pytest.mark.full
+def test_replica_catches_up_through_death_of_leader(
+    production: Production, application: Application, before: State, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    leader, successor, behind = production.brokers
+    assignment = ",".join(["1:2:3"] * PARTITIONS)
+    throttled = "--config follower.replication.throttled.replicas=*"
+    production.kalda(f"topics --create --topic {TOPIC} --replica-assignment {assignment} {throttled}")
+    # The copy must not end before the leader dies.
+    production.kalda(f"configs --broker-defaults --alter --add-config {THROTTLE}=500000")
+    writer = Writer(production)
+    behind.stop()
+    writer.write(BACKLOG_RECORDS)
+    monkeypatch.setenv("KALDA_LOG", "debug")
+    behind.start()
+
+    def changes_to(lane: str) -> int:
+        output = behind.output()
+        return sum(output.count(f"{TOPIC}-{index} changes to the lane {lane}") for index in range(PARTITIONS))
+
+    until("a replica is far behind", lambda: changes_to("CatchUp") > 0)
+    writer.write(STEP_RECORDS)
+    leader.stop()
+    assert changes_to("InSync") < changes_to("CatchUp")
+    await_leader(production, 2)
+    production.kalda(f"configs --broker-defaults --alter --delete-config {THROTTLE}")
+    # With two replicas left, each acknowledgement needs the one that was behind.
+    writer.write(STEP_RECORDS)
+
+    # The consumer reads what the replica has copied.
+    successor.stop()
+    await_leader(production, 3)
+    leader.start()
+    successor.start()
+    stored = sorted((it.partition, it.offset, it.number) for it in read(production, [TOPIC])[TOPIC])
+    assert stored == sorted((it % PARTITIONS, it // PARTITIONS, it) for it in range(writer.count))
+    application.advance()
+    expect_same(production, application, before)
