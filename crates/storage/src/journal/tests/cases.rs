@@ -71,7 +71,7 @@ fn the_route_depends_on_what_the_directory_has_flushed_lately() {
         (1, 60_000, 300_000, Round),
         (1, 200_000, 60_000, Round),
         (4, 60_000, 60_000, Round),
-        (4, 100_000, 16_000, Round),
+        (4, 60_000, 16_000, Round),
         (12, 16_000, 16_000, Journal),
         (12, 16_000, 100_000, Round),
     ] {
