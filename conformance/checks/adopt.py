@@ -13,6 +13,7 @@ import uuid
 from fixtures.broker import BrokerFailed, await_ready, free_ports
 from fixtures.cache import ROOM, contents, install
 from fixtures.check import Failed, expect
+from fixtures.jvm import QUICK_START
 
 from .mixed import eventually
 
@@ -151,7 +152,7 @@ class Cluster:
 
     def java(self, logging, memory="-Xmx384m"):
         where = f"-Dlog4j2.configurationFile={self.jars / logging}.properties"
-        return ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", memory, where, "-cp", f"{self.jars / 'jars'}/*"]
+        return ["java", *QUICK_START, memory, where, "-cp", f"{self.jars / 'jars'}/*"]
 
     def format(self):
         """As the quick start of Kafka does it, on all nodes at once."""
@@ -211,7 +212,7 @@ class Clients:
         version = tuple(int(part) for part in cluster.scenario.version.split("."))
         features = [name for name, since in (("consumer", (4, 0)), ("share", (4, 2))) if version >= since]
         logging = f"-Dlog4j2.configurationFile={jars / 'tools.properties'}"
-        command = ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx256m", logging, "-cp", f"{classes}:{jars / 'jars'}/*"]
+        command = ["java", *QUICK_START, "-Xmx256m", logging, "-cp", f"{classes}:{jars / 'jars'}/*"]
         command += ["Adoption", cluster.bootstrap, str(cluster.scenario.nodes), *features]
         self.home = cluster.home
         self.states = 0

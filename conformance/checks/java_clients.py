@@ -1,5 +1,6 @@
 """Checks of Apache Kafka's Java client, in the tutorial's release and the newest one."""
 from fixtures.check import Check
+from fixtures.jvm import QUICK_START
 
 CHECKS = {
     "producer": "producer with callback and with get()",
@@ -75,4 +76,4 @@ def java(jars, *class_path):
     """The beginning of a command line for a small Java virtual machine."""
     path = ":".join([f"{jars / 'jars'}/*", *map(str, class_path)])
     logging = f"-Dlog4j2.configurationFile={jars / 'tools.properties'}"
-    return ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", logging, "-cp", path]
+    return ["java", "-Xmx256m", *QUICK_START, "-Xshare:auto", logging, "-cp", path]

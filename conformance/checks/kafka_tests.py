@@ -11,6 +11,7 @@ import xml.etree.ElementTree
 
 from fixtures.broker import WORKER, WORKERS
 from fixtures.cache import ROOM
+from fixtures.jvm import QUICK_START
 
 
 CLASSES = ROOM / "data/kafka_tests.txt"
@@ -64,7 +65,7 @@ def run_class(name, known, binary, path, logging):
     """The test cases of a class: the name, and None or why it failed."""
     with tempfile.TemporaryDirectory(prefix="kalda-kafka-tests-") as directory:
         command = [
-            "java", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+EnableDynamicAgentLoading", "-Dhttp.keepAlive=false",
+            "java", "-Xmx1g", *QUICK_START, "-XX:+EnableDynamicAgentLoading", "-Dhttp.keepAlive=false",
             "-Djunit.jupiter.extensions.autodetection.enabled=true", f"-Djava.io.tmpdir={directory}",
             f"-Dworker={WORKER % WORKERS}", f"-Dworkers={WORKERS}",
             f"-Dkalda={binary}", f"-Dlog4j2.configurationFile={logging}", "-cp", path,

@@ -13,6 +13,7 @@ from fixtures import cluster
 from fixtures.broker import apache_broker, free_ports, started
 from fixtures.cache import ROOM
 from fixtures.check import Full, expect, expect_contains
+from fixtures.jvm import QUICK_START
 
 from . import backups, replicated_sources, slow_source
 from .applications import Application
@@ -38,7 +39,7 @@ def apache(scene, version):
         return
     old, newer = (scene.cache.jars(f"kafka-{it}", [f"org.apache.kafka:{UNDER_ZOOKEEPER[it]}:{it}"]) for it in (version, "2.8.2"))
     port, keeper_port = free_ports(2)
-    java = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Dlog4j2.configurationFile={old / 'server.properties'}", "-cp"]
+    java = ["java", "-Xmx256m", *QUICK_START, f"-Dlog4j2.configurationFile={old / 'server.properties'}", "-cp"]
     keeper = Node("zookeeper", home, None, None)
     (home / "zookeeper.properties").write_text(f"dataDir={keeper.data}\nclientPort={keeper_port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n")
     keeper.command = [*java, f"{scene.cache.kafka_jars('3.9.2')}/jars/*", "org.apache.zookeeper.server.ZooKeeperServerMain", home / "zookeeper.properties"]

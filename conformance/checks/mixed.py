@@ -14,6 +14,7 @@ import time
 
 from fixtures.broker import free_ports
 from fixtures.check import Failed, expect, expect_contains
+from fixtures.jvm import QUICK_START
 
 
 KAFKA = 4
@@ -79,7 +80,7 @@ class Cluster:
 
     def java(self, *memory):
         logging = f"-Dlog4j2.configurationFile={self.jars / 'tools.properties'}"
-        return ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", *memory, logging, "-cp", f"{self.jars / 'jars'}/*"]
+        return ["java", *QUICK_START, *memory, logging, "-cp", f"{self.jars / 'jars'}/*"]
 
     def tool(self, name, *arguments, stdin="", check=True):
         command = [*self.java(), CLASSES[name], *map(str, arguments)]

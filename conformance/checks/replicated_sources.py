@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from fixtures.broker import await_ready, free_ports
 from fixtures.check import Full, expect, expect_contains
+from fixtures.jvm import QUICK_START
 
 from .backups import Scene, call, servers, until
 from .checks import KAFKA_TOOLS
@@ -21,7 +22,7 @@ OLD = "2.4.1"
 TOPIC = "orders"
 # A follower gets new records only every eight seconds, and stays in sync. The high watermark stands still in between.
 SLOW_FOLLOWERS = ["replica.fetch.min.bytes=100000000", "replica.fetch.wait.max.ms=8000", "replica.lag.time.max.ms=60000"]
-JAVA = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
+JAVA = ["java", "-Xmx256m", *QUICK_START]
 SWITCH = ["switch", "--all", "--quiet-time", "1s", "--timeout", "1m"]
 
 Brokers = list[types.SimpleNamespace]

@@ -20,6 +20,7 @@ from fixtures.broker import free_ports
 from fixtures.cache import ROOM
 from fixtures.check import Full, expect, expect_contains
 from fixtures.cluster import Node
+from fixtures.jvm import QUICK_START
 from fixtures.object_stores import seaweedfs, serving
 
 from .backups import Scene, background, call, servers, until
@@ -105,7 +106,7 @@ class Lake:
         classes = self.scene.cache.compiled("tables", "4.1", self.scene.cache.jars("spark-4.1", SPARK["4.1"]))
         opens = [f"--add-opens=java.base/{it}=ALL-UNNAMED" for it in ("java.nio", "sun.nio.ch", "java.lang")]
         logging = f"-Dlog4j2.configurationFile={jars}/tools.properties"
-        return ["env", "-C", str(self.scene.directory), "java", *opens, logging, "-cp", f"{classes}:{jars}/jars/*"]
+        return ["env", "-C", str(self.scene.directory), "java", *QUICK_START, *opens, logging, "-cp", f"{classes}:{jars}/jars/*"]
 
     def spark(self, kind: str, place: str, *statements: str) -> list[str]:
         return sorted(call([*self.java(), "Spark", kind, place, *statements]).stdout.splitlines())
