@@ -203,3 +203,19 @@ fn on_an_old_kernel_each_file_is_synced() {
     drop(flusher);
     assert!(partitions.iter().all(|(log, _)| log.log.lock().unwrap().is_flushed()));
 }
+
+#[test]
+fn one_thread_serves_rounds_and_other_logs_in_turn() {
+    let (disk, mut queue) = (FaultDisk::default(), Queue::default());
+    let routes = [Route::Round, Route::Direct];
+    let logs: [Log; 2] = ["a-0", "b-0"].map(|name| partition(&disk, name).0 as Log);
+    let mut syncs = [0, 0];
+    for _ in 0..10 {
+        logs.iter().zip(routes).for_each(|(log, route)| queue.add(log, route));
+        let mut taken = Vec::new();
+        queue.take(0, false, &mut taken);
+        syncs[usize::from(Arc::ptr_eq(&taken[0], &logs[1]))] += 1;
+        queue.release(&taken);
+    }
+    assert_eq!(syncs, [5, 5]);
+}

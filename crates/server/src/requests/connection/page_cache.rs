@@ -14,11 +14,16 @@ const STEP_LEN: usize = 256 << 10;
 /// How far behind such a reader its pages are dropped. Other readers may follow closely.
 const FORGOTTEN_BEHIND: u64 = 8 << 20;
 
-/// Whether the range seems to be cached. Its ends alone prove nothing: the search for whole batches has read them.
+/// Whether the range seems to be cached.
 pub(super) fn has(file: &dyn DiskFile, range: &Range<u64>) -> bool {
+    probes(range).all(|position| file.is_cached(position))
+}
+
+/// The bytes that stand for a range. Its ends alone prove nothing: the search for whole batches has read them.
+fn probes(range: &Range<u64>) -> impl Iterator<Item = u64> {
     let half_step = (range.end - range.start).min(PROBE_DISTANCE as u64) / 2;
     let inside = (range.start + half_step..range.end).step_by(PROBE_DISTANCE);
-    inside.chain(range.clone().next_back()).all(|position| file.is_cached(position))
+    inside.chain(range.clone().next_back())
 }
 
 /// Reads the range on another thread. Drops the pages far behind it, so that they do not displace the data of other
@@ -38,4 +43,23 @@ pub(super) async fn load(file: Arc<dyn DiskFile>, range: Range<u64>) -> io::Resu
         Ok(())
     };
     tokio::task::spawn_blocking(load).await.map_err(io::Error::other)?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gap_anywhere_in_a_range_is_found() {
+        let (range, gap_len) = (1000..1_000_000, PROBE_DISTANCE as u64);
+        for start in (range.start..range.end).step_by(4096) {
+            assert!(probes(&range).any(|it| (start..start + gap_len).contains(&it)), "{start}");
+        }
+    }
+
+    #[test]
+    fn a_short_range_is_probed_in_its_middle_and_at_its_end() {
+        assert_eq!(Vec::from_iter(probes(&(0..20_000))), [10_000, 19_999]);
+        assert_eq!(probes(&(7..7)).count(), 0);
+    }
 }
