@@ -89,3 +89,25 @@ fn a_timestamp_in_the_future_keeps_no_tiered_segment_on_the_disk() {
     until("the segment to go", || client.list_offset("t", 0, EARLIEST_LOCAL).offset >= 4);
     expect(&mut client, 0..6);
 }
+
+#[test]
+fn the_batches_behind_a_refused_one_get_its_error_once() {
+    use ErrorCode::{KafkaStorageError, OutOfOrderSequenceNumber};
+    let rig = Rig::start(&[]);
+    let (mut client, mut other) = (rig.client(), rig.client());
+    client.create("t", 1, &[]);
+    let id = client.producer_id();
+    let mut send =
+        |sequence| client.produce("t", 0, Batch::of(id, 0, sequence).build(["v"])).error_code;
+    let mut reserve = |size: &str, error: ErrorCode| {
+        other.alter_broker("log.dir.free.bytes.min", size);
+        until("the new reserve", || other.produce("t", 0, batch(["v"])).error_code == error.code());
+    };
+    assert_eq!(send(0), 0);
+    reserve("100%", KafkaStorageError);
+    assert_eq!(send(1), KafkaStorageError.code());
+    reserve("1", ErrorCode::None);
+    let errors = [KafkaStorageError, KafkaStorageError, OutOfOrderSequenceNumber];
+    assert_eq!([2, 3, 2].map(&mut send), errors.map(ErrorCode::code));
+    assert_eq!([1, 2, 3, 4].map(send), [0; 4]);
+}

@@ -11,6 +11,7 @@
 mod alias;
 mod handover;
 mod schema_ids;
+mod sequence_gaps;
 mod trace_parent;
 mod verified;
 
@@ -41,6 +42,7 @@ use crate::requests::connection::{EncodedResponse, Frame, Peer};
 use crate::requests::dispatch::{InPlace, LaterResponse, Refusal, RequestContext, Served};
 use crate::requests::gate::{self, Admitted, Spent, Usage};
 use schema_ids::Refusals;
+pub(crate) use sequence_gaps::SequenceGaps;
 use verified::Verified;
 
 /// From this version on, topics have ids instead of names.
@@ -249,9 +251,8 @@ impl Producing<'_> {
                         self.append_one(&image, &topic, &partition, &appending)
                     }
                 };
-                if let Err(refused) = &appended {
-                    self.admitted.on_error(refused.error.code());
-                }
+                let appended =
+                    appended.map_err(|it| self.on_refused(&image, &topic, &partition, it));
                 let response = match appended {
                     Ok(response) => response,
                     Err(refused) if acks == Some(Acks::None) => {
@@ -367,6 +368,22 @@ impl Producing<'_> {
         let pause_ms = tier.gather(hosted, records, appending)?;
         self.peer.mute(pause_ms, self.broker.node.clock.monotonic_ms());
         Ok(PartitionProduceResponse { index: hosted.index, ..Default::default() })
+    }
+
+    /// Chooses the error of a batch, and counts it.
+    #[cold]
+    fn on_refused(
+        &self,
+        image: &Image,
+        topic: &ProduceTopicView<'_>,
+        partition: &ProducePartitionView<'_>,
+        mut refused: AppendRefused,
+    ) -> AppendRefused {
+        if let Ok(topic) = known(self.admitted.version, image, topic) {
+            refused = self.peer.sequence_gaps.lock().on_refused(topic.id, partition, refused);
+        }
+        self.admitted.on_error(refused.error.code());
+        refused
     }
 
     #[cold]
