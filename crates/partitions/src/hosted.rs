@@ -54,6 +54,7 @@ pub use import::Imported;
 pub use lead::Registered;
 pub use observe::ObservedPartition;
 pub use read::{Isolation, ReadLimits, Reading, Wanted, Who};
+pub use relocate::Switch;
 pub use scrub::Scrubbed;
 pub use shrunk::Closed;
 pub use traffic::{COUNTS, Count, ReplicaStatus, Traffic};

@@ -113,6 +113,8 @@ pub struct Log {
     announced_end: Option<Offset>,
     /// The base offset of a segment that is too old, until the owner comes to roll it.
     postponed_roll: Option<i64>,
+    /// For [`Log::take_rewritten`].
+    rewritten_from: Option<i64>,
     /// Set when the partition is deleted: a flush may then find no directory.
     is_gone: Arc<AtomicBool>,
 }

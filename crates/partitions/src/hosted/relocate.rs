@@ -3,17 +3,27 @@
 use std::sync::Arc;
 
 use kalda_env::Disk;
-use kalda_model::{TopicPartition, WallMs};
+use kalda_model::{Offset, TopicPartition, WallMs};
 use kalda_storage::{Log, OpenOptions, StorageError};
 
 use super::HostedPartition;
 use crate::directory::DataDirectory;
 
+/// The result of [`HostedPartition::switch_directory`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Switch {
+    /// The partition is in the new directory.
+    Done,
+    /// The partition was deleted.
+    Deleted,
+    /// The log was truncated. The segments from this base offset on must be copied again.
+    Outdated(Offset),
+}
+
 impl HostedPartition {
     /// Closes the log, calls `copy` to complete the copy and put it in place, and continues with
     /// the copy. Then `retire` removes the old directory, before any append or the deletion of the
-    /// topic. If an earlier step fails, the partition stays in its directory. Returns whether it
-    /// moved: a deleted partition does not.
+    /// topic. If an earlier step fails, the partition stays in its directory.
     pub fn switch_directory(
         &self,
         target: &Arc<DataDirectory>,
@@ -21,16 +31,19 @@ impl HostedPartition {
         now_ms: WallMs,
         copy: &dyn Fn() -> Result<(), StorageError>,
         retire: &dyn Fn() -> Result<(), StorageError>,
-    ) -> Result<bool, StorageError> {
+    ) -> Result<Switch, StorageError> {
         let mut state = self.state.lock();
         while state.is_flushing {
             state.wait(&self.flush_ended);
         }
         if state.gone.is_some() {
-            return Ok(false);
+            return Ok(Switch::Deleted);
         }
         let _at_disk = self.state.at_disk();
         state.log.close_clean()?;
+        if let Some(base) = state.log.take_rewritten()? {
+            return Ok(Switch::Outdated(base));
+        }
         target.journal.forget((self.topic_id, self.index))?;
         copy()?;
         let name = TopicPartition::new(Arc::clone(&self.topic), self.index);
@@ -71,6 +84,6 @@ impl HostedPartition {
         retire()?;
         // A start must not take the records there for those of a lost replica.
         source.journal.forget((self.topic_id, self.index))?;
-        Ok(true)
+        Ok(Switch::Done)
     }
 }

@@ -10,10 +10,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use kalda_env::{Disk, Ended, OpenMode, Worker};
-use kalda_model::TopicPartition;
+use kalda_model::{Offset, TopicPartition};
+use kalda_partitions::hosted::Switch;
 use kalda_partitions::{DataDirectory, HostedPartition};
 use kalda_storage::config::PREALLOCATED_BYTES;
-use kalda_storage::{Checkpoint, StorageError};
+use kalda_storage::{Checkpoint, Log, StorageError};
 use parking_lot::{Condvar, Mutex};
 
 use crate::node::Node;
@@ -179,7 +180,9 @@ fn relocate(replicas: &Replicas, this: &Move) -> Result<bool, StorageError> {
     let _one_at_a_time = partition.rewrite();
     let failed = |source| StorageError::Disk { path: future.clone(), source };
     disk.create_dir_all(&future).map_err(failed)?;
-    let copied = (|| {
+    // Earlier truncations do not concern this copy. After an error, the switch reports them.
+    let _earlier = partition.try_log_at_disk(Log::take_rewritten);
+    let copied = (|| loop {
         for _ in 0..ROUNDS {
             copy_files(&**disk, &from, &future, Which::Logs, &|bytes| pace(replicas, this, bytes))
                 .map_err(failed)?;
@@ -200,7 +203,10 @@ fn relocate(replicas: &Replicas, this: &Move) -> Result<bool, StorageError> {
             source.add_deleted(removed, replicas.node.clock.monotonic_ms());
             Ok(())
         };
-        partition.switch_directory(target, &**disk, now_ms, &copy, &retire)
+        match partition.switch_directory(target, &**disk, now_ms, &copy, &retire)? {
+            Switch::Outdated(base) => discard(&**disk, &future, base, this).map_err(failed)?,
+            switch => return Ok(switch == Switch::Done),
+        }
     })();
     match copied {
         Ok(true) => {
@@ -211,6 +217,20 @@ fn relocate(replicas: &Replicas, this: &Move) -> Result<bool, StorageError> {
         Ok(false) | Err(_) => drop(disk.remove_dir_all(&future)),
     }
     copied
+}
+
+/// Removes the copies of the segments from `base` on.
+fn discard(disk: &dyn Disk, future: &Path, base: Offset, this: &Move) -> std::io::Result<()> {
+    let mut kept = 0;
+    for entry in disk.list(future)? {
+        let path = future.join(&entry.name);
+        match entry.name.split('.').next().and_then(|it| it.parse().ok()) {
+            Some(own) if Offset(own) < base => kept += disk.open(&path, OpenMode::Read)?.len()?,
+            _ => disk.remove_file(&path)?,
+        }
+    }
+    this.copied.store(kept, Ordering::Relaxed);
+    Ok(())
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

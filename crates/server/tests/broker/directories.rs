@@ -51,7 +51,7 @@ fn home_of(client: &mut Client, topic: &str, index: i32) -> String {
     home
 }
 
-fn ask_to_move(client: &mut Client, path: String, topic: &str, index: i32) -> i16 {
+pub(crate) fn ask_to_move(client: &mut Client, path: String, topic: &str, index: i32) -> i16 {
     let topic = AlterReplicaLogDirTopic { name: topic.to_owned(), partitions: vec![index] };
     let dir = AlterReplicaLogDir { path, topics: vec![topic] };
     let request = AlterReplicaLogDirsRequest { dirs: vec![dir] };

@@ -10,7 +10,7 @@ mod certificates;
 mod compacting;
 mod connections;
 mod console;
-mod directories;
+pub(crate) mod directories;
 mod diskless;
 mod every_version;
 mod fetching;

@@ -2,6 +2,7 @@
 
 mod balancing;
 mod damage;
+mod directories;
 mod diskless;
 mod elsewhere;
 mod lost_responses;

@@ -108,9 +108,13 @@ impl Cluster {
             ("broker.heartbeat.interval.ms", "100".into()),
             // The records of the tests have old timestamps.
             ("log.retention.ms", "-1".into()),
-            ("log.dirs", node.home.path().join("a").display().to_string()),
+            ("log.dirs", "a".to_owned()),
         ];
         all.extend(self.settings.iter().map(|(key, value)| (&**key, value.clone())));
+        for (_, names) in all.iter_mut().filter(|it| it.0 == "log.dirs") {
+            let paths = names.split(',').map(|it| node.home.path().join(it).display().to_string());
+            *names = Vec::from_iter(paths).join(",");
+        }
         let all: Vec<_> = all.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
         let (config, warnings) = BrokerConfig::load(None, [], &all).unwrap();
         assert_eq!(warnings, []);
@@ -128,6 +132,11 @@ impl Cluster {
     /// Whether a node has the directory of a partition.
     pub(crate) fn has_log(&self, index: usize, partition: &str) -> bool {
         self.nodes[index].home.path().join("a").join(partition).exists()
+    }
+
+    /// The directory that contains the log directories of a node.
+    pub(crate) fn home(&self, index: usize) -> PathBuf {
+        self.nodes[index].home.path().to_owned()
     }
 
     /// The first log file of a partition.

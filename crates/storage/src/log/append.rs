@@ -288,6 +288,7 @@ impl Log {
             let taken_back = segment.file(home)?.set_len(position);
             segment.allocated = 0;
             let path = home.path(segment.base, LOG);
+            self.on_rewritten(self.active().base);
             self.unsynced.on_taken_back();
             self.unsynced.wants_flush = true;
             if let Err(error) = taken_back {

@@ -99,6 +99,7 @@ impl Log {
             closed_at: None,
             announced_end: None,
             postponed_roll: None,
+            rewritten_from: None,
             is_gone: Arc::default(),
         })
     }
@@ -187,6 +188,7 @@ impl Log {
             closed_at: None,
             announced_end: None,
             postponed_roll: None,
+            rewritten_from: None,
             is_gone: Arc::default(),
         };
         let epochs_on_disk = log.read_epochs(listing.has_epochs)?;
@@ -286,6 +288,7 @@ impl Log {
         log.cleaned_upto = self.cleaned_upto.min(log.log_end);
         log.is_gone = Arc::clone(&self.is_gone);
         *self = log;
+        self.on_rewritten(0);
         Ok(())
     }
 

@@ -49,6 +49,23 @@ impl Log {
         self.announced_end = None;
     }
 
+    /// The offset from which segments have lost bytes since the last call. A copy of such a segment cannot be
+    /// continued. Compaction, erasures and repairs do not count: the caller must keep them away.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn take_rewritten(&mut self) -> Result<Option<Offset>, StorageError> {
+        // Until then, the name of a segment can belong to its former file.
+        if self.rewritten_from.is_some() {
+            self.home.catch_up()?;
+        }
+        Ok(self.rewritten_from.take().map(Offset))
+    }
+
+    pub(super) fn on_rewritten(&mut self, base: i64) {
+        self.rewritten_from = Some(self.rewritten_from.map_or(base, |earlier| earlier.min(base)));
+    }
+
     /// Removes the records from `target` on. A batch that contains `target` is removed as a whole.
     /// Returns the new log end offset: `target`, or less because of such a batch or a gap. Leader
     /// epochs that begin at the end or later are removed, even if they have no records
@@ -89,6 +106,7 @@ impl Log {
             self.settle_journal()?;
         }
         let keep = self.segment_index(target);
+        self.on_rewritten(self.segments[keep].base);
         for segment in self.segments.split_off(keep + 1) {
             self.delete_segment(&segment, now_ms)?;
         }
@@ -177,6 +195,7 @@ impl Log {
         // Durable at once: the old batches would not continue the new log, and would count as lost.
         self.cut_journal(i64::MIN);
         self.settle_journal()?;
+        self.on_rewritten(0);
         let old = std::mem::take(&mut self.segments);
         let removed = old.iter().try_for_each(|segment| self.delete_segment(segment, now_ms));
         let removed = removed.and_then(|()| self.drop_snapshots_after(-1));
