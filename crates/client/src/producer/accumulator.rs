@@ -25,6 +25,9 @@ use crate::config::ProducerConfig;
 use crate::metrics::{Count, Counters, Statistics, TopicStatistics};
 use crate::{Error, Result};
 
+/// A leader recognises a retry only among this many batches of a producer: `NUM_BATCHES_TO_RETAIN` in Kafka.
+const REMEMBERED_BATCHES: usize = 5;
+
 /// The settings that the accumulator needs.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
@@ -76,6 +79,9 @@ pub(super) enum Appended {
 struct Queue {
     waiting: VecDeque<Batch>,
     in_flight: usize,
+    /// The numbers of the batches with a sequence, from the oldest incomplete one on. A new leader can acknowledge
+    /// later batches while the former one still owes a response.
+    window: VecDeque<u64>,
     next_sequence: i32,
     /// The base sequence that the broker expects next, according to the last acknowledgement.
     next_acknowledged: i32,
@@ -254,6 +260,9 @@ impl Accumulator {
         if first.attempts > 0 {
             return (queue.in_flight == 0).then_some(first.retry_at_ms);
         }
+        if queue.window.len() >= REMEMBERED_BATCHES {
+            return None;
+        }
         let is_full = queue.waiting.len() > 1 || first.size() >= self.limits.batch_size;
         if is_full || self.is_starved || self.flushes > 0 || self.is_closed {
             return Some(first.created_ms);
@@ -282,6 +291,7 @@ impl Accumulator {
             }
             if identity.is_some() && batch.base_sequence.is_none() {
                 batch.base_sequence = Some(queue.next_sequence);
+                queue.window.push_back(batch.number);
                 queue.next_sequence = sequence_plus(queue.next_sequence, batch.count());
             }
             match batch.seal(identity) {
@@ -390,6 +400,7 @@ impl Accumulator {
     pub(super) fn reset_sequences(&mut self) {
         for queue in self.queues.values_mut() {
             assert_eq!(queue.in_flight, 0, "the identity only changes while no batch is in flight");
+            queue.window.clear();
             queue.next_sequence = 0;
             queue.next_acknowledged = 0;
             queue.waiting.iter_mut().for_each(Batch::unseal);
@@ -417,6 +428,11 @@ impl Accumulator {
         self.used -= batch.reserved;
         self.is_starved = false;
         self.open.remove(&batch.number);
+        if let Some(Queue { window, .. }) = self.queues.get_mut(&batch.partition) {
+            while window.front().is_some_and(|it| !self.open.contains(it)) {
+                window.pop_front();
+            }
+        }
         batch.complete(outcome, &mut self.callbacks);
     }
 

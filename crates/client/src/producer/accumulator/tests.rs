@@ -97,6 +97,23 @@ fn a_full_buffer_refuses_records_until_a_batch_completes() {
 }
 
 #[test]
+fn at_most_four_batches_pass_one_that_waits_for_a_former_leader() {
+    let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
+    for _ in 0..8 {
+        append(&mut accumulator, 0, 200, 0).unwrap();
+    }
+    let acknowledge_all = |accumulator: &mut Accumulator| {
+        let next =
+            || drain_one(accumulator, 20).map(|it| accumulator.acknowledge(it.batch, ACKNOWLEDGED));
+        std::iter::from_fn(next).count()
+    };
+    let first = drain_one(&mut accumulator, 20).unwrap();
+    assert_eq!(acknowledge_all(&mut accumulator), 4);
+    accumulator.put_back(first.batch, MonotonicMs(20));
+    assert_eq!(acknowledge_all(&mut accumulator), 4);
+}
+
+#[test]
 fn a_retry_is_sent_first_and_alone() {
     let mut accumulator = Accumulator::new(limits(), Arc::new(Counters::new("")));
     for _ in 0..3 {
