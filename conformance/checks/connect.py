@@ -19,9 +19,9 @@ group.id={topic}
 config.storage.topic={topic}-configs
 offset.storage.topic={topic}-offsets
 status.storage.topic={topic}-status
-config.storage.replication.factor=1
-offset.storage.replication.factor=1
-status.storage.replication.factor=1
+config.storage.replication.factor={replicas}
+offset.storage.replication.factor={replicas}
+status.storage.replication.factor={replicas}
 key.converter=org.apache.kafka.connect.storage.StringConverter
 value.converter=org.apache.kafka.connect.storage.StringConverter
 exactly.once.source.support=enabled
@@ -52,7 +52,7 @@ sync.group.offsets.interval.seconds=1
 
 
 def checks(version, tools):
-    yield Check(f"kafka-connect {version}", "a file through a topic, exactly once, the worker killed", copied(version, tools))
+    yield Check(f"kafka-connect {version}", "a file through a topic, exactly once, the worker killed", copied(version))
     yield Check(f"kafka-connect {version}", "MirrorMaker: records, settings, offsets of a group", mirrored(version, tools), needs_restart=True)
 
 
@@ -72,11 +72,17 @@ def until(what, holds):
     return found
 
 
-def copied(version, tools):
+def read_committed(rig: Rig, topic: str) -> list[str]:
+    """Reads to the end of each partition, also while a broker is down."""
+    kcat = [rig.cache.program("kcat"), "-b", rig.bootstrap, "-C", "-E", "-e", "-q", "-X", "isolation.level=read_committed"]
+    return rig.call([*kcat, "-t", topic]).stdout.splitlines()
+
+
+def copied(version):
     def work(rig):
         topic = rig.topic("connect")
         port = free_ports(1)[0]
-        worker = WORKER.format(bootstrap=rig.bootstrap, topic=topic, port=port)
+        worker = WORKER.format(bootstrap=rig.bootstrap, topic=topic, port=port, replicas=rig.broker.nodes)
         directory = pathlib.Path(tempfile.mkdtemp(dir=rig.directory))
         source, sink = directory / "source", directory / "sink"
         file = "org.apache.kafka.connect.file.FileStream"
@@ -84,6 +90,9 @@ def copied(version, tools):
             "source": {"connector.class": f"{file}SourceConnector", "topic": topic, "file": str(source), "exactly.once.support": "required"},
             "sink": {"connector.class": f"{file}SinkConnector", "topics": topic, "file": str(sink)},
         }
+        # Each new coordinator gives the killed worker's consumer a whole session again.
+        if rig.broker.is_killed:
+            connectors["sink"]["consumer.override.group.instance.id"] = "sink"
 
         def accepted(name):
             request = urllib.request.Request(f"http://127.0.0.1:{port}/connectors/{name}/config", json.dumps(connectors[name]).encode(), {"Content-Type": "application/json"}, method="PUT")
@@ -100,8 +109,8 @@ def copied(version, tools):
                 for name in connectors:
                     until(f"creating the connector {name}", lambda: accepted(name))
                 until("copying all lines", lambda: sink.exists() and set(lines) <= set(sink.read_text().splitlines()))
-        reader = ["kafka-console-consumer", "--topic", topic, "--from-beginning", "--isolation-level", "read_committed", "--timeout-ms", "5000"]
-        read = Tools(rig, tools).run(*reader).stdout.splitlines()
+                until("committing all lines", lambda: len(read_committed(rig, topic)) >= len(lines))
+        read = read_committed(rig, topic)
         expect(read == lines, f"the topic has {len(read)} lines, {len(set(read))} different ones, instead of {len(lines)}")
 
     return work

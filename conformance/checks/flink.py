@@ -4,7 +4,7 @@ import tempfile
 
 from fixtures.check import Check, expect
 
-from .connect import until
+from .connect import read_committed, until
 from .java_clients import java
 from .kafka_tools import Tools
 
@@ -35,15 +35,9 @@ def copied(connector, naming, tools):
         for lines in (range(1000), range(1000, 2000)):
             kafka.run("kafka-console-producer", "--topic", topic, stdin="".join(f"{line}\n" for line in lines))
             with rig.running([first, *OPENED, *more, "Copy", rig.bootstrap, topic, naming, checkpoints, *latest]):
-                until("copying all records", lambda: len(read(kafka, topic)) >= lines.stop)
+                until("copying all records", lambda: len(read_committed(rig, f"{topic}-out")) >= lines.stop)
             latest = [max(checkpoints.rglob("_metadata"), key=lambda file: file.stat().st_mtime).parent]
-        values = read(kafka, topic)
+        values = read_committed(rig, f"{topic}-out")
         expect(sorted(map(int, values)) == list(range(2000)), f"the copy has {len(values)} records, {len(set(values))} different ones, instead of 2000")
 
     return work
-
-
-def read(kafka, topic):
-    """The committed records of the copy."""
-    reader = ["kafka-console-consumer", "--topic", f"{topic}-out", "--from-beginning", "--isolation-level", "read_committed", "--timeout-ms", "3000"]
-    return kafka.run(*reader).stdout.split()
