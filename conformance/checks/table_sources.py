@@ -99,6 +99,7 @@ def plain_json(scene: Scene) -> None:
         expect_rows(lake, "typed", 'SELECT sum(ms), max(year("at")), min(t.user.name) FROM t', ["3 2022 anna"])
         lake.configure("create", "view", "view.source=clicks", "iceberg.mode=bytes")
         expect_contains(lake.kalda("topic", "describe", "view"), "Iceberg table kalda.view: ")
+        expect_contains(lake.kalda("schema", "infer", "view", "--register", "--sample=1"), "version 1 of clicks-value")
         with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/topics/clicks/kind") as response:
             expect(json.load(response)["table"]["name"] == "kalda.typed", "the console shows another table")
         alter = [scene.binary, "topic", "alter", "view", "-c", "iceberg.envelope=debezium", "-b", servers(lake.nodes)]

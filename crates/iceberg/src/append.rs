@@ -248,14 +248,19 @@ impl Writer {
         }
         table.check_rollback(wish.settings.errors).await?;
         let now_ms = table.warehouse.now_ms();
-        let is_due = reached.is_expiry_due(table, &wish.settings, now_ms);
+        let mut is_due = reached.is_expiry_due(table, &wish.settings, now_ms);
         // Old rows also leave a table that is paused.
         let mut removal = Ok(true);
         if let Some(retention_ms) =
             wish.settings.row_retention_ms.filter(|_| is_due || reached.has_old_rows)
         {
-            let _held = self.memory.lock().await;
+            let held = self.memory.lock().await;
             removal = table.remove_old_rows(retention_ms).await;
+            drop(held);
+            // Their bytes leave with the snapshots.
+            if removal.is_ok() && std::mem::take(&mut is_due) {
+                reached.expire(table, &wish.settings, now_ms).await?;
+            }
         }
         reached.has_old_rows = removal == Ok(false);
         let logs = reading::logs(&self.client, &wish.topic, partitions, &positions).await?;
@@ -271,8 +276,7 @@ impl Writer {
             table.merge(&self.memory).await?;
         }
         if is_due {
-            table.expire(now_ms.saturating_sub(wish.settings.retention_ms)).await?;
-            reached.expired_ms = Some(now_ms);
+            reached.expire(table, &wish.settings, now_ms).await?;
         }
         stop.or(removal.err()).map_or(Ok(()), Err)?;
         reached.on_turn(&state::positions(table, wish)?, unstable, table.warehouse.now_ms());
@@ -381,6 +385,17 @@ impl Reached {
         let shift_ms = kalda_records::erase::key_hash(settings.name.to_string().as_bytes());
         let period = |ms: i64| (ms + i64::from(shift_ms)) / pause_ms;
         is_crowded || self.expired_ms.is_none_or(|it| period(it) < period(now_ms))
+    }
+
+    async fn expire(
+        &mut self,
+        table: &mut Table<'_>,
+        settings: &Settings,
+        now_ms: i64,
+    ) -> Result<()> {
+        table.expire(now_ms.saturating_sub(settings.retention_ms)).await?;
+        self.expired_ms = Some(now_ms);
+        Ok(())
     }
 
     fn on_turn(&mut self, positions: &Positions, unstable: Offsets, now_ms: i64) {

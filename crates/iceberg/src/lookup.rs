@@ -25,8 +25,14 @@ pub(crate) struct Lookup<'a> {
     pub(crate) expects_registry: bool,
     /// Or why there is none. `None` stands for the values without an id.
     values: BTreeMap<Option<SchemaId>, Result<Arc<Found>, String>>,
-    keys: BTreeMap<SchemaId, Option<Arc<Schema>>>,
+    keys: BTreeMap<SchemaId, Option<KeySchema>>,
     has_key_subject: Option<bool>,
+}
+
+struct KeySchema {
+    schema: Arc<Schema>,
+    /// The name of its type, if the first version of the subject has another one.
+    other_type: Option<String>,
 }
 
 /// The schema of a value.
@@ -84,16 +90,59 @@ impl<'a> Lookup<'a> {
             if self.keys.len() >= SCHEMAS_MAX {
                 self.keys.clear();
             }
-            let schema = Box::pin(self.load(id, Side::Key)).await?;
-            self.keys.insert(id, schema.ok());
+            let schema = Box::pin(self.key_schema(id)).await?;
+            self.keys.insert(id, schema);
         }
-        let Some(schema) = &self.keys[&id] else { return Ok(None) };
+        let Some(KeySchema { schema, other_type }) = &self.keys[&id] else { return Ok(None) };
         let json = schema.decode(position, data, Style::Readable).ok();
-        // Two messages with the same fields are different keys.
-        Ok(match schema.later_message(position, data) {
+        // Two types with the same fields are different keys. An `int` that becomes a `long` is the same key.
+        let has_fields = json.as_ref().is_some_and(|it| it.starts_with('{'));
+        let other_type = other_type.as_deref().filter(|_| has_fields);
+        Ok(match schema.later_message(position, data).or(other_type) {
             Some(name) => json.map(|json| format!(r#"{{"{name}":{json}}}"#)),
             None => json,
         })
+    }
+
+    async fn key_schema(&self, id: SchemaId) -> Result<Option<KeySchema>> {
+        let Ok(schema) = self.load(id, Side::Key).await? else { return Ok(None) };
+        let first = self.version(Side::Key, "1?deleted=true").await?;
+        let usual = first.and_then(|it| type_name(&it));
+        let other_type = type_name(&schema).filter(|own| usual.is_some_and(|it| it != *own));
+        Ok(Some(KeySchema { schema, other_type }))
+    }
+
+    /// Why Protobuf without an id is ambiguous: a field has different numbers in two versions of the subject.
+    async fn ambiguity(&self, latest: &Schema) -> Result<Option<String>> {
+        let (numbers, versions) =
+            (latest.field_numbers(), self.get(&self.versions(Side::Value)).await?);
+        for version in versions.as_array().map_or(&[][..], Vec::as_slice) {
+            let Some(earlier) = self.version(Side::Value, &version.to_string()).await? else {
+                continue;
+            };
+            let mut fields = earlier.field_numbers().into_iter();
+            if let Some((name, _)) =
+                fields.find(|(name, old)| numbers.get(name).is_some_and(|it| it != old))
+            {
+                return Ok(Some(format!(
+                    "the value has no schema id, and {name} has another number in version {version} of {}-value. Delete that version when no producer uses it",
+                    self.topic
+                )));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The path of the versions of the topic's subject.
+    fn versions(&self, side: Side) -> String {
+        format!("/subjects/{}-{}/versions", percent::encode(self.topic), side.name())
+    }
+
+    async fn version(&self, side: Side, which: &str) -> Result<Option<Arc<Schema>>> {
+        match id_of(&self.get(&format!("{}/{which}", self.versions(side))).await?) {
+            Some(id) => Ok(self.load(id, side).await?.ok()),
+            None => Ok(None),
+        }
     }
 
     async fn find(&self, named: Option<SchemaId>) -> Result<Result<Found, String>> {
@@ -107,6 +156,12 @@ impl<'a> Lookup<'a> {
             Ok(schema) => schema,
             Err(why) => return Ok(Err(why)),
         };
+        if named.is_none()
+            && schema.format() == Format::Protobuf
+            && let Some(why) = self.ambiguity(&schema).await?
+        {
+            return Ok(Err(why));
+        }
         let (number, doubt) = match id {
             SchemaId::Number(number) => (Some(number.into()), self.doubt(number, &schema).await?),
             SchemaId::Guid(_) => {
@@ -144,12 +199,8 @@ impl<'a> Lookup<'a> {
 
     async fn latest(&self, side: Side) -> Result<Option<SchemaId>> {
         // Not from a cache: a record that follows a registration must get the new columns.
-        let path =
-            format!("/subjects/{}-{}/versions/latest", percent::encode(self.topic), side.name());
-        match self.registry.call(&path, None).await {
-            Ok(latest) => {
-                Ok(latest["id"].as_i64().and_then(|it| it.try_into().ok()).map(SchemaId::Number))
-            }
+        match self.registry.call(&format!("{}/latest", self.versions(side)), None).await {
+            Ok(latest) => Ok(id_of(&latest)),
             Err(error) if error.status() == 404 => Ok(None),
             Err(error) if error.is_off() && !self.expects_registry => Ok(None),
             Err(error) => Err(unavailable(&error)),
@@ -164,6 +215,16 @@ impl<'a> Lookup<'a> {
             Err(error) => return Err(Error::Unavailable(format!("schema {id}: {error}"))),
         })
     }
+}
+
+fn id_of(version: &serde_json::Value) -> Option<SchemaId> {
+    version["id"].as_i64().and_then(|it| it.try_into().ok()).map(SchemaId::Number)
+}
+
+/// Without its namespace, which a compatible version may change. The title of a JSON Schema is only a comment.
+fn type_name(schema: &Schema) -> Option<String> {
+    let names = (schema.format() != Format::Json).then(|| schema.record_names())?;
+    names.first()?.rsplit('.').next().map(str::to_owned)
 }
 
 fn unavailable(error: &SchemaError) -> Error {

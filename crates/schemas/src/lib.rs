@@ -17,6 +17,8 @@ mod protobuf;
 mod time;
 pub mod varint;
 
+use std::collections::BTreeMap;
+
 pub use comparison::{Change, Incompatibility, Policy};
 pub use frame::{Framed, Guid, SchemaId, Side};
 pub use json_schema::Sample;
@@ -143,6 +145,15 @@ impl Schema {
             Parsed::Avro(schema) => vec![schema.name().to_owned()],
             Parsed::Json(schema) => schema.title().map(str::to_owned).into_iter().collect(),
             Parsed::Protobuf(schema) => schema.message_names(),
+        }
+    }
+
+    /// The numbers of the fields of a Protobuf schema and its imports, by their full names.
+    #[must_use]
+    pub fn field_numbers(&self) -> BTreeMap<String, u64> {
+        match &self.0 {
+            Parsed::Protobuf(schema) => schema.field_numbers().collect(),
+            Parsed::Avro(_) | Parsed::Json(_) => BTreeMap::new(),
         }
     }
 

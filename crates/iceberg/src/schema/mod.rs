@@ -241,8 +241,8 @@ fn innermost(kind: &Type) -> &Type {
 
 /// The name of the field, or else one like `n_double` that no other field has `wanted`.
 fn free_name(field: &Field, taken: &BTreeSet<String>, wanted: &BTreeSet<String>) -> String {
-    // Readers take a dot for the way into a struct.
-    let own = field.name.replace('.', "_");
+    // Readers take a dot for the way into a struct, and a zero for the end of the name.
+    let own = field.name.replace(['.', '\0'], "_");
     if !own.is_empty() && !taken.contains(&folded(&own)) {
         return own;
     }
@@ -257,5 +257,5 @@ fn free_name(field: &Field, taken: &BTreeSet<String>, wanted: &BTreeSet<String>)
 }
 
 fn folded(name: &str) -> String {
-    name.replace('.', "_").to_lowercase()
+    name.replace(['.', '\0'], "_").to_lowercase()
 }

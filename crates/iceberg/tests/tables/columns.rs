@@ -217,9 +217,14 @@ async fn along_a_chain_of_schemas_each_value_is_under_the_name_of_its_field() {
                 }
             };
             let value = fields.iter().map(|(name, _, _, value)| (*name, parse(value))).collect();
-            let shown = scene.shown(format, &schema, value).await;
+            let value = scene.encode("t-value", format, &schema, &value).await;
+            // As `kalda consume --schema` prints it.
+            let decoder = kalda_schemas::Schema::parse(format, &schema, &[]).unwrap();
+            let consumed = parse(&decoder.decode(None, &value[5..], Style::Readable).unwrap());
+            let shown = show(&scene.row_of(Record::to("t").value(value)).await);
             assert_eq!(shown.split(' ').count(), fields.len(), "{schema}: {shown}");
             for (name, number, kind, _) in fields {
+                assert!(consumed[name].to_string().contains(&number.to_string()), "{consumed}");
                 let found = shown
                     .split(' ')
                     .find(|it| it.starts_with(name) && it.contains(&number.to_string()));
@@ -277,4 +282,25 @@ async fn values_without_an_id_get_the_subject_and_doubts_outlast_a_restart() {
         assert_eq!((&*show(&guessed), guessed.contains_key("_kafka_value")), (shown, true));
     }
     assert!(bad_rows().await.doubt.unwrap().starts_with("schema 3 is not in t-value"));
+}
+
+#[tokio::test]
+async fn protobuf_without_an_id_gets_no_columns_after_its_fields_were_renumbered() {
+    let scene = Scene::with_schemas().await;
+    let shown_after = async |names: &str| {
+        scene.encode("t-value", Protobuf, &protobuf(names), &json!({})).await;
+        show(&scene.row_of(Record::to("t").value(&b"\x0a\x03555"[..])).await)
+    };
+    assert_eq!(shown_after("phone email").await, "phone=555");
+    assert_eq!(shown_after("phone email city").await, "phone=555");
+    assert!(shown_after("email city").await.contains("M.email has another number in version 1"));
+}
+
+#[tokio::test]
+async fn no_column_has_a_zero_byte_in_its_name() {
+    let scene = Scene::with_schemas().await;
+    let schema = json!({"properties": {"a\0b": {"type": "integer"}}}).to_string();
+    for _ in 0..2 {
+        assert_eq!(scene.shown(Json, &schema, json!({"a\0b": 1})).await, "a_b=1");
+    }
 }

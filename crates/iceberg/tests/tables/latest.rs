@@ -205,6 +205,18 @@ async fn keys_of_different_messages_differ() {
 }
 
 #[tokio::test]
+async fn keys_of_different_records_differ_whatever_their_namespace() {
+    let mut scene = Scene::with_schemas().await;
+    scene.wish.settings.rows = Rows::Latest;
+    for name in ["Customer", "Order", "shop.Customer"] {
+        let schema = record(name, json!({"id": "int"})).to_string();
+        let key = scene.encode("t-key", Avro, &schema, &json!({"id": 1})).await;
+        scene.row_of(Record::to("t").key(key).value("v")).await;
+    }
+    assert_eq!(offsets(&scene).await, [1, 2]);
+}
+
+#[tokio::test]
 async fn no_placeholder_of_debezium_replaces_a_value() {
     let mut scene = Scene::with_schemas().await;
     (scene.wish.settings.rows, scene.wish.settings.envelope) = (Rows::Latest, Envelope::Debezium);

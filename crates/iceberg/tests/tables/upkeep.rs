@@ -69,3 +69,18 @@ async fn merges_go_on_after_another_program_has_dropped_a_column() {
     let snapshots = scene.metadata().1["snapshots"].take();
     assert_eq!(snapshots.as_array().unwrap().last().unwrap()["summary"]["total-data-files"], "3");
 }
+
+#[tokio::test]
+async fn the_bytes_of_old_rows_leave_a_paused_table() {
+    let mut scene = Scene::new().await;
+    scene.wish.settings.row_retention_ms = Some(HOUR_MS);
+    scene.send(Record::to("t").partition(0).key("zsecret").value("v").timestamp(HOUR_MS)).await;
+    scene.turn().await.unwrap();
+    scene.write(0, "a b").await;
+    scene.admin.delete_records(&TopicPartition::new("t", 0), 2).await.unwrap();
+    for _ in 0..2 {
+        scene.clock.advance(3 * HOUR_MS);
+        assert!(scene.pause().await.contains("were deleted before the table got them"));
+    }
+    assert_eq!(scene.objects(".parquet"), [""; 0]);
+}

@@ -188,6 +188,29 @@ fn an_inferred_schema_has_a_column_for_each_value_of_its_sample() {
 }
 
 #[test]
+fn a_later_sample_keeps_what_the_earlier_one_had() {
+    let mut earlier = crate::Sample::default();
+    earlier.add(br#"{"coupon":"X","note":"hi","price":1.5,"lines":[{"on":"2020-01-01"}]}"#);
+    let mut later = crate::Sample::of_schema(&earlier.schema()).unwrap();
+    later.add(br#"{"note":null,"price":2,"lines":[]}"#);
+    assert_eq!(later.schema(), earlier.schema());
+    let by_hand = serde_json::json!({"type": "object", "required": ["id"]});
+    assert!(crate::Sample::of_schema(&by_hand).is_none());
+}
+
+#[test]
+fn an_inferred_schema_fits_into_a_table() {
+    let mut sample = crate::Sample::default();
+    for key in 0..450 {
+        let counts = r#"{"a":1,"b":2,"c":3,"d":4}"#;
+        sample.add(format!(r#"{{"sum":{counts},"by":{{"{key}":{counts}}}}}"#).as_bytes());
+    }
+    let schema = sample.schema();
+    Schema::parse(Format::Json, &schema.to_string(), &[]).unwrap().columns(0).unwrap();
+    assert!(schema["properties"]["sum"]["properties"]["a"].is_object());
+}
+
+#[test]
 fn types_that_multiply_meet_the_limit() {
     let pair = |inner: String, level: usize| {
         let second = if level == 0 { "int".to_owned() } else { format!("T{}", level - 1) };

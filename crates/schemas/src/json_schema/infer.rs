@@ -6,7 +6,7 @@ use kalda_json::Value;
 use serde_json::json;
 
 use crate::columns::NESTING_MAX;
-use crate::{json, time};
+use crate::{Format, Schema, json, time};
 
 /// An object with more names is taken for a map, whose keys are data.
 const PROPERTIES_MAX: usize = 500;
@@ -22,6 +22,14 @@ pub struct Sample {
 }
 
 impl Sample {
+    /// What an earlier sample had. `None` unless `schema` is the result of [`Sample::schema`].
+    #[must_use]
+    pub fn of_schema(schema: &serde_json::Value) -> Option<Self> {
+        let mut sample = Self::of_nullable(schema);
+        sample.types.insert("object");
+        (sample.schema() == *schema).then_some(sample)
+    }
+
     /// Adds a value. Returns whether it is a JSON object; no other counts.
     pub fn add(&mut self, data: &[u8]) -> bool {
         let value = str::from_utf8(data).ok().and_then(|it| json::parse(it).ok());
@@ -31,9 +39,33 @@ impl Sample {
     /// A schema that all values fit.
     #[must_use]
     pub fn schema(&self) -> serde_json::Value {
-        let mut schema = self.nullable();
-        schema["type"] = "object".into();
-        schema
+        let mut inner_max = PROPERTIES_MAX;
+        loop {
+            let mut schema = self.nullable(PROPERTIES_MAX, inner_max);
+            schema["type"] = "object".into();
+            let parsed = Schema::parse(Format::Json, &schema.to_string(), &[]);
+            if inner_max == 0 || parsed.is_ok_and(|it| it.columns(0).is_ok()) {
+                return schema;
+            }
+            // The widest objects are taken for maps, until a table can have all columns.
+            inner_max /= 2;
+        }
+    }
+
+    fn of_nullable(schema: &serde_json::Value) -> Self {
+        let has =
+            |kind: &&str| schema["type"].as_array().is_some_and(|all| all.contains(&json!(kind)));
+        let types = ["array", "boolean", "integer", "number", "object", "string"];
+        let format = ["date", "date-time"].into_iter().find(|it| schema["format"] == *it);
+        let properties = schema["properties"].as_object().into_iter().flatten();
+        Self {
+            types: types.into_iter().filter(has).collect(),
+            formats: has(&"string").then_some(format).into_iter().collect(),
+            items: schema.get("items").map(|it| Self::of_nullable(it).into()),
+            properties: properties
+                .map(|(name, it)| (name.clone(), Self::of_nullable(it)))
+                .collect(),
+        }
     }
 
     fn add_value(&mut self, value: &Value, depth: usize) {
@@ -72,7 +104,8 @@ impl Sample {
         self.types.insert(kind);
     }
 
-    fn nullable(&self) -> serde_json::Value {
+    /// The arguments limit the properties of this object, and those of each object within it.
+    fn nullable(&self, own_max: usize, inner_max: usize) -> serde_json::Value {
         if self.types.is_empty() {
             return json!({});
         }
@@ -83,11 +116,14 @@ impl Sample {
             schema["format"] = (*format).into();
         }
         if let Some(items) = &self.items {
-            schema["items"] = items.nullable();
+            schema["items"] = items.nullable(inner_max, inner_max);
         }
-        if (1..=PROPERTIES_MAX).contains(&self.properties.len()) {
-            schema["properties"] =
-                self.properties.iter().map(|(name, it)| (name.clone(), it.nullable())).collect();
+        if (1..=own_max).contains(&self.properties.len()) {
+            schema["properties"] = self
+                .properties
+                .iter()
+                .map(|(name, it)| (name.clone(), it.nullable(inner_max, inner_max)))
+                .collect();
         }
         schema
     }

@@ -61,6 +61,13 @@ impl Protobuf {
         self.own_messages().map(|index| self.types.messages[index].name.clone()).collect()
     }
 
+    pub(crate) fn field_numbers(&self) -> impl Iterator<Item = (String, u64)> {
+        self.types.messages.iter().flat_map(|message| {
+            let name = |at: usize| format!("{}.{}", message.name, message.fields[at].name);
+            message.by_number.iter().map(move |(number, at)| (name(*at), *number))
+        })
+    }
+
     pub(crate) fn print(&self, form: Form) -> Result<String, String> {
         Ok(match form {
             Form::Canonical | Form::Resolved => print::file(&self.file),

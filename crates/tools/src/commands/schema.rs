@@ -13,8 +13,9 @@ use super::args::{dry_run, flag, json, number, operand, option, yes};
 use super::{Command, Request};
 use crate::commands::schema_file::SchemaFile;
 use crate::commands::with_schema::other_registry;
+use crate::connect::{block_on, client, gather};
 use crate::failure::{Blame, Failure, Outcome};
-use crate::options::Format;
+use crate::options::{COMMAND_CONFIG, Format};
 use crate::output::complain;
 use crate::report::{counted, print};
 use crate::table;
@@ -164,9 +165,18 @@ fn add_version(request: &Request, name: &str, body: Value) -> Outcome {
 fn infer(request: &Request) -> Outcome {
     let (topic, count) =
         (request.name(), request.parsed.number::<u32>("sample")?.unwrap_or(SAMPLE_DEFAULT));
-    let (mut sample, mut objects, mut others) = (Sample::default(), 0, 0);
+    let subject = request.connected(async |client| Ok(value_subject(client, topic).await))?;
+    let mut sample = match request.parsed.has("register") {
+        true => request.connected(async |client| registered_sample(client, &subject).await)?,
+        false => Sample::default(),
+    };
+    let (mut objects, mut others) = (0, 0);
     let add = |value: &[u8]| if sample.add(value) { objects += 1 } else { others += 1 };
-    request.connected(async |client| newest_values(client, topic, count, add).await)?;
+    let mut properties = gather(&request.parsed, &[COMMAND_CONFIG.0], &[])?;
+    properties.set("isolation.level", "read_committed");
+    block_on(async {
+        newest_values(&client(&request.parsed, properties, "kalda")?, topic, count, add).await
+    })?;
     if objects == 0 {
         return Err(Failure::Message(format!(
             "The newest records of {topic} have no plain JSON object."
@@ -179,7 +189,29 @@ fn infer(request: &Request) -> Outcome {
         return print(Format::of(&request.parsed)?, &format!("{schema:#}"), &schema);
     }
     let body = json!({ "schemaType": "JSON", "schema": schema.to_string() });
-    add_version(request, &format!("{topic}-value"), body)
+    add_version(request, &subject, body)
+}
+
+/// A view has the schemas of its source. A user who cannot read settings gets the topic's own subject.
+async fn value_subject(client: &Client, topic: &str) -> String {
+    let sources = client.admin().topic_config(&[topic.to_owned()], "view.source").await;
+    let source = sources.unwrap_or_default().remove(topic).filter(|it| !it.is_empty());
+    format!("{}-value", source.as_deref().unwrap_or(topic))
+}
+
+/// A new version must keep the properties that the newest records happen to lack, or their columns would stay empty.
+async fn registered_sample(client: &Client, subject: &str) -> Outcome<Sample> {
+    let path = format!("/subjects/{}/versions/latest", percent::encode(subject));
+    let latest = match Schemas::send(client, "GET", &path, None).await {
+        Err(error) if error.status() == 404 => return Ok(Sample::default()),
+        latest => latest.map_err(failure)?,
+    };
+    let schema = latest["schema"].as_str().and_then(|it| serde_json::from_str(it).ok());
+    schema.as_ref().and_then(Sample::of_schema).ok_or_else(|| {
+        Failure::Message(format!(
+            "{subject} has a schema that was not inferred. Leave out --register, and add what is new to that schema."
+        ))
+    })
 }
 
 /// Reads an equal share of `count` offsets at the end of each partition.
