@@ -257,9 +257,9 @@ impl Writer {
             let held = self.memory.lock().await;
             removal = table.remove_old_rows(retention_ms).await;
             drop(held);
-            // Their bytes leave with the snapshots.
-            if removal.is_ok() && std::mem::take(&mut is_due) {
-                reached.expire(table, &wish.settings, now_ms).await?;
+            // Their bytes leave with the snapshots. A failure must not hold back new rows, so the second attempt reports it.
+            if is_due && removal.is_ok() {
+                is_due = reached.expire(table, &wish.settings, now_ms).await.is_err();
             }
         }
         reached.has_old_rows = removal == Ok(false);
