@@ -1,7 +1,8 @@
 //! Checks that a topic may be written to a table.
 
 use kalda_extensions::tables::{ENVELOPE, MODE, Mode, Name, ROW_RETENTION_MS, ROWS, TABLE};
-use kalda_metadata::{ConfigMap, KALDA_TABLE_COLUMNS, KALDA_TABLES};
+use kalda_filter::Filter;
+use kalda_metadata::{ConfigMap, KALDA_TABLE_COLUMNS, KALDA_TABLES, VIEW_FILTER};
 
 use crate::tiered_topics::refuse;
 use crate::{Controller, Refusal};
@@ -34,6 +35,14 @@ impl Controller<'_> {
             && new.get(MODE).and_then(|it| Mode::parse(it)).is_some_and(|it| it != Mode::Schema)
         {
             return refuse(format!("{ENVELOPE} needs {MODE}=schema."));
+        }
+        let filter = new.get(VIEW_FILTER).and_then(|it| Filter::parse(it).ok());
+        if new.get(ROWS).is_some_and(|it| it.trim() == "latest")
+            && filter.is_some_and(|it| it.hides_updates())
+        {
+            return refuse(format!(
+                "With {ROWS}=latest, the table would keep a row whose new value does not match. Add else=tombstone to {VIEW_FILTER}."
+            ));
         }
         let Some(name) = table_of(topic, new)
             .filter(|it| old.and_then(|old| table_of(topic, old)).as_ref() != Some(it))

@@ -77,6 +77,12 @@ impl Filter {
         }
     }
 
+    /// Whether a key's new value can be hidden, so that its old value looks current.
+    #[must_use]
+    pub fn hides_updates(&self) -> bool {
+        !self.has_tombstones && self.terms.iter().any(|it| matches!(it.test, Test::Json(_)))
+    }
+
     /// What a view shows in place of a record that does not match.
     pub(crate) fn tombstone<'a>(&self, record: &RecordView<'a>) -> Option<RecordView<'a>> {
         let key = record.key.filter(|_| self.has_tombstones)?;

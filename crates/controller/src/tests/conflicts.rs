@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
-use kalda_metadata::{KALDA_OBJECT_STORE, KALDA_TABLES, KALDA_VERSION};
+use kalda_metadata::{KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_VERSION};
 use kalda_model::{BrokerId, WallMs};
 use kalda_protocol::messages::broker_registration::Feature as BrokerFeature;
 use kalda_protocol::messages::create_partitions::ShrinkStep;
@@ -19,9 +19,15 @@ fn cluster_with(feature: Feature) -> Cluster {
     let mut cluster = Cluster::new();
     cluster.static_config.insert("remote.log.storage.system.enable".into(), "true".into());
     let mut request = cluster.registration(1, Shutdown::Clean);
-    request.features.extend([KALDA_VERSION, KALDA_OBJECT_STORE, KALDA_TABLES].map(|name| {
-        BrokerFeature { name: name.to_owned(), min_supported_version: 0, max_supported_version: 1 }
-    }));
+    request.features.extend(
+        [KALDA_VERSION, KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_TABLES].map(|name| {
+            BrokerFeature {
+                name: name.to_owned(),
+                min_supported_version: 0,
+                max_supported_version: 1,
+            }
+        }),
+    );
     cluster.register(&request);
     cluster.heartbeat(1, |_| {});
     assert!(cluster.image.brokers[&BrokerId(1)].has_object_store());
@@ -123,6 +129,23 @@ fn a_table_needs_a_free_name_and_a_store_on_every_broker() {
         set(&mut cluster, "t", "iceberg.table", "other").unwrap().contains("broker 2 has none")
     );
     assert_eq!(set(&mut cluster, "t", "iceberg.mode", "off"), None);
+}
+
+#[test]
+fn latest_rows_need_a_filter_that_shows_when_a_value_stops_matching() {
+    let (mut cluster, mut view) = (cluster_with(Feature::Table), topic("v", -1, 1));
+    let settings = [("view.source", "s"), ("view.filter", "$.open=true")];
+    view.configs.extend(settings.map(|(name, value)| CreatableTopicConfig {
+        name: name.into(),
+        value: Some(value.into()),
+    }));
+    cluster.create(vec![view]);
+    let mut set = |name, value| set(&mut cluster, "v", name, value);
+    assert!(set("iceberg.rows", "latest").unwrap().contains("Add else=tombstone"));
+    assert_eq!(set("view.filter", "$.open=true else=tombstone"), None);
+    assert_eq!(set("iceberg.rows", "latest"), None);
+    assert!(set("view.filter", "-$.closed").unwrap().contains("Add else=tombstone"));
+    assert_eq!(set("view.filter", "key^=eu"), None);
 }
 
 #[test]
