@@ -557,3 +557,23 @@ async fn a_schedule_fails_after_a_snapshot_and_a_restore_tells_what_it_lacks() {
     );
     assert_eq!(output.status.code(), Some(4));
 }
+
+#[tokio::test]
+async fn an_inferred_schema_has_nothing_of_aborted_records_and_replaces_no_written_one() {
+    let broker = Broker::start_with(&[("schema.registry.listener", "127.0.0.1:0")]).await;
+    let client = broker.client().set("transactional.id", "x").build().unwrap();
+    let producer = client.producer().unwrap();
+    run(&broker, "produce -t t", r#"{"kept":1}"#).unwrap();
+    producer.init_transactions().await.unwrap();
+    producer.begin_transaction().unwrap();
+    producer.send(Record::to("t").value(r#"{"aborted":1}"#)).await.unwrap().await.unwrap();
+    producer.abort_transaction().await.unwrap();
+    let schema = run(&broker, "schema infer t", "").unwrap();
+    assert!(schema.contains("kept") && !schema.contains("aborted"), "{schema}");
+
+    let file = tempfile::NamedTempFile::with_suffix(".json").unwrap();
+    std::fs::write(&file, r#"{"type":"object","required":["kept"]}"#).unwrap();
+    run(&broker, &format!("schema register t-value {}", file.path().display()), "").unwrap();
+    let error = run(&broker, "schema infer t --register", "").unwrap_err();
+    assert!(error.contains("t-value has a schema that was not inferred"), "{error}");
+}

@@ -287,8 +287,7 @@ impl<'a> Converter<'a> {
             schema.read_cells(columns, data, &mut self.cells).map_err(unfit)?;
             return plan.check_size(&self.cells).map(|()| head.effect).map_err(unfit);
         }
-        self.event.clear();
-        schema.read_cells(columns, data, &mut self.event).map_err(unfit)?;
+        envelope::read(schema, columns, data, &mut self.event).map_err(unfit)?;
         let row = match envelope::open(&columns.fields, &self.event) {
             Some(Event::Set(row)) => row,
             Some(Event::Delete(row)) => {

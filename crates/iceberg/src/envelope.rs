@@ -2,7 +2,8 @@
 //!
 //! <https://debezium.io/documentation/reference/stable/connectors/postgresql.html#postgresql-change-events-value>
 
-use kalda_schemas::columns::{Cell, Cells, Field, Type};
+use kalda_schemas::Schema;
+use kalda_schemas::columns::{Cell, Cells, Columns, Field, Type};
 
 /// What Debezium sends for a large value that an update has not changed. An array of integers gets its bytes:
 /// <https://github.com/debezium/debezium/blob/main/debezium-connector-postgres/src/main/java/io/debezium/connector/postgresql/UnchangedToastedPlaceholder.java>.
@@ -31,6 +32,20 @@ pub(crate) fn row_fields(fields: &[Field]) -> Option<&[Field]> {
         Type::Struct(row) => Some(row),
         _ => None,
     }
+}
+
+/// Sets the cells of an event. An old row that does not fit the columns must not keep a user from mending or deleting it.
+pub(crate) fn read(
+    schema: &Schema,
+    columns: &Columns,
+    data: &[u8],
+    event: &mut Cells,
+) -> Result<(), String> {
+    event.clear();
+    schema.read_cells(columns, data, event).or_else(|why| {
+        event.clear();
+        schema.read_cells_but("before", columns, data, event).ok_or(why)
+    })
 }
 
 /// `None` if it changes no row.

@@ -108,8 +108,32 @@ impl<'a> Lookup<'a> {
         let Ok(schema) = self.load(id, Side::Key).await? else { return Ok(None) };
         let first = self.version(Side::Key, "1?deleted=true").await?;
         let usual = first.and_then(|it| type_name(&it));
-        let other_type = type_name(&schema).filter(|own| usual.is_some_and(|it| it != *own));
+        let is_other = |name: &String| usual.as_ref().is_some_and(|it| it != name);
+        let other_type = match type_name(&schema).filter(is_other) {
+            Some(name) => Some(self.first_name(name).await?).filter(is_other),
+            None => None,
+        };
         Ok(Some(KeySchema { schema, other_type }))
+    }
+
+    /// Follows the aliases of a key's type back. The first version with a name decides, so no later one changes a key.
+    async fn first_name(&self, wanted: String) -> Result<String> {
+        let versions = self.get(&format!("{}?deleted=true", self.versions(Side::Key))).await?;
+        let mut first_names = BTreeMap::<String, String>::new();
+        for version in versions.as_array().map_or(&[][..], Vec::as_slice) {
+            let schema = self.version(Side::Key, &format!("{version}?deleted=true")).await?;
+            let Some((name, schema)) = schema.and_then(|it| Some((type_name(&it)?, it))) else {
+                continue;
+            };
+            let earlier =
+                schema.aliases().iter().find_map(|it| first_names.get(it.rsplit('.').next()?));
+            let first = earlier.unwrap_or(&name).clone();
+            if name == wanted {
+                return Ok(first);
+            }
+            first_names.entry(name).or_insert(first);
+        }
+        Ok(wanted)
     }
 
     /// Why Protobuf without an id is ambiguous: a field has different numbers in two versions of the subject.

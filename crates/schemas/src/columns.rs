@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_json::Value;
+
 use crate::avro::columns::Step;
 use crate::limits::{self, VALUES_MAX};
 use crate::{Parsed, Schema};
@@ -226,6 +228,31 @@ impl Schema {
             out.cells.resize(start + columns.fields.len(), Cell::Null);
         }
         Ok(())
+    }
+
+    /// Like [`read_cells`](Self::read_cells), with null for an optional field of Avro or JSON whose value may not fit
+    /// its columns. `None` if the rest does not fit either.
+    pub fn read_cells_but(
+        &self,
+        skipped: &str,
+        columns: &Columns,
+        data: &[u8],
+        out: &mut Cells,
+    ) -> Option<()> {
+        match (&self.0, &columns.reader) {
+            (Parsed::Avro(schema), Reader::Avro(step)) => {
+                schema.read_fields_but(skipped, step, data, out)
+            }
+            (Parsed::Json(_), Reader::Json) => {
+                let Value::Object(mut all) = kalda_json::parse(str::from_utf8(data).ok()?).ok()?
+                else {
+                    return None;
+                };
+                all.shift_remove(skipped)?;
+                self.read_cells(columns, Value::Object(all).to_string().as_bytes(), out).ok()
+            }
+            _ => None,
+        }
     }
 }
 

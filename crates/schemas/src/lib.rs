@@ -148,6 +148,15 @@ impl Schema {
         }
     }
 
+    /// The earlier full names of an Avro schema's type.
+    #[must_use]
+    pub fn aliases(&self) -> &[String] {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.aliases(),
+            Parsed::Json(_) | Parsed::Protobuf(_) => &[],
+        }
+    }
+
     /// The numbers of the fields of a Protobuf schema and its imports, by their full names.
     #[must_use]
     pub fn field_numbers(&self) -> BTreeMap<String, u64> {

@@ -217,6 +217,50 @@ async fn keys_of_different_records_differ_whatever_their_namespace() {
 }
 
 #[tokio::test]
+async fn a_key_stays_the_same_while_aliases_rename_its_record() {
+    let mut scene = Scene::with_schemas().await;
+    scene.wish.settings.rows = Rows::Latest;
+    for names in ["Customer", "Order", "Client Customer", "Sale Order", "Buyer Client", "Buyer"] {
+        let names = Vec::from_iter(names.split(' '));
+        let mut schema = record(names[0], json!({"id": "int"}));
+        schema["aliases"] = json!(names[1..]);
+        let key = scene.encode("t-key", Avro, &schema.to_string(), &json!({"id": 1})).await;
+        scene.row_of(Record::to("t").key(key).value("v")).await;
+    }
+    assert_eq!(offsets(&scene).await, [3, 5]);
+}
+
+#[tokio::test]
+async fn events_of_debezium_mend_and_delete_a_row_that_does_not_fit() {
+    let zoned = json!({"type": "string", "connect.name": "io.debezium.time.ZonedTimestamp"});
+    let row = record("Value", json!({"at": zoned}));
+    let in_avro =
+        avro(json!({"before": ["null", row], "after": ["null", "Value"], "op": "string"}));
+    let row = json!({"properties": {"at": {"type": "string", "format": "date-time"}}});
+    let in_json = json!({"properties": {"before": row, "after": row, "op": {"type": "string"}}});
+    for (format, schema) in [(Avro, in_avro), (Json, in_json.to_string())] {
+        let mut scene = Scene::with_schemas().await;
+        (scene.wish.settings.rows, scene.wish.settings.envelope) =
+            (Rows::Latest, Envelope::Debezium);
+        let event = async |operation: &str, at: Option<&str>| {
+            let value = json!({"before": {"at": "soon"}, "after": at.map(|it| json!({"at": it})), "op": operation});
+            Record::to("t")
+                .partition(0)
+                .key("k")
+                .value(scene.encode("t-value", format, &schema, &value).await)
+        };
+        assert!(
+            show(&scene.row_of(event("u", Some("later")).await).await).starts_with("_kafka_error=")
+        );
+        let mended = scene.row_of(event("u", Some("2026-03-01T12:00:00Z")).await).await;
+        assert!(show(&mended).starts_with("at="), "{mended:?}");
+        scene.send(event("d", None).await).await;
+        scene.turn().await.unwrap();
+        assert!(offsets(&scene).await.is_empty());
+    }
+}
+
+#[tokio::test]
 async fn no_placeholder_of_debezium_replaces_a_value() {
     let mut scene = Scene::with_schemas().await;
     (scene.wish.settings.rows, scene.wish.settings.envelope) = (Rows::Latest, Envelope::Debezium);

@@ -80,6 +80,29 @@ impl Avro {
         self.cell(step, &mut data, out).filter(|()| data.is_empty())
     }
 
+    /// Reads the fields of the record, with null in place of one.
+    pub(crate) fn read_fields_but(
+        &self,
+        skipped: &str,
+        step: &Step,
+        mut data: &[u8],
+        out: &mut Cells,
+    ) -> Option<()> {
+        let (Kind::Record(fields), Step::Record(steps)) = (&self.types[self.root].kind, step)
+        else {
+            return None;
+        };
+        for (field, step) in fields.iter().zip(steps) {
+            if field.name == skipped && matches!(step, Step::Nullable(_)) {
+                self.next_json(field.index, &mut data)?;
+                out.push(Cell::Null)?;
+            } else {
+                self.cell(step, &mut data, out)?;
+            }
+        }
+        data.is_empty().then_some(())
+    }
+
     fn root_branch(&self, message: usize) -> Option<usize> {
         let Kind::Union(branches) = &self.types[self.root].kind else { return None };
         branches.get(message).copied()

@@ -77,6 +77,10 @@ impl Avro {
         self.types[self.root].name()
     }
 
+    pub(crate) fn aliases(&self) -> &[String] {
+        &self.types[self.root].notes.aliases
+    }
+
     pub(crate) fn flaw(&self) -> Option<String> {
         self.flaw.clone()
     }
