@@ -29,6 +29,7 @@ import org.apache.kafka.clients.consumer.GroupProtocol;
 import org.apache.kafka.common.acl.AccessControlEntry;
 import org.apache.kafka.common.acl.AclBinding;
 import org.apache.kafka.common.acl.AclBindingFilter;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.config.types.Password;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.security.auth.SecurityProtocol;
@@ -308,7 +309,19 @@ class KaldaCluster implements ClusterInstance {
             throw new IllegalArgumentException("Partition count must be > 0, but was " + partitions);
         }
         until(topic + " does not have " + partitions + " partitions", admin ->
-                admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().size() == partitions);
+                admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().size() == partitions
+                        && hasTierMetadata(admin, topic));
+    }
+
+    /** Kafka creates that topic at its start, and Kalda soon after the first tiered topic. */
+    private boolean hasTierMetadata(Admin admin, String topic) throws Exception {
+        if (!"true".equals(config.serverProperties().get("remote.log.storage.system.enable"))) {
+            return true;
+        }
+        ConfigResource resource = new ConfigResource(ConfigResource.Type.TOPIC, topic);
+        String isTiered = admin.describeConfigs(List.of(resource)).all().get().get(resource).get("remote.storage.enable").value();
+        return isTiered.equals("false")
+                || admin.listTopics(new ListTopicsOptions().listInternal(true)).names().get().contains("__remote_log_metadata");
     }
 
     @Override
