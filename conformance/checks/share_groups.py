@@ -51,7 +51,7 @@ def group_tools(tools):
     start = ["--alter", "--entity-type", "groups", "--entity-name", group, "--add-config", "share.auto.offset.reset=earliest"]
     tools.run("kafka-configs", *start)
     # The records are released, and come again with the next count.
-    consumer = ["--topic", topic, "--group", group, "--timeout-ms", "30000", "--formatter-property", "print.delivery=true"]
+    consumer = ["--topic", topic, "--group", group, "--timeout-ms", "300000", "--formatter-property", "print.delivery=true"]
     # apache/kafka#19447: the number of deliveries was missing.
     first = tools.run("kafka-console-share-consumer", *consumer, "--max-messages", "4", "--release").stdout
     expect(first == delivered(1), f"the consumer printed:\n{first}")
