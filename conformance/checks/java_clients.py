@@ -1,5 +1,5 @@
 """Checks of Apache Kafka's Java client, in the tutorial's release and the newest one."""
-from fixtures.check import Check
+from fixtures.check import Check, Full
 from fixtures.jvm import QUICK_START
 
 CHECKS = {
@@ -41,6 +41,9 @@ NEWER = {
     "expression": "group.protocol=consumer, subscription by expression",
 }
 
+# The gate runs these scenarios with another assignor or protocol, or with fewer transactions.
+VARIANTS = {"RoundRobinAssignor", "StickyAssignor", "churn-range", "many", "loop", "rollingRangeAssignor"}
+
 
 # The assignor ignores partitions that a member reports from an older generation. If the coordinator
 # dies in a rebalance, members may have different generations.
@@ -69,7 +72,7 @@ def java_check(version, name, what):
         jars = rig.cache.client_jars(version)
         rig.call([*java(jars, classes), "Check", rig.bootstrap, rig.topic(f"java-{name}"), name])
 
-    return Check(f"kafka-clients {version}", what, work, needs_peace=needs_peace(version, name))
+    return Check(f"kafka-clients {version}", what, Full(work) if name in VARIANTS else work, needs_peace=needs_peace(version, name))
 
 
 def java(jars, *class_path):

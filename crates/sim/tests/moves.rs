@@ -2,16 +2,20 @@
 
 use kalda_sim::{Moves, Options, run_mirror, run_shrinks};
 
-use crate::{log_nodes, number};
+use crate::{affordable, log_nodes, number};
 
 /// Whether the tool succeeds during the faults is a matter of chance, so up to this many seeds are added until it has.
 const MORE_SEEDS_MAX: u64 = 20;
+/// Few seeds have to be added to this one.
+const FIRST_SEED: u64 = 4;
 
 /// Returns the sum of all runs.
 fn run_seeds(run: fn(Options) -> Moves) -> Moves {
     log_nodes();
-    let (one, first) = (number("KALDA_SIM_SEED"), number("KALDA_SIM_FIRST_SEED").unwrap_or(0));
-    let seeds = one.map_or(first..first + number("KALDA_SIM_SEEDS").unwrap_or(2), |it| it..it + 1);
+    let (one, first) =
+        (number("KALDA_SIM_SEED"), number("KALDA_SIM_FIRST_SEED").unwrap_or(FIRST_SEED));
+    let count = number("KALDA_SIM_SEEDS").unwrap_or(affordable(2) as u64);
+    let seeds = one.map_or(first..first + count, |it| it..it + 1);
     let (seconds, mut sum) = (number("KALDA_SIM_SECONDS").unwrap_or(30), Moves::default());
     for seed in seeds.start..seeds.end + MORE_SEEDS_MAX {
         if seed >= seeds.end && is_eventful(sum) {

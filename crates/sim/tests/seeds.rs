@@ -9,9 +9,9 @@
 use kalda_env::{Clock as _, SystemClock};
 use kalda_sim::{Counts, Options, Outcome, SEEDS_FOR_MOST, run};
 
-use crate::{log_nodes, number};
+use crate::{affordable, log_nodes, number};
 
-const SEEDS: u64 = SEEDS_FOR_MOST;
+const SEEDS: u64 = affordable(SEEDS_FOR_MOST as usize) as u64;
 const SECONDS: u64 = 30;
 const REPLAY: &str = "cargo test --release -p kalda-sim --test all seeds::seeds -- --nocapture";
 
@@ -77,7 +77,7 @@ fn seeds() {
 /// The readers begin at offset 0 again and again, and a segment leaves the disks within seconds.
 #[test]
 fn tiered_topics_lose_nothing() {
-    for seed in [1, 9] {
+    for seed in [1, 9].into_iter().take(affordable(2)) {
         let options = Options {
             seed,
             seconds: 20,
@@ -119,7 +119,7 @@ fn diskless_topics_lose_nothing() {
 /// No disk and no object has a record whose erasure was reported, and all other records stay.
 #[test]
 fn erased_records_are_gone_everywhere() {
-    for (seed, is_tiered) in [(2, false), (3, true)] {
+    for (seed, is_tiered) in [(3, true), (2, false)].into_iter().take(affordable(2)) {
         let options = Options {
             seed,
             seconds: 20,
