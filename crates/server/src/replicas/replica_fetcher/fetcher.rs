@@ -221,16 +221,13 @@ impl Fetcher {
                 continue;
             }
             match partition.hosted.next_fetch() {
-                NextFetch::Ask(to_fetch)
-                    if to_fetch.position.leader == self.slot.leader
-                        && let Some(until) = self.throttled_until(&partition.hosted) =>
-                {
-                    self.flushing.remove(&key);
-                    self.session.forget(key);
-                    self.paused.insert(key, until);
-                }
                 NextFetch::Ask(to_fetch) if to_fetch.position.leader == self.slot.leader => {
                     self.flushing.remove(&key);
+                    if let Some(until) = self.throttled_until(&partition.hosted) {
+                        self.session.forget(key);
+                        self.paused.insert(key, until);
+                        continue;
+                    }
                     let has_room = self.has_room(&partition.hosted);
                     if !has_room {
                         self.full.insert(key);
