@@ -17,8 +17,11 @@ from .surroundings import address, inside
 
 NODES, CLIENT = [1, 2, 3], 9
 STALL_SECONDS, STALL_EVERY_SECONDS = 5, 30
+# How long after the end of a stall an election can still be its result.
+ELECTION_SECONDS = 5
 RECORDS_PER_SECOND = 20
 VERDICT = re.compile(r".*(is fenced|is the active controller|resigns as the active controller).*")
+ELECTED = re.compile(r"node (\d+): .*is the active controller \(epoch (\d+)\)")
 
 
 @contextlib.contextmanager
@@ -44,6 +47,12 @@ def node(binary: str, home: pathlib.Path, id: int) -> list[str]:
     return [*inside(id), binary, "start", *(part for setting in settings for part in ("--override", setting))]
 
 
+def elected(verdicts: set[str]) -> list[int]:
+    """The nodes that became the active controller, in order."""
+    elections = filter(None, map(ELECTED.match, verdicts))
+    return [int(it[1]) for it in sorted(elections, key=lambda it: int(it[2]))]
+
+
 def check(binary: str, directory: pathlib.Path, minutes: float, burners: int) -> None:
     homes = {id: directory / str(id) for id in NODES}
     kalda, servers = [*inside(CLIENT), binary], ["-b", ",".join(f"{address(id)}:9092" for id in NODES)]
@@ -60,16 +69,22 @@ def check(binary: str, directory: pathlib.Path, minutes: float, burners: int) ->
             stack.enter_context(started(node(binary, home, id), home / "log"))
         create = [*kalda, "topic", "create", "t", "-p", "6", "-r", "3", "--if-not-exists", *servers]
         expect(any(subprocess.run(create, capture_output=True).returncode == 0 for _ in range(30)), "no topic was created")
-        before, end = verdicts(), time.monotonic() + minutes * 60
+        allowed, end = verdicts(), time.monotonic() + minutes * 60
         for burner in range(burners):
             stack.enter_context(started([sys.executable, "-c", "while True: pass"], directory / f"burner-{burner}"))
 
         def stall() -> None:
-            for home in itertools.cycle(homes.values()):
+            for id, home in itertools.cycle(homes.items()):
                 if time.monotonic() + STALL_EVERY_SECONDS > end:
                     return
-                time.sleep(STALL_EVERY_SECONDS - STALL_SECONDS)
+                time.sleep(STALL_EVERY_SECONDS - STALL_SECONDS - ELECTION_SECONDS)
+                earlier = verdicts()
                 surroundings.stall(home, STALL_SECONDS)
+                time.sleep(ELECTION_SECONDS)
+                new = verdicts() - earlier
+                # A controller whose own disk stalls resigns, or falls silent if it is appending. Nothing else may happen.
+                if elected(earlier)[-1] == id and len(elected(new)) <= 1:
+                    allowed.update(line for line in new if "is fenced" not in line)
 
         stalls, sent = threading.Thread(target=stall), 0
         stalls.start()
@@ -81,9 +96,6 @@ def check(binary: str, directory: pathlib.Path, minutes: float, burners: int) ->
         stalls.join()
         stored = subprocess.run([*kalda, "consume", "t", "-e", "-o", "beginning", *servers], capture_output=True).stdout.split()
         expect(sorted(map(int, stored)) == list(range(sent)), f"{len(stored)} of {sent} records are stored")
-        found = sorted(verdicts() - before)
-        # A controller hands over while its own disk stalls. No other election may take place.
-        resigned, elected = (sum(word in line for line in found) for word in ["resigns as", "is the active"])
-        is_calm = elected <= resigned and len(found) == elected + resigned
-        expect(is_calm, "\n".join([f"{len(found)} verdicts:", *found]))
+        found = sorted(verdicts() - allowed)
+        expect(not found, "\n".join([f"{len(found)} verdicts:", *found]))
         print(f"ok  {minutes:g} minutes, {sent} records: no broker was fenced")
