@@ -1,6 +1,7 @@
 //! What a person sees who replaces Kafka and changes no setting: keyed records from Java producers.
 //! Kalda syncs them before it responds, and Kafka does not.
 
+mod bare;
 pub(crate) mod bound;
 mod device;
 mod keyed;
@@ -133,6 +134,7 @@ fn target(subject: &Subject) -> Target<'_> {
         address: subject.broker.address,
         replicas: 1,
         setting: "",
+        has_reader: true,
         directory: subject.directory.path(),
         cpu_seconds: Box::new(|| subject.broker.cpu_seconds()),
     }
@@ -144,6 +146,7 @@ fn cluster_target(cluster: &Cluster) -> Outcome<Target<'_>> {
         address: cluster.address(NODES[0])?,
         replicas: 3,
         setting: "",
+        has_reader: true,
         directory: cluster.directory(),
         cpu_seconds: Box::new(|| cluster.cpu_seconds()),
     })
@@ -217,13 +220,17 @@ impl<'a> Session<'a> {
         load: Load,
         figures: &[fn(&Run) -> f64],
     ) -> Outcome<Vec<Vec<Samples>>> {
-        // With the journal, and with three replicas, a record takes more memory than its size.
-        let bytes = u64::from(load.records) * 1_500 * u64::from(self.targets[0].replicas);
+        let bytes = self.touched_bytes(load);
         let targets: Vec<&Target<'_>> = self.targets.iter().collect();
         Rounds::new(0, self.scale.rounds, bytes).run(part, &targets, |target, _| {
             let run = self.clients.borrow_mut().run(target, partitions, load)?;
             Ok(Measured { figures: figures.iter().map(|of| of(&run)).collect(), control: 1.0 })
         })
+    }
+
+    /// With the journal, and with three replicas, a record takes more memory than its size.
+    fn touched_bytes(&self, load: Load) -> u64 {
+        u64::from(load.records) * 1_500 * u64::from(self.targets[0].replicas)
     }
 
     fn values(&self, samples: &[Vec<Samples>], figure: usize) -> Vec<(&'static str, Samples)> {

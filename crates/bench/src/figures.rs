@@ -59,6 +59,9 @@ impl fmt::Display for Samples {
             return write!(f, "{median:.*}", digits(median));
         }
         let digits = digits(median);
+        if max == SATURATED {
+            return write!(f, "{median:.digits$} [{min:.digits$}..did not keep up]");
+        }
         write!(f, "{median:.digits$} [{min:.digits$}..{max:.digits$}]")
     }
 }
@@ -127,6 +130,8 @@ mod tests {
         assert_eq!(samples.to_string(), "2.00 [1.00..3.00]");
         assert_eq!(Samples(vec![1.0, 4.0]).to_string(), "2.50 [1.00..4.00]");
         assert_eq!(samples.by(&Samples(vec![1.0, 1.0, 1.0])).to_string(), "2.00 [1.00..3.00]");
+        let once_saturated = Samples(vec![1.0, 2.0, super::SATURATED]);
+        assert_eq!(once_saturated.to_string(), "2.00 [1.00..did not keep up]");
         assert_eq!(Samples::default().to_string(), "not measured");
     }
 }

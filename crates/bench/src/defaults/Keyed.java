@@ -1,9 +1,9 @@
 // The load of `cargo xtask bench --only defaults`: keyed records from two producers, and a consumer group that
 // reads along. All clients have their default settings. Each line of the input is one command:
 //
-//   open ADDRESS TOPIC PARTITIONS REPLICAS [SETTING=VALUE]    creates the topic and its clients; prints "done"
-//   run ADDRESS TOPIC RECORDS RATE                            prints "begin", and later the figures
-//   close ADDRESS TOPIC                                       deletes the topic; prints "done"
+//   open ADDRESS TOPIC PARTITIONS REPLICAS READS [SETTING=VALUE]    creates the topic and its clients; prints "done"
+//   run ADDRESS TOPIC RECORDS RATE                                  prints "begin", and later the figures
+//   close ADDRESS TOPIC                                             deletes the topic; prints "done"
 //
 // With the rate 0, the producers send as fast as they can, and nothing is read. The figures are the seconds, and
 // the p50 and p99 in ms from the time at which a record is due until it is acknowledged, and until it is read.
@@ -37,6 +37,7 @@ public class Keyed {
     final String address;
     final String topic;
     final List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
+    /** Null unless READS is true. */
     final KafkaConsumer<byte[], byte[]> consumer;
     final Random random = new Random(1);
     final byte[] value = new byte[VALUE_BYTES];
@@ -68,7 +69,7 @@ public class Keyed {
         address = words[1];
         topic = words[2];
         int partitions = Integer.parseInt(words[3]);
-        create(partitions, Short.parseShort(words[4]), words.length > 5 ? words[5].split("=") : null);
+        create(partitions, Short.parseShort(words[4]), words.length > 6 ? words[6].split("=") : null);
         random.nextBytes(value);
         for (int i = 0; i < 2; i++) {
             var producer = new KafkaProducer<>(Map.of("bootstrap.servers", address), new ByteArraySerializer(), new ByteArraySerializer());
@@ -79,11 +80,16 @@ public class Keyed {
             producer.flush();
             producers.add(producer);
         }
-        consumer = new KafkaConsumer<>(
+        consumer = Boolean.parseBoolean(words[5]) ? subscribe(partitions) : null;
+        System.out.println("done");
+    }
+
+    KafkaConsumer<byte[], byte[]> subscribe(int partitions) {
+        var consumer = new KafkaConsumer<>(
             Map.of("bootstrap.servers", address, "group.id", topic), new ByteArrayDeserializer(), new ByteArrayDeserializer());
         consumer.subscribe(List.of(topic));
         while (consumer.assignment().size() < partitions) consumer.poll(Duration.ofMillis(50));
-        System.out.println("done");
+        return consumer;
     }
 
     void create(int partitions, short replicas, String[] setting) throws Exception {
@@ -100,7 +106,7 @@ public class Keyed {
 
     void run(int records, int rate) throws Exception {
         long[] acknowledged = new long[records], read = new long[records];
-        var reading = rate > 0 ? readAlong(read) : CompletableFuture.completedFuture(null);
+        var reading = rate > 0 && consumer != null ? readAlong(read) : CompletableFuture.completedFuture(null);
         System.out.println("begin");
         long begun = System.nanoTime();
         for (int i = 0; i < records; i++) {
@@ -142,7 +148,7 @@ public class Keyed {
 
     void close() throws Exception {
         producers.forEach(KafkaProducer::close);
-        consumer.close();
+        if (consumer != null) consumer.close();
         try (var admin = Admin.create(Map.of("bootstrap.servers", address))) {
             admin.deleteTopics(List.of(topic)).all().get();
         }

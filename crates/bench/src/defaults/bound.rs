@@ -1,76 +1,172 @@
-//! What the disks allow a program that only writes and syncs, in the sizes that the load of the part `defaults` brings.
+//! Kalda against a [bare broker](super::bare) with the same producers, on the same disks and cores. It needs root.
 
+use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Command;
+use std::time::Instant;
 
+use super::bare::{Bare, Route};
 use super::device::Device;
-use super::limited::{BYTES_PER_S, KINDS};
+use super::keyed::{Load, Run, Target, VALUE_BYTES};
+use super::limited::{BYTES_PER_S, CLUSTER_RATE, KINDS};
+use super::{RATE, Scale, Session, named};
+use crate::cluster::nodes::{Cluster, NODES};
+use crate::figures::Samples;
 use crate::report::{Part, Row};
-use crate::{Bench, Outcome};
+use crate::subjects::{KALDA, Subject, System};
+use crate::{Bench, Outcome, idle, memory};
 
-const APPEND: &str = "--name=segment --size=2g --create_on_open=1";
-const OVERWRITE: &str = "--name=journal --size=8m --overwrite=1";
-/// A request of one producer at 10,000 records/s.
-const GROUP_BYTES: u32 = 28 << 10;
+/// Only with this many, checkpoints decide the latency and the bytes to the disk.
+const PARTITIONS_MAX: u32 = 1_000;
+/// All rounds of all brokers must fit on an imitated disk.
+const CLOUD_RECORDS: u32 = 150_000;
+const METHOD: &str = "The producers of the part `defaults`, without a reader. The bare broker only appends, syncs and \
+                      responds: either through a journal, or directly in each segment.";
+const DELETE_AT_ONCE: [&str; 1] = ["log.segment.delete.delay.ms=0"];
+
+/// The bare brokers with both routes.
+struct Pair {
+    journal: Bare,
+    direct: Bare,
+}
+
+/// A disk of a cloud for each node.
+struct Cloud<'a> {
+    devices: &'a [Device],
+    session: Session<'a>,
+}
+
+pub(crate) fn measure_local(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    part.note(METHOD);
+    let start = |system| Subject::start(bench, system, &DELETE_AT_ONCE);
+    let subjects = idle::brokers(bench).into_iter().map(start).collect::<Outcome<Vec<_>>>()?;
+    let disks = [subjects[0].directory.path()];
+    let targets = subjects.iter().map(|it| Target { has_reader: false, ..super::target(it) });
+    let (pair, scale) = (Pair::start(&disks)?, bench.scale.defaults);
+    let mut session = Session::warm(scale, targets.collect(), RATE)?;
+    session.targets.extend(pair.targets(&disks));
+    for partitions in counts(scale) {
+        let rates = session.with_topic(partitions, || session.highest_rate(part, partitions))?;
+        part.row(Row::rate(format!("{}: highest rate, records/s", named(partitions)), rates));
+    }
+    Ok(())
+}
 
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
-    part.note(
-        "fio syncs after each write. Two Java producers have 160 KB in flight for each of up to 64 partitions, \
-         100 KB for each of 100, and at most one batch of 16 KB for each of 1,000. A sync covers about half of \
-         that, while the rest waits for the next. What goes through a journal is written twice, and counts once.",
-    );
-    let local = tempfile::tempdir()?;
-    on_disk(part, "local disk", local.path(), Unit { name: "MB/s", bytes_per_s: 1e6 })?;
-    for kind in if bench.scale.is_quick { &KINDS[..1] } else { &KINDS } {
-        let unit = Unit { name: "rate ÷ the disk's limit", bytes_per_s: BYTES_PER_S as f64 };
-        on_disk(part, &kind.to_string(), &Device::create(*kind)?.path, unit)?;
+    let devices = [Device::create(KINDS[0])?];
+    let directory = tempfile::tempdir_in(&devices[0].path)?;
+    let kalda = Subject::start_in(bench, System::Kalda, directory, &DELETE_AT_ONCE)?;
+    compare(bench, part, kalda.broker.address, &devices, RATE)
+}
+
+pub(crate) fn measure_cluster(bench: &Bench, part: &mut Part) -> Outcome<()> {
+    let devices = NODES.iter().map(|_| Device::create(KINDS[0])).collect::<Outcome<Vec<_>>>()?;
+    let kalda = Cluster::start_on(bench, System::Kalda, &paths(&devices))?;
+    compare(bench, part, kalda.address(NODES[0])?, &devices, CLUSTER_RATE)
+}
+
+fn compare(
+    bench: &Bench,
+    part: &mut Part,
+    kalda: SocketAddr,
+    devices: &[Device],
+    rate: u32,
+) -> Outcome<()> {
+    part.note(METHOD);
+    let (disks, scale) = (paths(devices), Scale { warm_ups: 1, ..bench.scale.defaults });
+    let pair = Pair::start(&disks)?;
+    let mut cloud =
+        Cloud { devices, session: Session::warm(scale, vec![target(KALDA, kalda, &disks)], RATE)? };
+    cloud.session.targets.extend(pair.targets(&disks));
+    for partitions in counts(scale) {
+        if partitions == PARTITIONS_MAX {
+            // The disk has too few operations for a sync in each segment.
+            cloud.session.targets.pop();
+            cloud.session.with_topic(partitions, || cloud.paced(part, rate))?;
+        }
+        cloud.session.with_topic(partitions, || cloud.highest_rate(part, partitions))?;
     }
     Ok(())
 }
 
-#[derive(Clone, Copy)]
-struct Unit {
-    name: &'static str,
-    bytes_per_s: f64,
+fn counts(scale: Scale) -> impl Iterator<Item = u32> {
+    scale.partitions.iter().copied().filter(|it| *it <= PARTITIONS_MAX)
 }
 
-fn on_disk(part: &mut Part, disk: &str, directory: &Path, unit: Unit) -> Outcome<()> {
-    let one = |value: f64| vec![("fio", [value].into_iter().collect())];
-    let seconds =
-        f64::from(GROUP_BYTES) / fio(directory, &format!("{OVERWRITE} --bs={GROUP_BYTES}"))?;
-    part.row(Row::cost(format!("{disk}: ms for a small group of a journal"), one(seconds * 1e3)));
-    let mut row = |name: &str, bytes_per_s: f64| {
+fn paths(devices: &[Device]) -> Vec<&Path> {
+    devices.iter().map(|it| it.path.as_path()).collect()
+}
+
+fn target<'a>(name: &'static str, address: SocketAddr, disks: &[&'a Path]) -> Target<'a> {
+    Target {
+        name,
+        address,
+        replicas: disks.len() as u32,
+        setting: "",
+        has_reader: false,
+        directory: disks[0],
+        cpu_seconds: Box::new(|| Ok(0.0)),
+    }
+}
+
+impl Pair {
+    fn start(disks: &[&Path]) -> Outcome<Self> {
+        Ok(Self {
+            journal: Bare::start(disks, Route::Journal)?,
+            direct: Bare::start(disks, Route::Direct)?,
+        })
+    }
+
+    fn targets<'a>(&self, disks: &[&'a Path]) -> [Target<'a>; 2] {
+        [
+            target("Bare, journal", self.journal.address, disks),
+            target("Bare, direct", self.direct.address, disks),
+        ]
+    }
+}
+
+impl Cloud<'_> {
+    fn highest_rate(&self, part: &mut Part, partitions: u32) -> Outcome<()> {
+        let (session, records) = (&self.session, f64::from(CLOUD_RECORDS));
+        let load = Load { records: CLOUD_RECORDS, rate: 0 };
+        let mut rates =
+            Vec::from_iter(session.targets.iter().map(|it| (it.name, Samples::default())));
+        for _ in 0..session.scale.rounds {
+            for (target, (_, samples)) in session.targets.iter().zip(&mut rates) {
+                let _touched = memory::touch(session.touched_bytes(load), memory::WRITE_BYTES)?;
+                let run = self.run(target, partitions, load)?;
+                let ended = Instant::now();
+                self.devices[0].sync()?;
+                let seconds = records / run.records_per_s + ended.elapsed().as_secs_f64();
+                samples.push(records * VALUE_BYTES / seconds / BYTES_PER_S as f64);
+            }
+        }
         part.row(Row::rate(
-            format!("{disk}, {name}: {}", unit.name),
-            one(bytes_per_s / unit.bytes_per_s),
+            format!("{}: highest rate ÷ the disk's limit", named(partitions)),
+            rates,
         ));
-    };
-    for group_kib in [80, 1024] {
-        // The weights make both jobs write the same number of bytes: "flow" in `man fio`.
-        let journal = format!("{OVERWRITE} --bs={group_kib}k --flow=16");
-        let segment = format!("{APPEND} --bs={}k --flow=4", 4 * group_kib);
-        let both = fio(directory, &format!("--flow_sleep=100 {journal} {segment}"))?;
-        row(&format!("journal and segment, {group_kib} KiB a group"), both / 2.0);
+        Ok(())
     }
-    for (segments, kb) in [(1, 80), (16, 80), (100, 16), (100, 50), (100, 100)] {
-        let rate = fio(directory, &format!("{APPEND} --bs={kb}000 --numjobs={segments}"))?;
-        row(&format!("segments: {segments}, {kb} KB a sync"), rate);
-    }
-    Ok(())
-}
 
-/// The bytes per second of jobs that sync after each write.
-fn fio(directory: &Path, options: &str) -> Outcome<f64> {
-    const JOB: &str = "--rw=write --fdatasync=1 --fallocate=none --thread --ramp_time=1 \
-                           --runtime=3 --time_based --unlink=1 --group_reporting --minimal";
-    /// The position of `write_bandwidth_kb`: "Terse output" in `man fio`.
-    const FIELD: usize = 47;
-    let mut command = Command::new("fio");
-    command.args(JOB.split(' ').chain(options.split(' '))).current_dir(directory);
-    let output = command.output().map_err(|error| format!("fio: {error}"))?;
-    if !output.status.success() {
-        return Err(format!("fio: {}", String::from_utf8_lossy(&output.stderr)).into());
+    fn paced(&self, part: &mut Part, rate: u32) -> Outcome<()> {
+        let load = Load { records: rate * self.session.scale.limited_seconds, rate };
+        let (mut latencies, mut bytes) = (Vec::new(), Vec::new());
+        for target in &self.session.targets {
+            let run = self.run(target, PARTITIONS_MAX, load)?;
+            let one = |value: f64| (target.name, [value].into_iter().collect());
+            latencies.push(one(run.acknowledged_ms[1]));
+            // Only the first disk is counted.
+            bytes.push(one(run.amplification * f64::from(target.replicas)));
+        }
+        let name = |figure| format!("{}, {rate} records/s: {figure}", named(PARTITIONS_MAX));
+        part.row(Row::cost(name("until acknowledged, p99 ms"), latencies));
+        part.row(Row::cost(name("bytes to the disk ÷ bytes sent"), bytes));
+        Ok(())
     }
-    let line = String::from_utf8(output.stdout)?;
-    Ok(line.split(';').nth(FIELD).ok_or("fio has printed no rate")?.parse::<f64>()? * 1024.0)
+
+    /// Begins when the disks have all that the other brokers have written.
+    fn run(&self, target: &Target<'_>, partitions: u32, load: Load) -> Outcome<Run> {
+        self.devices.iter().try_for_each(Device::sync)?;
+        let run = self.session.clients.borrow_mut().run(target, partitions, load);
+        run.map_err(|error| format!("{}: {error}", target.name).into())
+    }
 }

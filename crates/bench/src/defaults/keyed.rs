@@ -31,6 +31,8 @@ pub(super) struct Target<'a> {
     pub(super) replicas: u32,
     /// A setting of the topic, or nothing.
     pub(super) setting: &'static str,
+    /// Whether a consumer group reads along at a fixed rate.
+    pub(super) has_reader: bool,
     /// A path on its disk.
     pub(super) directory: &'a Path,
     /// The CPU time of all its nodes so far.
@@ -76,9 +78,14 @@ impl Clients {
 
     /// Creates the topic, and connects the clients.
     pub(super) fn open(&mut self, target: &Target<'_>, partitions: u32) -> Outcome<()> {
-        let Target { replicas, setting, .. } = target;
-        self.call("open", target, partitions, &format!("{partitions} {replicas} {setting}"))
-            .map(drop)
+        let Target { replicas, has_reader, setting, .. } = target;
+        self.call(
+            "open",
+            target,
+            partitions,
+            &format!("{partitions} {replicas} {has_reader} {setting}"),
+        )
+        .map(drop)
     }
 
     /// Deletes the topic.

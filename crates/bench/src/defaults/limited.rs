@@ -19,7 +19,7 @@ pub(super) const KINDS: [Kind; 4] = [
     Kind { file_system: "ext4", latency_ms: 3 },
 ];
 pub(super) const BYTES_PER_S: u64 = MIB_PER_S << 20;
-const CLUSTER_RATE: u32 = 1_000;
+pub(super) const CLUSTER_RATE: u32 = 1_000;
 /// The partitions of the producers beside a reader of old records, or beside an empty broker.
 const BESIDE_PARTITIONS: u32 = 16;
 /// The partitions of the topic that this broker copies.
@@ -108,6 +108,7 @@ fn on_three_nodes(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>
         address,
         replicas: 3,
         setting: "",
+        has_reader: true,
         directory: paths[0],
         cpu_seconds: Box::new(|| Ok(0.0)),
     };
