@@ -323,7 +323,9 @@ mod tests {
         }
         assert!(load(&[(URL, secret), (ALLOWED_URLS, "file:///a, file:///etc/shadow")]).is_ok());
         let java = [(URL, "file:/token"), (ALLOWED_URLS, "file:/token")];
-        assert!(matches!(load(&java).unwrap().place(), TokenPlace::File(path) if path == "/token"));
+        assert!(
+            matches!(load(&java).unwrap().place(), TokenPlace::File(path) if path.as_os_str() == "/token")
+        );
         assert!(load(&[(URL, "ftp://a"), (ALLOWED_URLS, "ftp://a")]).is_err());
         let options = format!("-Xmx1g -D{ALLOWED_URLS}={ISSUER},file:///a -Dx=y");
         assert_eq!(allowed_urls_of(&options), Some("http://issuer/token,file:///a"));
