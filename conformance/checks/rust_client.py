@@ -18,7 +18,8 @@ def mixed(tools):
     topic, keys = "my_topic1", [f"k{number}" for number in range(40)]
     for name, partitions in ((topic, "4"), ("payments", "1")):
         tools.run("kafka-topics", "--create", "--if-not-exists", "--topic", name, "--partitions", partitions)
-    install(["cargo", "build", "--quiet", "--package", "kalda-examples", "--example", "group", "--manifest-path", ROOM.parent / "Cargo.toml"])
+    # With the features of the whole workspace, which is usually compiled already.
+    install(["cargo", "build", "--quiet", "--workspace", "--example", "group", "--manifest-path", ROOM.parent / "Cargo.toml"])
     java = ["--topic", topic, "--group", "test_group", "--command-property", "auto.offset.reset=earliest", "--command-property",
             "partition.assignment.strategy=org.apache.kafka.clients.consumer.CooperativeStickyAssignor"]
     with tools.running("kafka-console-consumer", *java) as first:
