@@ -153,8 +153,10 @@ impl WatchedDisk {
             (false, true) if self.hangs() => tracing::warn!(
                 "log directory {path} is slow: a sync has not ended after {ms} ms. Check its disk"
             ),
+            // The controller's verdict can arrive after a fast sync.
             (false, true) => tracing::warn!(
-                "log directory {path} is slow: a sync takes {ms} ms, far longer than on the other nodes. Check its disk"
+                "log directory {path} is slow: a sync took {} ms, far longer than on the other nodes. Check its disk",
+                self.read(Samples::longest_ms)
             ),
             (true, false) => tracing::info!("log directory {path} is no longer slow"),
             _ => {}

@@ -52,6 +52,10 @@ impl Samples {
         self.ended.range(first..).map(|sample| sample.took_ms).min().unwrap_or(0)
     }
 
+    pub(super) fn longest_ms(&self) -> i64 {
+        self.without_slowest(0)
+    }
+
     /// What the slow syncs of the window have needed.
     pub(crate) fn peak_ms(&self) -> i64 {
         self.without_slowest(OUTLIERS)
