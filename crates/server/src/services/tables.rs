@@ -245,8 +245,9 @@ async fn note_location(
     let (done, noted) = oneshot::channel();
     let _stops = notes.send(Note { topic, location, done }).await;
     let noted = noted.await.unwrap_or_else(|_| Err("the broker stops".to_owned()));
-    noted
-        .map_err(|why| Error::Unavailable(format!("the controller has not noted the table: {why}")))
+    noted.map_err(|why| {
+        Error::Unavailable(format!("the controller has not recorded the table: {why}"))
+    })
 }
 
 /// Does one step of each erasure that is due. Returns whether one has advanced.

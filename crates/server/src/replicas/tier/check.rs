@@ -408,7 +408,10 @@ async fn probe(tier: &Tier) -> Result<(), String> {
     read.map_err(|it| forbids("read", it))?;
     match again {
         Err(BucketError::Exists(_)) => Ok(()),
-        Ok(()) => Err("the store ignores If-None-Match, so two new clusters can take one place at the same time".to_owned()),
+        Ok(()) => Err(
+            "the store ignores If-None-Match, so two new clusters can claim it at the same time"
+                .to_owned(),
+        ),
         Err(error) => Err(forbids("written with a condition", error)),
     }
 }

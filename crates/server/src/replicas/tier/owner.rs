@@ -236,7 +236,7 @@ impl Tier {
                 return Ok(standing);
             }
         }
-        Err(TierError::Unavailable(format!("the mark of {} cannot be read", self.place())))
+        Err(TierError::Unavailable(format!("the owner file of {} cannot be read", self.place())))
     }
 
     /// `None` if something must be written and the caller lacks the lock, or if another broker was faster.
@@ -252,9 +252,9 @@ impl Tier {
             Ok(text) => match serde_json::from_slice::<Mark>(&text) {
                 Ok(mark) => mark,
                 Err(_) => {
-                    return Ok(Some(
-                        self.refused("has a damaged mark. `kalda store claim` writes a new one"),
-                    ));
+                    return Ok(Some(self.refused(
+                        "has a damaged owner file. `kalda store claim` writes a new one",
+                    )));
                 }
             },
             Err(BucketError::Missing(_)) if noted.is_some() => {
@@ -369,14 +369,16 @@ impl Tier {
             }
             (Err(error), _) => return Err(error.into()),
         }
-        tracing::info!("{} now has the mark of this cluster", self.place());
+        tracing::info!("{} now has the owner file of this cluster", self.place());
         Ok(Some(mark))
     }
 
     /// Writes the id of the mark to the metadata. Returns false if that has another one, which only `Set` replaces.
     async fn note(&self, id: &str, change: Change) -> Result<bool, TierError> {
         let failed = |why: &dyn std::fmt::Display| {
-            TierError::Unavailable(format!("the controller has not noted the object store: {why}"))
+            TierError::Unavailable(format!(
+                "the controller has not recorded the object store: {why}"
+            ))
         };
         let resource = ConfigResource::broker(BrokerId::NONE);
         match self.cluster.note(&resource, NOTE, change, id.to_owned()).await {
@@ -443,7 +445,8 @@ impl Tier {
     }
 
     fn is_another_store(&self) -> Standing {
-        self.refused("lacks the mark that this cluster has put into its store. Mount the volume that all brokers share, or correct the URL and key.prefix. If the store is new on purpose, run `kalda store claim`")
+        // Scripts match the first words in the output of `kalda jobs`.
+        self.refused("lacks the mark that this cluster has put into its store (the owner file kalda/owner.json). Mount the volume that all brokers share, or correct the URL and key.prefix. If the store is new on purpose, run `kalda store claim`")
     }
 
     fn refused(&self, why: &str) -> Standing {
@@ -460,7 +463,8 @@ fn explain(objection: &Objection) -> String {
         Objection::OtherCluster(id) => format!(
             "belongs to the cluster {id}. Give this one another key.prefix. If that cluster is gone, run `kalda store recover` or `kalda store claim`"
         ),
-        Objection::OtherLife => "belongs to another life of this cluster id. If the old disks are not mounted, stop this cluster and mount them. If they are gone, run `kalda restore --recover`, or without a backup `kalda store recover` or `kalda store claim`".to_owned(),
+        // Scripts match the first words in the output of `kalda jobs`.
+        Objection::OtherLife => "belongs to another life of this cluster id (a cluster with the same id and other metadata). If the old disks are not mounted, stop this cluster and mount them. If they are gone, run `kalda restore --recover`, or without a backup `kalda store recover` or `kalda store claim`".to_owned(),
         Objection::Undone | Objection::Ahead(_) => "is newer than this cluster, as after a start from a snapshot or a copy of its disks. Start on the newest disks. If they are gone, run `kalda store claim`".to_owned(),
     }
 }
