@@ -72,11 +72,29 @@ async fn one_creator_wins(bucket: &Arc<dyn Bucket>) {
     let mut creators = tokio::task::JoinSet::new();
     for number in 0..8 {
         let bucket = Arc::clone(bucket);
-        creators.spawn(async move { (number, bucket.create("c/k", vec![number].into()).await) });
+        creators.spawn(async move { (number, create_with_retries(&*bucket, number).await) });
     }
     let mut winners = creators.join_all().await;
     winners.retain(|(_, result)| *result != Err(BucketError::Exists("c/k".to_owned())));
     assert_eq!(winners, [(bucket.read("c/k").await.unwrap()[0], Ok(()))]);
+}
+
+/// `SeaweedFS` lets the writers of one key poll for a lock, which can take longer than a request may.
+/// <https://github.com/seaweedfs/seaweedfs/blob/master/weed/cluster/lock_client.go>
+async fn create_with_retries(bucket: &dyn Bucket, number: u8) -> Result<(), BucketError> {
+    let mut retries = 0;
+    loop {
+        match bucket.create("c/k", vec![number].into()).await {
+            Err(BucketError::Unavailable(_)) if retries < 5 => retries += 1,
+            // The attempt without a response has won.
+            Err(BucketError::Exists(_))
+                if retries > 0 && bucket.read("c/k").await?[0] == number =>
+            {
+                return Ok(());
+            }
+            result => return result,
+        }
+    }
 }
 
 async fn uploads_appear_at_once(bucket: &dyn Bucket) {
