@@ -22,6 +22,11 @@ use kalda_testing::Broker;
 /// Longer than any step takes on a busy machine.
 const LONG: Duration = Duration::from_secs(60);
 
+/// Apache Kafka serves the requests of KIP-714 only with a plug-in that receives the metrics.
+fn has_telemetry() -> bool {
+    std::env::var("KALDA_TESTING_KAFKA").is_err()
+}
+
 async fn create(broker: &Broker, topic: &str, partitions: i32) {
     let admin = broker.client().build().unwrap().admin();
     admin.create_topic(&NewTopic::new(topic, partitions), false).await.unwrap();

@@ -10,7 +10,7 @@ use kalda_client::{
 };
 use kalda_testing::Broker;
 
-use crate::client::{create, numbers, read};
+use crate::client::{create, has_telemetry, numbers, read};
 
 /// Doubles the numbers on their way to the broker, and hides the number 4.
 #[derive(Clone, Default)]
@@ -91,10 +91,10 @@ fn sent_records(address: &str) -> Option<f64> {
     page.lines().find(series)?.rsplit(' ').next()?.parse().ok()
 }
 
-/// KIP-714. Apache Kafka itself has no place for the metrics.
+/// KIP-714.
 #[tokio::test]
 async fn brokers_get_the_metrics_that_they_subscribe_to() {
-    if std::env::var("KALDA_TESTING_KAFKA").is_ok() {
+    if !has_telemetry() {
         return;
     }
     let (broker, page) = subscribed("100").await;
@@ -109,7 +109,7 @@ async fn brokers_get_the_metrics_that_they_subscribe_to() {
 
 #[tokio::test]
 async fn a_closing_producer_pushes_its_last_metrics() {
-    if std::env::var("KALDA_TESTING_KAFKA").is_ok() {
+    if !has_telemetry() {
         return;
     }
     let (broker, page) = subscribed("3600000").await;

@@ -20,7 +20,7 @@ use kalda_testing::Broker;
 use tokio::sync::Notify;
 
 use crate::client::interrupting::{dropped_after, stored};
-use crate::client::{LONG, create, numbers, produce, share_from_the_start};
+use crate::client::{LONG, create, has_telemetry, numbers, produce, share_from_the_start};
 
 /// How long each request and each response is on its way.
 const LATENCY: Duration = Duration::from_millis(30);
@@ -147,7 +147,9 @@ async fn a_producer() {
     assert_eq!(called.load(Ordering::SeqCst), begun.into_inner(), "each callback is called once");
     assert_eq!(delivered.load(Ordering::SeqCst), 3);
     assert_eq!(stored(&broker, 4).await, [0, 0, 2, 2]);
-    at_each_wait(async || producer.instance_id().await).await.unwrap();
+    if has_telemetry() {
+        at_each_wait(async || producer.instance_id().await).await.unwrap();
+    }
     let shutdown = async || {
         producer.shutdown().await;
         Ok(())
@@ -186,7 +188,9 @@ async fn a_consumer() {
         read.push(at_each_wait(async || consumer.next().await).await.unwrap());
     }
     assert_eq!(numbers(&read), (0..10).collect::<Vec<_>>());
-    at_each_wait(async || client.instance_id().await).await.unwrap();
+    if has_telemetry() {
+        at_each_wait(async || client.instance_id().await).await.unwrap();
+    }
 }
 
 async fn member_of_a_group(protocol: &str) {
