@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_metadata::Image;
-use kalda_model::LeaderEpoch;
+use kalda_model::{BrokerId, LeaderEpoch};
 
 use crate::chance::Chance;
 use crate::disk::Faults;
@@ -83,6 +83,7 @@ pub fn run_slowness(seed: u64, is_verbose: bool) {
     script.pause_leader();
     script.sicken_disk(if seed % 4 < 2 { Sickness::SyncsHang } else { Sickness::WritesHang });
     script.sicken_disk(SLOW);
+    script.heal_controller_in_time();
     script.slow_all_disks();
     workload.phase.set(Phase::Healed);
     script.until("all records are read", |_| workload.phase.get() == Phase::Done);
@@ -130,6 +131,24 @@ impl Script<'_> {
         }
         assert_ne!(self.controller(), Some(sick), "a controller with a sick disk resigns");
         self.set_sickness(sick, Sickness::None);
+    }
+
+    /// A disk still counts as slow for some time after it has recovered. That alone is no reason for an election.
+    fn heal_controller_in_time(&mut self) {
+        self.until_healthy();
+        let controller = self.controller().unwrap();
+        let id = BrokerId(self.run.machines[controller].place.number);
+        if !self.image().brokers.contains_key(&id) {
+            return;
+        }
+        self.set_sickness(controller, Sickness::SyncsHang);
+        self.until("the disk counts as slow", |this| this.image().slow_disks().count() > 0);
+        let hiccup = [(Sickness::None, 2_000), (SLOW, 600)];
+        for (sickness, ms) in hiccup.into_iter().cycle().take(5) {
+            self.set_sickness(controller, sickness);
+            self.wait(ms);
+        }
+        assert_eq!(self.controller(), Some(controller), "a controller that has recovered stays");
     }
 
     fn slow_all_disks(&mut self) {

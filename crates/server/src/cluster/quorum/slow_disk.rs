@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use kalda_controller::slow_disks::is_far_slower;
+use kalda_controller::slow_disks::{SLOW_SYNC_MS, is_far_slower};
 use kalda_metadata::Changes;
 use kalda_model::BrokerId;
 use kalda_net::task::spawn_local;
@@ -65,11 +65,13 @@ impl QuorumLoop {
         let can_be_replaced = others > self.quorum.log().voters().len() / 2
             && active.confirmed_ms + 2 * RESIGN_AFTER_MS > now_ms;
         // Beside busy partitions, the writes of this node delay the commits too. Then the brokers' disks are the measure.
-        let is_judged =
-            disk.is_judged_slow(&self.cluster.node) && active.image().slow_disks().count() == 1;
+        // That verdict outlasts the slowness, so the latest syncs must confirm it.
+        let sustained_ms = disk.read(Samples::sustained_ms);
+        let is_judged = sustained_ms >= SLOW_SYNC_MS / 2
+            && disk.is_judged_slow(&self.cluster.node)
+            && active.image().slow_disks().count() == 1;
         let is_slow = can_be_replaced
-            && (is_judged
-                || is_far_slower(disk.read(Samples::sustained_ms), active.commits.usual_ms()));
+            && (is_judged || is_far_slower(sustained_ms, active.commits.usual_ms()));
         active.slow_since_ms = is_slow.then(|| active.slow_since_ms.unwrap_or(now_ms));
         if active.slow_since_ms.is_none_or(|since_ms| now_ms - since_ms < RESIGN_AFTER_MS) {
             return;
