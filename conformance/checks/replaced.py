@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import Iterator
 
-from fixtures.check import Check, Rig, expect, expect_contains
+from fixtures.check import Check, Full, Rig, expect, expect_contains
 from fixtures.engine import Engine
 
 from .compose import await_line
@@ -68,5 +68,5 @@ def checks(engine: Engine, image: str) -> Iterator[Check]:
         for option, why in (("--set redpanda.enable_sasl=true", "requires protection"), ("--seeds a", "cluster of its own")):
             expect_contains(engine.call("run", "--rm", "--timeout", "30", image, *QUICK_START, option, check=False), why)
 
-    yield Check("replaced image", "data stays in the volumes of other images", volumes)
+    yield Check("replaced image", "data stays in the volumes of other images", Full(volumes))
     yield Check("replaced image", "Redpanda's quick start, and health checks", quick_start)

@@ -5,7 +5,7 @@ import re
 
 from fixtures.broker import free_ports, started
 from fixtures.cache import ROOM
-from fixtures.check import Check, expect
+from fixtures.check import Check, Full, expect
 
 PLAYWRIGHT = "1.66.0"
 # They encode the data for which the console needs a schema.
@@ -22,7 +22,7 @@ def checks(kafkajs):
     options = {"needs_binary": True, "alone": True}
     return [
         Check("web console", "every page and action in Chromium", lambda rig: pages(rig, packages), **options),
-        Check("web console", "a login whose ACLs apply", lambda rig: login(rig, packages), **options),
+        Check("web console", "a login whose ACLs apply", Full(lambda rig: login(rig, packages)), **options),
     ]
 
 
