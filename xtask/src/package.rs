@@ -1,11 +1,14 @@
 //! `cargo xtask package`: prepares the release of the client library and the crates that it needs.
 //!
-//! Run by hand before a release. The comparison with the last release needs cargo-semver-checks.
+//! `.ci/release` calls it. The comparison with the last release needs cargo-semver-checks.
 
 use std::path::Path;
 use std::process::Command;
 
 use crate::workspace;
+
+/// The crates that users call. The others may change freely, because these require their exact version.
+const STABLE: [&str; 4] = ["-p", "kalda-client", "-p", "kalda-testing"];
 
 /// `cargo xtask package [REVISION]`.
 pub(crate) fn run(root: &Path, options: &[String]) -> Result<(), String> {
@@ -15,7 +18,7 @@ pub(crate) fn run(root: &Path, options: &[String]) -> Result<(), String> {
     match options {
         [] => {}
         [revision] => {
-            cargo(root, &["semver-checks", "--baseline-rev", revision], &chosen)?;
+            cargo(root, &["semver-checks", "--baseline-rev", revision], &STABLE)?;
         }
         _ => return Err("usage: cargo xtask package [REVISION]".to_owned()),
     }
