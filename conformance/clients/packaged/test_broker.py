@@ -9,6 +9,7 @@ import select
 import subprocess
 import sys
 import tempfile
+import time
 
 import kalda
 import pytest
@@ -74,7 +75,10 @@ def test_aiokafka_with_the_fixtures(kafka_broker, kafka_topic):
 def test_three_nodes_keep_three_replicas():
     with kalda.Broker(nodes=3) as kafka:
         kafka.create_topic("orders", settings={"min.insync.replicas": 2})
-        metadata = AdminClient({"bootstrap.servers": kafka.bootstrap_servers}).list_topics(timeout=SECONDS_MAX)
+        admin, end = AdminClient({"bootstrap.servers": kafka.bootstrap_servers}), time.monotonic() + SECONDS_MAX
+        # As with Apache Kafka, the other brokers learn of a topic shortly after its creation.
+        while "orders" not in (metadata := admin.list_topics(timeout=SECONDS_MAX)).topics:
+            assert time.monotonic() < end
         assert len(metadata.brokers) == 3
         assert len(metadata.topics["orders"].partitions[0].replicas) == 3
 
