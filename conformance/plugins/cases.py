@@ -32,7 +32,9 @@ def take_steps(steps: Iterable[tuple[str, Callable[[], None]]]) -> None:
 
 
 def level(work: object) -> list[pytest.MarkDecorator]:
-    return [pytest.mark.full] if isinstance(work, Full) else []
+    if not isinstance(work, Full):
+        return []
+    return [pytest.mark.full, pytest.mark.alone] if work.alone else [pytest.mark.full]
 
 
 def name(title: str) -> str:
