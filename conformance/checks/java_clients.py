@@ -43,8 +43,6 @@ NEWER = {
 
 # The gate runs these scenarios with another assignor or protocol, or with fewer transactions.
 VARIANTS = {"RoundRobinAssignor", "StickyAssignor", "churn-range", "many", "loop", "rollingRangeAssignor"}
-# The gate leaves these out for their length.
-LONG = {"churn-cooperative", "rollingCooperativeStickyAssignor"}
 
 
 # The assignor ignores partitions that a member reports from an older generation. If the coordinator
@@ -74,7 +72,7 @@ def java_check(version, name, what):
         jars = rig.cache.client_jars(version)
         rig.call([*java(jars, classes), "Check", rig.bootstrap, rig.topic(f"java-{name}"), name])
 
-    return Check(f"kafka-clients {version}", what, Full(work) if name in VARIANTS | LONG else work, needs_peace=needs_peace(version, name))
+    return Check(f"kafka-clients {version}", what, Full(work) if name in VARIANTS else work, needs_peace=needs_peace(version, name))
 
 
 def java(jars, *class_path):
