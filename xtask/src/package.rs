@@ -7,7 +7,7 @@ use std::process::Command;
 
 use crate::workspace;
 
-/// The crates that users call. The others may change freely, because these require their exact version.
+/// The crates that users call. They require the exact version of each internal crate.
 const STABLE: [&str; 4] = ["-p", "kalda-client", "-p", "kalda-testing"];
 
 /// `cargo xtask package [REVISION]`.

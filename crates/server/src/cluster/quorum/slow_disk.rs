@@ -65,7 +65,7 @@ impl QuorumLoop {
         let can_be_replaced = others > self.quorum.log().voters().len() / 2
             && active.confirmed_ms + 2 * RESIGN_AFTER_MS > now_ms;
         // Beside busy partitions, the writes of this node delay the commits too. Then the brokers' disks are the measure.
-        // That verdict outlasts the slowness, so the latest syncs must confirm it.
+        // A disk still counts as slow after it has recovered, so its latest syncs must be slow too.
         let sustained_ms = disk.read(Samples::sustained_ms);
         let is_judged = sustained_ms >= SLOW_SYNC_MS / 2
             && disk.is_judged_slow(&self.cluster.node)
