@@ -207,6 +207,14 @@ impl Partition {
         true
     }
 
+    /// Whether a replica on an active broker is outside of the ISR that this replica leads.
+    #[must_use]
+    pub fn lacks_active_replica(&self, brokers: &dyn Brokers) -> bool {
+        let Role::Leader(leading) = &self.role else { return false };
+        let is_active = |id| brokers.state(id).is_some_and(|state| state.is_active);
+        leading.remotes.iter().any(|it| !self.isr.committed().contains(&it.id) && is_active(it.id))
+    }
+
     /// The other replicas that may be in the ISR, if this replica leads. The next leader is one of
     /// them.
     #[must_use]

@@ -7,7 +7,7 @@ use kalda_protocol::ErrorCode;
 use kalda_replication::{Acks, AlterResponse, BrokerState, Brokers, Effects, Proposal};
 
 use super::waits::{ProduceWait, ProduceWaits};
-use super::{HostedPartition, State, refused};
+use super::{HostedPartition, State, refused, watch};
 
 /// The brokers in a metadata image.
 pub struct Registered<'a>(pub &'a Image);
@@ -59,6 +59,10 @@ impl HostedPartition {
         let candidates = self.isr_candidates(&state, brokers.0);
         let effects = state.partition.on_tick(&candidates, now_ms);
         self.perform(&mut state, effects);
+        if state.partition.lacks_active_replica(&candidates) {
+            // A fetch session skips idle partitions, so they miss that a follower has a new broker epoch.
+            watch::hurry(&mut state.replica_watches);
+        }
         // Do not wait for replicas that are no longer alive.
         state.release_start_waits(brokers);
     }

@@ -213,7 +213,7 @@ pub(super) fn on_append(watches: &mut Vec<Watch>, bytes: usize) {
     each(watches, |signals| signals.on_append(bytes));
 }
 
-/// Marks all watches, which belong to replicas, after a change of the high watermark.
+/// Marks all watches, which belong to replicas, and shortens their waits.
 pub(super) fn hurry(watches: &mut Vec<Watch>) {
     each(watches, FetchSignals::hurry);
 }

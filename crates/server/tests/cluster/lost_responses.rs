@@ -84,7 +84,7 @@ fn relay(node: TcpStream, controller: TcpStream, to_lose: &Arc<AtomicUsize>) {
 }
 
 /// Reads a frame, including its length.
-fn read_frame(from: &mut TcpStream) -> Option<Vec<u8>> {
+pub(super) fn read_frame(from: &mut TcpStream) -> Option<Vec<u8>> {
     let mut frame = vec![0; 4];
     from.read_exact(&mut frame).ok()?;
     let len = u32::from_be_bytes([frame[0], frame[1], frame[2], frame[3]]);

@@ -9,6 +9,7 @@ mod lost_responses;
 mod near;
 mod replicas;
 pub(crate) mod rig;
+mod slow_registration;
 mod stale_leaders;
 mod throttles;
 mod tiered;
