@@ -20,8 +20,8 @@ use keyed::{Clients, Load, Run, Target};
 /// Records per second on one node, and on three.
 const RATE: u32 = 10_000;
 const CLUSTER_RATE: u32 = 3_000;
-/// The partitions of the figures in the README's chart.
-const HEADLINE_PARTITIONS: u32 = 100;
+/// The partitions of the report's chart, and of the README's table.
+pub(crate) const HEADLINE_PARTITIONS: u32 = 16;
 /// A system is warm when its CPU time for a record falls by less than this from one run to the next.
 const STEADY: f64 = 0.1;
 const PAGE_CACHE: &str = "Kalda, page cache";
@@ -42,7 +42,7 @@ pub(crate) struct Scale {
     pub(crate) warm_ups: usize,
 }
 
-/// A figure of a run, and its name in the README's chart.
+/// A figure of a run, and its name in the chart.
 type Figure = (&'static str, fn(&Run) -> f64, Option<&'static str>);
 
 const PACED: [Figure; 8] = [

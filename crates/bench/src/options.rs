@@ -168,7 +168,7 @@ const QUICK: Scale = Scale {
     kills: 1,
     lag_bytes: 256 << 20,
     defaults: defaults::Scale {
-        partitions: &[100],
+        partitions: &[16],
         cluster_partitions: &[16, 1_000],
         seconds: 3,
         limited_seconds: 3,

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use crate::defaults::HEADLINE_PARTITIONS;
 use crate::report::{Better, Part, Row};
 use crate::subjects::{KAFKA, KALDA};
 
@@ -20,7 +21,7 @@ struct Bar {
     colour: &'static str,
 }
 
-/// The chart of the README: for each headline figure, a bar from Kafka's value to Kalda's.
+/// The chart of the report: for each headline figure, a bar from Kafka's value to Kalda's.
 pub(crate) fn against_kafka(part: &Part) -> Option<String> {
     const ROW: f64 = 46.0;
     const TOP: f64 = 84.0;
@@ -33,7 +34,7 @@ pub(crate) fn against_kafka(part: &Part) -> Option<String> {
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 860 {height}\" font-family=\"sans-serif\" \
          font-size=\"14\">\n<rect width=\"100%\" height=\"100%\" fill=\"#ffffff\"/>\n\
          <text x=\"16\" y=\"28\" font-size=\"18\" font-weight=\"bold\">Kalda against Apache Kafka, both with default settings</text>\n\
-         <text x=\"16\" y=\"50\" fill=\"#555555\">Java clients, keyed records, 100 partitions, one node. Kalda syncs to disk \
+         <text x=\"16\" y=\"50\" fill=\"#555555\">Java clients, keyed records, {HEADLINE_PARTITIONS} partitions, one node. Kalda syncs to disk \
          before it responds; Kafka does not.</text>\n\
          <line x1=\"{EQUAL_AT}\" x2=\"{EQUAL_AT}\" y1=\"{}\" y2=\"{}\" stroke=\"#555555\"/>\n",
         TOP - 12.0,
