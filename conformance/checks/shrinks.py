@@ -101,6 +101,8 @@ def with_kills(scene):
             expect(count == had // 2 if tool.returncode == 0 else count == had or not victims, f"{count} partitions after: {output}")
             expect(contents(scene, nodes) == before, f"records or offsets differ after a kill at the {step}")
         until("end of the staging topics", lambda: not steps["copy"]())
+        errors = [line for node in nodes for log in node.directory.glob("life-*.log") for line in log.read_text().splitlines() if "are missing now" in line]
+        expect(not errors, f"a node has reported a loss: {errors[:3]}")
 
 
 def back_to_apache(scene):

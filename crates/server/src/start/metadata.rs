@@ -133,15 +133,13 @@ fn cannot_open(log_dir: &Path, error: OpenError) -> StartError {
 /// that were not on disk, and those were acknowledged only in topics with page-cache durability.
 pub(crate) fn host_partitions(
     broker: &Arc<Broker>,
-    opened: OpenedDirectories,
+    mut opened: OpenedDirectories,
 ) -> Result<MayLack, StartError> {
     let has_crashed = opened.previous_epoch().is_none();
-    let hosting = Arc::new(Hosting {
-        image: broker.node.image(),
-        broker: Arc::clone(broker),
-        opened,
-        hosted: Mutex::default(),
-    });
+    let image = broker.node.image();
+    opened.all.iter_mut().for_each(|one| super::shrunk::forget_replaced(&image, one));
+    let hosting =
+        Arc::new(Hosting { image, broker: Arc::clone(broker), opened, hosted: Mutex::default() });
     for pass in [host_directory, host_strays] {
         for (index, one) in hosting.opened.all.iter().enumerate() {
             if one.is_for_partitions

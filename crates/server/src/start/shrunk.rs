@@ -8,13 +8,14 @@ use std::sync::Arc;
 use kalda_env::{Disk, Rng};
 use kalda_metadata::shrink::STAGING_PREFIX;
 use kalda_metadata::{Image, TopicImage};
-use kalda_model::{TopicPartition, Uuid};
+use kalda_model::{Offset, TopicPartition, Uuid};
 use kalda_partitions::DataDirectory;
 use kalda_partitions::hosted::HostedPartition;
 use kalda_partitions::topic_settings::TopicSettings;
 use kalda_storage::{Log, OpenOptions, StorageError};
 
 use super::metadata_publisher::{OpenedLog, host, report_directory};
+use crate::node::opened::OpenedDirectory;
 use crate::requests::broker::Broker;
 
 /// Renames the directories of shrinks that have ended. It runs before the logs are opened.
@@ -33,6 +34,17 @@ pub(super) fn rename_found(
         }
     }
     Ok(())
+}
+
+/// Drops the checkpoints of topics that a shrink has replaced. A copy that is still empty would seem to have lost
+/// their records.
+pub(super) fn forget_replaced(image: &Image, opened: &mut OpenedDirectory) {
+    let is_current = |name: &TopicPartition, offset: &mut Offset| {
+        let shrunk = image.topics.by_name(&name.topic).and_then(|it| it.shrunk.as_ref());
+        shrunk.is_none_or(|it| offset.0 >= it.start_of(name.partition))
+    };
+    opened.recovery_points.retain(is_current);
+    opened.high_watermarks.retain(is_current);
 }
 
 /// Serves a partition under its new name. Until that succeeds, the old one stays in the table, so
