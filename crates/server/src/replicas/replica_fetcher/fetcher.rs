@@ -37,9 +37,6 @@ const CANCEL_EVERY: Duration = Duration::from_millis(50);
 const REPEAT_ONE: Duration = Duration::from_micros(50);
 /// With more partitions than this, a new session costs more than the wait for the response.
 const CANCELLED_PARTITIONS_MAX: u32 = 2_000;
-/// The limit of the first response for new partitions, which may be far behind. Producers would wait while the
-/// leader's disk reads a full one.
-const FIRST_RESPONSE_BYTES: i32 = 256 << 10;
 /// The first version in which a replica sends its broker epoch.
 const REPLICA_STATE: i16 = 15;
 /// The first version in which the leader detects diverging logs.
@@ -76,8 +73,6 @@ struct Fetcher {
     backoff: Duration,
     is_failing: bool,
     cancelled_at: Instant,
-    /// Doubles with each response, from [`FIRST_RESPONSE_BYTES`].
-    response_bytes: i32,
     /// Set in [`Lane::CatchUp`].
     catch_up: Option<CatchUp>,
 }
@@ -107,7 +102,6 @@ pub(super) async fn run(replicas: Arc<Replicas>, slot: Slot, inbox: Arc<Inbox>) 
         backoff: BACKOFF_MIN,
         is_failing: false,
         cancelled_at: Instant::now(),
-        response_bytes: i32::MAX,
         catch_up: (slot.lane == Lane::CatchUp).then(CatchUp::default),
         replicas,
     };
@@ -129,9 +123,6 @@ impl Fetcher {
             match news {
                 News::Follow(hosted) | News::Continue(hosted) => {
                     let key = (hosted.topic_id, hosted.index);
-                    if !has_changed_lanes {
-                        self.response_bytes = FIRST_RESPONSE_BYTES;
-                    }
                     let partition = Partition {
                         hosted,
                         backoff: BACKOFF_MIN,
@@ -177,7 +168,6 @@ impl Fetcher {
         }
         match self.fetch().await {
             Ended::Responded(response, version) => {
-                self.response_bytes = self.response_bytes.saturating_mul(2);
                 self.on_response(*response, version).await;
             }
             Ended::Cancelled => {
@@ -353,7 +343,7 @@ impl Fetcher {
         let mut request = FetchRequest {
             max_wait_ms,
             min_bytes: settings.bytes_min,
-            max_bytes: settings.response_bytes_max.min(self.response_bytes),
+            max_bytes: settings.response_bytes_max,
             ..FetchRequest::default()
         };
         if let Some(catch_up) = &mut self.catch_up {
