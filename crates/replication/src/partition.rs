@@ -312,7 +312,15 @@ impl Partition {
         self.isr.committed().len() < self.replicas.len()
     }
 
-    /// The size of that ISR, compared with `min.insync.replicas`.
+    /// Whether this replica has its whole log to copy, and no producer waits for that.
+    #[must_use]
+    pub fn is_empty_and_spare(&self) -> bool {
+        self.log_end == Offset(0)
+            && !self.isr.committed().contains(&self.local)
+            && !self.is_under_min_isr()
+    }
+
+    /// The size of the committed ISR, compared with `min.insync.replicas`.
     #[must_use]
     pub fn isr_against_min(&self) -> Ordering {
         let required = self.settings.min_insync_replicas.min(self.replicas.len());

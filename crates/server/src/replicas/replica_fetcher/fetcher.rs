@@ -121,6 +121,10 @@ impl Fetcher {
         for news in self.inbox.take() {
             let has_changed_lanes = matches!(news, News::Continue(_));
             match news {
+                News::Follow(hosted) if lanes::begins_far_behind(&hosted) => {
+                    self.leave((hosted.topic_id, hosted.index));
+                    self.replicas.fetchers.change_lane(&hosted, self.slot, Lane::CatchUp);
+                }
                 News::Follow(hosted) | News::Continue(hosted) => {
                     let key = (hosted.topic_id, hosted.index);
                     let partition = Partition {
@@ -133,18 +137,20 @@ impl Fetcher {
                     self.paused.remove(&key);
                     self.changed.insert(key);
                 }
-                News::Leave(key) => {
-                    self.partitions.remove(&key);
-                    self.paused.remove(&key);
-                    self.flushing.remove(&key);
-                    self.changed.insert(key);
-                }
+                News::Leave(key) => self.leave(key),
                 News::Flushed(key) => {
                     self.flushing.remove(&key);
                     self.changed.insert(key);
                 }
             }
         }
+    }
+
+    fn leave(&mut self, key: Key) {
+        self.partitions.remove(&key);
+        self.paused.remove(&key);
+        self.flushing.remove(&key);
+        self.changed.insert(key);
     }
 
     /// Sends one fetch and handles its response.

@@ -2,7 +2,7 @@
 //! producers would wait for its large responses, which come from the leader's disk.
 
 use kalda_model::Offset;
-use kalda_partitions::hosted::Copied;
+use kalda_partitions::hosted::{Copied, HostedPartition};
 use kalda_records::BatchIter;
 use kalda_replication::Progress;
 
@@ -45,6 +45,12 @@ impl Fetcher {
             self.replicas.fetchers.change_lane(&partition.hosted, self.slot, lane);
         }
     }
+}
+
+/// Whether a replica changes lanes before its first fetch. Producers would wait while the leader's disk reads a
+/// full response for it. A successor in a handover is in the ISR, so it is never paced.
+pub(super) fn begins_far_behind(hosted: &HostedPartition) -> bool {
+    hosted.with_log(|_, it| it.is_empty_and_spare()) == Ok(true)
 }
 
 /// Where the log ends with this response.
