@@ -14,6 +14,7 @@ from fixtures import cluster
 from fixtures.broker import READY_SECONDS_MAX, free_ports
 from fixtures.cache import ROOM
 from fixtures.check import Check, Full, expect, expect_contains
+from fixtures.processes import until
 
 from . import web_console
 
@@ -103,6 +104,7 @@ def failover(rig):
     with cluster.running(nodes):
         kalda("acls --add --allow-principal User:alice --operation Write --topic shop. --resource-pattern-type prefixed")
         kalda("topics --create --topic shop.checked --partitions 3 --config confluent.value.schema.validation=true")
+        until("each node has the ACL", lambda: all(request(it, "POST /subjects/shop.first-value/versions", {"schema": '"long"'}, "alice")[0] == 200 for it in urls))
         with writing(urls) as (acknowledged, await_progress):
             for _ in range(3):
                 await_progress()
