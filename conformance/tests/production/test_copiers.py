@@ -46,6 +46,15 @@ def await_cleaners(production: Production) -> None:
     compact()
 
 
+def has_hold_of_backup(production: Production) -> bool:
+    """No request shows the holds."""
+    for file in production.brokers[0].home.glob("disk/*/__cluster_metadata-0/*.log"):
+        with contextlib.suppress(FileNotFoundError):
+            if b'compaction.hold 0 "backup-' in file.read_bytes():
+                return True
+    return False
+
+
 @contextlib.contextmanager
 def slow_backup(production: Production, url: str) -> Iterator[None]:
     """The backup has chosen its time, and stands still until the end of the block, as if the cluster were large."""
@@ -53,6 +62,7 @@ def slow_backup(production: Production, url: str) -> Iterator[None]:
     login = ["--bootstrap-server", production.bootstrap, "--command-config", str(production.login_file("backup"))]
     with subprocess.Popen([production.site.binary, "backup", "--to", url, "--exclude", "witness", *login]) as backup:
         try:
+            until("the backup holds compaction", lambda: has_hold_of_backup(production))
             await_cleaners(production)
             assert backup.poll() is None
             backup.send_signal(signal.SIGSTOP)
