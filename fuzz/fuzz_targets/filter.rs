@@ -5,7 +5,7 @@
 mod batches;
 mod mutation;
 
-use kalda_filter::{Ending, Filter, Shown, Tombstones, words};
+use kalda_filter::{Ending, Filter, Shown, Tombstones, Word, words};
 use kalda_inspect::LeaderSearch;
 use kalda_records::compression::decompress;
 use kalda_records::{
@@ -24,6 +24,7 @@ fn samples() -> Vec<Vec<u8>> {
         "$.a[*]['b']~\"x\" $.a[0]!=null",
         "-$.*=[1,{\"b\":2}]",
         "key:EU value:x -header:h=b",
+        "else=tombstone time>=7 -key=us",
     ];
     let batches = batches::samples(100);
     let sample = |(choice, text): (u8, &str)| {
@@ -56,10 +57,38 @@ fn texts(batches: &[u8], passes: impl Fn(&RecordView<'_>) -> bool) -> Vec<String
     texts
 }
 
-fn view(filter: &Filter, choice: u8, log: &[u8]) {
+/// Whether this is a `key` term that the key fails.
+fn excludes(word: &Word, key: &[u8]) -> bool {
+    let Some(test) = word.text.trim_start_matches('-').strip_prefix("key") else { return false };
+    let applies = match test.split_once('=') {
+        Some(("^", prefix)) => key.starts_with(prefix.as_bytes()),
+        Some((_, whole)) => key == whole.as_bytes(),
+        None => true,
+    };
+    applies == word.text.starts_with('-')
+}
+
+/// What a consumer of the view must get.
+fn expected(filter: &Filter, words: &[Word], tombstones: Tombstones, log: &[u8]) -> Vec<String> {
+    let has_tombstones = words.iter().any(|word| word.text == "else=tombstone");
+    let reveals = |key: &[u8]| has_tombstones && !words.iter().any(|word| excludes(word, key));
+    let mut texts = Vec::new();
+    for batch in BatchIter::new(log).map_while(Result::ok) {
+        each_record(&batch, |it| {
+            if filter.matches(it, tombstones) {
+                texts.push(format!("{it:?}"));
+            } else if it.key.is_some_and(reveals) {
+                texts.push(format!("{:?}", RecordView::tombstone(it.offset, it.timestamp, it.key)));
+            }
+        });
+    }
+    texts
+}
+
+fn view(filter: &Filter, text: &str, choice: u8, log: &[u8]) {
     let tombstones = if choice & 4 == 0 { Tombstones::Tested } else { Tombstones::Passed };
     let ending = [Ending::Header, Ending::Marker, Ending::Nothing][usize::from(choice % 4 % 3)];
-    let matching = texts(log, |record| filter.matches(record, tombstones));
+    let matching = expected(filter, &words(text).unwrap(), tombstones, log);
     let mut all = Shown::default();
     let is_whole = filter.apply_to_all(log, tombstones, DECOMPRESSED_BYTES_MAX, &mut all).is_ok();
     let Ok(shown) = filter.apply(log, tombstones, DECOMPRESSED_BYTES_MAX, ending) else {
@@ -121,7 +150,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         _ => plain.concat(),
     };
     if let Ok(filter) = Filter::parse(&text) {
-        view(&filter, *choice, &log);
+        view(&filter, &text, *choice, &log);
         terms(&filter, &text, &log);
     }
     // A search compiles regular expressions, which takes much longer than all the rest.
