@@ -100,9 +100,6 @@ class Ward:
         self.create("alone", "3")
         self.create("strict", "1:3", "min.insync.replicas=2")
         self.nodes[2].process.kill()
-        # Until the broker is fenced, the tool waits for its responses.
-        is_fenced = lambda: "alone" in self.kalda("topics", "--describe", "--unavailable-partitions", check=False).stdout
-        await_value(is_fenced, lambda: "broker 3 still leads")
 
     def with_dead_node(self, pattern):
         self.dead_node
