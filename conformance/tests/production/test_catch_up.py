@@ -105,5 +105,6 @@ def test_replica_catches_up_through_death_of_leader(
     production.await_health()
     stored = sorted((it.partition, it.offset, it.number) for it in read(production, [TOPIC])[TOPIC])
     assert stored == sorted((it % PARTITIONS, it // PARTITIONS, it) for it in range(writer.count))
+    await_leader(production, 3)
     application.advance()
     expect_same(production, application, before)
