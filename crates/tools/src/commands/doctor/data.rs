@@ -123,6 +123,15 @@ pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding>
 pub(super) async fn disks(admin: &Admin, state: &ClusterState, target: &Target) -> Vec<Finding> {
     let mut findings = early_deletions(state, target);
     findings.extend(slow_disks(state));
+    let diskless = crate::commands::diskless::replicas(admin, state);
+    let (of_brokers, diskless) = tokio::join!(log_dirs(admin, state, target), diskless);
+    findings.extend(of_brokers);
+    findings.extend(failing_uploads(&diskless.unwrap_or_default(), target));
+    findings
+}
+
+async fn log_dirs(admin: &Admin, state: &ClusterState, target: &Target) -> Vec<Finding> {
+    let mut findings = Vec::new();
     for broker in state.brokers.iter().filter(|broker| !broker.is_fenced) {
         let id = broker.node.id;
         match admin.describe_log_dirs(&[id]).await {
@@ -138,8 +147,6 @@ pub(super) async fn disks(admin: &Admin, state: &ClusterState, target: &Target) 
             }
         }
     }
-    let diskless = crate::commands::diskless::replicas(admin, state).await.unwrap_or_default();
-    findings.extend(failing_uploads(&diskless, target));
     findings
 }
 

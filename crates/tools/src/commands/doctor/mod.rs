@@ -144,25 +144,40 @@ async fn examine(
             return vec![("Connection", findings), machine];
         }
     };
-    notes.extend(data::diskless_note(&admin, &state, target).await);
-    notes.extend(listeners::note(&admin, &state).await);
-    let brokers = admin.api_versions().await;
-    let clocks = nodes::clocks(&admin, &state).await;
+    let brokers = async {
+        let brokers = admin.api_versions().await;
+        let versions = nodes::versions(&admin, &state, &brokers, target).await;
+        (nodes::addresses(&brokers, &state, target, now_ms), versions)
+    };
+    // Each of these waits the whole timeout for a broker that has died and is not fenced yet.
+    let (diskless, listeners, brokers, disks, transactions, groups, split, jobs, clocks) = tokio::join!(
+        data::diskless_note(&admin, &state, target),
+        listeners::note(&admin, &state),
+        brokers,
+        data::disks(&admin, &state, target),
+        work::transactions(&admin, &state, target),
+        work::groups(&admin, target, now_ms),
+        agreement::disagreements(&admin, properties, &state),
+        work::jobs(&admin, target),
+        nodes::clocks(&admin, &state),
+    );
+    notes.extend(diskless.into_iter().chain(listeners));
+    let (addresses, versions) = brokers;
     let mut checked = vec![
-        ("Addresses and certificates", nodes::addresses(&brokers, &state, target, now_ms)),
+        ("Addresses and certificates", addresses),
         ("Controllers and clocks", nodes::controllers(&state, clocks, target, now_ms)),
-        ("Versions", nodes::versions(&admin, &state, &brokers, target).await),
+        ("Versions", versions),
         ("Replication", data::replication(&state, target)),
-        ("Disks", data::disks(&admin, &state, target).await),
-        ("Transactions", work::transactions(&admin, &state, target).await),
-        ("Groups", work::groups(&admin, target, now_ms).await),
+        ("Disks", disks),
+        ("Transactions", transactions),
+        ("Groups", groups),
     ];
-    let split = agreement::disagreements(&admin, properties, &state).await.into_iter();
+    let split = split.into_iter();
     let finding = |why| Finding::new(format!("The nodes disagree: {why}."), agreement::FIX);
     checked.extend(
         Some(("One cluster", Vec::from_iter(split.map(finding)))).filter(|it| !it.1.is_empty()),
     );
-    checked.extend(work::jobs(&admin, target).await.map(|findings| ("Jobs", findings)));
+    checked.extend(jobs.map(|findings| ("Jobs", findings)));
     checked.extend(work::producers(&state, target).map(|findings| ("Producers", findings)));
     checked.extend(losses::check(&state, target).map(|findings| ("Lost records", findings)));
     checked.push(machine);
