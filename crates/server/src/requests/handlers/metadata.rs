@@ -135,10 +135,14 @@ fn creatable(cx: &RequestContext, image: &Image, name: &str) -> CreatableTopic {
     }
 }
 
+/// The brokers that are not fenced, or else this one. After an empty list, librdkafka may never connect again:
+/// <https://github.com/confluentinc/librdkafka/issues/5301>
 fn brokers(cx: &RequestContext, image: &Image) -> Vec<MetadataResponseBroker> {
+    let are_all_fenced = image.brokers.values().all(|broker| broker.fenced);
     let mut brokers = Vec::new();
-    for broker in image.brokers.values().filter(|broker| !broker.fenced) {
-        if let Some((host, port)) = cx.broker.endpoint_for(&cx.peer, broker) {
+    for broker in image.brokers.values() {
+        let is_shown = !broker.fenced || (are_all_fenced && broker.id == cx.broker.node.id);
+        if is_shown && let Some((host, port)) = cx.broker.endpoint_for(&cx.peer, broker) {
             brokers.push(MetadataResponseBroker {
                 node_id: broker.id.0,
                 host,
