@@ -9,6 +9,7 @@ from fixtures.cluster import create, running
 
 # The broker is fenced only for a moment before its end, and the client must fetch metadata just then.
 RESTARTS = 50
+EAGER = {"topic.metadata.refresh.interval.ms": 1, "metadata.max.age.ms": 900_000}
 
 
 @pytest.mark.full
@@ -20,7 +21,7 @@ def test_producer_returns_to_the_only_broker(binary: str, directory: pathlib.Pat
         stack.callback(controller.stop)
         stack.enter_context(running([broker]))
         for _ in range(RESTARTS):
-            producer = Producer({"bootstrap.servers": broker.bootstrap, "topic.metadata.refresh.interval.ms": 1, "metadata.max.age.ms": 900_000})
+            producer = Producer({"bootstrap.servers": broker.bootstrap, **EAGER})
             producer.produce("orders", "before")
             assert not producer.flush(60)
             broker.process.terminate()
