@@ -168,6 +168,7 @@ impl Rounds {
             return Next::Never;
         }
         replicas.housekeeper.serve_waiting(&replicas.node);
+        let mut pause = TICK;
         if std::mem::replace(&mut self.has_begun, true) {
             tick(replicas, &mut self.due);
             // Requests wake this thread more often.
@@ -178,9 +179,12 @@ impl Rounds {
             }
         } else {
             remove_deleted(replicas);
+            // With a short `log.initial.task.delay.ms`, retention must have run before clients write old timestamps.
+            let delay_ms = replicas.node.config.settings.housekeeping.first_delay_ms;
+            pause = pause.min(Duration::from_millis(delay_ms.unsigned_abs()));
         }
         let left = self.due.high_watermarks_ms.after(replicas.node.clock.monotonic_ms());
-        Next::After(TICK.min(left))
+        Next::After(pause.min(left))
     }
 }
 
