@@ -10,7 +10,7 @@ from fixtures.production import users
 from fixtures.production.application import Application
 from fixtures.production.cluster import CONTROLLER, Production
 from fixtures.production.comparison import State, expect_same
-from fixtures.production.node import Node
+from fixtures.production.volumes import mount, take_snapshot, unmount
 
 METADATA = "__cluster_metadata-0"
 
@@ -27,23 +27,6 @@ def follow(cluster: Production, heading: str) -> None:
 
 def back_up(cluster: Production) -> None:
     cluster.kalda(f"backup --to {cluster.site.url('backups')}", "backup")
-
-
-def take_snapshot(*nodes: Node) -> None:
-    for volume in (volume for node in nodes for volume in node.volumes):
-        call("cp", "--archive", volume, volume.with_suffix(".kept"))
-
-
-def unmount(*nodes: Node) -> None:
-    for volume in (volume for node in nodes for volume in node.volumes):
-        volume.rename(volume.with_suffix(".kept"))
-
-
-def mount(*nodes: Node) -> None:
-    """Puts the snapshots or the unmounted volumes in place."""
-    for volume in (volume for node in nodes for volume in node.volumes):
-        shutil.rmtree(volume)
-        volume.with_suffix(".kept").rename(volume)
 
 
 def go_on(production: Production, application: Application, before: State) -> None:

@@ -159,13 +159,25 @@ impl Rounds {
         Some(self.holds.limit(key, end, node.clock.monotonic_ms(), wait_ms_max))
     }
 
+    fn are_all_in_sync(&self, partition: &HostedPartition) -> bool {
+        let image = self.replicas.node.image();
+        let topic = image.topics.by_id(partition.topic_id);
+        let state = topic.and_then(|topic| topic.partitions.get(&partition.index));
+        state.is_some_and(|state| state.replicas.iter().all(|id| state.isr.contains(id)))
+    }
+
     fn clean(&mut self, partition: &HostedPartition) {
         let Some(limit) = self.limit(partition) else { return };
         // A partition that moves to another directory is copied file by file, so its segments must
         // not change.
         let Some(_one_at_a_time) = partition.try_rewrite() else { return };
         let now_ms = self.replicas.node.clock.wall_ms();
-        let Ok(Some(compaction)) = partition.plan_compaction(limit, now_ms) else { return };
+        let Ok(Some(mut compaction)) = partition.plan_compaction(limit, now_ms) else { return };
+        // A replica that missed a tombstone would keep the deleted key. Without a marker, it would end the
+        // transaction with the next marker of that producer.
+        if !self.are_all_in_sync(partition) {
+            compaction.keep_tombstones_and_markers();
+        }
         let (life, (from, to)) = (compaction.life(), compaction.range());
         let name = format!("{}-{}", partition.topic, partition.index);
         match self.compact(partition, compaction) {

@@ -50,6 +50,7 @@ pub struct Compaction {
     pub(super) now_ms: WallMs,
     /// `None` on a leader, which trusts `now_ms`.
     pub(super) follower_clock: Option<FollowerClock>,
+    pub(super) keeps_tombstones_and_markers: bool,
 }
 
 /// Identifies the state of a log, so that a compaction notices changes.
@@ -61,6 +62,11 @@ pub struct LogLife {
 }
 
 impl Compaction {
+    /// Keeps them beyond their delete horizons. Replaced and aborted records are still removed.
+    pub fn keep_tombstones_and_markers(&mut self) {
+        self.keeps_tombstones_and_markers = true;
+    }
+
     /// The size in bytes of the segments to read.
     #[must_use]
     pub fn bytes(&self) -> u64 {
@@ -241,6 +247,7 @@ impl Log {
             producers: producers.collect(),
             now_ms,
             follower_clock,
+            keeps_tombstones_and_markers: false,
         })
     }
 }

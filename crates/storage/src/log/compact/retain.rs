@@ -98,7 +98,8 @@ impl Retention<'_> {
 
     fn has_passed(&self, view: &BatchView<'_>, horizon_ms: i64) -> bool {
         let Compaction { now_ms, follower_clock, config, .. } = self.compaction;
-        now_ms.0 >= horizon_ms
+        !self.compaction.keeps_tombstones_and_markers
+            && now_ms.0 >= horizon_ms
             && follower_clock
                 .is_none_or(|it| it.confirms(view, WallMs(horizon_ms), config.delete_retention_ms))
     }
