@@ -230,7 +230,8 @@ fn a_disk_that_is_full_before_the_first_start_is_reported() {
 fn a_node_starts_on_a_full_disk_and_a_deletion_frees_it() {
     let home = Home::new();
     let disk = SmallDisk::mount(home.path("a"), "96m");
-    let eager = [("log.initial.task.delay.ms", "0"), ("log.dir.free.bytes.min", "20%")];
+    // Each check of the retention renews the reserve.
+    let eager = [("log.retention.check.interval.ms", "1000"), ("log.dir.free.bytes.min", "20%")];
     let start = |output: &str| Broker::start(&home.dirs(&["a"]), &home.path(output), &eager);
     let broker = start("first");
     let mut client = broker.client();
