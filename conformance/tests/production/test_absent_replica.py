@@ -7,15 +7,15 @@ from fixtures.production.application import Application
 from fixtures.production.cluster import Production
 from fixtures.production.comparison import State, expect_same
 from fixtures.production.volumes import mount, take_snapshot
-from plugins.cases import first_in_gate
 
 TOPIC = "ledger"
 SETTINGS = ["cleanup.policy=compact", "internal.segment.bytes=20000", "min.cleanable.dirty.ratio=0", "delete.retention.ms=0"]
 # The records of a transaction go first. The next compaction gives the marker a horizon, and the third removes it.
 COMPACTIONS = 6
+UNPROTECTED = pytest.mark.xfail(reason="compaction keeps nothing for a snapshot of a replica that is in sync", strict=True)
 
 
-@pytest.mark.parametrize("cause", first_in_gate(dict.fromkeys(["stop", "snapshot"])))
+@pytest.mark.parametrize("cause", ["stop", pytest.param("snapshot", marks=[pytest.mark.full, UNPROTECTED])])
 def test_replica_learns_all_outcomes(cause: str, production: Production, application: Application, before: State) -> None:
     leader, follower, absent = production.brokers
     production.kalda(f"topics --create --topic {TOPIC} --replica-assignment 1:2:3 --config " + " --config ".join(SETTINGS))

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kalda_env::{Clock, Disk};
+use kalda_env::Disk;
 use kalda_extensions::state::life::Life;
 use kalda_metadata::{BalanceNote, Changes, Image};
 use kalda_model::DirectoryId;
@@ -47,7 +47,6 @@ pub(crate) struct History {
 #[derive(Debug)]
 struct Writer {
     disk: Arc<dyn Disk>,
-    clock: Arc<dyn Clock>,
     metadata_dir: PathBuf,
     /// The offset of the last stamp.
     offset: i64,
@@ -59,7 +58,6 @@ impl History {
     pub(crate) fn new(node: &Node, found: HistoryFile) -> Self {
         let writer = Writer {
             disk: Arc::clone(&node.disk),
-            clock: Arc::clone(&node.clock),
             metadata_dir: metadata_dir(&node.config.metadata_log_dir),
             offset: found.offset,
             is_closed: false,
@@ -218,8 +216,7 @@ impl Writer {
 
     /// The old stamp stays true, and the logs report a disk that is full or has failed.
     fn store(&self, file: &HistoryFile, dir: &Path) -> bool {
-        let stamped_ms = self.clock.wall_ms().0;
-        let file = HistoryFile { boot_id: boot_id(&*self.disk), stamped_ms, ..file.clone() };
+        let file = HistoryFile { boot_id: boot_id(&*self.disk), ..file.clone() };
         let stored = file.store(&*self.disk, dir);
         stored.inspect_err(|it| tracing::debug!("cannot stamp {}: {it}", dir.display())).is_ok()
     }

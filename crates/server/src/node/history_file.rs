@@ -37,9 +37,6 @@ pub(crate) struct HistoryFile {
     pub(crate) refusal: Option<String>,
     /// The [`boot_id`] of the machine.
     pub(crate) boot_id: Option<String>,
-    /// The wall time of the stamp. Without it, a copy counts as very old.
-    #[serde(default)]
-    pub(crate) stamped_ms: i64,
 }
 
 /// What happens to the replicas of a log directory that has served another history of its cluster.

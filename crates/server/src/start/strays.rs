@@ -4,11 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kalda_metadata::{Image, PartitionRegistration, TopicImage};
-use kalda_model::{BrokerId, DirectoryId, TopicPartition};
+use kalda_metadata::{Image, TopicImage};
+use kalda_model::{DirectoryId, TopicPartition};
 use kalda_storage::{StorageError, journal};
 
-use super::metadata_publisher;
 use crate::node::Node;
 use crate::node::opened::{OpenedDirectory, Standing};
 use crate::replicas::Replicas;
@@ -30,7 +29,7 @@ pub(super) fn why_superseded(
     let home = node.directories.iter().find(|it| it.id == assigned && !it.storage.is_offline());
     let has_twin =
         is_elsewhere && home.is_some_and(|it| node.disk.exists(&it.storage.partition_dir(name)));
-    let is_trusted = is_trusted(node, partition);
+    let is_trusted = partition.isr.contains(&node.id) || partition.elr.contains(&node.id);
     if is_trusted && has_twin && one.standing == Standing::Returned {
         return Some("was copied again while this log directory was missing");
     }
@@ -45,38 +44,9 @@ pub(super) fn why_superseded(
     }
     let has_missed_erasure =
         image.last_erasure(topic.id).is_some_and(|at| one.history.offset <= at.0);
-    if has_missed_erasure {
-        return Some(
-            "has missed an erasure, and may have erased records until you remove it with `kalda storage leftovers`",
-        );
-    }
-    must_copy_again(node, image, one, topic, partition)
-        .then_some("is older than delete.retention.ms, and is copied again from the leader")
-}
-
-/// Whether the replica may lack tombstones or markers that a leader no longer has. Compaction keeps them for a replica
-/// that is away, but the original of an old copy was in sync.
-fn must_copy_again(
-    node: &Node,
-    image: &Image,
-    one: &OpenedDirectory,
-    topic: &TopicImage,
-    partition: &PartitionRegistration,
-) -> bool {
-    if one.standing != Standing::OldCopy
-        || partition.leader == BrokerId::NONE
-        || is_trusted(node, partition)
-    {
-        return false;
-    }
-    let config = &metadata_publisher::settings(node, image, &topic.name).log;
-    let age_ms = node.clock.wall_ms().0.saturating_sub(one.history.stamped_ms);
-    config.cleanup_policy.compact && age_ms >= config.delete_retention_ms
-}
-
-/// Whether the controller may elect the replica.
-fn is_trusted(node: &Node, partition: &PartitionRegistration) -> bool {
-    partition.isr.contains(&node.id) || partition.elr.contains(&node.id)
+    has_missed_erasure.then_some(
+        "has missed an erasure, and may have erased records until you remove it with `kalda storage leftovers`",
+    )
 }
 
 /// Gives their names back to the stray directories of replicas that this broker should have in `one`, and lacks.
@@ -98,7 +68,7 @@ pub(super) fn take_back<'a>(
             && !node.disk.exists(&storage.partition_dir(&name));
         // Nothing tells whether it was set aside before an erasure or after it.
         let is_fit = one.standing != Standing::Abandoned && image.last_erasure(topic.id).is_none();
-        if is_lacking && is_fit && !must_copy_again(node, image, one, topic, partition) {
+        if is_lacking && is_fit {
             storage.put_in_place(&stray.path, &name)?;
             tracing::warn!("the topic of {} is back: it is {name} again", stray.path.display());
             taken.push((&**topic, name));
