@@ -74,6 +74,14 @@ impl Connection {
         }
     }
 
+    /// Whether `request.timeout.ms` has passed for an earlier request whose caller has given up. Callers with a shorter
+    /// deadline would otherwise never replace a dead connection.
+    fn is_abandoned_request_overdue(&self) -> bool {
+        let state = self.shared.state.lock();
+        let oldest = state.waiting.front();
+        oldest.is_some_and(|it| it.reply.is_closed() && it.since.elapsed() >= self.request_timeout)
+    }
+
     /// Waits for a response. `None` after `request.timeout.ms`, an error if the connection has closed.
     pub(super) async fn await_reply(
         &self,
@@ -89,6 +97,9 @@ impl Connection {
             }
             if let Ok(reply) = timeout(pause, &mut reply).await {
                 return Some(reply);
+            }
+            if self.is_abandoned_request_overdue() {
+                return None;
             }
             left -= pause;
             self.close_if_doubted_and_late();

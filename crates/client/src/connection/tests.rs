@@ -364,3 +364,19 @@ async fn a_slow_broker_keeps_its_connection() {
     respond_with(&mut slow, &metadata).await;
     late.await.unwrap().unwrap();
 }
+
+#[tokio::test]
+async fn a_dead_connection_closes_although_each_caller_gives_up_early() {
+    let (listener, address) = listen().await;
+    let mut config = config("127.0.0.1:1");
+    config.request_timeout_ms = 3_000;
+    let (connection, _silent) =
+        tokio::join!(Connection::open(&SystemNet, &address, &config), Broker::accept(&listener));
+    let (connection, request) = (connection.unwrap(), MetadataRequest::default());
+    connection.report_lateness(|_| {});
+    for _ in 0..4 {
+        let outcome = timeout(Duration::from_millis(1_500), connection.call(&request)).await;
+        assert!(!matches!(outcome, Ok(Ok(_))));
+    }
+    assert!(!connection.is_open());
+}
