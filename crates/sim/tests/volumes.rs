@@ -26,6 +26,12 @@ fn two_wrong_volumes_do_not_overrule_the_intact_one() {
 }
 
 #[test]
+fn followers_do_not_truncate_for_a_leader_of_another_history() {
+    let cases = ["L,L,O 312", "O,L,L 132", "O,L,L 213"].map(|it| (it, Ending::Rejoined));
+    expect(Layout::Combined, Outage::PowerCut, &cases);
+}
+
+#[test]
 fn an_old_broker_does_not_lead_and_brokers_refuse_an_empty_controller() {
     let cases = [
         ("I,O,I,I 1234", Ending::Served),

@@ -35,6 +35,9 @@ pub(crate) enum PeerError {
         "no controller is active; `kalda metadata-quorum describe --status` shows which voters are missing"
     )]
     NoController,
+    /// The broker has started with controllers on empty or old disks, or this node has.
+    #[error("it has another history of this cluster than this node")]
+    OtherHistory,
 }
 
 impl PeerError {
@@ -42,7 +45,7 @@ impl PeerError {
     pub(crate) fn code(&self) -> Option<ErrorCode> {
         match self {
             Self::Client(error) => error.code(),
-            Self::Unknown(_) | Self::NoController => None,
+            Self::Unknown(_) | Self::NoController | Self::OtherHistory => None,
         }
     }
 }

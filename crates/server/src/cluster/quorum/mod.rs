@@ -11,7 +11,7 @@ mod duties;
 mod failures;
 pub(crate) mod handle;
 mod links;
-mod other_history;
+pub(crate) mod other_history;
 mod request;
 mod settings;
 mod shared_log;

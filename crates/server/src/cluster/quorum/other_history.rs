@@ -1,7 +1,8 @@
 //! Keeps this node and its elections apart from another history of its cluster.
 //!
 //! Raft compares logs by epochs and offsets, and controllers on empty or old disks repeat both. So a node asks a
-//! controller for its life before it fetches, requests a vote, or announces that it leads.
+//! controller for its life before it fetches, requests a vote, or announces that it leads. The logs of partitions
+//! repeat them too, so a follower asks its leader.
 
 use kalda_client::HostPort;
 use kalda_extensions::state::life::{self, Life, Relation};
@@ -20,7 +21,7 @@ const CONTROLLERS: i8 = 2;
 
 /// What the history of a controller is to that of this node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Compared {
+pub(crate) enum Compared {
     /// It contains this node's, or the controller will never tell, as Apache Kafka.
     Settled,
     /// The controller is behind, and may still continue in another way.
@@ -29,7 +30,7 @@ pub(super) enum Compared {
     Other,
 }
 
-pub(super) async fn compare(cluster: &Cluster, link: &Link) -> Result<Compared, PeerError> {
+pub(crate) async fn compare(cluster: &Cluster, link: &Link) -> Result<Compared, PeerError> {
     let Some(own) = cluster.history.life(&cluster.node) else { return Ok(Compared::Open) };
     if !link.version::<DescribeClusterRequest>().is_ok_and(|version| version >= 1) {
         return Ok(Compared::Settled);

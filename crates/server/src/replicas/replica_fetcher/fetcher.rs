@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep_until};
 use super::session::Session;
 use super::{Key, Lane, Slot};
 use crate::cluster::peer::{Link, PeerError, PeerListener};
+use crate::cluster::quorum::other_history::{self, Compared};
 use crate::replicas::Replicas;
 
 /// How long a fetch waits for flushes. Partitions that are not flushed by then are left out.
@@ -396,6 +397,10 @@ impl Fetcher {
         if opened.version::<FetchRequest>()? < DIVERGENCE {
             tracing::error!("broker {leader} is too old to copy from: it knows no leader epochs");
             return Err(PeerError::Unknown(leader));
+        }
+        // Such a broker can lead in the same epoch, and would make this one truncate committed records.
+        if other_history::compare(&self.replicas.cluster, &opened).await? == Compared::Other {
+            return Err(PeerError::OtherHistory);
         }
         // A new connection needs a new fetch session.
         self.restart_session();

@@ -180,10 +180,9 @@ controlled! {
 
 impl Authorize for DescribeClusterRequest {
     fn authorize(&mut self, access: &Access<'_>, _: &Image) -> Refused<DescribeClusterResponse> {
-        // A node asks for the life before it fetches the metadata that contains it.
-        let is_of_node =
-            access.is_at_controllers && self.kalda_query == kalda_extensions::state::life::QUERY;
-        if is_of_node && access.cluster(Operation::ClusterAction).is_ok() {
+        // A node asks for the life before it fetches metadata or records.
+        let is_life = self.kalda_query == kalda_extensions::state::life::QUERY;
+        if is_life && access.shows(Operation::ClusterAction, ResourceKind::Cluster, CLUSTER_NAME) {
             return Refused::Nothing;
         }
         let allowed =
