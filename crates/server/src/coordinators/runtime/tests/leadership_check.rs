@@ -49,8 +49,17 @@ fn without_responses_of_the_isr_leadership_is_not_confirmed() {
         // The stopped broker left the ISR.
         assert_eq!(confirm(first).await, Ok(()));
         // Restores the ISR that a leader without a connection to the controllers would have.
-        let isr = Some(vec![1, 2]);
-        first.change(OFFSETS_TOPIC, PartitionChangeRecord { isr, ..Default::default() }).await;
-        assert_eq!(confirm(first).await, Err(ErrorCode::NotCoordinator));
+        let outcome = loop {
+            let isr = Some(vec![1, 2]);
+            first.change(OFFSETS_TOPIC, PartitionChangeRecord { isr, ..Default::default() }).await;
+            let outcome = confirm(first).await;
+            // This leader has a controller, so the stopped broker may have left the ISR again.
+            let coordinators = &first.broker.coordinators;
+            let partition = coordinators.groups.partition_for(coordinators, "g").unwrap();
+            if partition.with_log(|_, state| state.isr().len()) == Ok(2) {
+                break outcome;
+            }
+        };
+        assert_eq!(outcome, Err(ErrorCode::NotCoordinator));
     });
 }
