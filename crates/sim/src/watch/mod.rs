@@ -55,6 +55,12 @@ impl Watch {
     /// Whether the cluster is idle: no open transactions, and all replicas are in sync.
     pub(crate) fn check_idle(&self, machines: &[Machine]) -> Result<(), String> {
         self.metadata.check_idle(machines)?;
+        // The balancer can begin a move after the clients have ended.
+        for topic in self.metadata.image().topics.iter() {
+            if topic.partitions.values().any(|it| !it.adding_replicas.is_empty()) {
+                return Err(format!("a partition of {} is moving", topic.name));
+            }
+        }
         self.partitions.check_idle(machines)
     }
 
