@@ -136,7 +136,11 @@ impl Fault {
                 pause(time);
                 cluster.signal(node, Signal::CONT);
             }
-            Self::FullDisk(time) => cluster.fill_disk(time),
+            Self::FullDisk(time) => {
+                cluster.disk().fill_up();
+                pause(time);
+                cluster.disk().free();
+            }
             Self::Wipe(target) => {
                 // Another voter may lack records that only this node and one more have.
                 cluster.wait_until_whole().await;

@@ -167,20 +167,8 @@ impl Cluster {
         self.running[usize::from(node) - 1].as_ref().expect("it runs").signal(signal);
     }
 
-    /// A node that serves must survive this. A start without a free byte is refused, and a supervisor repeats it.
-    pub(crate) fn fill_disk(&mut self, time: Duration) {
-        self.disk.fill_up();
-        pause(time);
-        self.disk.free();
-        if self.running[usize::from(SMALL) - 1].as_mut().expect("it runs").becomes_ready() {
-            return;
-        }
-        let ended = self.take(SMALL).wait();
-        assert_clean(SMALL, &ended);
-        let last = ended.output.lines().last().unwrap_or_default();
-        assert!(last.contains("is full: No space left on device"), "{}", ended.output);
-        assert!(!ended.output.contains("Kafka Server started"), "{}", ended.output);
-        self.start(SMALL);
+    pub(crate) fn disk(&self) -> &SmallDisk {
+        &self.disk
     }
 
     /// Deletes all data of a stopped node.

@@ -102,21 +102,15 @@ impl Broker {
     }
 
     pub(crate) fn wait_until_ready(&mut self) {
-        assert!(self.becomes_ready(), "it ended: {}", self.read_output());
-    }
-
-    /// Waits until the process serves requests, or has ended.
-    pub(crate) fn becomes_ready(&mut self) -> bool {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             if let Ok(mut client) = Client::try_connect(self.address)
                 && client.try_call(0, &ApiVersionsRequest::default()).is_ok()
             {
-                return true;
+                return;
             }
-            if self.child.try_wait().expect("it is our child").is_some() {
-                return false;
-            }
+            let ended = self.child.try_wait().expect("it is our child");
+            assert_eq!(ended, None, "it ended: {}", self.read_output());
             assert!(Instant::now() < deadline, "it does not serve: {}", self.read_output());
             pause(Duration::from_millis(5));
         }
