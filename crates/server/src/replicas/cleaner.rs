@@ -160,9 +160,7 @@ impl Rounds {
     }
 
     fn are_all_in_sync(&self, partition: &HostedPartition) -> bool {
-        let image = self.replicas.node.image();
-        let topic = image.topics.by_id(partition.topic_id);
-        let state = topic.and_then(|topic| topic.partitions.get(&partition.index));
+        let state = self.replicas.registration_of(partition);
         state.is_some_and(|state| state.replicas.iter().all(|id| state.isr.contains(id)))
     }
 

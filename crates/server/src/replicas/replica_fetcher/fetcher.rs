@@ -398,7 +398,7 @@ impl Fetcher {
             tracing::error!("broker {leader} is too old to copy from: it knows no leader epochs");
             return Err(PeerError::Unknown(leader));
         }
-        // Such a broker can lead in the same epoch, and would make this one truncate committed records.
+        // A broker of another history can lead in the same epoch. Following it would truncate committed records.
         if other_history::compare(&self.replicas.cluster, &opened).await? == Compared::Other {
             return Err(PeerError::OtherHistory);
         }
