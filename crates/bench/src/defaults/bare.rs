@@ -1,6 +1,7 @@
 //! A bare broker for Java's producers: it appends, copies to its followers, syncs and responds. It checks and indexes
 //! nothing, has no offsets, and cannot be read. Leaders push each request to their followers at once.
 
+mod choice;
 mod disk;
 
 use std::io::{Read as _, Write as _};

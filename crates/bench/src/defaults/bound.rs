@@ -5,13 +5,14 @@ use std::path::Path;
 use std::time::Instant;
 
 use super::bare::{Bare, Route};
-use super::device::Device;
+use super::device::{self, Device};
 use super::keyed::{Load, Run, Target, VALUE_BYTES};
 use super::limited::{BYTES_PER_S, CLUSTER_RATE, KINDS};
 use super::{RATE, Scale, Session, named};
 use crate::cluster::nodes::{Cluster, NODES};
 use crate::figures::Samples;
-use crate::report::{Part, Row};
+use crate::report::{Better, Part, Row};
+use crate::rounds::{Measured, Rounds};
 use crate::subjects::{KALDA, Subject, System};
 use crate::{Bench, Outcome, idle, memory};
 
@@ -21,6 +22,12 @@ const PARTITIONS_MAX: u32 = 1_000;
 const CLOUD_RECORDS: u32 = 150_000;
 const METHOD: &str = "The producers of the part `defaults`, without a reader. The bare broker only appends, syncs and \
                       responds: either through a journal, or directly in each segment.";
+const LOCAL_FIGURES: [(&str, Better); 4] = [
+    ("highest rate, records/s", Better::More),
+    ("highest rate until the disk has all, records/s", Better::More),
+    ("bytes to the disk ÷ bytes sent", Better::Less),
+    ("disk writes for 1,000 records", Better::Less),
+];
 const DELETE_AT_ONCE: [&str; 1] = ["log.segment.delete.delay.ms=0"];
 
 /// The bare brokers with both routes.
@@ -37,18 +44,51 @@ struct Cloud<'a> {
 
 pub(crate) fn measure_local(bench: &Bench, part: &mut Part) -> Outcome<()> {
     part.note(METHOD);
+    part.note("The mixed bare broker chooses between both routes with Kalda's limits. The disk's bytes and writes include the final sync.");
     let start = |system| Subject::start(bench, system, &DELETE_AT_ONCE);
     let subjects = idle::brokers(bench).into_iter().map(start).collect::<Outcome<Vec<_>>>()?;
     let disks = [subjects[0].directory.path()];
     let targets = subjects.iter().map(|it| Target { has_reader: false, ..super::target(it) });
     let (pair, scale) = (Pair::start(&disks)?, bench.scale.defaults);
+    let mixed = Bare::start(&disks, Route::Mixed)?;
     let mut session = Session::warm(scale, targets.collect(), RATE)?;
     session.targets.extend(pair.targets(&disks));
+    session.targets.push(target("Bare, mixed", mixed.address, &disks));
+    let load = Load { records: scale.records, rate: 0 };
+    // A run takes only seconds, so it varies much.
+    let rounds = Rounds::new(0, 2 * scale.rounds - 1, session.touched_bytes(load));
+    let targets = Vec::from_iter(&session.targets);
     for partitions in counts(scale) {
-        let rates = session.with_topic(partitions, || session.highest_rate(part, partitions))?;
-        part.row(Row::rate(format!("{}: highest rate, records/s", named(partitions)), rates));
+        let work = |target: &Target<'_>, _| until_on_disk(&session, target, partitions, load);
+        let samples = session.with_topic(partitions, || rounds.run(part, &targets, work))?;
+        for (index, (name, better)) in LOCAL_FIGURES.into_iter().enumerate() {
+            let name = format!("{}: {name}", named(partitions));
+            part.row(Row { better, ..Row::rate(name, session.values(&samples, index)) });
+        }
     }
     Ok(())
+}
+
+/// Measures the [`LOCAL_FIGURES`].
+fn until_on_disk(
+    session: &Session<'_>,
+    target: &Target<'_>,
+    partitions: u32,
+    load: Load,
+) -> Outcome<Measured> {
+    let (records, before) = (f64::from(load.records), device::written(target.directory)?);
+    let run = session.clients.borrow_mut().run(target, partitions, load)?;
+    let ended = Instant::now();
+    rustix::fs::syncfs(std::fs::File::open(target.directory)?)?;
+    let seconds = records / run.records_per_s + ended.elapsed().as_secs_f64();
+    let after = device::written(target.directory)?;
+    let figures = vec![
+        run.records_per_s,
+        records / seconds,
+        (after.bytes - before.bytes) / records / VALUE_BYTES,
+        (after.writes - before.writes) / records * 1e3,
+    ];
+    Ok(Measured { figures, control: 1.0 })
 }
 
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {

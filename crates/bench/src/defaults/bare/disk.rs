@@ -12,6 +12,7 @@ use bytes::Bytes;
 use kalda_protocol::messages::produce::PartitionProduceData;
 use tempfile::TempDir;
 
+use super::choice::{self, Lane};
 use crate::Outcome;
 
 /// As in Kalda, a checkpoint begins when half of the journal is used, or after some time.
@@ -28,6 +29,8 @@ pub(in crate::defaults) enum Route {
     Journal,
     /// Each segment has a thread that syncs it.
     Direct,
+    /// Either, by the size of the new records, as in Kalda.
+    Mixed,
 }
 
 /// The segments of a topic. Dropping it removes them, and ends its threads.
@@ -39,9 +42,21 @@ pub(super) struct Logs {
     _home: TempDir,
 }
 
-struct Job {
-    batches: Vec<Bytes>,
-    waiter: Waiter,
+pub(super) struct Job {
+    pub(super) batches: Vec<Batch>,
+    pub(super) waiter: Waiter,
+    pub(super) _lane: Option<Arc<()>>,
+}
+
+pub(super) struct Batch {
+    pub(super) segment: usize,
+    pub(super) bytes: Bytes,
+}
+
+impl Job {
+    pub(super) fn new(batches: Vec<Batch>, waiter: Waiter) -> Self {
+        Self { batches, waiter, _lane: None }
+    }
 }
 
 struct Journal {
@@ -66,23 +81,36 @@ impl Logs {
             File::options().append(true).create_new(true).open(own.join("log"))
         };
         let segments: Arc<[File]> = (0..partitions).map(segment).collect::<io::Result<_>>()?;
+        let direct = (0..segments.len()).map(|index| {
+            let segments = Arc::clone(&segments);
+            spawn(move |_| segments[index].sync_data())
+        });
         let queues = match route {
             Route::Journal => {
                 let mut journal = Journal::create(home.path(), Arc::clone(&segments))?;
                 vec![spawn(move |jobs| journal.write(jobs))]
             }
-            Route::Direct => Vec::from_iter((0..segments.len()).map(|index| {
-                let segments = Arc::clone(&segments);
-                spawn(move |_| segments[index].sync_data())
-            })),
+            Route::Direct => direct.collect(),
+            Route::Mixed => {
+                let mut journal = Journal::create(home.path(), Arc::clone(&segments))?;
+                let mut lanes = Vec::from_iter(direct.map(Lane::new));
+                vec![spawn(move |jobs| {
+                    choice::divert(&mut lanes, jobs);
+                    if jobs.is_empty() { Ok(()) } else { journal.write(jobs) }
+                })]
+            }
         };
         Ok(Self { segments, route, queues, _home: home })
     }
 
     pub(super) fn append(&self, data: &[PartitionProduceData], waiter: &Waiter) -> Outcome<()> {
-        let job = |batches| Job { batches, waiter: waiter.clone() };
+        let job = |batches| Job::new(batches, waiter.clone());
+        let batch = |it: &PartitionProduceData| {
+            Some(Batch { segment: it.index.try_into().ok()?, bytes: it.records.clone()? })
+        };
+        let to_journal = || self.queues[0].send(job(data.iter().filter_map(batch).collect()));
         if let Route::Journal = self.route {
-            self.queues[0].send(job(data.iter().filter_map(|it| it.records.clone()).collect()))?;
+            to_journal()?;
         }
         for partition in data {
             let index = usize::try_from(partition.index)?;
@@ -91,17 +119,22 @@ impl Logs {
                 self.queues[index].send(job(Vec::new()))?;
             }
         }
+        if let Route::Mixed = self.route {
+            to_journal()?;
+        }
         Ok(())
     }
 }
 
 /// Starts a thread that syncs once for all jobs that have arrived during its last sync.
-fn spawn(mut sync: impl FnMut(&[Job]) -> io::Result<()> + Send + 'static) -> mpsc::Sender<Job> {
+fn spawn(
+    mut sync: impl FnMut(&mut Vec<Job>) -> io::Result<()> + Send + 'static,
+) -> mpsc::Sender<Job> {
     let (queue, jobs) = mpsc::channel();
     thread::spawn(move || {
         while let Ok(first) = jobs.recv() {
-            let group = Vec::from_iter([first].into_iter().chain(jobs.try_iter()));
-            if let Err(error) = sync(&group) {
+            let mut group = Vec::from_iter([first].into_iter().chain(jobs.try_iter()));
+            if let Err(error) = sync(&mut group) {
                 eprintln!("the bare broker: {error}");
                 group.iter().for_each(|job| _ = job.waiter.send(()));
             }
@@ -122,7 +155,9 @@ impl Journal {
 
     fn write(&mut self, jobs: &[Job]) -> io::Result<()> {
         self.group.clear();
-        jobs.iter().flat_map(|it| &it.batches).for_each(|it| self.group.extend_from_slice(it));
+        jobs.iter()
+            .flat_map(|it| &it.batches)
+            .for_each(|it| self.group.extend_from_slice(&it.bytes));
         if self.used + self.group.len() as u64 > HALF_BYTES || self.begun.elapsed() > CHECKPOINT {
             self.change_halves()?;
         }
