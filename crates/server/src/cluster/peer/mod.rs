@@ -17,6 +17,7 @@ use kalda_protocol::{ErrorCode, Request};
 use tokio::sync::Mutex;
 
 use crate::cluster::Cluster;
+use crate::cluster::quorum::other_history::{self, Compared};
 pub(crate) use channel::{Active, ActiveController, ControllerChannel, ask_active};
 pub(crate) use link::{Link, PeerListener};
 pub(crate) use probe::{Gone, look_at, watch_over};
@@ -102,6 +103,10 @@ impl Peers {
         }
         let link =
             Link::open(cluster, &endpoint.host, endpoint.port, PeerListener::Brokers).await?;
+        // The batches and offsets of another history would pass for those of this one.
+        if other_history::compare(cluster, &link).await? == Compared::Other {
+            return Err(PeerError::OtherHistory);
+        }
         *known = Some(link.clone());
         Ok(link)
     }
