@@ -1,4 +1,7 @@
 """A replica that is behind by more than `delete.retention.ms` still learns of deleted keys and aborted transactions."""
+import shutil
+import signal
+
 import pytest
 from confluent_kafka import Producer
 
@@ -12,10 +15,9 @@ TOPIC = "ledger"
 SETTINGS = ["cleanup.policy=compact", "internal.segment.bytes=20000", "min.cleanable.dirty.ratio=0", "delete.retention.ms=0"]
 # The records of a transaction go first. The next compaction gives the marker a horizon, and the third removes it.
 COMPACTIONS = 6
-UNPROTECTED = pytest.mark.xfail(reason="compaction keeps nothing for a snapshot of a replica that is in sync", strict=True)
 
 
-@pytest.mark.parametrize("cause", ["stop", pytest.param("snapshot", marks=[pytest.mark.full, UNPROTECTED])])
+@pytest.mark.parametrize("cause", ["stop", "snapshot", pytest.param("one-directory", marks=pytest.mark.full)])
 def test_replica_learns_all_outcomes(cause: str, production: Production, application: Application, before: State) -> None:
     leader, follower, absent = production.brokers
     production.kalda(f"topics --create --topic {TOPIC} --replica-assignment 1:2:3 --config " + " --config ".join(SETTINGS))
@@ -45,8 +47,9 @@ def test_replica_learns_all_outcomes(cause: str, production: Production, applica
     writer.begin_transaction()
     production.await_health()
     write(writer, "kept", "3")
-    absent.stop()
-    if cause == "snapshot":
+    how = signal.SIGTERM if cause == "one-directory" else signal.SIGKILL
+    absent.stop(how)
+    if cause != "stop":
         take_snapshot(absent)
         absent.start()
         production.await_health()
@@ -58,11 +61,16 @@ def test_replica_learns_all_outcomes(cause: str, production: Production, applica
     writer.commit_transaction(120)
     enough = compactions() + COMPACTIONS
     until("the leader has compacted several times", lambda: compactions() >= enough)
-    if cause == "snapshot":
-        absent.stop()
+    if cause != "stop":
+        absent.stop(how)
         # The acknowledgement needs an ISR without it.
         compactions()
+    if cause == "snapshot":
         mount(absent)
+    elif cause == "one-directory":
+        [log] = [it for volume in absent.volumes for it in volume.glob(f"{TOPIC}-0")]
+        shutil.rmtree(log)
+        (log.parent.with_suffix(".kept") / log.name).rename(log)
 
     absent.start()
     production.await_health()

@@ -272,6 +272,38 @@ fn a_node_starts_on_a_full_disk_and_a_deletion_frees_it() {
 
 #[test]
 #[ignore = "needs root, to mount a small disk"]
+fn a_disk_may_fill_up_while_a_new_broker_waits_for_its_controller() {
+    for metadata in ["a", "b"] {
+        let home = Home::new();
+        let disk = SmallDisk::mount(home.path("a"), "128m");
+        let (port, controller) = (free_port(), free_port());
+        let run = |name: &str, own: &str| {
+            let (file, dir) = (home.path(&format!("{name}.properties")), home.dirs(&[name]));
+            let quorum = format!(
+                "controller.quorum.voters=1@127.0.0.1:{controller}\ncontroller.listener.names=CONTROLLER"
+            );
+            fs::write(&file, format!("log.dirs={dir}\n{quorum}\n{own}")).unwrap();
+            let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
+            command.arg("start").arg(file).env("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw");
+            Broker::run(command, ([127, 0, 0, 1], port).into(), &home.path(&format!("{name}.log")))
+        };
+        let own = format!(
+            "listeners=PLAINTEXT://127.0.0.1:{port}\nmetadata.log.dir={}",
+            home.dirs(&[metadata])
+        );
+        let mut broker = run("a", &format!("node.id=2\nprocess.roles=broker\n{own}"));
+        eventually(|| fs::read_to_string(home.path("a.log")).unwrap().contains("waiting for"));
+        disk.fill_up();
+        let own = format!("listeners=CONTROLLER://127.0.0.1:{controller}");
+        let _controller = run("c", &format!("node.id=1\nprocess.roles=controller\n{own}"));
+        broker.wait_until_ready();
+        let ended = broker.stop();
+        assert!(ended.status.success() && ended.errors().is_empty(), "{ended:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs root, to mount a small disk"]
 fn one_full_disk_of_two_rejects_only_writes_to_its_own_partitions() {
     let home = Home::new();
     let disk = SmallDisk::mount(home.path("b"), "4m");

@@ -146,6 +146,20 @@ fn a_loss_is_reported_across_restarts_until_it_is_accepted() {
 }
 
 #[test]
+fn an_old_copy_of_one_partition_is_reported_although_it_was_closed_cleanly() {
+    let (home, broker) = Home::running(&[]);
+    broker.stop();
+    let copied = Command::new("cp").current_dir(&home.0).args(["-a", "a/t-0", "copy"]).status();
+    assert!(copied.unwrap().success());
+    let broker = home.start("a");
+    broker.client().produce_ok("t", 0, batch(["later"; 2]));
+    broker.stop();
+    fs::remove_dir_all(home.path("a/t-0")).unwrap();
+    fs::rename(home.path("copy"), home.path("a/t-0")).unwrap();
+    home.expect_loss(&home.start("a"), "t-0 (offsets 4 to 5)");
+}
+
+#[test]
 fn a_damaged_list_of_losses_accepts_nothing() {
     let home = Home::crashed();
     let without_id = r#"[{"topicId":"?","foundInEpoch":0,"loss":

@@ -19,6 +19,7 @@ mod import;
 mod lead;
 mod lock;
 mod observe;
+mod outdated;
 mod read;
 mod relocate;
 mod scrub;

@@ -5,7 +5,7 @@
 //! removes the files. The log does not read a clock: the caller passes `now_ms`.
 //!
 //! Modules: `open`, `recovery` and `torn` (start), `append`, `roll`, `read`, `lookup` (by time), `check`,
-//! `transactions`, `truncate`, `retention`, `compact`, `indexes` (repair), `keys`, `tier`,
+//! `transactions`, `truncate`, `retention`, `compact`, `indexes` (repair), `outdated`, `keys`, `tier`,
 //! `placeholders`, and for durability `unsynced`, `flush`, `journaled`, `background` and `resume`.
 
 use std::path::{Path, PathBuf};
@@ -34,6 +34,7 @@ mod journaled;
 mod keys;
 mod lookup;
 mod open;
+mod outdated;
 mod patch;
 mod placeholders;
 mod read;
@@ -90,6 +91,8 @@ pub struct Log {
     tiered_end: Option<i64>,
     /// Whether the directory has the mark of a log with placeholders.
     has_placeholders: bool,
+    /// See [`Log::is_outdated`].
+    is_outdated: bool,
     /// The log end offset.
     log_end: i64,
     /// The offset below which the log is compacted.

@@ -27,6 +27,8 @@ pub(crate) const CUT_SUFFIX: &str = ".cut";
 pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 /// An empty file in the directory of a log with placeholders.
 pub(crate) const PLACEHOLDERS: &str = "diskless";
+/// An empty file in the directory of a compacted log that has gone back in time.
+pub(crate) const OUTDATED: &str = "kalda-outdated";
 pub(crate) const RESUME_POINT: &str = "kalda-resume-point";
 /// The file in which a log has the id of its topic.
 pub const PARTITION_METADATA: &str = "partition.metadata";

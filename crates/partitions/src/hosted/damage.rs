@@ -18,6 +18,7 @@ use kalda_protocol::ErrorCode;
 use kalda_records::{BatchIter, MalformedBatch};
 use kalda_storage::{DamagedBytes, LogSlice, Patch, StorageError};
 
+use super::outdated::Verdict;
 use super::{HostedPartition, State};
 
 /// The number of recently read offsets to remember.
@@ -48,6 +49,7 @@ pub(super) struct Damage {
     is_cut: bool,
     /// What the leader has sent intact.
     verified: Option<Box<LeaderCopy>>,
+    pub(super) outdated: Verdict,
 }
 
 /// Records that a truncation removes, and the leader from which they would be copied again.
@@ -233,15 +235,25 @@ impl HostedPartition {
         if state.damage.is_cut {
             return RepairStep::Cut;
         }
+        if state.damage.outdated == Verdict::CaughtUp
+            && !state.damage.is_unusable
+            && let Err(error) = state.log.clear_outdated()
+        {
+            return RepairStep::Failed(error);
+        }
+        let is_outdated = state.log.is_outdated()
+            && state.damage.outdated == Verdict::CopyAgain(registration.leader_epoch);
         let (log_start, log_end) = (state.log.log_start_offset(), state.log.log_end_offset());
         let damaged = state.damage.first_between(log_start, log_end);
         let needs_whole_copy = state.damage.is_unusable
+            || is_outdated
             || state.log.has_deleted_damage() && registration.replicas.len() > 1;
         if damaged.is_none() && !needs_whole_copy {
             state.damage.reset();
             return RepairStep::Nothing;
         }
-        if registration.directory_of(node) != DirectoryId::LOST_DIRECTORY {
+        // An outdated log cannot join the ISR anyway, and must stay available for an unclean election.
+        if !is_outdated && registration.directory_of(node) != DirectoryId::LOST_DIRECTORY {
             return match registration.isr.iter().any(|id| *id != node) {
                 true => RepairStep::LeaveIsr,
                 false => RepairStep::Wait,

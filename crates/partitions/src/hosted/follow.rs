@@ -88,6 +88,9 @@ pub enum FollowError {
     /// The records belong to a later leader epoch than the request.
     #[error("the records have a later leader epoch than the request")]
     LaterEpoch,
+    /// The leader has compacted records that the log needs. A repair empties the log.
+    #[error("the log must be copied again")]
+    Outdated,
     /// The partition was deleted, or its directory is offline.
     #[error("{0}")]
     Gone(ErrorCode),
@@ -163,6 +166,9 @@ impl HostedPartition {
             NextStep::Append => {}
             step => return self.step(&mut state, step, copied.now_ms),
         }
+        if self.must_copy_again(&mut state, copied) {
+            return Err(FollowError::Outdated);
+        }
         let before = state.log.log_end_offset();
         let epoch = copied.asked.leader_epoch;
         let at_disk = copied.may_truncate().then(|| self.state.at_disk());
@@ -189,6 +195,7 @@ impl HostedPartition {
         let effects = state.partition.on_leader_high_watermark(copied.high_watermark, start);
         self.perform(&mut state, effects);
         self.follow_log_start(&mut state, copied)?;
+        self.check_caught_up(&mut state, copied);
         let next = if has_grown {
             state.plan_flush(|| self.directory().now_ms())
         } else {

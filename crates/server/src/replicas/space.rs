@@ -151,7 +151,7 @@ pub(crate) fn release_reserve(node: &Node, directory: &DataDirectory) {
 }
 
 /// Keeps space for a restart on a full disk.
-pub(super) fn keep_reserve(node: &Node) {
+pub(crate) fn keep_reserve(node: &Node) {
     let wanted = node.dynamic().free_min;
     for dir in node.config.directories() {
         let Ok(space) = node.disk.space(dir) else { continue };

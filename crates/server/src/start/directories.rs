@@ -7,10 +7,10 @@ use std::sync::Arc;
 use kalda_env::{Shortage, random_uuid_bytes};
 use kalda_model::{BrokerEpoch, ClusterId, Offset, TopicPartition, Uuid};
 use kalda_partitions::directory::{DataDirectory, DirectoryParts, OnOffline};
-use kalda_storage::{Checkpoint, Inspection, LogDirectory, MetaProperties, StorageError, reserve};
+use kalda_storage::{Checkpoint, Inspection, LogDirectory, MetaProperties, StorageError};
 use kalda_storage::{Journal, JournalParts, journal};
 
-use super::owner;
+use super::{full_disk, owner};
 use crate::cluster::broker_lifecycle::Lifecycle;
 use crate::config::BrokerConfig;
 use crate::node::history_file::HistoryFile;
@@ -26,15 +26,7 @@ pub(super) fn open(
     stop: &Stop,
     lifecycle: &Arc<Lifecycle>,
 ) -> Result<OpenedDirectories, StartError> {
-    for dir in config.directories() {
-        // An error shows below, when the directory is opened.
-        if reserve::release(&*environment.disk, dir).is_ok_and(|is_released| is_released) {
-            tracing::warn!(
-                "the file system of {} is full: the node starts with the space that it reserved. Delete records or topics",
-                dir.display()
-            );
-        }
-    }
+    full_disk::release_reserves(config, &*environment.disk);
     let mut found = Vec::new();
     for (path, inspected) in config.directories().zip(owner::check(config, &*environment.disk)?) {
         match inspected.and_then(|inspection| Found::open(environment, path, &inspection)) {

@@ -21,6 +21,7 @@ use kalda_storage::{
 use parking_lot::Mutex;
 
 use super::directories::unusable;
+use super::full_disk::{release_reserves, with_reserve};
 use super::losses::Recovered;
 use super::{absent, restored, strays};
 use crate::cluster::publication::MayLack;
@@ -69,7 +70,11 @@ pub(super) fn open(
         static_voters: static_voters(config),
     };
     let cannot = |error| cannot_open(home.directory.path(), error);
-    let (log, mut restored) = MetadataLog::open(&opening).map_err(cannot)?;
+    let (log, mut restored) = match MetadataLog::open(&opening) {
+        Err(_) if release_reserves(config, &*environment.disk) => MetadataLog::open(&opening),
+        opened => opened,
+    }
+    .map_err(cannot)?;
     let history = restored::with_history(config, &*environment.disk, &mut restored)?;
     let mut loader = MetadataLoader::default();
     if let Some((id, records)) = log.newest_snapshot_records().map_err(cannot)? {
@@ -135,6 +140,7 @@ pub(crate) fn host_partitions(
     broker: &Arc<Broker>,
     mut opened: OpenedDirectories,
 ) -> Result<MayLack, StartError> {
+    release_reserves(&broker.node.config, &*broker.node.disk);
     let has_crashed = opened.previous_epoch().is_none();
     let image = broker.node.image();
     opened.all.iter_mut().for_each(|one| super::shrunk::forget_replaced(&image, one));
@@ -170,7 +176,8 @@ pub(crate) fn host_partitions(
         // did not sync.
         let directories = broker.node.directories.iter();
         for directory in directories.filter(|directory| !directory.storage.is_offline()) {
-            if let Err(error) = checkpoints::write_checkpoints(directory) {
+            let write = || checkpoints::write_checkpoints(directory);
+            if let Err(error) = with_reserve(&broker.node, write) {
                 continue_without(&broker.node, directory, &error)?;
             }
         }
@@ -249,7 +256,8 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     for worker in workers {
         assert!(worker.join() == Ended::Done, "a thread that opened logs panicked");
     }
-    let saved = broker.replicas.losses.on_opened(&*broker.node.disk, storage.path());
+    let save = || broker.replicas.losses.on_opened(&*broker.node.disk, storage.path());
+    let saved = with_reserve(&broker.node, save);
     hosting.hosted.lock().has_lost |= broker.replicas.losses.awaits_copies();
     share.failed.lock().take().map_or(saved, Err)
 }
@@ -350,8 +358,8 @@ fn host_one(
     settings: &Arc<TopicSettings>,
 ) -> Result<Option<LastShutdown>, StorageError> {
     let files = broker.replicas.open_files.of_partition();
-    let opened = open_log(&broker.node, one, is_synced, (topic, name), (&files, settings));
-    let (mut log, report) = match opened {
+    let open = || open_log(&broker.node, one, is_synced, (topic, name), (&files, settings));
+    let (mut log, report) = match with_reserve(&broker.node, open) {
         Ok(opened) => opened,
         Err(error) => {
             let is_in_journal = one.directory.journal.on_unopened((topic.id, name.partition));
@@ -369,7 +377,7 @@ fn host_one(
         return Ok(None);
     }
     if log.topic_id() != Some(topic.id) {
-        log.set_topic_id(topic.id)?;
+        with_reserve(&broker.node, || log.set_topic_id(topic.id))?;
     }
     report_recovery(name, &report);
     // A reader reports damaged records.
@@ -395,13 +403,20 @@ fn host_one(
     // Damage above it may have no copy. Followers of this replica could then never pass it.
     let is_repairable = report.damaged.iter().all(|at| *at < high_watermark);
     let is_whole = is_repairable && report.missing.is_none() && report.quarantined.is_empty();
+    let registration = &topic.partitions[&name.partition];
+    let has_gone_back = !is_whole
+        || log.log_end_offset() < high_watermark
+        || strays::was_unaccounted(&broker.node, one, registration);
+    if has_gone_back && registration.replicas.len() > 1 {
+        with_reserve(&broker.node, || log.set_outdated())?;
+    }
     let opened = metadata_publisher::OpenedLog { log, files, high_watermark };
     let partition =
         metadata_publisher::host(broker, &one.directory, topic, name.partition, opened, settings);
     report.damaged.iter().for_each(|at| partition.report_damage(*at, &"found after a crash"));
     broker.replicas.losses.check_damage_again(&partition);
     broker.replicas.partitions.insert(Arc::clone(&partition));
-    metadata_publisher::report_directory(broker, &partition, &topic.partitions[&name.partition]);
+    metadata_publisher::report_directory(broker, &partition, registration);
     broker.replicas.fetchers.on_partitions_changed(&[partition]);
     Ok(Some(if is_whole { LastShutdown::Clean } else { LastShutdown::Unclean }))
 }
@@ -490,7 +505,11 @@ fn open_log(
         copies,
     };
     let config = Arc::clone(&settings.log);
-    let (mut log, report) = Log::open_and_replay(&disk, &path, config, options, replay)?;
+    let (mut log, mut report) = Log::open_and_replay(&disk, &path, config, options, replay)?;
+    // A cleanly closed log overrules one checkpoint, which may be damaged. If both are ahead, the log is an old copy.
+    if log.log_end_offset() < options.recovery_point.min(known(&one.high_watermarks)) {
+        report.missing.get_or_insert((log.log_end_offset(), options.recovery_point));
+    }
     log.set_cleaner_offset(known(&one.cleaner_offsets));
     Ok((log, report))
 }

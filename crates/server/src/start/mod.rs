@@ -7,6 +7,7 @@ mod control;
 mod directories;
 #[cfg(test)]
 mod dynamic_tests;
+mod full_disk;
 pub(crate) mod listener;
 mod local;
 mod losses;
@@ -93,6 +94,10 @@ impl Server {
         let http_urls = http.urls();
         let Prepared { broker, metadata_log, first, control } =
             prepare(config, Environment::default())?;
+        // A node of a cluster may wait long for the others. A single node writes its reserve after the start.
+        if !broker.node.config.is_alone() {
+            crate::replicas::space::keep_reserve(&broker.node);
+        }
         let mut threads = Vec::new();
         // It reports from now on why the node is not ready.
         threads.extend(endpoint.map(|endpoint| endpoint.serve(&broker)).transpose()?);
@@ -313,6 +318,8 @@ fn run_shards(
         match is_ready.recv_timeout(service_manager::EVERY) {
             Err(RecvTimeoutError::Timeout) => {
                 service_manager::tell(service_manager::State::of_starting(broker));
+                // The metadata log may wait for space.
+                full_disk::release_reserves(&broker.node.config, &*broker.node.disk);
             }
             begun => break begun,
         }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kalda_metadata::{Image, TopicImage};
+use kalda_metadata::{Image, PartitionRegistration, TopicImage};
 use kalda_model::{DirectoryId, TopicPartition};
 use kalda_storage::{StorageError, journal};
 
@@ -47,6 +47,19 @@ pub(super) fn why_superseded(
     has_missed_erasure.then_some(
         "has missed an erasure, and may have erased records until you remove it with `kalda storage leftovers`",
     )
+}
+
+/// Whether the other replicas may have compacted without knowing how far behind the one in `one` is.
+pub(super) fn was_unaccounted(
+    node: &Node,
+    one: &OpenedDirectory,
+    partition: &PartitionRegistration,
+) -> bool {
+    matches!(one.standing, Standing::OldCopy | Standing::Outdated)
+        // It may have been removed and added again while this broker was down.
+        || partition.adding_replicas.contains(&node.id)
+        // The start that knew better may have failed to open it.
+        || partition.directory_of(node.id) == DirectoryId::LOST_DIRECTORY
 }
 
 /// Gives their names back to the stray directories of replicas that this broker should have in `one`, and lacks.
@@ -96,6 +109,7 @@ pub(super) fn without_state(one: &OpenedDirectory) -> OpenedDirectory {
         cleaner_offsets: BTreeMap::new(),
         journaled: journal::Found::default(),
         history: one.history.clone(),
+        standing: if one.standing == Standing::OldCopy { one.standing } else { Standing::Outdated },
         ..*one
     }
 }

@@ -13,8 +13,9 @@ use crate::epochs::EpochCache;
 use crate::error::{Blame, StorageError};
 use crate::journal::Found;
 use crate::names::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, Home, INDEX, LEADER_EPOCH_CHECKPOINT, LOG, PARTITION_METADATA,
-    PLACEHOLDERS, RESUME_POINT, SKIPPED, SNAPSHOT, TIME_INDEX, TMP_SUFFIX, TXN_INDEX, parse,
+    CLEANED_SUFFIX, DELETED_SUFFIX, Home, INDEX, LEADER_EPOCH_CHECKPOINT, LOG, OUTDATED,
+    PARTITION_METADATA, PLACEHOLDERS, RESUME_POINT, SKIPPED, SNAPSHOT, TIME_INDEX, TMP_SUFFIX,
+    TXN_INDEX, parse,
 };
 use crate::producers::Producers;
 use crate::segment::{Segment, cut_to};
@@ -85,6 +86,7 @@ impl Log {
             log_start: 0,
             tiered_end: None,
             has_placeholders: false,
+            is_outdated: false,
             log_end: 0,
             cleaned_upto: 0,
             epochs: EpochCache::default(),
@@ -175,6 +177,7 @@ impl Log {
             log_start,
             tiered_end: None,
             has_placeholders: listing.has_placeholders,
+            is_outdated: listing.is_outdated,
             log_end: local_start,
             cleaned_upto: 0,
             producers: Producers::default(),
@@ -407,6 +410,7 @@ struct Listing {
     has_metadata: bool,
     has_placeholders: bool,
     has_resume_point: bool,
+    is_outdated: bool,
 }
 
 impl Listing {
@@ -433,6 +437,7 @@ impl Listing {
             listing.has_metadata |= name == PARTITION_METADATA;
             listing.has_placeholders |= name == PLACEHOLDERS;
             listing.has_resume_point |= name == RESUME_POINT;
+            listing.is_outdated |= name == OUTDATED;
         }
         listing.bases.sort_unstable();
         listing.snapshots.sort_unstable();

@@ -15,6 +15,7 @@ mod crash;
 mod flipped;
 mod keys;
 mod model;
+mod outdated;
 mod reading;
 mod resume;
 mod retention;

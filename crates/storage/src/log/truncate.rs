@@ -107,7 +107,8 @@ impl Log {
         }
         let keep = self.segment_index(target);
         self.on_rewritten(self.segments[keep].base);
-        for segment in self.segments.split_off(keep + 1) {
+        // The newest first, so that a crash leaves no gap.
+        for segment in self.segments.split_off(keep + 1).into_iter().rev() {
             self.delete_segment(&segment, now_ms)?;
         }
         self.tail.clear();
@@ -171,6 +172,7 @@ impl Log {
                 kept => Some(kept?),
             },
         };
+        self.set_outdated()?;
         self.truncate_to(offset, now_ms)?;
         Ok(kept)
     }
@@ -197,7 +199,13 @@ impl Log {
         self.settle_journal()?;
         self.on_rewritten(0);
         let old = std::mem::take(&mut self.segments);
-        let removed = old.iter().try_for_each(|segment| self.delete_segment(segment, now_ms));
+        // If the records are copied again, a crash must leave their beginning: a follower fetches only what follows.
+        let is_copied_again = start <= self.log_start;
+        let delete = |segment| self.delete_segment(segment, now_ms);
+        let removed = match is_copied_again {
+            true => old.iter().rev().try_for_each(delete),
+            false => old.iter().try_for_each(delete),
+        };
         let removed = removed.and_then(|()| self.drop_snapshots_after(-1));
         match removed.and_then(|()| Segment::create(&self.home, start, now_ms)) {
             Ok(new) => self.segments.push(new),
@@ -217,6 +225,7 @@ impl Log {
         self.unsynced.on_truncated(start);
         self.unsynced.on_started_over(start);
         self.check();
+        self.clear_outdated()?;
         self.drop_skipped_from(i64::MIN)
     }
 
