@@ -183,6 +183,7 @@ struct State {
     /// The number of reads from the tier that have ended.
     tier_reads: u32,
     damage: Damage,
+    approach: outdated::Approach,
     erasures: Vec<Erasure>,
     /// Appends above the high watermark: end offset and size in bytes.
     unseen: VecDeque<(Offset, usize)>,
@@ -231,6 +232,7 @@ impl HostedPartition {
             handover: Handover::default(),
             tier_reads: 0,
             damage: Damage::default(),
+            approach: outdated::Approach::default(),
             erasures: Vec::new(),
             unseen: VecDeque::new(),
             unflushed_since_ms: None,
@@ -301,7 +303,11 @@ impl HostedPartition {
             isr: &registration.isr,
             is_recovering: registration.leader_recovery_state != 0,
         };
+        let was_in_isr = state.partition.is_in_isr();
         let effects = state.partition.on_metadata(&metadata, now_ms);
+        if !was_in_isr && state.partition.is_in_isr() {
+            self.on_added_to_isr(state);
+        }
         self.note_followed(state);
         match effects.new_role {
             // The epoch start must be in the log before any request is served.

@@ -312,12 +312,16 @@ impl Partition {
         self.isr.committed().len() < self.replicas.len()
     }
 
+    /// Whether that ISR has this replica.
+    #[must_use]
+    pub fn is_in_isr(&self) -> bool {
+        self.isr.committed().contains(&self.local)
+    }
+
     /// Whether this replica has its whole log to copy, and no producer waits for that.
     #[must_use]
     pub fn is_empty_and_spare(&self) -> bool {
-        self.log_end == Offset(0)
-            && !self.isr.committed().contains(&self.local)
-            && !self.is_under_min_isr()
+        self.log_end == Offset(0) && !self.is_in_isr() && !self.is_under_min_isr()
     }
 
     /// The size of the committed ISR, compared with `min.insync.replicas`.

@@ -18,7 +18,7 @@ use kalda_protocol::ErrorCode;
 use kalda_records::{BatchIter, MalformedBatch};
 use kalda_storage::{DamagedBytes, LogSlice, Patch, StorageError};
 
-use super::outdated::Verdict;
+use super::outdated::Approach;
 use super::{HostedPartition, State};
 
 /// The number of recently read offsets to remember.
@@ -49,7 +49,6 @@ pub(super) struct Damage {
     is_cut: bool,
     /// What the leader has sent intact.
     verified: Option<Box<LeaderCopy>>,
-    pub(super) outdated: Verdict,
 }
 
 /// Records that a truncation removes, and the leader from which they would be copied again.
@@ -235,14 +234,12 @@ impl HostedPartition {
         if state.damage.is_cut {
             return RepairStep::Cut;
         }
-        if state.damage.outdated == Verdict::CaughtUp
-            && !state.damage.is_unusable
-            && let Err(error) = state.log.clear_outdated()
+        if !state.damage.is_unusable
+            && let Err(error) = state.clear_outdated_if_joined()
         {
             return RepairStep::Failed(error);
         }
-        let is_outdated = state.log.is_outdated()
-            && state.damage.outdated == Verdict::CopyAgain(registration.leader_epoch);
+        let is_outdated = state.approach == Approach::CopyAgain(registration.leader_epoch);
         let (log_start, log_end) = (state.log.log_start_offset(), state.log.log_end_offset());
         let damaged = state.damage.first_between(log_start, log_end);
         let needs_whole_copy = state.damage.is_unusable
@@ -384,6 +381,8 @@ impl State {
 
     /// Truncates the log at damaged records. Returns the file that keeps them.
     fn cut_damaged(&mut self, at: Offset, now_ms: WallMs) -> Result<Option<PathBuf>, StorageError> {
+        // Also if this fails halfway, the log must stay outdated.
+        self.approach = Approach::Unknown;
         let kept = self.log.set_aside_from(at, now_ms)?;
         let end = self.log.log_end_offset();
         self.partition.on_truncated(end, self.log.flushed_offset().min(end));
@@ -403,6 +402,7 @@ impl State {
     fn on_cut(&mut self) {
         self.damage.reset();
         self.damage.is_cut = true;
+        self.approach = Approach::Unknown;
         self.unseen.clear();
         self.on_change();
     }

@@ -195,7 +195,6 @@ impl HostedPartition {
         let effects = state.partition.on_leader_high_watermark(copied.high_watermark, start);
         self.perform(&mut state, effects);
         self.follow_log_start(&mut state, copied)?;
-        self.check_caught_up(&mut state, copied);
         let next = if has_grown {
             state.plan_flush(|| self.directory().now_ms())
         } else {

@@ -13,6 +13,7 @@ mod following;
 mod handover;
 mod leading;
 mod locking;
+mod outdated;
 mod replica;
 mod shortages;
 mod threads;

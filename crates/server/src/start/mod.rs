@@ -94,8 +94,8 @@ impl Server {
         let http_urls = http.urls();
         let Prepared { broker, metadata_log, first, control } =
             prepare(config, Environment::default())?;
-        // A node of a cluster may wait long for the others. A single node writes its reserve after the start.
-        if !broker.node.config.is_alone() {
+        // A node of a cluster may wait long for the others. After a clean stop, its start needs little space.
+        if !broker.node.config.is_alone() && first.opened.previous_epoch().is_none() {
             crate::replicas::space::keep_reserve(&broker.node);
         }
         let mut threads = Vec::new();

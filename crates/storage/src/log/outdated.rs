@@ -24,7 +24,9 @@ impl Log {
     /// # Errors
     /// The disk failed.
     pub fn set_outdated(&mut self) -> Result<(), StorageError> {
-        if self.config.cleanup_policy.compact && self.log_end > self.log_start {
+        // The policy may have changed since.
+        let is_compacted = self.config.cleanup_policy.compact || self.cleaned_upto > 0;
+        if is_compacted && self.log_end > self.log_start {
             let (home, path) = (&self.home, self.home.dir.join(OUTDATED));
             home.disk.open(&path, OpenMode::Create).map_err(StorageError::disk(&path))?;
             home.disk.sync_dir(&home.dir).map_err(StorageError::disk(&home.dir))?;
