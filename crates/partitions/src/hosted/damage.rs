@@ -271,6 +271,12 @@ impl HostedPartition {
         if state.log.announce_truncation(begin.unwrap_or(log_start)) {
             return RepairStep::LowerRecoveryPoint;
         }
+        self.cut(&mut state, begin, now_ms)
+    }
+
+    /// Truncates the log at `begin`, or empties it.
+    fn cut(&self, state: &mut State, begin: Option<Offset>, now_ms: WallMs) -> RepairStep {
+        let log_start = state.log.log_start_offset();
         let kept = match begin {
             Some(at) => state.cut_damaged(at, now_ms),
             None => state.start_over(log_start, now_ms).map(|()| None),
@@ -286,7 +292,7 @@ impl HostedPartition {
             self.topic,
             self.index,
             begin.unwrap_or(log_start),
-            registration.leader,
+            state.partition.leader(),
         );
         self.directory().note_removal();
         RepairStep::Cut

@@ -158,8 +158,12 @@ impl Repair {
             return Next::Step;
         };
         if earlier.is_none() {
+            let kind = match self.hosted.with_state_async(|log, _| log.is_outdated()).await {
+                Some(true) => "outdated log (docs/operations.md#compaction-waits-for-copies)",
+                _ => "damaged log",
+            };
             tracing::warn!(
-                "{}-{} keeps its damaged log until the leader, broker {}, can send offset {next}: {why}",
+                "{}-{} keeps its {kind} until the leader, broker {}, can send offset {next}: {why}",
                 self.hosted.topic,
                 self.hosted.index,
                 copy.leader

@@ -8,6 +8,7 @@ mod directories;
 #[cfg(test)]
 mod dynamic_tests;
 mod full_disk;
+mod hosting;
 pub(crate) mod listener;
 mod local;
 mod losses;
@@ -24,8 +25,8 @@ mod stop;
 mod strays;
 
 pub use cluster_id::existing_cluster_id;
+pub(crate) use hosting::host_partitions;
 pub use local::LocalServer;
-pub(crate) use metadata::host_partitions;
 pub use observed::Observer;
 pub use rejoin::{Rejoin, RejoinMetadata};
 pub use service_manager::{State as ProcessState, last_state as last_process_state};
