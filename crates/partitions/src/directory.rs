@@ -128,12 +128,14 @@ impl DataDirectory {
         let DirectoryParts { disk, threads, storage, .. } = parts;
         let shared = Arc::new(Shared::default());
         let for_flusher = Arc::clone(&shared);
-        let flusher = Flusher::start(disk, storage.path(), Arc::clone(&threads), move |error| {
-            if let Some(directory) = for_flusher.directory.get().and_then(Weak::upgrade) {
-                directory.fail(error);
-            }
-        })?;
-        flusher.start_journal(Arc::clone(&parts.journal), Arc::clone(&parts.clock))?;
+        let clock = Arc::clone(&parts.clock);
+        let flusher =
+            Flusher::start(disk, storage.path(), Arc::clone(&threads), clock, move |error| {
+                if let Some(directory) = for_flusher.directory.get().and_then(Weak::upgrade) {
+                    directory.fail(error);
+                }
+            })?;
+        flusher.start_journal(Arc::clone(&parts.journal))?;
         let shown_path = std::path::absolute(storage.path()).map_or_else(
             |_| storage.path().display().to_string(),
             |path| path.display().to_string(),

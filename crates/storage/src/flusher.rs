@@ -1,9 +1,9 @@
 //! Group commit: the threads of a log directory that sync appended records.
 //!
-//! There is no artificial delay: while a log is synced, its next group forms. Small appends go through the
-//! journal (`journaling`, `keeper`). Other logs are synced directly (`queue`, `syncer`): each thread takes one
-//! log at a time, or many together if many are waiting. These threads are started when logs have to wait,
-//! and end when there is no work for them; the first one remains.
+//! While a log is synced, its next group forms. Small appends go through the journal (`journaling`, `keeper`).
+//! Other logs are synced directly (`queue`, `syncer`): each thread takes one log at a time, or many together if
+//! many are waiting. These threads are started when logs have to wait, and end when there is no work for them;
+//! the first one remains. A sync is delayed on purpose only while many logs have large appends (`rounds`).
 //!
 //! If a resource such as descriptors or space runs out, the sync is retried. If files of a log are
 //! missing, only this log gets the error. After an error of the disk nothing counts as synced any
@@ -30,7 +30,7 @@ pub use journaling::Together;
 
 use journaling::{Journaling, Waiting};
 use keeper::{Inbox, Keeper};
-use queue::Queue;
+use queue::{Done, Queue};
 use syncer::Syncer;
 
 /// How the records of a log become durable.
@@ -104,6 +104,7 @@ struct Shared {
     /// Whether one sync of the file system can cover many logs.
     can_bulk: bool,
     threads: Arc<dyn Threads>,
+    clock: Arc<dyn Clock>,
     on_error: OnError,
     queue: Mutex<Queue>,
     waiting: Mutex<Waiting>,
@@ -116,7 +117,6 @@ struct Shared {
 /// The journal and its two threads.
 struct Journaled {
     journal: Arc<Journal>,
-    clock: Arc<dyn Clock>,
     writer: Waker,
     keeper: Waker,
     /// The same threads, until they have ended.
@@ -133,12 +133,14 @@ impl Flusher {
         disk: Arc<dyn Disk>,
         dir: &Path,
         threads: Arc<dyn Threads>,
+        clock: Arc<dyn Clock>,
         on_error: impl Fn(&StorageError) + Send + Sync + 'static,
     ) -> std::io::Result<Self> {
         let shared = Arc::new(Shared {
             can_bulk: disk.can_sync_filesystem(dir),
             disk,
             threads,
+            clock,
             on_error: Box::new(on_error),
             queue: Mutex::default(),
             waiting: Mutex::default(),
@@ -154,10 +156,10 @@ impl Flusher {
     ///
     /// # Errors
     /// The system could not create a thread.
-    pub fn start_journal(&self, journal: Arc<Journal>, clock: Arc<dyn Clock>) -> io::Result<()> {
+    pub fn start_journal(&self, journal: Arc<Journal>) -> io::Result<()> {
         let shared = &self.shared;
         let mut journaling = Journaling::new(Arc::clone(shared), Arc::clone(&journal));
-        let mut keeping = Keeper::new(Arc::clone(shared), Arc::clone(&journal), Arc::clone(&clock));
+        let mut keeping = Keeper::new(Arc::clone(shared), Arc::clone(&journal));
         let writing =
             shared.threads.repeat("kalda-journal", Box::new(move || journaling.pass()))?;
         let keeping =
@@ -165,7 +167,7 @@ impl Flusher {
         let (writer, keeper) = (writing.waker(), keeping.waker());
         journal.set_keeper(keeper.clone());
         let workers = Mutex::new(Some([writing, keeping]));
-        let _set_once = shared.journaled.set(Journaled { journal, clock, writer, keeper, workers });
+        let _set_once = shared.journaled.set(Journaled { journal, writer, keeper, workers });
         Ok(())
     }
 
@@ -190,7 +192,7 @@ impl Flusher {
                     return;
                 }
             }
-            Some(it) => it.journal.on_missed(it.clock.monotonic_ms()),
+            Some(it) => it.journal.on_missed(shared.clock.monotonic_ms()),
             None => {}
         }
         shared.queue_sync(&log, route);
@@ -297,9 +299,9 @@ impl Shared {
 
     /// The thread at `place` is done with some logs and takes others. If there are none, returns when
     /// it looks again.
-    fn next(self: &Arc<Self>, place: usize, done: &[Log], taken: &mut Vec<Log>) -> Option<Next> {
+    fn next(self: &Arc<Self>, place: usize, done: &Done, taken: &mut Vec<Log>) -> Option<Next> {
         let mut queue = self.lock();
-        queue.release(done);
+        queue.release(done, self.clock.monotonic_us());
         let next = queue.take(place, self.can_bulk, taken);
         let called = if next.is_none() { queue.call_thread() } else { None };
         if let Some(place) = queue.wanted_place()

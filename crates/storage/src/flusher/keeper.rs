@@ -7,7 +7,7 @@
 use std::sync::{Arc, Weak};
 
 use indexmap::IndexMap;
-use kalda_env::{Clock, Next};
+use kalda_env::Next;
 use kalda_model::MonotonicMs;
 
 use super::{Flushable, Log, Shared};
@@ -73,7 +73,6 @@ enum Then {
 pub(super) struct Keeper {
     shared: Arc<Shared>,
     journal: Arc<Journal>,
-    clock: Arc<dyn Clock>,
     round: Option<Round>,
     /// When the grown logs are due.
     grown_ms: MonotonicMs,
@@ -82,13 +81,14 @@ pub(super) struct Keeper {
 }
 
 impl Keeper {
-    pub(super) fn new(shared: Arc<Shared>, journal: Arc<Journal>, clock: Arc<dyn Clock>) -> Self {
-        let (grown_ms, again_ms) = (MonotonicMs::NEVER, clock.monotonic_ms());
-        Self { shared, journal, clock, round: None, grown_ms, again_ms }
+    pub(super) fn new(shared: Arc<Shared>, journal: Arc<Journal>) -> Self {
+        let (grown_ms, again_ms) = (MonotonicMs::NEVER, shared.clock.monotonic_ms());
+        Self { shared, journal, round: None, grown_ms, again_ms }
     }
 
     pub(super) fn pass(&mut self) -> Next {
-        let (now_ms, is_stopping) = (self.clock.monotonic_ms(), self.shared.inbox().is_stopping);
+        let (now_ms, is_stopping) =
+            (self.shared.clock.monotonic_ms(), self.shared.inbox().is_stopping);
         let next_ms = if self.shared.failed.get().is_some() {
             // The journal may have the only copy of records now.
             MonotonicMs::NEVER

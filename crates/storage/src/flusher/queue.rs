@@ -33,6 +33,8 @@ pub(super) struct Queue {
     rounds: Rounds<Log>,
     /// Both kinds take turns, so that neither starves when threads are short.
     is_round_first: bool,
+    /// The place of the thread that wakes when the pause between two rounds ends.
+    timer: Option<usize>,
     /// The logs that a thread syncs, with the route if they were marked again. No other thread may take
     /// them.
     syncing: IndexMap<usize, Option<Route>>,
@@ -45,6 +47,13 @@ pub(super) struct Queue {
     /// Whether a log was marked when no thread was free.
     is_short: bool,
     is_stopping: bool,
+}
+
+/// The logs that a thread gives back, and the new bytes that it has synced for them.
+#[derive(Default)]
+pub(super) struct Done {
+    pub(super) logs: Vec<Log>,
+    pub(super) bytes: u64,
 }
 
 const _: () = assert!(THREADS_MAX <= u32::BITS as usize);
@@ -84,9 +93,15 @@ impl Queue {
         self.marked.len() + self.group.len()
     }
 
-    /// The thread to wake, if fewer are coming than logs wait.
+    /// The rest of the pause between two rounds, if no thread waits for its end.
+    fn unwatched_pause(&self) -> Option<Duration> {
+        self.rounds.pause().filter(|_| self.timer.is_none())
+    }
+
+    /// The thread to wake, if fewer are coming than there is work for.
     pub(super) fn call_thread(&mut self) -> Option<Waker> {
-        if self.waiting() + self.rounds.ready() <= self.coming.count_ones() as usize {
+        let timers = usize::from(self.unwatched_pause().is_some());
+        if self.waiting() + self.rounds.ready() + timers <= self.coming.count_ones() as usize {
             return None;
         }
         if self.idle == 0 {
@@ -108,6 +123,13 @@ impl Queue {
         taken: &mut Vec<Log>,
     ) -> Option<Next> {
         self.coming &= !(1 << place);
+        if self.timer.take_if(|timer| *timer == place).is_some() {
+            // It has not been idle for long, so it must not end.
+            self.idle &= !(1 << place);
+        }
+        if self.is_stopping {
+            self.rounds.end_pause();
+        }
         self.is_round_first = !self.is_round_first;
         if self.is_round_first {
             self.take_of_round(taken);
@@ -156,6 +178,11 @@ impl Queue {
         if self.is_stopping {
             return Next::Never;
         }
+        if let Some(pause) = self.unwatched_pause() {
+            self.timer = Some(place);
+            self.idle |= this;
+            return Next::After(pause);
+        }
         if place > 0 && self.idle & this != 0 {
             // No log has called this thread, so its time has passed.
             self.idle &= !this;
@@ -166,10 +193,12 @@ impl Queue {
         if place == 0 { Next::WhenWoken } else { Next::After(IDLE) }
     }
 
-    /// These logs are synced. Those that were marked meanwhile wait again.
-    pub(super) fn release(&mut self, logs: &[Log]) {
-        for log in logs {
-            self.rounds.on_ended(address(log));
+    /// These logs are synced. Those that were marked meanwhile wait again. Call it before each [`Queue::take`].
+    pub(super) fn release(&mut self, done: &Done, now_us: i64) {
+        self.rounds.on_time(now_us);
+        for log in &done.logs {
+            // A thread takes a log of a round alone.
+            self.rounds.on_ended(address(log), done.bytes);
             if let Some(Some(route)) = self.syncing.swap_remove(&address(log)) {
                 self.add(log, route);
             }
@@ -199,7 +228,8 @@ impl Queue {
 
     /// Ends the threads when no marked log is left. Returns them.
     pub(super) fn stop(&mut self) -> Vec<Box<dyn Worker>> {
-        self.is_stopping = true;
+        // All threads are woken here, and cannot be called afterwards.
+        (self.is_stopping, self.idle) = (true, 0);
         let workers: Vec<_> = std::mem::take(&mut self.workers).into_iter().flatten().collect();
         workers.iter().for_each(|worker| worker.waker().wake());
         workers

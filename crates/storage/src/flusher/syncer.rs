@@ -8,6 +8,7 @@ use kalda_env::Next;
 use crate::error::{Blame, StorageError};
 use crate::log::{FlushWork, Flushed, perform_all};
 
+use super::queue::Done;
 use super::{Log, Route, Shared};
 
 /// The pause before a retry when a resource ran out.
@@ -27,7 +28,7 @@ pub(super) struct Syncer {
     /// The number of syncs since the first of them was put off.
     syncs: usize,
     /// Empty between the passes. Kept for its capacity.
-    done: Vec<Log>,
+    done: Done,
 }
 
 impl Syncer {
@@ -39,7 +40,7 @@ impl Syncer {
             works: Vec::new(),
             put_off: Vec::new(),
             syncs: 0,
-            done: Vec::new(),
+            done: Done::default(),
         }
     }
 
@@ -53,9 +54,10 @@ impl Syncer {
             self.repeat_put_off();
         }
         loop {
-            std::mem::swap(&mut self.logs, &mut self.done);
+            std::mem::swap(&mut self.logs, &mut self.done.logs);
             let next = self.shared.next(self.place, &self.done, &mut self.logs);
-            self.done.clear();
+            self.done.logs.clear();
+            self.done.bytes = 0;
             match next {
                 None => self.begin(),
                 Some(Next::Never) => return Next::Never,
@@ -126,7 +128,7 @@ impl Syncer {
                 Err(error) => self.on_error_of_many(error),
             }
         }
-        self.works.clear();
+        self.done.bytes = self.works.drain(..).map(|work| work.new_bytes()).sum();
     }
 
     fn on_error_of_many(&mut self, error: StorageError) {

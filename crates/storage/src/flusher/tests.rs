@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use bytes::Bytes;
-use kalda_env::SystemThreads;
+use kalda_env::{SystemClock, SystemThreads};
 use kalda_model::{LeaderEpoch, Offset, WallMs};
 use kalda_records::{BatchBuilder, BatchOptions, ValidBatch};
 
@@ -60,6 +60,11 @@ fn partition(disk: &FaultDisk, name: &str) -> (Arc<Partition>, Receiver<Result<O
     )
 }
 
+fn start(disk: &FaultDisk, on_error: impl Fn(&StorageError) + Send + Sync + 'static) -> Flusher {
+    let (threads, clock) = (Arc::new(SystemThreads), Arc::new(SystemClock::new()));
+    Flusher::start(Arc::new(disk.clone()), "/".as_ref(), threads, clock, on_error).unwrap()
+}
+
 fn batch() -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(1, None, Some(&[7; 100]), &[]);
@@ -67,20 +72,20 @@ fn batch() -> Bytes {
 }
 
 fn append(flusher: &Flusher, partition: &Arc<Partition>) -> Offset {
+    append_on(Route::Direct, flusher, partition)
+}
+
+fn append_on(route: Route, flusher: &Flusher, partition: &Arc<Partition>) -> Offset {
     let own = ValidBatch::own(batch()).unwrap();
     let appended = partition.log.lock().unwrap().append_as_leader(own, LeaderEpoch(0), WallMs(0));
-    flusher.mark_dirty(Arc::clone(partition) as Arc<dyn Flushable>);
+    flusher.mark(Arc::clone(partition) as Arc<dyn Flushable>, route);
     appended.unwrap().last_offset
 }
 
 #[test]
 fn every_partition_is_notified_and_reported_records_survive() {
     let disk = FaultDisk::default();
-    let flusher =
-        Flusher::start(Arc::new(disk.clone()), "/".as_ref(), Arc::new(SystemThreads), |error| {
-            panic!("{error}")
-        })
-        .unwrap();
+    let flusher = start(&disk, |error| panic!("{error}"));
     let partitions: Vec<_> = (0..4).map(|index| partition(&disk, &format!("t-{index}"))).collect();
     std::thread::scope(|scope| {
         for (partition, notified) in partitions {
@@ -114,15 +119,7 @@ fn every_partition_is_notified_and_reported_records_survive() {
 fn after_a_failed_sync_no_records_are_reported_as_durable() {
     let disk = FaultDisk::default();
     let (report, reported) = channel();
-    let flusher = Flusher::start(
-        Arc::new(disk.clone()),
-        "/".as_ref(),
-        Arc::new(SystemThreads),
-        move |error| {
-            report.send(error.to_string()).unwrap();
-        },
-    );
-    let flusher = flusher.unwrap();
+    let flusher = start(&disk, move |error| report.send(error.to_string()).unwrap());
     let (one, notified_one) = partition(&disk, "one-0");
     let (other, notified_other) = partition(&disk, "other-0");
     append(&flusher, &one);
@@ -141,15 +138,7 @@ fn after_a_failed_sync_no_records_are_reported_as_durable() {
 fn a_sync_on_a_full_disk_is_retried() {
     let disk = FaultDisk::default();
     let (report, reported) = channel();
-    let flusher = Flusher::start(
-        Arc::new(disk.clone()),
-        "/".as_ref(),
-        Arc::new(SystemThreads),
-        move |error| {
-            report.send(error.shortage()).unwrap();
-        },
-    );
-    let flusher = flusher.unwrap();
+    let flusher = start(&disk, move |error| report.send(error.shortage()).unwrap());
     let (one, notified) = partition(&disk, "one-0");
     // The append opens the log and writes to it. The flush then opens another new file.
     disk.set_faults(Faults { short: Some(3), ..Faults::default() });
@@ -161,11 +150,7 @@ fn a_sync_on_a_full_disk_is_retried() {
 #[test]
 fn dropping_the_flusher_syncs_marked_logs() {
     let disk = FaultDisk::default();
-    let flusher =
-        Flusher::start(Arc::new(disk.clone()), "/".as_ref(), Arc::new(SystemThreads), |error| {
-            panic!("{error}")
-        })
-        .unwrap();
+    let flusher = start(&disk, |error| panic!("{error}"));
     let (one, notified) = partition(&disk, "one-0");
     append(&flusher, &one);
     drop(flusher);
@@ -175,11 +160,7 @@ fn dropping_the_flusher_syncs_marked_logs() {
 #[test]
 fn a_finished_flusher_does_not_keep_logs() {
     let disk = FaultDisk::default();
-    let flusher =
-        Flusher::start(Arc::new(disk.clone()), "/".as_ref(), Arc::new(SystemThreads), |error| {
-            panic!("{error}")
-        })
-        .unwrap();
+    let flusher = start(&disk, |error| panic!("{error}"));
     let (one, _notified) = partition(&disk, "one-0");
     flusher.finish();
     append(&flusher, &one);
@@ -215,7 +196,7 @@ fn one_thread_serves_rounds_and_other_logs_in_turn() {
         let mut taken = Vec::new();
         queue.take(0, false, &mut taken);
         syncs[usize::from(Arc::ptr_eq(&taken[0], &logs[1]))] += 1;
-        queue.release(&taken);
+        queue.release(&Done { logs: taken, bytes: 0 }, 0);
     }
     assert_eq!(syncs, [5, 5]);
 }

@@ -124,10 +124,16 @@ impl Rig {
         disk.create_dir_all(DIR.as_ref()).unwrap();
         let (journal, _) = Journal::open(JournalParts { bytes_max, ..parts(&disk) }).unwrap();
         let threads = Arc::new(steps.clone());
-        let flusher =
-            Flusher::start(Arc::new(disk.clone()), DIR.as_ref(), threads, |_| {}).unwrap();
         let clock = Arc::new(ManualClock::at(0));
-        flusher.start_journal(Arc::clone(&journal), Arc::clone(&clock) as _).unwrap();
+        let flusher = Flusher::start(
+            Arc::new(disk.clone()),
+            DIR.as_ref(),
+            threads,
+            Arc::clone(&clock) as _,
+            |_| {},
+        )
+        .unwrap();
+        flusher.start_journal(Arc::clone(&journal)).unwrap();
         journal.on_loaded();
         journal.on_space(u64::MAX, 0);
         let (config, epoch) = (Arc::new(config), LeaderEpoch(0));

@@ -49,6 +49,11 @@ impl FlushWork {
         self.done.upto
     }
 
+    /// The size of the batches that become durable.
+    pub(crate) fn new_bytes(&self) -> u64 {
+        self.done.new_bytes
+    }
+
     /// The files to sync.
     #[must_use]
     pub fn files(&self) -> &[Arc<dyn DiskFile>] {

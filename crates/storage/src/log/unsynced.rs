@@ -62,6 +62,8 @@ pub struct Flushed {
     /// The offset below which all records are durable.
     pub upto: Offset,
     bytes: u64,
+    /// Those of them that were not durable before.
+    pub(super) new_bytes: u64,
     generation: u64,
     changes: u64,
     cuts: u64,
@@ -201,6 +203,7 @@ impl Unsynced {
         Flushed {
             upto: Offset(mark.offset),
             bytes: mark.bytes,
+            new_bytes: mark.bytes.saturating_sub(self.durable.bytes),
             generation: self.generation,
             changes: if is_all { self.changes } else { self.changes_saved },
             cuts: if is_all { self.cuts } else { self.cuts_settled },

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::mpsc::TryIter;
 use std::task::Wake;
+use std::time::Duration;
 
 use kalda_env::seeded::{Replay, Seeds};
-use kalda_env::{Job, Pass, Rng as _, SeededRng, Worker};
+use kalda_env::{Job, ManualClock, Pass, Rng as _, SeededRng, Worker};
 
 use super::*;
 
@@ -24,9 +25,17 @@ struct Step {
 
 impl Steps {
     pub(super) fn flusher(&self, disk: &FaultDisk) -> Flusher {
-        let on_error = |error: &StorageError| panic!("{error}");
-        Flusher::start(Arc::new(disk.clone()), "/".as_ref(), Arc::new(self.clone()), on_error)
-            .unwrap()
+        self.flusher_with(disk, &Arc::new(ManualClock::at(0)), |error| panic!("{error}"))
+    }
+
+    fn flusher_with(
+        &self,
+        disk: &FaultDisk,
+        clock: &Arc<ManualClock>,
+        on_error: impl Fn(&StorageError) + Send + Sync + 'static,
+    ) -> Flusher {
+        let (threads, clock) = (Arc::new(self.clone()), Arc::clone(clock));
+        Flusher::start(Arc::new(disk.clone()), "/".as_ref(), threads, clock, on_error).unwrap()
     }
 
     /// The threads that can continue. `After` may be over at any time.
@@ -58,6 +67,11 @@ impl Steps {
     fn syncing(&self) -> usize {
         let all = self.0.lock().unwrap();
         all.iter().filter(|step| *step.next.lock().unwrap() == Next::Now).count()
+    }
+
+    /// The thread that has set this timer.
+    fn timer(&self, time: Duration) -> Option<Arc<Step>> {
+        self.ready().into_iter().find(|step| *step.next.lock().unwrap() == Next::After(time))
     }
 
     /// Lets all threads begin what they can begin.
@@ -192,6 +206,47 @@ fn one_busy_log_needs_one_thread() {
     drop(flusher);
 }
 
+#[test]
+fn the_pause_after_a_round_gathers_appends_and_delays_no_other_sync() {
+    for is_stopped in [false, true] {
+        let (disk, steps, clock) =
+            (FaultDisk::default(), Steps::default(), Arc::new(ManualClock::at(0)));
+        let flusher = steps.flusher_with(&disk, &clock, |error| panic!("{error}"));
+        let busy: Vec<_> = (0..8).map(|index| partition(&disk, &format!("t-{index}"))).collect();
+        let others: Vec<_> = (0..8).map(|index| partition(&disk, &format!("u-{index}"))).collect();
+        let append_to_all =
+            || busy.iter().for_each(|(it, _)| _ = append_on(Route::Round, &flusher, it));
+        let flushed =
+            || Vec::from_iter(busy.iter().map(|(it, _)| it.log.lock().unwrap().flushed_offset().0));
+        append_to_all();
+        steps.begin_all();
+        append_to_all();
+        clock.advance(10);
+        steps.run_all();
+        assert_eq!(flushed(), [1; 8], "the second round has not begun");
+
+        // These syncs could hang, so another thread must end the pause.
+        clock.advance(1);
+        for (index, (other, _)) in others.iter().enumerate() {
+            append(&flusher, other);
+            steps.begin_all();
+            assert_eq!(steps.syncing(), index + 1);
+        }
+        let timer = steps.timer(Duration::from_millis(4)).expect("a thread waits for the end");
+        append_to_all();
+        if is_stopped {
+            flusher.finish();
+        } else {
+            clock.advance(4);
+            timer.run();
+            steps.begin_all();
+            assert_eq!(steps.syncing(), 16);
+            steps.run_all();
+        }
+        assert_eq!(flushed(), [3; 8]);
+    }
+}
+
 /// A log and what the flusher has reported about it.
 struct Known {
     partition: Arc<Partition>,
@@ -237,9 +292,8 @@ fn run_seed(rng: &SeededRng, seed: u64) -> &'static str {
             None => counted.1 += 1,
         }
     };
-    let flusher =
-        Flusher::start(Arc::new(disk.clone()), "/".as_ref(), Arc::new(steps.clone()), on_error)
-            .unwrap();
+    let clock = Arc::new(ManualClock::at(0));
+    let flusher = steps.flusher_with(&disk, &clock, on_error);
     let count = [1, 2, 5, 20, 100][rng.index(5)];
     let mut logs: Vec<_> = (0..count)
         .map(|index| {
@@ -249,7 +303,9 @@ fn run_seed(rng: &SeededRng, seed: u64) -> &'static str {
         })
         .collect();
     let fails_at = rng.percent(50).then(|| rng.index(600));
+    let rounds_percent = [0, 50, 100][rng.index(3)];
     for step in 0..600 {
+        clock.advance(1);
         if fails_at == Some(step) {
             disk.set_faults(Faults { sync: Some(rng.below(4) as u32), ..Faults::default() });
         } else if fails_at.is_none() && rng.percent(2) {
@@ -263,7 +319,8 @@ fn run_seed(rng: &SeededRng, seed: u64) -> &'static str {
                 log.appended = Offset(appended.last_offset.0 + 1);
             }
             drop(own);
-            flusher.mark_dirty(Arc::clone(&log.partition) as Arc<dyn Flushable>);
+            let route = if rng.percent(rounds_percent) { Route::Round } else { Route::Direct };
+            flusher.mark(Arc::clone(&log.partition) as Arc<dyn Flushable>, route);
         } else if let ready = steps.ready()
             && !ready.is_empty()
         {
