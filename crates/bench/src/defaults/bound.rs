@@ -21,20 +21,23 @@ const PARTITIONS_MAX: u32 = 1_000;
 /// All rounds of all brokers must fit on an imitated disk.
 const CLOUD_RECORDS: u32 = 150_000;
 const METHOD: &str = "The producers of the part `defaults`, without a reader. The bare broker only appends, syncs and \
-                      responds: either through a journal, or directly in each segment.";
+                      responds: through a journal, directly in each segment, or mixed, with Kalda's limits, rounds and \
+                      pauses.";
 const LOCAL_FIGURES: [(&str, Better); 4] = [
     ("highest rate, records/s", Better::More),
     ("highest rate until the disk has all, records/s", Better::More),
     ("bytes to the disk ÷ bytes sent", Better::Less),
     ("disk writes for 1,000 records", Better::Less),
 ];
+const ROUTES: [(&str, Route); 3] = [
+    ("Bare, mixed", Route::Mixed),
+    ("Bare, journal", Route::Journal),
+    ("Bare, direct", Route::Direct),
+];
 const DELETE_AT_ONCE: [&str; 1] = ["log.segment.delete.delay.ms=0"];
 
-/// The bare brokers with both routes.
-struct Pair {
-    journal: Bare,
-    direct: Bare,
-}
+/// A bare broker for each of the [`ROUTES`], with its name.
+struct Bares(Vec<(&'static str, Bare)>);
 
 /// A disk of a cloud for each node.
 struct Cloud<'a> {
@@ -44,16 +47,14 @@ struct Cloud<'a> {
 
 pub(crate) fn measure_local(bench: &Bench, part: &mut Part) -> Outcome<()> {
     part.note(METHOD);
-    part.note("The mixed bare broker chooses between both routes with Kalda's limits. The disk's bytes and writes include the final sync.");
+    part.note("The disk's bytes and writes include the final sync.");
     let start = |system| Subject::start(bench, system, &DELETE_AT_ONCE);
     let subjects = idle::brokers(bench).into_iter().map(start).collect::<Outcome<Vec<_>>>()?;
     let disks = [subjects[0].directory.path()];
     let targets = subjects.iter().map(|it| Target { has_reader: false, ..super::target(it) });
-    let (pair, scale) = (Pair::start(&disks)?, bench.scale.defaults);
-    let mixed = Bare::start(&disks, Route::Mixed)?;
+    let (bares, scale) = (Bares::start(&disks)?, bench.scale.defaults);
     let mut session = Session::warm(scale, targets.collect(), RATE)?;
-    session.targets.extend(pair.targets(&disks));
-    session.targets.push(target("Bare, mixed", mixed.address, &disks));
+    session.targets.extend(bares.targets(&disks));
     let load = Load { records: scale.records, rate: 0 };
     // A run takes only seconds, so it varies much.
     let rounds = Rounds::new(0, 2 * scale.rounds - 1, session.touched_bytes(load));
@@ -113,10 +114,10 @@ fn compare(
 ) -> Outcome<()> {
     part.note(METHOD);
     let (disks, scale) = (paths(devices), Scale { warm_ups: 1, ..bench.scale.defaults });
-    let pair = Pair::start(&disks)?;
+    let bares = Bares::start(&disks)?;
     let mut cloud =
         Cloud { devices, session: Session::warm(scale, vec![target(KALDA, kalda, &disks)], RATE)? };
-    cloud.session.targets.extend(pair.targets(&disks));
+    cloud.session.targets.extend(bares.targets(&disks));
     for partitions in counts(scale) {
         if partitions == PARTITIONS_MAX {
             // The disk has too few operations for a sync in each segment.
@@ -148,19 +149,14 @@ fn target<'a>(name: &'static str, address: SocketAddr, disks: &[&'a Path]) -> Ta
     }
 }
 
-impl Pair {
+impl Bares {
     fn start(disks: &[&Path]) -> Outcome<Self> {
-        Ok(Self {
-            journal: Bare::start(disks, Route::Journal)?,
-            direct: Bare::start(disks, Route::Direct)?,
-        })
+        let start = |(name, route)| Ok((name, Bare::start(disks, route)?));
+        Ok(Self(ROUTES.into_iter().map(start).collect::<Outcome<_>>()?))
     }
 
-    fn targets<'a>(&self, disks: &[&'a Path]) -> [Target<'a>; 2] {
-        [
-            target("Bare, journal", self.journal.address, disks),
-            target("Bare, direct", self.direct.address, disks),
-        ]
+    fn targets<'a>(&self, disks: &[&'a Path]) -> impl Iterator<Item = Target<'a>> {
+        self.0.iter().map(|(name, bare)| target(name, bare.address, disks))
     }
 }
 

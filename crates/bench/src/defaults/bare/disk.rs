@@ -12,7 +12,7 @@ use bytes::Bytes;
 use kalda_protocol::messages::produce::PartitionProduceData;
 use tempfile::TempDir;
 
-use super::choice::{self, Lane};
+use super::choice::Choice;
 use crate::Outcome;
 
 /// As in Kalda, a checkpoint begins when half of the journal is used, or after some time.
@@ -45,7 +45,7 @@ pub(super) struct Logs {
 pub(super) struct Job {
     pub(super) batches: Vec<Batch>,
     pub(super) waiter: Waiter,
-    pub(super) _lane: Option<Arc<()>>,
+    pub(super) _lanes: Vec<Arc<()>>,
 }
 
 pub(super) struct Batch {
@@ -55,7 +55,7 @@ pub(super) struct Batch {
 
 impl Job {
     pub(super) fn new(batches: Vec<Batch>, waiter: Waiter) -> Self {
-        Self { batches, waiter, _lane: None }
+        Self { batches, waiter, _lanes: Vec::new() }
     }
 }
 
@@ -93,9 +93,9 @@ impl Logs {
             Route::Direct => direct.collect(),
             Route::Mixed => {
                 let mut journal = Journal::create(home.path(), Arc::clone(&segments))?;
-                let mut lanes = Vec::from_iter(direct.map(Lane::new));
+                let mut choice = Choice::start(direct.collect());
                 vec![spawn(move |jobs| {
-                    choice::divert(&mut lanes, jobs);
+                    choice.divert(jobs);
                     if jobs.is_empty() { Ok(()) } else { journal.write(jobs) }
                 })]
             }
@@ -127,7 +127,7 @@ impl Logs {
 }
 
 /// Starts a thread that syncs once for all jobs that have arrived during its last sync.
-fn spawn(
+pub(super) fn spawn(
     mut sync: impl FnMut(&mut Vec<Job>) -> io::Result<()> + Send + 'static,
 ) -> mpsc::Sender<Job> {
     let (queue, jobs) = mpsc::channel();
