@@ -189,6 +189,7 @@ fn measure(options: &options::Options) -> Outcome<()> {
             part.rows.clear();
             outcome = Err(figures::TOO_MUCH_STOLEN.into());
         }
+        part.rounds.notes().for_each(|note| part.note(note));
         if let Err(error) = outcome {
             println!("  FAILED: {error}");
             part.note(format!("This part failed: {error}"));

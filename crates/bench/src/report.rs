@@ -4,6 +4,7 @@
 use std::fmt::{self, Write as _};
 
 use crate::figures::Samples;
+use crate::rounds::Tally;
 
 /// Whether a lower or a higher figure is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,19 +67,22 @@ pub(crate) struct Part {
     pub(crate) title: &'static str,
     pub(crate) notes: Vec<String>,
     pub(crate) rows: Vec<Row>,
+    pub(crate) rounds: Tally,
 }
 
 impl Part {
     /// A part without rows.
     pub(crate) fn new(name: &'static str, title: &'static str) -> Self {
-        Self { name, title, notes: Vec::new(), rows: Vec::new() }
+        Self { name, title, notes: Vec::new(), rows: Vec::new(), rounds: Tally::default() }
     }
 
-    /// Adds a note and prints it.
+    /// Adds a note and prints it, unless the part has it already.
     pub(crate) fn note(&mut self, note: impl Into<String>) {
         let note = note.into();
-        println!("  {note}");
-        self.notes.push(note);
+        if !self.notes.contains(&note) {
+            println!("  {note}");
+            self.notes.push(note);
+        }
     }
 
     /// Adds a figure and prints it, because the whole run takes long.

@@ -23,6 +23,29 @@ struct Round {
     is_touched: bool,
 }
 
+/// The rounds of a part, and how many of them were excluded.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct Tally {
+    all: usize,
+    untouched: usize,
+    drifted: usize,
+}
+
+impl Tally {
+    /// One note for each reason that has excluded rounds.
+    pub(crate) fn notes(self) -> impl Iterator<Item = String> {
+        [
+            (self.untouched, "a system got untouched memory"),
+            (self.drifted, "the generator's own CPU was off its median by more than 15 %"),
+        ]
+        .into_iter()
+        .filter(|(count, _)| *count > 0)
+        .map(move |(count, reason)| {
+            format!("{count} of {} rounds were excluded: {reason}.", self.all)
+        })
+    }
+}
+
 /// The number of rounds: some warm-up rounds, then this many undisturbed ones, or at most twice as
 /// many in all.
 #[derive(Clone, Copy, Debug)]
@@ -48,7 +71,7 @@ impl Rounds {
 
     /// Runs the rounds in alternating order (A B C, then C B A), so that drift affects all systems.
     /// Returns the samples of each figure for each system. Rounds with a drifting control or with
-    /// untouched memory are excluded and mentioned in a note.
+    /// untouched memory are excluded, and counted in the part's [`Tally`].
     pub(crate) fn run<S: ?Sized>(
         self,
         part: &mut Part,
@@ -77,17 +100,11 @@ impl Rounds {
         }
         let mut rounds = undisturbed(&kept);
         let (all, untouched) = (kept.len(), kept.iter().filter(|round| !round.is_touched).count());
-        let drifted = all - untouched - rounds.len();
-        for (bad, reason) in [
-            (untouched, "a system got untouched memory"),
-            (drifted, "the generator's own CPU was off its median by more than 15 %"),
-        ] {
-            if bad > 0 {
-                part.note(format!("{bad} of {all} rounds were excluded: {reason}"));
-            }
-        }
+        part.rounds.all += all;
+        part.rounds.untouched += untouched;
+        part.rounds.drifted += all - untouched - rounds.len();
         if rounds.is_empty() {
-            part.note("All rounds were disturbed and are shown anyway. The machine was too busy for this part.");
+            part.note("Some figures come from disturbed rounds, because the machine was too busy for others.");
             rounds = kept.iter().map(|round| &round.measured).collect();
         }
         let figures = rounds[0][0].figures.len();
