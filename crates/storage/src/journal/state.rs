@@ -191,7 +191,14 @@ impl State {
 
     /// Whether records are taken.
     pub(super) fn is_open(&self) -> bool {
-        !self.is_closing && (self.left > 0 || !self.spare.is_empty())
+        !self.is_closing && (self.left > 0 || !self.spare.is_empty() || self.may_grow())
+    }
+
+    /// A burst fills a young journal faster than the keeper creates files. The current file grows meanwhile,
+    /// because direct syncs of all logs would leave the keeper few writes of the disk.
+    fn may_grow(&self) -> bool {
+        self.current.is_some_and(|slot| slot.len < 2 * self.file_bytes_max())
+            && self.size_bytes() < self.bytes_max / 2
     }
 
     pub(super) fn is_short(&self) -> bool {

@@ -55,3 +55,23 @@ fn the_journal_of_few_logs_stays_small() {
     assert!(rig.journal.size_bytes() < 2 << 20, "{}", rig.journal.size_bytes());
     assert_eq!(check_start(&rig.disk.after(Cut::Forget), &snapshot(&rig.promises())), 1);
 }
+
+#[test]
+fn a_young_journal_takes_a_burst_while_the_keeper_is_behind() {
+    let mut rig = Rig::with_journal_bytes(2, LogConfig::default(), 1 << 20);
+    let before = rig.journal.size_bytes();
+    // No thread runs, so no file is created.
+    for round in 0.. {
+        rig.append(round % 2, 3_000);
+        let partition = &rig.partitions[round % 2];
+        let Taken::Copied(done) = partition.take_for_journal(&rig.journal) else { break };
+        rig.journal.commit().unwrap();
+        partition.on_flushed(done);
+    }
+    let grown = rig.journal.size_bytes() - before;
+    assert!((64 << 10..=128 << 10).contains(&grown), "{grown}");
+    let promises = snapshot(&rig.promises());
+    for cut in [Cut::Forget, Cut::TearBlocks(1)] {
+        assert!(check_start(&rig.disk.after(cut), &promises) > 0);
+    }
+}
