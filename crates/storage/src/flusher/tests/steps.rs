@@ -281,8 +281,7 @@ fn what_is_reported_as_durable_survives_a_power_cut() {
 }
 
 fn run_seed(rng: &SeededRng, seed: u64) -> &'static str {
-    let disk = FaultDisk::default();
-    let steps = Steps::default();
+    let (disk, steps) = (FaultDisk::default(), Steps::default());
     let errors = Arc::new(Mutex::new((0, 0)));
     let counted = Arc::clone(&errors);
     let on_error = move |error: &StorageError| {
