@@ -29,6 +29,7 @@ const LOCAL_FIGURES: [(&str, Better); 4] = [
     ("bytes to the disk ÷ bytes sent", Better::Less),
     ("disk writes for 1,000 records", Better::Less),
 ];
+/// The direct route is the last, because [`compare`] removes it for the most partitions.
 const ROUTES: [(&str, Route); 3] = [
     ("Bare, mixed", Route::Mixed),
     ("Bare, journal", Route::Journal),

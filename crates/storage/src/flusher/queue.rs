@@ -124,7 +124,7 @@ impl Queue {
     ) -> Option<Next> {
         self.coming &= !(1 << place);
         if self.timer.take_if(|timer| *timer == place).is_some() {
-            // It has not been idle for long, so it must not end.
+            // The thread has waited only for the pause, so `rest` must not end it as idle.
             self.idle &= !(1 << place);
         }
         if self.is_stopping {

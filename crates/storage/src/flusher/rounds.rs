@@ -75,7 +75,7 @@ impl<T> Rounds<T> {
         if self.is_next_due() { self.next.len() } else { self.rest.len() }
     }
 
-    /// Only this call tells the time. So after [`Rounds::pause`], some thread must make it again.
+    /// Ends a pause whose time is over. Some thread must call this when [`Rounds::pause`] has passed.
     pub(super) fn on_time(&mut self, now_us: i64) {
         self.now_us = now_us;
         if matches!(self.phase, Phase::Paused { until_us } if until_us <= now_us) {

@@ -61,6 +61,7 @@ impl Syncer {
             match next {
                 None => self.begin(),
                 Some(Next::Never) => return Next::Never,
+                // The other logs wait for this thread to end the pause between two rounds.
                 Some(Next::After(time)) if time < AGAIN => return Next::After(time),
                 Some(_) if !self.put_off.is_empty() => return Next::After(AGAIN),
                 Some(next) => return next,
