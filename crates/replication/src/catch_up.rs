@@ -4,11 +4,15 @@
 //! only about twice as long as the smallest one. That keeps the queues short, and still gives about half of the
 //! highest rate, whatever the disks and the network are. The rounds get longer until the follower copies twice as
 //! fast as producers write.
+//!
+//! A follower has a fetcher for each leader, and all of them write to its disks. They share the extra time, and they
+//! measure their smallest rounds together. Otherwise each would count the others' queue as the latency of the disks, and
+//! add to it.
 
 const BYTES_MIN: i32 = 128 << 10;
 /// A round may always take this much longer than the smallest one, so fast disks lose little of their rate.
 const SLACK_US_MIN: i64 = 4_000;
-/// After this time, the follower looks at the lag, and measures the smallest round again.
+/// At each multiple of this time, the follower looks at the lag, and measures the smallest round again.
 const PERIOD_US: i64 = 5_000_000;
 /// The limit needs 20 rounds to grow again, which must be a small part of a period.
 const PERIOD_ROUNDS_MIN: i64 = 200;
@@ -33,8 +37,9 @@ pub struct CatchUp {
     /// When that fetch began, and what it has brought.
     begun_us: i64,
     copied_bytes: usize,
-    /// The time of the smallest round.
+    /// The time of the smallest round, and whether the next round replaces it.
     base_us: i64,
+    is_base_outdated: bool,
     /// Multiplies the time that a round may take beyond that.
     urgency: i64,
     /// The beginning of the period, and the records that were copied in it beyond twice the produced ones.
@@ -49,6 +54,7 @@ impl Default for CatchUp {
             begun_us: 0,
             copied_bytes: 0,
             base_us: 0,
+            is_base_outdated: true,
             urgency: 1,
             period_begun_us: None,
             surplus: 0,
@@ -57,18 +63,23 @@ impl Default for CatchUp {
 }
 
 impl CatchUp {
-    /// The previous response is on disk. Returns the limit of the next one.
-    pub fn next_fetch(&mut self, bytes_max: i32, now_us: i64) -> i32 {
+    /// The previous response is on disk. Returns the limit of the next one. `fetchers` is the number of this
+    /// broker's fetchers that catch up.
+    pub fn next_fetch(&mut self, bytes_max: i32, fetchers: u16, now_us: i64) -> i32 {
+        // If each of n fetchers transfers for 1 / (2n - 1) of its smallest round, the disks are busy half of the time.
+        let shares = 2 * i64::from(fetchers.max(1)) - 1;
         // A response with little data says nothing about the limit.
         if std::mem::take(&mut self.copied_bytes) >= self.bytes.unsigned_abs() as usize / 2 {
-            self.on_round(now_us - self.begun_us);
+            self.on_round(now_us - self.begun_us, shares);
         }
         let period_us = PERIOD_US.max(PERIOD_ROUNDS_MIN * self.base_us);
-        if now_us >= *self.period_begun_us.get_or_insert(now_us) + period_us {
+        let boundary_us = now_us - now_us.rem_euclid(PERIOD_US);
+        if boundary_us >= *self.period_begun_us.get_or_insert(boundary_us) + period_us {
             let is_too_slow = std::mem::take(&mut self.surplus) < 0;
             let urgency = if is_too_slow { self.urgency * 2 } else { self.urgency / 2 };
-            self.urgency = urgency.clamp(1, URGENCY_MAX);
-            self.period_begun_us = Some(now_us);
+            self.urgency = urgency.clamp(1, URGENCY_MAX * shares);
+            self.period_begun_us = Some(boundary_us);
+            self.is_base_outdated = self.urgency == 1 || self.bytes <= BYTES_MIN;
             // Growing again takes time, which an urgent copy does not have.
             if self.urgency == 1 {
                 self.bytes = BYTES_MIN;
@@ -85,11 +96,11 @@ impl CatchUp {
         self.surplus = self.surplus.saturating_add(progress.copied_records).saturating_sub(needed);
     }
 
-    fn on_round(&mut self, took_us: i64) {
-        if self.bytes <= BYTES_MIN || took_us < self.base_us {
+    fn on_round(&mut self, took_us: i64, shares: i64) {
+        if std::mem::take(&mut self.is_base_outdated) || took_us < self.base_us {
             self.base_us = took_us;
         }
-        let allowed_us = self.base_us + self.urgency * self.base_us.max(SLACK_US_MIN);
+        let allowed_us = self.base_us + self.urgency * self.base_us.max(SLACK_US_MIN) / shares;
         let change = if took_us <= allowed_us { self.bytes / 4 } else { -self.bytes / 5 };
         self.bytes = self.bytes.saturating_add(change).max(BYTES_MIN);
     }
@@ -100,6 +111,7 @@ mod tests {
     use super::*;
 
     const BYTES_MAX: i32 = 10 << 20;
+    const MINUTE_US: i64 = 60_000_000;
 
     struct Path {
         latency_us: i64,
@@ -116,10 +128,9 @@ mod tests {
 
     /// Copies records of one byte during this minute.
     fn copy(pace: &mut CatchUp, minute: i64, path: &Path) -> Minute {
-        const MINUTE_US: i64 = 60_000_000;
         let (mut now_us, mut total, mut longest_round_us) = (minute * MINUTE_US, 0, 0);
         while now_us < (minute + 1) * MINUTE_US {
-            let bytes = i64::from(pace.next_fetch(BYTES_MAX, now_us));
+            let bytes = i64::from(pace.next_fetch(BYTES_MAX, 1, now_us));
             assert!(bytes <= BYTES_MAX.into());
             let took_us = path.latency_us + bytes / path.mb_per_s;
             pace.on_copied(Progress {
@@ -144,6 +155,45 @@ mod tests {
             assert!(copied.mb_per_s * 10 >= mb_per_s * 4, "{copied:?}");
             assert!(copied.longest_round_us < 5 * latency_us / 2 + 6_000, "{copied:?}");
         }
+    }
+
+    /// Copies from several leaders to one disk, which writes one response after the other.
+    fn copy_together(fetchers: u16, path: &Path) -> Minute {
+        let mut paces = vec![CatchUp::default(); fetchers.into()];
+        // The leaders join one after the other.
+        let mut next_us = Vec::from_iter((0..fetchers).map(|it| i64::from(it) * 700_000));
+        let (mut disk_free_us, mut total, mut longest_round_us) = (0, 0, 0);
+        loop {
+            let (pace, now_us) = paces.iter_mut().zip(&mut next_us).min_by_key(|it| *it.1).unwrap();
+            if *now_us >= 2 * MINUTE_US {
+                return Minute { mb_per_s: total / MINUTE_US, longest_round_us };
+            }
+            let bytes = i64::from(pace.next_fetch(BYTES_MAX, fetchers, *now_us));
+            disk_free_us = disk_free_us.max(*now_us + path.latency_us) + bytes / path.mb_per_s;
+            pace.on_copied(Progress {
+                bytes: bytes.try_into().unwrap(),
+                copied_records: bytes,
+                produced_records: 0,
+            });
+            if *now_us >= MINUTE_US {
+                total += bytes;
+                longest_round_us = longest_round_us.max(disk_free_us - *now_us);
+            }
+            *now_us = disk_free_us;
+        }
+    }
+
+    #[test]
+    fn rounds_stay_short_when_several_leaders_fill_one_disk() {
+        let path = Path { latency_us: 9_000, mb_per_s: 125, produced_mb_per_s: 0 };
+        for fetchers in [2, 3, 5, 10] {
+            let copied = copy_together(fetchers, &path);
+            assert!(copied.mb_per_s * 2 >= path.mb_per_s, "{fetchers}: {copied:?}");
+            assert!(copied.longest_round_us < 2 * path.latency_us, "{fetchers}: {copied:?}");
+        }
+        // The smallest responses of so many take 21 ms together, so they must hardly grow.
+        let copied = copy_together(20, &path);
+        assert!(copied.longest_round_us < 30_000, "{copied:?}");
     }
 
     #[test]

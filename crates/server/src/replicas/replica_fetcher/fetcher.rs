@@ -355,7 +355,8 @@ impl Fetcher {
         };
         if let Some(catch_up) = &mut self.catch_up {
             let now_us = self.replicas.node.clock.monotonic_us();
-            request.max_bytes = catch_up.next_fetch(request.max_bytes, now_us);
+            let fetchers = self.replicas.fetchers.catching_up();
+            request.max_bytes = catch_up.next_fetch(request.max_bytes, fetchers, now_us);
         }
         if version >= REPLICA_STATE {
             request.replica_state = ReplicaState { replica_id: node, replica_epoch: epoch };

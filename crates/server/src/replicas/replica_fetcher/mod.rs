@@ -114,6 +114,12 @@ impl Fetchers {
         }
     }
 
+    /// The number of fetchers in [`Lane::CatchUp`].
+    fn catching_up(&self) -> u16 {
+        let count = self.state.lock().inboxes.keys().filter(|it| it.lane == Lane::CatchUp).count();
+        u16::try_from(count).unwrap_or(u16::MAX)
+    }
+
     /// Removes a fetcher without partitions. Returns whether it can end: a new message may have
     /// arrived.
     fn retire(&self, slot: Slot, inbox: &Inbox) -> bool {
