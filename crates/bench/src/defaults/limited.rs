@@ -10,7 +10,7 @@ use crate::load::large;
 use crate::recovery::drop_from_cache;
 use crate::report::{Part, Row};
 use crate::subjects::{Durability, Subject, System};
-use crate::{Bench, Outcome, idle};
+use crate::{Bench, Outcome, idle, memory};
 
 pub(super) const KINDS: [Kind; 4] = [
     Kind { file_system: "xfs", latency_ms: 1 },
@@ -24,6 +24,13 @@ pub(super) const CLUSTER_RATE: u32 = 1_000;
 const BESIDE_PARTITIONS: u32 = 16;
 /// The partitions of the topic that this broker copies.
 const OLD_PARTITIONS: u32 = 12;
+
+/// The producers without and with other work on their disks, and the rate of that work.
+struct Beside {
+    alone: Run,
+    beside: Run,
+    bytes_per_s: f64,
+}
 
 /// One node.
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
@@ -89,8 +96,8 @@ fn on_one_node(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>> {
             let reader = scope.spawn(read);
             let beside = session.once(BESIDE_PARTITIONS, load)?;
             let read = reader.join().map_err(|_| "the reader has panicked")??;
-            let rate = read.bytes as f64 / read.seconds;
-            rows.extend(beside_rows(system, "a reader of old records", [alone, beside], rate));
+            let round = Beside { alone, beside, bytes_per_s: read.bytes as f64 / read.seconds };
+            rows.extend(beside_rows(system, "a reader of old records", &[round]));
             Ok(())
         })
     })?;
@@ -119,49 +126,44 @@ fn on_three_nodes(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>
     session.clients.borrow_mut().open(&session.targets[0], OLD_PARTITIONS)?;
     session.once(OLD_PARTITIONS, Load { records: 2 * scale.records, rate: 0 })?;
     let load = Load { records: 2 * CLUSTER_RATE * scale.seconds, rate: CLUSTER_RATE };
-    session.with_topic(BESIDE_PARTITIONS, || {
+    let copy = |_| {
         cluster.stop(emptied)?;
         cluster.wipe(emptied)?;
         // The clients find the new leaders.
         session.once(BESIDE_PARTITIONS, load)?;
         paths.iter().try_for_each(|it| drop_from_cache(it))?;
+        // The copied records pass through the page cache of a leader, and through that of the empty broker.
+        let bytes = 2 * BYTES_PER_S * u64::from(load.records / load.rate);
+        let _touched = memory::touch(bytes, memory::WRITE_BYTES)?;
         let alone = session.once(BESIDE_PARTITIONS, load)?;
         cluster.respawn(bench, emptied)?;
         cluster.await_ready(emptied)?;
         let (begun, before) = (Instant::now(), device::written(paths[2])?);
         let beside = session.once(BESIDE_PARTITIONS, load)?;
-        let rate =
-            (device::written(paths[2])?.bytes - before.bytes) / begun.elapsed().as_secs_f64();
-        rows.extend(beside_rows(
-            system,
-            "a broker that copies its replicas",
-            [alone, beside],
-            rate,
-        ));
-        Ok(())
-    })?;
+        let copied = device::written(paths[2])?.bytes - before.bytes;
+        Ok(Beside { alone, beside, bytes_per_s: copied / begun.elapsed().as_secs_f64() })
+    };
+    // A single stall of 100 ms decides the p99 of a run.
+    let rounds: Vec<_> =
+        session.with_topic(BESIDE_PARTITIONS, || (0..scale.rounds).map(copy).collect())?;
+    rows.extend(beside_rows(system, "a broker that copies its replicas", &rounds));
     Ok(rows)
 }
 
-fn beside_rows(
-    system: System,
-    other: &str,
-    [alone, beside]: [Run; 2],
-    bytes_per_s: f64,
-) -> [Row; 3] {
-    let one = |value: f64| vec![(system.name(), [value].into_iter().collect())];
+fn beside_rows(system: System, other: &str, rounds: &[Beside]) -> [Row; 3] {
+    let all = |of: fn(&Beside) -> f64| vec![(system.name(), rounds.iter().map(of).collect())];
     [
         Row::cost(
             format!("without {other}: until acknowledged, p99 ms"),
-            one(alone.acknowledged_ms[1]),
+            all(|it| it.alone.acknowledged_ms[1]),
         ),
         Row::cost(
             format!("beside {other}: until acknowledged, p99 ms"),
-            one(beside.acknowledged_ms[1]),
+            all(|it| it.beside.acknowledged_ms[1]),
         ),
         Row::rate(
             format!("{other}: rate ÷ the disk's limit"),
-            one(bytes_per_s / BYTES_PER_S as f64),
+            all(|it| it.bytes_per_s / BYTES_PER_S as f64),
         ),
     ]
 }
