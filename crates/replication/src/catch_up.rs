@@ -14,7 +14,10 @@ const BYTES_MIN: i32 = 128 << 10;
 const SLACK_US_MIN: i64 = 4_000;
 /// At each multiple of this time, the follower looks at the lag, and measures the smallest round again.
 const PERIOD_US: i64 = 5_000_000;
-/// The limit needs 20 rounds to grow again, which must be a small part of a period.
+/// The time of the smallest round is the median of this many. With the fastest one, a disk whose times vary would
+/// seem to have a queue all the time.
+const PROBES: usize = 9;
+/// The limit needs 30 rounds to grow again, which must be a small part of a period.
 const PERIOD_ROUNDS_MIN: i64 = 200;
 const URGENCY_MAX: i64 = 64;
 
@@ -37,9 +40,9 @@ pub struct CatchUp {
     /// When that fetch began, and what it has brought.
     begun_us: i64,
     copied_bytes: usize,
-    /// The time of the smallest round, and whether the next round replaces it.
+    /// The time of the smallest round, and the measurements that it comes from.
     base_us: i64,
-    is_base_outdated: bool,
+    probes_us: Vec<i64>,
     /// Multiplies the time that a round may take beyond that.
     urgency: i64,
     /// The beginning of the period, and the records that were copied in it beyond twice the produced ones.
@@ -54,7 +57,7 @@ impl Default for CatchUp {
             begun_us: 0,
             copied_bytes: 0,
             base_us: 0,
-            is_base_outdated: true,
+            probes_us: Vec::new(),
             urgency: 1,
             period_begun_us: None,
             surplus: 0,
@@ -68,21 +71,25 @@ impl CatchUp {
     pub fn next_fetch(&mut self, bytes_max: i32, fetchers: u16, now_us: i64) -> i32 {
         // If each of n fetchers transfers for 1 / (2n - 1) of its smallest round, the disks are busy half of the time.
         let shares = 2 * i64::from(fetchers.max(1)) - 1;
+        let took_us = now_us - self.begun_us;
         // A response with little data says nothing about the limit.
         if std::mem::take(&mut self.copied_bytes) >= self.bytes.unsigned_abs() as usize / 2 {
-            self.on_round(now_us - self.begun_us, shares);
+            self.on_round(took_us, shares);
         }
-        let period_us = PERIOD_US.max(PERIOD_ROUNDS_MIN * self.base_us);
-        let boundary_us = now_us - now_us.rem_euclid(PERIOD_US);
-        if boundary_us >= *self.period_begun_us.get_or_insert(boundary_us) + period_us {
+        // A period that is doubled still ends together with those of the other fetchers.
+        let mut period_us = PERIOD_US;
+        while period_us < PERIOD_ROUNDS_MIN * self.base_us.min(took_us) {
+            period_us *= 2;
+        }
+        if now_us / period_us != *self.period_begun_us.get_or_insert(now_us) / period_us {
             let is_too_slow = std::mem::take(&mut self.surplus) < 0;
             let urgency = if is_too_slow { self.urgency * 2 } else { self.urgency / 2 };
             self.urgency = urgency.clamp(1, URGENCY_MAX * shares);
-            self.period_begun_us = Some(boundary_us);
-            self.is_base_outdated = self.urgency == 1 || self.bytes <= BYTES_MIN;
+            self.period_begun_us = Some(now_us);
             // Growing again takes time, which an urgent copy does not have.
-            if self.urgency == 1 {
+            if (self.urgency == 1 || self.bytes <= BYTES_MIN) && self.probes_us.len() == PROBES {
                 self.bytes = BYTES_MIN;
+                self.probes_us.clear();
             }
         }
         (self.begun_us, self.bytes) = (now_us, self.bytes.min(bytes_max));
@@ -97,8 +104,11 @@ impl CatchUp {
     }
 
     fn on_round(&mut self, took_us: i64, shares: i64) {
-        if std::mem::take(&mut self.is_base_outdated) || took_us < self.base_us {
-            self.base_us = took_us;
+        if self.probes_us.len() < PROBES {
+            self.probes_us.push(took_us);
+            self.probes_us.sort_unstable();
+            self.base_us = self.probes_us[self.probes_us.len() / 2];
+            return;
         }
         let allowed_us = self.base_us + self.urgency * self.base_us.max(SLACK_US_MIN) / shares;
         let change = if took_us <= allowed_us { self.bytes / 4 } else { -self.bytes / 5 };
@@ -157,12 +167,14 @@ mod tests {
         }
     }
 
-    /// Copies from several leaders to one disk, which writes one response after the other.
-    fn copy_together(fetchers: u16, path: &Path) -> Minute {
+    /// Copies from several leaders to one disk, which writes one response after the other. Each round takes up to
+    /// `jitter_us` longer.
+    fn copy_together(fetchers: u16, path: &Path, jitter_us: i64) -> Minute {
         let mut paces = vec![CatchUp::default(); fetchers.into()];
         // The leaders join one after the other.
         let mut next_us = Vec::from_iter((0..fetchers).map(|it| i64::from(it) * 700_000));
         let (mut disk_free_us, mut total, mut longest_round_us) = (0, 0, 0);
+        let mut random: i64 = 1;
         loop {
             let (pace, now_us) = paces.iter_mut().zip(&mut next_us).min_by_key(|it| *it.1).unwrap();
             if *now_us >= 2 * MINUTE_US {
@@ -175,11 +187,13 @@ mod tests {
                 copied_records: bytes,
                 produced_records: 0,
             });
+            random = random * 48_271 % i64::from(i32::MAX);
+            let ended_us = disk_free_us + random % (jitter_us + 1);
             if *now_us >= MINUTE_US {
                 total += bytes;
-                longest_round_us = longest_round_us.max(disk_free_us - *now_us);
+                longest_round_us = longest_round_us.max(ended_us - *now_us);
             }
-            *now_us = disk_free_us;
+            *now_us = ended_us;
         }
     }
 
@@ -187,13 +201,22 @@ mod tests {
     fn rounds_stay_short_when_several_leaders_fill_one_disk() {
         let path = Path { latency_us: 9_000, mb_per_s: 125, produced_mb_per_s: 0 };
         for fetchers in [2, 3, 5, 10] {
-            let copied = copy_together(fetchers, &path);
+            let copied = copy_together(fetchers, &path, 0);
             assert!(copied.mb_per_s * 2 >= path.mb_per_s, "{fetchers}: {copied:?}");
             assert!(copied.longest_round_us < 2 * path.latency_us, "{fetchers}: {copied:?}");
         }
         // The smallest responses of so many take 21 ms together, so they must hardly grow.
-        let copied = copy_together(20, &path);
+        let copied = copy_together(20, &path, 0);
         assert!(copied.longest_round_us < 30_000, "{copied:?}");
+    }
+
+    #[test]
+    fn rounds_of_varying_length_do_not_slow_the_copy() {
+        let path = Path { latency_us: 3_000, mb_per_s: 125, produced_mb_per_s: 0 };
+        for (fetchers, jitter_us) in [(1, 10_000), (2, 10_000), (1, 25_000), (2, 25_000)] {
+            let copied = copy_together(fetchers, &path, jitter_us);
+            assert!(copied.mb_per_s * 10 >= path.mb_per_s * 4, "{fetchers}: {copied:?}");
+        }
     }
 
     #[test]
