@@ -187,7 +187,7 @@ impl Cloud<'_> {
     fn paced(&self, part: &mut Part, rate: u32) -> Outcome<()> {
         let load = Load { records: rate * self.session.scale.limited_seconds, rate };
         // Java compiles the clients again for so many partitions, which would delay only the first broker. A bare one
-        // takes that load, so that Kalda's journal stays as it is.
+        // takes that load, so that it does not prepare Kalda's journal.
         if let Some(bare) = self.session.targets.last() {
             self.run(bare, PARTITIONS_MAX, Load { records: load.records / 2, rate })?;
         }
