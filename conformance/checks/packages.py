@@ -176,6 +176,8 @@ def launched(archive, launcher):
 
     def work(rig):
         place = rig.directory / archive.name.removesuffix(".tar.gz")
+        listed = rig.call(["tar", "--list", "--file", archive]).stdout.split()
+        expect(all(name.startswith(f"{place.name}/") for name in listed), f"the archive has {listed}")
         shutil.unpack_archive(archive, place)
         program = place / "kalda"
         program.write_text(f'#!/bin/sh\nexec {launcher(rig.cache)} {next(place.glob("*/kalda"))} "$@"\n')

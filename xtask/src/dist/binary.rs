@@ -159,7 +159,8 @@ fn pack(
     };
     copy().map_err(|error| at(&content, &error))?;
     let archive = kit.dist.join(format!("{name}.tar.gz"));
-    kit.tar_gz(&folder, &archive)?;
+    // With an entry `.`, tar would change the owner and the mode of the directory in which a user unpacks it.
+    kit.tar_gz_entry(&folder, &name, &archive)?;
     Ok(archive)
 }
 

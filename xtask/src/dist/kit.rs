@@ -134,13 +134,8 @@ impl Kit {
         Ok(folder)
     }
 
-    /// Packs the contents of a folder. The same contents give the same bytes: the files belong to root,
+    /// Packs one entry of a folder, with its name. The same contents give the same bytes: the files belong to root,
     /// and have the time of the commit.
-    pub(super) fn tar_gz(&self, folder: &Path, archive: &Path) -> Result<(), String> {
-        self.tar_gz_entry(folder, ".", archive)
-    }
-
-    /// Packs one entry of a folder, with its name.
     pub(super) fn tar_gz_entry(
         &self,
         folder: &Path,
