@@ -2,7 +2,7 @@
 //!
 //! The writes of producers queue behind such a fetch at the disks. So a round, from one fetch to the next, may take
 //! only about twice as long as the smallest one. That keeps the queues short, and still gives about half of the
-//! highest rate, whatever the disks and the network are. The rounds get longer until the follower copies twice as
+//! highest rate or more, whatever the disks and the network are. The rounds get longer until the follower copies twice as
 //! fast as producers write.
 //!
 //! A follower has a fetcher for each leader, and all of them write to its disks. They share the extra time, and they
@@ -70,6 +70,7 @@ impl CatchUp {
     /// broker's fetchers that catch up.
     pub fn next_fetch(&mut self, bytes_max: i32, fetchers: u16, now_us: i64) -> i32 {
         // If each of n fetchers transfers for 1 / (2n - 1) of its smallest round, the disks are busy half of the time.
+        // Many fetchers keep them busier, because each requests at least `BYTES_MIN`.
         let shares = 2 * i64::from(fetchers.max(1)) - 1;
         let took_us = now_us - self.begun_us;
         // A response with little data says nothing about the limit.

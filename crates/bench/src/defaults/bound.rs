@@ -186,8 +186,8 @@ impl Cloud<'_> {
 
     fn paced(&self, part: &mut Part, rate: u32) -> Outcome<()> {
         let load = Load { records: rate * self.session.scale.limited_seconds, rate };
-        // Java compiles the clients again for so many partitions, which would delay only the first broker. A bare one
-        // takes that load, so that it does not prepare Kalda's journal.
+        // Java compiles the clients again for so many partitions, which would delay only the first broker. So a bare
+        // broker gets a first run. With Kalda, that run would also create its journal in advance.
         if let Some(bare) = self.session.targets.last() {
             self.run(bare, PARTITIONS_MAX, Load { records: load.records / 2, rate })?;
         }
