@@ -166,6 +166,8 @@ pub trait DiskFile: Send + Sync + Debug {
     fn is_cached(&self, _position: u64) -> bool {
         true
     }
+    /// Begins to read a byte into the page cache, and does not wait for it.
+    fn prefetch(&self, _position: u64) {}
     /// Reads a range into the page cache and waits for it.
     fn read_ahead(&self, _position: u64, _len: u64) -> io::Result<()> {
         Ok(())
@@ -480,6 +482,11 @@ impl DiskFile for FsFile {
         );
         // A file system without non-blocking reads returns another error.
         !matches!(read, Err(rustix::io::Errno::AGAIN))
+    }
+
+    fn prefetch(&self, position: u64) {
+        // This is only a hint: failures do not matter.
+        let _ = fadvise(&self.file, position, Some(NonZeroU64::MIN), Advice::WillNeed);
     }
 
     fn read_ahead(&self, position: u64, len: u64) -> io::Result<()> {

@@ -9,6 +9,7 @@ mod condition;
 mod damage;
 mod diskless;
 mod erase;
+mod eviction;
 mod expiry;
 mod fault;
 mod fetched;
@@ -32,7 +33,7 @@ mod waits;
 mod watch;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 
 use kalda_metadata::PartitionRegistration;
@@ -103,6 +104,8 @@ pub struct HostedPartition {
     followed: AtomicI32,
     /// The number of patches so far. Written under the lock.
     patches: AtomicU32,
+    /// Until this time, the last page of the log counts as cached.
+    next_probe_ms: AtomicI64,
     /// Notified when a flush has ended.
     flush_ended: Condvar,
     /// Held while segments are replaced, and by code that relies on their staying the same.
@@ -255,6 +258,7 @@ impl HostedPartition {
             gathering: AtomicU32::new(0),
             followed: AtomicI32::new(BrokerId::NONE.0),
             patches: AtomicU32::new(0),
+            next_probe_ms: AtomicI64::new(i64::MIN),
             flush_ended: Condvar::new(),
             rewriting: Mutex::default(),
             isr_changes: hosting.isr_changes,

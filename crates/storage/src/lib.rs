@@ -41,7 +41,7 @@ pub use log::{
     RecoveryReport, Retained, Rewriting, Rewritten, Sealed, SegmentCopy, SegmentInfo, TornTail,
     Untiered, first_record_at, perform_all,
 };
-pub use log::{BackgroundSync, Copies, Reach, Replay, Taken};
+pub use log::{BackgroundSync, Copies, LastPage, Reach, Replay, Taken};
 pub use log::{KeyAbsence, KeyIndexes, Keyless, SideFiles, Sweep};
 pub use log::{Replacement, Tally, TallyWork};
 pub use names::PARTITION_METADATA;

@@ -4,8 +4,8 @@
 //! without the lock. Both keep their files open, so they remain valid when retention or a deletion
 //! removes the files. The log does not read a clock: the caller passes `now_ms`.
 //!
-//! Modules: `open`, `recovery` and `torn` (start), `append`, `roll`, `read`, `lookup` (by time), `check`,
-//! `transactions`, `truncate`, `retention`, `compact`, `indexes` (repair), `outdated`, `keys`, `tier`,
+//! Modules: `open`, `recovery` and `torn` (start), `append`, `last_page`, `roll`, `read`, `lookup` (by time),
+//! `check`, `transactions`, `truncate`, `retention`, `compact`, `indexes` (repair), `outdated`, `keys`, `tier`,
 //! `placeholders`, and for durability `unsynced`, `flush`, `journaled`, `background` and `resume`.
 
 use std::path::{Path, PathBuf};
@@ -32,6 +32,7 @@ mod flush;
 mod indexes;
 mod journaled;
 mod keys;
+mod last_page;
 mod lookup;
 mod open;
 mod outdated;
@@ -59,6 +60,7 @@ pub(crate) use flush::BULK_LEN_MIN;
 pub use flush::{FlushWork, perform_all};
 pub use journaled::Taken;
 pub use keys::{KeyAbsence, KeyIndexes, Keyless};
+pub use last_page::LastPage;
 pub use lookup::{FoundTimestamp, first_record_at};
 pub use open::{OpenOptions, Replay};
 pub use patch::{DamagedBytes, DamagedSegment, Patch};

@@ -140,6 +140,11 @@ impl Segment {
         self.file.get().map_or_else(|| self.open_file(home), Ok)
     }
 
+    /// The log file, unless it is closed.
+    pub(crate) fn file_if_open(&self) -> Option<&Arc<dyn DiskFile>> {
+        self.file.get()
+    }
+
     #[cold]
     fn open_file(&self, home: &Home) -> Result<&Arc<dyn DiskFile>, StorageError> {
         let at = home.at(self.base, LOG);

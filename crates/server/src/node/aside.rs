@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_storage::LastPage;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -75,6 +76,14 @@ impl Node {
         let (sender, result) = oneshot::channel();
         self.threads.run(name, Box::new(move || drop(sender.send(work()))))?;
         result.await.map_err(|_| ThreadError::Failed)
+    }
+
+    /// Reads evicted pages on another thread, so that the appends that follow do not block the event loop.
+    pub(crate) async fn load_pages(&self, pages: Vec<LastPage>) {
+        if !pages.is_empty() {
+            // Without a thread, each append reads its page itself.
+            let _ = self.aside("kalda-last-page", move || LastPage::load(&pages)).await;
+        }
     }
 
     /// Like [`Node::aside`], for work that changes a log directory and cannot be left out. The logs are not

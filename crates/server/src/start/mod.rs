@@ -88,13 +88,20 @@ impl Server {
     /// # Errors
     /// A directory or an address cannot be used, or the data is damaged.
     pub fn start(config: BrokerConfig) -> Result<Self, StartError> {
+        Self::start_in(config, Environment::default())
+    }
+
+    /// Like [`Server::start`], with other interfaces to the operating system.
+    ///
+    /// # Errors
+    /// As [`Server::start`].
+    pub fn start_in(config: BrokerConfig, environment: Environment) -> Result<Self, StartError> {
         raise_open_files_limit();
         let endpoint = MetricsEndpoint::bind(&config).map_err(StartError)?;
         let metrics_address = endpoint.as_ref().map(MetricsEndpoint::address);
         let http = HttpPorts::bind(&config).map_err(StartError)?;
         let http_urls = http.urls();
-        let Prepared { broker, metadata_log, first, control } =
-            prepare(config, Environment::default())?;
+        let Prepared { broker, metadata_log, first, control } = prepare(config, environment)?;
         // A node of a cluster may wait long for the others. After a clean stop, its start needs little space.
         if !broker.node.config.is_alone() && first.opened.previous_epoch().is_none() {
             crate::replicas::space::keep_reserve(&broker.node);

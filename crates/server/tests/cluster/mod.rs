@@ -5,6 +5,7 @@ mod damage;
 mod directories;
 mod diskless;
 mod elsewhere;
+mod eviction;
 mod lost_responses;
 mod near;
 mod replicas;

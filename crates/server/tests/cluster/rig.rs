@@ -3,10 +3,12 @@
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
-use kalda_server::{BrokerConfig, Server};
+use kalda_env::{Disk, FsDisk};
+use kalda_server::{BrokerConfig, Environment, Server};
 use tempfile::TempDir;
 
 use crate::client::Client;
@@ -19,6 +21,7 @@ pub(crate) struct Cluster {
     nodes: Vec<Node>,
     controller_port: u16,
     settings: Vec<(String, String)>,
+    disk: Arc<dyn Disk>,
 }
 
 struct Node {
@@ -59,9 +62,20 @@ impl Cluster {
 
     /// Starts a cluster whose controller listens on a given port.
     pub(crate) fn start_at(controller_port: u16, count: usize, settings: &[(&str, &str)]) -> Self {
+        Self::start_on(Arc::new(FsDisk), controller_port, count, settings)
+    }
+
+    /// Starts a cluster whose nodes reach their files through `disk`.
+    pub(crate) fn start_on(
+        disk: Arc<dyn Disk>,
+        controller_port: u16,
+        count: usize,
+        settings: &[(&str, &str)],
+    ) -> Self {
         crate::node_log::init();
         let settings = settings.iter().map(|(key, value)| ((*key).into(), (*value).into()));
-        let mut cluster = Self { nodes: Vec::new(), controller_port, settings: settings.collect() };
+        let mut cluster =
+            Self { nodes: Vec::new(), controller_port, settings: settings.collect(), disk };
         for index in 0..count {
             let home = tempfile::tempdir().unwrap();
             cluster.nodes.push(Node { home, port: free_port(), server: None });
@@ -119,7 +133,8 @@ impl Cluster {
         let (config, warnings) = BrokerConfig::load(None, [], &all).unwrap();
         assert_eq!(warnings, []);
         crate::await_release(&config);
-        let started = Server::start(config);
+        let environment = Environment { disk: Arc::clone(&self.disk), ..Environment::default() };
+        let started = Server::start_in(config, environment);
         node.server = Some(started.unwrap_or_else(|error| panic!("node {}: {error}", index + 1)));
     }
 

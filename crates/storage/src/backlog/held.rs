@@ -137,6 +137,10 @@ impl DiskFile for HeldFile {
         self.real.get().is_none_or(|file| file.is_cached(position))
     }
 
+    fn prefetch(&self, position: u64) {
+        self.real.get().inspect(|file| file.prefetch(position));
+    }
+
     fn read_ahead(&self, position: u64, len: u64) -> io::Result<()> {
         self.real.get().map_or(Ok(()), |file| file.read_ahead(position, len))
     }

@@ -8,6 +8,7 @@ use kalda_partitions::hosted::{FollowError, Followed};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::fetch::{FetchResponse, PartitionData};
 use kalda_replication::{FetchPosition, OutOfRange};
+use kalda_storage::LastPage;
 use tokio::time::Instant;
 
 use super::{BACKOFF_MIN, Fetcher};
@@ -41,6 +42,8 @@ impl Fetcher {
         if std::mem::take(&mut self.is_failing) {
             tracing::info!("copying from broker {} continues", self.slot.leader);
         }
+        let evicted = self.evicted_pages(&response, version);
+        self.replicas.node.load_pages(evicted).await;
         let mut round = Round::default();
         self.on_partitions(&response, version, &mut round);
         if !round.out_of_range.is_empty() {
@@ -59,6 +62,21 @@ impl Fetcher {
         if self.session.is_new() {
             self.changed.extend(self.partitions.keys());
         }
+    }
+
+    /// The pages that the appends of this response would read from the disk.
+    fn evicted_pages(&self, response: &FetchResponse, version: i16) -> Vec<LastPage> {
+        let (now_ms, mut pages) = (self.replicas.node.clock.monotonic_ms(), Vec::new());
+        for topic in &response.responses {
+            let Some(id) = self.topic_id(topic.topic_id, &topic.topic, version) else { continue };
+            let growing = topic
+                .partitions
+                .iter()
+                .filter(|data| data.records.as_ref().is_some_and(|it| !it.is_empty()))
+                .filter_map(|data| self.partitions.get(&(id, data.partition_index)));
+            pages.extend(growing.filter_map(|it| it.hosted.evicted_page(now_ms)));
+        }
+        pages
     }
 
     fn on_partitions(&mut self, response: &FetchResponse, version: i16, round: &mut Round) {

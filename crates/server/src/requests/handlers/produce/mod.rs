@@ -5,10 +5,11 @@
 //!
 //! The request is read in the receive buffer, and the response is written during the appends
 //! ([`kalda_protocol::produce`]), so a request that does not wait allocates no memory. A request
-//! that needs a transaction coordinator or the schema registry, or waits for a new leader, is copied
-//! first, and then appended in the same way.
+//! that needs a transaction coordinator or the schema registry, or waits for a new leader or for the
+//! disk, is copied first, and then appended in the same way.
 
 mod alias;
+mod eviction;
 mod handover;
 mod schema_ids;
 mod sequence_gaps;
@@ -77,6 +78,7 @@ pub(crate) fn serve_in_place(
     if verified::is_needed(&request)
         || handover::is_awaited(broker, admitted.version, &request)
         || schema_ids::are_checked(broker, admitted.version, &request)
+        || !eviction::pages(broker, admitted.version, &request).is_empty()
     {
         admitted.postpone();
         return Ok(None);
@@ -103,6 +105,7 @@ pub(crate) async fn serve(
     mut out: BytesMut,
 ) -> Result<Served, Refusal> {
     let request = ProduceView::read(&frame.body[admitted.body_at..], admitted.version)?;
+    cx.broker.node.load_pages(eviction::pages(&cx.broker, cx.version, &request)).await;
     handover::await_end(&cx.broker, cx.version, &request).await;
     let refusals = match schema_ids::are_checked(&cx.broker, cx.version, &request) {
         true => Some(Box::pin(schema_ids::refusals(&cx, &request)).await),
