@@ -15,6 +15,9 @@ use super::Node;
 /// The pause after the system could not start a thread.
 const RETRY: Duration = Duration::from_millis(100);
 
+/// A disk that hangs keeps the threads that read its pages, and must not use up those of the process.
+pub(super) const PAGE_READERS_MAX: usize = 256;
+
 /// Creates a task on the thread that runs it.
 pub type Task = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = ()>>> + Send>;
 
@@ -80,9 +83,16 @@ impl Node {
 
     /// Reads evicted pages on another thread, so that the appends that follow do not block the event loop.
     pub(crate) async fn load_pages(&self, pages: Vec<LastPage>) {
-        if !pages.is_empty() {
-            // Without a thread, each append reads its page itself.
-            let _ = self.aside("kalda-last-page", move || LastPage::load(&pages)).await;
+        if pages.is_empty() {
+            return;
+        }
+        // Without a thread, each append reads its page itself.
+        if let Ok(permit) = Arc::clone(&self.page_readers).try_acquire_owned() {
+            let load = move || {
+                let _until_the_end = permit;
+                LastPage::load(&pages);
+            };
+            let _ = self.aside("kalda-last-page", load).await;
         }
     }
 

@@ -29,6 +29,7 @@ use kalda_net::Net;
 use kalda_partitions::DataDirectory;
 use kalda_protocol::ErrorCode;
 use parking_lot::RwLock;
+use tokio::sync::Semaphore;
 
 pub(crate) use aside::ThreadError;
 pub use aside::{EventLoops, Task};
@@ -57,6 +58,8 @@ pub(crate) struct Node {
     pub(crate) stop: Stop,
     /// Read-locked by work that changes a log directory.
     are_logs_closed: Arc<RwLock<bool>>,
+    /// A permit for each thread of [`Node::load_pages`].
+    page_readers: Arc<Semaphore>,
     image: RwLock<Arc<Image>>,
     dynamic: RwLock<DynamicSettings>,
     /// The end of the metadata that this node has applied.
@@ -94,6 +97,7 @@ impl Node {
             directories,
             stop,
             are_logs_closed: Arc::default(),
+            page_readers: Arc::new(Semaphore::new(aside::PAGE_READERS_MAX)),
             image: RwLock::default(),
             published: Watched::default(),
             published_ms: AtomicI64::new(0),

@@ -24,7 +24,7 @@ mod locations;
 mod metrics;
 mod offsets;
 mod producing;
-mod quotas;
+pub(crate) mod quotas;
 mod security;
 mod security_probes;
 mod settings;

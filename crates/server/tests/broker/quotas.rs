@@ -15,17 +15,26 @@ use kalda_protocol::messages::metadata::MetadataRequest;
 use crate::broker::rig::Rig;
 use crate::client::{Client, batch, fetch_request, new_topic, only, produce_request, records};
 
-pub(super) const OF_TEST: (&str, Option<&str>) = ("client-id", Some("test"));
+pub(crate) const OF_TEST: (&str, Option<&str>) = ("client-id", Some("test"));
 /// One second, so that a small excess leads to a short delay.
-pub(super) const SHORT_WINDOW: [(&str, &str); 1] = [("quota.window.num", "2")];
+pub(crate) const SHORT_WINDOW: [(&str, &str); 1] = [("quota.window.num", "2")];
 
 pub(super) fn set_quota(rig: &Rig, entity: (&str, Option<&str>), key: &str, value: f64) {
+    set_quota_at(rig.address(), entity, key, value);
+}
+
+pub(crate) fn set_quota_at(
+    address: SocketAddr,
+    entity: (&str, Option<&str>),
+    key: &str,
+    value: f64,
+) {
     let part =
         EntityData { entity_type: entity.0.to_owned(), entity_name: entity.1.map(str::to_owned) };
     let op = OpData { key: key.to_owned(), value, remove: false };
     let entry = RequestEntryData { entity: vec![part], ops: vec![op] };
     let request = AlterClientQuotasRequest { entries: vec![entry], validate_only: false };
-    let altered = other(rig.address()).call(1, &request).entries.remove(0);
+    let altered = other(address).call(1, &request).entries.remove(0);
     assert_eq!(altered.error_code, 0, "{:?}", altered.error_message);
 }
 

@@ -4,50 +4,113 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kalda_env::blocking::Context;
 use kalda_env::disk::{Entry, Space};
 use kalda_env::{Disk, DiskFile, FsDisk, OpenMode};
 use kalda_protocol::ErrorCode;
-use parking_lot::Mutex;
+use kalda_protocol::messages::elect_leaders::ElectLeadersRequest;
+use kalda_protocol::messages::produce::ProduceRequest;
+use parking_lot::{Condvar, Mutex};
 
-use crate::client::batch;
-use crate::cluster::replicas::{await_leader, create_on, produce};
-use crate::cluster::rig::{Cluster, free_port};
+use crate::broker::quotas::{OF_TEST, SHORT_WINDOW, set_quota_at};
+use crate::client::{batch, produce_request};
+use crate::cluster::replicas::{await_leader, create_on, move_to, produce};
+use crate::cluster::rig::{Cluster, await_some, free_port};
 
 #[test]
 fn no_event_loop_reads_the_evicted_end_of_a_log_for_an_append() {
-    let disk = Arc::new(EvictingDisk::default());
-    let cluster = Cluster::start_on(Arc::clone(&disk) as Arc<dyn Disk>, free_port(), 3, &[]);
-    create_on(&cluster, "t", &[1, 2, 3], &[]);
-    let mut client = cluster.client(await_leader(&cluster, 0, "t", 3));
-    assert_eq!(produce(&mut client, "t", -1, batch(["first"])), (ErrorCode::None, 0));
+    let (cluster, pages) = with_evicted_log(&[1, 2, 3], Duration::ZERO);
+    assert_eq!(produce(&mut cluster.client(0), "t", -1, batch(["v"])), (ErrorCode::None, 1));
+    let states = Vec::from_iter(pages.iter().map(|page| *page.state.lock()));
+    assert_eq!(states, [State::ReadBy(Context::Worker); 3]);
+}
 
+#[test]
+fn the_wait_for_a_page_does_not_count_against_the_request_quota() {
+    let (cluster, pages) = with_evicted_log(&[1], Duration::from_secs(2));
+    set_quota_at(cluster.address(0).parse().unwrap(), OF_TEST, "request_percentage", 50.0);
+    let response = cluster.client(0).call(9, &produce_request("t", 0, 1, batch(["v"])));
+    assert_eq!(*pages[0].state.lock(), State::ReadBy(Context::Worker));
+    assert_eq!(response.throttle_time_ms, 0);
+}
+
+#[test]
+fn a_request_stops_waiting_for_a_page_when_another_broker_leads() {
+    let (cluster, pages) = with_evicted_log(&[1, 2], Duration::from_secs(120));
+    let mut client = cluster.client(0);
+    client.send(9, &produce_request("t", 0, -1, batch(["v"]))).unwrap();
+    let is_read = |page: &&Arc<Page>| *page.state.lock() == State::Reading;
+    let page = await_some("the read of the page", || pages.iter().find(is_read));
+
+    move_to(&cluster, "t", &[2, 1]);
+    let all = ElectLeadersRequest { topic_partitions: None, ..ElectLeadersRequest::default() };
+    assert_eq!(cluster.client(0).call(2, &all).error_code, 0);
+    let response = client.receive::<ProduceRequest>(9).unwrap();
+    let error_code = response.responses[0].partition_responses[0].error_code;
+    assert_eq!(error_code, ErrorCode::NotLeaderOrFollower.code());
+    assert_eq!(*page.state.lock(), State::Reading);
+    page.arrival.notify_all();
+}
+
+/// Starts these brokers with a record in `t-0`, which the first one leads. Returns the page of each replica.
+fn with_evicted_log(brokers: &[i32], read_time: Duration) -> (Cluster, Vec<Arc<Page>>) {
+    let disk = Arc::new(EvictingDisk::default());
+    let cluster = Cluster::start_on(
+        Arc::clone(&disk) as Arc<dyn Disk>,
+        free_port(),
+        brokers.len(),
+        &SHORT_WINDOW,
+    );
+    create_on(&cluster, "t", brokers, &[]);
+    assert_eq!(await_leader(&cluster, 0, "t", brokers.len()), 0);
+    assert_eq!(produce(&mut cluster.client(0), "t", -1, batch(["v"])), (ErrorCode::None, 0));
     let pages = disk.pages.lock().clone();
-    pages.iter().for_each(|page| *page.lock() = Page::Evicted);
-    assert_eq!(produce(&mut client, "t", -1, batch(["second"])), (ErrorCode::None, 1));
-    let pages = Vec::from_iter(pages.iter().map(|page| *page.lock()));
-    assert_eq!(pages, [Page::ReadBy(Context::Worker); 3]);
+    pages.iter().for_each(|page| *page.state.lock() = State::Evicted { read_time });
+    (cluster, pages)
 }
 
 /// The only page of a small segment.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Page {
+#[derive(Debug, Default)]
+struct Page {
+    state: Mutex<State>,
+    /// Ends a read before its time.
+    arrival: Condvar,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum State {
+    #[default]
     Cached,
-    Evicted,
+    Evicted {
+        read_time: Duration,
+    },
+    Reading,
     ReadBy(Context),
+}
+
+impl Page {
+    fn touch(&self) {
+        let mut state = self.state.lock();
+        if let State::Evicted { read_time } = *state {
+            *state = State::Reading;
+            self.arrival.wait_for(&mut state, read_time);
+            *state = State::ReadBy(Context::current());
+        }
+    }
 }
 
 /// The real disk, with an imitated page cache for the segments of `t-0`.
 #[derive(Debug, Default)]
 struct EvictingDisk {
-    pages: Mutex<Vec<Arc<Mutex<Page>>>>,
+    pages: Mutex<Vec<Arc<Page>>>,
 }
 
 #[derive(Debug)]
 struct Segment {
     file: Arc<dyn DiskFile>,
-    page: Arc<Mutex<Page>>,
+    page: Arc<Page>,
 }
 
 impl Disk for EvictingDisk {
@@ -56,7 +119,7 @@ impl Disk for EvictingDisk {
         if !path.ends_with("t-0/00000000000000000000.log") {
             return Ok(file);
         }
-        let page = Arc::new(Mutex::new(Page::Cached));
+        let page = Arc::new(Page::default());
         self.pages.lock().push(Arc::clone(&page));
         Ok(Arc::new(Segment { file, page }))
     }
@@ -102,23 +165,14 @@ impl Disk for EvictingDisk {
     }
 }
 
-impl Segment {
-    fn touch(&self) {
-        let mut page = self.page.lock();
-        if *page == Page::Evicted {
-            *page = Page::ReadBy(Context::current());
-        }
-    }
-}
-
 impl DiskFile for Segment {
     fn read_at(&self, bytes: &mut [u8], position: u64) -> io::Result<usize> {
-        self.touch();
+        self.page.touch();
         self.file.read_at(bytes, position)
     }
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        self.touch();
+        self.page.touch();
         self.file.write_all_at(bytes, position)
     }
 
@@ -135,7 +189,7 @@ impl DiskFile for Segment {
     }
 
     fn is_cached(&self, _position: u64) -> bool {
-        *self.page.lock() != Page::Evicted
+        matches!(*self.page.state.lock(), State::Cached | State::ReadBy(_))
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {

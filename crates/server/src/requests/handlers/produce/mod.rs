@@ -78,7 +78,7 @@ pub(crate) fn serve_in_place(
     if verified::is_needed(&request)
         || handover::is_awaited(broker, admitted.version, &request)
         || schema_ids::are_checked(broker, admitted.version, &request)
-        || !eviction::pages(broker, admitted.version, &request).is_empty()
+        || eviction::is_awaited(broker, admitted.version, &request)
     {
         admitted.postpone();
         return Ok(None);
@@ -89,6 +89,7 @@ pub(crate) fn serve_in_place(
         admitted: &admitted,
         verified: &Verified::default(),
         refusals: None,
+        waited_us: 0,
     };
     Ok(Some(match producing.append_all(&request, out, start)? {
         Appended::Silent => InPlace::Silent,
@@ -105,13 +106,18 @@ pub(crate) async fn serve(
     mut out: BytesMut,
 ) -> Result<Served, Refusal> {
     let request = ProduceView::read(&frame.body[admitted.body_at..], admitted.version)?;
-    cx.broker.node.load_pages(eviction::pages(&cx.broker, cx.version, &request)).await;
-    handover::await_end(&cx.broker, cx.version, &request).await;
-    let refusals = match schema_ids::are_checked(&cx.broker, cx.version, &request) {
-        true => Some(Box::pin(schema_ids::refusals(&cx, &request)).await),
-        false => None,
+    let waits = async {
+        eviction::await_pages(&cx.broker, cx.version, &request).await;
+        handover::await_end(&cx.broker, cx.version, &request).await;
+        let refusals = match schema_ids::are_checked(&cx.broker, cx.version, &request) {
+            true => Some(Box::pin(schema_ids::refusals(&cx, &request)).await),
+            false => None,
+        };
+        (refusals, Verified::of(&cx, &request).await)
     };
-    let verified = Verified::of(&cx, &request).await;
+    let begun_us = admitted.elapsed_us();
+    let ((refusals, verified), thread_us) = gate::measured(&*cx.broker.node.clock, waits).await;
+    let waited_us = admitted.elapsed_us() - begun_us - thread_us;
     let (broker, peer) = (&cx.broker, &cx.peer);
     let producing = Producing {
         broker,
@@ -119,6 +125,7 @@ pub(crate) async fn serve(
         admitted: &admitted,
         verified: &verified,
         refusals: refusals.as_ref(),
+        waited_us,
     };
     Ok(match producing.append_all(&request, &mut out, 0)? {
         Appended::Silent => Served::Silent,
@@ -201,6 +208,8 @@ struct Producing<'a> {
     admitted: &'a Admitted,
     verified: &'a Verified,
     refusals: Option<&'a Refusals>,
+    /// The time before the appends in which it occupied no event loop. No quota counts it.
+    waited_us: i64,
 }
 
 impl Producing<'_> {
@@ -279,7 +288,7 @@ impl Producing<'_> {
             writer.end_topic(out)?;
         }
         drop(together);
-        let thread_us = self.admitted.elapsed_us();
+        let thread_us = self.admitted.elapsed_us() - self.waited_us;
         let usage = Usage {
             thread_us: if acks == Some(Acks::None) { 0 } else { thread_us },
             bytes: Some((QuotaKind::ProducerByteRate, self.admitted.len)),
