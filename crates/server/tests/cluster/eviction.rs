@@ -1,8 +1,9 @@
 //! Appends to logs whose last pages the kernel has evicted.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::BorrowedFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -66,7 +67,7 @@ fn with_evicted_log(brokers: &[i32], read_time: Duration) -> (Cluster, Vec<Arc<P
     create_on(&cluster, "t", brokers, &[]);
     assert_eq!(await_leader(&cluster, 0, "t", brokers.len()), 0);
     assert_eq!(produce(&mut cluster.client(0), "t", -1, batch(["v"])), (ErrorCode::None, 0));
-    let pages = disk.pages.lock().clone();
+    let pages = Vec::from_iter(disk.pages.lock().values().cloned());
     pages.iter().for_each(|page| *page.state.lock() = State::Evicted { read_time });
     (cluster, pages)
 }
@@ -104,7 +105,7 @@ impl Page {
 /// The real disk, with an imitated page cache for the segments of `t-0`.
 #[derive(Debug, Default)]
 struct EvictingDisk {
-    pages: Mutex<Vec<Arc<Page>>>,
+    pages: Mutex<BTreeMap<PathBuf, Arc<Page>>>,
 }
 
 #[derive(Debug)]
@@ -119,8 +120,7 @@ impl Disk for EvictingDisk {
         if !path.ends_with("t-0/00000000000000000000.log") {
             return Ok(file);
         }
-        let page = Arc::new(Page::default());
-        self.pages.lock().push(Arc::clone(&page));
+        let page = Arc::clone(self.pages.lock().entry(path.to_owned()).or_default());
         Ok(Arc::new(Segment { file, page }))
     }
 
