@@ -64,7 +64,8 @@ fn with_evicted_log(brokers: &[i32], read_time: Duration) -> (Cluster, Vec<Arc<P
         brokers.len(),
         &SHORT_WINDOW,
     );
-    create_on(&cluster, "t", brokers, &[]);
+    // The records have old timestamps, and a roll would end the need for the page.
+    create_on(&cluster, "t", brokers, &[("segment.ms", &i64::MAX.to_string())]);
     assert_eq!(await_leader(&cluster, 0, "t", brokers.len()), 0);
     assert_eq!(produce(&mut cluster.client(0), "t", -1, batch(["v"])), (ErrorCode::None, 0));
     let pages = Vec::from_iter(disk.pages.lock().values().cloned());
