@@ -68,10 +68,10 @@ class Records:
                 expect(writer.returncode == 0, f"kcat: {problem.decode()}")
             self.counts[partition] += count
 
-    def read(self, *options):
+    def read(self):
         """Every committed record once and in order, and no other one."""
         seen = [0] * PARTITIONS
-        with subprocess.Popen(["timeout", "900", *self.command("-C", "-e", "-o", "beginning", "-X", "check.crcs=true", *options)], stdout=subprocess.PIPE) as reader:
+        with subprocess.Popen(["timeout", "900", *self.command("-C", "-e", "-o", "beginning", "-X", "check.crcs=true")], stdout=subprocess.PIPE) as reader:
             for line in reader.stdout:
                 partition = int(line[:1])
                 if line[:-1] != value(partition, seen[partition]):
@@ -257,8 +257,7 @@ class ThereAndBack:
         self.records.write(1, aborts=True)
         self.records.write(8)
         self.records.await_tiered([offset + 2000 for offset in before])
-        # Kafka can close a connection while it deletes local segments. With -E, kcat connects again.
-        self.records.read(*(["-E"] if command is self.kafka else []))
+        self.records.read()
         self.records.find_times()
 
     def erase(self):
