@@ -22,7 +22,7 @@ impl HostedPartition {
     fn probe(&self, now_ms: MonotonicMs) -> Option<LastPage> {
         let page = self.state.lock_unless_at_disk()?.log.last_page()?;
         if !page.is_cached() {
-            // No pause follows, because other requests must wait for the page too.
+            // The next request must probe again, because it needs the page too.
             return Some(page);
         }
         self.next_probe_ms.store(now_ms.0 + PROBE_INTERVAL_MS, Ordering::Relaxed);

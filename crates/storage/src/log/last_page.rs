@@ -18,7 +18,7 @@ pub struct LastPage {
 }
 
 impl Log {
-    /// `None` if the active segment is empty. Also if its file is closed, because descriptors are scarce then.
+    /// `None` if the active segment is empty. Also if its file is closed, as after a start or when descriptors are scarce.
     #[must_use]
     pub fn last_page(&self) -> Option<LastPage> {
         let segment = self.active();

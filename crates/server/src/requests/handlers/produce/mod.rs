@@ -208,7 +208,7 @@ struct Producing<'a> {
     admitted: &'a Admitted,
     verified: &'a Verified,
     refusals: Option<&'a Refusals>,
-    /// The time before the appends in which it occupied no event loop. No quota counts it.
+    /// How long the request waited before its appends. `request_percentage` does not count this time.
     waited_us: i64,
 }
 
