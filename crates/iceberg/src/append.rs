@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::catalog::directory;
 use crate::commit::Change;
 use crate::convert::{Converter, Own};
+use crate::grace::Grace;
 use crate::manifests::DataFile;
 use crate::metadata::{ORIGINS, Update};
 use crate::reading::{self, Logs, Reading};
@@ -104,6 +105,7 @@ struct Reached {
     bad_rows: BadRows,
     /// When old snapshots were last removed, if the last turn has succeeded.
     expired_ms: Option<i64>,
+    grace: Grace,
     /// Whether the removal of old rows has more to do.
     has_old_rows: bool,
     /// When files were last compared with their checksums, and the last of them.
@@ -393,7 +395,11 @@ impl Reached {
         settings: &Settings,
         now_ms: i64,
     ) -> Result<()> {
-        table.expire(now_ms.saturating_sub(settings.retention_ms)).await?;
+        // With half of the time between two cleanups, the next one deletes what this one finds.
+        self.grace.period_ms = settings.retention_ms.min(EXPIRY_MS_MAX) / 2;
+        // Manifests have the bounds of removed rows, whose bytes must go with their snapshots.
+        self.grace.covers_own_expiry = settings.row_retention_ms.is_none();
+        table.expire(now_ms.saturating_sub(settings.retention_ms), &mut self.grace).await?;
         self.expired_ms = Some(now_ms);
         Ok(())
     }

@@ -7,6 +7,7 @@ use kalda_extensions::tables::Name;
 
 use crate::commit::Change;
 use crate::files::Row;
+use crate::grace::Grace;
 use crate::manifests::Manifest;
 use crate::metadata::Update;
 use crate::state::{self, SOURCE, SOURCE_ID};
@@ -135,7 +136,9 @@ impl Erasure {
         let count = state::erased(table, self.order.id);
         // Streaming readers need the earlier snapshots. Those of a table that has only grown lack the rows too.
         let is_clean = count == 0 && table.version.metadata.has_only_grown();
-        let left = table.expire(if is_clean { i64::MIN } else { i64::MAX }).await?;
+        let before_ms = if is_clean { i64::MIN } else { i64::MAX };
+        // Manifests have the bounds of the erased rows, so none may wait.
+        let left = table.expire(before_ms, &mut Grace::default()).await?;
         self.count += count;
         let (refs, name) = (table.version.metadata.other_refs(), &table.name);
         self.unreached

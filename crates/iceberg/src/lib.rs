@@ -15,6 +15,7 @@ mod deletes;
 mod envelope;
 mod erase;
 mod files;
+mod grace;
 mod latest;
 mod lookup;
 mod manifests;

@@ -6,6 +6,7 @@ use tokio::sync::Mutex;
 
 use crate::commit::{Change, SMALL_BYTES};
 use crate::files::{FILE_BYTES_MAX, NewFile};
+use crate::grace::Grace;
 use crate::manifests::DataFile;
 use crate::metadata::{Snapshot, Update};
 use crate::together::{REQUESTS_MAX, join_all};
@@ -132,7 +133,8 @@ impl Table<'_> {
     }
 
     /// Expires the snapshots that were replaced at `before_ms` or earlier, and deletes what no other snapshot has.
-    pub(crate) async fn expire(&mut self, before_ms: i64) -> Result<Left> {
+    /// Kalda's manifests wait in `grace` first.
+    pub(crate) async fn expire(&mut self, before_ms: i64, grace: &mut Grace) -> Result<Left> {
         let own = format!("{}/", self.directory()?);
         let objects = self.warehouse.bucket.list(&own).await?;
         let sizes = BTreeMap::from_iter(objects.into_iter().map(|it| (it.key, it.size)));
@@ -163,7 +165,7 @@ impl Table<'_> {
             expired: expired.iter().map(|it| it.snapshot_id).collect(),
             ..Update::default()
         };
-        if !orphans.is_empty() {
+        if orphans.iter().any(|key| !grace.knows(key)) {
             // Another writer may be about to commit them. After this snapshot, it cannot.
             self.commit(Change::default(), update).await?;
             // A catalog that hides the snapshot before this one may also hide those that have the files.
@@ -181,7 +183,13 @@ impl Table<'_> {
         }
         // Another table may share a file that lies elsewhere.
         let unused = known.difference(&needed).chain(&orphans).filter(|key| key.starts_with(&own));
-        for keys in Vec::from_iter(unused).chunks(REQUESTS_MAX) {
+        // A later writer could not tell another program's manifests from those that it is about to commit.
+        let (manifests, mut due): (Vec<_>, Vec<_>) = unused.partition(|key| {
+            self.own_end(key).is_some_and(|end| end.ends_with(".avro"))
+                && (grace.covers_own_expiry || !known.contains(*key))
+        });
+        due.extend(grace.due(manifests, self.warehouse.now_ms()));
+        for keys in due.chunks(REQUESTS_MAX) {
             for deleted in join_all(keys.iter().map(|key| self.warehouse.bucket.delete(key))).await
             {
                 deleted?;

@@ -13,14 +13,46 @@ async fn many_commits_leave_few_files_and_snapshots() {
         scene.write(0, key).await;
         scene.clock.advance(60_000);
         writer.turn(&warehouse, &scene.wish).await.unwrap();
-        assert!(scene.objects("list.avro").len() < 15 && scene.objects(".json").len() <= 10);
+        assert!(scene.objects("list.avro").len() < 20 && scene.objects(".json").len() <= 10);
     }
     assert!(scene.objects("list.avro").len() > 5, "the snapshots of the last five minutes stay");
-    scene.clock.advance(HOUR_MS);
-    writer.turn(&warehouse, &scene.wish).await.unwrap();
+    for _ in 0..2 {
+        scene.clock.advance(HOUR_MS);
+        writer.turn(&warehouse, &scene.wish).await.unwrap();
+    }
     assert_eq!(scene.keys().await, keys.join(" "));
     assert!(scene.objects(".parquet").len() < 12, "{:?}", scene.objects(".parquet"));
     assert_eq!(scene.objects(".avro").len(), 2);
+}
+
+#[tokio::test]
+async fn manifests_outlast_a_cleanup_after_another_program_has_expired_their_snapshots() {
+    for row_retention_ms in [None, Some(100 * HOUR_MS)] {
+        let mut scene = Scene::new().await;
+        scene.wish.settings.row_retention_ms = row_retention_ms;
+        expire_beside_the_writer(&scene).await;
+    }
+}
+
+async fn expire_beside_the_writer(scene: &Scene) {
+    let (warehouse, writer) = (scene.warehouse(), scene.writer());
+    for key in ["a", "b", "c"] {
+        scene.write(0, key).await;
+        writer.turn(&warehouse, &scene.wish).await.unwrap();
+    }
+    let before = scene.objects("list.avro");
+    let left = || scene.objects("list.avro").iter().filter(|it| before.contains(it)).count();
+    scene.change_metadata(|it| _ = it["snapshots"].as_array_mut().unwrap().drain(..2)).await;
+    scene.clock.advance(HOUR_MS);
+    writer.turn(&warehouse, &scene.wish).await.unwrap();
+    assert_eq!(left(), 3);
+    // An idle table comes to rest: manifests that wait cause no further snapshots.
+    for _ in 0..3 {
+        scene.clock.advance(HOUR_MS);
+        writer.turn(&warehouse, &scene.wish).await.unwrap();
+    }
+    assert_eq!((left(), scene.objects("list.avro").len()), (0, 1));
+    assert_eq!(scene.keys().await, "a b c");
 }
 
 #[tokio::test]
