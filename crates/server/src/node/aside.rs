@@ -82,18 +82,15 @@ impl Node {
     }
 
     /// Reads evicted pages on another thread, so that the appends that follow do not block the event loop.
-    pub(crate) async fn load_pages(&self, pages: Vec<LastPage>) {
-        if pages.is_empty() {
-            return;
-        }
-        // Without a thread, each append reads its page itself.
-        if let Ok(permit) = Arc::clone(&self.page_readers).try_acquire_owned() {
-            let load = move || {
-                let _until_the_end = permit;
-                LastPage::load(&pages);
-            };
-            let _ = self.aside("kalda-last-page", load).await;
-        }
+    /// The channel closes at the end. `None` if there is no thread: then each append reads its page itself.
+    pub(crate) fn load_pages(&self, pages: Vec<LastPage>) -> Option<oneshot::Receiver<()>> {
+        let permit = Arc::clone(&self.page_readers).try_acquire_owned().ok()?;
+        let (running, end) = oneshot::channel();
+        let load = move || {
+            let _until_the_end = (permit, running);
+            LastPage::load(&pages);
+        };
+        self.threads.run("kalda-last-page", Box::new(load)).ok().map(|_detached| end)
     }
 
     /// Like [`Node::aside`], for work that changes a log directory and cannot be left out. The logs are not

@@ -55,6 +55,31 @@ fn a_request_stops_waiting_for_a_page_when_another_broker_leads() {
     page.arrival.notify_all();
 }
 
+#[test]
+fn a_follower_copies_its_other_partitions_while_the_read_of_a_page_hangs() {
+    let (cluster, pages) = with_evicted_log(&[1, 2], Duration::from_secs(120));
+    let of_leader = |page: &&Arc<Page>| page.path.starts_with(cluster.home(0));
+    *pages.iter().find(of_leader).unwrap().state.lock() = State::Cached;
+    create_on(&cluster, "u", &[1, 2], &[("min.insync.replicas", "2")]);
+    assert_eq!(await_leader(&cluster, 0, "u", 2), 0);
+    assert_eq!(produce(&mut cluster.client(0), "u", -1, batch(["v"])), (ErrorCode::None, 0));
+
+    let mut waiting = cluster.client(0);
+    let request =
+        ProduceRequest { timeout_ms: 60_000, ..produce_request("t", 0, -1, batch(["v"])) };
+    waiting.send(9, &request).unwrap();
+    let is_read = |page: &&Arc<Page>| *page.state.lock() == State::Reading;
+    let page = await_some("the read of the page", || pages.iter().find(is_read));
+    assert_eq!(produce(&mut cluster.client(0), "u", -1, batch(["v"])), (ErrorCode::None, 1));
+    assert_eq!(*page.state.lock(), State::Reading);
+
+    page.arrival.notify_all();
+    let response = waiting.receive::<ProduceRequest>(9).unwrap();
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
+    let size = |page: &Arc<Page>| FsDisk.len(&page.path).unwrap();
+    assert_eq!(size(&pages[0]), size(&pages[1]));
+}
+
 /// Starts these brokers with a record in `t-0`, which the first one leads. Returns the page of each replica.
 fn with_evicted_log(brokers: &[i32], read_time: Duration) -> (Cluster, Vec<Arc<Page>>) {
     let disk = Arc::new(EvictingDisk::default());
@@ -76,6 +101,7 @@ fn with_evicted_log(brokers: &[i32], read_time: Duration) -> (Cluster, Vec<Arc<P
 /// The only page of a small segment.
 #[derive(Debug, Default)]
 struct Page {
+    path: PathBuf,
     state: Mutex<State>,
     /// Ends a read before its time.
     arrival: Condvar,
@@ -121,7 +147,8 @@ impl Disk for EvictingDisk {
         if !path.ends_with("t-0/00000000000000000000.log") {
             return Ok(file);
         }
-        let page = Arc::clone(self.pages.lock().entry(path.to_owned()).or_default());
+        let new = || Arc::new(Page { path: path.to_owned(), ..Page::default() });
+        let page = Arc::clone(self.pages.lock().entry(path.to_owned()).or_insert_with(new));
         Ok(Arc::new(Segment { file, page }))
     }
 

@@ -5,6 +5,7 @@
 //! the records of the previous one are flushed, in one group commit. A disk that needs longer than
 //! [`FLUSH_WAIT`] delays only its own partitions.
 
+mod eviction;
 mod lanes;
 mod response;
 
@@ -19,6 +20,7 @@ use kalda_protocol::messages::fetch::{FetchRequest, FetchResponse, ReplicaState}
 use kalda_replication::CatchUp;
 use tokio::time::{Instant, sleep_until};
 
+use self::eviction::LateRead;
 use super::session::Session;
 use super::{Key, Lane, Slot};
 use crate::cluster::peer::{Link, PeerError, PeerListener};
@@ -71,6 +73,7 @@ struct Fetcher {
     full: BTreeSet<Key>,
     /// Partitions that had an error, and when to retry.
     paused: BTreeMap<Key, Instant>,
+    late_reads: Vec<LateRead>,
     backoff: Duration,
     is_failing: bool,
     cancelled_at: Instant,
@@ -100,6 +103,7 @@ pub(super) async fn run(replicas: Arc<Replicas>, slot: Slot, inbox: Arc<Inbox>) 
         flushing: BTreeSet::new(),
         full: BTreeSet::new(),
         paused: BTreeMap::new(),
+        late_reads: Vec::new(),
         backoff: BACKOFF_MIN,
         is_failing: false,
         cancelled_at: Instant::now(),
@@ -167,6 +171,7 @@ impl Fetcher {
             // A leader with Kalda 0.1.0 learns the new epoch only for the partitions that a request names.
             self.restart_session();
         }
+        self.look_at_late_reads();
         self.resume_paused();
         self.look_at_changed();
         self.await_flushes().await;

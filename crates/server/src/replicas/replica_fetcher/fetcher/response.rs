@@ -8,7 +8,6 @@ use kalda_partitions::hosted::{FollowError, Followed};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::fetch::{FetchResponse, PartitionData};
 use kalda_replication::{FetchPosition, OutOfRange};
-use kalda_storage::LastPage;
 use tokio::time::Instant;
 
 use super::{BACKOFF_MIN, Fetcher};
@@ -42,8 +41,7 @@ impl Fetcher {
         if std::mem::take(&mut self.is_failing) {
             tracing::info!("copying from broker {} continues", self.slot.leader);
         }
-        let evicted = self.evicted_pages(&response, version);
-        self.replicas.node.load_pages(evicted).await;
+        self.await_pages(&response, version).await;
         let mut round = Round::default();
         self.on_partitions(&response, version, &mut round);
         if !round.out_of_range.is_empty() {
@@ -64,21 +62,6 @@ impl Fetcher {
         }
     }
 
-    /// The pages that the appends of this response would read from the disk.
-    fn evicted_pages(&self, response: &FetchResponse, version: i16) -> Vec<LastPage> {
-        let (now_ms, mut pages) = (self.replicas.node.clock.monotonic_ms(), Vec::new());
-        for topic in &response.responses {
-            let Some(id) = self.topic_id(topic.topic_id, &topic.topic, version) else { continue };
-            let growing = topic
-                .partitions
-                .iter()
-                .filter(|data| data.records.as_ref().is_some_and(|it| !it.is_empty()))
-                .filter_map(|data| self.partitions.get(&(id, data.partition_index)));
-            pages.extend(growing.filter_map(|it| it.hosted.evicted_page(now_ms)));
-        }
-        pages
-    }
-
     fn on_partitions(&mut self, response: &FetchResponse, version: i16, round: &mut Round) {
         let _together = kalda_storage::Together::begin();
         for topic in &response.responses {
@@ -89,7 +72,7 @@ impl Fetcher {
         }
     }
 
-    fn topic_id(&self, id: TopicId, name: &str, version: i16) -> Option<TopicId> {
+    pub(super) fn topic_id(&self, id: TopicId, name: &str, version: i16) -> Option<TopicId> {
         if version >= TOPIC_IDS {
             return Some(id);
         }
@@ -103,6 +86,9 @@ impl Fetcher {
         let error = error_of(data.error_code);
         let now_ms = self.replicas.node.clock.monotonic_ms();
         match error {
+            ErrorCode::None if self.lacks_page(key) => {
+                return self.pause(key, "the disk has not read the end of its log yet");
+            }
             ErrorCode::None => {}
             error if partition.hosted.on_fetch_refused(&asked, error, now_ms) => {
                 return self.replicas.on_taken_over(&partition.hosted);

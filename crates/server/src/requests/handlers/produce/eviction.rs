@@ -1,7 +1,6 @@
 //! Lets a request wait for the pages that it needs from the disk. Its appends would read them one at a time, and
 //! block the event loop.
 
-use std::pin::pin;
 use std::time::Duration;
 
 use kalda_protocol::produce::ProduceView;
@@ -23,7 +22,7 @@ pub(super) async fn await_pages(broker: &Broker, version: i16, request: &Produce
     if pages.is_empty() {
         return;
     }
-    let mut loaded = pin!(broker.node.load_pages(pages));
+    let Some(mut loaded) = broker.node.load_pages(pages) else { return };
     while tokio::time::timeout(LOOK_AGAIN, &mut loaded).await.is_err()
         && is_awaited(broker, version, request)
     {}
