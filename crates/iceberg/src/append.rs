@@ -395,11 +395,12 @@ impl Reached {
         settings: &Settings,
         now_ms: i64,
     ) -> Result<()> {
-        // With half of the time between two cleanups, the next one deletes what this one finds.
-        self.grace.period_ms = settings.retention_ms.min(EXPIRY_MS_MAX) / 2;
         // Manifests have the bounds of removed rows, whose bytes must go with their snapshots.
         self.grace.covers_own_expiry = settings.row_retention_ms.is_none();
         table.expire(now_ms.saturating_sub(settings.retention_ms), &mut self.grace).await?;
+        // The first cleanup grants none, or manifests would pile up while writers change often. With half of the time
+        // between two cleanups, each deletes what the previous one has found.
+        self.grace.period_ms = settings.retention_ms.min(EXPIRY_MS_MAX) / 2;
         self.expired_ms = Some(now_ms);
         Ok(())
     }

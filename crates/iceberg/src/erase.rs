@@ -55,7 +55,9 @@ impl Erasure {
         for folder in warehouse.folders(&self.source, &name).await? {
             if Some(&folder) != own.as_ref() {
                 let left = warehouse.bucket.list(&format!("{folder}/")).await?;
-                has_dropped_files |= left.iter().any(|it| it.key.ends_with(".parquet"));
+                // A purge leaves the manifests that no snapshot has, with the bounds of their rows.
+                has_dropped_files |=
+                    left.iter().any(|it| it.key.ends_with(".parquet") || it.key.ends_with(".avro"));
             }
         }
         let is_done = match table.filter(|it| it.property(SOURCE) == Some(&self.source)) {

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-/// The unused manifests of one table. After a restart they count as found again, which only keeps them longer.
+/// The unused manifests of one table.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Grace {
     /// How long each stays. By default, none does.

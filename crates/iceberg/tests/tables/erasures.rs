@@ -78,9 +78,14 @@ async fn the_files_of_a_dropped_table_are_named() {
     for key in [scene.objects(".json"), scene.objects(".text")].concat() {
         scene.bucket.delete(&key).await.unwrap();
     }
-    let mut erasure = erasure(&scene, ErasureTarget::Offset, 1);
-    finish(&mut erasure, &scene).await.unwrap();
-    assert_eq!(erasure.unreached, ["the files of the dropped table kalda.t"]);
+    for gone in [Vec::new(), scene.objects(".parquet")] {
+        for key in gone {
+            scene.bucket.delete(&key).await.unwrap();
+        }
+        let mut erasure = erasure(&scene, ErasureTarget::Offset, 1);
+        finish(&mut erasure, &scene).await.unwrap();
+        assert_eq!(erasure.unreached, ["the files of the dropped table kalda.t"]);
+    }
 }
 
 #[tokio::test]

@@ -56,6 +56,23 @@ async fn expire_beside_the_writer(scene: &Scene) {
 }
 
 #[tokio::test]
+async fn a_new_writer_deletes_the_manifests_that_its_predecessor_has_left() {
+    let scene = Scene::new().await;
+    let writer = scene.writer();
+    for key in ["a", "b", "c"] {
+        scene.write(0, key).await;
+        writer.turn(&scene.warehouse(), &scene.wish).await.unwrap();
+    }
+    scene.clock.advance(2 * HOUR_MS);
+    writer.turn(&scene.warehouse(), &scene.wish).await.unwrap();
+    assert_eq!(scene.objects("list.avro").len(), 3);
+    for _ in 0..3 {
+        scene.turn().await.unwrap();
+        assert_eq!(scene.objects("list.avro").len(), 2);
+    }
+}
+
+#[tokio::test]
 async fn a_file_of_another_program_stays() {
     let scene = Scene::new().await;
     scene
