@@ -10,7 +10,7 @@ use super::keyed::{Load, Run, Target, VALUE_BYTES};
 use super::limited::{BYTES_PER_S, CLUSTER_RATE, KINDS};
 use super::{RATE, Scale, Session, named};
 use crate::cluster::nodes::{Cluster, NODES};
-use crate::figures::Samples;
+use crate::figures::{Samples, with_idle_percent};
 use crate::report::{Better, Part, Row};
 use crate::rounds::{Measured, Rounds};
 use crate::subjects::{KALDA, Subject, System};
@@ -23,8 +23,10 @@ const CLOUD_RECORDS: u32 = 150_000;
 const METHOD: &str = "The producers of the part `defaults`, without a reader. The bare broker only appends, syncs and \
                       responds: through a journal, directly in each segment, or mixed, with Kalda's limits, rounds and \
                       pauses.";
-const LOCAL_FIGURES: [(&str, Better); 4] = [
+const IDLE: &str = "idle processors at that rate, %";
+const LOCAL_FIGURES: [(&str, Better); 5] = [
     ("highest rate, records/s", Better::More),
+    (IDLE, Better::More),
     ("highest rate until the disk has all, records/s", Better::More),
     ("bytes to the disk ÷ bytes sent", Better::Less),
     ("disk writes for 1,000 records", Better::Less),
@@ -79,13 +81,15 @@ fn until_on_disk(
     load: Load,
 ) -> Outcome<Measured> {
     let (records, before) = (f64::from(load.records), device::written(target.directory)?);
-    let run = session.clients.borrow_mut().run(target, partitions, load)?;
+    let (run, idle) =
+        with_idle_percent(|| session.clients.borrow_mut().run(target, partitions, load))?;
     let ended = Instant::now();
     rustix::fs::syncfs(std::fs::File::open(target.directory)?)?;
     let seconds = records / run.records_per_s + ended.elapsed().as_secs_f64();
     let after = device::written(target.directory)?;
     let figures = vec![
         run.records_per_s,
+        idle,
         records / seconds,
         (after.bytes - before.bytes) / records / VALUE_BYTES,
         (after.writes - before.writes) / records * 1e3,
@@ -167,20 +171,24 @@ impl Cloud<'_> {
         let load = Load { records: CLOUD_RECORDS, rate: 0 };
         let mut rates =
             Vec::from_iter(session.targets.iter().map(|it| (it.name, Samples::default())));
+        let mut idles = rates.clone();
         for _ in 0..session.scale.rounds {
-            for (target, (_, samples)) in session.targets.iter().zip(&mut rates) {
+            for (index, target) in session.targets.iter().enumerate() {
                 let _touched = memory::touch(session.touched_bytes(load), memory::WRITE_BYTES)?;
-                let run = self.run(target, partitions, load)?;
+                self.devices.iter().try_for_each(Device::sync)?;
+                let (run, idle) = with_idle_percent(|| self.run(target, partitions, load))?;
                 let ended = Instant::now();
                 self.devices[0].sync()?;
                 let seconds = records / run.records_per_s + ended.elapsed().as_secs_f64();
-                samples.push(records * VALUE_BYTES / seconds / BYTES_PER_S as f64);
+                rates[index].1.push(records * VALUE_BYTES / seconds / BYTES_PER_S as f64);
+                idles[index].1.push(idle);
             }
         }
         part.row(Row::rate(
             format!("{}: highest rate ÷ the disk's limit", named(partitions)),
             rates,
         ));
+        part.row(Row::rate(format!("{}: {IDLE}", named(partitions)), idles));
         Ok(())
     }
 
@@ -191,17 +199,23 @@ impl Cloud<'_> {
         if let Some(bare) = self.session.targets.last() {
             self.run(bare, PARTITIONS_MAX, Load { records: load.records / 2, rate })?;
         }
-        let (mut latencies, mut bytes) = (Vec::new(), Vec::new());
+        let (mut latencies, mut bytes, mut later_bytes) = (Vec::new(), Vec::new(), Vec::new());
         for target in &self.session.targets {
             let run = self.run(target, PARTITIONS_MAX, load)?;
             let one = |value: f64| (target.name, [value].into_iter().collect());
             latencies.push(one(run.acknowledged_ms[1]));
             // Only the first disk is counted.
-            bytes.push(one(run.amplification * f64::from(target.replicas)));
+            let written = |run: Run| one(run.amplification * f64::from(target.replicas));
+            bytes.push(written(run));
+            // Only Kalda has filled the files of its journal with zeros during that run.
+            if target.name == KALDA {
+                later_bytes.push(written(self.run(target, PARTITIONS_MAX, load)?));
+            }
         }
         let name = |figure| format!("{}, {rate} records/s: {figure}", named(PARTITIONS_MAX));
         part.row(Row::cost(name("until acknowledged, p99 ms"), latencies));
         part.row(Row::cost(name("bytes to the disk ÷ bytes sent"), bytes));
+        part.row(Row::cost(name("the same once the journal exists"), later_bytes));
         Ok(())
     }
 
