@@ -64,6 +64,8 @@ pub struct DataDirectory {
     is_loaded: AtomicBool,
     shortages: Shortages,
     pub(crate) roller: Arc<Roller>,
+    /// Each [`crate::hosted::EvictedPage`] of its logs has a clone.
+    pub(crate) missing_pages: Arc<()>,
     /// How long the syncs of its logs took.
     pub flushes: Durations,
     pub(crate) clock: Arc<dyn Clock>,
@@ -163,6 +165,7 @@ impl DataDirectory {
             clean_epoch: parts.clean_epoch,
             is_loaded: AtomicBool::new(false),
             shortages: Shortages::default(),
+            missing_pages: Arc::default(),
             roller: Roller::new(Arc::clone(&parts.clock), Arc::clone(&threads)),
             flushes: Durations::default(),
             clock: parts.clock,

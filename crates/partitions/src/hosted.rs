@@ -48,6 +48,7 @@ pub use condition::AppendCondition;
 pub use damage::{LeaderCopy, RepairStep};
 pub use diskless::Gathered;
 pub use erase::Erasure;
+pub use eviction::EvictedPage;
 pub use expiry::retention_end;
 pub use fetched::{FetchedRecords, Records};
 pub use follow::{Copied, FollowError, Followed, NextFetch, ToFetch};

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_storage::LastPage;
+use kalda_partitions::hosted::EvictedPage;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -82,13 +82,17 @@ impl Node {
     }
 
     /// Reads evicted pages on another thread, so that the appends that follow do not block the event loop.
-    /// The channel closes at the end. `None` if there is no thread: then each append reads its page itself.
-    pub(crate) fn load_pages(&self, pages: Vec<LastPage>) -> Option<oneshot::Receiver<()>> {
+    /// The channel closes at the end. `None` without pages, or without a thread: then each append reads its page itself.
+    pub(crate) fn load_pages(&self, pages: Vec<EvictedPage>) -> Option<oneshot::Receiver<()>> {
+        if pages.is_empty() {
+            return None;
+        }
         let permit = Arc::clone(&self.page_readers).try_acquire_owned().ok()?;
         let (running, end) = oneshot::channel();
+        let clock = Arc::clone(&self.clock);
         let load = move || {
             let _until_the_end = (permit, running);
-            LastPage::load(&pages);
+            EvictedPage::load(pages, &*clock);
         };
         self.threads.run("kalda-last-page", Box::new(load)).ok().map(|_detached| end)
     }

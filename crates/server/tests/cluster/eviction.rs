@@ -5,6 +5,7 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use kalda_env::blocking::Context;
@@ -60,9 +61,9 @@ fn a_follower_copies_its_other_partitions_while_the_read_of_a_page_hangs() {
     let (cluster, pages) = with_evicted_log(&[1, 2], Duration::from_secs(120));
     let of_leader = |page: &&Arc<Page>| page.path.starts_with(cluster.home(0));
     *pages.iter().find(of_leader).unwrap().state.lock() = State::Cached;
+    // It has no page yet, as if it were on another disk.
     create_on(&cluster, "u", &[1, 2], &[("min.insync.replicas", "2")]);
     assert_eq!(await_leader(&cluster, 0, "u", 2), 0);
-    assert_eq!(produce(&mut cluster.client(0), "u", -1, batch(["v"])), (ErrorCode::None, 0));
 
     let mut waiting = cluster.client(0);
     let request =
@@ -70,7 +71,7 @@ fn a_follower_copies_its_other_partitions_while_the_read_of_a_page_hangs() {
     waiting.send(9, &request).unwrap();
     let is_read = |page: &&Arc<Page>| *page.state.lock() == State::Reading;
     let page = await_some("the read of the page", || pages.iter().find(is_read));
-    assert_eq!(produce(&mut cluster.client(0), "u", -1, batch(["v"])), (ErrorCode::None, 1));
+    assert_eq!(produce(&mut cluster.client(0), "u", -1, batch(["v"])), (ErrorCode::None, 0));
     assert_eq!(*page.state.lock(), State::Reading);
 
     page.arrival.notify_all();
@@ -78,6 +79,22 @@ fn a_follower_copies_its_other_partitions_while_the_read_of_a_page_hangs() {
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     let size = |page: &Arc<Page>| FsDisk.len(&page.path).unwrap();
     assert_eq!(size(&pages[0]), size(&pages[1]));
+}
+
+#[test]
+fn no_log_is_probed_while_a_page_of_its_directory_is_read() {
+    let (cluster, pages) = with_evicted_log(&[1], Duration::from_secs(120));
+    create_on(&cluster, "unprobed", &[1], &[]);
+    assert_eq!(await_leader(&cluster, 0, "unprobed", 1), 0);
+    let append = || produce(&mut cluster.client(0), "unprobed", -1, batch(["v"]));
+    assert_eq!(append(), (ErrorCode::None, 0));
+
+    let mut waiting = cluster.client(0);
+    waiting.send(9, &produce_request("t", 0, -1, batch(["v"]))).unwrap();
+    await_some("the read of the page", || (*pages[0].state.lock() == State::Reading).then_some(()));
+    assert_eq!(append(), (ErrorCode::None, 1));
+    assert_eq!(pages[0].other_probes.load(Ordering::Relaxed), 0);
+    pages[0].arrival.notify_all();
 }
 
 /// Starts these brokers with a record in `t-0`, which the first one leads. Returns the page of each replica.
@@ -105,6 +122,8 @@ struct Page {
     state: Mutex<State>,
     /// Ends a read before its time.
     arrival: Condvar,
+    /// How often the segment of `unprobed-0` was probed.
+    other_probes: Arc<AtomicU32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -133,23 +152,35 @@ impl Page {
 #[derive(Debug, Default)]
 struct EvictingDisk {
     pages: Mutex<BTreeMap<PathBuf, Arc<Page>>>,
+    other_probes: Arc<AtomicU32>,
 }
 
 #[derive(Debug)]
 struct Segment {
     file: Arc<dyn DiskFile>,
     page: Arc<Page>,
+    is_other: bool,
 }
 
 impl Disk for EvictingDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         let file = FsDisk.open(path, mode)?;
+        if path.ends_with("unprobed-0/00000000000000000000.log") {
+            let page = Page { other_probes: Arc::clone(&self.other_probes), ..Page::default() };
+            return Ok(Arc::new(Segment { file, page: Arc::new(page), is_other: true }));
+        }
         if !path.ends_with("t-0/00000000000000000000.log") {
             return Ok(file);
         }
-        let new = || Arc::new(Page { path: path.to_owned(), ..Page::default() });
+        let new = || {
+            Arc::new(Page {
+                path: path.to_owned(),
+                other_probes: Arc::clone(&self.other_probes),
+                ..Page::default()
+            })
+        };
         let page = Arc::clone(self.pages.lock().entry(path.to_owned()).or_insert_with(new));
-        Ok(Arc::new(Segment { file, page }))
+        Ok(Arc::new(Segment { file, page, is_other: false }))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -217,6 +248,7 @@ impl DiskFile for Segment {
     }
 
     fn is_cached(&self, _position: u64) -> bool {
+        self.page.other_probes.fetch_add(self.is_other.into(), Ordering::Relaxed);
         matches!(*self.page.state.lock(), State::Cached | State::ReadBy(_))
     }
 

@@ -35,8 +35,8 @@ impl LastPage {
     }
 
     /// Reads the pages in parallel, and waits for all.
-    pub fn load(pages: &[Self]) {
-        pages.iter().for_each(|page| page.file.prefetch(page.position));
+    pub fn load<'a>(pages: impl Iterator<Item = &'a Self> + Clone) {
+        pages.clone().for_each(|page| page.file.prefetch(page.position));
         for page in pages {
             // The append meets the same error, and handles it.
             let _ = page.file.read_at(&mut [0], page.position);

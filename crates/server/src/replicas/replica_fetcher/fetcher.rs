@@ -13,14 +13,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_model::{BrokerEpoch, Offset};
+use kalda_model::{BrokerEpoch, DirectoryId, Offset};
 use kalda_partitions::fetcher_inbox::{Inbox, News};
 use kalda_partitions::hosted::{HostedPartition, NextFetch, ToFetch};
 use kalda_protocol::messages::fetch::{FetchRequest, FetchResponse, ReplicaState};
 use kalda_replication::CatchUp;
 use tokio::time::{Instant, sleep_until};
 
-use self::eviction::LateRead;
+use self::eviction::PageRead;
 use super::session::Session;
 use super::{Key, Lane, Slot};
 use crate::cluster::peer::{Link, PeerError, PeerListener};
@@ -73,7 +73,7 @@ struct Fetcher {
     full: BTreeSet<Key>,
     /// Partitions that had an error, and when to retry.
     paused: BTreeMap<Key, Instant>,
-    late_reads: Vec<LateRead>,
+    late_reads: BTreeMap<DirectoryId, PageRead>,
     backoff: Duration,
     is_failing: bool,
     cancelled_at: Instant,
@@ -103,7 +103,7 @@ pub(super) async fn run(replicas: Arc<Replicas>, slot: Slot, inbox: Arc<Inbox>) 
         flushing: BTreeSet::new(),
         full: BTreeSet::new(),
         paused: BTreeMap::new(),
-        late_reads: Vec::new(),
+        late_reads: BTreeMap::new(),
         backoff: BACKOFF_MIN,
         is_failing: false,
         cancelled_at: Instant::now(),

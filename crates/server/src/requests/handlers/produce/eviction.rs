@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use kalda_partitions::hosted::EvictedPage;
 use kalda_protocol::produce::ProduceView;
-use kalda_storage::LastPage;
 
 use super::find;
 use crate::requests::broker::Broker;
@@ -19,9 +19,6 @@ pub(super) fn is_awaited(broker: &Broker, version: i16, request: &ProduceView<'_
 
 pub(super) async fn await_pages(broker: &Broker, version: i16, request: &ProduceView<'_>) {
     let pages = evicted(broker, version, request);
-    if pages.is_empty() {
-        return;
-    }
     let Some(mut loaded) = broker.node.load_pages(pages) else { return };
     while tokio::time::timeout(LOOK_AGAIN, &mut loaded).await.is_err()
         && is_awaited(broker, version, request)
@@ -29,7 +26,7 @@ pub(super) async fn await_pages(broker: &Broker, version: i16, request: &Produce
 }
 
 #[inline]
-fn evicted(broker: &Broker, version: i16, request: &ProduceView<'_>) -> Vec<LastPage> {
+fn evicted(broker: &Broker, version: i16, request: &ProduceView<'_>) -> Vec<EvictedPage> {
     let (image, now_ms) = (broker.node.image(), broker.node.clock.monotonic_ms());
     let mut pages = Vec::new();
     for topic in request.topics() {
