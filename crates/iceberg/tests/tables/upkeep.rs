@@ -13,6 +13,8 @@ async fn many_commits_leave_few_files_and_snapshots() {
         scene.write(0, key).await;
         scene.clock.advance(60_000);
         writer.turn(&warehouse, &scene.wish).await.unwrap();
+        assert!(scene.metadata().1["snapshots"].as_array().unwrap().len() < 15);
+        // The lists of five expired snapshots wait for the next cleanup.
         assert!(scene.objects("list.avro").len() < 20 && scene.objects(".json").len() <= 10);
     }
     assert!(scene.objects("list.avro").len() > 5, "the snapshots of the last five minutes stay");
