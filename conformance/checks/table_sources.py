@@ -157,6 +157,34 @@ def upgrade(scene: Scene) -> None:
                 expect_rows(lake, "orders", "SELECT concat(s0, s1, s2, s3) FROM t", rows)
 
 
+def old_values(scene: Scene) -> None:
+    lake = Lake(scene, 1)
+    counts = {"avro": 6, "protobuf": 1, "json": 1}
+    # New rows also keep their bytes, because the subjects are not named after the topics.
+    varying = {"_kafka_offset", "_kafka_timestamp", "_kafka_value"}
+
+    def write_and_read(binary: str, times: int) -> dict[str, list[dict[str, str]]]:
+        lake.nodes[0].command[0] = binary
+        with cluster.running(lake.nodes):
+            lake.python("values.py", "write", servers(lake.nodes), lake.registry, lake.catalog)
+            for topic, count in counts.items():
+                lake.configure("alter", topic, "iceberg.mode=schema", "iceberg.commit.ms=100")
+                lake.await_rows(topic, count * times)
+            return {
+                f"{topic} in {reader}": json.loads(lake.python("cells.py", reader, lake.catalog, f"kalda.{topic}"))
+                for topic in counts
+                for reader in ("pyiceberg", "duckdb")
+            }
+
+    before, after = write_and_read(last_release.binary(scene.cache), 1), write_and_read(scene.binary, 2)
+    for table, rows in before.items():
+        kept, added = after[table][: len(rows)], after[table][len(rows) :]
+        for old, same, again in zip(rows, kept, added, strict=True):
+            expect(old.items() <= same.items(), f"{table}: a row has lost {old.items() - same.items()}")
+            changed = {name for name, cell in old.items() if again[name] != cell} - varying
+            expect(not changed, f"{table}: the same record now has {[(it, again[it], old[it]) for it in changed]}")
+
+
 def leaders(scene: Scene) -> None:
     plan, options = scene.directory / "plan.json", scene.directory / "store.properties"
 
@@ -269,6 +297,7 @@ CHECKS = {
     "plain JSON: bad rows fail the job, and an inferred schema gives columns": Full(plain_json),
     "Java: new and old readers read floats, times, reserved names and deletions": Full(readers),
     "two nodes: a table of the last release keeps its columns": Full(upgrade),
+    "one node: tables of the last release keep each value, and new rows get the same": Full(old_values),
     "three nodes: 200 changes of leader beside a slow store pause no table": Full(leaders),
     "Java: a rollback pauses the latest rows, and they continue after Spark's merge": Full(spark_changes),
     "Java: the table of Debezium's events equals that of PostgreSQL": Full(debezium),
