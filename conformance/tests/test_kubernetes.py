@@ -260,7 +260,8 @@ def test_volumes_grow_and_outlive_the_release_and_each_other(shop: Release) -> N
         assert "--cascade=orphan" in shop.refusal("--set controller.persistence.size=100Gi")
         shop.run(manual("Volumes", "sh")[0])
         assert shop.pods() == before
-        shop.run("helm uninstall shop --wait --cascade foreground")
+        # The default way of waiting can return too early: https://github.com/helm/helm/issues/31651
+        shop.run("helm uninstall shop --wait=legacy --cascade foreground")
         shop.install(SMALL)
         replace_volumes(shop, 0, 1)
         shop.await_health()
