@@ -60,6 +60,9 @@ impl Watch {
             if topic.partitions.values().any(|it| !it.adding_replicas.is_empty()) {
                 return Err(format!("a partition of {} is moving", topic.name));
             }
+            if topic.partitions.values().any(|it| it.isr.len() < it.replicas.len()) {
+                return Err(format!("a replica of {} is not in sync", topic.name));
+            }
         }
         self.partitions.check_idle(machines)
     }
