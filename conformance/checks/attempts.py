@@ -36,8 +36,6 @@ GAVE_UP = re.compile(
     r"|Unknown ?Topic ?Or ?Partition"
     # A member cannot commit if it closes while its coordinator is down.
     r"|Coordinator unknown and consumer is closing"
-    # aiokafka's stop() raises CancelledError if it comes during the pause after a failed fetch.
-    r"|await asyncio.sleep\(self._retry_backoff\)"
     # By default sarama retries three times within 0.3 s, which is less than an election may take.
     r"|Failed to deliver \d+ messages.*(leadership election|not the leader)"
     # no-kafka gives up during an election too.

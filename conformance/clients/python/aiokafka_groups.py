@@ -85,7 +85,10 @@ class Member(ConsumerRebalanceListener):
     async def leave(self):
         self.task.cancel()
         await asyncio.gather(self.task, return_exceptions=True)
-        await self.consumer.stop()
+        # After it has left the group, stop() raises CancelledError if a failed fetch is waiting for its retry.
+        (error,) = await asyncio.gather(self.consumer.stop(), return_exceptions=True)
+        if isinstance(error, Exception):
+            raise error
         self.forget()
 
 
