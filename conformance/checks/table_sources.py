@@ -160,8 +160,7 @@ def upgrade(scene: Scene) -> None:
 def old_values(scene: Scene) -> None:
     lake = Lake(scene, 1)
     counts = {"avro": 6, "protobuf": 1, "json": 1}
-    # New rows also keep their bytes, because the subjects are not named after the topics.
-    varying = {"_kafka_offset", "_kafka_timestamp", "_kafka_value"}
+    varying = {"_kafka_offset", "_kafka_timestamp"}
 
     def write_and_read(binary: str, times: int) -> dict[str, list[dict[str, str]]]:
         lake.nodes[0].command[0] = binary
@@ -182,6 +181,9 @@ def old_values(scene: Scene) -> None:
         for old, same, again in zip(rows, kept, added, strict=True):
             expect(old.items() <= same.items(), f"{table}: a row has lost {old.items() - same.items()}")
             changed = {name for name, cell in old.items() if again[name] != cell} - varying
+            if old["_kafka_value"].endswith(" None"):
+                # New rows also keep their bytes, because the subjects are not named after the topics.
+                changed.discard("_kafka_value")
             expect(not changed, f"{table}: the same record now has {[(it, again[it], old[it]) for it in changed]}")
 
 
