@@ -7,8 +7,8 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kalda_client::admin::{
-    Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, ConfigSource, QuotaEntity, QuotaMatch,
-    QuotaPart, Quotas, ResourceType, ShareOffset,
+    Acl, AclFilter, AlterOp, ConfigChange, ConfigResource, ConfigSource, GroupListing, QuotaEntity,
+    QuotaMatch, QuotaPart, Quotas, ResourceType, ShareOffset,
 };
 use kalda_client::{Admin, ErrorCode, OffsetSpec, Uuid};
 use kalda_protocol::messages::alter_user_scram_credentials::{
@@ -81,6 +81,7 @@ impl ClusterState {
     pub(crate) async fn read(
         admin: &Admin,
         keys: Option<&[Credential]>,
+        groups: &[GroupListing],
         notes: Notes<'_>,
     ) -> Result<Self> {
         let quotas = Self::of_quotas(if_offered("quotas", quotas(admin).await, notes)?).quotas;
@@ -99,16 +100,15 @@ impl ClusterState {
                 None => if_offered("SCRAM users", credentials(admin, notes).await, notes)?,
             },
             acls: acls.iter().map(SavedAcl::of).collect(),
-            ..Self::read_shares(admin).await?
+            ..Self::read_shares(admin, groups).await?
         })
     }
 
     /// A state with nothing but the share groups.
-    pub(crate) async fn read_shares(admin: &Admin) -> Result<Self> {
+    pub(crate) async fn read_shares(admin: &Admin, groups: &[GroupListing]) -> Result<Self> {
         let mut state = Self::default();
-        let groups = admin.list_groups().await.map_err(Error::about("groups"))?;
-        let groups = groups.into_iter().filter(|it| it.group_type.eq_ignore_ascii_case("share"));
-        for group in groups.map(|it| it.group_id) {
+        let groups = groups.iter().filter(|it| it.group_type.eq_ignore_ascii_case("share"));
+        for group in groups.map(|it| it.group_id.clone()) {
             // The ends are older than the lags, so a new record never counts as finished.
             let with_lag =
                 share_offsets(admin, &group).await?.into_iter().filter(|it| it.lag.is_some());

@@ -8,6 +8,7 @@
 mod batches;
 mod cluster_state;
 mod convert;
+mod coordinators;
 pub mod dialects;
 pub mod empty;
 pub mod erase;

@@ -28,6 +28,20 @@ pub struct Facts {
     /// No producer of the cluster has this id or a higher one. Earlier releases do not tell it.
     #[serde(default)]
     pub next_producer_id: i64,
+    /// The leaders of `__consumer_offsets` and `__transaction_state`, by topic. Earlier releases do not tell them.
+    #[serde(default)]
+    pub coordinators: BTreeMap<String, Vec<Leadership>>,
+}
+
+/// Who leads a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Leadership {
+    /// Its index.
+    pub partition: i32,
+    /// The id of the broker, or -1.
+    pub leader: i32,
+    /// The leader epoch.
+    pub epoch: i32,
 }
 
 /// What brokers know of the consumers of a topic, with or without a group.

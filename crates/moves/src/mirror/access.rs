@@ -74,7 +74,9 @@ impl Access {
             access.quotas = ClusterState::of_quotas(quotas);
         }
         if plan.has("groups") {
-            for it in ClusterState::read_shares(source).await.unwrap_or_default().share_repeats {
+            let groups = source.list_groups().await.unwrap_or_default();
+            let shares = ClusterState::read_shares(source, &groups).await.unwrap_or_default();
+            for it in shares.share_repeats {
                 notes(format!(
                     "Share group {} has finished {} records of {}-{} above its start offset. It gets them again if it is switched before it has caught up.",
                     it.group, it.count, it.topic, it.partition

@@ -215,7 +215,8 @@ struct GroupCopy<'a> {
 impl GroupCopy<'_> {
     async fn run(self, target: &TargetTopics, ends: &Offsets, survey: &mut Survey) -> Result<()> {
         let Self { clusters, plan, views, seen } = self;
-        let listed = groups::list(clusters.source, &target.progress.switched_groups).await?;
+        let listed =
+            groups::list_available(clusters.source, &target.progress.switched_groups).await?;
         let (mut groups, problems) = groups::compare(clusters, listed, &views.beside(ends)).await;
         survey.groups = groups.len();
         survey.problems.extend(problems);

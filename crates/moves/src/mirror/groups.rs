@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use super::topics::TargetTopics;
 use super::{Clusters, Problem};
 use crate::leaders::Offsets;
-use crate::{Error, Notes, Result};
+use crate::{Error, Notes, Result, coordinators};
 
 /// The most groups that are read at the same time.
 const GROUPS_MAX: usize = 16;
@@ -44,8 +44,18 @@ pub(super) struct Deleted {
     pub(super) partitions: Vec<TopicPartition>,
 }
 
-/// The groups of the source whose offsets are still copied.
+/// All groups of the source whose offsets are still copied.
 pub(super) async fn list(source: &Admin, switched: &BTreeSet<String>) -> Result<Vec<GroupListing>> {
+    let mut all = coordinators::groups(source).await?;
+    all.retain(|it| !switched.contains(&it.group_id));
+    Ok(all)
+}
+
+/// Those of them that have a coordinator now. A partition without a leader must not stop the copy of the others.
+pub(super) async fn list_available(
+    source: &Admin,
+    switched: &BTreeSet<String>,
+) -> Result<Vec<GroupListing>> {
     let mut all = source.list_groups().await.map_err(Error::about("the groups of the source"))?;
     all.retain(|it| !switched.contains(&it.group_id));
     Ok(all)

@@ -21,7 +21,7 @@ use super::shrunk::Shrunk;
 use crate::error::refuse;
 use crate::leaders::Offsets;
 use crate::manifest::{OFFSETS_TOPIC, Topic};
-use crate::{Error, Notes, Repository, Result};
+use crate::{Error, Notes, Repository, Result, coordinators};
 
 /// Group, topic and partition.
 type Key = (String, String, i32);
@@ -136,7 +136,7 @@ impl Groups {
 
     /// A coordinator accepts offsets from outside only for a group without members.
     pub(super) async fn check_unused(&self, admin: &Admin) -> Result<()> {
-        let listed = admin.list_groups().await.map_err(Error::about("groups"))?;
+        let listed = coordinators::groups(admin).await?;
         let is_restored =
             |id: &String| self.of_consumers.contains_key(id) || self.of_shares.contains_key(id);
         let used = listed.into_iter().filter(|it| !["Empty", "Dead"].contains(&it.state.as_str()));

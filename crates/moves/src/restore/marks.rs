@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use kalda_client::admin::GroupListing;
 use kalda_client::{Admin, CommittedOffset, CommittedOffsets, ErrorCode, TopicPartition};
 use serde::{Deserialize, Serialize};
 
@@ -30,21 +31,22 @@ pub(super) struct Marks {
 }
 
 /// The topics whose restore has begun and not ended.
-pub(crate) async fn unfinished_topics(admin: &Admin) -> Result<BTreeSet<String>> {
-    let all = Marks::all(admin).await?;
+pub(crate) async fn unfinished_topics(
+    admin: &Admin,
+    groups: &[GroupListing],
+) -> Result<BTreeSet<String>> {
+    let all = Marks::all(admin, groups).await?;
     Ok(all.iter().flat_map(|it| it.found.keys()).map(|it| it.topic.to_string()).collect())
 }
 
 impl Marks {
     /// Those of each unfinished restore.
-    pub(super) async fn all(admin: &Admin) -> Result<Vec<Self>> {
-        let (groups, mut all) =
-            (admin.list_groups().await.map_err(Error::about("groups"))?, Vec::new());
-        for group in
-            groups.into_iter().map(|it| it.group_id).filter(|it| it.starts_with(GROUP_PREFIX))
+    pub(super) async fn all(admin: &Admin, groups: &[GroupListing]) -> Result<Vec<Self>> {
+        let mut all = Vec::new();
+        for group in groups.iter().map(|it| &it.group_id).filter(|it| it.starts_with(GROUP_PREFIX))
         {
-            let found = admin.list_group_offsets(&group).await.map_err(Error::about(&group))?;
-            all.push(Self { group, found });
+            let found = admin.list_group_offsets(group).await.map_err(Error::about(group))?;
+            all.push(Self { group: group.clone(), found });
         }
         Ok(all)
     }

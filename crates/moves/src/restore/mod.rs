@@ -29,7 +29,7 @@ use crate::cluster_state::{self, ClusterState};
 use crate::error::refuse;
 use crate::leaders::Leaders;
 use crate::manifest::{OFFSETS_TOPIC, Topic};
-use crate::{Notes, Repository, Result};
+use crate::{Notes, Repository, Result, coordinators};
 pub(crate) use cut::each_record;
 use groups::Groups;
 use marks::Marks;
@@ -194,7 +194,8 @@ impl RestorePlan {
             Ok(Self { snapshot, names, views, marks })
         };
         if options.point == Point::Newest {
-            let begun = Marks::all(admin).await?.into_iter().filter_map(|it| it.any()?.backup);
+            let unfinished = Marks::all(admin, &coordinators::groups(admin).await?).await?;
+            let begun = unfinished.into_iter().filter_map(|it| it.any()?.backup);
             for number in begun.filter(|it| numbers.last().is_some_and(|newest| it < newest)) {
                 if of(Point::Backup(number), &drop).await.is_ok_and(|it| it.marks.any().is_some()) {
                     notes(format!("The interrupted restore of backup {number} continues."));

@@ -34,7 +34,7 @@ use crate::owner::Owner;
 use crate::query::{self, Creations, Credential, Query};
 use crate::restore::marks;
 use crate::retries::Retries;
-use crate::{Notes, Repository, Result, Selection, Summary, topic_settings};
+use crate::{Notes, Repository, Result, Selection, Summary, coordinators, topic_settings};
 pub(crate) use continuity::is_dense;
 use copy::Copier;
 use outset::Outset;
@@ -208,7 +208,8 @@ async fn copy_round(
         described.iter().partition(|it| it.name == OFFSETS_TOPIC);
     copier.copy(&readable.offsets(&of_groups, OffsetSpec::Latest).await?, notes).await?;
     let admin = &readable.leaders.admin;
-    let restoring = Retries::default().repeat(|| marks::unfinished_topics(admin)).await?;
+    let groups = coordinators::groups_without(admin, &readable.given_up).await?;
+    let restoring = Retries::default().repeat(|| marks::unfinished_topics(admin, &groups)).await?;
     let mut targets = readable.offsets(&others, OffsetSpec::Latest).await?;
     for name in targets.keys().filter(|name| restoring.contains(&*name.topic)) {
         readable.given_up.insert(name.clone(), "its restore has not ended".to_owned());
@@ -267,7 +268,9 @@ async fn begin(
     let mut starts =
         readable.offsets(&Vec::from_iter(&outset.topics), OffsetSpec::Earliest).await?;
     let time_ms = moment::choose(readable, notes).await?;
-    let state = Retries::default().repeat(|| ClusterState::read(admin, keys, notes)).await?;
+    let groups = coordinators::groups_without(admin, &readable.given_up).await?;
+    let state =
+        Retries::default().repeat(|| ClusterState::read(admin, keys, &groups, notes)).await?;
     let mut described = leaders.refresh().await?;
     described.retain(|topic| !LEFT_OUT.contains(&topic.name.as_str()));
     described.retain(|topic| !topic.name.starts_with(STAGING_PREFIX));

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use kalda_client::admin::{TransactionDescription, TransactionFilter};
+use kalda_client::admin::TransactionDescription;
 use kalda_client::{Admin, ErrorCode};
 use kalda_protocol::messages::describe_transactions::DescribeTransactionsRequest;
 
@@ -13,7 +13,7 @@ use super::readable::Readable;
 use crate::error::{refuse, waiting_for};
 use crate::query::{self, Facts, Query};
 use crate::retries::Retries;
-use crate::{Error, Notes, Result};
+use crate::{Error, Notes, Result, coordinators};
 
 /// The most that the clocks of brokers may differ. The backup waits as long.
 const SKEW_MS_MAX: i64 = 60_000;
@@ -30,8 +30,7 @@ pub(super) async fn choose(readable: &Readable, notes: Notes<'_>) -> Result<i64>
     }
     tokio::time::sleep(Duration::from_millis((time_ms - earliest + 2).unsigned_abs())).await;
 
-    let all = TransactionFilter::default();
-    let listed = match Retries::default().repeat(|| admin.list_transactions(&all)).await {
+    let listed = match coordinators::transactions_without(admin, &readable.given_up).await {
         Err(Error::Cluster(kalda_client::Error::UnsupportedApi { .. })) => {
             notes("This cluster does not list its transactions. One that ends just now may be saved in part.".to_owned());
             return Ok(time_ms);
@@ -46,7 +45,7 @@ pub(super) async fn choose(readable: &Readable, notes: Notes<'_>) -> Result<i64>
     }
     let is_whole = readable.given_up.is_empty();
     let mut retries = if is_whole { Retries::default() } else { Retries::new(readable.retry_time) };
-    for ending in listed.iter().filter(|listed| listed.state.starts_with("Prepare")) {
+    for ending in listed.iter().filter(|listed| listed.transaction_state.starts_with("Prepare")) {
         match await_end(admin, &ending.transactional_id, &mut retries).await {
             Ok(()) => retries.on_progress(),
             // Its last marker is for a partition without a leader, which the backup names as lacking.

@@ -8,6 +8,7 @@ use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
 
 use crate::Result;
+use crate::coordinators::GivenUp;
 use crate::error::waiting_for;
 use crate::leaders::{Leaders, Offsets};
 use crate::retries::Retries;
@@ -17,12 +18,12 @@ pub(super) struct Readable {
     /// How long the backup waits for a partition.
     pub(super) retry_time: Duration,
     /// The partitions that it has given up, with the cause.
-    pub(super) given_up: BTreeMap<TopicPartition, String>,
+    pub(super) given_up: GivenUp,
 }
 
 impl Readable {
     pub(super) fn new(admin: &Admin, retry_time: Duration) -> Self {
-        Self { leaders: Arc::new(Leaders::new(admin)), retry_time, given_up: BTreeMap::new() }
+        Self { leaders: Arc::new(Leaders::new(admin)), retry_time, given_up: GivenUp::new() }
     }
 
     /// An offset of each partition that has a leader, or gets one soon.

@@ -22,7 +22,7 @@ use crate::import::empty_batch;
 use crate::leaders::Leaders;
 use crate::query::{self, Consumers, Query};
 use crate::retries::Retries;
-use crate::{Error, Result, topic_settings};
+use crate::{Error, Result, coordinators, topic_settings};
 
 /// The records that are fetched and not copied yet, of all partitions together.
 const BUFFER_BYTES: usize = 64 * 1024 * 1024;
@@ -126,9 +126,7 @@ impl Topic {
     pub(super) async fn groups(&self, ends: &Positions) -> Result<(Vec<Group>, Vec<String>)> {
         let (admin, name) = (self.admin(), self.described.name.as_str());
         let (mut groups, mut obstacles) = (Vec::new(), Vec::new());
-        let mut listed = admin.list_groups().await.map_err(Error::about("groups"))?;
-        listed.sort();
-        for listing in listed {
+        for listing in coordinators::groups(admin).await? {
             let id = listing.group_id;
             if listing.group_type == "share" {
                 let offsets = unless_gone(admin.list_share_group_offsets(&id).await, &id)?;

@@ -6,7 +6,7 @@ mod schedule;
 use std::sync::Arc;
 
 use kalda_metadata::{Image, shrink};
-use kalda_moves::query::{Creations, Credential, Facts, Query};
+use kalda_moves::query::{Creations, Credential, Facts, Leadership, Query};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use kalda_storage::PARTITION_METADATA;
@@ -42,6 +42,9 @@ pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, 
                 erasures: erasures.collect(),
                 schedule: broker.backups.state(),
                 next_producer_id: image.next_producer_id,
+                coordinators: [InternalTopic::OFFSETS.name, InternalTopic::TRANSACTIONS.name]
+                    .map(|topic| (topic.to_owned(), leaders(&image, topic)))
+                    .into(),
             })
         }
         Query::Mirror => json!(*broker.mirror.lock()),
@@ -65,6 +68,16 @@ pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, 
         Query::Creations => json!(creations(cx).await?),
     };
     Ok(result.to_string())
+}
+
+fn leaders(image: &Image, topic: &str) -> Vec<Leadership> {
+    let partitions = image.topics.by_name(topic).into_iter().flat_map(|it| &it.partitions);
+    let leaders = partitions.map(|(index, it)| Leadership {
+        partition: *index,
+        leader: it.leader.0,
+        epoch: it.leader_epoch.0,
+    });
+    leaders.collect()
 }
 
 pub(crate) fn credentials(image: &Image) -> Vec<Credential> {

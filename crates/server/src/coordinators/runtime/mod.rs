@@ -144,11 +144,16 @@ impl<C: Hosted> Shards<C> {
         };
         let mut responses = Vec::new();
         let mut led = Vec::new();
+        // No other broker responds for a partition of this one, even if this one cannot serve it now.
+        let unserved = |index: i32| {
+            let is_own =
+                topic.partitions.get(&index).is_some_and(|it| it.leader == coordinators.node.id);
+            is_own.then_some(Err(ErrorCode::CoordinatorLoadInProgress))
+        };
         for index in topic.partitions.keys() {
             match self.shard(coordinators, *index) {
                 Ok(shard) => led.push(shard),
-                // Another broker leads this partition.
-                Err(ErrorCode::NotCoordinator) => {}
+                Err(ErrorCode::NotCoordinator) => responses.extend(unserved(*index)),
                 Err(error) => responses.push(Err(error)),
             }
         }
@@ -162,8 +167,10 @@ impl<C: Hosted> Shards<C> {
                 continue;
             }
             match shard.ask(coordinators, caller, request.clone(), None).await {
-                // Another broker became the leader in the meantime.
-                Err(ErrorCode::NotCoordinator) => {}
+                // The coordinator was closed in the meantime. The client's next attempt shows who leads.
+                Err(ErrorCode::NotCoordinator) => {
+                    responses.extend(unserved(shard.partition().index))
+                }
                 response => responses.push(response),
             }
         }
