@@ -233,7 +233,8 @@ impl Comeback<'_> {
             let segments = log_of(*node).into_iter().filter(|(name, _)| name.ends_with(".log"));
             let bytes: usize = segments.map(|(_, bytes)| bytes.len()).sum();
             let fates = &self.case.fates[*node];
-            (fates[0].min(Fate::Late), fates.iter().all(|it| *it >= Fate::Late), bytes)
+            let is_broker = self.site.machines[*node].place.is_broker();
+            (fates[0].min(Fate::Late), fates.iter().all(|it| *it >= Fate::Late), is_broker, bytes)
         };
         let best = log_of(nodes.clone().max_by_key(rank).unwrap());
         let partitions = match self.has_intact_broker() {

@@ -42,6 +42,12 @@ fn an_old_broker_does_not_lead_and_brokers_refuse_an_empty_controller() {
 }
 
 #[test]
+fn an_intact_broker_overrules_a_controller_that_has_joined_two_empty_ones() {
+    let cases = ["L,L,I,I,O,E 154326", "L,L,I,O,O,L 235164"].map(|it| (it, Ending::Rejoined));
+    expect(Layout::Separate, Outage::Stop, &cases);
+}
+
+#[test]
 fn second_volumes_lead_again_when_they_are_back() {
     expect(Layout::TwoDirectories, Outage::Stop, &[("IL,IL,IL 123", Ending::Served)]);
 }
