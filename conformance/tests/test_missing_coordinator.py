@@ -23,11 +23,13 @@ def test_a_shrink_waits_for_the_coordinator_of_a_stopped_group(scene: Scene) -> 
         replicas = ":".join(str(node.id) for node in others)
         scene.kalda("topics", nodes, "--create", "--topic", "t", "--replica-assignment", f"{replicas},{replicas}")
         scene.kcat(servers(nodes), "-P", "-t", "t", "-K", ":", stdin="".join(f"k{n}:{n}\n" for n in range(100)))
-        scene.kalda("consumer-groups", nodes, "--reset-offsets", "--group", "stopped", "--topic", "t", "--to-offset", 10, "--execute")
+        reset = ["--reset-offsets", "--group", "stopped", "--topic", "t", "--to-offset", "10", "--execute"]
+        scene.kalda("consumer-groups", nodes, *reset)
         coordinator.stop()
         until("partition without a leader", lambda: not leader().isdigit())
 
-        with background([scene.binary, "topic", "shrink", "--bootstrap-server", servers(others), "--topic", "t", "--partitions", 1, "--plan"]) as tool:
+        plan = ["topic", "shrink", "--topic", "t", "--partitions", "1", "--plan"]
+        with background([scene.binary, *plan, "--bootstrap-server", servers(others)]) as tool:
             with pytest.raises(subprocess.TimeoutExpired):
                 print(tool.communicate(timeout=PATIENCE_SECONDS)[0])
             coordinator.start()
