@@ -33,7 +33,7 @@ pub struct Facts {
     pub coordinators: BTreeMap<String, Vec<Leadership>>,
 }
 
-/// Who leads a partition.
+/// The leader and the leader epoch of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Leadership {
     /// Its index.

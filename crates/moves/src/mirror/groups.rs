@@ -51,7 +51,7 @@ pub(super) async fn list(source: &Admin, switched: &BTreeSet<String>) -> Result<
     Ok(all)
 }
 
-/// Those of them that have a coordinator now. A partition without a leader must not stop the copy of the others.
+/// As [`list`], but only the groups whose coordinator is up. A missing coordinator must not stop the other copies.
 pub(super) async fn list_available(
     source: &Admin,
     switched: &BTreeSet<String>,

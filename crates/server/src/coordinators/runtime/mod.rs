@@ -144,7 +144,7 @@ impl<C: Hosted> Shards<C> {
         };
         let mut responses = Vec::new();
         let mut led = Vec::new();
-        // No other broker responds for a partition of this one, even if this one cannot serve it now.
+        // Only the leader lists a partition. If it cannot, it must return an error, not a shorter list.
         let unserved = |index: i32| {
             let is_own =
                 topic.partitions.get(&index).is_some_and(|it| it.leader == coordinators.node.id);
@@ -167,7 +167,7 @@ impl<C: Hosted> Shards<C> {
                 continue;
             }
             match shard.ask(coordinators, caller, request.clone(), None).await {
-                // The coordinator was closed in the meantime. The client's next attempt shows who leads.
+                // The coordinator was closed during the request, so the client must retry.
                 Err(ErrorCode::NotCoordinator) => {
                     responses.extend(unserved(shard.partition().index))
                 }
