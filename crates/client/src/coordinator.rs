@@ -26,9 +26,12 @@ enum KeyType {
 /// From this version on a request holds several keys (KIP-699).
 const BATCHED_SINCE: i16 = 4;
 
+/// How often [`until_lost`] asks. It is the default of `heartbeat.interval.ms`.
+const PROBE_INTERVAL: Duration = Duration::from_secs(3);
+
 /// The coordinator of `group`, from FindCoordinator to any broker.
 pub(crate) async fn find(cluster: &Cluster, group: &str) -> Result<Node> {
-    request(cluster, KeyType::Group, group).await
+    request(&*cluster.any().await?, KeyType::Group, group).await
 }
 
 /// The coordinator of `transactional_id`, from FindCoordinator to any broker.
@@ -36,11 +39,22 @@ pub(crate) async fn find_of_transactions(
     cluster: &Cluster,
     transactional_id: &str,
 ) -> Result<Node> {
-    request(cluster, KeyType::Transaction, transactional_id).await
+    request(&*cluster.any().await?, KeyType::Transaction, transactional_id).await
 }
 
-async fn request(cluster: &Cluster, key_type: KeyType, key: &str) -> Result<Node> {
-    let connection = cluster.any().await?;
+/// Returns when `connection`, which leads to the broker `id`, fails, or when that broker no longer coordinates `group`.
+pub(crate) async fn until_lost(connection: &Connection, group: &str, id: BrokerId) -> Error {
+    loop {
+        sleep(PROBE_INTERVAL).await;
+        match request(connection, KeyType::Group, group).await {
+            Ok(found) if found.id == id => {}
+            Ok(_) => return ErrorCode::NotCoordinator.into(),
+            Err(error) => return error,
+        }
+    }
+}
+
+async fn request(connection: &Connection, key_type: KeyType, key: &str) -> Result<Node> {
     let version = connection.version::<FindCoordinatorRequest>(i16::MAX)?;
     let mut request = FindCoordinatorRequest { key_type: key_type as i8, ..Default::default() };
     if version >= BATCHED_SINCE {
@@ -48,7 +62,7 @@ async fn request(cluster: &Cluster, key_type: KeyType, key: &str) -> Result<Node
     } else {
         request.key = key.to_owned();
     }
-    let mut response = connection.start(&request, version)?.response(&connection).await?;
+    let mut response = connection.start(&request, version)?.response(connection).await?;
     let (id, host, port) = if version >= BATCHED_SINCE {
         let lacking = || Error::Protocol("the response contains no coordinator".to_owned());
         let found = response.coordinators.pop().ok_or_else(lacking)?;

@@ -26,6 +26,8 @@ const TLS_HANDSHAKE: u8 = 0x16;
 pub struct Faults {
     /// Increases when all connections end.
     generation: watch::Sender<u64>,
+    /// Changes when the open connections fall silent.
+    silenced: watch::Sender<()>,
     is_frozen: watch::Sender<bool>,
     /// How long each frame is on its way.
     latency: Mutex<Duration>,
@@ -37,6 +39,11 @@ impl Faults {
     /// Closes all connections of clients. They can connect again.
     pub fn disconnect(&self) {
         self.generation.send_modify(|generation| *generation += 1);
+    }
+
+    /// The open connections deliver nothing any more, and do not close, as after a power cut. New ones work.
+    pub fn silence(&self) {
+        self.silenced.send_replace(());
     }
 
     /// Delivers no further bytes until [`thaw`](Self::thaw), as when the network fails silently.
@@ -91,6 +98,7 @@ impl Relay {
         let address = listener.local_addr().expect("the listener is bound");
         let faults = Faults {
             generation: watch::Sender::new(0),
+            silenced: watch::Sender::new(()),
             is_frozen: watch::Sender::new(false),
             latency: Mutex::default(),
             lost: Mutex::default(),
@@ -140,12 +148,18 @@ async fn accept(listener: TcpListener, shared: &Arc<Shared>) {
     while let Ok((client, _)) = listener.accept().await {
         let shared = Arc::clone(shared);
         let mut generation = shared.faults.generation.subscribe();
+        let mut silenced = shared.faults.silenced.subscribe();
         shared.open.send_modify(|open| *open += 1);
         tokio::spawn(async move {
+            let mut relaying = Box::pin(connect(client, &shared));
             tokio::select! {
-                () = connect(client, &shared) => {}
+                biased;
+                // The future keeps its sockets open, but does not run.
+                _ = silenced.changed() => drop(generation.changed().await),
                 _ = generation.changed() => {}
+                () = &mut relaying => {}
             }
+            drop(relaying);
             shared.open.send_modify(|open| *open -= 1);
         });
     }

@@ -138,6 +138,25 @@ async fn eager_members_revoke_everything_first() {
     }
 }
 
+/// A join may take five minutes, and nothing arrives on its connection meanwhile.
+#[tokio::test]
+async fn a_member_joins_again_if_its_coordinator_falls_silent() {
+    let broker = Broker::start().await;
+    create(&broker, "t", 4).await;
+    let client = client(&broker, &[("request.timeout.ms", "2000")]);
+    produce(&client, "t", 4, 0..1).await;
+    let mut first = client.group_consumer("t").unwrap();
+    read(&mut first, 4).await;
+
+    // The coordinator holds the join of the second member until the first one polls.
+    let (mut second, admin) = (client.group_consumer("t").unwrap(), client.admin());
+    while admin.describe_group("g").await.unwrap().members.len() < 2 {
+        second.poll(SHORT).await.unwrap();
+    }
+    broker.faults().silence();
+    share(&mut first, &mut second).await;
+}
+
 #[tokio::test]
 async fn a_pattern_finds_topics_that_are_created_later() {
     let broker = Broker::start().await;

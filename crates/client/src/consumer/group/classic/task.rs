@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kalda_protocol::Request;
 use kalda_protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 use kalda_protocol::messages::leave_group::LeaveGroupRequest;
 use kalda_protocol::messages::sync_group::SyncGroupRequest;
@@ -15,7 +16,7 @@ use super::membership::{Membership, Step};
 use crate::connection::Connection;
 use crate::consumer::group::assignor::PartitionCounts;
 use crate::consumer::group::link::{GroupEvent, Link};
-use crate::{Error, Result};
+use crate::{Error, Result, coordinator};
 
 /// The state of the task.
 pub(in crate::consumer::group) struct Task {
@@ -99,24 +100,33 @@ impl Task {
     /// shared connection later requests would wait as well.
     async fn join(&self, request: &JoinGroupRequest) -> Result<JoinGroupResponse> {
         let extra_ms = u64::try_from(request.rebalance_timeout_ms).unwrap_or_default();
-        self.own_connection(extra_ms).await?.call(request).await
+        self.call_alone(request, extra_ms).await
     }
 
     /// Uses its own connection too: the coordinator responds when the leader has sent the
     /// assignments.
     async fn sync(&self, request: &SyncGroupRequest) -> Result<Bytes> {
-        let response = self.own_connection(0).await?.call(request).await?;
+        let response = self.call_alone(request, 0).await?;
         Error::check(response.error_code, None)?;
         Ok(response.assignment)
     }
 
-    /// A connection that waits `extra_ms` longer for responses than `request.timeout.ms`.
-    async fn own_connection(&self, extra_ms: u64) -> Result<Arc<Connection>> {
+    /// Sends a request on a new connection, and waits `extra_ms` longer than `request.timeout.ms`.
+    async fn call_alone<R: Request>(&self, request: &R, extra_ms: u64) -> Result<R::Response> {
         let cluster = &self.link.cluster;
         let mut config = cluster.config().clone();
         config.request_timeout_ms = config.request_timeout_ms.saturating_add(extra_ms);
-        let address = &self.link.node()?.address;
-        Connection::open(&*cluster.environment().net, address, &config).await
+        let (node, witness) = (self.link.node()?, self.link.connection().await?);
+        let call = async {
+            let net = &*cluster.environment().net;
+            Connection::open(net, &node.address, &config).await?.call(request).await
+        };
+        // A machine that fails closes no connection, and would look like a long rebalance.
+        tokio::select! {
+            biased;
+            response = call => response,
+            error = coordinator::until_lost(&witness, &self.link.group, node.id) => Err(error),
+        }
     }
 
     async fn leave(&self, request: LeaveGroupRequest) -> Result<()> {
