@@ -35,3 +35,4 @@ def test_a_shrink_waits_for_the_coordinator_of_a_stopped_group(scene: Scene) -> 
             coordinator.start()
             output = tool.communicate(timeout=120)[0]
         assert tool.returncode == 0 and "Group stopped continues with its next record." in output, output
+        assert "waiting up to 120 s for all coordinators" in output

@@ -165,6 +165,18 @@ def test_dry_run_meets_the_refusals_of_the_switch(pair: Pair) -> None:
 
 
 @pytest.mark.full
+def test_hidden_coordinators_of_the_source_cause_a_warning(pair: Pair) -> None:
+    pair.start()
+    await_status(pair.target, "\norders")
+    commands, warning = [f"mirror verify {pair.login}", f"{pair.switch} --all --dry-run"], "may not describe __consumer_offsets"
+    for command in commands:
+        assert warning not in pair.target.attempt(command, "mirror").stderr
+    pair.source.kalda("acls --add --deny-principal User:mirror-source --operation Describe --cluster --topic __consumer_offsets")
+    for command in commands:
+        assert warning in pair.target.attempt(command, "mirror").stderr
+
+
+@pytest.mark.full
 def test_tombstone_that_apache_kafka_has_removed_pauses_the_mirror(production: Production) -> None:
     with apache(production.site) as client:
         admin, producer = AdminClient(client), Producer(client)

@@ -9,10 +9,12 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::GroupListing;
 use kalda_client::{Admin, BrokerId, TopicPartition};
-use kalda_protocol::Request;
 use kalda_protocol::messages::list_groups::ListGroupsRequest;
 use kalda_protocol::messages::list_transactions::{ListTransactionsRequest, TransactionState};
-use kalda_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use kalda_protocol::messages::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponseTopic,
+};
+use kalda_protocol::{ErrorCode, Request};
 
 use crate::error::{check, waiting_for};
 use crate::manifest::OFFSETS_TOPIC;
@@ -32,16 +34,21 @@ struct Witness {
     after: Vec<Leadership>,
 }
 
-/// All groups, by id. Waits for an election.
-pub(crate) async fn groups(admin: &Admin) -> Result<Vec<GroupListing>> {
-    groups_without(admin, &GivenUp::new()).await
+/// Waits for the election of a coordinator.
+pub(crate) fn retries() -> Retries {
+    Retries::reporting("all coordinators")
 }
 
-/// As [`groups`], but the groups of the partitions in `given_up` may be missing.
+/// All groups, by id. Waits for an election.
+pub(crate) async fn groups(admin: &Admin) -> Result<Vec<GroupListing>> {
+    let given_up = GivenUp::new();
+    retries().repeat(|| groups_without(admin, &given_up)).await
+}
+
+/// One attempt to list all groups. Those of the partitions in `given_up` may be missing.
 pub(crate) async fn groups_without(admin: &Admin, given_up: &GivenUp) -> Result<Vec<GroupListing>> {
     let request = ListGroupsRequest::default();
-    let listing = || ask_all(admin, OFFSETS_TOPIC, given_up, &request, |it| it.error_code);
-    let responses = Retries::default().repeat(listing).await?;
+    let responses = ask_all(admin, OFFSETS_TOPIC, given_up, &request, |it| it.error_code).await?;
     let groups = responses.into_iter().flat_map(|it| it.groups).map(|group| GroupListing {
         group_id: group.group_id,
         protocol_type: group.protocol_type,
@@ -54,15 +61,28 @@ pub(crate) async fn groups_without(admin: &Admin, given_up: &GivenUp) -> Result<
     Ok(groups)
 }
 
-/// All transactional ids, but those of the partitions in `given_up` may be missing.
+/// One attempt to list all transactional ids. Those of the partitions in `given_up` may be missing.
 pub(crate) async fn transactions_without(
     admin: &Admin,
     given_up: &GivenUp,
 ) -> Result<Vec<TransactionState>> {
     let request = ListTransactionsRequest { duration_filter: -1, ..Default::default() };
-    let listing = || ask_all(admin, TRANSACTIONS_TOPIC, given_up, &request, |it| it.error_code);
-    let responses = Retries::default().repeat(listing).await?;
+    let responses =
+        ask_all(admin, TRANSACTIONS_TOPIC, given_up, &request, |it| it.error_code).await?;
     Ok(responses.into_iter().flat_map(|it| it.transaction_states).collect())
+}
+
+/// Whether a broker hides the leaders of `__consumer_offsets` from this user, so that a gap in a list would not show.
+pub(crate) async fn are_hidden(admin: &Admin) -> Result<bool> {
+    let attempt = || async {
+        for node in admin.nodes().await? {
+            if leaders(admin, node.id, OFFSETS_TOPIC).await?.is_none() {
+                return Ok(true);
+            }
+        }
+        Result::Ok(false)
+    };
+    retries().repeat(attempt).await
 }
 
 /// Sends the request to each broker. Fails unless the responses cover the partitions of `topic`.
@@ -75,12 +95,13 @@ async fn ask_all<R: Request>(
 ) -> Result<Vec<R::Response>> {
     let (mut responses, mut witnesses) = (Vec::new(), Vec::new());
     for broker in admin.nodes().await?.into_iter().map(|node| node.id) {
-        let before = leaders(admin, broker, topic).await?;
+        let before = leaders(admin, broker, topic).await?.unwrap_or_default();
         let response = admin.connection(broker).await?.call(request).await?;
         check(error_code(&response), None)
             .map_err(Error::about(format!("the coordinators on broker {broker}")))?;
         responses.push(response);
-        witnesses.push(Witness { broker, before, after: leaders(admin, broker, topic).await? });
+        let after = leaders(admin, broker, topic).await?.unwrap_or_default();
+        witnesses.push(Witness { broker, before, after });
     }
     let mut gaps = gaps(&witnesses).into_iter().map(|index| TopicPartition::new(topic, index));
     match gaps.find(|name| !given_up.contains_key(name)) {
@@ -89,15 +110,15 @@ async fn ask_all<R: Request>(
     }
 }
 
-/// The leaders of an internal topic, as one broker knows them. Empty if the topic does not exist, or is hidden.
-async fn leaders(admin: &Admin, broker: BrokerId, topic: &str) -> Result<Vec<Leadership>> {
+/// The leaders of an internal topic, as one broker knows them. Empty if the topic does not exist, `None` if it is hidden.
+async fn leaders(admin: &Admin, broker: BrokerId, topic: &str) -> Result<Option<Vec<Leadership>>> {
     // Kalda tells them also to a user who may describe the cluster, but not this topic.
     let facts: Option<Facts> = match query::ask(admin, broker, Query::Facts).await {
         Err(error) if !error.is_retriable() => None,
         facts => facts?,
     };
     if let Some(leaders) = facts.and_then(|mut it| it.coordinators.remove(topic)) {
-        return Ok(leaders);
+        return Ok(Some(leaders));
     }
     let topic = MetadataRequestTopic { name: Some(topic.to_owned()), ..Default::default() };
     let request = MetadataRequest {
@@ -105,13 +126,23 @@ async fn leaders(admin: &Admin, broker: BrokerId, topic: &str) -> Result<Vec<Lea
         allow_auto_topic_creation: false,
         ..MetadataRequest::default()
     };
-    let topics = admin.connection(broker).await?.call(&request).await?.topics;
-    let leaders = topics.into_iter().flat_map(|it| it.partitions).map(|it| Leadership {
+    let mut topics = admin.connection(broker).await?.call(&request).await?.topics;
+    topics.pop().map_or(Ok(None), leaders_in)
+}
+
+fn leaders_in(topic: MetadataResponseTopic) -> Result<Option<Vec<Leadership>>> {
+    match check(topic.error_code, None) {
+        Ok(()) => {}
+        Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {}
+        Err(error) if error.is_retriable() => return Err(error.into()),
+        Err(_) => return Ok(None),
+    }
+    let leaders = topic.partitions.into_iter().map(|it| Leadership {
         partition: it.partition_index,
         leader: it.leader_id,
         epoch: it.leader_epoch,
     });
-    Ok(leaders.collect())
+    Ok(Some(leaders.collect()))
 }
 
 /// The partitions that no broker has led, in their newest epoch, from before its list until after it. Also those that a
@@ -151,6 +182,16 @@ mod tests {
 
     fn steady(broker: i32, leaders: Vec<Leadership>) -> Witness {
         Witness { broker: BrokerId(broker), before: leaders.clone(), after: leaders }
+    }
+
+    #[test]
+    fn only_a_missing_topic_has_no_leaders() {
+        let with = |code: ErrorCode| {
+            leaders_in(MetadataResponseTopic { error_code: code.code(), ..Default::default() })
+        };
+        assert_eq!(with(ErrorCode::UnknownTopicOrPartition).unwrap(), Some(Vec::new()));
+        assert_eq!(with(ErrorCode::TopicAuthorizationFailed).unwrap(), None);
+        assert!(with(ErrorCode::LeaderNotAvailable).unwrap_err().is_retriable());
     }
 
     #[test]

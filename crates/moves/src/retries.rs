@@ -10,16 +10,25 @@ use crate::{Error, Result};
 pub(crate) const RETRY_TIME: Duration = Duration::from_secs(120);
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
+/// A shorter wait is not worth a warning.
+const QUIET_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(crate) struct Retries {
     limit: Duration,
     first_failure: Option<Instant>,
+    /// What the caller waits for, until a warning has named it.
+    unreported: Option<&'static str>,
 }
 
 impl Retries {
     pub(crate) fn new(limit: Duration) -> Self {
-        Self { limit, first_failure: None }
+        Self { limit, first_failure: None, unreported: None }
+    }
+
+    /// Warns once if the wait for `subject` is long.
+    pub(crate) fn reporting(subject: &'static str) -> Self {
+        Self { unreported: Some(subject), ..Self::default() }
     }
 
     /// Returns when the caller should try again, or returns the error.
@@ -28,6 +37,9 @@ impl Retries {
             (error.into(), self.first_failure.get_or_insert_with(Instant::now).elapsed());
         if !error.is_retriable() || waited >= self.limit {
             return Err(error);
+        }
+        if let Some(subject) = self.unreported.take_if(|_| waited >= QUIET_TIME) {
+            tracing::warn!("waiting up to {} s for {subject} ({error})", self.limit.as_secs());
         }
         sleep((waited / 2).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         Ok(())

@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use super::topics::TargetTopics;
 use super::{Clusters, Problem};
 use crate::leaders::Offsets;
+use crate::manifest::OFFSETS_TOPIC;
 use crate::{Error, Notes, Result, coordinators};
 
 /// The most groups that are read at the same time.
@@ -49,6 +50,17 @@ pub(super) async fn list(source: &Admin, switched: &BTreeSet<String>) -> Result<
     let mut all = coordinators::groups(source).await?;
     all.retain(|it| !switched.contains(&it.group_id));
     Ok(all)
+}
+
+/// Warns if [`list`] cannot tell whether it has all groups.
+pub(super) async fn note_unchecked(source: &Admin, notes: Notes<'_>) -> Result<()> {
+    if coordinators::are_hidden(source).await? {
+        notes(format!(
+            "The login may not describe {OFFSETS_TOPIC} in the source. If a coordinator is down there, its groups are left out \
+             without an error. Give the login Describe on that topic."
+        ));
+    }
+    Ok(())
 }
 
 /// As [`list`], but only the groups whose coordinator is up. A missing coordinator must not stop the other copies.

@@ -221,6 +221,7 @@ async fn check_source(
     }
     if plan.has("groups") {
         Views::note_missing(source, here, notes).await?;
+        groups::note_unchecked(source, notes).await?;
         groups::note_own(clusters, here, notes).await;
     }
     Access::read(clusters, plan, notes).await

@@ -93,6 +93,7 @@ pub async fn verify(
     if plan.has("groups") {
         Views::note_missing(clusters.source, &here, notes).await?;
         let ends = Views::in_both(clusters.source, &here).await?.beside(&ends);
+        groups::note_unchecked(clusters.source, notes).await?;
         let listed = groups::list(clusters.source, &here.progress.switched_groups).await?;
         let (groups, unread) = groups::compare(clusters, listed, &ends).await;
         problems.extend(unread);

@@ -34,7 +34,7 @@ use crate::owner::Owner;
 use crate::query::{self, Creations, Credential, Query};
 use crate::restore::marks;
 use crate::retries::Retries;
-use crate::{Notes, Repository, Result, Selection, Summary, coordinators, topic_settings};
+use crate::{Notes, Repository, Result, Selection, Summary, topic_settings};
 pub(crate) use continuity::is_dense;
 use copy::Copier;
 use outset::Outset;
@@ -207,8 +207,8 @@ async fn copy_round(
     let (of_groups, others): (Vec<_>, Vec<_>) =
         described.iter().partition(|it| it.name == OFFSETS_TOPIC);
     copier.copy(&readable.offsets(&of_groups, OffsetSpec::Latest).await?, notes).await?;
+    let groups = readable.groups().await?;
     let admin = &readable.leaders.admin;
-    let groups = coordinators::groups_without(admin, &readable.given_up).await?;
     let restoring = Retries::default().repeat(|| marks::unfinished_topics(admin, &groups)).await?;
     let mut targets = readable.offsets(&others, OffsetSpec::Latest).await?;
     for name in targets.keys().filter(|name| restoring.contains(&*name.topic)) {
@@ -268,7 +268,7 @@ async fn begin(
     let mut starts =
         readable.offsets(&Vec::from_iter(&outset.topics), OffsetSpec::Earliest).await?;
     let time_ms = moment::choose(readable, notes).await?;
-    let groups = coordinators::groups_without(admin, &readable.given_up).await?;
+    let groups = readable.groups().await?;
     let state =
         Retries::default().repeat(|| ClusterState::read(admin, keys, &groups, notes)).await?;
     let mut described = leaders.refresh().await?;

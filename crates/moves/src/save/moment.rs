@@ -13,13 +13,13 @@ use super::readable::Readable;
 use crate::error::{refuse, waiting_for};
 use crate::query::{self, Facts, Query};
 use crate::retries::Retries;
-use crate::{Error, Notes, Result, coordinators};
+use crate::{Error, Notes, Result};
 
 /// The most that the clocks of brokers may differ. The backup waits as long.
 const SKEW_MS_MAX: i64 = 60_000;
 
-pub(super) async fn choose(readable: &Readable, notes: Notes<'_>) -> Result<i64> {
-    let admin = &readable.leaders.admin;
+pub(super) async fn choose(readable: &mut Readable, notes: Notes<'_>) -> Result<i64> {
+    let admin = &readable.leaders.admin.clone();
     let (clocks, is_complete) = Retries::default().repeat(|| clocks(admin)).await?;
     let (earliest, time_ms) = (clocks[0], clocks[clocks.len() - 1]);
     if time_ms - earliest > SKEW_MS_MAX {
@@ -30,7 +30,7 @@ pub(super) async fn choose(readable: &Readable, notes: Notes<'_>) -> Result<i64>
     }
     tokio::time::sleep(Duration::from_millis((time_ms - earliest + 2).unsigned_abs())).await;
 
-    let listed = match coordinators::transactions_without(admin, &readable.given_up).await {
+    let listed = match readable.transactions().await {
         Err(Error::Cluster(kalda_client::Error::UnsupportedApi { .. })) => {
             notes("This cluster does not list its transactions. One that ends just now may be saved in part.".to_owned());
             return Ok(time_ms);

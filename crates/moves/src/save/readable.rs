@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_client::admin::TopicDescription;
+use kalda_client::admin::{GroupListing, TopicDescription};
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
+use kalda_protocol::messages::list_transactions::TransactionState;
 
+use super::TRANSACTIONS_TOPIC;
 use crate::Result;
-use crate::coordinators::GivenUp;
+use crate::coordinators::{self, GivenUp};
 use crate::error::waiting_for;
 use crate::leaders::{Leaders, Offsets};
+use crate::manifest::OFFSETS_TOPIC;
 use crate::retries::Retries;
 
 pub(super) struct Readable {
@@ -55,6 +58,37 @@ impl Readable {
             }
             self.leaders.refresh().await?;
         }
+    }
+
+    /// All groups whose coordinator is up, or comes soon.
+    pub(super) async fn groups(&mut self) -> Result<Vec<GroupListing>> {
+        let mut retries = coordinators::retries();
+        loop {
+            match coordinators::groups_without(&self.leaders.admin, &self.given_up).await {
+                Ok(groups) => return Ok(groups),
+                Err(error) => retries.after(error).await?,
+            }
+            self.await_leaders(OFFSETS_TOPIC).await?;
+        }
+    }
+
+    /// All transactional ids whose coordinator is up, or comes soon.
+    pub(super) async fn transactions(&mut self) -> Result<Vec<TransactionState>> {
+        let mut retries = coordinators::retries();
+        loop {
+            match coordinators::transactions_without(&self.leaders.admin, &self.given_up).await {
+                Ok(transactions) => return Ok(transactions),
+                Err(error) => retries.after(error).await?,
+            }
+            self.await_leaders(TRANSACTIONS_TOPIC).await?;
+        }
+    }
+
+    /// Gives up the partitions of the topic that have lost their leader, and get none soon.
+    async fn await_leaders(&mut self, topic: &str) -> Result<()> {
+        let described = self.leaders.refresh().await?;
+        let named = Vec::from_iter(described.iter().filter(|it| it.name == topic));
+        self.offsets(&named, OffsetSpec::Latest).await.map(drop)
     }
 }
 
