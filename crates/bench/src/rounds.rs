@@ -7,6 +7,8 @@ use crate::{Outcome, memory};
 
 /// How far the generator's own cost may deviate from its median before a round counts as disturbed.
 const DRIFT_MAX: f64 = 0.15;
+/// How often a system may try in one round. With five systems, a busy host would leave few rounds whole.
+const ATTEMPTS: usize = 4;
 
 /// The result of one system in one round.
 #[derive(Clone, Debug)]
@@ -14,6 +16,12 @@ pub(crate) struct Measured {
     pub(crate) figures: Vec<f64>,
     /// The generator's CPU time for this work, which should be the same each time.
     pub(crate) control: f64,
+}
+
+/// A run from which the host did not take too much.
+struct Attempt {
+    measured: Measured,
+    is_touched: bool,
 }
 
 /// The results of all systems in one round.
@@ -71,26 +79,25 @@ impl Rounds {
 
     /// Runs the rounds in alternating order (A B C, then C B A), so that drift affects all systems.
     /// Returns the samples of each figure for each system. Rounds with a drifting control or with
-    /// untouched memory are excluded, and counted in the part's [`Tally`].
+    /// untouched memory are excluded, and counted in the part's [`Tally`]. `work` gets a new number
+    /// in each call, for the names of its topics.
     pub(crate) fn run<S: ?Sized>(
         self,
         part: &mut Part,
         subjects: &[&S],
         mut work: impl FnMut(&S, usize) -> Outcome<Measured>,
     ) -> Outcome<Vec<Vec<Samples>>> {
-        let mut kept: Vec<Round> = Vec::new();
+        let (mut kept, mut runs) = (Vec::new(), 0);
+        let mut attempt = |at: usize| {
+            runs += 1;
+            let touched = memory::touch(self.touched_bytes, self.write_bytes)?;
+            let measured = unless_stolen(|| work(subjects[at], runs))?;
+            let is_touched = touched.has_lasted()?;
+            Ok(measured.map(|measured| Attempt { measured, is_touched }))
+        };
         for round in 0..self.warm_up + 2 * self.counted {
-            let mut found: Vec<Option<Measured>> = vec![None; subjects.len()];
-            let mut is_touched = true;
-            for turn in 0..subjects.len() {
-                let at = if round % 2 == 0 { turn } else { subjects.len() - 1 - turn };
-                let touched = memory::touch(self.touched_bytes, self.write_bytes)?;
-                found[at] = unless_stolen(|| work(subjects[at], round))?;
-                is_touched &= touched.has_lasted()?;
-            }
-            if round >= self.warm_up && found.iter().all(Option::is_some) {
-                kept.push(Round { measured: found.into_iter().flatten().collect(), is_touched });
-            }
+            let found = one_round(subjects.len(), round % 2 == 1, &mut attempt)?;
+            kept.extend(found.filter(|_| round >= self.warm_up));
             if kept.len() >= self.counted && undisturbed(&kept).len() >= self.counted {
                 break;
             }
@@ -115,6 +122,32 @@ impl Rounds {
             .map(|subject| (0..figures).map(|figure| samples(subject, figure)).collect())
             .collect())
     }
+}
+
+/// Runs each system until an attempt counts. `None` if the host has taken too much of all attempts of one system.
+fn one_round(
+    systems: usize,
+    is_reversed: bool,
+    mut attempt: impl FnMut(usize) -> Outcome<Option<Attempt>>,
+) -> Outcome<Option<Round>> {
+    let mut round = Round { measured: Vec::new(), is_touched: true };
+    for turn in 0..systems {
+        let at = if is_reversed { systems - 1 - turn } else { turn };
+        let mut found: Option<Attempt> = None;
+        for _ in 0..ATTEMPTS {
+            found = attempt(at)?.or(found);
+            if found.as_ref().is_some_and(|it| it.is_touched) {
+                break;
+            }
+        }
+        let Some(Attempt { measured, is_touched }) = found else { return Ok(None) };
+        round.measured.push(measured);
+        round.is_touched &= is_touched;
+    }
+    if is_reversed {
+        round.measured.reverse();
+    }
+    Ok(Some(round))
 }
 
 /// The rounds with touched memory in which the control of every system was near its median.
@@ -158,6 +191,34 @@ mod tests {
         };
         let rounds: Vec<Round> = rounds.iter().map(round).collect();
         undisturbed(&rounds).iter().map(|round| round[0].control).collect()
+    }
+
+    const FAIR: Option<bool> = Some(true);
+    const UNTOUCHED: Option<bool> = Some(false);
+    const STOLEN: Option<bool> = None;
+
+    /// A reversed round of three systems, whose attempts end like this. The only figure is the number of the attempt.
+    fn round_of(ends: &[Option<bool>]) -> Option<Round> {
+        let mut ends = (1..).zip(ends);
+        let attempt = |_| {
+            let (number, end) = ends.next().expect("the round has tried too often");
+            let measured = Measured { figures: vec![f64::from(number)], control: 1.0 };
+            Ok(end.map(|is_touched| Attempt { measured, is_touched }))
+        };
+        one_round(3, true, attempt).unwrap()
+    }
+
+    #[test]
+    fn only_a_disturbed_system_runs_again() {
+        let round = round_of(&[FAIR, STOLEN, UNTOUCHED, FAIR, FAIR]).unwrap();
+        assert_eq!(Vec::from_iter(round.measured.iter().map(|it| it.figures[0])), [5.0, 4.0, 1.0]);
+        assert!(round.is_touched);
+    }
+
+    #[test]
+    fn a_round_does_not_count_if_each_attempt_of_a_system_is_disturbed() {
+        assert!(round_of(&[FAIR, STOLEN, STOLEN, STOLEN, STOLEN]).is_none());
+        assert!(!round_of(&[UNTOUCHED, STOLEN, STOLEN, STOLEN, FAIR, FAIR]).unwrap().is_touched);
     }
 
     #[test]

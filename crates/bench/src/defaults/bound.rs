@@ -18,6 +18,9 @@ use crate::{Bench, Outcome, idle, memory};
 
 /// Only with this many, checkpoints decide the latency and the bytes to the disk.
 const PARTITIONS_MAX: u32 = 1_000;
+/// From this many on, the bare broker that syncs each segment makes a local disk so busy that a virtual machine
+/// loses too much of its processors to the host.
+const LOCAL_DIRECT_END: u32 = 100;
 /// All rounds of all brokers must fit on an imitated disk.
 const CLOUD_RECORDS: u32 = 150_000;
 const METHOD: &str = "The producers of the part `defaults`, without a reader. The bare broker only appends, syncs and \
@@ -31,7 +34,7 @@ const LOCAL_FIGURES: [(&str, Better); 5] = [
     ("bytes to the disk ÷ bytes sent", Better::Less),
     ("disk writes for 1,000 records", Better::Less),
 ];
-/// The direct route is the last, because [`compare`] removes it for the most partitions.
+/// The direct route is the last, because it is removed for many partitions.
 const ROUTES: [(&str, Route); 3] = [
     ("Bare, mixed", Route::Mixed),
     ("Bare, journal", Route::Journal),
@@ -61,8 +64,11 @@ pub(crate) fn measure_local(bench: &Bench, part: &mut Part) -> Outcome<()> {
     let load = Load { records: scale.records, rate: 0 };
     // A run takes only seconds, so it varies much.
     let rounds = Rounds::new(0, 2 * scale.rounds - 1, session.touched_bytes(load));
-    let targets = Vec::from_iter(&session.targets);
     for partitions in counts(scale) {
+        if partitions == LOCAL_DIRECT_END {
+            session.targets.pop();
+        }
+        let targets = Vec::from_iter(&session.targets);
         let work = |target: &Target<'_>, _| until_on_disk(&session, target, partitions, load);
         let samples = session.with_topic(partitions, || rounds.run(part, &targets, work))?;
         for (index, (name, better)) in LOCAL_FIGURES.into_iter().enumerate() {
