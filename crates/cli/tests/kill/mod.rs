@@ -166,11 +166,15 @@ struct Test {
     loads: Vec<Load>,
     made: Vec<String>,
     kills: u64,
+    /// What the broker logged before the last kill.
+    last_output: String,
 }
 
 impl Drop for Test {
     fn drop(&mut self) {
         if std::thread::panicking() {
+            eprintln!("before the last kill:\n{}", self.last_output);
+            eprintln!("after it:\n{}", std::fs::read_to_string(self.output()).unwrap_or_default());
             eprintln!("KALDA_KILL_SEED={} failed after {} kills", self.seed, self.kills);
         }
     }
@@ -226,6 +230,7 @@ impl Test {
 
     fn on_killed(&mut self, ended: &Ended) {
         self.kills += 1;
+        self.last_output.clone_from(&ended.output);
         self.replays += ended.output.matches("from the journal").count();
         self.disk.iter().for_each(PowerDisk::cut_power);
         assert_eq!(ended.errors(), Vec::<&str>::new());
@@ -320,7 +325,9 @@ fn run(usual_rounds: u64, disk: fn(&Path) -> Option<PowerDisk>) -> usize {
     let home = tempfile::tempdir().unwrap();
     let (loads, made) = (Vec::new(), Vec::new());
     let (disk, numbers) = (disk(home.path()), SeededRng::new(seed));
-    let mut test = Test { disk, replays: 0, home, seed, numbers, loads, made, kills: 0 };
+    let last_output = String::new();
+    let mut test =
+        Test { disk, replays: 0, home, seed, numbers, loads, made, kills: 0, last_output };
     test.set_up();
     for round in 0..rounds.unwrap_or(usual_rounds) {
         test.round(round);
