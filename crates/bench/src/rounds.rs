@@ -35,6 +35,7 @@ struct Round {
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Tally {
     all: usize,
+    stolen: usize,
     untouched: usize,
     drifted: usize,
 }
@@ -43,6 +44,7 @@ impl Tally {
     /// One note for each reason that has excluded rounds.
     pub(crate) fn notes(self) -> impl Iterator<Item = String> {
         [
+            (self.stolen, TOO_MUCH_STOLEN),
             (self.untouched, "a system got untouched memory"),
             (self.drifted, "the generator's own CPU was off its median by more than 15 %"),
         ]
@@ -87,7 +89,7 @@ impl Rounds {
         subjects: &[&S],
         mut work: impl FnMut(&S, usize) -> Outcome<Measured>,
     ) -> Outcome<Vec<Vec<Samples>>> {
-        let (mut kept, mut runs) = (Vec::new(), 0);
+        let (mut kept, mut runs, mut stolen) = (Vec::new(), 0, 0);
         let mut attempt = |at: usize| {
             runs += 1;
             let touched = memory::touch(self.touched_bytes, self.write_bytes)?;
@@ -97,7 +99,10 @@ impl Rounds {
         };
         for round in 0..self.warm_up + 2 * self.counted {
             let found = one_round(subjects.len(), round % 2 == 1, &mut attempt)?;
-            kept.extend(found.filter(|_| round >= self.warm_up));
+            if round >= self.warm_up {
+                stolen += usize::from(found.is_none());
+                kept.extend(found);
+            }
             if kept.len() >= self.counted && undisturbed(&kept).len() >= self.counted {
                 break;
             }
@@ -107,7 +112,8 @@ impl Rounds {
         }
         let mut rounds = undisturbed(&kept);
         let (all, untouched) = (kept.len(), kept.iter().filter(|round| !round.is_touched).count());
-        part.rounds.all += all;
+        part.rounds.all += all + stolen;
+        part.rounds.stolen += stolen;
         part.rounds.untouched += untouched;
         part.rounds.drifted += all - untouched - rounds.len();
         if rounds.is_empty() {
