@@ -193,14 +193,7 @@ impl Broker {
 
     /// The user and system time of all its threads so far, in seconds.
     pub(crate) fn cpu_seconds(&self) -> Outcome<f64> {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", self.process.id()))?;
-        // The process name, in parentheses, may contain blanks, so fields 14 and 15 are counted
-        // from its end.
-        let (_, fields) = stat.rsplit_once(')').ok_or("/proc/PID/stat has no name")?;
-        let ticks: Vec<u64> =
-            fields.split_whitespace().skip(11).take(2).map(str::parse).collect::<Result<_, _>>()?;
-        const TICKS_PER_SECOND: f64 = 100.0;
-        Ok(ticks.iter().sum::<u64>() as f64 / TICKS_PER_SECOND)
+        crate::figures::cpu_seconds(&self.process)
     }
 
     /// As [`Self::cpu_seconds`], in nanoseconds instead of ticks of 10 ms, but without threads that

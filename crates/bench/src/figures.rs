@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::fs;
+use std::process::Child;
 use std::time::{Duration, Instant};
 
 use super::Outcome;
@@ -79,6 +80,18 @@ fn digits(median: f64) -> usize {
         middle if middle >= 10.0 => 1,
         _ => 2,
     }
+}
+
+/// The user and system time of all threads of a process so far, in seconds.
+pub(crate) fn cpu_seconds(process: &Child) -> Outcome<f64> {
+    let stat = fs::read_to_string(format!("/proc/{}/stat", process.id()))?;
+    // The process name, in parentheses, may contain blanks, so fields 14 and 15 are counted
+    // from its end.
+    let (_, fields) = stat.rsplit_once(')').ok_or("/proc/PID/stat has no name")?;
+    let ticks: Vec<u64> =
+        fields.split_whitespace().skip(11).take(2).map(str::parse).collect::<Result<_, _>>()?;
+    const TICKS_PER_SECOND: f64 = 100.0;
+    Ok(ticks.iter().sum::<u64>() as f64 / TICKS_PER_SECOND)
 }
 
 /// The time in seconds that the host has taken from the processors of this virtual machine.

@@ -11,6 +11,7 @@ use std::sync::{Arc, RwLock, mpsc};
 use std::thread;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use kalda_model::Uuid;
 use kalda_protocol::messages::api_versions::{ApiVersion, ApiVersionsResponse};
 use kalda_protocol::messages::create_topics::{
     CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
@@ -29,15 +30,18 @@ use crate::Outcome;
 pub(super) use disk::Route;
 use disk::{Logs, Waiter};
 
-/// The newest versions without topic ids.
+/// The versions that Java's producers use with Kalda and Kafka. So the producers do the same work for all brokers.
 const APIS: [(ApiKey, i16); 6] = [
-    (ApiKey::Produce, 11),
-    (ApiKey::Metadata, 9),
+    (ApiKey::Produce, 13),
+    (ApiKey::Metadata, 13),
     (ApiKey::ApiVersions, 4),
     (ApiKey::CreateTopics, 6),
     (ApiKey::DeleteTopics, 5),
-    (ApiKey::InitProducerId, 4),
+    (ApiKey::InitProducerId, 5),
 ];
+
+/// A client knows only one topic of a bare broker.
+const TOPIC_ID: Uuid = Uuid::from_bytes([7; 16]);
 
 /// The nodes, as threads of this process. They end with it and with their connections.
 pub(super) struct Bare {
@@ -155,7 +159,7 @@ impl Node {
             .map(|it| PartitionProduceResponse { index: it.index, ..Default::default() })
             .collect();
         let response =
-            TopicProduceResponse { name: data.name, partition_responses, ..Default::default() };
+            TopicProduceResponse { name: data.name, topic_id: data.topic_id, partition_responses };
         Ok(ProduceResponse { responses: vec![response], ..Default::default() })
     }
 
@@ -181,13 +185,18 @@ impl Node {
             port: address.port().into(),
             rack: None,
         };
+        let nodes = 0..self.brokers.len() as i32;
         let partition = |partition_index| MetadataResponsePartition {
             partition_index,
-            leader_id: partition_index % self.brokers.len() as i32,
+            leader_id: partition_index % nodes.end,
+            leader_epoch: 0,
+            replica_nodes: nodes.clone().collect(),
+            isr_nodes: nodes.clone().collect(),
             ..Default::default()
         };
         let topic = |it: &Topic| MetadataResponseTopic {
             name: Some(it.name.clone()),
+            topic_id: TOPIC_ID,
             partitions: (0..it.partitions).map(partition).collect(),
             ..Default::default()
         };

@@ -27,9 +27,10 @@ const METHOD: &str = "The producers of the part `defaults`, without a reader. Th
                       responds: through a journal, directly in each segment, or mixed, with Kalda's limits, rounds and \
                       pauses.";
 const IDLE: &str = "idle processors at that rate, %";
-const LOCAL_FIGURES: [(&str, Better); 5] = [
+const LOCAL_FIGURES: [(&str, Better); 6] = [
     ("highest rate, records/s", Better::More),
     (IDLE, Better::More),
+    ("the producers' CPU µs per record", Better::Less),
     ("highest rate until the disk has all, records/s", Better::More),
     ("bytes to the disk ÷ bytes sent", Better::Less),
     ("disk writes for 1,000 records", Better::Less),
@@ -87,15 +88,17 @@ fn until_on_disk(
     load: Load,
 ) -> Outcome<Measured> {
     let (records, before) = (f64::from(load.records), device::written(target.directory)?);
-    let (run, idle) =
-        with_idle_percent(|| session.clients.borrow_mut().run(target, partitions, load))?;
-    let ended = Instant::now();
+    let mut clients = session.clients.borrow_mut();
+    let cpu_before = clients.cpu_seconds()?;
+    let (run, idle) = with_idle_percent(|| clients.run(target, partitions, load))?;
+    let (ended, cpu_seconds) = (Instant::now(), clients.cpu_seconds()? - cpu_before);
     rustix::fs::syncfs(std::fs::File::open(target.directory)?)?;
     let seconds = records / run.records_per_s + ended.elapsed().as_secs_f64();
     let after = device::written(target.directory)?;
     let figures = vec![
         run.records_per_s,
         idle,
+        cpu_seconds / records * 1e6,
         records / seconds,
         (after.bytes - before.bytes) / records / VALUE_BYTES,
         (after.writes - before.writes) / records * 1e3,
