@@ -6,6 +6,7 @@ use super::device::{self, Device, Kind, MIB_PER_S, WRITES_PER_S};
 use super::keyed::{Load, Run, Target, VALUE_BYTES};
 use super::{RATE, Session, named, target};
 use crate::cluster::nodes::{Cluster, NODES};
+use crate::figures::{TOO_MUCH_STOLEN, unless_stolen};
 use crate::load::large;
 use crate::recovery::drop_from_cache;
 use crate::report::{Part, Row};
@@ -126,7 +127,7 @@ fn on_three_nodes(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>
     session.clients.borrow_mut().open(&session.targets[0], OLD_PARTITIONS)?;
     session.once(OLD_PARTITIONS, Load { records: 2 * scale.records, rate: 0 })?;
     let load = Load { records: 2 * CLUSTER_RATE * scale.seconds, rate: CLUSTER_RATE };
-    let copy = |_| {
+    let mut copy = || -> Outcome<Option<Beside>> {
         cluster.stop(emptied)?;
         cluster.wipe(emptied)?;
         // The clients find the new leaders.
@@ -135,17 +136,22 @@ fn on_three_nodes(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>
         // The copied records pass through the page cache of a leader, and through that of the empty broker.
         let bytes = 2 * BYTES_PER_S * u64::from(load.records / load.rate);
         let _touched = memory::touch(bytes, memory::WRITE_BYTES)?;
-        let alone = session.once(BESIDE_PARTITIONS, load)?;
+        let alone = unless_stolen(|| session.once(BESIDE_PARTITIONS, load))?;
         cluster.respawn(bench, emptied)?;
         cluster.await_ready(emptied)?;
         let (begun, before) = (Instant::now(), device::written(paths[2])?);
-        let beside = session.once(BESIDE_PARTITIONS, load)?;
+        let beside = unless_stolen(|| session.once(BESIDE_PARTITIONS, load))?;
         let copied = device::written(paths[2])?.bytes - before.bytes;
-        Ok(Beside { alone, beside, bytes_per_s: copied / begun.elapsed().as_secs_f64() })
+        let bytes_per_s = copied / begun.elapsed().as_secs_f64();
+        Ok(alone.zip(beside).map(|(alone, beside)| Beside { alone, beside, bytes_per_s }))
     };
     // A single stall of 100 ms decides the p99 of a run.
+    let attempts = (0..2 * scale.rounds).filter_map(|_| copy().transpose());
     let rounds: Vec<_> =
-        session.with_topic(BESIDE_PARTITIONS, || (0..scale.rounds).map(copy).collect())?;
+        session.with_topic(BESIDE_PARTITIONS, || attempts.take(scale.rounds).collect())?;
+    if rounds.is_empty() {
+        return Err(format!("{TOO_MUCH_STOLEN} during each copy").into());
+    }
     rows.extend(beside_rows(system, "a broker that copies its replicas", &rounds));
     Ok(rows)
 }
