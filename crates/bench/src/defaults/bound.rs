@@ -35,12 +35,9 @@ const LOCAL_FIGURES: [(&str, Better); 6] = [
     ("bytes to the disk ÷ bytes sent", Better::Less),
     ("disk writes for 1,000 records", Better::Less),
 ];
-/// The direct route is the last, because it is removed for many partitions.
-const ROUTES: [(&str, Route); 3] = [
-    ("Bare, mixed", Route::Mixed),
-    ("Bare, journal", Route::Journal),
-    ("Bare, direct", Route::Direct),
-];
+const DIRECT: &str = "Bare, direct";
+const ROUTES: [(&str, Route); 3] =
+    [("Bare, mixed", Route::Mixed), ("Bare, journal", Route::Journal), (DIRECT, Route::Direct)];
 const DELETE_AT_ONCE: [&str; 1] = ["log.segment.delete.delay.ms=0"];
 
 /// A bare broker for each of the [`ROUTES`], with its name.
@@ -66,8 +63,8 @@ pub(crate) fn measure_local(bench: &Bench, part: &mut Part) -> Outcome<()> {
     // A run takes only seconds, so it varies much.
     let rounds = Rounds::new(0, 2 * scale.rounds - 1, session.touched_bytes(load));
     for partitions in counts(scale) {
-        if partitions == LOCAL_DIRECT_END {
-            session.targets.pop();
+        if partitions >= LOCAL_DIRECT_END {
+            session.targets.retain(|it| it.name != DIRECT);
         }
         let targets = Vec::from_iter(&session.targets);
         let work = |target: &Target<'_>, _| until_on_disk(&session, target, partitions, load);
@@ -135,7 +132,7 @@ fn compare(
     for partitions in counts(scale) {
         if partitions == PARTITIONS_MAX {
             // The disk has too few operations for a sync in each segment.
-            cloud.session.targets.pop();
+            cloud.session.targets.retain(|it| it.name != DIRECT);
             cloud.session.with_topic(partitions, || cloud.paced(part, rate))?;
         }
         cloud.session.with_topic(partitions, || cloud.highest_rate(part, partitions))?;
