@@ -30,7 +30,7 @@ use crate::Outcome;
 pub(super) use disk::Route;
 use disk::{Logs, Waiter};
 
-/// The versions that Java's producers use with Kalda and Kafka. So the producers do the same work for all brokers.
+/// The versions that Java's producers use with Kalda and Kafka.
 const APIS: [(ApiKey, i16); 6] = [
     (ApiKey::Produce, 13),
     (ApiKey::Metadata, 13),
