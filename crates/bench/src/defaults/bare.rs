@@ -3,6 +3,7 @@
 
 mod choice;
 mod disk;
+mod growing;
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};

@@ -36,6 +36,8 @@ const LOCAL_FIGURES: [(&str, Better); 6] = [
     ("disk writes for 1,000 records", Better::Less),
 ];
 const DIRECT: &str = "Bare, direct";
+/// Only for the bytes at a fixed rate.
+const NEW_JOURNAL: &str = "Bare, new journal";
 const ROUTES: [(&str, Route); 3] =
     [("Bare, mixed", Route::Mixed), ("Bare, journal", Route::Journal), (DIRECT, Route::Direct)];
 const DELETE_AT_ONCE: [&str; 1] = ["log.segment.delete.delay.ms=0"];
@@ -125,7 +127,7 @@ fn compare(
 ) -> Outcome<()> {
     part.note(METHOD);
     let (disks, scale) = (paths(devices), Scale { warm_ups: 1, ..bench.scale.defaults });
-    let bares = Bares::start(&disks)?;
+    let (bares, new) = (Bares::start(&disks)?, Bare::start(&disks, Route::NewJournal)?);
     let mut cloud =
         Cloud { devices, session: Session::warm(scale, vec![target(KALDA, kalda, &disks)], RATE)? };
     cloud.session.targets.extend(bares.targets(&disks));
@@ -133,11 +135,18 @@ fn compare(
         if partitions == PARTITIONS_MAX {
             // The disk has too few operations for a sync in each segment.
             cloud.session.targets.retain(|it| it.name != DIRECT);
+            cloud.session.targets.push(target(NEW_JOURNAL, new.address, &disks));
             cloud.session.with_topic(partitions, || cloud.paced(part, rate))?;
+            cloud.session.targets.pop();
         }
         cloud.session.with_topic(partitions, || cloud.highest_rate(part, partitions))?;
     }
     Ok(())
+}
+
+/// Whether it fills its journal with zeros during its first run.
+fn fills_journal(target: &Target<'_>) -> bool {
+    [KALDA, NEW_JOURNAL].contains(&target.name)
 }
 
 fn counts(scale: Scale) -> impl Iterator<Item = u32> {
@@ -202,19 +211,21 @@ impl Cloud<'_> {
         let load = Load { records: rate * self.session.scale.limited_seconds, rate };
         // Java compiles the clients again for so many partitions, which would delay only the first broker. So a bare
         // broker gets a first run. With Kalda, that run would also create its journal in advance.
-        if let Some(bare) = self.session.targets.last() {
+        if let Some(bare) = self.session.targets.iter().find(|it| !fills_journal(it)) {
             self.run(bare, PARTITIONS_MAX, Load { records: load.records / 2, rate })?;
         }
         let (mut latencies, mut bytes, mut later_bytes) = (Vec::new(), Vec::new(), Vec::new());
         for target in &self.session.targets {
             let run = self.run(target, PARTITIONS_MAX, load)?;
             let one = |value: f64| (target.name, [value].into_iter().collect());
-            latencies.push(one(run.acknowledged_ms[1]));
+            // Its producers wait for the zeros, which Kalda writes in the background.
+            if target.name != NEW_JOURNAL {
+                latencies.push(one(run.acknowledged_ms[1]));
+            }
             // Only the first disk is counted.
             let written = |run: Run| one(run.amplification * f64::from(target.replicas));
             bytes.push(written(run));
-            // Only Kalda has filled the files of its journal with zeros during that run.
-            if target.name == KALDA {
+            if fills_journal(target) {
                 later_bytes.push(written(self.run(target, PARTITIONS_MAX, load)?));
             }
         }

@@ -13,11 +13,12 @@ use kalda_protocol::messages::produce::PartitionProduceData;
 use tempfile::TempDir;
 
 use super::choice::Choice;
+use super::growing::GrowingJournal;
 use crate::Outcome;
 
 /// As in Kalda, a checkpoint begins when half of the journal is used, or after some time.
 const HALF_BYTES: u64 = 128 << 20;
-const CHECKPOINT: Duration = Duration::from_secs(20);
+pub(super) const CHECKPOINT: Duration = Duration::from_secs(20);
 
 /// It is dropped when its records are durable. A message means that the disk has failed.
 pub(super) type Waiter = mpsc::Sender<()>;
@@ -27,6 +28,8 @@ pub(super) type Waiter = mpsc::Sender<()>;
 pub(in crate::defaults) enum Route {
     /// One thread copies them to a file whose blocks exist, and syncs that.
     Journal,
+    /// The same, but that thread also fills the file with zeros first.
+    NewJournal,
     /// Each segment has a thread that syncs it.
     Direct,
     /// Either, by the size of the new records, as in Kalda.
@@ -90,6 +93,10 @@ impl Logs {
                 let mut journal = Journal::create(home.path(), Arc::clone(&segments))?;
                 vec![spawn(move |jobs| journal.write(jobs))]
             }
+            Route::NewJournal => {
+                let mut journal = GrowingJournal::create(home.path(), Arc::clone(&segments))?;
+                vec![spawn(move |jobs| journal.write(jobs))]
+            }
             Route::Direct => direct.collect(),
             Route::Mixed => {
                 let mut journal = Journal::create(home.path(), Arc::clone(&segments))?;
@@ -109,7 +116,7 @@ impl Logs {
             Some(Batch { segment: it.index.try_into().ok()?, bytes: it.records.clone()? })
         };
         let to_journal = || self.queues[0].send(job(data.iter().filter_map(batch).collect()));
-        if let Route::Journal = self.route {
+        if let Route::Journal | Route::NewJournal = self.route {
             to_journal()?;
         }
         for partition in data {
