@@ -166,8 +166,18 @@ pub trait DiskFile: Send + Sync + Debug {
     fn is_cached(&self, _position: u64) -> bool {
         true
     }
-    /// Begins to read a byte into the page cache, and does not wait for it.
-    fn prefetch(&self, _position: u64) {}
+    /// Like [`DiskFile::read_exact_at`], but returns `false` instead of waiting for the disk.
+    fn read_cached_at(&self, bytes: &mut [u8], position: u64) -> io::Result<bool> {
+        if !self.is_cached(position) {
+            return Ok(false);
+        }
+        self.read_exact_at(bytes, position).map(|()| true)
+    }
+    /// Begins to read up to 128 KiB into the page cache, and does not wait for them.
+    ///
+    /// Any other read that misses begins the kernel's read-ahead, which can grow to megabytes at a time. The syncs of
+    /// producers queue behind it. See `page_cache_sync_ra` in <https://github.com/torvalds/linux/blob/v6.12/mm/readahead.c>.
+    fn prefetch(&self, _position: u64, _len: u64) {}
     /// Reads a range into the page cache and waits for it.
     fn read_ahead(&self, _position: u64, _len: u64) -> io::Result<()> {
         Ok(())
@@ -402,6 +412,11 @@ impl FsFile {
         Self { file, has_failed: Mutex::new(false) }
     }
 
+    fn read_without_wait(&self, bytes: &mut [u8], position: u64) -> rustix::io::Result<usize> {
+        let parts = &mut [IoSliceMut::new(bytes)];
+        rustix::io::preadv2(&self.file, parts, position, ReadWriteFlags::NOWAIT)
+    }
+
     /// Linux reports a failed write to only one sync of a descriptor. Another thread that syncs the same one
     /// must not get success. <https://docs.kernel.org/core-api/errseq.html>
     fn sync(&self, sync: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
@@ -473,20 +488,24 @@ impl DiskFile for FsFile {
     }
 
     fn is_cached(&self, position: u64) -> bool {
-        let mut byte = [0];
-        let read = rustix::io::preadv2(
-            &self.file,
-            &mut [IoSliceMut::new(&mut byte)],
-            position,
-            ReadWriteFlags::NOWAIT,
-        );
+        self.prefetch(position, 1);
         // A file system without non-blocking reads returns another error.
-        !matches!(read, Err(rustix::io::Errno::AGAIN))
+        self.read_without_wait(&mut [0], position) != Err(Errno::AGAIN)
     }
 
-    fn prefetch(&self, position: u64) {
-        // This is only a hint: failures do not matter.
-        let _ = fadvise(&self.file, position, Some(NonZeroU64::MIN), Advice::WillNeed);
+    fn read_cached_at(&self, bytes: &mut [u8], position: u64) -> io::Result<bool> {
+        match self.read_without_wait(bytes, position) {
+            Ok(read) => Ok(read == bytes.len()),
+            Err(Errno::AGAIN) => Ok(false),
+            Err(_) => self.read_exact_at(bytes, position).map(|()| true),
+        }
+    }
+
+    fn prefetch(&self, position: u64, len: u64) {
+        if let Some(len) = NonZeroU64::new(len) {
+            // This is only a hint: failures do not matter.
+            let _ = fadvise(&self.file, position, Some(len), Advice::WillNeed);
+        }
     }
 
     fn read_ahead(&self, position: u64, len: u64) -> io::Result<()> {

@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use kalda_env::{DiskFile, OpenMode};
 
+use crate::cached;
 use crate::error::StorageError;
 use crate::names::At;
 
@@ -64,7 +65,7 @@ impl<const N: usize> EntryFile<N> {
         if let Some(pending) = index.checked_sub(self.stored_len(at)?) {
             entry.copy_from_slice(&self.pending[pending * N..][..N]);
         } else {
-            let read = self.opened(at)?.read_exact_at(&mut entry, (index * N) as u64);
+            let read = cached::peek(self.opened(at)?, &mut entry, (index * N) as u64);
             read.map_err(|error| at.failed(error))?;
         }
         Ok(entry)
@@ -96,7 +97,7 @@ impl<const N: usize> EntryFile<N> {
             let begin = probe.saturating_sub(WINDOW_ENTRIES / 2);
             let begin = begin.min(high.saturating_sub(WINDOW_ENTRIES)).max(low);
             let window = &mut window[..WINDOW_ENTRIES.min(high - begin)];
-            let read = file.read_exact_at(window.as_flattened_mut(), (begin * N) as u64);
+            let read = cached::peek(file, window.as_flattened_mut(), (begin * N) as u64);
             read.map_err(|error| at.failed(error))?;
             let inside = window.partition_point(&before);
             match inside.checked_sub(1) {

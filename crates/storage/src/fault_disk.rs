@@ -7,12 +7,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use kalda_env::disk::{Entry, Space};
 use kalda_env::{Disk, DiskFile, OpenMode, SeededRng};
+
+use crate::cached::PAGE_BYTES;
 
 /// What happens to unsynced bytes.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +53,8 @@ pub struct Faults {
 struct Content {
     now: Vec<u8>,
     durable: Vec<u8>,
+    /// The numbers of the pages that are not in the page cache.
+    evicted: BTreeSet<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -117,6 +122,19 @@ impl FaultDisk {
         self.lock().reads
     }
 
+    /// Empties the page cache. A read brings its pages back.
+    pub fn evict(&self) {
+        for content in self.lock().names.values() {
+            let mut content = content.lock().unwrap();
+            content.evicted = pages(0, content.now.len()).collect();
+        }
+    }
+
+    /// The number of pages that are not in the page cache.
+    pub fn evicted_pages(&self) -> usize {
+        self.lock().names.values().map(|content| content.lock().unwrap().evicted.len()).sum()
+    }
+
     /// The disk after a restart.
     pub fn after(&self, cut: Cut) -> Self {
         let state = self.lock();
@@ -127,7 +145,7 @@ impl FaultDisk {
         let mut next = State { dirs: state.dirs.clone(), ..State::default() };
         for (index, (path, content)) in names.iter().enumerate() {
             let left = content.lock().unwrap().after(cut, index as u64);
-            let content = Content { now: left.clone(), durable: left };
+            let content = Content { now: left.clone(), durable: left, ..Content::default() };
             let content = Arc::new(Mutex::new(content));
             next.names.insert(path.clone(), Arc::clone(&content));
             next.durable_names.insert(path.clone(), content);
@@ -200,6 +218,10 @@ impl Content {
             _ => self.durable.clone(),
         }
     }
+}
+
+fn pages(position: u64, len: usize) -> Range<u64> {
+    position / PAGE_BYTES..(position + len as u64).div_ceil(PAGE_BYTES)
 }
 
 fn not_found() -> io::Error {
@@ -337,7 +359,8 @@ impl Disk for FaultDisk {
 impl DiskFile for FaultFile {
     fn read_at(&self, bytes: &mut [u8], position: u64) -> io::Result<usize> {
         self.disk.lock().reads += 1;
-        let content = self.content.lock().unwrap();
+        let mut content = self.content.lock().unwrap();
+        pages(position, bytes.len()).for_each(|page| _ = content.evicted.remove(&page));
         let from = content.now.len().min(position as usize);
         let len = bytes.len().min(content.now.len() - from);
         bytes[..len].copy_from_slice(&content.now[from..from + len]);
@@ -374,6 +397,17 @@ impl DiskFile for FaultFile {
 
     fn len(&self) -> io::Result<u64> {
         Ok(self.content.lock().unwrap().now.len() as u64)
+    }
+
+    fn is_cached(&self, position: u64) -> bool {
+        !self.content.lock().unwrap().evicted.contains(&(position / PAGE_BYTES))
+    }
+
+    fn read_cached_at(&self, bytes: &mut [u8], position: u64) -> io::Result<bool> {
+        if !pages(position, bytes.len()).all(|page| self.is_cached(page * PAGE_BYTES)) {
+            return Ok(false);
+        }
+        self.read_exact_at(bytes, position).map(|()| true)
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {

@@ -10,12 +10,13 @@ use kalda_env::DiskFile;
 use kalda_model::Offset;
 use kalda_records::{BATCH_OVERHEAD, BatchHeader, BatchView, MalformedBatch, claimed_size};
 
+use crate::cached::{self, PAGE_BYTES};
 use crate::error::StorageError;
 use crate::names::{Home, LOG};
 use crate::segment::Placed;
 use crate::walk::check_offsets;
 
-const HOP_BYTES: usize = 4096;
+const HOP_BYTES: usize = PAGE_BYTES as usize;
 
 /// Reads the batch headers in a range of a log file.
 #[derive(Debug)]
@@ -56,9 +57,11 @@ impl Headers {
     }
 
     fn read_window(&mut self) -> io::Result<()> {
-        let wanted = if self.is_sparse { BATCH_OVERHEAD } else { HOP_BYTES };
+        // The next page may have to come from the disk.
+        let in_page = (PAGE_BYTES - self.position % PAGE_BYTES) as usize;
+        let wanted = if self.is_sparse { BATCH_OVERHEAD } else { in_page.max(BATCH_OVERHEAD) };
         let len = (self.end - self.position).min(wanted as u64) as usize;
-        self.file.read_exact_at(&mut self.window[..len], self.position)?;
+        cached::peek(&self.file, &mut self.window[..len], self.position)?;
         self.window_at = self.position;
         self.window_len = len;
         Ok(())

@@ -4,6 +4,7 @@
 //! them, read clocks or use sockets: it appends validated batches and returns ranges of files.
 
 mod backlog;
+mod cached;
 mod entry_file;
 mod hop;
 mod names;
@@ -26,6 +27,7 @@ pub mod log;
 pub mod producers;
 pub mod reserve;
 
+pub use cached::{Uncached, only_cached};
 pub use config::{CleanupPolicy, LogConfig, Tiering};
 pub use directory::{Checkpoint, Inspection, LogDirectory, MetaProperties, Stray, inspect};
 pub use epochs::EpochCache;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kalda_env::DiskFile;
 use kalda_model::{BrokerId, LeaderEpoch, Offset, ProducerId};
 use kalda_records::BatchIter;
-use kalda_storage::{Headers, Placed};
+use kalda_storage::{Headers, Placed, Uncached};
 
 /// The records of one partition in a Fetch response, and the offsets of the partition.
 #[derive(Clone, Debug)]
@@ -34,6 +34,8 @@ pub struct FetchedRecords {
     pub is_on_older_segment: bool,
     /// The follower is not in sync and the quota limits these records: there may be more (KIP-73).
     pub is_throttled: bool,
+    /// Set if there are no records because the read needs these bytes from the disk first.
+    pub uncached: Option<Box<Uncached>>,
     /// Set while the records are only in the tier, or are placeholders: the number of reads from the
     /// store that have ended.
     pub(super) tier_reads: Option<u32>,
@@ -76,9 +78,16 @@ impl FetchedRecords {
             aborted_transactions: None,
             is_on_older_segment: false,
             is_throttled: false,
+            uncached: None,
             tier_reads: None,
             records: Records::Bytes(bytes),
         }
+    }
+
+    /// The result of a read that must wait for the disk, and not for the tier.
+    #[cold]
+    pub(super) fn without_records(self, uncached: Box<Uncached>) -> Self {
+        Self { uncached: Some(uncached), tier_reads: None, ..self }
     }
 
     pub(super) fn set_bytes(&mut self, bytes: Bytes) {

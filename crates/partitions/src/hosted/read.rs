@@ -6,7 +6,7 @@ use kalda_metadata::Image;
 use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs, Offset};
 use kalda_protocol::ErrorCode;
 use kalda_replication::{Reader, ReplicaFetch};
-use kalda_storage::{ReadError, ReadOptions, StorageError};
+use kalda_storage::{ReadError, ReadOptions, StorageError, Uncached, only_cached};
 
 use super::lead::Registered;
 use super::{FetchedRecords, HostedPartition, ParkedFetch, State, TopicRef, Watch, refused};
@@ -42,6 +42,15 @@ pub struct ReadLimits {
     /// The bytes that throttled partitions may still send to replicas that are not in sync; `None`
     /// without a limit.
     pub throttled_max_bytes: Option<usize>,
+    /// Return [`FetchedRecords::uncached`] instead of waiting for the disk.
+    pub is_only_cached: bool,
+}
+
+impl ReadLimits {
+    #[inline]
+    fn allow<T>(&self, read: impl FnOnce() -> T) -> Result<T, Box<Uncached>> {
+        if self.is_only_cached { only_cached(read) } else { Ok(read()) }
+    }
 }
 
 /// The sender of a fetch.
@@ -163,7 +172,11 @@ impl HostedPartition {
         if from >= damaged && from < found.readable_end {
             return Err(state.damaged());
         }
-        let slice = match state.log.read(from, options) {
+        let read = match limits.allow(|| state.log.read(from, options)) {
+            Ok(read) => read,
+            Err(uncached) => return Ok(found.without_records(uncached)),
+        };
+        let slice = match read {
             Ok(Some(slice)) => slice,
             Ok(None) => return Ok(found),
             Err(ReadError::OutOfRange { .. }) if state.is_only_in_tier(from) => {
@@ -192,7 +205,11 @@ impl HostedPartition {
             self.check_suspect(&slice)?;
         }
         if slice.len <= COPIED_LEN_MAX {
-            let bytes = slice.read_bytes().map_err(|source| {
+            let read = match limits.allow(|| slice.read_bytes()) {
+                Ok(read) => read,
+                Err(uncached) => return Ok(found.without_records(uncached)),
+            };
+            let bytes = read.map_err(|source| {
                 let path = self.directory().path().into();
                 self.on_storage_error(&StorageError::Disk { path, source })
             })?;

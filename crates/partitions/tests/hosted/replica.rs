@@ -291,8 +291,12 @@ impl Replica {
             now_ms: MonotonicMs(NOW_MS),
             is_rack_aware: false,
         };
-        let limits =
-            ReadLimits { max_bytes: 1 << 20, at_least_one_batch: true, throttled_max_bytes: None };
+        let limits = ReadLimits {
+            max_bytes: 1 << 20,
+            at_least_one_batch: true,
+            throttled_max_bytes: None,
+            is_only_cached: false,
+        };
         self.hosted.read(wanted, &reading, limits)
     }
 

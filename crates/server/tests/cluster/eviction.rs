@@ -1,4 +1,4 @@
-//! Appends to logs whose last pages the kernel has evicted.
+//! Appends to logs whose pages the kernel has evicted, and fetches from them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,11 +13,12 @@ use kalda_env::disk::{Entry, Space};
 use kalda_env::{Disk, DiskFile, FsDisk, OpenMode};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::elect_leaders::ElectLeadersRequest;
+use kalda_protocol::messages::fetch::FetchRequest;
 use kalda_protocol::messages::produce::ProduceRequest;
 use parking_lot::{Condvar, Mutex};
 
 use crate::broker::quotas::{OF_TEST, SHORT_WINDOW, set_quota_at};
-use crate::client::{batch, produce_request};
+use crate::client::{batch, fetch_request, only, produce_request};
 use crate::cluster::replicas::{await_leader, create_on, move_to, produce};
 use crate::cluster::rig::{Cluster, await_some, free_port};
 
@@ -43,12 +44,7 @@ fn a_request_stops_waiting_for_a_page_when_another_broker_leads() {
     let (cluster, pages) = with_evicted_log(&[1, 2], Duration::from_secs(120));
     let mut client = cluster.client(0);
     client.send(9, &produce_request("t", 0, -1, batch(["v"]))).unwrap();
-    let is_read = |page: &&Arc<Page>| *page.state.lock() == State::Reading;
-    let page = await_some("the read of the page", || pages.iter().find(is_read));
-
-    move_to(&cluster, "t", &[2, 1]);
-    let all = ElectLeadersRequest { topic_partitions: None, ..ElectLeadersRequest::default() };
-    assert_eq!(cluster.client(0).call(2, &all).error_code, 0);
+    let page = elect_another_during_a_read(&cluster, &pages);
     let response = client.receive::<ProduceRequest>(9).unwrap();
     let error_code = response.responses[0].partition_responses[0].error_code;
     assert_eq!(error_code, ErrorCode::NotLeaderOrFollower.code());
@@ -95,6 +91,39 @@ fn no_log_is_probed_while_a_page_of_its_directory_is_read() {
     assert_eq!(append(), (ErrorCode::None, 1));
     assert_eq!(pages[0].other_probes.load(Ordering::Relaxed), 0);
     pages[0].arrival.notify_all();
+}
+
+#[test]
+fn no_event_loop_reads_an_evicted_page_for_a_fetch() {
+    let (cluster, pages) = with_evicted_log(&[1], Duration::from_secs(2));
+    set_quota_at(cluster.address(0).parse().unwrap(), OF_TEST, "request_percentage", 50.0);
+    let response = cluster.client(0).call(12, &fetch_request("t", 0, 0));
+    assert_eq!(*pages[0].state.lock(), State::ReadBy(Context::Worker));
+    assert_eq!(response.throttle_time_ms, 0);
+    assert_eq!(only(response).records.unwrap().len(), batch(["v"]).len());
+}
+
+#[test]
+fn a_fetch_stops_waiting_for_a_page_when_another_broker_leads() {
+    let (cluster, pages) = with_evicted_log(&[1, 2], Duration::from_secs(120));
+    let mut client = cluster.client(0);
+    // From version 11 on, a follower would serve it.
+    client.send(10, &fetch_request("t", 0, 0)).unwrap();
+    let page = elect_another_during_a_read(&cluster, &pages);
+    let response = only(client.receive::<FetchRequest>(10).unwrap());
+    assert_eq!(response.error_code, ErrorCode::NotLeaderOrFollower.code());
+    assert_eq!(*page.state.lock(), State::Reading);
+    page.arrival.notify_all();
+}
+
+/// Returns the page that is being read.
+fn elect_another_during_a_read<'a>(cluster: &Cluster, pages: &'a [Arc<Page>]) -> &'a Page {
+    let is_read = |page: &&Arc<Page>| *page.state.lock() == State::Reading;
+    let page = await_some("the read of the page", || pages.iter().find(is_read));
+    move_to(cluster, "t", &[2, 1]);
+    let all = ElectLeadersRequest { topic_partitions: None, ..ElectLeadersRequest::default() };
+    assert_eq!(cluster.client(0).call(2, &all).error_code, 0);
+    page
 }
 
 /// Starts these brokers with a record in `t-0`, which the first one leads. Returns the page of each replica.

@@ -137,8 +137,15 @@ impl DiskFile for HeldFile {
         self.real.get().is_none_or(|file| file.is_cached(position))
     }
 
-    fn prefetch(&self, position: u64) {
-        self.real.get().inspect(|file| file.prefetch(position));
+    fn read_cached_at(&self, bytes: &mut [u8], position: u64) -> io::Result<bool> {
+        match self.real.get() {
+            Some(file) => file.read_cached_at(bytes, position),
+            None => self.read_exact_at(bytes, position).map(|()| true),
+        }
+    }
+
+    fn prefetch(&self, position: u64, len: u64) {
+        self.real.get().inspect(|file| file.prefetch(position, len));
     }
 
     fn read_ahead(&self, position: u64, len: u64) -> io::Result<()> {

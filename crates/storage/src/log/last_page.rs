@@ -36,7 +36,7 @@ impl LastPage {
 
     /// Reads the pages in parallel, and waits for all.
     pub fn load<'a>(pages: impl Iterator<Item = &'a Self> + Clone) {
-        pages.clone().for_each(|page| page.file.prefetch(page.position));
+        pages.clone().for_each(|page| page.file.prefetch(page.position, 1));
         for page in pages {
             // The append meets the same error, and handles it.
             let _ = page.file.read_at(&mut [0], page.position);

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use kalda_env::DiskFile;
 use kalda_model::Offset;
 
+use crate::cached;
 use crate::error::{ReadError, StorageError};
 
 use super::Log;
@@ -27,6 +28,8 @@ pub struct LogSlice {
     pub base_offset: Offset,
     /// The base offset of the segment.
     pub segment_base_offset: Offset,
+    /// Whether it is among the last batches of the log.
+    is_recent: bool,
 }
 
 impl LogSlice {
@@ -36,7 +39,8 @@ impl LogSlice {
     /// The disk failed.
     pub fn read_bytes(&self) -> std::io::Result<Bytes> {
         let mut bytes = vec![0; self.len];
-        self.file.read_exact_at(&mut bytes, self.position)?;
+        let read = if self.is_recent { cached::read } else { cached::peek };
+        read(&self.file, &mut bytes, self.position)?;
         Ok(bytes.into())
     }
 }
@@ -69,12 +73,12 @@ impl Log {
             return Ok(None);
         }
         if let Some(range) = self.find_in_tail(from.0, upper, options) {
-            return Ok(self.slice(self.segments.len() - 1, range)?);
+            return Ok(self.slice(self.segments.len() - 1, range, true)?);
         }
         let mut index = self.segment_index(from.0);
         loop {
             if let Some(range) = self.find_in_segment(index, from.0, upper, options)? {
-                return Ok(self.slice(index, range)?);
+                return Ok(self.slice(index, range, false)?);
             }
             // Compaction can remove the last batches of a segment.
             index += 1;
@@ -90,7 +94,12 @@ impl Log {
         slice.segment_base_offset.0 < self.active().base
     }
 
-    fn slice(&self, index: usize, range: Range) -> Result<Option<LogSlice>, StorageError> {
+    fn slice(
+        &self,
+        index: usize,
+        range: Range,
+        is_recent: bool,
+    ) -> Result<Option<LogSlice>, StorageError> {
         if range.end == range.start {
             return Ok(None);
         }
@@ -101,6 +110,7 @@ impl Log {
             len: (range.end - range.start) as usize,
             base_offset: Offset(range.base_offset),
             segment_base_offset: Offset(segment.base),
+            is_recent,
         }))
     }
 

@@ -216,6 +216,7 @@ impl LivePartition {
                 max_bytes: left_bytes.min(state.sizes.of(acquisition.left())),
                 at_least_one_batch: records.is_empty(),
                 throttled_max_bytes: None,
+                is_only_cached: false,
             };
             let read = match self.read(&coordinators.replicas, image, rules, from, limits) {
                 // The log was truncated at its start.

@@ -18,6 +18,38 @@ fn reads_at_the_end_need_no_lookup_on_disk() {
 }
 
 #[test]
+fn a_lookup_leaves_each_read_of_the_disk_to_its_caller_and_finds_whole_batches() {
+    const END: i64 = 1_500;
+    let mut rig = Rig::new(LogConfig { segment_bytes: 4 << 20, ..LogConfig::default() });
+    for index in 0..END {
+        rig.append(&batch(1, [30, 900, 9_000][index as usize % 3], index));
+    }
+    rig.close_and_reopen();
+    for (from, max_bytes) in (0..END - 1).step_by(97).zip([1, 5_000, 300_000].into_iter().cycle()) {
+        let expected = read(&rig.log, from, max_bytes, END - 1).unwrap().read_bytes().unwrap();
+        rig.disk.evict();
+        let options = ReadOptions { max_bytes, upper: Offset(END - 1), min_one_batch: true };
+        let lookup = || Some(rig.log.read(Offset(from), options).ok()??.read_bytes());
+        let mut loads = 0;
+        let bytes = loop {
+            let evicted = rig.disk.evicted_pages();
+            let found = crate::only_cached(lookup);
+            assert_eq!(rig.disk.evicted_pages(), evicted, "the lookup of {from} has read the disk");
+            match found {
+                Ok(bytes) => break bytes.unwrap().unwrap(),
+                Err(uncached) => assert!(uncached.load()),
+            }
+            loads += 1;
+            assert!(loads < 16, "{from}");
+        };
+        // Without cached headers, a slice ends at an entry of the index.
+        assert!(loads > 0 && !bytes.is_empty() && expected.starts_with(&bytes), "{from}");
+        assert!(kalda_records::BatchIter::new(&bytes).all(|batch| batch.is_ok()), "{from}");
+    }
+    assert!(!rig.log.segments.iter().any(|segment| segment.is_flawed()), "a miss is no damage");
+}
+
+#[test]
 fn offsets_outside_the_log_are_errors_and_a_read_at_the_end_is_empty() {
     let mut rig = Rig::new(LogConfig::default());
     rig.append(&batch(3, 10, 0));

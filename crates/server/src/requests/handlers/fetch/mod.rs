@@ -9,6 +9,7 @@ mod encode;
 mod plan;
 mod search;
 mod session;
+mod uncached;
 mod view;
 
 use std::sync::Arc;
@@ -170,10 +171,8 @@ async fn await_records(
     thread_us: &mut i64,
 ) -> (Vec<Fetched>, view::Filtered) {
     loop {
-        let begun_us = cx.broker.node.clock.monotonic_us();
         let Outcome { fetched, is_ready, missing_bytes, is_throttled, awaits_tier, views } =
-            read.once(wanted);
-        *thread_us += cx.broker.node.clock.monotonic_us() - begun_us;
+            read.once(wanted, thread_us).await;
         // A session without changes waits for them. Without partitions there is nothing to wait
         // for.
         let is_ready = is_ready || wanted.is_empty() && session.is_empty();
@@ -209,7 +208,7 @@ async fn await_records(
         drop(waiting);
         session.add_marked(wanted);
         if cx.broker.node.is_stopping() {
-            let last = read.once(wanted);
+            let last = read.once(wanted, thread_us).await;
             return (last.fetched, last.views);
         }
     }

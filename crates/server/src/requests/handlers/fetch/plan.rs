@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kalda_metadata::{Image, TopicImage};
+use kalda_model::MonotonicMs;
 use kalda_partitions::hosted::{
     FetchedRecords, HostedPartition, Isolation, ParkedFetch, ReadLimits, Reading, Who,
 };
@@ -10,7 +11,7 @@ use kalda_protocol::ErrorCode;
 use kalda_security::Operation;
 
 use super::view::Filtered;
-use super::{Fetched, TopicRef, Wanted};
+use super::{Fetched, TopicRef, Wanted, uncached};
 use crate::cluster::security::Access;
 use crate::requests::broker::Broker;
 
@@ -53,16 +54,11 @@ impl Outcome {
 
 impl Read<'_> {
     /// Reads the available records. The first batch may exceed all limits, so that the client
-    /// always makes progress (KIP-74).
-    pub(super) fn once(&self, wanted: &[Wanted]) -> Outcome {
-        let image = self.broker.node.image();
-        let reading = Reading {
-            who: self.who,
-            isolation: self.isolation,
-            image: &image,
-            now_ms: self.broker.node.clock.monotonic_ms(),
-            is_rack_aware: self.broker.clients.is_rack_aware,
-        };
+    /// always makes progress (KIP-74). Adds its time to `thread_us`, without the waits for the disk.
+    pub(super) async fn once(&self, wanted: &[Wanted], thread_us: &mut i64) -> Outcome {
+        let node = &self.broker.node;
+        let (mut image, mut now_ms) = (node.image(), node.clock.monotonic_ms());
+        let mut begun_us = node.clock.monotonic_us();
         let mut left = if self.is_paused { 0 } else { self.max_bytes };
         let mut found_bytes = 0;
         let mut is_ready = false;
@@ -75,9 +71,21 @@ impl Read<'_> {
                 max_bytes: want.max_bytes.min(left),
                 at_least_one_batch: found_bytes == 0 && !self.is_paused,
                 throttled_max_bytes: throttled_left,
+                is_only_cached: true,
             };
-            let on_filter = |view: &Arc<TopicImage>| views.push((fetched.len(), Arc::clone(view)));
-            let one = self.read_one(&reading, want, limits, on_filter);
+            let mut view = None;
+            let mut one = self.read_one(&self.reading(&image, now_ms), want, limits, &mut view);
+            if one.records.uncached.is_some() {
+                *thread_us += node.clock.monotonic_us() - begun_us;
+                let again = |limits| {
+                    (image, now_ms) = (node.image(), node.clock.monotonic_ms());
+                    self.read_one(&self.reading(&image, now_ms), want, limits, &mut view)
+                };
+                // Boxed because it is rare: a waiting fetch needs no memory for it.
+                one = Box::pin(uncached::complete(node, one, limits, again)).await;
+                begun_us = node.clock.monotonic_us();
+            }
+            views.extend(view.map(|view| (fetched.len(), view)));
             let len = one.records.len();
             found_bytes += len;
             left = left.saturating_sub(len);
@@ -94,7 +102,13 @@ impl Read<'_> {
         is_ready |= found_bytes >= self.min_bytes;
         let missing_bytes = self.min_bytes.saturating_sub(found_bytes);
         let awaits_tier = found_bytes == 0 && fetched.iter().any(|one| one.records.awaits_tier());
+        *thread_us += node.clock.monotonic_us() - begun_us;
         Outcome { fetched, is_ready, missing_bytes, is_throttled, awaits_tier, views }
+    }
+
+    fn reading<'a>(&'a self, image: &'a Image, now_ms: MonotonicMs) -> Reading<'a> {
+        let is_rack_aware = self.broker.clients.is_rack_aware;
+        Reading { who: self.who, isolation: self.isolation, image, now_ms, is_rack_aware }
     }
 
     fn throttled_max_bytes(&self) -> Option<usize> {
@@ -107,21 +121,17 @@ impl Read<'_> {
         }
     }
 
+    /// Sets `filtered` to the view whose filter the records must pass.
     fn read_one(
         &self,
         reading: &Reading<'_>,
         want: &Wanted,
         limits: ReadLimits,
-        on_filter: impl FnOnce(&Arc<TopicImage>),
+        filtered: &mut Option<Arc<TopicImage>>,
     ) -> Fetched {
         let allowed = self.check(&want.topic, reading);
-        let mut is_filtered = false;
-        let find = |()| {
-            self.find(reading.image, want, |view| {
-                is_filtered = true;
-                on_filter(view);
-            })
-        };
+        *filtered = None;
+        let find = |()| self.find(reading.image, want, |view| *filtered = Some(Arc::clone(view)));
         let mut hosted = None;
         let read = allowed.and_then(find).and_then(|partition| {
             // Before the read, so that no later change is missed.
@@ -131,7 +141,7 @@ impl Read<'_> {
             self.broker.replicas.read(hosted.insert(partition), want, reading, limits)
         });
         let read = match (read, &hosted) {
-            (Err(ErrorCode::OffsetOutOfRange), Some(hosted)) if is_filtered => {
+            (Err(ErrorCode::OffsetOutOfRange), Some(hosted)) if filtered.is_some() => {
                 self.read_from_start(hosted, want, reading, limits)
             }
             (read, _) => read,
