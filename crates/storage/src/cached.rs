@@ -45,6 +45,7 @@ pub fn only_cached<T>(lookup: impl FnOnce() -> T) -> Result<T, Box<Uncached>> {
     impl Drop for End {
         fn drop(&mut self) {
             IS_ONLY_CACHED.set(false);
+            MISSED.set(None);
         }
     }
     IS_ONLY_CACHED.set(true);

@@ -16,7 +16,7 @@ use kalda_metadata::PartitionRegistration;
 use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, MonotonicMs, Offset, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchIter, MalformedBatch};
-use kalda_storage::{DamagedBytes, LogSlice, Patch, StorageError};
+use kalda_storage::{DamagedBytes, Patch, StorageError};
 
 use super::outdated::Approach;
 use super::{HostedPartition, State};
@@ -145,18 +145,19 @@ impl Damage {
         self.places[index] = (from, 1);
         false
     }
+
+    /// The read at `from` must wait for the disk. It counts when it is repeated.
+    pub(super) fn on_postponed(&mut self, from: Offset) {
+        if let Some((_, times)) = self.places.iter_mut().find(|(place, _)| *place == from) {
+            *times = (*times + ROUND - 1) % ROUND;
+        }
+    }
 }
 
 impl HostedPartition {
     /// Checks records that are read repeatedly.
-    pub(super) fn check_suspect(&self, slice: &LogSlice) -> Result<(), ErrorCode> {
-        let bytes = slice.read_bytes().map_err(|source| {
-            self.on_storage_error(&StorageError::Disk {
-                path: self.directory().path().into(),
-                source,
-            })
-        })?;
-        let Some((at, reason)) = first_damaged(slice.base_offset, &bytes) else { return Ok(()) };
+    pub(super) fn check_suspect(&self, base_offset: Offset, bytes: &[u8]) -> Result<(), ErrorCode> {
+        let Some((at, reason)) = first_damaged(base_offset, bytes) else { return Ok(()) };
         let mut state = self.serving()?;
         self.on_damaged(&mut state, at, &reason);
         Err(state.damaged())

@@ -1,12 +1,14 @@
 //! Reads of consumers and replicas, and their wait for more records.
 
+use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kalda_metadata::Image;
 use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs, Offset};
 use kalda_protocol::ErrorCode;
 use kalda_replication::{Reader, ReplicaFetch};
-use kalda_storage::{ReadError, ReadOptions, StorageError, Uncached, only_cached};
+use kalda_storage::{LogSlice, ReadError, ReadOptions, StorageError, Uncached, only_cached};
 
 use super::lead::Registered;
 use super::{FetchedRecords, HostedPartition, ParkedFetch, State, TopicRef, Watch, refused};
@@ -201,18 +203,32 @@ impl HostedPartition {
         }
         let is_suspect = state.damage.is_suspect(from, reading.now_ms);
         drop(state);
+        match limits.allow(|| bytes_if_needed(&slice, is_suspect)) {
+            Ok(bytes) => self.with_records(found, slice, bytes, is_suspect),
+            Err(uncached) => {
+                self.serving()?.damage.on_postponed(from);
+                Ok(found.without_records(uncached))
+            }
+        }
+    }
+
+    /// `bytes` are those of [`bytes_if_needed`].
+    #[inline]
+    fn with_records(
+        &self,
+        mut found: FetchedRecords,
+        slice: LogSlice,
+        bytes: io::Result<Bytes>,
+        is_suspect: bool,
+    ) -> Result<FetchedRecords, ErrorCode> {
+        let bytes = bytes.map_err(|source| {
+            let path = self.directory().path().into();
+            self.on_storage_error(&StorageError::Disk { path, source })
+        })?;
         if is_suspect {
-            self.check_suspect(&slice)?;
+            self.check_suspect(slice.base_offset, &bytes)?;
         }
         if slice.len <= COPIED_LEN_MAX {
-            let read = match limits.allow(|| slice.read_bytes()) {
-                Ok(read) => read,
-                Err(uncached) => return Ok(found.without_records(uncached)),
-            };
-            let bytes = read.map_err(|source| {
-                let path = self.directory().path().into();
-                self.on_storage_error(&StorageError::Disk { path, source })
-            })?;
             found.set_bytes(bytes);
         } else {
             found.set_file(slice.file, slice.position, slice.len);
@@ -284,6 +300,12 @@ impl HostedPartition {
         state.release_start_waits(&brokers);
         Ok(())
     }
+}
+
+/// Nothing for records that go from the file to the socket unchecked.
+#[inline]
+fn bytes_if_needed(slice: &LogSlice, is_suspect: bool) -> io::Result<Bytes> {
+    if is_suspect || slice.len <= COPIED_LEN_MAX { slice.read_bytes() } else { Ok(Bytes::new()) }
 }
 
 impl State {

@@ -5,7 +5,7 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use kalda_env::blocking::Context;
@@ -101,6 +101,14 @@ fn no_event_loop_reads_an_evicted_page_for_a_fetch() {
     assert_eq!(*pages[0].state.lock(), State::ReadBy(Context::Worker));
     assert_eq!(response.throttle_time_ms, 0);
     assert_eq!(only(response).records.unwrap().len(), batch(["v"]).len());
+
+    // The broker checks the records of an offset that is read a third time.
+    for _ in 0..3 {
+        *pages[0].state.lock() = State::Evicted { read_time: Duration::ZERO };
+        assert_eq!(cluster.client(0).read_all("t", 0, 0).len(), 1);
+        assert_eq!(*pages[0].state.lock(), State::ReadBy(Context::Worker));
+    }
+    assert!(!pages[0].has_blocked_loop.load(Ordering::Relaxed));
 }
 
 #[test]
@@ -149,6 +157,8 @@ fn with_evicted_log(brokers: &[i32], read_time: Duration) -> (Cluster, Vec<Arc<P
 struct Page {
     path: PathBuf,
     state: Mutex<State>,
+    /// Whether an event loop has needed it during a read.
+    has_blocked_loop: AtomicBool,
     /// Ends a read before its time.
     arrival: Condvar,
     /// How often the segment of `unprobed-0` was probed.
@@ -169,6 +179,9 @@ enum State {
 impl Page {
     fn touch(&self) {
         let mut state = self.state.lock();
+        if *state == State::Reading && Context::current() == Context::EventLoop {
+            self.has_blocked_loop.store(true, Ordering::Relaxed);
+        }
         if let State::Evicted { read_time } = *state {
             *state = State::Reading;
             self.arrival.wait_for(&mut state, read_time);

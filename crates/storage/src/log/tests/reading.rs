@@ -26,7 +26,7 @@ fn a_lookup_leaves_each_read_of_the_disk_to_its_caller_and_finds_whole_batches()
     }
     rig.close_and_reopen();
     for (from, max_bytes) in (0..END - 1).step_by(97).zip([1, 5_000, 300_000].into_iter().cycle()) {
-        let expected = read(&rig.log, from, max_bytes, END - 1).unwrap().read_bytes().unwrap();
+        let expected = read_all(&rig.log, from);
         rig.disk.evict();
         let options = ReadOptions { max_bytes, upper: Offset(END - 1), min_one_batch: true };
         let lookup = || Some(rig.log.read(Offset(from), options).ok()??.read_bytes());
@@ -42,7 +42,6 @@ fn a_lookup_leaves_each_read_of_the_disk_to_its_caller_and_finds_whole_batches()
             loads += 1;
             assert!(loads < 16, "{from}");
         };
-        // Without cached headers, a slice ends at an entry of the index.
         assert!(loads > 0 && !bytes.is_empty() && expected.starts_with(&bytes), "{from}");
         assert!(kalda_records::BatchIter::new(&bytes).all(|batch| batch.is_ok()), "{from}");
     }
