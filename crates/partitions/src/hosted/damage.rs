@@ -437,6 +437,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_read_that_waits_for_the_disk_is_checked_when_it_is_repeated() {
+        let mut damage = Damage::default();
+        let checks = [(); 4].map(|()| {
+            damage.is_suspect(Offset(7), MonotonicMs(0));
+            damage.on_postponed(Offset(7));
+            damage.is_suspect(Offset(7), MonotonicMs(0))
+        });
+        assert_eq!(checks, [false, false, true, false]);
+    }
+
+    #[test]
     fn a_stuck_reader_is_noticed_among_readers_at_the_log_end() {
         let mut damage = Damage::default();
         let is_checked = |ms: i64| {
