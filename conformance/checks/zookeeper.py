@@ -92,7 +92,7 @@ class FromZookeeper:
     def to_kraft(self):
         cluster_id = re.search("cluster.id=(.*)", (self.broker.data / "meta.properties").read_text()).group(1).replace("\\", "")
         controller = [*self.of_controller, *self.common]
-        self.cluster.tool("kafka-storage", "format", "--cluster-id", cluster_id, "-c", self.properties(self.quorum, [*controller, *self.migrating]))
+        self.cluster.tool("kafka-storage", "format", f"--cluster-id={cluster_id}", "-c", self.properties(self.quorum, [*controller, *self.migrating]))
         self.kafka(self.quorum, [*controller, *self.migrating])
         self.kafka(self.broker, [f"broker.id={BROKER}", "inter.broker.protocol.version=3.9", *self.of_broker, *self.common, *self.migrating])
         eventually(lambda: "Completed migration of metadata from ZooKeeper to KRaft" in self.quorum.output(), "the migration")
