@@ -38,6 +38,8 @@ GAVE_UP = re.compile(
     r"|Coordinator unknown and consumer is closing"
     # By default sarama retries three times within 0.3 s, which is less than an election may take.
     r"|Failed to deliver \d+ messages.*(leadership election|not the leader)"
+    # pykafka raises the error of a heartbeat from the next call of the consumer.
+    r"|SocketDisconnectedError"
     # no-kafka gives up during an election too.
     r"|KafkaError: NotLeaderForPartition"
     # A producer that is not idempotent may write duplicates when it retries.
