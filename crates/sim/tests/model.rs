@@ -91,6 +91,7 @@ scripts! {
     a_mirror_passes_a_new_leader_epoch_at_the_start_of_a_segment
     a_new_topic_lists_no_offsets_of_a_deleted_one
     a_restore_gives_recovered_topics_their_groups
+    a_restore_to_a_time_follows_a_prune
     a_share_commit_reports_dropped_acknowledgements
     a_table_has_the_latest_row_of_each_key
     an_erasure_reaches_an_earlier_topic_in_the_backups

@@ -34,8 +34,8 @@ pub(super) struct Backup {
 #[derive(Clone)]
 pub(super) struct Moment {
     time_ms: i64,
-    /// Whether a backup is older.
-    has_backup: bool,
+    /// The older backups that have not been pruned.
+    earlier: Vec<u64>,
     promises: Promises,
 }
 
@@ -110,6 +110,9 @@ impl Player {
             async |admin: &Admin| self.repository(place, admin).prune(Some(Keep::Count(1))).await;
         let ended = self.command(step, prune).await?.then(drop);
         let left = self.list_backups(None).await?;
+        if let Some(moment) = self.moment.borrow_mut().as_mut() {
+            moment.earlier.retain(|number| left.contains(number));
+        }
         for (index, removed) in
             before.iter().enumerate().filter(|(_, it)| !left.contains(&it.number))
         {
@@ -187,16 +190,17 @@ impl Player {
     pub(super) async fn mark(&self) -> Ended {
         sleep(Duration::from_millis(20)).await;
         let promises = self.promises.borrow().saved(self.next_id.get());
-        let has_backup = self.backups.borrow().iter().any(|it| it.place == self.here.get());
+        let backups = self.backups.borrow();
+        let earlier = backups.iter().filter(|it| it.place == self.here.get()).map(|it| it.number);
         let time_ms = self.world.trace.wall_ms();
-        *self.moment.borrow_mut() = Some(Moment { time_ms, has_backup, promises });
+        *self.moment.borrow_mut() = Some(Moment { time_ms, earlier: earlier.collect(), promises });
         Ended::Done(())
     }
 
     pub(super) async fn restore_mark(&self, step: &Step) -> Checked<Ended> {
         let moment = self.moment.borrow().clone().filter(|_| !self.world.has_wrong_times.get());
         let Some((time_ms, has_backup, mut saved)) = moment.and_then(|mut it| {
-            Some((it.time_ms, it.has_backup, it.promises.topics.remove(&step.name)?))
+            Some((it.time_ms, !it.earlier.is_empty(), it.promises.topics.remove(&step.name)?))
         }) else {
             return Ok(Ended::Skipped);
         };
