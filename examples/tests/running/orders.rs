@@ -21,7 +21,6 @@ use crate::{Example, Process, start};
 
 /// Longer than any step takes on a busy machine.
 const LONG: Duration = Duration::from_secs(40);
-/// The limit of one process.
 const IN_FLIGHT_MAX: usize = 16;
 /// The orders while one thing happens.
 const ORDERS: u32 = 400;
@@ -121,13 +120,8 @@ impl Service<'_> {
         }
     }
 
-    /// Lets `happen` happen while customers order. Then all orders must be finished, and at most `repeats_max` repeated.
-    async fn during(
-        &mut self,
-        what: &str,
-        repeats_max: usize,
-        happen: impl AsyncFnOnce(&mut Self),
-    ) {
+    /// Lets `happen` happen while customers order. Then all orders must be finished, and few repeated.
+    async fn during(&mut self, what: &str, happen: impl AsyncFnOnce(&mut Self)) {
         let (first, before) = (self.ordered, self.seen.borrow().repeated);
         self.ordered += ORDERS;
         let mut customers = JoinSet::new();
@@ -143,7 +137,7 @@ impl Service<'_> {
         let all = self.ordered as usize;
         self.until(what, |seen| seen.finished.len() == all).await;
         let repeated = self.seen.borrow().repeated - before;
-        assert!(repeated <= repeats_max, "{what}: {repeated} records were repeated");
+        assert!(repeated <= IN_FLIGHT_MAX, "{what}: {repeated} records were repeated");
     }
 }
 
@@ -237,24 +231,22 @@ async fn serves(protocol: &str, is_secured: bool) {
     };
     service.start(1);
     let joins = async |service: &mut Service| service.start(2);
-    service.during("another process joins", IN_FLIGHT_MAX, joins).await;
+    service.during("another process joins", joins).await;
     // The assignment can take longer than the orders.
     while !service.seen.borrow().has_worked(2) {
-        service.during("both processes work", IN_FLIGHT_MAX, async |_| {}).await;
+        service.during("both processes work", async |_| {}).await;
     }
     let killed = async |service: &mut Service| {
         service.kill(2);
         service.start(3);
     };
-    service.during("a process is killed", IN_FLIGHT_MAX, killed).await;
-    // If the restart takes longer than a session, both processes lose their partitions.
-    let crashes = async |service: &mut Service| service.broker.crash().await;
-    service.during("the broker is killed", 2 * IN_FLIGHT_MAX, crashes).await;
+    service.during("a process is killed", killed).await;
+    service.during("the broker is killed", async |service| service.broker.crash().await).await;
     let replaced = async |service: &mut Service| {
         service.start(4);
         service.interrupt(3).await;
     };
-    service.during("a process is replaced", IN_FLIGHT_MAX, replaced).await;
+    service.during("a process is replaced", replaced).await;
     service.interrupt(1).await;
     service.interrupt(4).await;
 }
