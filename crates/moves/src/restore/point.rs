@@ -74,6 +74,8 @@ pub(super) struct Snapshot {
     pub(super) stamp: Option<Stamp>,
     /// The topics whose transactions a shrink may have cut.
     pub(super) shortfalls: Vec<Shortfall>,
+    /// As in [`Verdicts`].
+    pub(super) merged_counts: BTreeMap<String, i64>,
 }
 
 /// `numbers` are those of all backups.
@@ -118,7 +120,8 @@ pub(super) async fn snapshot(
     {
         histories.iter_mut().for_each(|it| it.missing = None);
     }
-    Ok(Snapshot { refusals: shrinks.refusals, shortfalls: shrinks.shortfalls, ..snapshot })
+    let Verdicts { refusals, shortfalls, merged_counts, .. } = shrinks;
+    Ok(Snapshot { refusals, shortfalls, merged_counts, ..snapshot })
 }
 
 fn whole(manifest: Manifest) -> Snapshot {

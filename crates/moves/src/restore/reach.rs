@@ -9,6 +9,7 @@ use kalda_records::{BatchIter, BatchView, EndTxnMarker, TimestampType};
 
 use super::cut::each_record;
 use super::point::{History, Snapshot};
+use super::shrunk;
 use crate::error::refuse;
 use crate::manifest::OFFSETS_TOPIC;
 use crate::save::{TRANSACTIONS_TOPIC, is_dense};
@@ -57,6 +58,7 @@ pub(super) async fn survey(
     let topics = chosen.iter().filter_map(|name| snapshot.topics.get(*name));
     let (mut last_marker_ms, topics) = (None, topics.filter(|it| it.0.source().is_none()));
     for (topic, histories) in topics {
+        others.extend(shrunk::shortfall(repository, snapshot, (topic, histories)).await?);
         for (index, history) in (0..).zip(histories) {
             let shortfall = |reach_ms, cause| Shortfall {
                 topic: Some(topic.name.clone()),

@@ -9,6 +9,7 @@ use kalda_model::ProducerId;
 use kalda_records::{BatchIter, BatchView};
 
 use super::cut::each_record;
+use super::point::{History, Snapshot};
 use super::reach::Shortfall;
 use crate::manifest::{Manifest, Topic};
 use crate::{Error, Notes, Repository, Result};
@@ -53,6 +54,8 @@ pub(super) struct Verdicts {
     pub(super) refusals: BTreeMap<String, String>,
     /// They may have got their first transactions after the earlier backup.
     pub(super) shortfalls: Vec<Shortfall>,
+    /// How many merged records each would have if it had lost none since the earlier backup.
+    pub(super) merged_counts: BTreeMap<String, i64>,
 }
 
 /// Takes from `later` each shrunk topic that `earlier` has as it was at `at_ms`.
@@ -78,6 +81,7 @@ pub(super) async fn prefer_earlier(
                 verdicts.unchanged.insert(topic.name);
                 continue;
             }
+            verdicts.merged_counts.insert(name.clone(), saved.records + shrunk.added_to(old));
             if saved.has_transactions && (is_before || merged.later > 0) {
                 verdicts.refusals.insert(name.clone(), format!(
                     "{name} has transactions, and was shrunk between the two backups, so neither tells which were committed at that time; restore it with --backup {number} or --backup {}, or leave it out",
@@ -99,9 +103,39 @@ pub(super) async fn prefer_earlier(
     Ok(verdicts)
 }
 
+/// What a topic may lack if it was shrunk, and comes from the later backup alone. The merge has given the records new offsets,
+/// so only their number shows that some are gone.
+pub(super) async fn shortfall(
+    repository: &Repository,
+    snapshot: &Snapshot,
+    (topic, histories): (&Topic, &[History]),
+) -> Result<Option<Shortfall>> {
+    let is_from_later = histories.iter().any(|it| it.merged_end > 0);
+    let Some(shrunk) = Shrunk::of(topic).filter(|_| is_from_later) else { return Ok(None) };
+    let expected = snapshot.merged_counts.get(&topic.name).copied();
+    let mut missing = expected.unwrap_or_else(|| shrunk.read_ends.iter().sum());
+    for history in histories {
+        for piece in history.pieces.iter().filter(|it| it.first < history.merged_end) {
+            for batch in BatchIter::new(&repository.piece(piece).await?) {
+                let batch =
+                    batch.map_err(|error| Error::damaged(&piece.place(), error.to_string()))?;
+                if (history.start..history.merged_end).contains(&batch.base_offset().0) {
+                    missing -= i64::from(batch.count());
+                }
+            }
+        }
+    }
+    // A shrink stores no end for an empty partition, so nothing tells whether it once had records.
+    let may_lack = missing > 0 || shrunk.read_ends.contains(&0);
+    let cause = "it was shrunk, and records from before the shrink may have been deleted or compacted after that time";
+    Ok(may_lack.then(|| Shortfall::of(&topic.name, None, cause)))
+}
+
 /// How the saved records of a topic relate to the time from the earlier backup to the point in time.
 #[derive(Default)]
 struct Census {
+    /// The number of records, without markers.
+    records: i64,
     /// Whether a record has a timestamp within that time.
     has_recent: bool,
     /// The number of records after it.
@@ -150,6 +184,7 @@ impl Census {
             self.has_transactions = true;
             self.undecided.insert(producer);
         }
+        self.records += i64::from(batch.count());
         each_record(batch, |record| {
             self.has_recent |= times.contains(&record.timestamp);
             self.later += i64::from(record.timestamp > *times.end());

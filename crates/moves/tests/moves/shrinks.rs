@@ -365,6 +365,41 @@ async fn a_restore_to_a_time_before_a_shrink_lets_no_group_skip_a_record() {
 }
 
 #[tokio::test]
+async fn a_restore_to_a_time_names_a_shrunk_topic_that_has_lost_records_since() {
+    #[derive(Clone, Copy, PartialEq, Debug)]
+    enum Loss {
+        None,
+        BeforeShrink,
+        AfterShrink,
+    }
+    let losses = [Loss::None, Loss::BeforeShrink, Loss::AfterShrink];
+    for (loss, has_earlier) in losses.into_iter().flat_map(|it| [(it, true), (it, false)]) {
+        let (cluster, bucket) = (Cluster::with_topic(2).await, MemoryBucket::new());
+        write_batch(&cluster, 0, "a:a:1").await;
+        if has_earlier {
+            cluster.save(&bucket).await.unwrap();
+        }
+        write_batch(&cluster, 1, "b:b:2").await;
+        let at_ms = cluster.now_ms().await;
+        if loss == Loss::BeforeShrink {
+            cluster.admin.delete_records(&first("t"), 1).await.unwrap();
+        }
+        cluster.shrink(ShrinkOptions { attempt: at_ms + 1, ..options(1) }).await.unwrap();
+        if loss == Loss::AfterShrink {
+            cluster.admin.delete_records(&first("t"), FIRST + 1).await.unwrap();
+        }
+        cluster.save(&bucket).await.unwrap();
+        let restored = cluster.restore_as(&bucket, Point::Time(at_ms), "then").await.unwrap();
+        let expected = match loss {
+            Loss::None => ("a b", vec![]),
+            _ => ("b", vec![("t".to_owned(), None)]),
+        };
+        let found = (&*cluster.values("then").await, reaches(&restored));
+        assert_eq!(found, expected, "{loss:?}, with an earlier backup: {has_earlier}");
+    }
+}
+
+#[tokio::test]
 async fn a_key_that_gets_out_of_order_after_the_plan_prevents_the_shrink() {
     let cluster = Cluster::with_table().await;
     write_batch(&cluster, 0, "k:new:5").await;

@@ -34,8 +34,6 @@ pub(super) struct Backup {
 #[derive(Clone)]
 pub(super) struct Moment {
     time_ms: i64,
-    /// The older backups that have not been pruned.
-    earlier: Vec<u64>,
     promises: Promises,
 }
 
@@ -110,9 +108,6 @@ impl Player {
             async |admin: &Admin| self.repository(place, admin).prune(Some(Keep::Count(1))).await;
         let ended = self.command(step, prune).await?.then(drop);
         let left = self.list_backups(None).await?;
-        if let Some(moment) = self.moment.borrow_mut().as_mut() {
-            moment.earlier.retain(|number| left.contains(number));
-        }
         for (index, removed) in
             before.iter().enumerate().filter(|(_, it)| !left.contains(&it.number))
         {
@@ -190,18 +185,16 @@ impl Player {
     pub(super) async fn mark(&self) -> Ended {
         sleep(Duration::from_millis(20)).await;
         let promises = self.promises.borrow().saved(self.next_id.get());
-        let backups = self.backups.borrow();
-        let earlier = backups.iter().filter(|it| it.place == self.here.get()).map(|it| it.number);
         let time_ms = self.world.trace.wall_ms();
-        *self.moment.borrow_mut() = Some(Moment { time_ms, earlier: earlier.collect(), promises });
+        *self.moment.borrow_mut() = Some(Moment { time_ms, promises });
         Ended::Done(())
     }
 
     pub(super) async fn restore_mark(&self, step: &Step) -> Checked<Ended> {
         let moment = self.moment.borrow().clone().filter(|_| !self.world.has_wrong_times.get());
-        let Some((time_ms, has_backup, mut saved)) = moment.and_then(|mut it| {
-            Some((it.time_ms, !it.earlier.is_empty(), it.promises.topics.remove(&step.name)?))
-        }) else {
+        let Some((time_ms, mut saved)) =
+            moment.and_then(|mut it| Some((it.time_ms, it.promises.topics.remove(&step.name)?)))
+        else {
             return Ok(Ended::Skipped);
         };
         self.back_up(&Step::new(Verb::Backup, "", 0)).await?;
@@ -224,18 +217,6 @@ impl Player {
         let found = self.insist("a restored topic is missing", look).await?;
         if found.0 != saved.partitions || saved.has_moved {
             saved.forget_places();
-        }
-        // Without an earlier backup, or after a shrink, the topic comes from the later backup alone.
-        if let Some(now) = self
-            .promises
-            .borrow()
-            .of(&step.name)
-            .filter(|it| it.life == saved.life && (it.shrinks > saved.shrinks || !has_backup))
-        {
-            let is_gone = |id: &Id| now.records.get(id).is_none_or(|it| it.due != Due::Readable);
-            let gone =
-                saved.records.iter_mut().filter(|(id, it)| it.due == Due::Readable && is_gone(id));
-            gone.for_each(|(_, record)| record.due = Due::Optional);
         }
         (saved.partitions, saved.settings) = found;
         saved.allow(&[Due::Deleted]);
