@@ -14,7 +14,7 @@ use kalda_protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequ
 use kalda_protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
 
 use crate::broker::rig::Rig;
-use crate::client::{Batch, Client, batch, records};
+use crate::client::{Batch, Client, batch};
 
 /// The partitions of each directory, by the last part of its path.
 fn layout(client: &mut Client) -> Vec<(String, Vec<(String, i32)>)> {
@@ -156,32 +156,6 @@ fn a_running_move_is_listed_and_can_be_cancelled() {
     assert_eq!(home_of(&mut client, "t", 0), home);
 }
 
-/// Repeats a request that the end of a move has refused, as every client does.
-#[derive(Clone, Copy)]
-struct Retries {
-    /// When the last successful request was sent.
-    served_at: Instant,
-}
-
-impl Retries {
-    /// The broker may refuse requests only if the disk has kept the partition for this long.
-    const PATIENCE: Duration = Duration::from_millis(100);
-
-    /// `request` returns the error code and the response.
-    fn call<T>(&mut self, mut request: impl FnMut() -> (i16, T)) -> T {
-        loop {
-            let (sent_at, (error, response)) = (Instant::now(), request());
-            if error == 0 {
-                self.served_at = sent_at;
-                return response;
-            }
-            assert_eq!(error, ErrorCode::KafkaStorageError.code());
-            let unserved = self.served_at.elapsed();
-            assert!((Self::PATIENCE..Duration::from_secs(60)).contains(&unserved), "{unserved:?}");
-        }
-    }
-}
-
 #[test]
 fn a_partition_moves_under_load_and_loses_nothing() {
     let rig = Rig::start_on(&["a", "b"], &[]);
@@ -190,7 +164,6 @@ fn a_partition_moves_under_load_and_loses_nothing() {
     let id = client.producer_id();
     let is_over = AtomicBool::new(false);
     let (rig_ref, over) = (&rig, &is_over);
-    let mut retries = Retries { served_at: Instant::now() };
     let sent = std::thread::scope(|scope| {
         let producer = scope.spawn(move || {
             let mut client = rig_ref.client();
@@ -198,11 +171,8 @@ fn a_partition_moves_under_load_and_loses_nothing() {
             while !over.load(Ordering::Relaxed) {
                 let mut value = format!("{next} ").into_bytes();
                 value.resize(30_000, b'x');
-                let offset = retries.call(|| {
-                    let produced = client.produce("t", 0, Batch::of(id, 0, next).build([&value]));
-                    (produced.error_code, produced.base_offset)
-                });
-                assert_eq!(offset, i64::from(next));
+                let produced = client.produce("t", 0, Batch::of(id, 0, next).build([value]));
+                assert_eq!((produced.error_code, produced.base_offset), (0, i64::from(next)));
                 next += 1;
             }
             next
@@ -211,11 +181,7 @@ fn a_partition_moves_under_load_and_loses_nothing() {
             let mut client = rig_ref.client();
             let mut next = 0;
             while !over.load(Ordering::Relaxed) {
-                let bytes = retries.call(|| {
-                    let fetched = client.fetch("t", 0, next);
-                    (fetched.error_code, fetched.records.unwrap_or_default())
-                });
-                next += records(&bytes).len() as i64;
+                next += client.read_all("t", 0, next).len() as i64;
             }
         });
         for round in 0..6 {
