@@ -182,14 +182,19 @@ impl Controller<'_> {
     /// The staging topic keeps its id, its replicas and its logs.
     fn replace(&self, topic: &TopicImage, step: &ShrinkStep) -> Records {
         let (staging, held) = self.staging_of(topic, step)?;
-        let shrunk = Shrunk {
+        let mut shrunk = Shrunk {
             topic_id: staging.id,
             staging: step.staging.clone(),
             first_offset: step.first_offset,
             read_ends: step.read_ends.clone(),
             old_ends: step.old_ends.clone(),
             new_ends: step.new_ends.clone(),
+            written_ends: step.written_ends.clone(),
         };
+        if shrunk.to_string().len() > SETTING_BYTES_MAX {
+            // Only a restore reads them, and it reports its doubt without them.
+            shrunk.written_ends.clear();
+        }
         if !held.is_pause() || held.phase != step.phase {
             return Err(refusal("the producers do not wait"));
         }

@@ -73,6 +73,7 @@ fn a_changed_setting_is_refused_or_printed_as_itself() {
     for (shrunk, index) in shrunk.iter().filter(|it| it.is_consistent()).zip((-1..4).cycle()) {
         assert!(shrunk.continuation(index, 5).is_none_or(|next| next > shrunk.first_offset));
     }
+    reprinted(&format!("{ID};{STAGING_PREFIX}t-9;100;5,6,0;5,8;110,120;5,6,7"), Shrunk::parse);
     let life = r#"{"id":"a","is_inherited":false,"offset":30,"terms":[[10,1],[20,2]]}"#;
     for life in changed(life).filter_map(|text| Life::parse(&text)) {
         assert_eq!(Life::parse(&life.text()), Some(life));

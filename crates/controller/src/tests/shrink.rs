@@ -157,8 +157,10 @@ fn views_tiers_and_mirrors_are_refused_at_every_step() {
 
 #[test]
 fn offsets_that_do_not_fit_are_refused() {
-    let changes: [fn(&mut ShrinkStep); 4] = [
+    let changes: [fn(&mut ShrinkStep); 6] = [
         |it| it.read_ends.push(0),
+        |it| it.written_ends = vec![1],
+        |it| it.written_ends = vec![1, 2, 3, 100],
         |it| it.old_ends.push(0),
         |it| it.old_ends[0] = 100,
         |it| it.new_ends[0] = 100,

@@ -42,6 +42,9 @@ pub struct Shrunk {
     pub old_ends: Vec<i64>,
     /// For each remaining partition: the end of the copied records. An empty batch is before it.
     pub new_ends: Vec<i64>,
+    /// For each old partition: the offset after its last record, including deleted ones. Empty if
+    /// an earlier release took part in the shrink, or if the setting had no room for them.
+    pub written_ends: Vec<i64>,
 }
 
 impl Lease {
@@ -78,7 +81,8 @@ impl Shrunk {
             && kalda_model::validate_topic_name(&self.staging).is_ok()
             && self.old_ends.len() == self.new_ends.len()
             && self.new_ends.len() < self.read_ends.len()
-            && self.read_ends.iter().chain(&self.old_ends).all(is_old)
+            && [0, self.read_ends.len()].contains(&self.written_ends.len())
+            && self.read_ends.iter().chain(&self.old_ends).chain(&self.written_ends).all(is_old)
             && self.new_ends.iter().all(|end| *end > self.first_offset)
     }
 
@@ -123,6 +127,7 @@ impl Shrunk {
             read_ends: list(parts.next()?)?,
             old_ends: list(parts.next()?)?,
             new_ends: list(parts.next()?)?,
+            written_ends: parts.next().map_or(Some(Vec::new()), list)?,
         })
     }
 }
@@ -130,7 +135,11 @@ impl Shrunk {
 impl fmt::Display for Shrunk {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{};{};{}", self.topic_id, self.staging, self.first_offset)?;
-        for list in [&self.read_ends, &self.old_ends, &self.new_ends] {
+        // Earlier releases ignore what follows their lists.
+        let written_ends = Some(&self.written_ends).filter(|it| !it.is_empty());
+        for list in
+            [&self.read_ends, &self.old_ends, &self.new_ends].into_iter().chain(written_ends)
+        {
             write!(out, ";{}", Vec::from_iter(list.iter().map(i64::to_string)).join(","))?;
         }
         Ok(())

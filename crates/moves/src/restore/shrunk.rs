@@ -14,6 +14,8 @@ use super::reach::Shortfall;
 use crate::manifest::{Manifest, Topic};
 use crate::{Error, Notes, Repository, Result};
 
+const MAY_LACK: &str = "it was shrunk, and records from before the shrink may have been deleted or compacted after that time";
+
 /// What the setting `shrink.offsets` says.
 pub(super) struct Shrunk {
     /// When the tool began.
@@ -21,7 +23,9 @@ pub(super) struct Shrunk {
     /// All offsets from before the shrink are lower.
     pub(super) first_offset: i64,
     /// The offset after the last record of each old partition.
-    read_ends: Vec<i64>,
+    written_ends: Vec<i64>,
+    /// Whether a partition was empty, and the setting does not tell if it once had records.
+    has_unknown_end: bool,
     /// The end of the merged records in each partition.
     pub(super) merged_ends: Vec<i64>,
 }
@@ -30,10 +34,16 @@ impl Shrunk {
     pub(super) fn of(topic: &Topic) -> Option<Self> {
         let stored = shrink::Shrunk::parse(topic.settings.get(shrink::OFFSETS)?)?;
         (stored.topic_id.to_string() == topic.id).then_some(())?;
+        Self::from_setting(stored)
+    }
+
+    fn from_setting(stored: shrink::Shrunk) -> Option<Self> {
+        let is_known = !stored.written_ends.is_empty();
         Some(Self {
             began_ms: shrink::began_ms(&stored.staging)?,
             first_offset: stored.first_offset,
-            read_ends: stored.read_ends,
+            has_unknown_end: !is_known && stored.read_ends.contains(&0),
+            written_ends: if is_known { stored.written_ends } else { stored.read_ends },
             merged_ends: stored.new_ends,
         })
     }
@@ -41,7 +51,7 @@ impl Shrunk {
     /// The number of offsets that the topic got between its backup `old` and the shrink.
     fn added_to(&self, old: &Topic) -> i64 {
         let saved_end = |at: usize| old.partitions.get(at).map_or(0, |it| it.end);
-        self.read_ends.iter().enumerate().map(|(at, end)| (end - saved_end(at)).max(0)).sum()
+        self.written_ends.iter().enumerate().map(|(at, end)| (end - saved_end(at)).max(0)).sum()
     }
 }
 
@@ -52,7 +62,7 @@ pub(super) struct Verdicts {
     pub(super) unchanged: BTreeSet<String>,
     /// Neither backup can tell their transactions.
     pub(super) refusals: BTreeMap<String, String>,
-    /// They may have got their first transactions after the earlier backup.
+    /// They may have got their first transactions after the earlier backup, or records that are gone.
     pub(super) shortfalls: Vec<Shortfall>,
     /// How many merged records each would have if it had lost none since the earlier backup.
     pub(super) merged_counts: BTreeMap<String, i64>,
@@ -78,6 +88,9 @@ pub(super) async fn prefer_earlier(
             // A producer can give a new record an old time, so each added offset needs a later record.
             let are_all_later = merged.later - saved.later >= shrunk.added_to(old);
             if is_before && are_all_later && !merged.has_recent && saved.undecided.is_empty() {
+                if shrunk.has_unknown_end {
+                    verdicts.shortfalls.push(Shortfall::of(name, None, MAY_LACK));
+                }
                 verdicts.unchanged.insert(topic.name);
                 continue;
             }
@@ -113,7 +126,7 @@ pub(super) async fn shortfall(
     let is_from_later = histories.iter().any(|it| it.merged_end > 0);
     let Some(shrunk) = Shrunk::of(topic).filter(|_| is_from_later) else { return Ok(None) };
     let expected = snapshot.merged_counts.get(&topic.name).copied();
-    let mut missing = expected.unwrap_or_else(|| shrunk.read_ends.iter().sum());
+    let mut missing = expected.unwrap_or_else(|| shrunk.written_ends.iter().sum());
     for history in histories {
         for piece in history.pieces.iter().filter(|it| it.first < history.merged_end) {
             for batch in BatchIter::new(&repository.piece(piece).await?) {
@@ -125,10 +138,8 @@ pub(super) async fn shortfall(
             }
         }
     }
-    // A shrink stores no end for an empty partition, so nothing tells whether it once had records.
-    let may_lack = missing > 0 || shrunk.read_ends.contains(&0);
-    let cause = "it was shrunk, and records from before the shrink may have been deleted or compacted after that time";
-    Ok(may_lack.then(|| Shortfall::of(&topic.name, None, cause)))
+    let may_lack = missing > 0 || shrunk.has_unknown_end;
+    Ok(may_lack.then(|| Shortfall::of(&topic.name, None, MAY_LACK)))
 }
 
 /// How the saved records of a topic relate to the time from the earlier backup to the point in time.
@@ -190,5 +201,22 @@ impl Census {
             self.later += i64::from(record.timestamp > *times.end());
             Ok(true)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_setting_of_an_earlier_release_leaves_the_end_of_an_empty_partition_open() {
+        let ends = |lists: &str| {
+            let text = format!("AAAAAAAAAAAAAAAAAAAAAQ;__shrink-t-9;100;{lists}");
+            let it = Shrunk::from_setting(shrink::Shrunk::parse(&text).unwrap()).unwrap();
+            (it.written_ends, it.has_unknown_end)
+        };
+        assert_eq!(ends("5,3;5;109"), (vec![5, 3], false));
+        assert_eq!(ends("5,0;5;106"), (vec![5, 0], true));
+        assert_eq!(ends("5,0;5;106;5,3"), (vec![5, 3], false));
     }
 }

@@ -109,6 +109,11 @@ impl Merge {
         self.checkpoints.last().expect("there is a first one")
     }
 
+    /// [`Source::written_end`] of each old partition.
+    pub(super) fn written_ends(&self) -> Positions {
+        self.sources.iter().map(Source::written_end).collect()
+    }
+
     /// Copies the records below `cut`, or below the first open transaction of a partition.
     pub(super) async fn advance(&mut self, cut: &Positions) -> Result<()> {
         for family in 0..self.route.families() {

@@ -9,7 +9,8 @@ use kalda_protocol::messages::create_partitions::{
 };
 
 use super::ShrinkOptions;
-use super::route::{Checkpoint, Positions};
+use super::copy::Merge;
+use super::route::Positions;
 use super::topic::Topic;
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::any_broker;
@@ -82,11 +83,12 @@ impl Lease {
         self.send(self.step(ShrinkStep::HOLD)).await.map(drop)
     }
 
-    pub(super) async fn replace(&self, first_offset: i64, last: &Checkpoint) -> Result<()> {
+    pub(super) async fn replace(&self, first_offset: i64, merge: &Merge) -> Result<()> {
+        let (last, written_ends) = (merge.last(), merge.written_ends());
         let old_ends: Positions = last.copied[..last.new_ends.len()].to_vec();
         let (read_ends, new_ends) = (last.read_ends.clone(), last.new_ends.clone());
         let step = self.step(ShrinkStep::REPLACE);
-        self.send(ShrinkStep { first_offset, read_ends, old_ends, new_ends, ..step })
+        self.send(ShrinkStep { first_offset, read_ends, old_ends, new_ends, written_ends, ..step })
             .await
             .map(drop)
     }

@@ -205,12 +205,14 @@ impl Work<'_> {
         staging_id: Uuid,
         shrunk: &mut Shrunk,
     ) -> Result<()> {
-        self.topic.leave_offset_zero(&self.topic.offsets(Latest).await?).await?;
+        let first_ends = self.topic.offsets(Latest).await?;
+        self.topic.leave_offset_zero(&first_ends).await?;
         let import = |index| Import::new(&self.topic.leaders, self.staged(index), staging_id);
         let imports = (0..self.route.new_count).map(import).collect();
         // Records may have been deleted since the plan. From now on, only retention deletes any.
         prepared.starts = self.topic.offsets(Earliest).await?;
-        let sources = self.topic.sources(&prepared.starts, prepared.order.grain);
+        let mut sources = self.topic.sources(&prepared.starts, prepared.order.grain);
+        sources.iter_mut().zip(first_ends).for_each(|(source, end)| source.was_unused = end == 0);
         let mut merge = Merge::begin(self.route, sources, imports, self.first_offset).await?;
         self.copy_planned(&mut merge, &prepared).await?;
         let (planned, mut obstacles) = (merge.counts, Vec::new());
@@ -337,11 +339,7 @@ impl Work<'_> {
                 merge.finish(&producers.by_partition).await?;
                 shrunk.records = merge.counts.records;
                 shrunk.groups = self.stage_offsets(merge, look.groups).await?;
-                return self
-                    .lease
-                    .replace(self.first_offset, merge.last())
-                    .await
-                    .map(|()| Vec::new());
+                return self.lease.replace(self.first_offset, merge).await.map(|()| Vec::new());
             }
             if began.elapsed() >= self.options.pause.max(2 * QUIET) {
                 if look.obstacles.is_empty() {

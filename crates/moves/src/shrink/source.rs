@@ -46,6 +46,10 @@ pub(super) struct Source {
     pub(super) grain: Grain,
     /// The end and the codec of the last batch that was split into its records.
     split: (i64, Compression),
+    /// The records below it were deleted before they could be fetched.
+    start: i64,
+    /// Whether the log ended at offset 0, where the tool has then put an empty batch.
+    pub(super) was_unused: bool,
     /// Where the next fetch begins.
     fetched: i64,
     /// The offset after the last one that had no record.
@@ -77,6 +81,8 @@ impl Source {
             fetch_bytes,
             grain,
             split: (0, Compression::None),
+            start,
+            was_unused: false,
             fetched: start,
             gap_end: 0,
             batches,
@@ -113,6 +119,14 @@ impl Source {
                 self.leaders.refresh().await?;
             }
         }
+    }
+
+    /// The offset after the last record that was copied, or that retention or compaction may have removed.
+    pub(super) fn written_end(&self) -> i64 {
+        if self.was_unused && self.copied <= 1 {
+            return self.read_end;
+        }
+        self.read_end.max(self.start).max(self.gap_end).min(self.copied)
     }
 
     /// The codec that the producer has given the records of this batch.
@@ -163,7 +177,7 @@ impl Source {
             if start <= self.fetched {
                 return refuse(format!("{} has lost records during the copy", self.name));
             }
-            self.fetched = start;
+            (self.start, self.fetched) = (start, start);
             return Ok(true);
         }
         check(data.error_code, None).map_err(Error::about(&self.name))?;

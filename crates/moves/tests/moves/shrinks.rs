@@ -400,6 +400,30 @@ async fn a_restore_to_a_time_names_a_shrunk_topic_that_has_lost_records_since() 
 }
 
 #[tokio::test]
+async fn a_restore_to_a_time_tells_an_emptied_partition_of_a_shrink_from_an_unused_one() {
+    for (is_used, has_earlier) in [(true, true), (true, false), (false, true), (false, false)] {
+        let (cluster, bucket) = (Cluster::with_topic(2).await, MemoryBucket::new());
+        write_batch(&cluster, 0, "a:a:1").await;
+        if has_earlier {
+            cluster.save(&bucket).await.unwrap();
+        }
+        if is_used {
+            write_batch(&cluster, 1, "b:b:2").await;
+        }
+        let at_ms = cluster.now_ms().await;
+        if is_used {
+            cluster.admin.delete_records(&TopicPartition::new("t", 1), 1).await.unwrap();
+        }
+        cluster.shrink(ShrinkOptions { attempt: at_ms + 1, ..options(1) }).await.unwrap();
+        cluster.save(&bucket).await.unwrap();
+        let restored = cluster.restore_as(&bucket, Point::Time(at_ms), "then").await.unwrap();
+        let lacking = Vec::from_iter(is_used.then(|| ("t".to_owned(), None)));
+        let found = (&*cluster.values("then").await, reaches(&restored));
+        assert_eq!(found, ("a", lacking), "used: {is_used}, with an earlier backup: {has_earlier}");
+    }
+}
+
+#[tokio::test]
 async fn a_key_that_gets_out_of_order_after_the_plan_prevents_the_shrink() {
     let cluster = Cluster::with_table().await;
     write_batch(&cluster, 0, "k:new:5").await;

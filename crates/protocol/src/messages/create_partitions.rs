@@ -43,6 +43,8 @@ pub struct ShrinkStep {
     pub read_ends: Vec<i64>,
     pub old_ends: Vec<i64>,
     pub new_ends: Vec<i64>,
+    #[tag(0)]
+    pub written_ends: Vec<i64>,
 }
 
 impl ShrinkStep {
