@@ -26,6 +26,7 @@ mod relocate;
 mod scrub;
 mod shortage;
 mod shrunk;
+mod switch_gate;
 mod tier;
 mod traffic;
 mod transactions;
@@ -60,6 +61,7 @@ pub use read::{Isolation, ReadLimits, Reading, Wanted, Who};
 pub use relocate::Switch;
 pub use scrub::Scrubbed;
 pub use shrunk::Closed;
+pub use switch_gate::Pinned;
 pub use traffic::{COUNTS, Count, ReplicaStatus, Traffic};
 pub use transactions::{MarkerToAppend, VerificationGuard};
 pub use waits::{Deferred, ParkedFetch, PendingProduce, ProduceWaits};
@@ -76,6 +78,7 @@ use crate::topic_settings::{TopicSettings, Writer};
 use damage::Damage;
 use handover::Handover;
 use lock::{StateGuard, StateLock};
+use switch_gate::SwitchGate;
 use transactions::Verifications;
 use waits::ProduceWait;
 use watch::{Committed, Progress};
@@ -111,6 +114,7 @@ pub struct HostedPartition {
     flush_ended: Condvar,
     /// Held while segments are replaced, and by code that relies on their staying the same.
     rewriting: Mutex<()>,
+    switch_gate: SwitchGate,
     isr_changes: Arc<IsrChanges>,
     damages: Arc<Damages>,
     me: Weak<Self>,
@@ -262,6 +266,7 @@ impl HostedPartition {
             next_probe_ms: AtomicI64::new(i64::MIN),
             flush_ended: Condvar::new(),
             rewriting: Mutex::default(),
+            switch_gate: SwitchGate::default(),
             isr_changes: hosting.isr_changes,
             damages: hosting.damages,
             me: Weak::clone(me),

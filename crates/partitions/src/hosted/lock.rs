@@ -22,8 +22,8 @@ use tokio::sync::Notify;
 
 use super::{HostedPartition, State};
 
-/// How long event loops wait for a leader at the disk, in all. That spares clients an error at the end of a move
-/// between healthy directories. Followers get none, because hundreds may truncate after one election.
+/// How long event loops wait for a leader at the disk, in all. That spares clients an error if the disk is
+/// healthy. Followers get none, because hundreds may truncate after one election.
 const PATIENCE: Duration = Duration::from_millis(100);
 
 /// How often a waiting thread looks whether the holder has gone to the disk.

@@ -32,6 +32,17 @@ impl HostedPartition {
         copy: &dyn Fn() -> Result<(), StorageError>,
         retire: &dyn Fn() -> Result<(), StorageError>,
     ) -> Result<Switch, StorageError> {
+        self.switch_gate.close_for(|| self.switch_to(target, disk, now_ms, copy, retire))
+    }
+
+    fn switch_to(
+        &self,
+        target: &Arc<DataDirectory>,
+        disk: &dyn Disk,
+        now_ms: WallMs,
+        copy: &dyn Fn() -> Result<(), StorageError>,
+        retire: &dyn Fn() -> Result<(), StorageError>,
+    ) -> Result<Switch, StorageError> {
         let mut state = self.state.lock();
         while state.is_flushing {
             state.wait(&self.flush_ended);

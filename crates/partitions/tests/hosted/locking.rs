@@ -1,15 +1,17 @@
 //! An event loop does not wait for the disk, nor for a lock whose holder does.
 
+use std::cell::RefCell;
 use std::pin::pin;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 use kalda_env::Disk as _;
 use kalda_env::blocking::Context;
-use kalda_model::{BrokerEpoch, LeaderEpoch, MonotonicMs, PartitionEpoch};
-use kalda_partitions::hosted::{FetchSignals, Registered};
+use kalda_model::{BrokerEpoch, LeaderEpoch, MonotonicMs, PartitionEpoch, WallMs};
+use kalda_partitions::hosted::{FetchSignals, Pinned, Registered};
 use kalda_partitions::open_files::Closing;
 use kalda_protocol::ErrorCode;
 use kalda_replication::{Acks, AlterResponse};
+use kalda_storage::StorageError;
 
 use crate::replica::{NOW_MS, ONE, Replica, TWO, image, is_ready, led_by};
 
@@ -72,6 +74,29 @@ fn a_request_gives_up_and_a_task_waits_alone() {
         assert_eq!(leader.hosted.try_state(|_, _| ()), Err(ErrorCode::KafkaStorageError));
     });
     assert!(is_ready(task));
+}
+
+#[test]
+fn a_request_awaits_the_switch_to_another_directory_even_if_that_fails() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let _timers = runtime.enter();
+    let leader = Replica::new(ONE, &led_by(ONE, 1, &[ONE]));
+    let partitions = [Arc::clone(&leader.hosted)];
+    let request = RefCell::new(Box::pin(async {
+        let _pinned = Pinned::after_switches(&partitions).await;
+        on_event_loop(|| leader.produce(b"a", Acks::All)).unwrap();
+    }));
+    let copy = || {
+        assert!(Pinned::now(&partitions).is_none());
+        assert!(!is_ready(&mut *request.borrow_mut()));
+        Err(StorageError::Disk { path: "/other".into(), source: std::io::Error::other("full") })
+    };
+    let (target, now_ms) = (&leader.directory, WallMs(NOW_MS));
+    assert!(
+        leader.hosted.switch_directory(target, &leader.disk, now_ms, &copy, &|| Ok(())).is_err()
+    );
+    assert!(is_ready(request.into_inner()));
+    assert_eq!(leader.offsets().2, 1);
 }
 
 #[test]

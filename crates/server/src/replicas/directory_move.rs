@@ -99,6 +99,8 @@ pub(crate) fn start(
 pub(crate) struct Moves {
     threads: Mutex<Vec<Box<dyn Worker>>>,
     under_way: Mutex<Vec<Arc<Move>>>,
+    /// Written under the lock of `under_way`.
+    has_any: AtomicBool,
     /// Notified when all moves must stop.
     ending: Condvar,
     is_ending: Mutex<bool>,
@@ -114,6 +116,12 @@ impl Moves {
     /// The moves that are neither complete nor failed.
     pub(crate) fn under_way(&self) -> Vec<Arc<Move>> {
         self.under_way.lock().clone()
+    }
+
+    /// Whether requests must [pin](kalda_partitions::hosted::Pinned) their partitions.
+    #[inline]
+    pub(crate) fn has_any(&self) -> bool {
+        self.has_any.load(Ordering::Relaxed)
     }
 
     /// Registers a move, unless the partition is already in `target` or moving there.
@@ -140,11 +148,14 @@ impl Moves {
             is_cancelled: AtomicBool::new(false),
         });
         under_way.push(Arc::clone(&begun));
+        self.has_any.store(true, Ordering::Relaxed);
         Some(begun)
     }
 
     fn end(&self, ended: &Arc<Move>) {
-        self.under_way.lock().retain(|it| !Arc::ptr_eq(it, ended));
+        let mut under_way = self.under_way.lock();
+        under_way.retain(|it| !Arc::ptr_eq(it, ended));
+        self.has_any.store(!under_way.is_empty(), Ordering::Relaxed);
     }
 
     /// Pauses a move, but not during a shutdown.

@@ -1,11 +1,12 @@
 //! Reads all partitions of a fetch once, and registers the fetch to wait for more.
 
+use std::slice;
 use std::sync::Arc;
 
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::MonotonicMs;
 use kalda_partitions::hosted::{
-    FetchedRecords, HostedPartition, Isolation, ParkedFetch, ReadLimits, Reading, Who,
+    FetchedRecords, HostedPartition, Isolation, ParkedFetch, Pinned, ReadLimits, Reading, Who,
 };
 use kalda_protocol::ErrorCode;
 use kalda_security::Operation;
@@ -74,7 +75,21 @@ impl Read<'_> {
                 is_only_cached: true,
             };
             let mut view = None;
-            let mut one = self.read_one(&self.reading(&image, now_ms), want, limits, &mut view);
+            let movable = self.movable(&image, want);
+            let mut one = {
+                let _pinned = match &movable {
+                    None => None,
+                    Some(hosted) => {
+                        *thread_us += node.clock.monotonic_us() - begun_us;
+                        let pinned =
+                            Box::pin(Pinned::after_switches(slice::from_ref(hosted))).await;
+                        (image, now_ms) = (node.image(), node.clock.monotonic_ms());
+                        begun_us = node.clock.monotonic_us();
+                        Some(pinned)
+                    }
+                };
+                self.read_one(&self.reading(&image, now_ms), want, limits, &mut view)
+            };
             if one.records.uncached.is_some() {
                 *thread_us += node.clock.monotonic_us() - begun_us;
                 let again = |limits| {
@@ -104,6 +119,15 @@ impl Read<'_> {
         let awaits_tier = found_bytes == 0 && fetched.iter().any(|one| one.records.awaits_tier());
         *thread_us += node.clock.monotonic_us() - begun_us;
         Outcome { fetched, is_ready, missing_bytes, is_throttled, awaits_tier, views }
+    }
+
+    /// The partition, if this broker moves any between its log directories. A follower does not await
+    /// the switch, because its other partitions would delay their producers.
+    #[inline]
+    fn movable(&self, image: &Image, want: &Wanted) -> Option<Arc<HostedPartition>> {
+        let may_wait =
+            self.broker.replicas.moves.has_any() && matches!(self.who, Who::Consumer { .. });
+        may_wait.then(|| self.find(image, want, |_| ()).ok())?
     }
 
     fn reading<'a>(&'a self, image: &'a Image, now_ms: MonotonicMs) -> Reading<'a> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kalda_partitions::HostedPartition;
 use kalda_protocol::produce::ProduceView;
 
-use super::find;
+use super::all_hosted;
 use crate::requests::broker::Broker;
 
 /// The later requests of the connection wait too, also those for other partitions.
@@ -37,12 +37,7 @@ fn taking_over(
     version: i16,
     request: &ProduceView<'_>,
 ) -> Vec<Arc<HostedPartition>> {
-    let (image, mut found) = (broker.node.image(), Vec::new());
-    for topic in request.topics() {
-        let hosted = topic
-            .partitions()
-            .filter_map(|it| find(broker, version, &image, &topic, it.index).ok());
-        found.extend(hosted.filter(|hosted| hosted.is_taking_over()));
-    }
+    let mut found = all_hosted(broker, version, request);
+    found.retain(|hosted| hosted.is_taking_over());
     found
 }

@@ -23,7 +23,7 @@ use bytes::BytesMut;
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{BrokerId, Uuid};
 use kalda_partitions::hosted::{
-    AppendRefused, Appending, HostedPartition, PendingProduce, ProduceWaits,
+    AppendRefused, Appending, HostedPartition, PendingProduce, Pinned, ProduceWaits,
 };
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::produce::{
@@ -75,7 +75,10 @@ pub(crate) fn serve_in_place(
     start: usize,
 ) -> Result<Option<InPlace>, Refusal> {
     let request = ProduceView::read(&frame[admitted.body_at..], admitted.version)?;
-    if verified::is_needed(&request)
+    let movable = movable(broker, admitted.version, &request);
+    let pinned = Pinned::now(&movable);
+    if pinned.is_none()
+        || verified::is_needed(&request)
         || handover::is_awaited(broker, admitted.version, &request)
         || schema_ids::are_checked(broker, admitted.version, &request)
         || eviction::is_awaited(broker, admitted.version, &request)
@@ -117,6 +120,8 @@ pub(crate) async fn serve(
     };
     let begun_us = admitted.elapsed_us();
     let ((refusals, verified), thread_us) = gate::measured(&*cx.broker.node.clock, waits).await;
+    let movable = movable(&cx.broker, cx.version, &request);
+    let _pinned = Pinned::after_switches(&movable).await;
     let waited_us = admitted.elapsed_us() - begun_us - thread_us;
     let (broker, peer) = (&cx.broker, &cx.peer);
     let producing = Producing {
@@ -439,6 +444,29 @@ impl Producing<'_> {
         };
         leaders.into_iter().filter_map(endpoint).collect()
     }
+}
+
+/// The partitions of the request, if this broker moves any partition between its log directories.
+#[inline]
+fn movable(broker: &Broker, version: i16, request: &ProduceView<'_>) -> Vec<Arc<HostedPartition>> {
+    if broker.replicas.moves.has_any() { all_hosted(broker, version, request) } else { Vec::new() }
+}
+
+#[cold]
+fn all_hosted(
+    broker: &Broker,
+    version: i16,
+    request: &ProduceView<'_>,
+) -> Vec<Arc<HostedPartition>> {
+    let (image, mut found) = (broker.node.image(), Vec::new());
+    for topic in request.topics() {
+        found.extend(
+            topic
+                .partitions()
+                .filter_map(|it| find(broker, version, &image, &topic, it.index).ok()),
+        );
+    }
+    found
 }
 
 fn find(
