@@ -57,7 +57,7 @@ const PACED: [Figure; 8] = [
     ("broker CPU µs per record", |it| it.cpu_us, Some("Broker CPU for a record, µs")),
     ("disk writes/s", |it| it.disk_writes_per_s, None),
     ("bytes to the disk ÷ bytes sent", |it| it.amplification, None),
-    ("time that the host of the machine took, %", |it| it.stolen * 100.0, None),
+    ("time that the host took, % of one processor", |it| it.stolen * 100.0, None),
 ];
 
 /// One node, with more and more partitions.
