@@ -205,14 +205,12 @@ impl Work<'_> {
         staging_id: Uuid,
         shrunk: &mut Shrunk,
     ) -> Result<()> {
-        let first_ends = self.topic.offsets(Latest).await?;
-        self.topic.leave_offset_zero(&first_ends).await?;
+        self.topic.leave_offset_zero(&self.topic.offsets(Latest).await?).await?;
         let import = |index| Import::new(&self.topic.leaders, self.staged(index), staging_id);
         let imports = (0..self.route.new_count).map(import).collect();
         // Records may have been deleted since the plan. From now on, only retention deletes any.
         prepared.starts = self.topic.offsets(Earliest).await?;
-        let mut sources = self.topic.sources(&prepared.starts, prepared.order.grain);
-        sources.iter_mut().zip(first_ends).for_each(|(source, end)| source.was_unused = end == 0);
+        let sources = self.topic.sources(&prepared.starts, prepared.order.grain);
         let mut merge = Merge::begin(self.route, sources, imports, self.first_offset).await?;
         self.copy_planned(&mut merge, &prepared).await?;
         let (planned, mut obstacles) = (merge.counts, Vec::new());

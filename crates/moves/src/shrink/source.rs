@@ -15,7 +15,7 @@ use kalda_records::{
 
 use crate::batches::{FetchLimits, Position};
 use crate::error::{check, refuse, waiting_for};
-use crate::import::view;
+use crate::import::{empty_batch, view};
 use crate::leaders::Leaders;
 use crate::restore::each_record;
 use crate::retries::Retries;
@@ -48,8 +48,8 @@ pub(super) struct Source {
     split: (i64, Compression),
     /// The records below it were deleted before they could be fetched.
     start: i64,
-    /// Whether the log ended at offset 0, where the tool has then put an empty batch.
-    pub(super) was_unused: bool,
+    /// Whether the log begins with the empty batch that a shrink puts into an unused partition.
+    was_unused: bool,
     /// Where the next fetch begins.
     fetched: i64,
     /// The offset after the last one that had no record.
@@ -216,6 +216,9 @@ impl Source {
                 }
             };
             if !is_dense(&batch) {
+                // A batch that compaction has emptied keeps its timestamp, and so has another checksum.
+                self.was_unused |=
+                    batch.base_offset().0 == 0 && batch.crc() == view(&empty_batch(0)).crc();
                 self.gap_end = batch.next_offset().0;
             } else if batch.base_offset().0 > self.fetched {
                 self.gap_end = batch.base_offset().0;
