@@ -61,7 +61,7 @@ pub use read::{Isolation, ReadLimits, Reading, Wanted, Who};
 pub use relocate::Switch;
 pub use scrub::Scrubbed;
 pub use shrunk::Closed;
-pub use switch_gate::Pinned;
+pub use switch_gate::{Pinned, SwitchWait};
 pub use traffic::{COUNTS, Count, ReplicaStatus, Traffic};
 pub use transactions::{MarkerToAppend, VerificationGuard};
 pub use waits::{Deferred, ParkedFetch, PendingProduce, ProduceWaits};

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 
 use super::HostedPartition;
 
@@ -29,21 +30,16 @@ pub struct Pinned<'a> {
     _guards: Vec<RwLockReadGuard<'a, ()>>,
 }
 
+/// Limits the time for which one request awaits switches, however many there are.
+#[derive(Default)]
+pub struct SwitchWait {
+    deadline: Option<Instant>,
+}
+
 impl<'a> Pinned<'a> {
     /// `None` if the request must wait.
     pub fn now(partitions: &'a [Arc<HostedPartition>]) -> Option<Self> {
         Self::attempt(partitions).ok()
-    }
-
-    /// Waits until none of the partitions switches, or the switch is overdue.
-    pub async fn after_switches(partitions: &'a [Arc<HostedPartition>]) -> Self {
-        loop {
-            let closed = match Self::attempt(partitions) {
-                Ok(pinned) => return pinned,
-                Err(closed) => closed,
-            };
-            closed.until_open().await;
-        }
     }
 
     fn attempt(partitions: &'a [Arc<HostedPartition>]) -> Result<Self, &'a SwitchGate> {
@@ -58,6 +54,37 @@ impl<'a> Pinned<'a> {
     }
 }
 
+impl SwitchWait {
+    /// Waits until none of the partitions switches. Pins nothing if the request has waited too long.
+    pub async fn pin<'a>(&mut self, partitions: &'a [Arc<HostedPartition>]) -> Pinned<'a> {
+        loop {
+            let closed = match Pinned::attempt(partitions) {
+                Ok(pinned) => return pinned,
+                Err(closed) => closed,
+            };
+            if !self.until_open(closed).await {
+                return Pinned { _guards: Vec::new() };
+            }
+        }
+    }
+
+    /// Returns `false` if the time is over.
+    async fn until_open(&mut self, gate: &SwitchGate) -> bool {
+        let ended = gate.ended.notified();
+        if !gate.lock.is_locked_exclusive() {
+            return true;
+        }
+        let is_first = self.deadline.is_none();
+        let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + WAIT_MAX);
+        let has_ended = timeout_at(deadline, ended).await.is_ok();
+        // Otherwise several switches have shared the time.
+        if is_first && !has_ended {
+            gate.is_overdue.store(true, Ordering::Relaxed);
+        }
+        has_ended
+    }
+}
+
 impl SwitchGate {
     /// Runs `switch` when no request pins the directory.
     pub(super) fn close_for<T>(&self, switch: impl FnOnce() -> T) -> T {
@@ -68,37 +95,35 @@ impl SwitchGate {
         self.ended.notify_waiters();
         outcome
     }
-
-    async fn until_open(&self) {
-        let ended = self.ended.notified();
-        if self.lock.is_locked_exclusive() && tokio::time::timeout(WAIT_MAX, ended).await.is_err() {
-            self.is_overdue.store(true, Ordering::Relaxed);
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use tokio::runtime::Builder;
-    use tokio::time::Instant;
 
     use super::*;
 
+    /// How long `request` waits for a switch that hangs, and whether later requests would skip the wait.
+    fn beside_hanging(gate: &SwitchGate, request: &mut SwitchWait) -> (Duration, bool) {
+        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
+        let waiting = async {
+            let begun = Instant::now();
+            assert!(!request.until_open(gate).await);
+            (begun.elapsed(), gate.is_overdue.load(Ordering::Relaxed))
+        };
+        gate.close_for(|| runtime.unwrap().block_on(waiting))
+    }
+
     #[test]
     fn a_switch_that_hangs_becomes_overdue_and_the_next_one_is_awaited_again() {
-        let runtime =
-            Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         let gate = SwitchGate::default();
-        let waited = || {
-            runtime.block_on(async {
-                let begun = Instant::now();
-                gate.until_open().await;
-                begun.elapsed()
-            })
-        };
-        let is_overdue = || gate.is_overdue.load(Ordering::Relaxed);
-        assert_eq!(gate.close_for(|| (waited(), is_overdue())), (WAIT_MAX, true));
-        assert_eq!(waited(), Duration::ZERO);
-        assert!(!gate.close_for(is_overdue));
+        assert_eq!(beside_hanging(&gate, &mut SwitchWait::default()), (WAIT_MAX, true));
+        assert!(!gate.close_for(|| gate.is_overdue.load(Ordering::Relaxed)));
+    }
+
+    #[test]
+    fn a_request_that_has_used_up_its_time_awaits_no_further_switch() {
+        let mut request = SwitchWait { deadline: Some(Instant::now() - WAIT_MAX) };
+        assert_eq!(beside_hanging(&SwitchGate::default(), &mut request), (Duration::ZERO, false));
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use kalda_env::Disk as _;
 use kalda_env::blocking::Context;
 use kalda_model::{BrokerEpoch, LeaderEpoch, MonotonicMs, PartitionEpoch, WallMs};
-use kalda_partitions::hosted::{FetchSignals, Pinned, Registered};
+use kalda_partitions::hosted::{FetchSignals, Pinned, Registered, SwitchWait};
 use kalda_partitions::open_files::Closing;
 use kalda_protocol::ErrorCode;
 use kalda_replication::{Acks, AlterResponse};
@@ -83,7 +83,7 @@ fn a_request_awaits_the_switch_to_another_directory_even_if_that_fails() {
     let leader = Replica::new(ONE, &led_by(ONE, 1, &[ONE]));
     let partitions = [Arc::clone(&leader.hosted)];
     let request = RefCell::new(Box::pin(async {
-        let _pinned = Pinned::after_switches(&partitions).await;
+        let _pinned = SwitchWait::default().pin(&partitions).await;
         on_event_loop(|| leader.produce(b"a", Acks::All)).unwrap();
     }));
     let copy = || {

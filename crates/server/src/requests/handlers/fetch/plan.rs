@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::MonotonicMs;
 use kalda_partitions::hosted::{
-    FetchedRecords, HostedPartition, Isolation, ParkedFetch, Pinned, ReadLimits, Reading, Who,
+    FetchedRecords, HostedPartition, Isolation, ParkedFetch, ReadLimits, Reading, SwitchWait, Who,
 };
 use kalda_protocol::ErrorCode;
 use kalda_security::Operation;
@@ -66,7 +66,7 @@ impl Read<'_> {
         let mut throttled_left = self.throttled_max_bytes();
         let mut is_throttled = false;
         let mut fetched = Vec::with_capacity(wanted.len());
-        let mut views = Filtered::new();
+        let (mut views, mut switches) = (Filtered::new(), SwitchWait::default());
         for want in wanted {
             let limits = ReadLimits {
                 max_bytes: want.max_bytes.min(left),
@@ -81,8 +81,7 @@ impl Read<'_> {
                     None => None,
                     Some(hosted) => {
                         *thread_us += node.clock.monotonic_us() - begun_us;
-                        let pinned =
-                            Box::pin(Pinned::after_switches(slice::from_ref(hosted))).await;
+                        let pinned = Box::pin(switches.pin(slice::from_ref(hosted))).await;
                         (image, now_ms) = (node.image(), node.clock.monotonic_ms());
                         begun_us = node.clock.monotonic_us();
                         Some(pinned)

@@ -23,7 +23,7 @@ use bytes::BytesMut;
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{BrokerId, Uuid};
 use kalda_partitions::hosted::{
-    AppendRefused, Appending, HostedPartition, PendingProduce, Pinned, ProduceWaits,
+    AppendRefused, Appending, HostedPartition, PendingProduce, Pinned, ProduceWaits, SwitchWait,
 };
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::produce::{
@@ -109,6 +109,7 @@ pub(crate) async fn serve(
     mut out: BytesMut,
 ) -> Result<Served, Refusal> {
     let request = ProduceView::read(&frame.body[admitted.body_at..], admitted.version)?;
+    let mut switches = SwitchWait::default();
     let waits = async {
         eviction::await_pages(&cx.broker, cx.version, &request).await;
         handover::await_end(&cx.broker, cx.version, &request).await;
@@ -116,12 +117,12 @@ pub(crate) async fn serve(
             true => Some(Box::pin(schema_ids::refusals(&cx, &request)).await),
             false => None,
         };
-        (refusals, Verified::of(&cx, &request).await)
+        (refusals, Verified::of(&cx, &request, &mut switches).await)
     };
     let begun_us = admitted.elapsed_us();
     let ((refusals, verified), thread_us) = gate::measured(&*cx.broker.node.clock, waits).await;
     let movable = movable(&cx.broker, cx.version, &request);
-    let _pinned = Pinned::after_switches(&movable).await;
+    let _pinned = switches.pin(&movable).await;
     let waited_us = admitted.elapsed_us() - begun_us - thread_us;
     let (broker, peer) = (&cx.broker, &cx.peer);
     let producing = Producing {

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use kalda_coordinator::TopicPartitions;
 use kalda_metadata::Image;
 use kalda_model::ProducerId;
-use kalda_partitions::hosted::{HostedPartition, VerificationGuard};
+use kalda_partitions::hosted::{HostedPartition, SwitchWait, VerificationGuard};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::produce::{ProducePartitionView, ProduceView};
 use kalda_records::BatchHeader;
 
-use super::{alias, find, known};
+use super::{alias, find, known, movable};
 use crate::requests::dispatch::RequestContext;
 use crate::requests::handlers::verify_transaction::{
     ClientTransactions, TransactionalProducer, verify,
@@ -45,9 +45,17 @@ struct Pending {
 
 impl Verified {
     /// Verifies the partitions in which a transaction starts.
-    pub(super) async fn of(cx: &RequestContext, request: &ProduceView<'_>) -> Self {
+    pub(super) async fn of(
+        cx: &RequestContext,
+        request: &ProduceView<'_>,
+        switches: &mut SwitchWait,
+    ) -> Self {
         let mut verified = Self::default();
-        let pending = verified.collect(cx, request);
+        let pending = {
+            let movable = movable(&cx.broker, cx.version, request);
+            let _pinned = switches.pin(&movable).await;
+            verified.collect(cx, request)
+        };
         let Some(first) = pending.first() else { return verified };
         let producer = first.producer.clone();
         let is_same = |partition: &&Pending| {
@@ -119,8 +127,15 @@ impl Verified {
                 else {
                     continue;
                 };
-                let verification = partition.begin_verification(id_in_log, epoch, is_implicit);
-                let Ok(Some(guard)) = verification else { continue };
+                let guard = match partition.begin_verification(id_in_log, epoch, is_implicit) {
+                    Ok(Some(guard)) => guard,
+                    Ok(None) => continue,
+                    // The cause may be gone at the append, which would then fail the transaction for its missing guard.
+                    Err(error) => {
+                        self.outcomes.insert((topic_at, partition_at), Err(error));
+                        continue;
+                    }
+                };
                 collected.push(Pending {
                     at: (topic_at, partition_at),
                     name: partition.topic.to_string(),
