@@ -92,6 +92,7 @@ scripts! {
     a_new_topic_lists_no_offsets_of_a_deleted_one
     a_restore_gives_recovered_topics_their_groups
     a_restore_to_a_time_follows_a_prune
+    a_second_recovery_keeps_the_records_of_a_converted_topic
     a_share_commit_reports_dropped_acknowledgements
     a_table_has_the_latest_row_of_each_key
     an_erasure_reaches_an_earlier_topic_in_the_backups

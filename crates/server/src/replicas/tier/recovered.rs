@@ -80,13 +80,15 @@ impl Beginning {
             newest_ms: found.segments().map(|it| it.newest_ms).fold(it.newest_ms, WallMs::max),
             leader_epoch: it.last_epoch(),
         });
-        let converted = match listed.is_empty() {
-            true => None,
-            false => {
-                tier.store.read_json(&tier.settings.layout.converted_end(sought.key())).await?
-            }
+        let converted = match sought.is_diskless {
+            false => None,
+            true => tier.store.read_json(&tier.settings.layout.converted_end(sought.key())).await?,
         };
         let start = noted.max(Offset(converted.unwrap_or(0)));
+        if tiered.is_none() {
+            // A later recovery drops all batches below this offset, so no new record may get a lower one.
+            (summary.start, summary.end) = (start.0, start.0);
+        }
         // Such an index has all batches that the snapshot has kept.
         let older =
             lists.snapshot_ms.filter(|ms| index_ms >= Some(*ms)).map(|_| Arc::clone(&lists.older));
