@@ -3,6 +3,7 @@
 //! `released/store-31fc2ae7` has a log directory and a store that this commit wrote (`make_store.sh`). They must not change.
 
 mod accidents;
+mod conversions;
 mod disasters;
 
 use std::collections::BTreeMap;

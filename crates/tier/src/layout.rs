@@ -169,10 +169,22 @@ impl Layout {
         self.own(&format!("starts/{topic}/{index}"))
     }
 
-    /// The key of the offset up to which a conversion has brought a diskless partition to the disks.
+    /// The folder with the conversions of a diskless partition.
+    #[must_use]
+    pub fn conversions(&self, (topic, index): (TopicId, i32)) -> String {
+        self.own(&format!("conversions/{topic}/{index}"))
+    }
+
+    /// The key of the highest offset up to which a conversion has brought a diskless partition to the disks.
     #[must_use]
     pub fn converted_end(&self, (topic, index): (TopicId, i32)) -> String {
-        self.own(&format!("converted/{topic}/{index}"))
+        format!("{}/{index}", self.converted_ends(topic))
+    }
+
+    /// The folder with these objects of a topic.
+    #[must_use]
+    pub fn converted_ends(&self, topic: TopicId) -> String {
+        self.own(&format!("converted/{topic}"))
     }
 
     /// The key of an object that Kafka's plug-ins do not have.

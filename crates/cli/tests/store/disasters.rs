@@ -6,7 +6,7 @@ use super::*;
 
 impl Rig {
     /// Makes a backup, and returns the command that restores it.
-    fn back_up(&self) -> String {
+    pub(super) fn back_up(&self) -> String {
         let url = format!("file://{}", self.store.with_file_name("backups").display());
         self.ok(&format!("backup --to {url}"));
         format!("restore --from {url}")

@@ -248,11 +248,8 @@ impl Recovered {
                 let is_better = |it: &History| {
                     // An empty log can begin within a saved batch, which it could not append.
                     let is_emptied = start == end && (1..it.end_min).contains(end);
-                    // After a conversion, the store may know an end and no record. An older backup has more.
-                    let is_converted = start == end && stored.deleted_below < it.end_min.min(*end);
-                    let is_lacking =
-                        is_flawed(recovery, stored) || lacks_start(stored, it) || is_emptied;
-                    is_converted || it.end_min >= *end && is_lacking
+                    it.end_min >= *end
+                        && (is_flawed(recovery, stored) || lacks_start(stored, it) || is_emptied)
                 };
                 if history.is_some_and(is_better) && !recovery.begun.contains(topic) {
                     except.insert(*partition);

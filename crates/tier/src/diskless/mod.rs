@@ -2,6 +2,7 @@
 //!
 //! The design is in `docs/decisions/0041-placeholders-in-the-log.md`.
 
+mod conversion;
 mod index;
 mod inventory;
 mod keys;
@@ -13,6 +14,7 @@ mod salvage;
 #[cfg(test)]
 mod tests;
 
+pub use conversion::Conversion;
 pub use index::{Index, IndexPart, PartName};
 pub use inventory::{End, Inventory};
 pub use keys::Keys;

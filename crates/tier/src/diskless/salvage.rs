@@ -10,6 +10,7 @@ use bytes::Bytes;
 use kalda_model::{LeaderEpoch, Offset, WallMs};
 use kalda_records::{BatchHeader, ValidBatch, stamp};
 
+use super::Conversion;
 use super::index::{Address, Content, Entry, Index};
 use super::object::Listed;
 
@@ -56,13 +57,13 @@ struct Upload {
 }
 
 impl Salvaged {
-    /// Like [`Salvaged::with_index`], without an index.
+    /// Like [`Salvaged::with_index`], without an index and conversions.
     #[must_use]
     pub fn of(found: Vec<Listed>, start: Offset, tiered: Option<Tiered>) -> Self {
-        Self::with_index(found, None, |_| false, start, tiered)
+        Self::with_index(found, None, |_| false, start, &[], tiered)
     }
 
-    /// The log with these batches of one partition, in any order. Those below `start` were deleted or converted.
+    /// The log with these batches of one partition, in any order. Those below `start` were deleted.
     /// A batch that `needs_entry` counts only if the index has it.
     #[must_use]
     pub fn with_index(
@@ -70,6 +71,7 @@ impl Salvaged {
         index: Option<&Index>,
         needs_entry: impl Fn(&Listed) -> bool,
         start: Offset,
+        conversions: &[Conversion],
         tiered: Option<Tiered>,
     ) -> Self {
         let read = |listed: Listed| {
@@ -81,18 +83,23 @@ impl Salvaged {
         });
         let last = uploads.iter().rfind(|it| !needs_entry(&it.listed));
         let start = last.map_or(start, |last| last.listed.start.max(start));
+        let start_for =
+            |it: &BatchHeader| start.max(Conversion::end_for(conversions, it.leader_epoch));
         let mut log = Self { leader_epoch: tiered.map(|it| it.leader_epoch), ..Self::default() };
         let mut next = tiered.map(|it| it.end);
         if let Some(index) = index {
             let first = index.start.max(next.unwrap_or(Offset::ZERO));
-            next =
-                Some(log.push_indexed(take_indexed(index, &mut uploads), first..index.end, start));
+            next = Some(log.push_indexed(
+                take_indexed(index, &mut uploads),
+                first..index.end,
+                start_for,
+            ));
         }
         uploads.retain(|it| !needs_entry(&it.listed));
         let has_markers = uploads.iter().any(|it| it.header.is_transactional());
         let mut uploads = without_repeats(uploads);
         uploads.retain(|Upload { header, .. }| {
-            let end = header.base_offset.plus(count(header));
+            let (start, end) = (start_for(header), header.base_offset.plus(count(header)));
             // A marker during its upload may have moved a batch beyond the tier. Then it is newer than all of that.
             let has_moved = |it: Tiered| {
                 has_markers
@@ -115,12 +122,12 @@ impl Salvaged {
         log
     }
 
-    /// Adds the batches with the `wanted` offsets, unless they end at `start` or before. Returns the next offset.
+    /// Adds the batches with the `wanted` offsets, unless they end at their start or before. Returns the next offset.
     fn push_indexed(
         &mut self,
         batches: Vec<(Entry, Bytes)>,
         wanted: Range<Offset>,
-        start: Offset,
+        start_for: impl Fn(&BatchHeader) -> Offset,
     ) -> Offset {
         let mut next = wanted.start;
         for (entry, batch) in batches {
@@ -128,8 +135,8 @@ impl Salvaged {
             let offset = Offset(entry.offset);
             // Only the log start can be within a batch. A log with a tier or a batch has a leader epoch.
             let is_free = offset >= next || self.leader_epoch.is_none();
-            // A marker below `start` may end a transaction in the tier.
-            let lowest = if header.is_control() { next } else { next.max(start) };
+            // A marker below the start may end a transaction in the tier.
+            let lowest = if header.is_control() { next } else { next.max(start_for(&header)) };
             if is_free && offset.plus(count(&header)) > lowest {
                 self.missing += (offset.0 - next.0).max(0);
                 next = self.push(&header, &batch, offset, LeaderEpoch(entry.leader_epoch));
@@ -366,8 +373,14 @@ mod tests {
         assert_eq!(Index::of(parts[1..].to_vec()), None);
         let index = Index::of(parts).unwrap();
         let log = |lists: &[Listed]| {
-            let log =
-                Salvaged::with_index(lists.to_vec(), Some(&index), |_| false, Offset::ZERO, None);
+            let log = Salvaged::with_index(
+                lists.to_vec(),
+                Some(&index),
+                |_| false,
+                Offset::ZERO,
+                &[],
+                None,
+            );
             let batches = BatchIter::new(&log.batches).flatten();
             (
                 Vec::from_iter(batches.map(|it| (it.base_offset().0, it.base_sequence()))),
@@ -377,6 +390,24 @@ mod tests {
         assert_eq!(log(&lists), (vec![(0, 0), (10, 10), (20, 20)], 0));
         assert_eq!(log(&lists[1..]), (vec![(10, 10), (20, 20)], 10), "the first object is lost");
         assert_eq!(log(&lists[..1]), (vec![(0, 0)], 10), "the last ones are lost");
+    }
+
+    #[test]
+    fn a_conversion_covers_no_upload_of_a_later_epoch() {
+        let uploads = [(0, 0, 0), (1, 10, 10), (2, 0, 20), (2, 10, 30)].into_iter().zip(0..);
+        let lists = Vec::from_iter(uploads.flat_map(|((epoch, offset, sequence), number)| {
+            upload(number, (epoch, offset), (sequence, 0), 0)
+        }));
+        let log = |keys: &[&str]| {
+            let all = Vec::from_iter(keys.iter().map(|key| Conversion::at(key).unwrap()));
+            let log =
+                Salvaged::with_index(lists.clone(), None, |_| false, Offset::ZERO, &all, None);
+            let batches = BatchIter::new(&log.batches).flatten();
+            Vec::from_iter(batches.map(|it| (it.base_offset().0, it.base_sequence())))
+        };
+        assert_eq!(log(&["0/1-20"]), [(0, 20), (10, 30)]);
+        assert_eq!(log(&["0/1-20", "0/2-10"]), [(10, 30)], "the second ends below the first");
+        assert_eq!(log(&["0/2-20"]), []);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use kalda_storage::{AppendError, Continuation, Log, OpenOptions, StorageError};
 use kalda_tier::PartitionTier;
 use kalda_tier::diskless::{Listed, Salvaged, Tiered};
 
-use super::diskless::{Lists, index};
+use super::diskless::{Conversions, Lists, index};
 use super::recover::Sought;
 use super::{Tier, TierError, follow, recover};
 
@@ -60,11 +60,13 @@ impl Beginning {
             ..StoredPartition::default()
         };
         let (newest, mut tiered) = (found.newest().filter(|it| it.end > noted), None);
+        let conversions = Conversions::load(tier, sought.key()).await?;
         // What waits for its deletion must stay behind the new leaders, too.
         let uploads = listed.iter().filter_map(|it| BatchHeader::peek(&it.placeholder).ok());
         let epochs =
             uploads.map(|it| it.leader_epoch).chain(found.newest().map(|it| it.last_epoch()));
-        summary.leader_epoch = epochs.max().map_or(0, |it| it.0);
+        summary.leader_epoch =
+            epochs.chain(conversions.last_epoch(sought.below)).max().map_or(0, |it| it.0);
         if let Some(newest) = newest {
             let first = found.segments().next().map_or(noted, |it| it.start.max(noted));
             let at = tiered.insert(follow::state_after(tier, name, newest, first).await?);
@@ -80,22 +82,16 @@ impl Beginning {
             newest_ms: found.segments().map(|it| it.newest_ms).fold(it.newest_ms, WallMs::max),
             leader_epoch: it.last_epoch(),
         });
-        let converted = match sought.is_diskless {
-            false => None,
-            true => tier.store.read_json(&tier.settings.layout.converted_end(sought.key())).await?,
-        };
-        let start = noted.max(Offset(converted.unwrap_or(0)));
-        if tiered.is_none() {
-            // A later recovery drops all batches below this offset, so no new record may get a lower one.
-            (summary.start, summary.end) = (start.0, start.0);
-        }
         // Such an index has all batches that the snapshot has kept.
-        let older =
-            lists.snapshot_ms.filter(|ms| index_ms >= Some(*ms)).map(|_| Arc::clone(&lists.older));
+        let snapshot_ms = lists.snapshot_ms.filter(|ms| index_ms >= Some(*ms));
+        let older = snapshot_ms.map(|_| Arc::clone(&lists.older));
+        let conversions = conversions.since(snapshot_ms);
         let is_after_snapshot = tiered.is_none() && (older.is_some() || listed.is_empty());
         let needs_entry =
             move |it: &Listed| older.as_ref().is_some_and(|all| all.contains(it.reference.object));
-        let salvage = move || Salvaged::with_index(listed, index.as_ref(), needs_entry, start, end);
+        let salvage = move || {
+            Salvaged::with_index(listed, index.as_ref(), needs_entry, noted, &conversions, end)
+        };
         let beginning = Self { tiered, summary, is_after_snapshot, ..Self::default() };
         tier.aside(move || beginning.with(salvage())).await
     }

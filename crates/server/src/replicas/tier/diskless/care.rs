@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use kalda_partitions::{HostedPartition, TopicSettings};
 use kalda_storage::{Replacement, StorageError};
+use kalda_tier::diskless::Conversion;
 
-use super::Restoring;
+use super::{Conversions, Restoring};
 use crate::replicas::Replicas;
 use crate::replicas::tier::loads::Reader;
 use crate::replicas::tier::work::Job;
@@ -86,7 +87,12 @@ impl Reader {
                 None => Ok(None),
             });
             let Some(planned) = next? else {
-                self.note_converted().await?;
+                // A follower can know a new epoch before it has truncated its log.
+                let conversion = hosted.with_log(|log, state| Conversion {
+                    leader_epoch: log.epochs().latest().unwrap_or(state.leader_epoch()),
+                    end: state.high_watermark(),
+                })?;
+                Conversions::add(tier, key_of(hosted), conversion).await?;
                 let converted = Arc::clone(hosted);
                 if tier
                     .node
@@ -102,18 +108,6 @@ impl Reader {
             if !self.replace(planned).await? {
                 break;
             }
-        }
-        Ok(())
-    }
-
-    /// An erasure may now remove records that shared objects still have. No recovery may bring those back.
-    async fn note_converted(&self) -> Result<(), TierError> {
-        let (tier, key) =
-            (&self.tier, self.tier.settings.layout.converted_end(key_of(&self.hosted)));
-        let end = self.hosted.with_log(|_, state| state.high_watermark().0)?;
-        if tier.store.read_json(&key).await? < Some(end) {
-            tier.may_write().await?;
-            tier.store.put_json(&key, &end).await?;
         }
         Ok(())
     }

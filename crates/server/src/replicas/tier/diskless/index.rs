@@ -15,6 +15,7 @@ use kalda_tier::PartitionKey;
 use kalda_tier::diskless::{Index, IndexPart, PartName};
 use tokio::time::Instant;
 
+use super::Conversions;
 use crate::node::in_order::in_order;
 use crate::replicas::Replicas;
 use crate::replicas::tier::owner::Standing;
@@ -155,6 +156,7 @@ impl Led {
 
     /// Continues after the last part in the store. After a claim, the log may be another one.
     async fn resume(&self, tier: &Tier, folder: &str) -> Result<Next, TierError> {
+        Conversions::limit(tier, key_of(&self.hosted), self.epoch).await?;
         let Some((name, object)) = parts(tier, folder.to_owned()).await?.pop() else {
             return self.generation_after(PartName::default());
         };

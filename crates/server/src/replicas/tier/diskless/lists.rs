@@ -42,8 +42,7 @@ pub(in crate::replicas::tier) async fn lists(
     if below.is_empty() {
         return Ok(lists);
     }
-    let kept = Pages::of(tier.settings.layout.kept_snapshot()).next(&tier.store).await?;
-    lists.snapshot_ms = kept.iter().flatten().map(|it| it.modified_ms).max();
+    lists.snapshot_ms = snapshot_ms(tier).await?;
     let mut pages = Pages::of(keys.root().to_owned());
     while let Some(page) = pages.next(&tier.store).await? {
         let objects: Vec<_> =
@@ -75,6 +74,12 @@ pub(in crate::replicas::tier) async fn lists(
         }
     }
     Ok(lists)
+}
+
+/// The store's time when an operator last kept a snapshot.
+pub(super) async fn snapshot_ms(tier: &Tier) -> Result<Option<i64>, TierError> {
+    let kept = Pages::of(tier.settings.layout.kept_snapshot()).next(&tier.store).await?;
+    Ok(kept.iter().flatten().map(|it| it.modified_ms).max())
 }
 
 async fn list(

@@ -3,6 +3,7 @@
 //! `kalda_tier::diskless` decides. The store is that of the tier.
 
 mod care;
+mod conversions;
 pub(super) mod index;
 mod lists;
 mod read;
@@ -24,6 +25,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 pub(super) use care::start as start_care;
+pub(super) use conversions::Conversions;
 pub(super) use lists::{Lists, lists};
 pub(super) use read::Restored;
 pub(super) use segment::Restoring;
