@@ -270,10 +270,8 @@ fn continues(later: &Topic, old: &Topic, needed: &[(usize, &Partition)], time_ms
                 .iter()
                 .all(|(at, old)| later.partitions.get(*at).is_some_and(|it| follows(it, old)));
     }
-    // The name of the copy begins with the id of the topic that was shrunk. It may be a later topic of the same name.
     let shrunk = later.settings.get(shrink::OFFSETS).and_then(|it| shrink::Shrunk::parse(it));
-    shrunk
-        .is_some_and(|it| it.staging.starts_with(&format!("{}{}-", shrink::STAGING_PREFIX, old.id)))
+    shrunk.is_some_and(|it| shrink::is_copy_of(&it.staging, &old.id))
         && later.partitions.iter().all(|it| it.lack.is_none())
 }
 

@@ -92,6 +92,9 @@ scripts! {
     a_new_topic_lists_no_offsets_of_a_deleted_one
     a_restore_gives_recovered_topics_their_groups
     a_restore_to_a_time_follows_a_prune
+    a_restore_to_a_time_reports_a_log_start_within_a_batch
+    a_restore_to_a_time_reports_a_shrink_of_a_later_topic
+    a_restore_to_a_time_reports_a_shrunk_topic_of_unknown_age
     a_second_recovery_keeps_the_records_of_a_converted_topic
     a_share_commit_reports_dropped_acknowledgements
     a_table_has_the_latest_row_of_each_key

@@ -146,6 +146,12 @@ impl fmt::Display for Shrunk {
     }
 }
 
+/// Whether this staging topic is the copy of the topic with that id, and not of another topic with the same name.
+#[must_use]
+pub fn is_copy_of(staging: &str, topic_id: &str) -> bool {
+    staging.starts_with(&format!("{STAGING_PREFIX}{topic_id}-"))
+}
+
 /// When the shrink with this staging topic began, in milliseconds since 1970.
 #[must_use]
 pub fn began_ms(staging: &str) -> Option<i64> {

@@ -185,6 +185,8 @@ impl Scan {
         if history.added.is_empty() && history.certain >= history.added.start {
             return Ok(scan);
         }
+        // The first saved batch can begin below the log start.
+        scan.on_offset(history.start);
         let mut read = history.certain.max(history.merged_end);
         for piece in &history.pieces {
             // Markers are not in the order of their times.

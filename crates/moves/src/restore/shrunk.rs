@@ -15,9 +15,13 @@ use crate::manifest::{Manifest, Topic};
 use crate::{Error, Notes, Repository, Result};
 
 const MAY_LACK: &str = "it was shrunk, and records from before the shrink may have been deleted or compacted after that time";
+const MAY_BE_ANOTHER: &str =
+    "it was shrunk, and the backups do not tell whether another topic had its name at that time";
 
 /// What the setting `shrink.offsets` says.
 pub(super) struct Shrunk {
+    /// The name of its copy.
+    staging: String,
     /// When the tool began.
     began_ms: i64,
     /// All offsets from before the shrink are lower.
@@ -45,6 +49,7 @@ impl Shrunk {
             has_unknown_end: !is_known && stored.read_ends.contains(&0),
             written_ends: if is_known { stored.written_ends } else { stored.read_ends },
             merged_ends: stored.new_ends,
+            staging: stored.staging,
         })
     }
 
@@ -85,6 +90,9 @@ pub(super) async fn prefer_earlier(
             let saved = Census::of(repository, old, &[], &times).await?;
             let merged = Census::of(repository, &topic, &shrunk.merged_ends, &times).await?;
             let (name, is_before) = (&topic.name, at_ms < shrunk.began_ms);
+            if !shrink::is_copy_of(&shrunk.staging, &old.id) {
+                verdicts.shortfalls.push(Shortfall::of(name, None, MAY_BE_ANOTHER));
+            }
             // A producer can give a new record an old time, so each added offset needs a later record.
             let are_all_later = merged.later - saved.later >= shrunk.added_to(old);
             if is_before && are_all_later && !merged.has_recent && saved.undecided.is_empty() {
@@ -126,12 +134,22 @@ pub(super) async fn shortfall(
     let is_from_later = histories.iter().any(|it| it.merged_end > 0);
     let Some(shrunk) = Shrunk::of(topic).filter(|_| is_from_later) else { return Ok(None) };
     let expected = snapshot.merged_counts.get(&topic.name).copied();
+    // The shrink has replaced the replicas, so only a record can show that a new topic existed at that time.
+    let at_ms = snapshot.times.at_ms.unwrap_or(i64::MAX);
+    let mut has_existed = expected.is_some() || at_ms >= shrunk.began_ms;
     let mut missing = expected.unwrap_or_else(|| shrunk.written_ends.iter().sum());
     for history in histories {
         for piece in history.pieces.iter().filter(|it| it.first < history.merged_end) {
+            let damaged = |problem: String| Error::damaged(&piece.place(), problem);
             for batch in BatchIter::new(&repository.piece(piece).await?) {
-                let batch =
-                    batch.map_err(|error| Error::damaged(&piece.place(), error.to_string()))?;
+                let batch = batch.map_err(|error| damaged(error.to_string()))?;
+                if !has_existed {
+                    each_record(&batch, |record| {
+                        has_existed |= record.timestamp <= at_ms;
+                        Ok(!has_existed)
+                    })
+                    .map_err(damaged)?;
+                }
                 if (history.start..history.merged_end).contains(&batch.base_offset().0) {
                     missing -= i64::from(batch.count());
                 }
@@ -139,7 +157,8 @@ pub(super) async fn shortfall(
         }
     }
     let may_lack = missing > 0 || shrunk.has_unknown_end;
-    Ok(may_lack.then(|| Shortfall::of(&topic.name, None, MAY_LACK)))
+    let cause = may_lack.then_some(MAY_LACK).or((!has_existed).then_some(MAY_BE_ANOTHER));
+    Ok(cause.map(|it| Shortfall::of(&topic.name, None, it)))
 }
 
 /// How the saved records of a topic relate to the time from the earlier backup to the point in time.
