@@ -5,9 +5,10 @@ mod recover;
 use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId};
-use kalda_extensions::calls::store::{Finding, Query, Reply, Task};
+use kalda_extensions::calls::store::{BUSY, Finding, Query, Reply, Task};
 
-use crate::error::refuse;
+use crate::error::{refuse, waiting_for};
+use crate::retries::Retries;
 use crate::{Result, query};
 pub use recover::{Recovery, RecoveryOptions};
 
@@ -71,9 +72,16 @@ pub async fn run(
     task: Task,
     seen: Seen<'_>,
 ) -> Result<Vec<Finding>> {
-    let id = match ask(admin, broker, &Query::Begin(task)).await? {
-        Reply::Begun(id) => id,
-        other => return refuse(failure(broker, other)),
+    // The task of an interrupted command goes on without it.
+    let (begin, mut retries) = (Query::Begin(task), Retries::reporting("the broker's last task"));
+    let id = loop {
+        match ask(admin, broker, &begin).await? {
+            Reply::Begun(id) => break id,
+            Reply::Failed(why) if why == BUSY => {
+                retries.after(waiting_for(format!("broker {broker}: {why}"))).await?;
+            }
+            other => return refuse(failure(broker, other)),
+        }
     };
     let mut all = Vec::new();
     loop {

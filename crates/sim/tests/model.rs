@@ -90,6 +90,7 @@ scripts! {
     a_mirror_follows_a_recovered_source
     a_mirror_passes_a_new_leader_epoch_at_the_start_of_a_segment
     a_new_topic_lists_no_offsets_of_a_deleted_one
+    a_recovery_waits_for_the_task_of_an_interrupted_one
     a_restore_gives_recovered_topics_their_groups
     a_restore_to_a_time_follows_a_prune
     a_restore_to_a_time_reports_a_log_start_within_a_batch

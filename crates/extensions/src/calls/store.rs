@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// All queries begin with this.
 pub const PREFIX: &str = "store ";
+/// The [`Reply::Failed`] of a broker that has not ended its last task.
+pub const BUSY: &str = "another command of `kalda store` is running there";
 
 /// A query. Its result is a [`Reply`] as JSON.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

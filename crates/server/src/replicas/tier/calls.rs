@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kalda_extensions::calls::store::{Finding, Query, Reply, Task};
+use kalda_extensions::calls::store::{BUSY, Finding, Query, Reply, Task};
 use parking_lot::Mutex;
 use serde_json::json;
 
@@ -14,9 +14,12 @@ use crate::replicas::Replicas;
 /// A result is a string of Kafka's protocol, which has at most 32 KiB.
 const REPLY_BYTES_MAX: usize = 24 << 10;
 
-/// The last task of this broker.
+/// A waiting command can begin its task before the client of the last one has fetched the findings.
+const TASKS_KEPT: usize = 2;
+
+/// The last tasks of this broker, the newest first. Only that one can be running.
 #[derive(Debug, Default)]
-pub(super) struct Tasks(Mutex<Option<Begun>>);
+pub(super) struct Tasks(Mutex<Vec<Begun>>);
 
 #[derive(Debug)]
 struct Begun {
@@ -29,12 +32,12 @@ struct Begun {
 impl Tasks {
     /// The running task has seen more objects.
     pub(super) fn count(&self, objects: usize) {
-        self.0.lock().iter_mut().for_each(|it| it.objects += objects as u64);
+        self.0.lock().iter_mut().take(1).for_each(|it| it.objects += objects as u64);
     }
 
     fn progress(&self, id: u32, from: usize) -> Reply {
         let last = self.0.lock();
-        let Some(Begun { objects, outcome, .. }) = last.as_ref().filter(|it| it.id == id) else {
+        let Some(Begun { objects, outcome, .. }) = last.iter().find(|it| it.id == id) else {
             return Reply::Failed("the broker has restarted, or has begun another task".to_owned());
         };
         let left = match outcome {
@@ -88,15 +91,14 @@ async fn status(tier: &Tier) -> Result<Reply, TierError> {
 
 fn begin(replicas: &Arc<Replicas>, tier: &Arc<Tier>, task: Task) -> Reply {
     let mut last = tier.tasks.0.lock();
-    match last.as_ref().filter(|it| it.outcome.is_none()) {
+    match last.first().filter(|it| it.outcome.is_none()) {
         Some(running) if running.task == task => return Reply::Begun(running.id),
-        Some(_) => {
-            return Reply::Failed("another command of `kalda store` is running there".to_owned());
-        }
+        Some(_) => return Reply::Failed(BUSY.to_owned()),
         None => {}
     }
     let id = tier.random_id().0 as u32;
-    *last = Some(Begun { id, task: task.clone(), objects: 0, outcome: None });
+    last.insert(0, Begun { id, task: task.clone(), objects: 0, outcome: None });
+    last.truncate(TASKS_KEPT);
     drop(last);
     let replicas = Arc::clone(replicas);
     tier.spawn(
@@ -110,7 +112,7 @@ fn begin(replicas: &Arc<Replicas>, tier: &Arc<Tier>, task: Task) -> Reply {
                 Task::Inspect(topics) => recover::inspect(&tier, topics).await,
                 Task::Repair => repair::repair(&tier).await,
             };
-            if let Some(begun) = tier.tasks.0.lock().as_mut() {
+            if let Some(begun) = tier.tasks.0.lock().first_mut() {
                 begun.outcome = Some(outcome);
             }
             Ok(())
