@@ -85,6 +85,7 @@ macro_rules! scripts {
 
 scripts! {
     a_backup_stays_when_a_later_topic_of_the_name_is_shrunk
+    a_broker_with_old_metadata_compacts_no_newer_record
     a_full_disk_refuses_a_deletion_that_it_cannot_keep
     a_mirror_copies_a_topic_again_that_was_deleted_in_the_target
     a_mirror_follows_a_recovered_source

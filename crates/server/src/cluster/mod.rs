@@ -55,6 +55,8 @@ pub(crate) struct Cluster {
     pub(crate) controller: ControllerHandle,
     /// The location of the active controller.
     pub(crate) active_controller: ActiveController,
+    /// How far the metadata is committed.
+    pub(crate) committed_end: quorum::CommittedEnd,
     /// The connection to the active controller.
     pub(crate) controller_channel: ControllerChannel,
     /// How this node identifies itself to other nodes.
@@ -98,6 +100,7 @@ impl Cluster {
             quorum: parts.quorum,
             controller: parts.controller,
             active_controller: ActiveController::default(),
+            committed_end: quorum::CommittedEnd::default(),
             controller_channel: ControllerChannel::default(),
             peer_security: parts.peer_security,
             peers: Peers::default(),

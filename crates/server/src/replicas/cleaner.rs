@@ -3,6 +3,8 @@
 //! A thread holds a partition's lock only to plan and to swap in a segment, not while it reads and writes
 //! records. A shutdown waits for the thread, which stops between two batches.
 
+mod round;
+
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -18,11 +20,14 @@ use parking_lot::{Condvar, Mutex};
 use crate::node::checkpoints;
 use crate::replicas::Replicas;
 use crate::replicas::holds::Holds;
+use round::{Candidate, Round};
 
 /// How often a compaction looks for an erasure. It takes the partition's lock.
 const ASK_EVERY_BYTES: u64 = 1 << 20;
 /// After this time, a compaction notices that a mistaken rate has been corrected.
 const PAUSE_MS_MAX: i64 = 10_000;
+/// How often a round that waits looks at the metadata.
+const METADATA_POLL: Duration = Duration::from_millis(100);
 
 /// The handle to stop the cleaner threads.
 #[derive(Debug, Default)]
@@ -93,6 +98,8 @@ struct Rounds {
     /// are skipped until the batch is gone.
     uncleanable: HashMap<(TopicId, i32), (LogLife, Offset)>,
     holds: Holds,
+    /// The round that waits for current metadata.
+    waiting: Option<Round>,
 }
 
 /// The result of a compaction: the size of the segments before and after, in bytes.
@@ -111,6 +118,7 @@ impl Rounds {
             has_begun: false,
             uncleanable: HashMap::new(),
             holds: Holds::default(),
+            waiting: None,
             replicas,
         }
     }
@@ -120,17 +128,24 @@ impl Rounds {
         if *self.replicas.cleaner.is_stopping.lock() {
             return Next::Never;
         }
-        if std::mem::replace(&mut self.has_begun, true) {
-            for partition in self.replicas.partitions.all() {
-                if self.replicas.node.is_stopping() {
-                    return Next::Never;
-                }
-                if self.index >= self.replicas.node.dynamic().cleaner.threads {
-                    return Next::WhenWoken;
-                }
-                if !self.is_uncleanable(&partition) {
-                    self.clean(&partition);
-                }
+        let backoff = self.replicas.node.dynamic().cleaner.backoff;
+        if !std::mem::replace(&mut self.has_begun, true) {
+            return Next::After(backoff);
+        }
+        let mut round = self.waiting.take().unwrap_or_else(|| Round::begin(&self.replicas));
+        let Some(candidates) = round.poll(&self.replicas) else {
+            self.waiting = Some(round);
+            return Next::After(backoff.min(METADATA_POLL));
+        };
+        for Candidate { partition, end } in candidates {
+            if self.replicas.node.is_stopping() {
+                return Next::Never;
+            }
+            if self.index >= self.replicas.node.dynamic().cleaner.threads {
+                return Next::WhenWoken;
+            }
+            if !self.is_uncleanable(&partition) {
+                self.clean(&partition, end);
             }
         }
         Next::After(self.replicas.node.dynamic().cleaner.backoff)
@@ -144,10 +159,10 @@ impl Rounds {
         })
     }
 
-    /// The offset below which the copiers allow compaction. `None` if the partition is not compacted.
-    fn limit(&mut self, partition: &HostedPartition) -> Option<Offset> {
+    /// How far the copiers allow compaction, up to `end`. `None` if the partition is not compacted.
+    fn limit(&mut self, partition: &HostedPartition, end: Offset) -> Option<Offset> {
         let end = partition.with_state(|log, replica| {
-            log.config().cleanup_policy.compact.then(|| replica.high_watermark())
+            log.config().cleanup_policy.compact.then(|| end.min(replica.high_watermark()))
         })??;
         // No copier may keep producers from a disk that compaction could free.
         if partition.directory().room() != Room::Enough {
@@ -164,8 +179,8 @@ impl Rounds {
         state.is_some_and(|state| state.replicas.iter().all(|id| state.isr.contains(id)))
     }
 
-    fn clean(&mut self, partition: &HostedPartition) {
-        let Some(limit) = self.limit(partition) else { return };
+    fn clean(&mut self, partition: &HostedPartition, end: Offset) {
+        let Some(limit) = self.limit(partition, end) else { return };
         // A partition that moves to another directory is copied file by file, so its segments must
         // not change.
         let Some(_one_at_a_time) = partition.try_rewrite() else { return };

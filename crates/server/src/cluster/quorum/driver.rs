@@ -12,7 +12,7 @@ use kalda_metadata::{Changes, MetadataLoader};
 use kalda_model::{BrokerId, LeaderEpoch, MonotonicMs, Offset};
 use kalda_partitions::DataDirectory;
 use kalda_raft::quorum::{
-    Correlation, Fault, Input, Quorum, Request, RequestId, Restored, RoleName,
+    Correlation, Fault, Input, Quorum, Request, RequestId, ResponseBody, Restored, RoleName,
 };
 use kalda_raft::{CarryOutError, Committed, Outcome};
 
@@ -238,6 +238,12 @@ impl QuorumLoop {
                         self.cluster.node.id
                     )));
                 }
+                if let ResponseBody::Fetch(fetched) = &response.body
+                    && response.refusal.is_none()
+                    && response.epoch >= self.quorum.epoch()
+                {
+                    self.cluster.committed_end.on_fetched(fetched.high_watermark);
+                }
                 self.handle(Input::Response { from, correlation, response });
             }
             Event::Failed { to, correlation } => {
@@ -305,6 +311,7 @@ impl QuorumLoop {
         self.cluster.node.set_kraft_version(self.quorum.log().kraft_version());
         self.quorum.set_auto_join(self.wants_to_vote());
         self.cluster.active_controller.set(self.active_controller());
+        self.cluster.committed_end.set_own(self.active.as_ref().map(|_| self.committed_end));
         if let Some(node) = self.quorum.objector().filter(|_| !self.has_warned_of_objection) {
             self.has_warned_of_objection = true;
             tracing::warn!(

@@ -6,6 +6,7 @@
 
 mod active;
 mod addresses;
+mod committed;
 mod driver;
 mod duties;
 mod failures;
@@ -20,6 +21,7 @@ mod snapshots;
 pub(crate) mod wire;
 mod writes;
 
+pub(crate) use committed::{CommittedEnd, Question};
 pub(crate) use driver::{QuorumLoop, QuorumParts};
 pub(crate) use handle::{
     ControllerHandle, Decided, Description, QuorumHandle, QuorumResponse, Unavailable,
