@@ -21,7 +21,7 @@ use kalda_tier::{
 };
 use parking_lot::Mutex;
 
-use super::diskless::{self, Lists};
+use super::diskless::{self, Conversions, Lists};
 use super::owner::Aim;
 use super::recovered::Beginning;
 use super::store::{Pages, unreadable};
@@ -201,6 +201,11 @@ impl Sought {
         lists: &mut Lists,
         image: &Image,
     ) -> Result<Beginning, TierError> {
+        let topic = image.topics.by_id(self.name.id);
+        if self.is_diskless && topic.is_some_and(|it| recovery_of(image, it).is_some()) {
+            // The leader would do it only after producers have written.
+            Conversions::limit(tier, self.key(), self.below).await?;
+        }
         let restoring = image.configs.value(&ConfigResource::topic(&self.name.name), RESTORING);
         let is_continued = match restoring.and_then(Restoring::parse) {
             Some(Restoring::Store { except }) if except.contains(&self.name.partition) => {

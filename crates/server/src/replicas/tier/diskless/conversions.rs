@@ -51,7 +51,7 @@ impl Conversions {
     }
 
     /// Limits a conversion by release 0.1.0 to the epochs before that of the `leader`, which may reuse its offsets.
-    pub(super) async fn limit(
+    pub(in crate::replicas::tier) async fn limit(
         tier: &Tier,
         key: PartitionKey,
         leader: LeaderEpoch,
