@@ -36,7 +36,7 @@ impl CommittedEnd {
     }
 
     pub(super) fn on_fetched(&self, high_watermark: Offset) {
-        // A new leader does not know it yet.
+        // Apache Kafka sends -1 for an unknown one.
         if high_watermark > Offset::ZERO {
             let mut heard = self.0.lock();
             (heard.responses, heard.end) = (heard.responses + 1, high_watermark.max(heard.end));

@@ -238,9 +238,11 @@ impl QuorumLoop {
                         self.cluster.node.id
                     )));
                 }
+                // A new leader has an old high watermark until a record of its epoch is committed.
                 if let ResponseBody::Fetch(fetched) = &response.body
                     && response.refusal.is_none()
-                    && response.epoch >= self.quorum.epoch()
+                    && response.epoch == self.quorum.epoch()
+                    && response.epoch == self.committed_epoch
                 {
                     self.cluster.committed_end.on_fetched(fetched.high_watermark);
                 }
