@@ -25,6 +25,7 @@ PASSWORD = "nodes-secret"
 SETTINGS = ["log.retention.ms=-1", "broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"]
 CLASSES = {
     "kafka-topics": "org.apache.kafka.tools.TopicCommand",
+    "kafka-configs": "org.apache.kafka.tools.ConfigCommand",
     "kafka-console-producer": "org.apache.kafka.tools.ConsoleProducer",
     "kafka-console-consumer": "org.apache.kafka.tools.consumer.ConsoleConsumer",
     "kafka-dump-log": "org.apache.kafka.tools.DumpLogSegments",
@@ -347,11 +348,26 @@ class KafkaController:
         eventually(lambda: self.cluster.partition("fromkalda")[2] == [1, 2], "the killed node to be in sync again")
         expect(len(self.cluster.consume("fromkalda", 1001)) == 1001, "lines are missing")
 
+    def compacts(self) -> None:
+        """The cleaner waits for the high watermark of the controller."""
+        own = ["-t", "compacted", "-b", self.cluster.bootstrap()]
+        self.cluster.ask("kafka-configs", "--alter", "--entity-type", "brokers", "--entity-default", "--add-config", "log.cleaner.backoff.ms=200")
+        self.cluster.ask("kafka-topics", "--create", "--topic", "compacted", "--replica-assignment", "2", "--config", "cleanup.policy=compact", "--config", "segment.ms=1")
+
+        def run(*arguments: str, stdin: str = "") -> str:
+            command = [self.cluster.binary, *arguments, *own]
+            return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=TOOL_SECONDS_MAX, check=True).stdout
+
+        for line in ["key:old", "key:new", "other:last"]:
+            run("produce", "-K:", stdin=f"{line}\n")
+        eventually(lambda: run("consume", "-e", "-f", "%s,") == "new,last,", "the compaction")
+
     def checks(self):
         return [
             ("registers with Kafka's controller", self.registers),
             ("leads, and Kafka copies: read back and equal byte for byte", lambda: self.led_by("fromkalda", [2, 1])),
             ("copies from Kafka: read back and equal byte for byte", lambda: self.led_by("fromkafka", [1, 2])),
+            ("compacts its own partition", self.compacts),
             ("is killed and comes back in sync", self.fails_over),
         ]
 
