@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use kalda_metadata::TopicImage;
-use kalda_model::BrokerId;
+use kalda_metadata::{PartitionRegistration, TopicImage};
+use kalda_model::{BrokerId, LeaderEpoch};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
     CreatePartitionsTopicResult,
 };
+use kalda_protocol::messages::elect_leaders::RaisedEpoch;
 use kalda_protocol::stored::metadata::MetadataRecord;
 
 use crate::placement::place;
@@ -85,9 +86,11 @@ impl Controller<'_> {
         for topic in std::iter::once(topic).chain(self.image.views_of(&asked.name)) {
             let current = topic.partitions.len();
             let new_replicas = self.new_replicas(asked, topic, wanted.saturating_sub(current))?;
+            let leader_epoch = first_epoch(topic);
             for (index, replicas) in (current..).zip(new_replicas) {
                 let index = i32::try_from(index).unwrap_or(i32::MAX);
                 let partition = self.new_partition(replicas, self.storage_of(topic))?;
+                let partition = PartitionRegistration { leader_epoch, ..partition };
                 records.push(MetadataRecord::Partition(partition.to_record(topic.id, index)));
             }
         }
@@ -125,4 +128,12 @@ impl Controller<'_> {
         }
         Ok(all)
     }
+}
+
+/// A consumer may still have a position in a partition that a shrink has removed. If the new partition with that index
+/// has a later leader epoch, the consumer asks the leader about the position (KIP-320), and starts at the first record.
+fn first_epoch(topic: &TopicImage) -> LeaderEpoch {
+    let epochs = topic.partitions.values().map(|it| it.leader_epoch.0);
+    let highest = epochs.max().filter(|_| topic.shrunk.is_some()).unwrap_or(0);
+    LeaderEpoch(highest - highest % RaisedEpoch::STEP)
 }

@@ -81,8 +81,15 @@ impl Assigned {
             (Some((known, old)), _) if known != topic && !is_raised(old) => Standing::Replaced,
             (Some((_, checked)), _) if checked >= leader => Standing::Valid,
             (_, Some(epoch)) if epoch < leader => Standing::Unchecked(epoch),
+            // The consumer has read no record, but the position is one of the earlier topic.
+            (Some((known, old)), None) if known != topic => Standing::Unchecked(old),
             _ => Standing::Valid,
         }
+    }
+
+    /// The leader epoch with which the consumer checks the position.
+    pub(super) fn last_epoch(&self) -> Option<LeaderEpoch> {
+        self.epoch.or(self.valid_in.map(|(_, epoch)| epoch))
     }
 
     /// The replica to read from instead of the leader.
@@ -131,5 +138,8 @@ mod tests {
         assert_eq!(assigned.standing(other, LeaderEpoch(5)), Standing::Replaced);
         let raised = LeaderEpoch(RaisedEpoch::STEP);
         assert_eq!(assigned.standing(other, raised), Standing::Unchecked(LeaderEpoch(3)));
+        assigned.epoch = None;
+        assert_eq!(assigned.standing(topic, LeaderEpoch(6)), Standing::Valid);
+        assert_eq!(assigned.standing(other, raised), Standing::Unchecked(LeaderEpoch(4)));
     }
 }

@@ -57,7 +57,8 @@ impl Consumer {
     ) {
         let Some(assigned) = self.assigned.get_mut(partition) else { return };
         // A seek may have changed the position in the meantime.
-        if (assigned.position, assigned.epoch) != (Position::At(check.offset), Some(check.epoch)) {
+        let asked = (Position::At(check.offset), Some(check.epoch));
+        if (assigned.position, assigned.last_epoch()) != asked {
             return;
         }
         match outcome {

@@ -2,7 +2,9 @@
 
 use kalda_metadata::shrink::paused_for;
 use kalda_model::WallMs;
-use kalda_protocol::messages::create_partitions::ShrinkStep;
+use kalda_protocol::messages::create_partitions::{
+    CreatePartitionsRequest, CreatePartitionsTopic, ShrinkStep,
+};
 use kalda_protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -81,6 +83,19 @@ fn one_decision_renames_the_copy_with_the_settings_and_a_higher_epoch() {
         assert_eq!(it.send(action, 1), "the shrink has ended");
     }
     assert_eq!(it.state(), (2, false, false));
+}
+
+#[test]
+fn a_partition_that_is_added_after_a_shrink_has_a_later_epoch_than_the_removed_one() {
+    let mut it = Shrinking::paused();
+    assert_eq!(it.send(ShrinkStep::REPLACE, 1), "");
+    let grow =
+        |name: &str| CreatePartitionsTopic { name: name.into(), count: 3, assignments: None };
+    let request =
+        CreatePartitionsRequest { topics: vec![grow("t"), grow("other")], ..Default::default() };
+    it.cluster.decide(|controller, _, _| controller.create_partitions(&request));
+    assert_eq!(it.cluster.partition("t", 2).leader_epoch.0, 1_000_000);
+    assert_eq!(it.cluster.partition("other", 2).leader_epoch.0, 0);
 }
 
 #[test]
