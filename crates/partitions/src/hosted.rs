@@ -174,8 +174,8 @@ struct State {
     replica_watches: Vec<Watch>,
     /// Requests that wait until the log start offset has moved on all replicas.
     start_waits: Vec<ProduceWait>,
-    /// The log start offset in the checkpoint, while this follower has a later one.
-    saved_start: Option<Offset>,
+    /// The log start offset that survives a crash. A follower confirms no later one, whatever has moved its start.
+    saved_start: Offset,
     /// The fetcher that copies from the leader. Weak, because its inbox may hold this partition.
     fetcher: Weak<Inbox>,
     /// The last stable offset at the last notification, and whether it was equal to the high
@@ -217,6 +217,7 @@ impl HostedPartition {
         let high_watermark = hosting.high_watermark.max(log.local_start_offset());
         let end = log.log_end_offset();
         let partition = Partition::new(local, settings.replication, end, high_watermark);
+        let saved_start = log.log_start_offset();
         let state = State {
             log,
             partition,
@@ -229,7 +230,7 @@ impl HostedPartition {
             replica_waits: Vec::new(),
             replica_watches: Vec::new(),
             start_waits: Vec::new(),
-            saved_start: None,
+            saved_start,
             fetcher: Weak::new(),
             stable_seen: Offset::ZERO,
             is_settled: true,

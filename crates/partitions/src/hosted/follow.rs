@@ -139,8 +139,10 @@ impl HostedPartition {
         match state.partition.fetch_position(state.log.latest_epoch()) {
             _ if state.damage.is_cut() => NextFetch::Nothing,
             Some(position) if is_settled => {
-                let log_start = state.log.log_start_offset();
-                let log_start = state.saved_start.map_or(log_start, |saved| saved.min(log_start));
+                if state.saved_start < state.log.log_start_offset() {
+                    self.directory().note_unsaved_start();
+                }
+                let log_start = state.saved_start.min(state.log.log_start_offset());
                 NextFetch::Ask(ToFetch { position, log_start, has_room: true })
             }
             None if is_settled || !state.partition.is_following() => NextFetch::Nothing,
@@ -289,7 +291,6 @@ impl HostedPartition {
         if start <= state.log.log_start_offset() {
             return Ok(());
         }
-        state.saved_start.get_or_insert(state.log.log_start_offset());
         self.directory().note_unsaved_start();
         let moved = state.log.delete_records_before(start, copied.now_ms);
         moved.map_err(|error| self.not_written(state, &error))?;
@@ -300,8 +301,7 @@ impl HostedPartition {
     /// The checkpoint has this log start offset, so the next fetch confirms it.
     pub fn on_start_saved(&self, start: Offset) {
         let mut state = self.state.lock();
-        if state.saved_start.is_some() {
-            state.saved_start = Some(start).filter(|it| *it < state.log.log_start_offset());
+        if std::mem::replace(&mut state.saved_start, start) != start {
             state.notify_fetcher(self);
         }
     }

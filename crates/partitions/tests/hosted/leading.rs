@@ -130,6 +130,32 @@ fn deleted_records_are_gone_on_the_leader_at_once_and_then_on_its_follower() {
 }
 
 #[test]
+fn a_former_leader_confirms_no_start_that_it_has_not_saved() {
+    let registration = led_by(ONE, 1, &[ONE, TWO]);
+    let (former, next) = (Replica::new(ONE, &registration), Replica::new(TWO, &registration));
+    for value in [b"a", b"b", b"c"] {
+        former.store(value);
+    }
+    next.copy_from(&former).unwrap();
+    next.copy_from(&former).unwrap();
+    for replica in [&former, &next] {
+        let deleted =
+            replica.hosted.with_log(|log, _| log.delete_records_before(Offset(2), WallMs(0)));
+        assert_eq!(deleted.unwrap().unwrap(), Offset(2));
+        replica.hosted.on_metadata(&led_by(TWO, 2, &[ONE, TWO]), MonotonicMs(0));
+        replica.work();
+    }
+    let image = image();
+    former.copy_from(&next).unwrap();
+    former.copy_from(&next).unwrap();
+    assert_eq!(next.hosted.low_watermark(&Registered(&image)), Ok(Offset(0)));
+    assert!(former.hosted.directory().take_unsaved_start());
+    former.hosted.on_start_saved(Offset(2));
+    former.copy_from(&next).unwrap();
+    assert_eq!(next.hosted.low_watermark(&Registered(&image)), Ok(Offset(2)));
+}
+
+#[test]
 fn a_leader_acknowledges_alone_only_under_a_lease() {
     let leader = Replica::new(ONE, &led_by(ONE, 0, &[ONE, TWO]));
     let produce = || {

@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kalda_env::{Ended, Next, Worker};
@@ -41,6 +42,8 @@ pub(crate) struct Housekeeper {
     worker: Mutex<Option<Box<dyn Worker>>>,
     /// Requests that wait until the log start offsets are on disk.
     waiting: Mutex<Vec<oneshot::Sender<Unwritten>>>,
+    /// Whether that write has failed. Each tick repeats it, because a leader may wait for this follower.
+    has_unwritten: AtomicBool,
 }
 
 /// The log directories whose checkpoint could not be written. A full one stays online.
@@ -92,11 +95,17 @@ impl Housekeeper {
         if waiting.is_empty() {
             return;
         }
-        let unwritten = write_everywhere(node, Checkpoint::LogStart);
+        let unwritten = self.save_starts(node);
         for written in waiting {
             // The request may have ended.
             let _gone = written.send(unwritten.clone());
         }
+    }
+
+    fn save_starts(&self, node: &Node) -> Unwritten {
+        let unwritten = write_everywhere(node, Checkpoint::LogStart);
+        self.has_unwritten.store(!unwritten.0.is_empty(), Ordering::Relaxed);
+        unwritten
     }
 
     /// Stops the thread and waits for it. It must not overwrite the final checkpoints with older
@@ -193,6 +202,9 @@ fn tick(replicas: &Arc<Replicas>, due: &mut Due) {
     let now_ms = replicas.node.clock.monotonic_ms();
     flush_relaxed(&replicas.node);
     space::watch(replicas);
+    if replicas.housekeeper.has_unwritten.load(Ordering::Relaxed) {
+        replicas.housekeeper.save_starts(&replicas.node);
+    }
     if now_ms >= due.total_ms {
         due.total_ms = now_ms + TOTAL_EVERY_MS;
         space::trim(replicas);
