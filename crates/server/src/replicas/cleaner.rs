@@ -8,6 +8,7 @@ mod round;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kalda_env::{Ended, Next, Worker};
@@ -38,6 +39,8 @@ pub(crate) struct Cleaner {
     stopping: Condvar,
     /// The ends of the compactions that have swapped in only some of their segments.
     unfinished: Mutex<HashMap<(TopicId, i32), Offset>>,
+    /// Whether the last round got no current metadata.
+    is_paused: AtomicBool,
 }
 
 impl Cleaner {
@@ -76,6 +79,17 @@ impl Cleaner {
         let key = (partition.topic_id, partition.index);
         let unfinished = self.unfinished.lock().get(&key).copied();
         unfinished.max(partition.with_state_async(|log, _| log.cleaner_offset()).await)
+    }
+
+    /// Logs when compaction begins and ends to wait for metadata.
+    fn on_paused(&self, is_paused: bool) {
+        match (self.is_paused.swap(is_paused, Ordering::Relaxed), is_paused) {
+            (false, true) => tracing::warn!(
+                "compaction pauses, except on disks that are short of space: this broker gets no current metadata from a controller"
+            ),
+            (true, false) => tracing::info!("compaction continues: the metadata is current"),
+            _ => {}
+        }
     }
 
     /// Waits for `ms`, or until the thread must stop. Returns whether to continue.

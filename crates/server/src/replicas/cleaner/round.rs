@@ -51,8 +51,12 @@ impl Round {
             if replicas.node.clock.monotonic_ms() < self.until_ms {
                 return None;
             }
+            replicas.cleaner.on_paused(true);
             // The metadata may lag just because this disk is full.
             self.candidates.retain(|it| it.partition.directory().room() != Room::Enough);
+        }
+        if is_current {
+            replicas.cleaner.on_paused(false);
         }
         Some(std::mem::take(&mut self.candidates))
     }
