@@ -86,11 +86,13 @@ macro_rules! scripts {
 scripts! {
     a_backup_stays_when_a_later_topic_of_the_name_is_shrunk
     a_broker_with_old_metadata_compacts_no_newer_record
+    a_former_leader_saves_a_deletion_before_it_confirms_it
     a_full_disk_refuses_a_deletion_that_it_cannot_keep
     a_mirror_copies_a_topic_again_that_was_deleted_in_the_target
     a_mirror_follows_a_recovered_source
     a_mirror_passes_a_new_leader_epoch_at_the_start_of_a_segment
     a_new_topic_lists_no_offsets_of_a_deleted_one
+    a_reader_starts_a_partition_again_that_a_shrink_had_removed
     a_recovery_waits_for_the_task_of_an_interrupted_one
     a_restore_gives_recovered_topics_their_groups
     a_restore_to_a_time_follows_a_prune
@@ -99,6 +101,7 @@ scripts! {
     a_restore_to_a_time_reports_a_shrunk_topic_of_unknown_age
     a_second_recovery_keeps_the_records_of_a_converted_topic
     a_share_commit_reports_dropped_acknowledgements
+    a_shrink_reports_the_repeats_of_a_group_that_stops_after_the_plan
     a_table_has_the_latest_row_of_each_key
     an_erasure_reaches_an_earlier_topic_in_the_backups
     copies_keep_groups_and_leave_out_aborted_records

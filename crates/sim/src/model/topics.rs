@@ -9,7 +9,7 @@ use kalda_client::admin::{
 };
 use kalda_client::{Admin, ErrorCode, TopicPartition};
 use kalda_moves::Error;
-use kalda_moves::shrink::{Partitioner, Shrink, ShrinkOptions};
+use kalda_moves::shrink::{GroupPlan, Partitioner, Shrink, ShrinkOptions};
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterableConfig,
 };
@@ -210,6 +210,10 @@ impl Player {
             return Ok(Ended::Skipped);
         }
         let repeating = RefCell::new(Vec::new());
+        let on_reported = |groups: &[GroupPlan]| {
+            let named = groups.iter().filter(|it| it.repeats > 0);
+            repeating.borrow_mut().extend(named.map(|it| it.id.clone()));
+        };
         let shrink = async |admin: &Admin| {
             let options = ShrinkOptions {
                 topic: name.to_owned(),
@@ -222,10 +226,9 @@ impl Player {
                 attempt: admin.environment().rng.below(1 << 60) as i64,
             };
             let shrink = Shrink::prepare(admin, options).await?;
-            repeating.borrow_mut().extend(
-                shrink.plan().groups.iter().filter(|it| it.repeats > 0).map(|it| it.id.clone()),
-            );
-            shrink.run(&drop).await.map(drop)
+            on_reported(&shrink.plan().groups);
+            // A group that has stopped after the plan is named in the result.
+            shrink.run(&drop).await.map(|shrunk| on_reported(&shrunk.groups))
         };
         let mut ended = self.command(step, shrink).await?;
         if ended != Ended::Done(()) && step.trouble.is_some() {
