@@ -352,7 +352,7 @@ impl Shared {
         self.trace.log(&format!("{} serves", self.name));
         tokio::select! {
             biased;
-            () = node.stopping() => {}
+            () = node.stopping() => self.is_leaving.set(true),
             () = self.terminate.notified() => {
                 self.is_leaving.set(true);
                 node.stop().await;

@@ -94,6 +94,7 @@ scripts! {
     a_new_topic_lists_no_offsets_of_a_deleted_one
     a_reader_starts_a_partition_again_that_a_shrink_had_removed
     a_recovery_waits_for_the_task_of_an_interrupted_one
+    a_replica_on_a_new_disk_saves_the_start_of_its_leader
     a_restore_gives_recovered_topics_their_groups
     a_restore_to_a_time_follows_a_prune
     a_restore_to_a_time_reports_a_log_start_within_a_batch
