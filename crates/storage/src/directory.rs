@@ -387,6 +387,15 @@ impl LogDirectory {
         unless_gone(self.disk.remove_dir_all(path)).map_err(StorageError::disk(path))
     }
 
+    /// Makes the renames of these files of one log durable, so that no power failure brings their segments back.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn sync_renames(&self, files: &[PathBuf]) -> Result<(), StorageError> {
+        let Some(dir) = files.first().and_then(|file| file.parent()) else { return Ok(()) };
+        unless_gone(self.disk.sync_dir(dir)).map_err(StorageError::disk(dir))
+    }
+
     /// Removes a file that [`crate::Log::take_due_files`] returned.
     ///
     /// # Errors

@@ -232,7 +232,7 @@ impl Consumer {
         };
         let Some(assigned) = self.assigned.get_mut(partition) else { return };
         if assigned.position.spec().is_some() {
-            assigned.epoch = None;
+            (assigned.epoch, assigned.valid_in) = (None, None);
             assigned.position = match listed.offset {
                 Some(offset) => Position::At(offset.0),
                 // No record has this timestamp yet; a new one will.

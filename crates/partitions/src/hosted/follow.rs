@@ -139,10 +139,12 @@ impl HostedPartition {
         match state.partition.fetch_position(state.log.latest_epoch()) {
             _ if state.damage.is_cut() => NextFetch::Nothing,
             Some(position) if is_settled => {
-                if state.saved_start < state.log.log_start_offset() {
+                // A truncation can move the start back.
+                let log_start = state.saved_start.min(state.log.log_start_offset());
+                state.saved_start = log_start;
+                if log_start < state.log.log_start_offset() {
                     self.directory().note_unsaved_start();
                 }
-                let log_start = state.saved_start.min(state.log.log_start_offset());
                 NextFetch::Ask(ToFetch { position, log_start, has_room: true })
             }
             None if is_settled || !state.partition.is_following() => NextFetch::Nothing,

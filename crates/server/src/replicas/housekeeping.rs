@@ -34,6 +34,7 @@ struct Due {
     producers_ms: MonotonicMs,
     total_ms: MonotonicMs,
     scrub_ms: MonotonicMs,
+    retry_ms: MonotonicMs,
 }
 
 /// The handle of the housekeeping thread.
@@ -42,7 +43,7 @@ pub(crate) struct Housekeeper {
     worker: Mutex<Option<Box<dyn Worker>>>,
     /// Requests that wait until the log start offsets are on disk.
     waiting: Mutex<Vec<oneshot::Sender<Unwritten>>>,
-    /// Whether that write has failed. Each tick repeats it, because a leader may wait for this follower.
+    /// Whether that write has failed. The thread then repeats it at its own pace, because a leader may wait for it.
     has_unwritten: AtomicBool,
 }
 
@@ -76,7 +77,9 @@ impl Housekeeper {
 
     /// Starts the same write for followers that have moved their start, and does not wait.
     pub(crate) fn save_followed_starts(&self, node: &Node) {
-        if node.directories.iter().filter(|it| it.take_unsaved_start()).count() > 0 {
+        if !self.has_unwritten.load(Ordering::Relaxed)
+            && node.directories.iter().filter(|it| it.take_unsaved_start()).count() > 0
+        {
             drop(self.request_log_starts());
         }
     }
@@ -167,6 +170,7 @@ impl Rounds {
             producers_ms: now_ms + settings.producers_interval_ms,
             total_ms: now_ms,
             scrub_ms: now_ms,
+            retry_ms: now_ms,
         };
         Self { replicas, due, scrub: Scrub::new(now_ms), has_begun: false }
     }
@@ -202,7 +206,8 @@ fn tick(replicas: &Arc<Replicas>, due: &mut Due) {
     let now_ms = replicas.node.clock.monotonic_ms();
     flush_relaxed(&replicas.node);
     space::watch(replicas);
-    if replicas.housekeeper.has_unwritten.load(Ordering::Relaxed) {
+    if now_ms >= due.retry_ms && replicas.housekeeper.has_unwritten.load(Ordering::Relaxed) {
+        due.retry_ms = now_ms + TICK;
         replicas.housekeeper.save_starts(&replicas.node);
     }
     if now_ms >= due.total_ms {
@@ -305,8 +310,13 @@ fn remove_files(replicas: &Arc<Replicas>) {
                 is_more_to_come |= log.next_removal_ms().is_some();
                 due
             });
+            // From now on, the checkpoint may leave out the start of this log.
+            let due_files = due_files.unwrap_or_default();
+            if let Err(error) = directory.storage.sync_renames(&due_files) {
+                directory.fail(&error);
+            }
             // Without the partition's lock, because removing a large file takes time.
-            for path in due_files.unwrap_or_default() {
+            for path in due_files {
                 replicas.housekeeper.serve_waiting(&replicas.node);
                 if let Err(error) = directory.storage.remove_due_file(&path) {
                     directory.fail(&error);
