@@ -118,7 +118,10 @@ impl Slots {
     pub(super) fn remember(&mut self, wanted: &Wanted) -> u32 {
         let at = match self.find(&wanted.topic, wanted.partition) {
             Some((at, known)) => {
-                *known = Slot { sent: known.sent, ..Slot::new(known.topic, wanted) };
+                // A follower drops the response to a fetch in an earlier epoch, with its high watermark.
+                let is_same_epoch = known.current_leader_epoch == wanted.current_leader_epoch;
+                let sent = if is_same_epoch { known.sent } else { Sent::NOTHING };
+                *known = Slot { sent, ..Slot::new(known.topic, wanted) };
                 at
             }
             None => self.add(wanted),
