@@ -1,7 +1,7 @@
 //! Copies batches from the leaders into packs, with the Fetch requests of any consumer. It keeps
 //! markers and aborted records, and never decodes a record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,9 +40,11 @@ pub(super) struct Copier {
     pub(super) manifest: Manifest,
     /// Whether the cluster has removed records that the backup may need for its time. Their partitions count as lacking.
     pub(super) is_overtaken: bool,
-    /// When the backup began to copy, and the first time that it chose.
+    /// When the backup began to copy.
     began: Instant,
-    began_ms: i64,
+    /// The partitions with pieces of an earlier run, until this one has read them to the end. No time can tell
+    /// that, because the clock of the cluster may have been set back.
+    inherited: BTreeSet<TopicPartition>,
     options: SaveOptions,
     packs: Packs,
     sent: u64,
@@ -94,7 +96,7 @@ impl Copier {
             repository,
             is_overtaken: false,
             began: Instant::now(),
-            began_ms: manifest.summary.time_ms,
+            inherited: with_pieces(&manifest),
             manifest,
             options,
             packs,
@@ -342,7 +344,7 @@ impl Copier {
         if is_late {
             job.pass.on_late_gap();
         }
-        job.is_from_start || saved.read_ms >= self.began_ms && !is_late
+        job.is_from_start || !self.inherited.contains(&job.name) && !is_late
     }
 
     fn on_target(&mut self, job: &mut Job) {
@@ -355,6 +357,7 @@ impl Copier {
             return;
         }
         let time_ms = self.manifest.summary.time_ms;
+        self.inherited.remove(&job.name);
         let partition = self.partition(job);
         (partition.read_ms, job.is_done) = (time_ms, true);
         if job.is_from_start {
@@ -420,6 +423,15 @@ impl Copier {
         self.packs.flush().await?;
         self.repository.save_progress(&self.manifest).await
     }
+}
+
+fn with_pieces(manifest: &Manifest) -> BTreeSet<TopicPartition> {
+    let mut names = BTreeSet::new();
+    for topic in &manifest.topics {
+        let saved = (0..).zip(&topic.partitions).filter(|(_, it)| !it.pieces.is_empty());
+        names.extend(saved.map(|(index, _)| TopicPartition::new(topic.name.as_str(), index)));
+    }
+    names
 }
 
 /// Drops what lies below the log start offset.
