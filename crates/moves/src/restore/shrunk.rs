@@ -58,6 +58,39 @@ impl Shrunk {
         let saved_end = |at: usize| old.partitions.get(at).map_or(0, |it| it.end);
         self.written_ends.iter().enumerate().map(|(at, end)| (end - saved_end(at)).max(0)).sum()
     }
+
+    /// Whether a partition continues after the merged records with one from these times. The clock of the tool may
+    /// have been ahead, so `began_ms` does not exclude that.
+    async fn continues_in(
+        &self,
+        repository: &Repository,
+        topic: &Topic,
+        times: &RangeInclusive<i64>,
+    ) -> Result<bool> {
+        for (at, partition) in topic.partitions.iter().enumerate() {
+            let merged_end = self.merged_ends.get(at).copied().unwrap_or(0);
+            let Some(piece) = partition.pieces.iter().find(|it| it.end > merged_end) else {
+                continue;
+            };
+            let damaged = |problem: String| Error::damaged(&piece.place(), problem);
+            let mut first_ms = None;
+            for batch in BatchIter::new(&repository.piece(piece).await?) {
+                let batch = batch.map_err(|error| damaged(error.to_string()))?;
+                if first_ms.is_none() && batch.base_offset().0 >= merged_end && !batch.is_control()
+                {
+                    each_record(&batch, |record| {
+                        first_ms = Some(record.timestamp);
+                        Ok(false)
+                    })
+                    .map_err(damaged)?;
+                }
+            }
+            if first_ms.is_some_and(|it| times.contains(&it)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
 }
 
 /// What holds for the shrunk topics at a point in time, by their names.
@@ -95,7 +128,9 @@ pub(super) async fn prefer_earlier(
             }
             // A producer can give a new record an old time, so each added offset needs a later record.
             let are_all_later = merged.later - saved.later >= shrunk.added_to(old);
-            if is_before && are_all_later && !merged.has_recent && saved.undecided.is_empty() {
+            let is_unchanged =
+                is_before && are_all_later && !merged.has_recent && saved.undecided.is_empty();
+            if is_unchanged && !shrunk.continues_in(repository, &topic, &times).await? {
                 if shrunk.has_unknown_end {
                     verdicts.shortfalls.push(Shortfall::of(name, None, MAY_LACK));
                 }
