@@ -84,8 +84,10 @@ macro_rules! scripts {
 }
 
 scripts! {
+    a_backup_notices_a_missed_tombstone_after_the_clock_was_set_back
     a_backup_stays_when_a_later_topic_of_the_name_is_shrunk
     a_broker_with_old_metadata_compacts_no_newer_record
+    a_follower_learns_the_high_watermark_again_in_a_new_epoch
     a_former_leader_saves_a_deletion_before_it_confirms_it
     a_full_disk_refuses_a_deletion_that_it_cannot_keep
     a_mirror_copies_a_topic_again_that_was_deleted_in_the_target
@@ -96,6 +98,7 @@ scripts! {
     a_recovery_waits_for_the_task_of_an_interrupted_one
     a_replica_on_a_new_disk_saves_the_start_of_its_leader
     a_restore_gives_recovered_topics_their_groups
+    a_restore_to_a_time_distrusts_the_clock_of_a_shrink
     a_restore_to_a_time_follows_a_prune
     a_restore_to_a_time_reports_a_log_start_within_a_batch
     a_restore_to_a_time_reports_a_shrink_of_a_later_topic
