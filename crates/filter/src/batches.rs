@@ -46,6 +46,13 @@ pub struct Shown {
 }
 
 impl Filter {
+    /// Leaves the deleted records of a batch out. A consumer with a position below `log_start` would not skip them.
+    #[must_use]
+    pub fn starting_at(mut self, log_start: Offset) -> Self {
+        self.log_start = log_start;
+        self
+    }
+
     /// The matching records and the markers of the first batches, and an ending after which the consumer
     /// continues.
     ///
@@ -137,6 +144,9 @@ impl Filter {
             let record = record.ok().filter(|it| (next..batch.next_offset()).contains(&it.offset));
             let record = record.ok_or(Undecodable)?;
             next = record.offset.plus(1);
+            if record.offset < self.log_start {
+                continue;
+            }
             if self.matches(&record, tombstones) {
                 rest.append_record(&record);
                 offsets.push(record.offset);
@@ -248,6 +258,17 @@ mod tests {
             let shown = filter.apply(&batch, Tombstones::Passed, 99, Ending::Header).unwrap();
             let records = BatchView::new(&shown.batches).unwrap().records().map(Result::unwrap);
             assert_eq!(Vec::from_iter(records), [RecordView::tombstone(Offset(0), 1, Some(b"a"))]);
+        }
+    }
+
+    #[test]
+    fn records_below_the_start_of_the_log_are_not_shown() {
+        let batch = batch(0, Compression::None, &["a", "b", "a"]);
+        for (start, offsets) in [(0, vec![0, 2]), (1, vec![2]), (3, vec![])] {
+            let filter = Filter::parse("key=a").unwrap().starting_at(Offset(start));
+            let shown = filter.apply(&batch, Tombstones::Tested, 99, Ending::Header).unwrap();
+            let records = BatchView::new(&shown.batches).unwrap().records();
+            assert_eq!(Vec::from_iter(records.map(|it| it.unwrap().offset.0)), offsets);
         }
     }
 

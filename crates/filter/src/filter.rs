@@ -3,6 +3,7 @@
 //! Unlike a search, it compares exactly, because rights may depend on it: `tenant-1` is not `Tenant-10`.
 
 use kalda_json::Value;
+use kalda_model::Offset;
 use kalda_records::RecordView;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -24,6 +25,8 @@ pub struct Filter {
     terms: Vec<Term>,
     /// Whether it has [`ELSE_TOMBSTONE`].
     has_tombstones: bool,
+    /// See [`Filter::starting_at`].
+    pub(crate) log_start: Offset,
 }
 
 /// What JSON terms do with a record without a value.
@@ -73,7 +76,7 @@ impl Filter {
         if terms.is_empty() {
             Err("it has no term".to_owned())
         } else {
-            Ok(Self { terms, has_tombstones })
+            Ok(Self { terms, has_tombstones, log_start: Offset::ZERO })
         }
     }
 

@@ -107,6 +107,7 @@ scripts! {
     a_share_commit_reports_dropped_acknowledgements
     a_shrink_reports_the_repeats_of_a_group_that_stops_after_the_plan
     a_table_has_the_latest_row_of_each_key
+    a_view_shows_no_deleted_record_to_a_group_below_the_start
     an_erasure_reaches_an_earlier_topic_in_the_backups
     copies_keep_groups_and_leave_out_aborted_records
     deleted_records_stay_deleted_after_a_blackout

@@ -10,7 +10,7 @@ use std::time::Duration;
 use kalda_filter::{Ending, Filter, Shown, Tombstones};
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, Image, TopicImage};
-use kalda_model::TopicId;
+use kalda_model::{Offset, TopicId};
 use kalda_partitions::hosted::Records;
 use kalda_protocol::ErrorCode;
 use kalda_storage::LogConfig;
@@ -59,7 +59,7 @@ pub(crate) struct Job {
 #[derive(Clone, Copy)]
 pub(crate) enum Reader {
     /// It stops at a damaged batch.
-    Consumer(Ending),
+    Consumer { ending: Ending, log_start: Offset },
     /// It skips a damaged batch, as it does in any topic.
     ShareGroup,
 }
@@ -71,7 +71,10 @@ impl Job {
 
     /// Also returns whether a damaged batch was skipped.
     fn run(&self) -> Result<(Shown, bool), ErrorCode> {
-        let filter = filter_of(&self.view)?;
+        let filter = match self.reader {
+            Reader::Consumer { log_start, .. } => filter_of(&self.view)?.starting_at(log_start),
+            Reader::ShareGroup => filter_of(&self.view)?,
+        };
         let is_table = self.source.cleanup_policy.compact;
         let tombstones = if is_table { Tombstones::Passed } else { Tombstones::Tested };
         let bytes_max = self.source.max_decompressed_bytes;
@@ -79,7 +82,7 @@ impl Job {
         for records in &self.records {
             let batches = records.read().map_err(|_| ErrorCode::KafkaStorageError)?;
             match self.reader {
-                Reader::Consumer(ending) => {
+                Reader::Consumer { ending, .. } => {
                     let applied = filter.apply(&batches, tombstones, bytes_max, ending);
                     shown = applied.map_err(|_| ErrorCode::CorruptMessage)?;
                 }

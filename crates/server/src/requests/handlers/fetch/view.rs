@@ -51,9 +51,10 @@ pub(super) async fn filter(
     for (at, view) in views {
         let Fetched { records, hosted: Some(hosted), .. } = &fetched[at] else { continue };
         if !records.is_empty() {
+            let reader = Reader::Consumer { ending, log_start: records.log_start_offset };
             let (source, records) = (hosted.log_config(), vec![records.records().clone()]);
             places.push((at, Arc::clone(&view)));
-            jobs.push(Job { view, source, records, reader: Reader::Consumer(ending) });
+            jobs.push(Job { view, source, records, reader });
         }
     }
     if jobs.is_empty() {
