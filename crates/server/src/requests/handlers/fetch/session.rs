@@ -412,7 +412,8 @@ impl SessionHandle {
             }
             let has_news = has_records || sending == Sent::ERROR;
             let is_changed = has_news || sending != { known.sent };
-            known.sent = sending;
+            // A follower that must truncate takes no offsets from this response.
+            known.sent = if one.records.diverging.is_some() { Sent::NOTHING } else { sending };
             // Read the partition again: the client may not use these records, or more did not fit.
             if has_news || known.fetch_offset < one.records.readable_end.0 {
                 session.partitions.signals.mark(index);

@@ -20,7 +20,7 @@ pub(super) struct Sent {
 }
 
 impl Sent {
-    const NOTHING: Self = Self { high_watermark: i64::MIN, log_start_offset: 0 };
+    pub(super) const NOTHING: Self = Self { high_watermark: i64::MIN, log_start_offset: 0 };
     pub(super) const ERROR: Self = Self { high_watermark: i64::MIN, log_start_offset: 1 };
 }
 

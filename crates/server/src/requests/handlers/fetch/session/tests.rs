@@ -57,6 +57,21 @@ fn a_session_keeps_its_partitions_and_returns_only_changes() {
 }
 
 #[test]
+fn offsets_are_sent_again_after_a_divergence_and_in_a_new_leader_epoch() {
+    let sessions = FetchSessions::new(10, Arc::new(OsRng));
+    let (mut session, _) = opened(sessions.open(&request(0, 0, &[0]), 12, MonotonicMs(0)));
+    let (id, mut diverging) = (session.id(), fetched(0, 5));
+    diverging.records.diverging = Some((kalda_model::LeaderEpoch(0), kalda_model::Offset(5)));
+    assert_eq!(session.respond(vec![diverging], MonotonicMs(0)).len(), 1);
+    for (session_epoch, leader_epoch, count) in [(1, -1, 1), (2, -1, 0), (3, 2, 1)] {
+        let mut next = request(id, session_epoch, &[0]);
+        next.topics[0].partitions[0].current_leader_epoch = leader_epoch;
+        let (mut session, _) = opened(sessions.open(&next, 12, MonotonicMs(0)));
+        assert_eq!(session.respond(vec![fetched(0, 5)], MonotonicMs(0)).len(), count);
+    }
+}
+
+#[test]
 fn only_marked_partitions_are_read_and_stay_marked_without_a_response() {
     let sessions = FetchSessions::new(10, Arc::new(OsRng));
     let (mut session, _) = opened(sessions.open(&request(0, 0, &[0, 1, 2]), 12, MonotonicMs(0)));
