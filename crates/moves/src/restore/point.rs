@@ -12,7 +12,7 @@ use super::reach::Shortfall;
 use super::shrunk::{self, Shrunk, Verdicts};
 use crate::cluster_state::ClusterState;
 use crate::error::refuse;
-use crate::manifest::{Manifest, Partition, Piece, Topic};
+use crate::manifest::{Manifest, Partition, Piece, Summary, Topic};
 use crate::{Notes, Repository, Result};
 
 /// What is restored.
@@ -94,8 +94,7 @@ pub(super) async fn snapshot(
         Point::Time(at_ms) => at_ms,
     };
     let summaries = repository.summaries(numbers).await?;
-    let (older, newer) =
-        summaries.split_at(summaries.iter().take_while(|it| it.time_ms <= at_ms).count());
+    let (older, newer) = summaries.split_at(count_until(&summaries, at_ms)?);
     if older.is_empty() {
         notes(
             "The time is before the first backup: records that were gone by then are missing."
@@ -122,6 +121,18 @@ pub(super) async fn snapshot(
     }
     let Verdicts { refusals, shortfalls, merged_counts, .. } = shrinks;
     Ok(Snapshot { refusals, shortfalls, merged_counts, ..snapshot })
+}
+
+/// The number of backups up to a time. It is unknown if a wrong clock has dated one of them on the other side.
+fn count_until(summaries: &[Summary], at_ms: i64) -> Result<usize> {
+    let count = summaries.iter().take_while(|it| it.time_ms <= at_ms).count();
+    match summaries[count..].iter().find(|it| it.time_ms <= at_ms) {
+        None => Ok(count),
+        Some(later) => refuse(format!(
+            "backup {} has an earlier time than backup {}, so a clock was wrong, and the backups do not tell what the cluster had at that time; choose one with --backup",
+            later.number, summaries[count].number
+        )),
+    }
 }
 
 fn whole(manifest: Manifest) -> Snapshot {
@@ -312,4 +323,19 @@ fn split(
 ) -> (String, (Topic, Vec<History>)) {
     let histories = std::mem::take(&mut topic.partitions).into_iter().map(history).collect();
     (topic.name.clone(), (topic, histories))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_is_refused_if_backups_around_it_are_out_of_order() {
+        let summary = |(number, time_ms)| Summary { number, time_ms, ..Summary::default() };
+        let all = Vec::from_iter((1..).zip([100, 900, 200, 300]).map(summary));
+        assert_eq!(count_until(&all, 150).unwrap(), 1);
+        assert_eq!(count_until(&all, 900).unwrap(), 4);
+        let refused = count_until(&all, 250).unwrap_err().to_string();
+        assert!(refused.contains("backup 3 has an earlier time than backup 2"), "{refused}");
+    }
 }

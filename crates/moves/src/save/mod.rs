@@ -380,6 +380,9 @@ fn continue_from(
 /// Notes when each partition was created, and when it has last lost records.
 async fn date(admin: &Admin, topics: &mut [Topic], outset: &Outset, time_ms: i64) {
     let previous = outset.previous.as_ref().map(Manifest::by_id).unwrap_or_default();
+    // A loss must count as later than the previous backup, even if the clock was set back since.
+    let time_ms =
+        outset.previous.as_ref().map_or(time_ms, |it| time_ms.max(it.summary.time_ms + 1));
     let mut undated = BTreeMap::new();
     for topic in topics {
         let old = previous.get(&topic.identity()).map_or(&[][..], |it| &it.partitions);
