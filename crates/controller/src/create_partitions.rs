@@ -135,5 +135,5 @@ impl Controller<'_> {
 fn first_epoch(topic: &TopicImage) -> LeaderEpoch {
     let epochs = topic.partitions.values().map(|it| it.leader_epoch.0);
     let highest = epochs.max().filter(|_| topic.shrunk.is_some()).unwrap_or(0);
-    LeaderEpoch(highest - highest % RaisedEpoch::STEP)
+    LeaderEpoch(RaisedEpoch::floor(highest))
 }

@@ -44,6 +44,12 @@ impl RaisedEpoch {
     pub fn above(epoch: i32) -> i32 {
         (epoch.max(0) / Self::STEP + 1).saturating_mul(Self::STEP)
     }
+
+    /// The multiple of [`Self::STEP`] to which this epoch was last raised, or 0.
+    #[must_use]
+    pub fn floor(epoch: i32) -> i32 {
+        epoch - epoch % Self::STEP
+    }
 }
 
 /// One of [`ElectLeadersRequest::topic_partitions`].

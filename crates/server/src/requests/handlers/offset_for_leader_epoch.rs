@@ -40,8 +40,7 @@ impl Handle for OffsetForLeaderEpochRequest {
                     if epoch == state.leader_epoch() {
                         return Some((epoch, log.log_end_offset()));
                     }
-                    let current = state.leader_epoch().0;
-                    let raised = current - current % RaisedEpoch::STEP;
+                    let raised = RaisedEpoch::floor(state.leader_epoch().0);
                     if is_consumer && epoch.0 >= 0 && is_following {
                         return Some((epoch, log.log_end_offset()));
                     }
