@@ -141,6 +141,8 @@ impl Shared {
 pub(super) struct Link {
     /// Its own connections to the coordinator, so that heartbeats do not wait behind fetches.
     pub(super) cluster: Arc<Cluster>,
+    /// The consumer fetches through it, and refreshes its metadata after errors.
+    pub(super) fetching: Arc<Cluster>,
     pub(super) auto_create: AutoCreate,
     pub(super) group: String,
     pub(super) shared: Arc<Shared>,

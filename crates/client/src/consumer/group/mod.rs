@@ -140,7 +140,7 @@ impl GroupConsumer {
         subscription: Subscription,
     ) -> Result<Self> {
         let consumer = Consumer::new(config.clone(), Arc::clone(&cluster));
-        let cluster = cluster.another(cluster.config().clone());
+        let (cluster, fetching) = (cluster.another(cluster.config().clone()), cluster);
         let unchecked = match &subscription {
             Subscription::Topics(names) => names.clone(),
             Subscription::Pattern(_) => Vec::new(),
@@ -151,6 +151,7 @@ impl GroupConsumer {
         let (closing, closed) = oneshot::channel();
         let link = Link {
             cluster: Arc::clone(&cluster),
+            fetching,
             auto_create: consumer.auto_create(),
             group: group.group_id.clone(),
             shared: Arc::clone(&shared),

@@ -106,6 +106,8 @@ pub(in crate::consumer::group) struct Membership {
     /// The topics and counts of the last assignment that this member made, and when to check the
     /// counts again. `None` for members that do not lead.
     counted: Option<(Vec<String>, PartitionCounts, MonotonicMs)>,
+    /// The counts of the last call of [`Self::on_metadata`].
+    fetched_counts: PartitionCounts,
     /// Failures in a row, and whether the backoff after the last one is still due.
     failures: u32,
     needs_backoff: bool,
@@ -133,6 +135,7 @@ impl Membership {
             heartbeat_at: MonotonicMs(0),
             polled_at: MonotonicMs(0),
             counted: None,
+            fetched_counts: PartitionCounts::new(),
             failures: 0,
             needs_backoff: false,
         }
@@ -365,6 +368,18 @@ impl Membership {
             }
             other => self.phase = other,
         }
+    }
+
+    /// The partition counts with which the consumer fetches. After a shrink, they change long before `metadata.max.age.ms`.
+    pub(super) fn on_metadata(&mut self, now: MonotonicMs, count_of: impl Fn(&str) -> Option<i32>) {
+        let Some((_, counts, recheck_at)) = &mut self.counted else { return };
+        let known = |topic: &String| Some((topic.clone(), count_of(topic)?));
+        let known: PartitionCounts = counts.keys().filter_map(known).collect();
+        // They may also be older than those of the last count, so only a change is a reason to count again.
+        if known != self.fetched_counts && known.iter().any(|(topic, it)| counts[topic] != *it) {
+            *recheck_at = now;
+        }
+        self.fetched_counts = known;
     }
 
     fn remember_counts(&mut self, now: MonotonicMs, topics: Vec<String>, counts: PartitionCounts) {

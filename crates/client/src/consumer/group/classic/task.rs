@@ -72,6 +72,10 @@ impl Task {
                 let outcome = self.link.call(&request).await;
                 let outcome = outcome.and_then(|response| Error::check(response.error_code, None));
                 self.membership.on_heartbeat(shared.now(), outcome);
+                self.link.fetching.with_metadata(|metadata| {
+                    let count_of = |topic: &str| Some(metadata.topic(topic)?.partition_count());
+                    self.membership.on_metadata(shared.now(), count_of);
+                });
             }
             Step::Leave(request) => {
                 self.link.warn_without_polls();

@@ -127,6 +127,22 @@ fn the_leader_rejoins_when_a_topic_gets_more_partitions() {
 }
 
 #[test]
+fn the_leader_counts_again_at_once_if_its_client_knows_another_count() {
+    let mut member = leading();
+    member.on_synced(MonotonicMs(0), Ok(assignment(&[0, 1])));
+    assert!(matches!(member.next(MonotonicMs(0)), Step::Assign(_)));
+    for count in [None, Some(3)] {
+        member.on_metadata(MonotonicMs(10), |_| count);
+        assert_eq!(member.next(MonotonicMs(10)), Step::Wait(MonotonicMs(3000)));
+    }
+    member.on_metadata(MonotonicMs(10), |_| Some(2));
+    assert_eq!(member.next(MonotonicMs(10)), Step::Count(vec!["t".to_owned()]));
+    member.on_counts(MonotonicMs(10), Ok(counts(3)));
+    member.on_metadata(MonotonicMs(10), |_| Some(2));
+    assert_eq!(member.next(MonotonicMs(10)), Step::Wait(MonotonicMs(3000)));
+}
+
+#[test]
 fn the_leader_soon_checks_again_for_a_missing_topic() {
     let mut member = membership();
     member.on_found(Ok(()));
