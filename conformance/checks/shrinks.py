@@ -39,7 +39,10 @@ def while_running(client, scene):
             partitions = dict(line.split() for line in scene.read(servers(nodes), "t", "%k %p\n"))
             expect_contains(shrink(scene, nodes, "t", 5, check=False).stderr, "choose a divisor of 12")
             expect_contains(shrink(scene, nodes, "t", 6, check=False).stderr, "use --allow-producers")
-            paused_ms = json.loads(shrink(scene, nodes, "t", 6, "--allow-producers", "--json").stdout)["pausedMs"]
+            shrunk = shrink(scene, nodes, "t", 6, "--allow-producers", "--json")
+            paused_ms = json.loads(shrunk.stdout)["pausedMs"]
+            expect_contains(shrunk.stderr, "Waiting for the running groups to rebalance.")
+            expect("may still have removed partitions" not in shrunk.stderr, shrunk.stderr)
             application.await_progress(200)
         application.expect_stored(servers(nodes))
         application.expect_read_once()

@@ -129,7 +129,7 @@ fn count_until(summaries: &[Summary], at_ms: i64) -> Result<usize> {
     match summaries[count..].iter().find(|it| it.time_ms <= at_ms) {
         None => Ok(count),
         Some(later) => refuse(format!(
-            "backup {} has an earlier time than backup {}, so a clock was wrong, and the backups do not tell what the cluster had at that time; choose one with --backup",
+            "backup {} has an earlier time than backup {}, so a clock was wrong; use --backup instead of --at",
             later.number, summaries[count].number
         )),
     }

@@ -59,7 +59,7 @@ impl Shrunk {
         self.written_ends.iter().enumerate().map(|(at, end)| (end - saved_end(at)).max(0)).sum()
     }
 
-    /// Whether a partition continues after the merged records with one from these times. The clock of the tool may
+    /// Whether a partition has a record from these times after the merged ones. The clock of the tool may
     /// have been ahead, so `began_ms` does not exclude that.
     async fn continues_in(
         &self,
@@ -67,26 +67,20 @@ impl Shrunk {
         topic: &Topic,
         times: &RangeInclusive<i64>,
     ) -> Result<bool> {
+        let mut census = Census::default();
         for (at, partition) in topic.partitions.iter().enumerate() {
             let merged_end = self.merged_ends.get(at).copied().unwrap_or(0);
-            let Some(piece) = partition.pieces.iter().find(|it| it.end > merged_end) else {
-                continue;
-            };
-            let damaged = |problem: String| Error::damaged(&piece.place(), problem);
-            let mut first_ms = None;
-            for batch in BatchIter::new(&repository.piece(piece).await?) {
-                let batch = batch.map_err(|error| damaged(error.to_string()))?;
-                if first_ms.is_none() && batch.base_offset().0 >= merged_end && !batch.is_control()
-                {
-                    each_record(&batch, |record| {
-                        first_ms = Some(record.timestamp);
-                        Ok(false)
-                    })
-                    .map_err(damaged)?;
+            for piece in partition.pieces.iter().filter(|it| it.end > merged_end) {
+                let damaged = |problem: String| Error::damaged(&piece.place(), problem);
+                for batch in BatchIter::new(&repository.piece(piece).await?) {
+                    let batch = batch.map_err(|error| damaged(error.to_string()))?;
+                    if batch.base_offset().0 >= merged_end {
+                        census.on_batch(at, &batch, times).map_err(damaged)?;
+                    }
                 }
-            }
-            if first_ms.is_some_and(|it| times.contains(&it)) {
-                return Ok(true);
+                if census.has_recent {
+                    return Ok(true);
+                }
             }
         }
         Ok(false)

@@ -9,6 +9,7 @@ mod keys;
 mod lease;
 mod order;
 mod plan;
+mod rebalance;
 mod room;
 mod route;
 mod source;
@@ -35,6 +36,7 @@ use source::Grain;
 use topic::{Group, Topic};
 
 pub use plan::{GroupPlan, ShrinkPlan};
+pub use rebalance::await_rebalances;
 pub use route::Partitioner;
 
 /// How long the logs and the groups must stand still. Consumers without a group reach the end meanwhile.
@@ -150,7 +152,7 @@ impl Shrink {
         &self.prepared.plan
     }
 
-    /// Shrinks the topic.
+    /// Shrinks the topic. Call [`await_rebalances`] before the topic gets more partitions again.
     ///
     /// # Errors
     /// The plan has obstacles, one comes up, or the cluster fails. The text says in which state the

@@ -3,7 +3,7 @@
 use kalda_client::ErrorCode;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_client::producer::partition_of_key;
-use kalda_moves::shrink::{KeyOrder, Partitioner, Shrink, ShrinkOptions, Shrunk};
+use kalda_moves::shrink::{KeyOrder, Partitioner, Shrink, ShrinkOptions, Shrunk, await_rebalances};
 use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use kalda_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use kalda_records::{BatchBuilder, BatchOptions, BatchView};
@@ -494,6 +494,47 @@ async fn a_group_that_is_behind_does_not_count_as_stopped_while_a_consumer_fetch
     };
     let refused = refused.unwrap_err().to_string();
     assert!(refused.contains("a consumer reads the topic, and group slow"), "{refused}");
+}
+
+#[tokio::test]
+async fn running_groups_are_awaited_until_they_have_given_up_the_removed_partitions() {
+    for protocol in ["classic", "consumer"] {
+        let cluster = Cluster::with_topic(2).await;
+        write_letters(&cluster.producer(), 1, "a").await;
+        cluster.commit_all("g", &[0, 1]).await;
+        let client = cluster.broker.client().set("group.id", "g").set("group.protocol", protocol);
+        let mut consumer = client.build().unwrap().group_consumer(["t"]).unwrap();
+        while consumer.assignment().len() < 2 {
+            consumer.poll(Duration::from_millis(50)).await.unwrap();
+        }
+        let shrunk = cluster.shrink(options(1)).await.unwrap();
+        let late =
+            async |limit| await_rebalances(&cluster.admin, &options(1), &shrunk, limit).await;
+        // Without a poll, the member cannot give up a partition.
+        assert_eq!(late(Duration::ZERO).await, ["g"], "{protocol}");
+        let reading = async { while consumer.poll(Duration::from_millis(50)).await.is_ok() {} };
+        tokio::select! {
+            late = late(Duration::from_secs(60)) => assert!(late.is_empty(), "{protocol}"),
+            () = reading => panic!("the consumer has failed"),
+        }
+        let group = cluster.admin.describe_group("g").await.unwrap();
+        assert_eq!(group.members[0].assignment, [first("t")], "{protocol}");
+    }
+}
+
+#[tokio::test]
+async fn a_restore_to_a_time_has_the_records_after_a_shrink_whose_clock_was_ahead() {
+    let (cluster, bucket) = (Cluster::with_topic(2).await, MemoryBucket::new());
+    write_batch(&cluster, 1, "a:a:1").await;
+    let saved_ms = cluster.save(&bucket).await.unwrap().time_ms;
+    let attempt = saved_ms + 3_600_000;
+    cluster.shrink(ShrinkOptions { attempt, ..options(1) }).await.unwrap();
+    write_batch(&cluster, 0, "backdated:b:2").await;
+    write_batch(&cluster, 0, &format!("c:c:{}", saved_ms + 1)).await;
+    let at_ms = cluster.now_ms().await;
+    cluster.save(&bucket).await.unwrap();
+    cluster.restore_as(&bucket, Point::Time(at_ms), "then").await.unwrap();
+    assert_eq!(cluster.values("then").await, "a b c");
 }
 
 #[tokio::test]

@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use kalda_client::Admin;
 use kalda_env::{Clock as _, SystemClock};
 use kalda_moves::duration_ms;
-use kalda_moves::shrink::{GroupPlan, KeyOrder, Partitioner, Shrink, ShrinkOptions, ShrinkPlan};
+use kalda_moves::shrink::{
+    GroupPlan, KeyOrder, Partitioner, Shrink, ShrinkOptions, ShrinkPlan, Shrunk, await_rebalances,
+};
 use serde_json::{Value, json};
 
 use crate::commands::args::{flag, formats, operand, option};
@@ -14,6 +17,9 @@ use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{Format, Parsed};
 use crate::output::{complain, print_line};
 use crate::report::{counted, print};
+
+/// The default of `session.timeout.ms`, after which a group drops a member that does not respond, and time for a rebalance.
+const REBALANCE_WAIT: Duration = Duration::from_secs(60);
 
 pub(super) fn command() -> Command {
     Command::of_cluster("shrink", "Replaces a topic by one of the same name with fewer partitions.", run)
@@ -65,8 +71,23 @@ fn run(request: &Request) -> Outcome {
         data["records"] = json!(shrunk.records);
         data["pausedMs"] = json!(shrunk.paused.as_millis() as u64);
         data["groups"] = groups_data(&shrunk.groups);
-        print(format, &lines.join("\n"), &data)
+        let printed = print(format, &lines.join("\n"), &data);
+        await_groups(&admin, &options, &shrunk).await;
+        printed
     })
+}
+
+/// A script may add partitions right after this command.
+async fn await_groups(admin: &Admin, options: &ShrinkOptions, shrunk: &Shrunk) {
+    if shrunk.groups.iter().any(|it| it.has_members) {
+        complain!("Waiting for the running groups to rebalance.");
+    }
+    for group in await_rebalances(admin, options, shrunk, REBALANCE_WAIT).await {
+        complain!(
+            "Group {group} may still have removed partitions. Restart its consumers before you add partitions to {}, or they can skip records.",
+            options.topic
+        );
+    }
 }
 
 fn options(parsed: &Parsed) -> Outcome<ShrinkOptions> {
