@@ -19,6 +19,15 @@ impl ClassicGroup {
         }
     }
 
+    /// Starts a join phase if the leader may have assigned partitions of one of these topics.
+    pub(crate) fn rebalance_if_subscribed(&mut self, topics: &[String], turn: &mut Turn<'_>) {
+        let is_assigned =
+            matches!(self.state, GroupState::CompletingRebalance | GroupState::Stable);
+        if is_assigned && topics.iter().any(|topic| self.is_subscribed_to(topic)) {
+            self.prepare_rebalance(turn);
+        }
+    }
+
     /// Starts a join phase.
     pub(super) fn prepare_rebalance(&mut self, turn: &mut Turn<'_>) {
         if self.state == GroupState::CompletingRebalance {

@@ -10,7 +10,7 @@ use kalda_protocol::messages::offset_fetch::OffsetFetchRequestGroup;
 use kalda_protocol::stored::group::{OffsetCommitKey, OffsetCommitValue};
 
 use super::TopicOffsets;
-use crate::decision::{Context, CoordinatorRecord, Decision};
+use crate::decision::{Context, CoordinatorRecord, Decision, Turn};
 use crate::records;
 use crate::shard::GroupShard;
 
@@ -20,6 +20,22 @@ impl GroupShard {
         let groups = self.offsets.committed.keys();
         let records = groups.flat_map(|group| self.moved_offsets(group, cx.image)).collect();
         Decision { records, after: self.last_replayed, ..Decision::default() }
+    }
+
+    /// Rebalances the classic groups that read these topics, which were just shrunk, or have grown after a shrink.
+    ///
+    /// With librdkafka and Sarama, members would keep their positions in removed partitions for minutes, and skip records if
+    /// those were added again. And librdkafka overlooks a partition count that returns to the one that it last saw.
+    pub fn on_topics_resized(&mut self, cx: &Context<'_>, topics: &[String]) -> Decision {
+        let mut out = Decision { after: self.last_replayed, ..Decision::default() };
+        for id in Vec::from_iter(self.groups.keys().cloned()) {
+            let Some(group) = self.groups.get_mut(&id) else { continue };
+            let mut turn = Turn { cx, settings: &self.settings, out };
+            group.rebalance_if_subscribed(topics, &mut turn);
+            out = turn.out;
+            self.rearm(&id);
+        }
+        out
     }
 
     /// The records that move the offsets of a group; none if it has no old ones.

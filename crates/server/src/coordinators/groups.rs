@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_coordinator::{GroupShard, TransactionEnding};
+use kalda_metadata::{Changes, Image, TopicChange};
 use kalda_model::LeaderEpoch;
 
 use crate::config::settings::{InternalTopic, Settings};
@@ -64,5 +65,29 @@ impl GroupCoordinator {
             self.decide_all(coordinators, GroupShard::on_topics_shrunk);
         }
         self.decide_all(coordinators, move |shard, _| shard.on_topic_deleted(&names));
+    }
+
+    /// Rebalances the groups of topics that were just shrunk, or have grown after a shrink.
+    pub(crate) fn on_topics_changed(
+        &self,
+        coordinators: &Arc<Coordinators>,
+        before: &Image,
+        changes: &Changes,
+    ) {
+        let image = coordinators.node.image();
+        let names = changes.topics.iter().filter_map(|(id, change)| match change {
+            TopicChange::Changed(_) => Some(&image.topics.by_id(*id)?.name),
+            TopicChange::Removed(topic) => Some(&topic.name),
+        });
+        let is_resized = |name: &&Arc<str>| {
+            let both = before.topics.by_name(name).zip(image.topics.by_name(name));
+            both.is_some_and(|(old, new)| {
+                new.shrunk.is_some() && old.partitions.len() != new.partitions.len()
+            })
+        };
+        let resized = Vec::from_iter(names.filter(is_resized).map(ToString::to_string));
+        if !resized.is_empty() {
+            self.decide_all(coordinators, move |shard, cx| shard.on_topics_resized(cx, &resized));
+        }
     }
 }

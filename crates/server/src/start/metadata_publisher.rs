@@ -181,6 +181,7 @@ async fn apply(broker: &Arc<Broker>, image: &Image, changes: &Changes, end: Offs
         broker.coordinators.groups.on_topics_deleted(&broker.coordinators, &deleted);
         broker.coordinators.shares.on_topics_deleted(&broker.coordinators, changes);
     }
+    broker.coordinators.groups.on_topics_changed(&broker.coordinators, &before, changes);
 }
 
 /// Creates, deletes and reconfigures logs, and gives them their roles. All of that can wait for a disk.
