@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use kalda_client::{Admin, ErrorCode};
+use kalda_client::Admin;
+use kalda_client::admin::GroupDescription;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{LOOK_PAUSE, ShrinkOptions, Shrunk};
@@ -13,7 +14,7 @@ use super::{LOOK_PAUSE, ShrinkOptions, Shrunk};
 /// A group that comes after a slow one still gets this time to respond.
 const GROUP_WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// Returns the running groups of a shrink that have not rebalanced within `limit`.
+/// Returns the running groups of a shrink that are not known to have rebalanced within `limit`.
 pub async fn await_rebalances(
     admin: &Admin,
     options: &ShrinkOptions,
@@ -22,26 +23,29 @@ pub async fn await_rebalances(
 ) -> Vec<String> {
     let (deadline, mut late) = (Instant::now() + limit, Vec::new());
     for group in shrunk.groups.iter().filter(|it| it.has_members) {
-        let rebalanced = async {
-            while !has_rebalanced(admin, options, &group.id).await {
-                sleep(LOOK_PAUSE).await;
-            }
-        };
-        if timeout_at(deadline.max(Instant::now() + GROUP_WAIT_MIN), rebalanced).await.is_err() {
+        let deadline = deadline.max(Instant::now() + GROUP_WAIT_MIN);
+        if timeout_at(deadline, rebalances(admin, options, &group.id)).await != Ok(true) {
             late.push(group.id.clone());
         }
     }
     late
 }
 
-async fn has_rebalanced(admin: &Admin, options: &ShrinkOptions, id: &str) -> bool {
-    let group = match admin.describe_group(id).await {
-        Ok(group) => group,
-        Err(error) => return error.code() == Some(ErrorCode::GroupIdNotFound),
-    };
+/// Returns false for a group without members: consumers that assign their own partitions never rebalance.
+async fn rebalances(admin: &Admin, options: &ShrinkOptions, id: &str) -> bool {
+    loop {
+        match admin.describe_group(id).await {
+            Ok(group) if group.members.is_empty() => return false,
+            Ok(group) if has_rebalanced(&group, options) => return true,
+            Err(error) if !error.is_retriable() => return false,
+            _ => sleep(LOOK_PAUSE).await,
+        }
+    }
+}
+
+fn has_rebalanced(group: &GroupDescription, options: &ShrinkOptions) -> bool {
     let assigned = group.members.iter().flat_map(|member| &member.assignment);
     let highest = assigned.filter(|it| *it.topic == *options.topic).map(|it| it.partition).max();
     // In the consumer protocol, partitions with the old topic id are not described.
-    let is_current = highest.map_or(group.epochs.is_none(), |it| it < options.partitions);
-    group.members.is_empty() || (group.state == "Stable" && is_current)
+    group.state == "Stable" && highest.map_or(group.epochs.is_none(), |it| it < options.partitions)
 }

@@ -3,7 +3,9 @@
 use kalda_client::ErrorCode;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_client::producer::partition_of_key;
-use kalda_moves::shrink::{KeyOrder, Partitioner, Shrink, ShrinkOptions, Shrunk, await_rebalances};
+use kalda_moves::shrink::{
+    GroupPlan, KeyOrder, Partitioner, Shrink, ShrinkOptions, Shrunk, await_rebalances,
+};
 use kalda_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use kalda_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use kalda_records::{BatchBuilder, BatchOptions, BatchView};
@@ -520,6 +522,17 @@ async fn running_groups_are_awaited_until_they_have_given_up_the_removed_partiti
         let group = cluster.admin.describe_group("g").await.unwrap();
         assert_eq!(group.members[0].assignment, [first("t")], "{protocol}");
     }
+}
+
+#[tokio::test]
+async fn a_running_group_without_members_does_not_count_as_rebalanced() {
+    let cluster = Cluster::with_topic(2).await;
+    cluster.commit_all("g", &[0, 0]).await;
+    let groups = vec![GroupPlan { id: "g".into(), has_members: true, repeats: 0 }];
+    let shrunk = Shrunk { groups, ..Shrunk::default() };
+    let late =
+        await_rebalances(&cluster.admin, &options(1), &shrunk, Duration::from_secs(60)).await;
+    assert_eq!(late, ["g"]);
 }
 
 #[tokio::test]

@@ -82,7 +82,9 @@ impl GroupCoordinator {
         let is_resized = |name: &&Arc<str>| {
             let both = before.topics.by_name(name).zip(image.topics.by_name(name));
             both.is_some_and(|(old, new)| {
-                new.shrunk.is_some() && old.partitions.len() != new.partitions.len()
+                // One image can have both a shrink and a return to the old count.
+                let differs = old.id != new.id || old.partitions.len() != new.partitions.len();
+                differs && new.shrunk.is_some()
             })
         };
         let resized = Vec::from_iter(names.filter(is_resized).map(ToString::to_string));
