@@ -1,4 +1,4 @@
-//! Waits after a shrink until no group member has a removed partition.
+//! Waits after a shrink until no running group is assigned a removed partition.
 //!
 //! A partition that is added later begins at offset 0. A member that had kept its position in the removed partition with that
 //! index would skip the first records, unless the position has a leader epoch.
