@@ -243,6 +243,7 @@ impl Controller<'_> {
             };
         }
         crate::views::check_change(old, &new)?;
+        crate::mirror_switch::check_step(&resource.name, old, changes)?;
         self.check_conflicts(&resource.name, old, &new)?;
         if let Some(source) = new.get(VIEW_SOURCE).and_then(|name| self.image.topics.by_name(name))
         {

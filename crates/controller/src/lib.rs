@@ -26,6 +26,7 @@ mod holds;
 mod leases;
 mod life;
 mod longest_log;
+mod mirror_switch;
 mod mirrored_epochs;
 mod partition_change;
 mod partition_updates;

@@ -8,6 +8,7 @@ mod conflicts;
 mod disk_space;
 mod features;
 mod leaders;
+mod mirror_switch;
 mod random_walk;
 mod reassignments;
 mod security;

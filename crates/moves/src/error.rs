@@ -37,6 +37,10 @@ impl Error {
         }
     }
 
+    pub(crate) fn has_code(&self, code: kalda_client::ErrorCode) -> bool {
+        matches!(self, Self::Cluster(error) if error.code() == Some(code))
+    }
+
     /// Names what an error of the cluster is about.
     pub(crate) fn about(
         subject: impl std::fmt::Display,

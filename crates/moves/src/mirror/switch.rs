@@ -109,7 +109,7 @@ pub async fn switch_with(
         // An interrupted switch has left them closed, and the source may have gone on.
         let mut left = chosen(&here, scope);
         left.retain(|it| !here.is_following(&it.name));
-        set_state(target, &left, FOLLOWING).await?;
+        set_state(target, &here, &left, FOLLOWING).await?;
         access.copy(clusters, notes).await?;
         if *scope == Scope::All {
             let selected = topics::selected(clusters, plan, &plan.filter()?).await?;
@@ -125,10 +125,11 @@ pub async fn switch_with(
     }
     // The brokers measure a topic only until it is closed.
     let last = if source.is_none() { Some(status(target).await?.survey) } else { None };
-    let (topics, ends) = match closed {
+    let Closed { here, ends } = match closed {
         Some(closed) => closed,
         None => close(target, scope).await?,
     };
+    let topics = chosen(&here, scope);
     let mut aborted = 0;
     if let Some(last) = &last {
         last.notes.iter().for_each(|note| notes(format!("Note: {note}.")));
@@ -151,14 +152,14 @@ pub async fn switch_with(
         }
     }
     lost.extend(losses::expired(&TargetTopics::read(target).await?, scope));
-    set_state(target, &Vec::from_iter(&topics), SWITCHED).await?;
+    set_state(target, &here, &topics, SWITCHED).await?;
     match scope {
         Scope::Topics(names) => {
             progress::alter_switched_topics(target, AlterOp::Append, names).await?
         }
         _ => end(target, notes).await?,
     }
-    Ok(Switched { topics: topics.into_iter().map(|it| it.name).collect(), aborted, losses: lost })
+    Ok(Switched { topics: names.into_iter().map(str::to_owned).collect(), aborted, losses: lost })
 }
 
 /// Changes nothing. Returns the topics that a switch would open, and what it would now wait for.
@@ -227,15 +228,19 @@ async fn check_source(
     Access::read(clusters, plan, notes).await
 }
 
-/// Topics that refuse the mirror, and the ends of their logs.
-type Closed = (Vec<TopicDescription>, Offsets);
+/// The chosen topics refuse the mirror.
+struct Closed {
+    /// The topics as they were just before.
+    here: TargetTopics,
+    ends: Offsets,
+}
 
 async fn close(target: &Admin, scope: &Scope) -> Result<Closed> {
     let here = TargetTopics::read(target).await?;
     let topics = chosen(&here, scope);
-    set_state(target, &topics, SWITCHING).await?;
+    set_state(target, &here, &topics, SWITCHING).await?;
     let ends = Retries::default().repeat(|| final_ends(target, &topics)).await?;
-    Ok((topics.into_iter().cloned().collect(), ends))
+    Ok(Closed { here, ends })
 }
 
 /// Closes the topics when they have all of the source. Otherwise the source accepts records again.
@@ -259,6 +264,7 @@ async fn close_checked(
         true => Some(prepare_fence(clusters, plan, options, notes).await?),
         false => None,
     };
+    let mut is_closing_target = false;
     let closing = async {
         if let Some(fence) = &fence {
             fence.close().await?;
@@ -272,19 +278,25 @@ async fn close_checked(
         if let Some(fence) = &fence {
             fence.seal().await?;
         }
-        let (topics, ends) = close(target, scope).await?;
+        is_closing_target = true;
+        let Closed { here, ends } = close(target, scope).await?;
         let now = requests::offsets(source, ends.keys().cloned(), Latest).await;
         let above = bounds::unreplicated(source, &ends).await;
         let is_whole = now.is_ok_and(|it| it == ends) && above.is_ok_and(|it| it.is_empty());
         if ends != still.ends || !is_whole {
-            set_state(target, &Vec::from_iter(&topics), FOLLOWING).await?;
+            set_state(target, &here, &chosen(&here, scope), FOLLOWING).await?;
             return refuse("the source has changed during the switch, so nothing was switched");
         }
-        Ok(Some((topics, ends)))
+        Ok(Some(Closed { here, ends }))
     };
     let closed = closing.await;
-    if let (Some(fence), Err(_)) = (&fence, &closed) {
-        fence.open(notes).await;
+    if let (Some(fence), Err(error)) = (&fence, &closed) {
+        // The controller has refused a step. Nothing would copy the records of a topic that is switched.
+        if is_closing_target && error.has_code(ErrorCode::InvalidConfig) {
+            notes("The fence stays in the source, because another switch has got further.".into());
+        } else {
+            fence.open(notes).await;
+        }
     }
     closed
 }
@@ -497,10 +509,18 @@ async fn look_at_groups(
     Ok(offsets)
 }
 
-async fn set_state(target: &Admin, topics: &[&TopicDescription], state: &str) -> Result<()> {
-    for topic in topics {
-        alter(target, &ConfigResource::topic(&topic.name), [(STATE, Some(state.to_owned()))])
-            .await?;
+/// Repeats the origin of each topic, so that the controller refuses a request that arrives after a later step.
+async fn set_state(
+    target: &Admin,
+    here: &TargetTopics,
+    topics: &[&TopicDescription],
+    state: &str,
+) -> Result<()> {
+    for TopicDescription { name, .. } in topics {
+        let origin = here.own(name, ORIGIN).map(|it| (ORIGIN, it));
+        let settings = origin.into_iter().chain([(STATE, state)]);
+        let settings = Vec::from_iter(settings.map(|(name, it)| (name, Some(it.to_owned()))));
+        alter(target, &ConfigResource::topic(name), settings).await?;
     }
     Ok(())
 }

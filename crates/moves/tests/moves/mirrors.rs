@@ -2,6 +2,7 @@
 
 mod authority;
 mod losses;
+mod overtaken;
 
 use kalda_client::ErrorCode;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
