@@ -88,13 +88,20 @@ class Lake:
 
     def compare(self, topic: str = "orders", readers: Sequence[str] = ("pyiceberg", "duckdb")) -> list[str]:
         """Returns the committed records, as kcat reads them."""
+        records = self.records(topic)
+        self.expect_rows(topic, records, readers)
+        return records
+
+    def records(self, topic: str) -> list[str]:
         records: list[str] = self.scene.read(servers(self.nodes), topic, "%p %o %k\n")
         expect(records, f"{topic} is empty")
+        return records
+
+    def expect_rows(self, topic: str, records: list[str], readers: Sequence[str]) -> None:
         self.await_rows(topic, len(records))
         for reader in readers:
             rows = sorted(self.python("readers.py", reader, self.catalog, f"kalda.{topic}", self.s3).splitlines())
             expect(rows == records, f"{reader} finds {len(rows)} rows for {len(records)} records: {set(rows) ^ set(records)}")
-        return records
 
     def has_writer(self) -> bool:
         """Whether the first node has the thread that writes tables."""
@@ -181,8 +188,11 @@ def compacted_and_unreadable(scene: Scene) -> None:
         for topic in ["orders"] * 5 + ["plain"] * 5:
             write(scene, lake.nodes, topic, [("same", "v")])
         until("compaction", lambda: len(scene.read(servers(lake.nodes), "plain")) <= 2)
+        # Read first: compaction may remove the records as soon as the table has them.
+        records = lake.records("orders")
+        expect(len(records) == 5, "compaction has not waited for the table")
         lake.configure("alter", "orders", "iceberg.commit.ms=100")
-        expect(len(lake.compare(readers=["duckdb"])) == 5, "compaction has not waited for the table")
+        lake.expect_rows("orders", records, ["duckdb"])
         lake.configure("create", "lost", "diskless.enable=true")
         write(scene, lake.nodes, "lost", [("k", "v")])
     shutil.rmtree(tier / "diskless")
