@@ -45,7 +45,7 @@ GAVE_UP = re.compile(
     # A producer that is not idempotent may write duplicates when it retries.
     r"|delivery \d+ has offset|message \d+ was acknowledged at|record \d+ repeats|lag after the last message is [1-9]"
     # A member that closes while its coordinator is down stays in the group until its session ends.
-    r"|is not empty\.|the group is Stable|missing .Consumer group \S+ has no active members"
+    r"|is not empty\.|the group is Stable"
     # kafka-python 2.0.2 uses a closed socket if the node dies while the client probes its version:
     # https://github.com/dpkp/kafka-python/blob/2.0.2/kafka/conn.py#L1251-L1254
     r"|ValueError: Invalid file object: None"
