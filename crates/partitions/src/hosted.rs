@@ -5,6 +5,7 @@
 //! transfer to a client.
 
 mod append;
+mod before_disk;
 mod condition;
 mod damage;
 mod diskless;
@@ -45,6 +46,7 @@ use kalda_storage::{FollowerClock, Log, LogConfig, Route};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
 pub use append::{AppendRefused, Appending};
+pub use before_disk::ReplicaSize;
 pub use condition::AppendCondition;
 pub use damage::{LeaderCopy, RepairStep};
 pub use diskless::Gathered;
@@ -373,7 +375,7 @@ impl HostedPartition {
     /// The directory is about to be renamed. A running flush must not treat that as a disk error.
     pub fn on_deleted(&self) {
         let mut state = self.state.lock();
-        let _at_disk = self.state.at_disk();
+        let _at_disk = self.state.at_disk(&state);
         state.log.on_deleted();
     }
 

@@ -228,7 +228,7 @@ impl HostedPartition {
         now_ms: WallMs,
     ) -> RepairStep {
         let mut state = self.state.lock();
-        let _at_disk = self.state.at_disk();
+        let _at_disk = self.state.at_disk(&state);
         if state.gone.is_some() {
             return RepairStep::Nothing;
         }

@@ -26,10 +26,11 @@ impl HostedPartition {
         &self,
         work: impl FnOnce(&mut Log) -> Result<T, StorageError>,
     ) -> Result<T, ErrorCode> {
-        self.try_log(|log, _| {
-            let _at_disk = self.state.at_disk();
-            work(log)
-        })
+        let mut state = self.serving()?;
+        let at_disk = self.state.at_disk(&state);
+        let done = state.with_log(|log, _| work(log));
+        drop(at_disk);
+        done.map_err(|error| self.on_error(&mut state, &error))
     }
 
     /// [`Log::swap_in`], with its renames and syncs outside of the lock. The caller holds [`HostedPartition::rewrite`].
@@ -123,7 +124,7 @@ impl HostedPartition {
 }
 
 impl State {
-    fn unless_gone<T>(&self, read: impl FnOnce(&Log, &Partition) -> T) -> Option<T> {
+    pub(super) fn unless_gone<T>(&self, read: impl FnOnce(&Log, &Partition) -> T) -> Option<T> {
         self.gone.is_none().then(|| read(&self.log, &self.partition))
     }
 }

@@ -175,7 +175,7 @@ impl HostedPartition {
         }
         let before = state.log.log_end_offset();
         let epoch = copied.asked.leader_epoch;
-        let at_disk = copied.may_truncate().then(|| self.state.at_disk());
+        let at_disk = copied.may_truncate().then(|| self.state.at_disk(&state));
         let appended = if state.erasures.is_empty() {
             state.log.append_fetched(copied.records, epoch, copied.now_ms)
         } else {
@@ -249,7 +249,7 @@ impl HostedPartition {
         step: NextStep,
         now_ms: WallMs,
     ) -> Result<Followed, FollowError> {
-        let _at_disk = self.state.at_disk();
+        let _at_disk = self.state.at_disk(state);
         let name = format!("{}-{}", self.topic, self.index);
         match step {
             NextStep::Stale => return Ok(Followed::Stale),

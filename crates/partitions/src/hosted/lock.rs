@@ -9,6 +9,7 @@
 //! | [`StateLock::lock_soon`] | A request gives up, on a leader after [`PATIENCE`], and its client retries. |
 //! | [`StateLock::lock_async`] | The task waits, and the event loop goes on. |
 //! | [`HostedPartition::apply`] | The holder applies the change before it unlocks. |
+//! | [`HostedPartition::size`], [`HostedPartition::led_epoch`] | The caller gets the value from before the wait. |
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
@@ -20,6 +21,7 @@ use kalda_env::blocking::{Context, Entered};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
+use super::before_disk::BeforeDisk;
 use super::{HostedPartition, State};
 
 /// How long event loops wait for a leader at the disk, in all. That spares clients an error if the disk is
@@ -43,6 +45,7 @@ pub(super) struct StateLock {
     /// What other threads have left to a holder at the disk.
     changes: Mutex<Vec<Change>>,
     has_changes: AtomicBool,
+    before_disk: Mutex<BeforeDisk>,
     back_from_disk: Notify,
     owner: Weak<HostedPartition>,
 }
@@ -89,6 +92,7 @@ impl StateLock {
             holder: AtomicU8::new(IN_MEMORY),
             changes: Mutex::default(),
             has_changes: AtomicBool::new(false),
+            before_disk: Mutex::default(),
             back_from_disk: Notify::new(),
             owner,
         }
@@ -152,10 +156,17 @@ impl StateLock {
     }
 
     /// The caller holds the lock.
-    pub(super) fn at_disk(&self) -> AtDisk<'_> {
+    pub(super) fn at_disk(&self, state: &State) -> AtDisk<'_> {
         let lock = (Context::current() == Context::ShortLock).then_some(self);
-        lock.inspect(|lock| lock.holder.store(AT_DISK, Ordering::Release));
+        if lock.is_some() {
+            *self.before_disk.lock() = state.before_disk();
+            self.holder.store(AT_DISK, Ordering::Release);
+        }
         AtDisk { lock, _context: lock.map(|_| Context::Worker.enter()) }
+    }
+
+    pub(super) fn before_disk(&self) -> BeforeDisk {
+        *self.before_disk.lock()
     }
 
     fn is_at_disk(&self) -> bool {

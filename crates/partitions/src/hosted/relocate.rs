@@ -50,7 +50,7 @@ impl HostedPartition {
         if state.gone.is_some() {
             return Ok(Switch::Deleted);
         }
-        let _at_disk = self.state.at_disk();
+        let _at_disk = self.state.at_disk(&state);
         state.log.close_clean()?;
         if let Some(base) = state.log.take_rewritten()? {
             return Ok(Switch::Outdated(base));

@@ -28,7 +28,7 @@ impl HostedPartition {
                 self.me.upgrade().inspect(Self::queue_flush);
             }
             Closing::All => {
-                let _at_disk = must_flush.then(|| self.state.at_disk());
+                let _at_disk = must_flush.then(|| self.state.at_disk(&state));
                 if let Err(error) = state.log.close_files() {
                     self.on_error(&mut state, &error);
                 }
@@ -53,7 +53,7 @@ impl HostedPartition {
 
     /// Continues a change of the log that was interrupted.
     pub(super) fn try_resume(&self, state: &mut State) -> Result<(), StorageError> {
-        let _at_disk = self.state.at_disk();
+        let _at_disk = self.state.at_disk(state);
         let before = state.log.log_end_offset();
         state.log.resume()?;
         let end = state.log.log_end_offset();

@@ -30,7 +30,7 @@ impl HostedPartition {
         if state.is_flushing {
             return Ok(None);
         }
-        let _at_disk = self.state.at_disk();
+        let _at_disk = self.state.at_disk(&state);
         state.log.close_clean()?;
         state.log.on_deleted();
         let (start, end) = (state.log.log_start_offset(), state.log.log_end_offset());

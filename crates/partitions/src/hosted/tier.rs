@@ -47,7 +47,7 @@ impl HostedPartition {
         if state.partition.on_out_of_range(asked, latest, found)? != NextStep::StartOver(end) {
             return Ok(Followed::Stale);
         }
-        let _at_disk = self.state.at_disk();
+        let _at_disk = self.state.at_disk(&state);
         let continued = state.log.continue_after_tier(at, now_ms);
         // After an error the log is empty at its start.
         let begins = state.log.log_end_offset();

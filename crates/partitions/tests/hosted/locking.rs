@@ -77,6 +77,32 @@ fn a_request_gives_up_and_a_task_waits_alone() {
 }
 
 #[test]
+fn leader_and_follower_report_their_size_while_the_disk_hangs() {
+    let [leader, follower] = [ONE, TWO].map(|id| Replica::new(id, &led_by(ONE, 1, &[ONE, TWO])));
+    for value in [b"a", b"b"] {
+        leader.store(value);
+        follower.copy_from(&leader).unwrap();
+        follower.work();
+        let bytes = leader.hosted.with_log(|log, _| log.size_bytes()).unwrap();
+        for replica in [&leader, &follower] {
+            let size = beside_hanging_disk(replica, || replica.hosted.size());
+            assert_eq!(size.map(|it| it.local_bytes), Some(bytes));
+            assert_eq!(size, replica.hosted.size());
+        }
+    }
+}
+
+#[test]
+fn a_hanging_disk_deposes_no_leader() {
+    for (id, led) in [(ONE, Some(LeaderEpoch(3))), (TWO, None)] {
+        let replica = Replica::new(id, &led_by(ONE, 3, &[ONE, TWO]));
+        assert_eq!(beside_hanging_disk(&replica, || replica.hosted.led_epoch()), led);
+        replica.hosted.retire(ErrorCode::NotLeaderOrFollower);
+        assert_eq!(replica.hosted.led_epoch(), None);
+    }
+}
+
+#[test]
 fn a_request_awaits_the_switch_to_another_directory_even_if_that_fails() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let _timers = runtime.enter();

@@ -98,7 +98,7 @@ impl LivePartition {
 
     /// Whether this broker still leads the partition in the same epoch.
     pub(crate) fn is_led(&self) -> bool {
-        !self.is_closed() && self.hosted.with_leader_log(self.leader_epoch, |_, _| ()).is_ok()
+        !self.is_closed() && self.hosted.led_epoch() == Some(self.leader_epoch)
     }
 
     fn is_closed(&self) -> bool {

@@ -66,17 +66,14 @@ fn describe(
         if !is_wanted(&partition.topic, partition.index) {
             continue;
         }
-        let Ok((size, lag, stored)) = partition.with_log(|log, state| {
-            let stored =
-                (log.has_placeholders() || partition.is_gathering()).then(|| log.stored_bytes());
-            (log.size_bytes(), log.log_end_offset().0 - state.high_watermark().0, stored)
-        }) else {
-            continue;
-        };
+        // First, because a partition stops gathering when its last placeholder is in the log.
+        let is_gathering = partition.is_gathering();
+        let Some(size) = partition.size() else { continue };
+        let stored = size.stored_bytes.or(is_gathering.then_some(0));
         topics.entry(partition.topic.to_string()).or_default().push(DescribeLogDirsPartition {
             partition_index: partition.index,
-            partition_size: i64::try_from(size).unwrap_or(i64::MAX),
-            offset_lag: lag.max(0),
+            partition_size: i64::try_from(size.local_bytes).unwrap_or(i64::MAX),
+            offset_lag: size.offset_lag,
             kalda_diskless_size: stored.map_or(-1, u64::cast_signed),
             kalda_diskless_error: stored
                 .and_then(|_| diskless_error(tier, &partition))
