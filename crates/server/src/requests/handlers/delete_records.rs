@@ -98,7 +98,7 @@ async fn await_replicas(
         let image = cx.broker.node.image();
         for outcome in deleted.iter_mut() {
             let is_late = outcome.as_ref().is_ok_and(|Deleted { hosted, start }| {
-                hosted.low_watermark(&Registered(&image)).is_ok_and(|low| low < *start)
+                !hosted.low_watermark(&Registered(&image)).is_ok_and(|low| low >= *start)
             });
             if is_late {
                 *outcome = Err(ErrorCode::RequestTimedOut);
