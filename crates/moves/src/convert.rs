@@ -1,17 +1,40 @@
 //! Brings the records of diskless topics to the disks. The brokers do the work, and go on if the tool ends.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource};
-use kalda_client::{Admin, BrokerId};
+use kalda_client::admin::{
+    AlterOp, ConfigChange, ConfigResource, PartitionDescription, TopicDescription,
+};
+use kalda_client::{Admin, BrokerId, TopicPartition};
+use kalda_protocol::messages::describe_log_dirs::{
+    DescribeLogDirsPartition, DescribeLogDirsRequest,
+};
 
-use crate::error::refuse;
+use crate::error::{check, refuse};
 use crate::restore::room::{DIRECTORY_MAX, FREE_MIN, room};
 use crate::{Notes, Result};
 
 const SETTING: &str = "diskless.enable";
 const PAUSE: Duration = Duration::from_millis(500);
+
+/// The replicas that the live brokers report.
+type Reported = BTreeMap<(BrokerId, TopicPartition), DescribeLogDirsPartition>;
+
+/// The topics that are diskless, or whose conversion is not known to be complete.
+///
+/// # Errors
+/// The cluster refuses or does not respond.
+pub async fn topics_to_convert(admin: &Admin) -> Result<BTreeSet<String>> {
+    let replicas = admin.describe_diskless_replicas(&live(admin).await?).await?;
+    let reported = replicas.iter().map(|it| it.partition.topic.to_string());
+    // No broker reports a replica that is down. Its topic has the setting until a conversion has ended.
+    let all = admin.describe_all_topics().await?.into_iter();
+    let degraded = all.filter(|it| !it.partitions.iter().all(is_in_sync)).map(|it| it.name);
+    let mut overrides = admin.topic_overrides(&Vec::from_iter(degraded)).await?;
+    overrides.retain(|_, settings| settings.iter().any(|(name, _)| name == SETTING));
+    Ok(reported.chain(overrides.into_keys()).collect())
+}
 
 /// Makes the topics ordinary ones, and waits until every replica has all records on its disk.
 ///
@@ -71,22 +94,79 @@ async fn live(admin: &Admin) -> Result<Vec<BrokerId>> {
 /// What keeps the conversion from being complete.
 async fn awaited(admin: &Admin, topics: &BTreeSet<String>) -> Result<Option<String>> {
     let live = live(admin).await?;
-    let described = admin.describe_all_topics().await?;
-    let mut left = admin.describe_diskless_replicas(&live).await?;
-    left.retain(|it| topics.contains(&*it.partition.topic));
-    if let Some((it, error)) = left.iter().find_map(|it| Some((it, it.error.as_ref()?))) {
-        return Ok(Some(format!("{} on broker {}: {error}", it.partition, it.broker)));
+    let mut described = admin.describe_all_topics().await?;
+    described.retain(|it| topics.contains(&it.name));
+    let mut reported = Reported::new();
+    for broker in live {
+        let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
+        let response = admin.connection(broker).await?.call(&request).await?;
+        check(response.error_code, None)?;
+        let all = response.results.into_iter().flat_map(|it| it.topics);
+        for topic in all.filter(|it| topics.contains(&it.name)) {
+            for replica in topic.partitions.into_iter().filter(|it| !it.is_future_key) {
+                let partition = TopicPartition::new(topic.name.as_str(), replica.partition_index);
+                reported.insert((broker, partition), replica);
+            }
+        }
     }
-    if !left.is_empty() {
-        let bytes: i64 = left.iter().map(|it| it.stored_size).sum();
-        let ending = if left.len() == 1 { "" } else { "s" };
-        return Ok(Some(format!("{} replica{ending}, {} MiB", left.len(), bytes >> 20)));
+    Ok(unconverted(&reported).or_else(|| unconfirmed(&described, &reported)))
+}
+
+fn unconverted(reported: &Reported) -> Option<String> {
+    let left = Vec::from_iter(reported.iter().filter(|(_, it)| it.kalda_diskless_size >= 0));
+    let failing = left.iter().find(|(_, it)| !it.kalda_diskless_error.is_empty());
+    if let Some(((broker, partition), replica)) = failing {
+        return Some(format!("{partition} on broker {broker}: {}", replica.kalda_diskless_error));
     }
-    // A replica that is down may have placeholders, and one that lags may still get some.
-    let own = described.iter().filter(|topic| topics.contains(&topic.name));
-    let mut partitions = own.flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
-    let lagging =
-        partitions.find(|(_, it)| it.leader.is_none() || it.isr.len() < it.replicas.len());
-    Ok(lagging
-        .map(|(topic, it)| format!("all replicas of {}-{} to be in sync", topic.name, it.index)))
+    let bytes: i64 = left.iter().map(|(_, it)| it.kalda_diskless_size).sum();
+    let ending = if left.len() == 1 { "" } else { "s" };
+    (!left.is_empty()).then(|| format!("{} replica{ending}, {} MiB", left.len(), bytes >> 20))
+}
+
+/// A replica that its broker does not report may have placeholders, and one that lags may still get some.
+fn unconfirmed(topics: &[TopicDescription], reported: &Reported) -> Option<String> {
+    for topic in topics {
+        for partition in &topic.partitions {
+            let name = TopicPartition::new(topic.name.as_str(), partition.index);
+            if !is_in_sync(partition) {
+                return Some(format!("all replicas of {name} to be in sync"));
+            }
+            let mut brokers = partition.replicas.iter().copied().map(BrokerId);
+            if let Some(broker) = brokers.find(|it| !reported.contains_key(&(*it, name.clone()))) {
+                return Some(format!("broker {broker} to report {name}"));
+            }
+        }
+    }
+    None
+}
+
+fn is_in_sync(partition: &PartitionDescription) -> bool {
+    partition.leader.is_some() && partition.isr.len() >= partition.replicas.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_that_is_not_reported_does_not_count_as_converted() {
+        let partition = PartitionDescription {
+            leader: Some(1),
+            replicas: vec![1, 2],
+            isr: vec![1, 2],
+            ..Default::default()
+        };
+        let topics = [TopicDescription {
+            name: "t".to_owned(),
+            id: Default::default(),
+            is_internal: false,
+            partitions: vec![partition],
+        }];
+        let awaited = |brokers: &[i32]| {
+            let keys = brokers.iter().map(|it| (BrokerId(*it), TopicPartition::new("t", 0)));
+            unconfirmed(&topics, &keys.map(|key| (key, Default::default())).collect())
+        };
+        assert_eq!(awaited(&[1]).as_deref(), Some("broker 2 to report t-0"));
+        assert_eq!(awaited(&[1, 2]), None);
+    }
 }

@@ -41,7 +41,7 @@ pub mod totals;
 pub mod units;
 mod verify;
 
-pub use convert::convert;
+pub use convert::{convert, topics_to_convert};
 pub use error::Error;
 pub use keep::{Held, Keep, Pruned};
 pub use manifest::Summary;

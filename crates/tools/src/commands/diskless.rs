@@ -41,10 +41,8 @@ fn convert(request: &Request) -> Outcome {
     let (parsed, format) = (&request.parsed, Format::of(&request.parsed)?);
     block_on(async {
         let admin = admin_client(parsed, "kalda-diskless")?.admin();
-        let replicas = replicas(&admin, &fetch_state(&admin).await?).await?;
-
         let topics: BTreeSet<_> = match parsed.has("all") {
-            true => replicas.iter().map(|it| it.partition.topic.to_string()).collect(),
+            true => kalda_moves::topics_to_convert(&admin).await?,
             false => parsed.values("topic").map(str::to_owned).collect(),
         };
         kalda_moves::convert(&admin, &topics, &|note| complain!("{note}")).await?;
