@@ -54,3 +54,14 @@ def test_conversion_on_slow_disks(binary: str, directory: pathlib.Path) -> None:
         path.unlink()
     with running(nodes):
         assert call("kcat", "-b", servers, "-C", "-t", "t", "-c", str(len(values))).split() == values
+
+
+@pytest.mark.full
+def test_a_view_has_nothing_to_wait_for(binary: str, directory: pathlib.Path) -> None:
+    with running(create(binary, directory, 3, ["default.replication.factor=1"])) as nodes:
+        server = ["--bootstrap-server", nodes[0].bootstrap]
+        call(binary, "topic", "create", "t", *server)
+        # The controller spreads the views, so some are not on the broker of their source.
+        for view in "abcdef":
+            call(binary, "topic", "create", view, "-c", "view.source=t", *server)
+            assert call("timeout", "30", binary, "diskless", "convert", "--topic", view, *server) == "Converted 1 topic."

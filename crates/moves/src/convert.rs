@@ -6,14 +6,15 @@ use std::time::Duration;
 use kalda_client::admin::{
     AlterOp, ConfigChange, ConfigResource, PartitionDescription, TopicDescription,
 };
-use kalda_client::{Admin, BrokerId, TopicPartition};
+use kalda_client::{Admin, BrokerId, ErrorCode, TopicPartition};
+use kalda_extensions::conflicts::Feature;
 use kalda_protocol::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest,
 };
 
 use crate::error::{check, refuse};
 use crate::restore::room::{DIRECTORY_MAX, FREE_MIN, room};
-use crate::{Notes, Result};
+use crate::{Error, Notes, Result, kinds};
 
 const SETTING: &str = "diskless.enable";
 const PAUSE: Duration = Duration::from_millis(500);
@@ -28,18 +29,21 @@ type Reported = BTreeMap<(BrokerId, TopicPartition), DescribeLogDirsPartition>;
 pub async fn topics_to_convert(admin: &Admin) -> Result<BTreeSet<String>> {
     let replicas = admin.describe_diskless_replicas(&live(admin).await?).await?;
     let reported = replicas.iter().map(|it| it.partition.topic.to_string());
-    // No broker reports a replica that is down. Its topic has the setting until a conversion has ended.
+    // No broker reports a replica that is down.
+    let mut diskless = kinds::all(admin).await?;
+    diskless.retain(|_, kind| kind.has(Feature::Diskless) && !kind.has(Feature::View));
+    // An interrupted conversion leaves the setting at `false`.
     let all = admin.describe_all_topics().await?.into_iter();
     let degraded = all.filter(|it| !it.partitions.iter().all(is_in_sync)).map(|it| it.name);
     let mut overrides = admin.topic_overrides(&Vec::from_iter(degraded)).await?;
     overrides.retain(|_, settings| settings.iter().any(|(name, _)| name == SETTING));
-    Ok(reported.chain(overrides.into_keys()).collect())
+    Ok(reported.chain(diskless.into_keys()).chain(overrides.into_keys()).collect())
 }
 
 /// Makes the topics ordinary ones, and waits until every replica has all records on its disk.
 ///
 /// # Errors
-/// A broker has no room for the records, or the cluster refuses or does not respond.
+/// A broker has no room for the records, the user may not describe a topic, or the cluster refuses or does not respond.
 pub async fn convert(admin: &Admin, topics: &BTreeSet<String>, notes: Notes<'_>) -> Result<()> {
     let set = async |value: Option<&str>| -> Result<()> {
         let op = if value.is_some() { AlterOp::Set } else { AlterOp::Delete };
@@ -50,11 +54,19 @@ pub async fn convert(admin: &Admin, topics: &BTreeSet<String>, notes: Notes<'_>)
         }
         Ok(())
     };
+    // A view has no records, and is described with the replicas of its source.
+    let sources = admin.topic_config(&Vec::from_iter(topics.clone()), kinds::SOURCE).await?;
+    let mut with_records = topics.clone();
+    with_records.retain(|it| sources.get(it).is_none_or(|source| source.trim().is_empty()));
+    // The controller decides whether a topic exists.
+    if let Err(refused @ Error::Refused(_)) = describe(admin, &with_records).await {
+        return Err(refused);
+    }
     check_room(admin, topics).await?;
     set(Some("false")).await?;
     let mut said = String::new();
     loop {
-        let awaited = match awaited(admin, topics).await {
+        let awaited = match awaited(admin, &with_records).await {
             Ok(None) => return set(None).await,
             Ok(Some(awaited)) => awaited,
             // A broker that has just died is fenced in the next turn.
@@ -91,11 +103,28 @@ async fn live(admin: &Admin) -> Result<Vec<BrokerId>> {
     Ok(admin.nodes().await?.iter().map(|it| it.id).collect())
 }
 
+/// Describes each of the topics, or fails. The list of all topics lacks those that ACLs hide.
+async fn describe(admin: &Admin, topics: &BTreeSet<String>) -> Result<Vec<TopicDescription>> {
+    let mut described = admin.describe_all_topics().await?;
+    described.retain(|it| topics.contains(&it.name));
+    let listed = described.iter().map(|it| it.name.clone()).collect();
+    for name in topics.difference(&listed) {
+        match admin.describe_topic(&name.as_str().into(), i32::MAX).await {
+            Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+                return refuse(format!(
+                    "{name}: a conversion needs Describe and AlterConfigs on this topic"
+                ));
+            }
+            found => described.push(found?),
+        }
+    }
+    Ok(described)
+}
+
 /// What keeps the conversion from being complete.
 async fn awaited(admin: &Admin, topics: &BTreeSet<String>) -> Result<Option<String>> {
     let live = live(admin).await?;
-    let mut described = admin.describe_all_topics().await?;
-    described.retain(|it| topics.contains(&it.name));
+    let described = describe(admin, topics).await?;
     let mut reported = Reported::new();
     for broker in live {
         let request = DescribeLogDirsRequest { topics: None, ..Default::default() };

@@ -16,7 +16,7 @@ use kalda_protocol::messages::metadata::MetadataRequest;
 const POLICY: &str = "cleanup.policy";
 const TIER: &str = "remote.storage.enable";
 const DISKLESS: &str = "diskless.enable";
-const SOURCE: &str = "view.source";
+pub(crate) const SOURCE: &str = "view.source";
 const FILTER: &str = "view.filter";
 /// The settings that decide the kind.
 const SETTINGS: [&str; 9] = [

@@ -118,3 +118,19 @@ async fn a_conversion_of_all_topics_waits_for_one_whose_volume_is_missing() {
     rig.broker.restart().await;
     assert_eq!(rig.read("t"), "0a,");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_who_cannot_see_the_replicas_converts_nothing() {
+    let home = tempfile::tempdir().unwrap();
+    let authorizer = [
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ];
+    let rig = Rig::start(&home, &authorizer).await;
+    rig.ok(&format!("topics --create --topic t {DISKLESS}"));
+    rig.ok("acl allow ANONYMOUS AlterConfigs -t t");
+    rig.expect("diskless convert --topic t", 1, "needs Describe");
+    rig.ok("acl allow ANONYMOUS describe -t t");
+    rig.expect("configs --describe --topic t", 0, "diskless.enable=true");
+    rig.expect("diskless convert --topic t", 0, "Converted 1 topic.");
+}
