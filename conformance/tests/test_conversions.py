@@ -6,12 +6,24 @@ import pathlib
 import pytest
 from confluent_kafka import Producer
 
-from fixtures.cluster import create, running
-from fixtures.processes import call
+from fixtures.cluster import Node, create, running
+from fixtures.processes import call, started, until
 
 # Each converted segment holds the partition's lock through a sync.
 SYNC_MS = 30
 SEGMENTS = 20
+
+
+def nodes_with_store(binary: str, directory: pathlib.Path) -> list[Node]:
+    store = directory / "store"
+    store.mkdir()
+    nodes: list[Node] = create(binary, directory, 3, [
+        "remote.log.storage.system.enable=true",
+        f"rsm.config.storage.url={store.as_uri()}",
+        "rlmm.config.remote.log.metadata.topic.num.partitions=1",
+        "diskless.append.commit.interval.ms=1",
+    ])
+    return nodes
 
 
 def reported_replicas(binary: str, servers: str) -> int:
@@ -22,14 +34,7 @@ def reported_replicas(binary: str, servers: str) -> int:
 
 @pytest.mark.full
 def test_conversion_on_slow_disks(binary: str, directory: pathlib.Path) -> None:
-    store = directory / "store"
-    store.mkdir()
-    nodes = create(binary, directory, 3, [
-        "remote.log.storage.system.enable=true",
-        f"rsm.config.storage.url={store.as_uri()}",
-        "rlmm.config.remote.log.metadata.topic.num.partitions=1",
-        "diskless.append.commit.interval.ms=1",
-    ])
+    nodes = nodes_with_store(binary, directory)
     for node in nodes:
         node.environment["KALDA_BENCH_SYNC_MS"] = str(SYNC_MS)
     servers, values = ",".join(node.bootstrap for node in nodes), [str(number) for number in range(SEGMENTS)]
@@ -48,12 +53,32 @@ def test_conversion_on_slow_disks(binary: str, directory: pathlib.Path) -> None:
         assert list(directory.glob("node-*/data/t-0/diskless")) == []
         assert counts == {len(nodes)}
 
-    objects = list(store.rglob("*.batches"))
+    objects = list((directory / "store").rglob("*.batches"))
     assert objects
     for path in objects:
         path.unlink()
     with running(nodes):
         assert call("kcat", "-b", servers, "-C", "-t", "t", "-c", str(len(values))).split() == values
+
+
+@pytest.mark.full
+def test_all_waits_for_a_broker_that_has_missed_the_removal_of_the_setting(binary: str, directory: pathlib.Path) -> None:
+    with running(nodes_with_store(binary, directory)) as nodes:
+        server, output = ["--bootstrap-server", nodes[0].bootstrap], directory / "convert.out"
+        call(binary, "topics", *server, "--create", "--topic", "t", "--replica-assignment", "3", "--config", "diskless.enable=true")
+        producer = Producer({"bootstrap.servers": nodes[0].bootstrap})
+        producer.produce("t", "a")
+        assert producer.flush(60) == 0
+        nodes[2].stop()
+        marker = nodes[2].directory / "data/t-0/diskless"
+        assert marker.exists()
+        call(binary, "configs", *server, "--alter", "--topic", "t", "--delete-config", "diskless.enable")
+        with started([binary, "diskless", "convert", "--all", *server], output) as tool:
+            until("the tool waits or ends", lambda: tool.poll() is not None or "broker 3" in output.with_suffix(".err").read_text())
+            assert tool.poll() is None, output.read_text()
+            nodes[2].start()
+            assert tool.wait(120) == 0
+        assert not marker.exists()
 
 
 @pytest.mark.full
