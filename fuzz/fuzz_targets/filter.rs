@@ -7,6 +7,7 @@ mod mutation;
 
 use kalda_filter::{Ending, Filter, Shown, Tombstones, Word, words};
 use kalda_inspect::LeaderSearch;
+use kalda_model::Offset;
 use kalda_records::compression::decompress;
 use kalda_records::{
     BatchBuilder, BatchIter, BatchOptions, BatchView, Compression, RecordIter, RecordView,
@@ -69,12 +70,21 @@ fn excludes(word: &Word, key: &[u8]) -> bool {
 }
 
 /// What a consumer of the view must get.
-fn expected(filter: &Filter, words: &[Word], tombstones: Tombstones, log: &[u8]) -> Vec<String> {
+fn expected(
+    filter: &Filter,
+    words: &[Word],
+    tombstones: Tombstones,
+    log: &[u8],
+    log_start: Offset,
+) -> Vec<String> {
     let has_tombstones = words.iter().any(|word| word.text == "else=tombstone");
     let reveals = |key: &[u8]| has_tombstones && !words.iter().any(|word| excludes(word, key));
     let mut texts = Vec::new();
     for batch in BatchIter::new(log).map_while(Result::ok) {
         each_record(&batch, |it| {
+            if it.offset < log_start {
+                return;
+            }
             if filter.matches(it, tombstones) {
                 texts.push(format!("{it:?}"));
             } else if it.key.is_some_and(reveals) {
@@ -85,10 +95,13 @@ fn expected(filter: &Filter, words: &[Word], tombstones: Tombstones, log: &[u8])
     texts
 }
 
-fn view(filter: &Filter, text: &str, choice: u8, log: &[u8]) {
+fn view(filter: Filter, text: &str, choice: u8, log: &[u8]) {
+    // Before, within and after the batches of the samples.
+    let log_start = Offset([0, 100, 101, 102, 106, 107, 109, 110][usize::from(choice >> 5)]);
+    let filter = filter.starting_at(log_start);
     let tombstones = if choice & 4 == 0 { Tombstones::Tested } else { Tombstones::Passed };
     let ending = [Ending::Header, Ending::Marker, Ending::Nothing][usize::from(choice % 4 % 3)];
-    let matching = expected(filter, &words(text).unwrap(), tombstones, log);
+    let matching = expected(&filter, &words(text).unwrap(), tombstones, log, log_start);
     let mut all = Shown::default();
     let is_whole = filter.apply_to_all(log, tombstones, DECOMPRESSED_BYTES_MAX, &mut all).is_ok();
     let Ok(shown) = filter.apply(log, tombstones, DECOMPRESSED_BYTES_MAX, ending) else {
@@ -150,8 +163,8 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         _ => plain.concat(),
     };
     if let Ok(filter) = Filter::parse(&text) {
-        view(&filter, &text, *choice, &log);
         terms(&filter, &text, &log);
+        view(filter, &text, *choice, &log);
     }
     // A search compiles regular expressions, which takes much longer than all the rest.
     if let Some(parsed) = (choice & 16 != 0).then(|| LeaderSearch::parse(&text)).flatten() {
