@@ -65,7 +65,8 @@ def test_conversion_on_slow_disks(binary: str, directory: pathlib.Path) -> None:
 def test_all_waits_for_a_broker_that_has_missed_the_removal_of_the_setting(binary: str, directory: pathlib.Path) -> None:
     with running(nodes_with_store(binary, directory)) as nodes:
         server, output = ["--bootstrap-server", nodes[0].bootstrap], directory / "convert.out"
-        call(binary, "topics", *server, "--create", "--topic", "t", "--replica-assignment", "3", "--config", "diskless.enable=true")
+        call(binary, "topics", *server, "--create", "--topic", "t", "--replica-assignment", "3",
+             "--config", "diskless.enable=true")
         producer = Producer({"bootstrap.servers": nodes[0].bootstrap})
         producer.produce("t", "a")
         assert producer.flush(60) == 0
@@ -74,7 +75,8 @@ def test_all_waits_for_a_broker_that_has_missed_the_removal_of_the_setting(binar
         assert marker.exists()
         call(binary, "configs", *server, "--alter", "--topic", "t", "--delete-config", "diskless.enable")
         with started([binary, "diskless", "convert", "--all", *server], output) as tool:
-            until("the tool waits or ends", lambda: tool.poll() is not None or "broker 3" in output.with_suffix(".err").read_text())
+            errors = output.with_suffix(".err")
+            until("the tool waits or ends", lambda: tool.poll() is not None or "broker 3" in errors.read_text())
             assert tool.poll() is None, output.read_text()
             nodes[2].start()
             assert tool.wait(120) == 0
