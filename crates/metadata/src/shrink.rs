@@ -25,6 +25,22 @@ pub(crate) fn parse_shrunk(configs: &ConfigsImage, name: &str, id: TopicId) -> O
     (shrunk.topic_id == id && shrunk.is_consistent()).then(|| Arc::new(shrunk))
 }
 
+/// The topic whose records a staging topic has or had, even if its shrink has failed. `None` if that topic was deleted, or
+/// has been shrunk twice since.
+#[must_use]
+pub fn topic_of_staging<'a>(image: &'a Image, staging: &str) -> Option<&'a Arc<TopicImage>> {
+    let original = original_of(staging)?;
+    let has_replaced = |topic: &&Arc<TopicImage>| {
+        topic.shrunk.as_ref().is_some_and(|it| original_of(&it.staging) == Some(original))
+    };
+    image.topics.by_id(original).or_else(|| image.topics.iter().find(has_replaced))
+}
+
+/// The id in the name of a staging topic, which ends with the number of the attempt.
+fn original_of(staging: &str) -> Option<TopicId> {
+    staging.strip_prefix(STAGING_PREFIX)?.rsplit_once('-')?.0.parse().ok()
+}
+
 /// Whether a shrink is copying the records of `topic`.
 #[must_use]
 pub fn is_copied(image: &Image, topic: &TopicImage) -> bool {

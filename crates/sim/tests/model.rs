@@ -109,6 +109,7 @@ scripts! {
     a_table_has_the_latest_row_of_each_key
     a_view_shows_no_deleted_record_to_a_group_below_the_start
     an_erasure_reaches_an_earlier_topic_in_the_backups
+    an_erasure_reaches_the_strays_of_an_abandoned_shrink
     copies_keep_groups_and_leave_out_aborted_records
     deleted_records_stay_deleted_after_a_blackout
 }

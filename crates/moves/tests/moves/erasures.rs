@@ -223,3 +223,38 @@ async fn an_erasure_waits_for_a_stray_of_another_partition_and_never_removes_it(
     std::fs::remove_dir(&stray).expect("it is still there");
     complete(&cluster, &order).await;
 }
+
+#[tokio::test]
+async fn an_erasure_removes_only_its_own_copies_of_abandoned_shrinks_and_waits_for_unknown_ones() {
+    let cluster = Cluster::start(&[]).await;
+    cluster.create("t", 2, &[]).await;
+    cluster.create("u", 1, &[]).await;
+    let (_, before) = ids(&cluster).await;
+    let shrink = kalda_moves::shrink::Shrink::prepare(&cluster.admin, crate::shrinks::options(1));
+    shrink.await.unwrap().run(&drop).await.unwrap();
+    write(&cluster.producer(), "t", "secret").await;
+    let (_, current) = ids(&cluster).await;
+    let other = cluster.admin.describe_topic(&"u".into(), 10).await.unwrap().id.to_string();
+    let gone = "AAAAAAAAAAAAAAAAAAAAQQ";
+    let logs = files_with(cluster.broker.directory(), b"secret");
+    let log = logs.iter().filter_map(|it| it.parent()).find(|it| it.ends_with("t-0")).unwrap();
+    let create = |name: String| {
+        std::fs::create_dir(log.with_file_name(&name)).unwrap();
+        log.with_file_name(name)
+    };
+    let stray = |id: &str| create(format!("__shrink-{id}-7-0.{}-stray", "0".repeat(32)));
+    let [before, current, other, unknown] = [&before, &current, &other, gone].map(stray);
+    let leased = create(format!("__shrink-{gone}-8-0"));
+
+    let order = Order { set_aside: erase::SetAside::Remove, ..order(&cluster, "secret").await };
+    let mut report =
+        ErasureReport::new("t", erase::place(&cluster.admin, "t", &order).await.unwrap());
+    report.ask_all(&cluster.admin).await.unwrap();
+    for awaited in [&unknown, &leased] {
+        let name = awaited.file_name().unwrap().to_str().unwrap();
+        assert!(report.open().any(|(_, place)| place.waits_for.contains(name)), "{report:?}");
+        std::fs::remove_dir(awaited).expect("it is still there");
+    }
+    complete(&cluster, &order).await;
+    assert_eq!([before, current, other].map(|it| it.exists()), [false, false, true]);
+}

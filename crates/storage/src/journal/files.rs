@@ -3,6 +3,7 @@
 //! Files lose their groups in the order in which they were written, and each does so durably. So a replay
 //! finds no gap, and no records without the cut that has voided them.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -61,25 +62,33 @@ pub fn is_in(disk: &dyn Disk, dir: &Path) -> Result<bool, StorageError> {
     Ok(files.any(|it| it.name == LIST || FileName::of(it.name.as_ref()) == Some(FileName::InUse)))
 }
 
+/// The files of earlier journals that were renamed for the operator.
+#[derive(Debug, Default)]
+pub struct QuarantinedFiles {
+    /// Those of all earlier journals.
+    pub paths: Vec<PathBuf>,
+    /// The topics of all intact entries, and the wanted topic if a damaged one has its id.
+    pub topics: BTreeSet<TopicId>,
+}
+
 impl Journal {
-    /// The files of earlier journals that were renamed for the operator, if one has an entry of this topic.
+    /// Reads the files of earlier journals that were renamed for the operator.
     ///
     /// # Errors
     /// The disk failed.
-    pub fn set_aside(&self, topic: TopicId) -> Result<Vec<PathBuf>, StorageError> {
+    pub fn set_aside(&self, wanted: TopicId) -> Result<QuarantinedFiles, StorageError> {
         let entries = self.disk.list(&self.dir).map_err(|error| self.failed(error))?;
         let names = entries.into_iter().map(|entry| entry.name);
         let aside = names.filter(|it| it.starts_with(PREFIX) && it.ends_with(QUARANTINE_SUFFIX));
-        let (paths, id): (Vec<_>, _) =
-            (aside.map(|it| self.dir.join(it)).collect(), topic.to_bytes());
+        let paths = Vec::from_iter(aside.map(|it| self.dir.join(it)));
+        let (mut topics, id) = (BTreeSet::new(), wanted.to_bytes());
         for path in &paths {
             let bytes = self.disk.read(path).map_err(StorageError::disk(path))?;
+            topics.extend(format::topics(&bytes));
             // Damage may hide entries from a reader, so all bytes are searched.
-            if bytes.windows(id.len()).any(|it| it == id) {
-                return Ok(paths);
-            }
+            topics.extend(bytes.windows(id.len()).any(|it| it == id).then_some(wanted));
         }
-        Ok(Vec::new())
+        Ok(QuarantinedFiles { paths, topics })
     }
 
     pub(super) fn path(&self, number: u32) -> PathBuf {

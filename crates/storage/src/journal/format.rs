@@ -10,7 +10,9 @@
 //! Each use of a file has a new random salt. So neither the groups of an earlier use nor bytes in a record
 //! can pass for a group. A group never shares a block with an earlier one, which a torn write could harm.
 
-use kalda_model::{LeaderEpoch, Uuid};
+use std::collections::BTreeSet;
+
+use kalda_model::{LeaderEpoch, TopicId, Uuid};
 use kalda_records::crc32c;
 
 use super::Key;
@@ -159,6 +161,17 @@ pub(super) fn groups(file: &[u8], salt: u64) -> Groups {
         position += BLOCK;
     }
     groups
+}
+
+/// The topics that have batches in the intact groups of a file, even void batches.
+pub(super) fn topics(file: &[u8]) -> BTreeSet<TopicId> {
+    let Header::Salt(salt) = read_header(file) else { return BTreeSet::new() };
+    let entries = groups(file, salt).intact.into_iter().flat_map(|group| group.entries);
+    let topic = |entry| match entry {
+        Entry::Records(Piece { key: (topic, _), .. }, _) => Some(topic),
+        Entry::Cut(..) => None,
+    };
+    entries.filter_map(topic).collect()
 }
 
 fn group_at(file: &[u8], position: usize, salt: u64) -> Option<Group> {

@@ -2,6 +2,7 @@
 
 pub(crate) mod erase;
 pub(crate) mod find;
+mod leftovers;
 mod status;
 
 use kalda_protocol::ErrorCode;

@@ -202,7 +202,10 @@ fn a_damaged_group_before_an_intact_one_is_reported_and_the_files_are_kept() {
     let (batches, report) = open(&disk, &found, 0);
     assert_eq!((batches, report.missing), (vec![1, 2], Some((Offset(2), Offset(4)))));
     journal.remove_files().unwrap();
-    assert_eq!([TOPIC, Uuid(u128::MAX / 3)].map(|id| journal.set_aside(id).unwrap().len()), [3, 0]);
+    for wanted in [TOPIC, Uuid(u128::MAX / 3)] {
+        let found = journal.set_aside(wanted).unwrap();
+        assert_eq!((found.paths.len(), found.topics), (3, [TOPIC].into()));
+    }
 }
 
 #[test]
