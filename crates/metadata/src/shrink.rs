@@ -25,6 +25,13 @@ pub(crate) fn parse_shrunk(configs: &ConfigsImage, name: &str, id: TopicId) -> O
     (shrunk.topic_id == id && shrunk.is_consistent()).then(|| Arc::new(shrunk))
 }
 
+/// Whether this is or was the name of a staging topic. A user can create an ordinary topic with the prefix.
+#[must_use]
+pub fn is_staging(image: &Image, name: &str) -> bool {
+    original_of(name).is_some()
+        && (image.topics.by_name(name).is_none() || lease_of(image, name).is_some())
+}
+
 /// The topic whose records a staging topic has or had, even if its shrink has failed. `None` if that topic was deleted, or
 /// has been shrunk twice since.
 #[must_use]

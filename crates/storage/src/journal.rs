@@ -26,7 +26,7 @@ mod found;
 mod state;
 mod writer;
 
-pub use files::{FileName, QuarantinedFiles, is_in};
+pub use files::{FileName, QuarantinedJournal, is_in};
 pub(crate) use format::Piece;
 pub use found::Found;
 pub(crate) use found::Saved;

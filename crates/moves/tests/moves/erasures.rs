@@ -229,6 +229,7 @@ async fn an_erasure_removes_only_its_own_copies_of_abandoned_shrinks_and_waits_f
     let cluster = Cluster::start(&[]).await;
     cluster.create("t", 2, &[]).await;
     cluster.create("u", 1, &[]).await;
+    cluster.create("__shrink-of-a-user", 1, &[]).await;
     let (_, before) = ids(&cluster).await;
     let shrink = kalda_moves::shrink::Shrink::prepare(&cluster.admin, crate::shrinks::options(1));
     shrink.await.unwrap().run(&drop).await.unwrap();

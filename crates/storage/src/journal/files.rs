@@ -3,7 +3,7 @@
 //! Files lose their groups in the order in which they were written, and each does so durably. So a replay
 //! finds no gap, and no records without the cut that has voided them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -62,33 +62,37 @@ pub fn is_in(disk: &dyn Disk, dir: &Path) -> Result<bool, StorageError> {
     Ok(files.any(|it| it.name == LIST || FileName::of(it.name.as_ref()) == Some(FileName::InUse)))
 }
 
-/// The files of earlier journals that were renamed for the operator.
+/// An earlier journal whose files were renamed for the operator.
 #[derive(Debug, Default)]
-pub struct QuarantinedFiles {
-    /// Those of all earlier journals.
+pub struct QuarantinedJournal {
+    /// Its files.
     pub paths: Vec<PathBuf>,
-    /// The topics of all intact entries, and the wanted topic if a damaged one has its id.
+    /// The topics that are known to have batches in them.
     pub topics: BTreeSet<TopicId>,
+    /// Whether damage may hide batches of other topics.
+    pub has_unknown_bytes: bool,
 }
 
 impl Journal {
-    /// Reads the files of earlier journals that were renamed for the operator.
+    /// Reads the earlier journals that were renamed for the operator. The id `wanted` is also sought in damaged parts.
     ///
     /// # Errors
     /// The disk failed.
-    pub fn set_aside(&self, wanted: TopicId) -> Result<QuarantinedFiles, StorageError> {
-        let entries = self.disk.list(&self.dir).map_err(|error| self.failed(error))?;
-        let names = entries.into_iter().map(|entry| entry.name);
-        let aside = names.filter(|it| it.starts_with(PREFIX) && it.ends_with(QUARANTINE_SUFFIX));
-        let paths = Vec::from_iter(aside.map(|it| self.dir.join(it)));
-        let (mut topics, id) = (BTreeSet::new(), wanted.to_bytes());
-        for path in &paths {
-            let bytes = self.disk.read(path).map_err(StorageError::disk(path))?;
-            topics.extend(format::topics(&bytes));
-            // Damage may hide entries from a reader, so all bytes are searched.
-            topics.extend(bytes.windows(id.len()).any(|it| it == id).then_some(wanted));
+    pub fn set_aside(&self, wanted: TopicId) -> Result<Vec<QuarantinedJournal>, StorageError> {
+        let (mut journals, id) = (BTreeMap::<_, QuarantinedJournal>::new(), wanted.to_bytes());
+        for entry in self.disk.list(&self.dir).map_err(|error| self.failed(error))? {
+            let path = self.dir.join(entry.name);
+            let Some(FileName::Quarantined(number)) = FileName::of(&path) else { continue };
+            let bytes = self.disk.read(&path).map_err(StorageError::disk(&path))?;
+            let journal = journals.entry(number).or_default();
+            match format::topics(&bytes) {
+                Some(topics) => journal.topics.extend(topics),
+                None => journal.has_unknown_bytes = true,
+            }
+            journal.topics.extend(bytes.windows(id.len()).any(|it| it == id).then_some(wanted));
+            journal.paths.push(path);
         }
-        Ok(QuarantinedFiles { paths, topics })
+        Ok(journals.into_values().collect())
     }
 
     pub(super) fn path(&self, number: u32) -> PathBuf {

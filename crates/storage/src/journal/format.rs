@@ -163,15 +163,25 @@ pub(super) fn groups(file: &[u8], salt: u64) -> Groups {
     groups
 }
 
-/// The topics that have batches in the intact groups of a file, even void batches.
-pub(super) fn topics(file: &[u8]) -> BTreeSet<TopicId> {
-    let Header::Salt(salt) = read_header(file) else { return BTreeSet::new() };
-    let entries = groups(file, salt).intact.into_iter().flat_map(|group| group.entries);
-    let topic = |entry| match entry {
-        Entry::Records(Piece { key: (topic, _), .. }, _) => Some(topic),
-        Entry::Cut(..) => None,
-    };
-    entries.filter_map(topic).collect()
+/// The topics that have batches in a file, even void batches or those of an earlier use. `None` if a block with
+/// contents is in no intact group, and so may have batches of any topic.
+pub(super) fn topics(file: &[u8]) -> Option<BTreeSet<TopicId>> {
+    let (mut topics, mut position) = (BTreeSet::new(), BLOCK);
+    while let Some(block) = file.get(position..).and_then(|rest| rest.chunks(BLOCK).next()) {
+        if block.iter().all(|byte| *byte == 0) {
+            position += BLOCK;
+            continue;
+        }
+        let salt = u64::from_be_bytes(take(&mut block.get(4..)?)?);
+        let group = group_at(file, position, salt)?;
+        for entry in group.entries {
+            if let Entry::Records(Piece { key: (topic, _), .. }, _) = entry {
+                topics.insert(topic);
+            }
+        }
+        position = group.next;
+    }
+    Some(topics)
 }
 
 fn group_at(file: &[u8], position: usize, salt: u64) -> Option<Group> {

@@ -1,14 +1,14 @@
 //! The files of this broker that are not part of a log, and may still have the records of an erasure.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use kalda_extensions::state::erasure::{Bound, Order, SetAside};
-use kalda_metadata::shrink::{STAGING_PREFIX, topic_of_staging};
+use kalda_metadata::shrink::{STAGING_PREFIX, is_staging, topic_of_staging};
 use kalda_model::{Offset, TopicId};
 use kalda_partitions::DataDirectory;
 use kalda_storage::StorageError;
 use kalda_storage::checkpoint::read_partition_metadata;
+use kalda_storage::journal::QuarantinedJournal;
 
 use crate::replicas::Replicas;
 
@@ -98,15 +98,15 @@ impl Leftovers<'_> {
         if self.order.bounds.iter().any(is_in_journal) {
             left.push(self.why_journal_stays(directory));
         }
-        let quarantined = directory.journal.set_aside(self.topic_id)?;
-        let journals = match self.relation_of_journals(&quarantined.topics) {
-            Relation::Covered => quarantined.paths,
-            Relation::Doubtful => {
-                doubtful.extend_from_slice(&quarantined.paths);
-                quarantined.paths
+        let mut journals = Vec::new();
+        for journal in directory.journal.set_aside(self.topic_id)? {
+            match self.relation_of_journal(&journal) {
+                Relation::Covered => {}
+                Relation::Doubtful => doubtful.extend_from_slice(&journal.paths),
+                Relation::Unrelated => continue,
             }
-            Relation::Unrelated => Vec::new(),
-        };
+            journals.extend(journal.paths);
+        }
         for path in set_aside.iter().chain(&journals) {
             if self.order.set_aside == SetAside::Await || doubtful.contains(path) {
                 let path = path.display();
@@ -151,10 +151,11 @@ impl Leftovers<'_> {
 
     /// The name of a staging topic has only the id of its original, and the metadata forgets the name for an id.
     fn relation_of_staging(&self, staging: &str, index: i32) -> Relation {
-        if !staging.starts_with(STAGING_PREFIX) {
+        let image = self.replicas.node.image();
+        if !is_staging(&image, staging) {
             return Relation::Unrelated;
         }
-        match topic_of_staging(&self.replicas.node.image(), staging) {
+        match topic_of_staging(&image, staging) {
             Some(topic) if topic.id != self.topic_id => Relation::Unrelated,
             Some(_) if self.order.bounds.contains_key(&index) => Relation::Covered,
             _ => Relation::Doubtful,
@@ -162,11 +163,12 @@ impl Leftovers<'_> {
     }
 
     /// A topic that is gone may have had this name, or may have been a copy of this topic.
-    fn relation_of_journals(&self, topics: &BTreeSet<TopicId>) -> Relation {
+    fn relation_of_journal(&self, journal: &QuarantinedJournal) -> Relation {
         let image = self.replicas.node.image();
-        if topics.contains(&self.topic_id) {
+        let is_gone = |id: &TopicId| image.topics.by_id(*id).is_none();
+        if journal.topics.contains(&self.topic_id) {
             Relation::Covered
-        } else if topics.iter().any(|id| image.topics.by_id(*id).is_none()) {
+        } else if journal.has_unknown_bytes || journal.topics.iter().any(is_gone) {
             Relation::Doubtful
         } else {
             Relation::Unrelated

@@ -202,10 +202,18 @@ fn a_damaged_group_before_an_intact_one_is_reported_and_the_files_are_kept() {
     let (batches, report) = open(&disk, &found, 0);
     assert_eq!((batches, report.missing), (vec![1, 2], Some((Offset(2), Offset(4)))));
     journal.remove_files().unwrap();
-    for wanted in [TOPIC, Uuid(u128::MAX / 3)] {
-        let found = journal.set_aside(wanted).unwrap();
-        assert_eq!((found.paths.len(), found.topics), (3, [TOPIC].into()));
-    }
+    let [kept] = journal.set_aside(TOPIC).unwrap().try_into().unwrap();
+    assert_eq!((kept.paths.len(), kept.topics, kept.has_unknown_bytes), (3, [TOPIC].into(), true));
+}
+
+#[test]
+fn an_intact_journal_that_was_kept_names_its_topics() {
+    let disk = with_groups(3).disk.after(Cut::Forget);
+    let (journal, _) = Journal::open(parts(&disk)).unwrap();
+    journal.keep_old_files();
+    journal.remove_files().unwrap();
+    let [kept] = journal.set_aside(Uuid(u128::MAX / 3)).unwrap().try_into().unwrap();
+    assert_eq!((kept.topics, kept.has_unknown_bytes), ([TOPIC].into(), false));
 }
 
 #[test]
