@@ -84,6 +84,34 @@ def test_all_waits_for_a_broker_that_has_missed_the_removal_of_the_setting(binar
 
 
 @pytest.mark.full
+def test_all_waits_for_a_replica_that_its_broker_cannot_open(binary: str, directory: pathlib.Path) -> None:
+    with running(nodes_with_store(binary, directory)) as nodes:
+        server, output = ["--bootstrap-server", nodes[0].bootstrap], directory / "convert.out"
+        call(binary, "topics", *server, "--create", "--topic", "t", "--replica-assignment", "3",
+             "--config", "diskless.enable=true")
+        producer = Producer({"bootstrap.servers": nodes[0].bootstrap})
+        producer.produce("t", "a")
+        assert producer.flush(60) == 0
+        nodes[2].stop()
+        call(binary, "configs", *server, "--alter", "--topic", "t", "--delete-config", "diskless.enable")
+        segment = max((nodes[2].directory / "data/t-0").glob("*.log"))
+        kept = segment.rename(directory / "kept")
+        segment.mkdir()
+        nodes[2].start()
+        until("broker 3 is registered", lambda: nodes[2].bootstrap in call("kcat", "-L", "-b", nodes[0].bootstrap))
+        with started([binary, "diskless", "convert", "--all", *server], output) as tool:
+            errors = output.with_suffix(".err")
+            until("the tool waits or ends", lambda: tool.poll() is not None or "broker 3" in errors.read_text())
+            assert tool.poll() is None, output.read_text()
+            nodes[2].stop()
+            segment.rmdir()
+            kept.rename(segment)
+            nodes[2].start()
+            assert tool.wait(120) == 0
+        assert not segment.with_name("diskless").exists()
+
+
+@pytest.mark.full
 def test_a_view_has_nothing_to_wait_for(binary: str, directory: pathlib.Path) -> None:
     with running(create(binary, directory, 3, ["default.replication.factor=1"])) as nodes:
         server = ["--bootstrap-server", nodes[0].bootstrap]
@@ -92,3 +120,4 @@ def test_a_view_has_nothing_to_wait_for(binary: str, directory: pathlib.Path) ->
         for view in "abcdef":
             call(binary, "topic", "create", view, "-c", "view.source=t", *server)
             assert call("timeout", "30", binary, "diskless", "convert", "--topic", view, *server) == "Converted 1 topic."
+        assert call("timeout", "30", binary, "diskless", "convert", "--all", *server) == "Converted 0 topics."

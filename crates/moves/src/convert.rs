@@ -22,14 +22,33 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// The replicas that the live brokers report.
 type Reported = BTreeMap<(BrokerId, TopicPartition), DescribeLogDirsPartition>;
 
-/// The topics that are diskless, or whose conversion is not known to be complete.
+/// The result of asking for all replicas.
+enum Census {
+    Complete(Reported),
+    /// The broker is down, or has not opened this replica.
+    Lacks(BrokerId, TopicPartition),
+}
+
+/// The topics that are diskless, or whose conversion is not known to be complete. It waits until each replica is
+/// reported: once `diskless.enable` is removed, only a replica knows of its placeholders.
 ///
 /// # Errors
 /// The cluster refuses or does not respond.
-pub async fn topics_to_convert(admin: &Admin) -> Result<BTreeSet<String>> {
-    let replicas = admin.describe_diskless_replicas(&live(admin).await?).await?;
-    let reported = replicas.iter().map(|it| it.partition.topic.to_string());
-    // No broker reports a replica that is down.
+pub async fn topics_to_convert(admin: &Admin, notes: Notes<'_>) -> Result<BTreeSet<String>> {
+    let mut said = String::new();
+    let replicas = loop {
+        let awaited = match report_all(admin).await {
+            Ok(Census::Complete(replicas)) => break replicas,
+            Ok(Census::Lacks(broker, partition)) => format!(
+                "broker {broker} to report {partition}, which may be unconverted. With --topic, only the replicas of that topic must run"
+            ),
+            Err(error) if error.is_retriable() => format!("a broker: {error}"),
+            Err(error) => return Err(error),
+        };
+        wait(awaited, &mut said, notes).await;
+    };
+    let unconverted = replicas.iter().filter(|(_, it)| it.kalda_diskless_size >= 0);
+    let reported = unconverted.map(|((_, partition), _)| partition.topic.to_string());
     let mut diskless = kinds::all(admin).await?;
     diskless.retain(|_, kind| kind.has(Feature::Diskless) && !kind.has(Feature::View));
     // An interrupted conversion leaves the setting at `false`.
@@ -73,12 +92,39 @@ pub async fn convert(admin: &Admin, topics: &BTreeSet<String>, notes: Notes<'_>)
             Err(error) if error.is_retriable() => format!("a broker: {error}"),
             Err(error) => return Err(error),
         };
-        if awaited != said {
-            notes(format!("Waiting for {awaited}"));
-            said = awaited;
-        }
-        tokio::time::sleep(PAUSE).await;
+        wait(awaited, &mut said, notes).await;
     }
+}
+
+async fn wait(awaited: String, said: &mut String, notes: Notes<'_>) {
+    if awaited != *said {
+        notes(format!("Waiting for {awaited}"));
+        *said = awaited;
+    }
+    tokio::time::sleep(PAUSE).await;
+}
+
+async fn report_all(admin: &Admin) -> Result<Census> {
+    let (topics, kinds) = (admin.describe_all_topics().await?, kinds::all(admin).await?);
+    let live = live(admin).await?;
+    let reported = report(admin, &live, &topics.iter().map(|it| it.name.clone()).collect()).await?;
+    for topic in &topics {
+        // A view is described with the replicas of its source, and a topic with hidden settings may be a view.
+        let has_logs =
+            kinds.get(&topic.name).is_some_and(|it| it.is_known() && !it.has(Feature::View));
+        for partition in &topic.partitions {
+            let name = TopicPartition::new(topic.name.as_str(), partition.index);
+            let is_missing = |broker: &BrokerId| {
+                !live.contains(broker)
+                    || has_logs && !reported.contains_key(&(*broker, name.clone()))
+            };
+            if let Some(broker) = partition.replicas.iter().copied().map(BrokerId).find(is_missing)
+            {
+                return Ok(Census::Lacks(broker, name));
+            }
+        }
+    }
+    Ok(Census::Complete(reported))
 }
 
 /// Above its total limit, a broker would delete the oldest records of all topics.
@@ -125,8 +171,13 @@ async fn describe(admin: &Admin, topics: &BTreeSet<String>) -> Result<Vec<TopicD
 async fn awaited(admin: &Admin, topics: &BTreeSet<String>) -> Result<Option<String>> {
     let live = live(admin).await?;
     let described = describe(admin, topics).await?;
+    let reported = report(admin, &live, topics).await?;
+    Ok(unconverted(&reported).or_else(|| unconfirmed(&described, &reported)))
+}
+
+async fn report(admin: &Admin, live: &[BrokerId], topics: &BTreeSet<String>) -> Result<Reported> {
     let mut reported = Reported::new();
-    for broker in live {
+    for &broker in live {
         let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
         let response = admin.connection(broker).await?.call(&request).await?;
         check(response.error_code, None)?;
@@ -138,7 +189,7 @@ async fn awaited(admin: &Admin, topics: &BTreeSet<String>) -> Result<Option<Stri
             }
         }
     }
-    Ok(unconverted(&reported).or_else(|| unconfirmed(&described, &reported)))
+    Ok(reported)
 }
 
 fn unconverted(reported: &Reported) -> Option<String> {

@@ -2,7 +2,6 @@
 //! brings these records to the disks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use kalda_client::Admin;
 use kalda_client::admin::DisklessReplica;
@@ -17,8 +16,6 @@ use crate::options::Format;
 use crate::output::complain;
 use crate::report::{counted, print};
 use crate::table::render;
-
-const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) fn command() -> Command {
     Command::noun("diskless", "Lists and converts diskless topics, which Apache Kafka cannot read.").verbs([
@@ -44,37 +41,15 @@ fn convert(request: &Request) -> Outcome {
     let (parsed, format) = (&request.parsed, Format::of(&request.parsed)?);
     block_on(async {
         let admin = admin_client(parsed, "kalda-diskless")?.admin();
+        let notes = |note: String| complain!("{note}");
         let topics: BTreeSet<_> = match parsed.has("all") {
-            true => {
-                await_brokers(&admin).await?;
-                kalda_moves::topics_to_convert(&admin).await?
-            }
+            true => kalda_moves::topics_to_convert(&admin, &notes).await?,
             false => parsed.values("topic").map(str::to_owned).collect(),
         };
-        kalda_moves::convert(&admin, &topics, &|note| complain!("{note}")).await?;
+        kalda_moves::convert(&admin, &topics, &notes).await?;
         let text = format!("Converted {}.", counted(topics.len() as u64, "topic"));
         print(format, &text, &json!({ "converted": topics }))
     })
-}
-
-/// Waits for the fenced brokers that have replicas. If `diskless.enable` was removed by hand, only they know of
-/// their placeholders.
-async fn await_brokers(admin: &Admin) -> Outcome {
-    let mut named = BTreeSet::new();
-    loop {
-        let state = fetch_state(admin).await?;
-        let partitions = || state.topics.iter().flat_map(|it| &it.partitions);
-        let mut fenced = state.brokers.iter().filter(|it| it.is_fenced).map(|it| it.node.id);
-        let Some(id) = fenced.find(|id| partitions().any(|it| it.replicas.contains(&id.0))) else {
-            return Ok(());
-        };
-        if named.insert(id) {
-            complain!(
-                "Waiting for broker {id}, which may have unconverted replicas. With --topic, only the brokers of that topic must run."
-            );
-        }
-        tokio::time::sleep(LOOK_EVERY).await;
-    }
 }
 
 /// The diskless replicas on the live brokers.
