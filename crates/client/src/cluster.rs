@@ -365,7 +365,8 @@ impl Cluster {
         })
     }
 
-    async fn refresh_at(
+    /// Requests metadata from one broker.
+    pub(crate) async fn refresh_at(
         &self,
         connection: Arc<Connection>,
         topics: Option<Vec<String>>,

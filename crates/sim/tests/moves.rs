@@ -42,6 +42,13 @@ fn a_shrink_keeps_records_and_groups() {
     assert!(is_eventful(run_seeds(run_shrinks)));
 }
 
+/// A broker that is cut off reports the topic from before the shrink to the running group.
+#[test]
+fn a_consumer_keeps_its_positions_when_a_broker_has_old_metadata() {
+    let moves = run_shrinks(Options { seed: 1_799_039_439, seconds: 30, ..Options::default() });
+    assert!(moves.done > 0);
+}
+
 #[test]
 fn a_mirror_and_its_switch_lose_nothing() {
     assert!(is_eventful(run_seeds(run_mirror)));

@@ -29,27 +29,28 @@ pub(super) struct FetchedPartition {
 /// The results by partition.
 pub(super) type Results = Vec<(TopicPartition, Result<FetchedPartition>)>;
 
+/// What a fetch asks of one partition.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Requested {
+    pub(super) offset: i64,
+    /// The id with which the position was checked. The metadata can change before the response arrives.
+    pub(super) topic: Uuid,
+    pub(super) epoch: LeaderEpoch,
+}
+
 /// The partitions to fetch from one leader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Fetch {
-    partitions: BTreeMap<TopicPartition, (i64, i32)>,
+    partitions: BTreeMap<TopicPartition, Requested>,
 }
 
 impl Fetch {
-    pub(super) fn add(&mut self, partition: &TopicPartition, offset: i64, epoch: LeaderEpoch) {
-        self.partitions.insert(partition.clone(), (offset, epoch.0));
+    pub(super) fn add(&mut self, partition: &TopicPartition, requested: Requested) {
+        self.partitions.insert(partition.clone(), requested);
     }
 
-    /// The requested offset.
-    pub(super) fn offset(&self, partition: &TopicPartition) -> Option<i64> {
-        self.partitions.get(partition).map(|(offset, _)| *offset)
-    }
-
-    /// The leader epoch in the request.
-    pub(super) fn epoch(&self, partition: &TopicPartition) -> LeaderEpoch {
-        self.partitions
-            .get(partition)
-            .map_or(LeaderEpoch::UNKNOWN, |(_, epoch)| LeaderEpoch(*epoch))
+    pub(super) fn requested(&self, partition: &TopicPartition) -> Option<Requested> {
+        self.partitions.get(partition).copied()
     }
 
     /// Sends the request and waits for the response.
@@ -62,7 +63,7 @@ impl Fetch {
     ) -> Result<Results> {
         let connection = cluster.node(node).await?;
         loop {
-            let mut request = self.request(cluster, config);
+            let mut request = self.request(config);
             // From version 13 on a request names topics by id, which topics of old clusters may lack.
             let has_ids = request.topics.iter().all(|topic| !topic.topic_id.is_zero());
             let cap = if has_ids { i16::MAX } else { 12 };
@@ -81,20 +82,17 @@ impl Fetch {
         }
     }
 
-    fn request(&self, cluster: &Cluster, config: &ConsumerConfig) -> FetchRequest {
-        let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
-        for (partition, (offset, epoch)) in &self.partitions {
-            topics.entry(&partition.topic).or_default().push(FetchPartition {
+    fn request(&self, config: &ConsumerConfig) -> FetchRequest {
+        let mut topics: BTreeMap<(&str, Uuid), Vec<FetchPartition>> = BTreeMap::new();
+        for (partition, requested) in &self.partitions {
+            topics.entry((&partition.topic, requested.topic)).or_default().push(FetchPartition {
                 partition: partition.partition,
-                current_leader_epoch: *epoch,
-                fetch_offset: *offset,
+                current_leader_epoch: requested.epoch.0,
+                fetch_offset: requested.offset,
                 partition_max_bytes: config.max_partition_fetch_bytes,
                 ..Default::default()
             });
         }
-        let topic_id = |name: &str| {
-            cluster.with_metadata(|metadata| metadata.topic(name).map(|topic| topic.id))
-        };
         FetchRequest {
             max_wait_ms: config.fetch_max_wait_ms,
             min_bytes: config.fetch_min_bytes,
@@ -102,9 +100,9 @@ impl Fetch {
             isolation_level: i8::from(config.isolation_level == IsolationLevel::ReadCommitted),
             topics: topics
                 .into_iter()
-                .map(|(name, partitions)| FetchTopic {
+                .map(|((name, topic_id), partitions)| FetchTopic {
                     topic: name.to_owned(),
-                    topic_id: topic_id(name).unwrap_or(Uuid::ZERO),
+                    topic_id,
                     partitions,
                 })
                 .collect(),

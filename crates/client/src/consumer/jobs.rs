@@ -11,9 +11,10 @@ use kalda_protocol::ErrorCode;
 use tokio::time::Instant;
 
 use super::Consumer;
-use super::fetcher::{self, Fetch, FetchedPartition};
+use super::fetcher::{self, Fetch, FetchedPartition, Requested};
 use super::position::{Position, Standing};
 use super::records::Fetched;
+use super::replaced::Replacement;
 use super::session::Session;
 use super::truncation::{Check, Checked, Checks};
 use crate::metrics;
@@ -30,6 +31,7 @@ pub(super) enum Event {
     },
     Listed(Listed),
     Checked(Checked),
+    Confirmed(Replacement, Result<()>),
     Refreshed(Result<()>),
     /// A backoff has ended.
     BackoffOver,
@@ -98,7 +100,7 @@ impl Consumer {
         let buffered: BTreeSet<&TopicPartition> =
             self.buffered.iter().map(|fetched| &fetched.partition).collect();
         let mut by_node: BTreeMap<BrokerId, Fetch> = BTreeMap::new();
-        let (mut checks, mut replaced) = (Checks::new(), Vec::new());
+        let (mut checks, mut replaced) = (Checks::new(), None);
         for (partition, assigned) in &self.assigned {
             let is_read = !self.is_resting(partition);
             let Some(offset) = assigned.position.offset().filter(|_| is_read) else {
@@ -113,8 +115,9 @@ impl Consumer {
             };
             match assigned.standing(topic, leader.epoch) {
                 Standing::Valid => {}
-                Standing::Replaced => {
-                    replaced.push((partition.clone(), offset));
+                Standing::Replaced(known) => {
+                    let name = Arc::clone(&partition.topic);
+                    replaced = Some(Replacement { name, known, reported: topic });
                     continue;
                 }
                 Standing::Unchecked(epoch) => {
@@ -124,15 +127,13 @@ impl Consumer {
             }
             let node = assigned.replica(now).unwrap_or(leader.id);
             if !self.fetching.contains(&node) && !full.contains(&node) {
-                by_node.entry(node).or_default().add(partition, offset, leader.epoch);
+                let requested = Requested { offset, topic, epoch: leader.epoch };
+                by_node.entry(node).or_default().add(partition, requested);
             }
         }
         self.start_checks(checks);
-        if !replaced.is_empty() {
-            for (partition, offset) in replaced {
-                self.on_truncated(&partition, offset, None);
-            }
-            self.start_listing();
+        if let Some(replacement) = replaced {
+            self.start_confirming(replacement);
         }
         for (node, fetch) in by_node {
             self.fetching.insert(node);
@@ -180,6 +181,13 @@ impl Consumer {
                 self.is_checking = false;
                 for (partition, check, outcome) in checked {
                     self.on_checked(&partition, check, outcome);
+                }
+            }
+            Event::Confirmed(replacement, outcome) => {
+                self.is_confirming = false;
+                match outcome {
+                    Ok(()) => self.on_replaced(&replacement),
+                    Err(error) => self.on_error(error),
                 }
             }
             Event::Fetched { node, fetch, session, outcome } => {
@@ -243,10 +251,10 @@ impl Consumer {
 
     fn on_fetched(&mut self, fetch: &Fetch, results: fetcher::Results) {
         for (partition, result) in results {
-            let requested = fetch.offset(&partition);
+            let Some(requested) = fetch.requested(&partition) else { continue };
             let Some(assigned) = self.assigned.get_mut(&partition) else { continue };
             // A seek may have changed the position in the meantime.
-            if requested.is_none() || assigned.position.offset() != requested {
+            if assigned.position.offset() != Some(requested.offset) {
                 continue;
             }
             if let Ok(FetchedPartition { preferred: Some(replica), .. }) = &result {
@@ -263,12 +271,11 @@ impl Consumer {
                 Ok(data) => {
                     assigned.high_watermark = Some(data.high_watermark);
                     self.cluster.counters.on_fetched(&partition.topic, data.records.len() as u64);
-                    let topic = self.cluster.route(&partition).map(|(topic, _)| topic);
-                    assigned.valid_in = topic.map(|topic| (topic, fetch.epoch(&partition)));
+                    assigned.valid_in = Some((requested.topic, requested.epoch));
                     let assigned = self.assigned.get_key_value(&partition);
                     let fetched = Fetched::new(
                         assigned.map_or(partition.clone(), |(assigned, _)| assigned.clone()),
-                        requested.unwrap_or_default(),
+                        requested.offset,
                         data,
                         self.config.isolation_level,
                         self.config.check_crcs,
@@ -277,13 +284,13 @@ impl Consumer {
                     self.buffered.push_back(fetched);
                 }
                 Err(Error::Api { code: ErrorCode::OffsetOutOfRange, .. })
-                    if assigned.is_later_than(fetch.epoch(&partition)) =>
+                    if assigned.is_later_than(requested.epoch) =>
                 {
                     // There is a newer leader that the metadata does not have yet.
                     self.on_error(ErrorCode::FencedLeaderEpoch.into());
                 }
                 Err(Error::Api { code: ErrorCode::OffsetOutOfRange, .. }) => {
-                    self.on_out_of_range(&partition, requested.unwrap_or_default());
+                    self.on_out_of_range(&partition, requested.offset);
                 }
                 Err(error) => self.on_error(error),
             }

@@ -9,6 +9,7 @@ mod jobs;
 mod pauses;
 mod position;
 mod records;
+mod replaced;
 mod session;
 pub(crate) mod share;
 mod stream;
@@ -93,6 +94,7 @@ pub struct Consumer {
     is_refreshing: bool,
     /// Whether a leader is being asked about positions.
     is_checking: bool,
+    is_confirming: bool,
     needs_refresh: bool,
     /// Whether partitions, positions or pauses have changed since the last poll.
     has_changed: bool,
@@ -117,6 +119,7 @@ impl Consumer {
             is_listing: false,
             is_refreshing: false,
             is_checking: false,
+            is_confirming: false,
             needs_refresh: false,
             has_changed: false,
             failures: 0,

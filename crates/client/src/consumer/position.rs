@@ -40,8 +40,8 @@ pub(super) enum Standing {
     Valid,
     /// A leader epoch has begun since the record with this epoch was read.
     Unchecked(LeaderEpoch),
-    /// The topic was deleted and created again.
-    Replaced,
+    /// The position belongs to the topic with this id. It was deleted and created again, or the metadata is old.
+    Replaced(Uuid),
 }
 
 /// The state of an assigned partition.
@@ -78,7 +78,9 @@ impl Assigned {
         // topic that is created again begin at 0.
         let is_raised = |old: LeaderEpoch| leader.0 / RaisedEpoch::STEP > old.0 / RaisedEpoch::STEP;
         match (self.valid_in, self.epoch) {
-            (Some((known, old)), _) if known != topic && !is_raised(old) => Standing::Replaced,
+            (Some((known, old)), _) if known != topic && !is_raised(old) => {
+                Standing::Replaced(known)
+            }
             (Some((_, checked)), _) if checked >= leader => Standing::Valid,
             (_, Some(epoch)) if epoch < leader => Standing::Unchecked(epoch),
             // The consumer has read no record, but the position is one of the earlier topic.
@@ -134,8 +136,8 @@ mod tests {
         assigned.valid_in = Some((topic, LeaderEpoch(4)));
         assert_eq!(assigned.standing(topic, LeaderEpoch(4)), Standing::Valid);
         assert_eq!(assigned.standing(topic, LeaderEpoch(6)), Standing::Unchecked(LeaderEpoch(3)));
-        assert_eq!(assigned.standing(other, LeaderEpoch(0)), Standing::Replaced);
-        assert_eq!(assigned.standing(other, LeaderEpoch(5)), Standing::Replaced);
+        assert_eq!(assigned.standing(other, LeaderEpoch(0)), Standing::Replaced(topic));
+        assert_eq!(assigned.standing(other, LeaderEpoch(5)), Standing::Replaced(topic));
         let raised = LeaderEpoch(RaisedEpoch::STEP);
         assert_eq!(assigned.standing(other, raised), Standing::Unchecked(LeaderEpoch(3)));
         assigned.epoch = None;

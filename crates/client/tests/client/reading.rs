@@ -203,3 +203,19 @@ async fn lost_records_are_detected() {
     strict.seek(&partition, Seek::Offset(5)).unwrap();
     assert_eq!(numbers(&[strict.next().await.unwrap()]), [100]);
 }
+
+/// The old position is within the new log, so no fetch is out of range.
+#[tokio::test]
+async fn a_consumer_starts_again_in_a_topic_that_was_deleted_and_created() {
+    let broker = Broker::start().await;
+    create(&broker, "t", 1).await;
+    let client = broker.client().set("auto.offset.reset", "earliest").build().unwrap();
+    produce(&client, "t", 1, 0..1).await;
+    let mut consumer = client.consumer().unwrap();
+    consumer.assign([TopicPartition::new("t", 0)]);
+    assert_eq!(numbers(&consumer.poll(LONG).await.unwrap()), [0]);
+    client.admin().delete_topic("t").await.unwrap();
+    create(&broker, "t", 1).await;
+    produce(&broker.client().build().unwrap(), "t", 1, 10..13).await;
+    assert_eq!(numbers(&consumer.poll(LONG).await.unwrap())[0], 10);
+}
