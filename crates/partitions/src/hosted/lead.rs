@@ -1,7 +1,7 @@
 //! The leader role between fetches: ISR changes, and requests that wait until the log start offset
 //! has moved on all replicas.
 
-use kalda_metadata::Image;
+use kalda_metadata::{Image, PartitionRegistration};
 use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs, Offset};
 use kalda_protocol::ErrorCode;
 use kalda_replication::{Acks, AlterResponse, BrokerState, Brokers, Effects, Proposal};
@@ -34,6 +34,22 @@ impl Brokers for IsrCandidates<'_> {
     }
 }
 
+/// The same brokers, where one that is down counts as active while it is in the ISR or the ELR of one partition. A
+/// clean election can choose it, and it would bring back the records whose deletion it has missed.
+struct Electable<'a> {
+    registered: Registered<'a>,
+    partition: Option<&'a PartitionRegistration>,
+}
+
+impl Brokers for Electable<'_> {
+    fn state(&self, id: BrokerId) -> Option<BrokerState> {
+        let state = self.registered.state(id)?;
+        let is_electable =
+            self.partition.is_some_and(|it| it.isr.contains(&id) || it.elr.contains(&id));
+        Some(BrokerState { is_active: state.is_active || is_electable, ..state })
+    }
+}
+
 impl HostedPartition {
     pub(super) fn isr_candidates<'a>(&self, state: &State, image: &'a Image) -> IsrCandidates<'a> {
         let sidelined = || {
@@ -63,8 +79,8 @@ impl HostedPartition {
             // A fetch session skips idle partitions, so they miss that a follower has a new broker epoch.
             watch::hurry(&mut state.replica_watches);
         }
-        // Do not wait for replicas that are no longer alive.
-        state.release_start_waits(brokers);
+        // Do not wait for replicas that are no longer alive, unless they can be elected.
+        self.release_start_waits(&mut state, brokers);
     }
 
     /// The ISR change to send to the controller. `local_epoch` is the broker epoch of this broker.
@@ -89,41 +105,42 @@ impl HostedPartition {
         });
     }
 
-    /// Registers a wait until no live replica has records below `target`.
+    /// Registers a wait until no live or electable replica has records below `target`.
     pub fn await_log_start(
         &self,
         target: Offset,
-        brokers: &dyn Brokers,
+        brokers: &Registered<'_>,
         waits: &ProduceWaits,
         slot: usize,
     ) -> Result<(), ErrorCode> {
         let mut state = self.serving()?;
-        if state.low_watermark(brokers) < target {
+        if self.lowest_start(&state, brokers) < target {
             state.start_waits.push(ProduceWait::new(target, Acks::All, waits, slot));
         }
         Ok(())
     }
 
-    /// The lowest log start offset of all live replicas.
-    pub fn low_watermark(&self, brokers: &dyn Brokers) -> Result<Offset, ErrorCode> {
+    /// The lowest log start offset of all live or electable replicas.
+    pub fn low_watermark(&self, brokers: &Registered<'_>) -> Result<Offset, ErrorCode> {
         let state = self.serving()?;
         state.partition.check_leader(LeaderEpoch::UNKNOWN).map_err(refused)?;
-        Ok(state.low_watermark(brokers))
+        Ok(self.lowest_start(&state, brokers))
     }
-}
 
-impl State {
-    fn low_watermark(&self, brokers: &dyn Brokers) -> Offset {
-        self.partition.low_watermark(self.log.log_start_offset(), brokers)
+    fn lowest_start(&self, state: &State, &Registered(image): &Registered<'_>) -> Offset {
+        let topic = image.topics.by_id(self.topic_id);
+        let partition = topic.and_then(|it| it.partitions.get(&self.index)).map(|it| &**it);
+        let brokers = Electable { registered: Registered(image), partition };
+        state.partition.low_watermark(state.log.log_start_offset(), &brokers)
     }
 
     /// Completes the waits whose target all replicas have reached.
-    pub(super) fn release_start_waits(&mut self, brokers: &dyn Brokers) {
-        if self.start_waits.is_empty() {
+    pub(super) fn release_start_waits(&self, state: &mut State, brokers: &Registered<'_>) {
+        if state.start_waits.is_empty() {
             return;
         }
-        let reached = self.low_watermark(brokers);
-        for wait in self.start_waits.extract_if(.., |wait| wait.end <= reached) {
+        let reached = self.lowest_start(state, brokers);
+        for wait in state.start_waits.extract_if(.., |wait| wait.end <= reached) {
             wait.complete();
         }
     }

@@ -297,7 +297,7 @@ impl HostedPartition {
         let candidates = self.isr_candidates(state, reading.image);
         let effects = state.partition.on_replica_fetch(fetch, &candidates, reading.now_ms);
         self.perform(state, effects);
-        state.release_start_waits(&brokers);
+        self.release_start_waits(state, &brokers);
         Ok(())
     }
 }

@@ -1,5 +1,5 @@
 //! DeleteRecords (key 21, v0–2, KIP-107): moves the log start offset forward on the leader and on
-//! all live replicas.
+//! all replicas that are alive or can be elected.
 
 use std::sync::Arc;
 use std::time::Duration;
