@@ -246,6 +246,7 @@ impl MetadataLog {
             _ => LogView::new(self.static_voters.clone(), 0),
         };
         self.snapshot = newest.map(|(id, _)| id).filter(|id| id.end_offset > Offset::ZERO);
+        self.finish_installing()?;
         let mut from = view.start_offset();
         if from < self.log.log_start_offset() {
             return Err(self.unusable(format!(
@@ -276,11 +277,6 @@ impl MetadataLog {
                     self.note_unreadable(&batch);
                 }
             }
-        }
-        if self.log.log_end_offset() < view.start_offset() {
-            // The process crashed after it had installed a fetched snapshot and before it truncated
-            // the log.
-            self.log.truncate_fully_and_start_at(view.start_offset(), WallMs(0))?;
         }
         Ok(view)
     }

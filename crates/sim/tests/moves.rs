@@ -49,6 +49,13 @@ fn a_consumer_keeps_its_positions_when_a_broker_has_old_metadata() {
     assert!(moves.done > 0);
 }
 
+/// The broker has records of a deposed controller, and the power fails while a snapshot replaces them.
+#[test]
+fn a_broker_starts_after_a_power_cut_during_the_fetch_of_a_snapshot() {
+    let moves = run_shrinks(Options { seed: 1_799_052_159, seconds: 30, ..Options::default() });
+    assert!(moves.acknowledged > 0);
+}
+
 #[test]
 fn a_mirror_and_its_switch_lose_nothing() {
     assert!(is_eventful(run_seeds(run_mirror)));

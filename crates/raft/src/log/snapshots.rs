@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kalda_env::{Disk, OpenMode};
 use kalda_model::{CLUSTER_METADATA_TOPIC, LeaderEpoch, Offset, WallMs};
 use kalda_protocol::stored::metadata::MetadataRecord;
+use kalda_records::BatchIter;
 use kalda_storage::StorageError;
 
 use super::{MetadataLog, OpenError};
@@ -175,6 +176,41 @@ impl MetadataLog {
         self.unreadable_up_to = None;
         let (voters, version) = content.voters.unwrap_or_else(|| (self.static_voters.clone(), 0));
         Ok(Some(LogView::from_snapshot(id, voters, version)))
+    }
+
+    /// Removes the log if the process crashed after it had installed a fetched snapshot, and before it had removed
+    /// the log that the snapshot replaces. Kafka calls this `truncateToLatestSnapshot`.
+    pub(super) fn finish_installing(&mut self) -> Result<(), OpenError> {
+        if let Some(id) = self.snapshot
+            && self.is_replaced_by(id)?
+        {
+            self.log.truncate_fully_and_start_at(id.end_offset, WallMs(0))?;
+        }
+        Ok(())
+    }
+
+    /// Whether the log ends before a snapshot, or has the uncommitted records of another leader where it ends.
+    fn is_replaced_by(&self, id: SnapshotId) -> Result<bool, OpenError> {
+        let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
+        if end < id.end_offset || start == id.end_offset {
+            return Ok(end < id.end_offset);
+        }
+        let first = self.epoch_at(start.max(id.end_offset.plus(-1)))?;
+        if end == id.end_offset {
+            return Ok(first != Some(id.epoch));
+        }
+        // No checksum covers an epoch. Two batches must agree, so that one damaged byte removes no committed record.
+        let epochs = [first, self.epoch_at(end.plus(-1))?];
+        Ok(epochs.iter().all(|epoch| epoch.is_some_and(|epoch| epoch < id.epoch)))
+    }
+
+    /// The epoch in the batch with this offset.
+    fn epoch_at(&self, offset: Offset) -> Result<Option<LeaderEpoch>, OpenError> {
+        if offset < self.log.log_start_offset() {
+            return Ok(None);
+        }
+        let bytes = self.read(offset, Offset(i64::MAX), 1)?;
+        Ok(BatchIter::new(&bytes).next().and_then(Result::ok).map(|batch| batch.leader_epoch()))
     }
 
     pub(super) fn newest_snapshot(

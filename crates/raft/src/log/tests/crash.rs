@@ -271,3 +271,43 @@ fn a_damaged_epoch_is_refused() {
     let refused = MetadataLog::open(&opening).unwrap_err();
     assert!(refused.to_string().contains("damaged"), "{refused}");
 }
+
+/// A leader sends its snapshot to a follower that has uncommitted records of an earlier leader. The snapshot can end
+/// within a batch of these records, between two, at their end or after it.
+#[test]
+fn a_start_removes_the_log_that_a_fetched_snapshot_replaces() {
+    for beyond in -3..=1 {
+        let disk = FaultDisk::default();
+        let (mut log, _) = open(&disk);
+        for number in 0..3 {
+            log.append(&decision(number, 2).1).unwrap();
+        }
+        log.flush();
+        let end_offset = log.log.end_offset().plus(beyond);
+        let id = SnapshotId { end_offset, epoch: LeaderEpoch(2) };
+        log.log.begin_snapshot(id, None, WallMs(0)).write(vec![topic("a")]).unwrap();
+        drop(log);
+        let as_disk: Arc<dyn Disk> = Arc::new(disk.after(Cut::Forget));
+        let (opened, _) = MetadataLog::open(&opening(&as_disk, Path::new("/data"))).unwrap();
+        let end = OffsetAndEpoch { offset: end_offset, epoch: id.epoch };
+        assert_eq!((opened.log.log_start_offset(), opened.end()), (end_offset, end), "{beyond}");
+    }
+}
+
+#[test]
+fn a_damaged_epoch_after_a_snapshot_is_not_taken_for_a_replaced_log() {
+    let disk = FaultDisk::default();
+    let (mut log, _) = open(&disk);
+    log.snapshot(Vec::new());
+    let path = Path::new("/data/__cluster_metadata-0/00000000000000000000.log");
+    let second_batch = disk.read(path).unwrap().len();
+    log.append(&decision(0, 2).1).unwrap();
+    log.log.log_mut().close_clean().unwrap();
+    drop(log);
+    // Its epoch falls from 1 to 0.
+    disk.damage(path, second_batch + 15, |byte| byte ^ 1);
+    let as_disk: Arc<dyn Disk> = Arc::new(disk);
+    let opening = Opening { clean_shutdown: true, ..opening(&as_disk, Path::new("/data")) };
+    let refused = MetadataLog::open(&opening).unwrap_err();
+    assert!(refused.to_string().contains("damaged"), "{refused}");
+}

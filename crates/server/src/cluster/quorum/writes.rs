@@ -125,6 +125,17 @@ impl Step {
                 write_checkpoint(directory, Checkpoint::RecoveryPoint)?;
                 Ok(outcome)
             }
+            // The log that a fetched snapshot replaces can be longer than the snapshot.
+            Self::Effect(effect @ Effect::WriteSnapshot { id, is_last: true, .. }) => {
+                shared.log.lock().log_mut().announce_truncation(id.end_offset);
+                if shared.log.lock().end_offset() > id.end_offset {
+                    write_checkpoint(directory, Checkpoint::RecoveryPoint)?;
+                }
+                let outcome = shared.log.lock().carry_out(effect, wall_ms)?;
+                // The log stays if the snapshot is unusable.
+                shared.log.lock().log_mut().cancel_truncation();
+                Ok(outcome)
+            }
             Self::Effect(effect) => shared.log.lock().carry_out(effect, wall_ms),
         }
     }
