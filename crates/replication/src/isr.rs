@@ -187,7 +187,7 @@ impl Partition {
         Effects { has_proposal, ..self.advance() }
     }
 
-    /// Proposes to add a replica to the ISR if it has all records that it needs.
+    /// Proposes to add a replica to the ISR if it has all records that it needs, and none that were deleted.
     pub(crate) fn maybe_expand(&mut self, id: BrokerId, brokers: &dyn Brokers) -> bool {
         let Role::Leader(leading) = &self.role else { return false };
         let is_open = self.isr.pending.is_none()
@@ -198,7 +198,10 @@ impl Partition {
         // earlier leaders may have committed them without this leader's knowledge.
         let has_all =
             remote.end.is_some_and(|end| end >= self.high_watermark && end >= leading.epoch_start);
-        if !has_all || !is_eligible(remote, brokers) {
+        // A follower reports the start that it has saved. As a leader, it would serve deleted records after that start.
+        let start = leading.log_start.min(self.high_watermark);
+        let has_deleted = remote.log_start.is_some_and(|saved| saved < start);
+        if !has_all || has_deleted || !is_eligible(remote, brokers) {
             return false;
         }
         let mut isr = self.isr.committed().to_vec();

@@ -51,6 +51,8 @@ pub(crate) enum Before {
 pub(crate) struct Leading {
     /// The log end offset at the beginning of the leader epoch.
     pub(crate) epoch_start: Offset,
+    /// The log start offset that a follower needs to join the ISR.
+    pub(crate) log_start: Offset,
     /// The other replicas, in the order of the assignment. Includes all members of the ISR.
     pub(crate) remotes: Vec<Remote>,
     /// The time of the latest event that had one.
@@ -134,7 +136,7 @@ impl Partition {
             }
             Role::Leader(_) | Role::Follower(_) => Vec::new(),
         };
-        let mut leading = Leading { epoch_start, remotes, now_ms };
+        let mut leading = Leading { epoch_start, log_start: Offset::ZERO, remotes, now_ms };
         leading.on_assignment(self.local, &self.replicas, self.isr.committed());
         for remote in &mut leading.remotes {
             if self.isr.committed().contains(&remote.id) {
@@ -167,6 +169,14 @@ impl Partition {
             return Err(Refused::NotLeader);
         }
         Ok(())
+    }
+
+    /// Reports where the log of this leader starts. Call it before [`Partition::on_replica_fetch`] and
+    /// [`Partition::on_tick`], which can add a follower to the ISR.
+    pub fn on_log_start(&mut self, log_start: Offset) {
+        if let Role::Leader(leading) = &mut self.role {
+            leading.log_start = log_start;
+        }
     }
 
     /// Handles a follower's fetch. The caller has called [`Partition::check_replica`], and the logs
@@ -228,15 +238,14 @@ impl Partition {
         in_sync.map(|remote| remote.log_start.unwrap_or(Offset(-1))).fold(log_start, Offset::min)
     }
 
-    /// The lowest log start offset of this leader (`log_start`) and of all live replicas.
+    /// The lowest log start offset of this leader (`log_start`) and of all replicas that are alive or may be in the ISR.
     #[must_use]
     pub fn low_watermark(&self, log_start: Offset, brokers: &dyn Brokers) -> Offset {
         let Role::Leader(leading) = &self.role else { return log_start };
-        let alive = leading
-            .remotes
-            .iter()
-            .filter(|remote| brokers.state(remote.id).is_some_and(|state| state.is_active));
-        let starts = alive.map(|remote| remote.log_start.unwrap_or(Offset(-1)));
+        let is_alive = |id| brokers.state(id).is_some_and(|state| state.is_active);
+        let awaited =
+            leading.remotes.iter().filter(|it| is_alive(it.id) || self.isr.may_hold(it.id));
+        let starts = awaited.map(|remote| remote.log_start.unwrap_or(Offset(-1)));
         starts.fold(log_start, Offset::min)
     }
 }

@@ -426,6 +426,26 @@ fn a_replica_without_room_is_not_awaited() {
     assert_eq!(partition.high_watermark(), Offset(11));
 }
 
+/// After a crash it would be elected, and serve the records that were deleted while it was down.
+#[test]
+fn a_replica_joins_the_isr_only_after_it_has_saved_a_deletion() {
+    let (mut partition, brokers) = (leader(1, 10, &[ME]), Registry::all());
+    partition.on_log_start(Offset(7));
+    assert!(!fetch(&mut partition, B, 10, 1).has_proposal);
+    assert!(!partition.on_tick(&brokers, MonotonicMs(2)).has_proposal);
+    let saved = ReplicaFetch {
+        replica: B,
+        broker_epoch: BrokerEpoch(20),
+        offset: Offset(10),
+        log_start: Some(Offset(7)),
+        has_room: true,
+    };
+    assert!(partition.on_replica_fetch(saved, &brokers, MonotonicMs(3)).has_proposal);
+    // The controller can still apply the proposal after it has unfenced the broker again.
+    let fenced = brokers.with(B, 20, false).with(C, 30, false);
+    assert_eq!(partition.low_watermark(Offset(9), &fenced), Offset(7));
+}
+
 #[test]
 fn the_low_watermark_covers_only_live_replicas() {
     let mut partition = leader(1, 10, &[ME, B]);

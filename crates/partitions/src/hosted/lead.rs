@@ -73,6 +73,8 @@ impl HostedPartition {
             return;
         }
         let candidates = self.isr_candidates(&state, brokers.0);
+        let log_start = state.log.log_start_offset();
+        state.partition.on_log_start(log_start);
         let effects = state.partition.on_tick(&candidates, now_ms);
         self.perform(&mut state, effects);
         if state.partition.lacks_active_replica(&candidates) {

@@ -295,6 +295,7 @@ impl HostedPartition {
         let fetch = ReplicaFetch { replica, broker_epoch, offset, log_start, has_room };
         let brokers = Registered(reading.image);
         let candidates = self.isr_candidates(state, reading.image);
+        state.partition.on_log_start(state.log.log_start_offset());
         let effects = state.partition.on_replica_fetch(fetch, &candidates, reading.now_ms);
         self.perform(state, effects);
         self.release_start_waits(state, &brokers);
