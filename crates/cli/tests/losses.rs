@@ -31,6 +31,14 @@ impl Home {
 
     /// A log directory in which `t-0` has one record in its segment, and five only in the journal.
     fn crashed() -> Self {
+        let (home, broker, synced) = Self::with_journal();
+        broker.kill();
+        fs::write(home.path(SEGMENT), synced).unwrap();
+        home
+    }
+
+    /// A broker that has written five records of `t-0` to its journal, and the segment before these records.
+    fn with_journal() -> (Self, Broker, Vec<u8>) {
         // The usual directory may be in memory, and then gets no journal.
         let home = Self(tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap());
         let broker = home.start("a");
@@ -38,8 +46,7 @@ impl Home {
         client.create("t", 1, &[]);
         client.create("busy", BUSY_PARTITIONS, &[]);
         client.produce_ok("t", 0, batch(["value 0"]));
-        let segment = home.path(SEGMENT);
-        let synced = fs::read(&segment).unwrap();
+        let synced = fs::read(home.path(SEGMENT)).unwrap();
         let mut busy = produce_request("busy", 0, -1, batch(["warming"]));
         let all = &mut busy.topic_data[0].partition_data;
         *all = (0..BUSY_PARTITIONS)
@@ -51,9 +58,7 @@ impl Home {
         });
         assert!(has_journal);
         (1..6).for_each(|n| _ = client.produce_ok("t", 0, batch([format!("value {n}")])));
-        broker.kill();
-        fs::write(segment, synced).unwrap();
-        home
+        (home, broker, synced)
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -106,6 +111,22 @@ fn the_tools_read_the_journal_of_a_crash_image() {
     let other = home.start("b");
     home.ask(&other, "topic import --log-dir a/t-0", 0);
     assert_eq!(other.client().read_all("t", 0, 0).len(), 6);
+}
+
+#[test]
+fn an_erasure_in_an_empty_topic_removes_an_earlier_one_from_the_journal() {
+    let (home, broker, _) = Home::with_journal();
+    let has_record = || {
+        let files = fs::read_dir(home.path("a")).unwrap().map(|entry| entry.unwrap().path());
+        let journal = files.filter(|path| path.to_string_lossy().contains("kalda-journal"));
+        let mut contents = journal.filter_map(|path| fs::read(path).ok());
+        contents.any(|bytes| bytes.windows(7).any(|it| it == b"value 5"))
+    };
+    assert!(has_record());
+    home.ask(&broker, "topic delete t --yes", 0);
+    broker.client().create("t", 1, &[]);
+    home.ask(&broker, "topic erase t --key anna --yes", 0);
+    assert!(!has_record());
 }
 
 #[test]

@@ -149,6 +149,12 @@ impl Journal {
         self.change_if(|state| state.purge(key, end.0))
     }
 
+    /// As [`Self::purge`], for deleted logs only.
+    #[must_use]
+    pub fn purge_deleted(&self) -> bool {
+        self.change_if(State::purge_deleted)
+    }
+
     /// The size of its files in bytes.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {

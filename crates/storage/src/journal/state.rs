@@ -289,7 +289,12 @@ impl State {
 
     pub(super) fn purge(&mut self, key: Key, end: i64) -> bool {
         let is_known = self.logs.get(&key).is_some_and(|known| known.first < end);
-        let may_have = is_known || self.has_old_files || self.departed > 0;
+        self.is_closing |= is_known;
+        self.purge_deleted() || is_known
+    }
+
+    pub(super) fn purge_deleted(&mut self) -> bool {
+        let may_have = self.has_old_files || self.departed > 0;
         self.is_closing |= may_have;
         may_have
     }

@@ -95,7 +95,8 @@ impl Leftovers<'_> {
         let is_in_journal = |(index, bound): (&i32, &Bound)| {
             directory.journal.purge((self.topic_id, *index), Offset(bound.end))
         };
-        if self.order.bounds.iter().any(is_in_journal) {
+        // An order for an empty topic has no bounds, but the journal can have an earlier topic with that name.
+        if directory.journal.purge_deleted() || self.order.bounds.iter().any(is_in_journal) {
             left.push(self.why_journal_stays(directory));
         }
         let mut journals = Vec::new();
