@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::{Admin, Client};
-use kalda_env::OsRng;
+use kalda_env::{Clock, OsRng, SystemClock};
 use kalda_extensions::calls::erase::BEFORE_CLAIM;
 use kalda_inspect::find::CONSUMER;
 use kalda_moves::erase::{
@@ -100,12 +100,15 @@ async fn erase(client: &Client, parsed: &Parsed) -> Outcome {
     let mut outcome = Ok(());
     for order in orders {
         let mut report = ErasureReport::new(topic, order);
-        follow(admin, &mut report, deadline).await?;
+        let completed_ms = follow(admin, &mut report, deadline).await?;
         let letters = dead_letters::find(client, topic, &report.order).await?;
         // The order goes last, so that an interruption loses no report.
         print_line(&match parsed.has("json") {
-            true => to_json(&report, &letters).to_string(),
-            false => text(&report, &letters) + &String::from_iter(letters.iter().map(letters_text)),
+            true => to_json(&report, &letters, completed_ms).to_string(),
+            false => {
+                text(&report, &letters, completed_ms)
+                    + &String::from_iter(letters.iter().map(letters_text))
+            }
         })?;
         erase::close(admin, topic, report.order.id).await?;
         if copies_remain(&report, &letters) {
@@ -121,12 +124,25 @@ fn copies_remain(report: &ErasureReport, letters: &[Letters]) -> bool {
         || report.places.iter().any(|(_, it)| !["", BEFORE_CLAIM].contains(&&*it.unreached))
 }
 
-async fn follow(admin: &Admin, report: &mut ErasureReport, deadline: Option<Instant>) -> Outcome {
+/// Waits until the last copy is gone, and returns the time of that.
+async fn follow(
+    admin: &Admin,
+    report: &mut ErasureReport,
+    deadline: Option<Instant>,
+) -> Result<i64, Failure> {
+    let mut waited_until_ms = report.order.time_ms;
+    let mut was_waiting = false;
     let (id, mut note_at) = (report.order.id, Instant::now() + NOTE_EVERY);
     loop {
         report.ask_all(admin).await?;
+        // Brokers report no time for the end of an obstacle, such as a journal or a broker that was down.
+        let is_waiting = report.open().any(|(_, place)| !place.kind.comes_last());
+        if std::mem::replace(&mut was_waiting, is_waiting) {
+            waited_until_ms = waited_until_ms.max(SystemClock::new().wall_ms().0);
+        }
         if report.is_complete() {
-            return Ok(());
+            let done = report.places.iter().filter_map(|(_, place)| place.done_ms);
+            return Ok(done.fold(waited_until_ms, i64::max));
         }
         let is_late = deadline.is_some_and(|deadline| Instant::now() >= deadline);
         if is_late || Instant::now() >= note_at {
@@ -165,11 +181,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn completed_ms(report: &ErasureReport) -> i64 {
-    report.places.iter().filter_map(|(_, place)| place.done_ms).fold(report.order.time_ms, i64::max)
-}
-
-fn text(report: &ErasureReport, letters: &[Letters]) -> String {
+fn text(report: &ErasureReport, letters: &[Letters], completed_ms: i64) -> String {
     let end = if copies_remain(report, letters) { "Incomplete:" } else { "Complete:  " };
     let order = &report.order;
     let mut lines = vec![
@@ -178,7 +190,7 @@ fn text(report: &ErasureReport, letters: &[Letters]) -> String {
         format!("Records:    {}", subject(order)),
         format!("Ordered by: {}", order.by.escape_debug()),
         format!("Ordered:    {}", time(order.time_ms)),
-        format!("{end} {}", time(completed_ms(report))),
+        format!("{end} {}", time(completed_ms)),
     ];
     let mut unchanged: BTreeMap<Kind, usize> = BTreeMap::new();
     for (broker, place) in &report.places {
@@ -249,7 +261,7 @@ fn letters_text(Letters { topic, found }: &Letters) -> String {
     }
 }
 
-fn to_json(report: &ErasureReport, letters: &[Letters]) -> Value {
+fn to_json(report: &ErasureReport, letters: &[Letters], completed_ms: i64) -> Value {
     let of_topic = |Letters { topic, found }: &Letters| match found {
         Err(error) => vec![json!({"topic": topic, "error": error})],
         Ok(places) => Vec::from_iter(places.iter().map(
@@ -272,7 +284,7 @@ fn to_json(report: &ErasureReport, letters: &[Letters]) -> Value {
         "records": subject(&report.order),
         "orderedBy": report.order.by,
         "ordered": time(report.order.time_ms),
-        "complete": time(completed_ms(report)),
+        "complete": time(completed_ms),
         "copiesRemain": copies_remain(report, letters),
         "places": report.places.iter().map(place).collect::<Vec<_>>(),
         "unchecked": unreached(report),
