@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::TopicPartition;
+use kalda_model::{TopicPartition, Uuid};
+use kalda_protocol::ApiKey;
 use kalda_protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -19,6 +20,9 @@ use crate::{ConsumedRecord, Error, Result};
 const BATCHED_SINCE: i16 = 8;
 /// From this version on a request can wait for open transactions (KIP-447).
 const STABLE_SINCE: i16 = 7;
+
+/// From this version on a commit identifies its topics (KIP-848).
+const IDS_SINCE: i16 = 10;
 
 /// An offset that a group has committed.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -172,9 +176,24 @@ pub(crate) async fn commit(
     committer: &Committer,
     offsets: &CommittedOffsets,
 ) -> Result<()> {
-    let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
+    commit_to(connection, group, committer, offsets, |_| None).await
+}
+
+/// As [`commit`], but to the topics with these ids, if all are known and the broker takes ids.
+pub(crate) async fn commit_to(
+    connection: &Connection,
+    group: &str,
+    committer: &Committer,
+    offsets: &CommittedOffsets,
+    topic_id: impl Fn(&TopicPartition) -> Option<Uuid>,
+) -> Result<()> {
+    let versions = connection.versions().range(ApiKey::OffsetCommit);
+    let mut has_ids = versions.is_some_and(|(min, max)| (min..=max).contains(&IDS_SINCE));
+    let mut topics: BTreeMap<(&str, Uuid), Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
     for (partition, committed) in offsets {
-        topics.entry(&partition.topic).or_default().push(OffsetCommitRequestPartition {
+        let id = topic_id(partition).unwrap_or(Uuid::ZERO);
+        has_ids &= !id.is_zero();
+        topics.entry((&partition.topic, id)).or_default().push(OffsetCommitRequestPartition {
             partition_index: partition.partition,
             committed_offset: committed.offset,
             committed_leader_epoch: committed.leader_epoch.unwrap_or(-1),
@@ -182,10 +201,10 @@ pub(crate) async fn commit(
             ..Default::default()
         });
     }
-    let topic = |(name, partitions): (&str, _)| OffsetCommitRequestTopic {
+    let topic = |((name, topic_id), partitions): ((&str, _), _)| OffsetCommitRequestTopic {
         name: name.to_owned(),
+        topic_id,
         partitions,
-        ..Default::default()
     };
     let request = OffsetCommitRequest {
         group_id: group.to_owned(),
@@ -195,7 +214,9 @@ pub(crate) async fn commit(
         topics: topics.into_iter().map(topic).collect(),
         ..Default::default()
     };
-    let response = connection.call(&request).await?;
+    let version =
+        if has_ids { IDS_SINCE } else { connection.version::<OffsetCommitRequest>(i16::MAX)? };
+    let response = connection.start(&request, version)?.response(connection).await?;
     let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions);
     codes.try_for_each(|partition| Error::check(partition.error_code, None))
 }

@@ -95,6 +95,8 @@ pub struct Consumer {
     /// Whether a leader is being asked about positions.
     is_checking: bool,
     is_confirming: bool,
+    /// The partitions whose topic was deleted and created again, until a group consumer has dropped their marks.
+    replaced: BTreeSet<TopicPartition>,
     needs_refresh: bool,
     /// Whether partitions, positions or pauses have changed since the last poll.
     has_changed: bool,
@@ -120,6 +122,7 @@ impl Consumer {
             is_refreshing: false,
             is_checking: false,
             is_confirming: false,
+            replaced: BTreeSet::new(),
             needs_refresh: false,
             has_changed: false,
             failures: 0,

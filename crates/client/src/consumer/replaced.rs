@@ -50,6 +50,7 @@ impl Consumer {
         }
         for (partition, offset) in void {
             self.on_truncated(&partition, offset, None);
+            self.replaced.insert(partition);
         }
     }
 }

@@ -227,3 +227,48 @@ async fn a_static_member_gets_its_partitions_back_after_a_restart() {
         assert_eq!((again.assignment(), first.assignment()), (&*before, &*kept), "{protocol}");
     }
 }
+
+/// The consumer has read five records of a topic that is then deleted and created again.
+async fn behind_a_new_topic(broker: &Broker, settings: &[(&str, &str)]) -> GroupConsumer {
+    create(broker, "t", 1).await;
+    let client = client(broker, settings);
+    produce(&client, "t", 1, 0..5).await;
+    let mut consumer = client.group_consumer(["t"]).unwrap();
+    for _ in 0..5 {
+        let record = consumer.next().await.unwrap();
+        // Only a consumer without automatic marks takes it.
+        drop(consumer.mark(&record));
+    }
+    let other = broker.client().build().unwrap();
+    other.admin().delete_topic("t").await.unwrap();
+    create(broker, "t", 1).await;
+    produce(&other, "t", 1, 10..20).await;
+    consumer
+}
+
+#[tokio::test]
+async fn a_topic_that_was_created_again_does_not_get_the_old_positions() {
+    for protocol in ["classic", "consumer"] {
+        let broker = Broker::start().await;
+        let settings = [("group.protocol", protocol)];
+        let mut consumer = behind_a_new_topic(&broker, &settings).await;
+        consumer.commit().await.unwrap();
+        consumer.close().await.unwrap();
+        let mut next = client(&broker, &settings).group_consumer(["t"]).unwrap();
+        assert_eq!(numbers(&[next.next().await.unwrap()]), [10], "{protocol}");
+    }
+}
+
+#[tokio::test]
+async fn a_topic_that_was_created_again_does_not_get_the_old_marks() {
+    let broker = Broker::start().await;
+    let mut consumer = behind_a_new_topic(&broker, &[("enable.auto.offset.store", "false")]).await;
+    let first = consumer.next().await.unwrap();
+    consumer.mark(&first).unwrap();
+    consumer.commit().await.unwrap();
+    let committed = consumer.committed(std::slice::from_ref(&first.partition)).await.unwrap();
+    assert_eq!(
+        (numbers(std::slice::from_ref(&first)), committed[&first.partition].offset),
+        (vec![10], 1)
+    );
+}

@@ -14,10 +14,10 @@ use super::GroupConsumer;
 use super::link::Member;
 use super::marker::Marker;
 use super::progress::Progress;
-use crate::cluster::Cluster;
+use super::sending::Commit;
 use crate::consumer::ConsumedRecord;
 use crate::coordinator;
-use crate::group_offsets::{self, CommittedOffset, CommittedOffsets, Committer, Selection};
+use crate::group_offsets::{self, CommittedOffset, CommittedOffsets, Selection};
 use crate::ongoing::Ongoing;
 use crate::{Error, Result};
 
@@ -81,6 +81,7 @@ impl GroupConsumer {
     /// The coordinator returns an error, for example because the partitions were assigned to
     /// another member, or does not respond within `default.api.timeout.ms`.
     pub async fn commit(&mut self) -> Result<()> {
+        self.forget_deleted();
         let offsets = self.offsets_to_commit();
         if offsets.is_empty() {
             return Ok(());
@@ -89,7 +90,8 @@ impl GroupConsumer {
     }
 
     /// Commits these offsets. An offset is that of the next record to read: the offset of the last
-    /// processed record plus 1.
+    /// processed record plus 1. If a topic was deleted and created again since the consumer read it,
+    /// the new topic does not get the offsets.
     ///
     /// # Errors
     /// As [`commit`](Self::commit).
@@ -97,12 +99,12 @@ impl GroupConsumer {
         let (cluster, shared) = (Arc::clone(&self.cluster), Arc::clone(&self.shared));
         let (group, is_member) = (self.group.group_id.clone(), self.is_member);
         let sent = || {
-            let offsets = offsets.clone();
+            let commit = Commit::new(offsets.clone(), &self.consumer);
             async move {
                 let member = || shared.member_if(is_member);
                 coordinator::with_retries(&cluster, async || {
                     let before = member();
-                    let sent = send(&cluster, &group, before.committer.clone(), &offsets).await;
+                    let sent = commit.send(&cluster, &group, &before.committer).await;
                     sent.map_err(|error| explained(error, &before, &member()))
                 })
                 .await
@@ -215,10 +217,16 @@ impl GroupConsumer {
         self.commits.requested.forget();
         let (cluster, group) = (Arc::clone(&self.cluster), self.group.group_id.clone());
         let committer = self.shared.member().committer;
-        self.commits
-            .running
-            .spawn(async move { send(&cluster, &group, committer, &offsets).await });
+        let commit = Commit::new(offsets, &self.consumer);
+        self.commits.running.spawn(async move { commit.send(&cluster, &group, &committer).await });
         false
+    }
+
+    /// Forgets the marks in topics that were deleted and created again. Returns whether there were such topics.
+    pub(super) fn forget_deleted(&mut self) -> bool {
+        let replaced = std::mem::take(&mut self.consumer.replaced);
+        replaced.iter().for_each(|partition| self.commits.forget(partition));
+        !replaced.is_empty()
     }
 
     pub(super) fn on_committed(&mut self, outcome: Result<()>) {
@@ -247,18 +255,6 @@ impl GroupConsumer {
         }
         self.commit().await
     }
-}
-
-async fn send(
-    cluster: &Cluster,
-    group: &str,
-    committer: Committer,
-    offsets: &CommittedOffsets,
-) -> Result<()> {
-    let (_, connection) = coordinator::reach(cluster, group).await?;
-    group_offsets::commit(&connection, group, &committer, offsets).await?;
-    cluster.interceptors.0.iter().for_each(|interceptor| interceptor.on_commit(offsets));
-    Ok(())
 }
 
 /// While the members join again, the generation of a commit can be outdated. A retry with the next

@@ -16,6 +16,7 @@ mod offset_store;
 mod progress;
 mod rebalance;
 mod runs;
+mod sending;
 mod subscription;
 mod unordered;
 
@@ -237,7 +238,7 @@ impl GroupConsumer {
 
     async fn poll_until(&mut self, max: usize, deadline: Instant) -> Result<Vec<ConsumedRecord>> {
         loop {
-            let has_changed = self.rebalance().await?;
+            let has_changed = self.rebalance().await? | self.forget_deleted();
             // The caller waits for room. Marks that are committed or gone make some.
             if (self.commit_if_due() || has_changed) && max == 0 {
                 return Ok(Vec::new());
@@ -260,6 +261,7 @@ impl GroupConsumer {
                     }
                 }
                 records = self.consumer.poll_up_to(max, left) => {
+                    self.forget_deleted();
                     let records = records?;
                     if let Some(marker) = &self.commits.marker {
                         marker.with(|progress| progress.on_records(&records));
