@@ -3,7 +3,7 @@
 //! Until the controller responds, the high watermark covers only records that both the current and
 //! the proposed ISR have.
 
-use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs, PartitionEpoch};
+use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs, Offset, PartitionEpoch};
 
 use crate::effects::Effects;
 use crate::leader::{Brokers, is_eligible};
@@ -199,7 +199,7 @@ impl Partition {
         let has_all =
             remote.end.is_some_and(|end| end >= self.high_watermark && end >= leading.epoch_start);
         // A follower reports the start that it has saved. As a leader, it would serve deleted records after that start.
-        let start = leading.log_start.min(self.high_watermark);
+        let start = leading.confirmed_start.unwrap_or(Offset::ZERO).min(self.high_watermark);
         let has_deleted = remote.log_start.is_some_and(|saved| saved < start);
         if !has_all || has_deleted || !is_eligible(remote, brokers) {
             return false;

@@ -51,8 +51,9 @@ pub(crate) enum Before {
 pub(crate) struct Leading {
     /// The log end offset at the beginning of the leader epoch.
     pub(crate) epoch_start: Offset,
-    /// The log start offset that a follower needs to join the ISR.
-    pub(crate) log_start: Offset,
+    /// The highest log start offset that this or an earlier leader may have confirmed to a client. A follower needs it
+    /// to join the ISR. The current start would do too, but a slow follower might never reach one that keeps moving.
+    pub(crate) confirmed_start: Option<Offset>,
     /// The other replicas, in the order of the assignment. Includes all members of the ISR.
     pub(crate) remotes: Vec<Remote>,
     /// The time of the latest event that had one.
@@ -136,7 +137,7 @@ impl Partition {
             }
             Role::Leader(_) | Role::Follower(_) => Vec::new(),
         };
-        let mut leading = Leading { epoch_start, log_start: Offset::ZERO, remotes, now_ms };
+        let mut leading = Leading { epoch_start, confirmed_start: None, remotes, now_ms };
         leading.on_assignment(self.local, &self.replicas, self.isr.committed());
         for remote in &mut leading.remotes {
             if self.isr.committed().contains(&remote.id) {
@@ -175,7 +176,7 @@ impl Partition {
     /// [`Partition::on_tick`], which can add a follower to the ISR.
     pub fn on_log_start(&mut self, log_start: Offset) {
         if let Role::Leader(leading) = &mut self.role {
-            leading.log_start = log_start;
+            leading.confirmed_start.get_or_insert(log_start);
         }
     }
 
@@ -239,14 +240,17 @@ impl Partition {
     }
 
     /// The lowest log start offset of this leader (`log_start`) and of all replicas that are alive or may be in the ISR.
+    /// The caller may confirm it, so from now on no replica joins the ISR with a lower start.
     #[must_use]
-    pub fn low_watermark(&self, log_start: Offset, brokers: &dyn Brokers) -> Offset {
-        let Role::Leader(leading) = &self.role else { return log_start };
+    pub fn low_watermark(&mut self, log_start: Offset, brokers: &dyn Brokers) -> Offset {
+        let Role::Leader(leading) = &mut self.role else { return log_start };
         let is_alive = |id| brokers.state(id).is_some_and(|state| state.is_active);
         let awaited =
             leading.remotes.iter().filter(|it| is_alive(it.id) || self.isr.may_hold(it.id));
         let starts = awaited.map(|remote| remote.log_start.unwrap_or(Offset(-1)));
-        starts.fold(log_start, Offset::min)
+        let lowest = starts.fold(log_start, Offset::min);
+        leading.confirmed_start = Some(leading.confirmed_start.unwrap_or(log_start).max(lowest));
+        lowest
     }
 }
 

@@ -447,6 +447,25 @@ fn a_replica_joins_the_isr_only_after_it_has_saved_a_deletion() {
 }
 
 #[test]
+fn a_replica_needs_only_the_deletions_that_were_confirmed_without_it() {
+    let (mut partition, brokers) = (leader(1, 10, &[ME]), Registry::all().with(C, 30, false));
+    partition.on_log_start(Offset(0));
+    assert_eq!(partition.low_watermark(Offset(3), &brokers.clone().with(B, 20, false)), Offset(3));
+    assert!(!fetch(&mut partition, B, 10, 1).has_proposal);
+    // This deletion waits for the replica.
+    partition.on_log_start(Offset(8));
+    assert_eq!(partition.low_watermark(Offset(8), &brokers), Offset(0));
+    let saved = ReplicaFetch {
+        replica: B,
+        broker_epoch: BrokerEpoch(20),
+        offset: Offset(10),
+        log_start: Some(Offset(3)),
+        has_room: true,
+    };
+    assert!(partition.on_replica_fetch(saved, &brokers, MonotonicMs(2)).has_proposal);
+}
+
+#[test]
 fn the_low_watermark_covers_only_live_replicas() {
     let mut partition = leader(1, 10, &[ME, B]);
     fetch(&mut partition, B, 10, 1);

@@ -116,7 +116,7 @@ impl HostedPartition {
         slot: usize,
     ) -> Result<(), ErrorCode> {
         let mut state = self.serving()?;
-        if self.lowest_start(&state, brokers) < target {
+        if self.lowest_start(&mut state, brokers) < target {
             state.start_waits.push(ProduceWait::new(target, Acks::All, waits, slot));
         }
         Ok(())
@@ -124,12 +124,12 @@ impl HostedPartition {
 
     /// The lowest log start offset of all live or electable replicas.
     pub fn low_watermark(&self, brokers: &Registered<'_>) -> Result<Offset, ErrorCode> {
-        let state = self.serving()?;
+        let mut state = self.serving()?;
         state.partition.check_leader(LeaderEpoch::UNKNOWN).map_err(refused)?;
-        Ok(self.lowest_start(&state, brokers))
+        Ok(self.lowest_start(&mut state, brokers))
     }
 
-    fn lowest_start(&self, state: &State, &Registered(image): &Registered<'_>) -> Offset {
+    fn lowest_start(&self, state: &mut State, &Registered(image): &Registered<'_>) -> Offset {
         let topic = image.topics.by_id(self.topic_id);
         let partition = topic.and_then(|it| it.partitions.get(&self.index)).map(|it| &**it);
         let brokers = Electable { registered: Registered(image), partition };
