@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kalda_client::{Admin, BrokerId, OffsetSpec, TopicPartition};
 use kalda_env::Rng;
+use tokio::time::Instant;
 
 use super::{Bound, ErasurePlace, ErasureTarget, Kind, Order, Query, Reply, SetAside};
 use crate::error::{refuse, waiting_for};
@@ -12,6 +13,8 @@ use crate::{Error, Result};
 
 /// The longest wait for the response of one broker.
 const RESPONSE_MAX: Duration = Duration::from_secs(10);
+/// The longest wait until a broker has a new order in its metadata.
+const ORDER_WAIT: Duration = Duration::from_secs(30);
 /// The pause after a round in which a place was not done.
 const PAUSE: Duration = Duration::from_millis(200);
 /// Brokers are asked one after the other. The second round sees all that has happened before the end of
@@ -122,12 +125,20 @@ pub async fn prepare(
 /// # Errors
 /// The cluster refuses, or does not respond. In the second case the order may be stored.
 pub async fn place(admin: &Admin, topic: &str, order: &Order) -> Result<Order> {
-    let Reply::Orders(texts) = ask_any(admin, topic, &Query::Place(order.to_string())).await?
-    else {
-        return refuse("the broker has not stored the order");
-    };
-    let stored = texts.iter().filter_map(|text| Order::parse(text)).find(|it| it.id == order.id);
-    stored.ok_or_else(|| waiting_for("the order in the metadata"))
+    let (mut query, began) = (Query::Place(order.to_string()), Instant::now());
+    while began.elapsed() < ORDER_WAIT {
+        let Reply::Orders(texts) = ask_any(admin, topic, &query).await? else {
+            return refuse("the broker has not stored the order");
+        };
+        let mut orders = texts.iter().filter_map(|text| Order::parse(text));
+        if let Some(stored) = orders.find(|it| it.id == order.id) {
+            return Ok(stored);
+        }
+        // The controller has stored it, but the metadata of the broker is behind.
+        query = Query::List;
+        tokio::time::sleep(PAUSE).await;
+    }
+    Err(waiting_for("a broker to show the erasure. It is ordered; follow it with --resume"))
 }
 
 /// Removes an order from the metadata. Copies that are not erased yet stay.
