@@ -3,15 +3,18 @@
 //! A client can do that only with a setting of the topic. Kalda has one that lets producers wait.
 //! Any other source gets a limit for batches that no record fits into.
 
-use kalda_client::Admin;
+use std::time::Duration;
+
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, TopicDescription};
+use kalda_client::{Admin, ErrorCode};
 use kalda_protocol::ApiKey;
 use kalda_protocol::messages::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterableConfig,
 };
 use kalda_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use tokio::time::timeout;
 
-use super::plan::{STATE, SWITCHING};
+use super::plan::{FOLLOWING, ORIGIN, STATE, SWITCHING, alter};
 use super::topics::TargetTopics;
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::any_broker;
@@ -28,6 +31,8 @@ const SEALED: &str = "1";
 /// The request LeaderAndIsr, which only Apache Kafka with ZooKeeper has.
 const LEADER_AND_ISR: i16 = 4;
 const TOPIC: i8 = 2;
+/// How long the removal of a fence waits for a response of the target.
+const TARGET_WAIT: Duration = Duration::from_secs(10);
 
 pub(super) struct Fence<'a> {
     source: &'a Admin,
@@ -128,17 +133,42 @@ impl<'a> Fence<'a> {
         if self.has_gap() { self.set(SEALED).await } else { Ok(()) }
     }
 
-    /// After a switch that has failed.
-    pub(super) async fn open(&self, notes: Notes<'_>) {
+    /// Whether the sealed fence is still there. Another switch that has failed removes it.
+    pub(super) async fn is_sealed(&self) -> bool {
+        self.is_applied(&self.sealed()).await.is_ok()
+    }
+
+    /// After a switch that has failed. It began when the target was as in `here`.
+    ///
+    /// Another switch may rely on the same fence. So each topic first goes back to the mirror. The controller of the target
+    /// refuses that if the topic is switched, and otherwise refuses the last step of the other switch. That switch can
+    /// close the topic again and still see the fence, so the step is repeated once the fence is gone.
+    pub(super) async fn open(&self, target: &Admin, here: &TargetTopics, notes: Notes<'_>) {
+        // The producers of the source must not wait for a target that is down.
+        let mut target = Some(target);
         for (name, own) in &self.topics {
-            let had = own.get(self.setting).map(String::as_str);
+            if is_switched_or_resume(&mut target, here, name).await {
+                notes(format!("{name} keeps its fence, because another switch has got further."));
+                continue;
+            }
+            let (setting, had) = (self.setting, own.get(self.setting).map(String::as_str));
             if let Err(error) = self.write((name, own), had, Mode::Change).await {
-                let setting = self.setting;
                 notes(format!(
                     "{name} still refuses records in the source, because of {setting}: {error}"
                 ));
+            } else if is_switched_or_resume(&mut target, here, name).await {
+                let closed = self.write((name, own), Some(&self.sealed()), Mode::Change).await;
+                let rest =
+                    closed.map_or_else(|it| format!("failed: {it}"), |()| "succeeded".into());
+                notes(format!(
+                    "Another switch has opened {name} in the target while its fence was removed, so the source may have later records. Restoring the fence {rest}."
+                ));
             }
         }
+    }
+
+    fn sealed(&self) -> String {
+        if self.has_gap() { SEALED.to_owned() } else { self.value() }
     }
 
     fn value(&self) -> String {
@@ -218,5 +248,22 @@ impl<'a> Fence<'a> {
             }
         }
         Ok(())
+    }
+}
+
+/// Gives a topic back to the mirror, or finds that it is switched. Forgets a target that does not respond.
+async fn is_switched_or_resume(
+    target: &mut Option<&Admin>,
+    here: &TargetTopics,
+    name: &str,
+) -> bool {
+    let Some((admin, origin)) = target.zip(here.own(name, ORIGIN)) else { return false };
+    let settings = [(ORIGIN, Some(origin.to_owned())), (STATE, Some(FOLLOWING.to_owned()))];
+    match timeout(TARGET_WAIT, alter(admin, &ConfigResource::topic(name), settings)).await {
+        Ok(altered) => altered.is_err_and(|error| error.has_code(ErrorCode::InvalidConfig)),
+        Err(_) => {
+            *target = None;
+            false
+        }
     }
 }

@@ -118,7 +118,7 @@ pub async fn switch_with(
                 &losses::unfenced_ends(source, plan, &selected, &here).await?,
             );
         }
-        closed = close_checked(clusters, registry, plan, options, notes).await?;
+        closed = close_checked(clusters, registry, plan, &here, options, notes).await?;
     }
     if let Scope::Groups(groups) = scope {
         return progress::add_switched_groups(target, groups).await.map(|()| Switched::default());
@@ -194,7 +194,8 @@ async fn check_scope(
     source: Option<&Admin>,
     scope: &Scope,
 ) -> Result<(Option<MirrorPlan>, TargetTopics)> {
-    let (plan, here) = (MirrorPlan::read(target).await?, TargetTopics::read(target).await?);
+    // The end of another switch removes the plan first. So with a plan, the topics still had their origins.
+    let (here, plan) = (TargetTopics::read(target).await?, MirrorPlan::read(target).await?);
     if let Scope::Topics(names) = scope
         && let Some(name) = names.iter().find(|name| here.own(name, STATE).is_none())
     {
@@ -248,6 +249,7 @@ async fn close_checked(
     clusters: Clusters<'_>,
     registry: Option<&OtherRegistry>,
     plan: &MirrorPlan,
+    before: &TargetTopics,
     options: &SwitchOptions,
     notes: Notes<'_>,
 ) -> Result<Option<Closed>> {
@@ -264,7 +266,6 @@ async fn close_checked(
         true => Some(prepare_fence(clusters, plan, options, notes).await?),
         false => None,
     };
-    let mut is_closing_target = false;
     let closing = async {
         if let Some(fence) = &fence {
             fence.close().await?;
@@ -278,25 +279,23 @@ async fn close_checked(
         if let Some(fence) = &fence {
             fence.seal().await?;
         }
-        is_closing_target = true;
         let Closed { here, ends } = close(target, scope).await?;
         let now = requests::offsets(source, ends.keys().cloned(), Latest).await;
         let above = bounds::unreplicated(source, &ends).await;
         let is_whole = now.is_ok_and(|it| it == ends) && above.is_ok_and(|it| it.is_empty());
-        if ends != still.ends || !is_whole {
+        let is_fenced = match &fence {
+            Some(fence) => fence.is_sealed().await,
+            None => true,
+        };
+        if ends != still.ends || !is_whole || !is_fenced {
             set_state(target, &here, &chosen(&here, scope), FOLLOWING).await?;
             return refuse("the source has changed during the switch, so nothing was switched");
         }
         Ok(Some(Closed { here, ends }))
     };
     let closed = closing.await;
-    if let (Some(fence), Err(error)) = (&fence, &closed) {
-        // The controller has refused a step. Nothing would copy the records of a topic that is switched.
-        if is_closing_target && error.has_code(ErrorCode::InvalidConfig) {
-            notes("The fence stays in the source, because another switch has got further.".into());
-        } else {
-            fence.open(notes).await;
-        }
+    if let (Some(fence), Err(_)) = (&fence, &closed) {
+        fence.open(target, before, notes).await;
     }
     closed
 }
