@@ -88,6 +88,7 @@ scripts! {
     a_backup_stays_when_a_later_topic_of_the_name_is_shrunk
     a_broker_with_old_metadata_compacts_no_newer_record
     a_deletion_waits_for_a_stopped_replica_that_can_be_elected
+    a_disk_from_before_a_conversion_is_copied_again
     a_follower_learns_the_high_watermark_again_in_a_new_epoch
     a_former_leader_saves_a_deletion_before_it_confirms_it
     a_full_disk_refuses_a_deletion_that_it_cannot_keep

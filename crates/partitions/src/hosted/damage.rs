@@ -170,6 +170,14 @@ impl HostedPartition {
         }
     }
 
+    /// Has the whole log copied again, once the leader has shown that it can serve the records.
+    pub fn report_unusable(&self, why: &str) {
+        if let Ok(mut state) = self.serving() {
+            let error = StorageError::corrupt(state.log.dir(), why);
+            self.on_unusable(&mut state, &error);
+        }
+    }
+
     /// The damaged offsets around `offset`, if they are known.
     #[must_use]
     pub fn damage_at(&self, offset: Offset) -> Option<Range<Offset>> {

@@ -3,10 +3,12 @@
 
 use std::sync::Arc;
 
+use kalda_partitions::hosted::Records;
 use kalda_partitions::{HostedPartition, TopicSettings};
 use kalda_storage::{Replacement, StorageError};
 use kalda_tier::diskless::Conversion;
 
+use super::segment::first_placeholder;
 use super::{Conversions, Restoring};
 use crate::replicas::Replicas;
 use crate::replicas::tier::loads::Reader;
@@ -105,9 +107,28 @@ impl Reader {
                 }
                 break;
             };
-            if !self.replace(planned).await? {
+            let (file, len) = (Arc::clone(&planned.file), planned.size as usize);
+            let replaced = self.replace(planned).await;
+            if let Err(TierError::Damaged(_)) = replaced {
+                self.copy_again_if_converted(Records::File { file, position: 0, len }).await?;
+            }
+            if !replaced? {
                 break;
             }
+        }
+        Ok(())
+    }
+
+    /// A disk that comes back from before a conversion refers to objects that were deleted since. Only the other
+    /// replicas have these records.
+    async fn copy_again_if_converted(&self, segment: Records) -> Result<(), TierError> {
+        let first = self.tier.aside(move || first_placeholder(&segment)).await??;
+        let Some((offset, epoch)) = first else { return Ok(()) };
+        let conversions = Conversions::load(&self.tier, key_of(&self.hosted)).await?.since(None);
+        if conversions.iter().any(|it| offset < it.end && epoch <= it.leader_epoch) {
+            self.hosted.report_unusable(
+                "it refers to objects that are gone since the topic was converted",
+            );
         }
         Ok(())
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use kalda_env::DiskFile;
+use kalda_model::{LeaderEpoch, Offset};
 use kalda_partitions::hosted::Records;
 use kalda_protocol::ErrorCode;
 use kalda_records::BatchIter;
@@ -111,6 +112,22 @@ fn size_of(local: &Records) -> Result<Option<u64>, ErrorCode> {
         }
     }
     Ok(Some(size))
+}
+
+/// The offset and the leader epoch of the first placeholder in a segment.
+pub(super) fn first_placeholder(
+    local: &Records,
+) -> Result<Option<(Offset, LeaderEpoch)>, TierError> {
+    let mut at = 0;
+    while at < local.len() {
+        for batch in BatchIter::new(&window(local, at).map_err(unreadable)?).map_while(Result::ok) {
+            if Reference::of(&batch).is_some() {
+                return Ok(Some((batch.base_offset(), batch.leader_epoch())));
+            }
+            at += batch.size();
+        }
+    }
+    Ok(None)
 }
 
 fn unreadable(code: ErrorCode) -> TierError {
