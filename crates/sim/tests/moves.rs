@@ -56,6 +56,13 @@ fn a_broker_starts_after_a_power_cut_during_the_fetch_of_a_snapshot() {
     assert!(moves.acknowledged > 0);
 }
 
+/// A commit from a lost connection arrives after the last one of an idle group, which then holds up every shrink.
+#[test]
+fn a_consumer_commits_again_after_a_late_commit() {
+    let moves = run_shrinks(Options { seed: 1_799_055_757, seconds: 30, ..Options::default() });
+    assert!(moves.done > 0);
+}
+
 #[test]
 fn a_mirror_and_its_switch_lose_nothing() {
     assert!(is_eventful(run_seeds(run_mirror)));

@@ -23,6 +23,10 @@ use crate::{Error, Result};
 
 /// The least time to the next automatic commit after one that failed or had nothing to commit.
 const COMMIT_PAUSE: Duration = Duration::from_millis(20);
+/// A commit without a response can still arrive after a later one, and set the offsets back. So after a failure the
+/// consumer commits this many more times, with this pause, even if its positions have not changed.
+const REPEATS: u32 = 12;
+const REPEAT_PAUSE: Duration = Duration::from_secs(5);
 
 /// What the consumer has committed, and what it will commit.
 #[derive(Debug)]
@@ -38,6 +42,9 @@ pub(super) struct Commits {
     pub(super) due: Instant,
     /// The last committed offset of each partition.
     pub(super) done: BTreeMap<TopicPartition, i64>,
+    /// How many of the [`REPEATS`] are left, and when the next is due.
+    repeats: u32,
+    repeat_at: Instant,
 }
 
 impl Commits {
@@ -49,6 +56,8 @@ impl Commits {
             running: JoinSet::new(),
             due: Instant::now(),
             done: BTreeMap::new(),
+            repeats: 0,
+            repeat_at: Instant::now(),
         }
     }
 
@@ -207,6 +216,11 @@ impl GroupConsumer {
         if let Some(marker) = &self.commits.marker {
             marker.with(Progress::on_commit);
         }
+        if self.commits.repeats > 0 && now >= self.commits.repeat_at {
+            self.commits.repeats -= 1;
+            self.commits.repeat_at = now + REPEAT_PAUSE;
+            self.commits.done.clear();
+        }
         let offsets = self.offsets_to_commit();
         let done = &self.commits.done;
         if offsets.iter().all(|(at, to)| done.get(at) == Some(&to.offset)) {
@@ -237,6 +251,8 @@ impl GroupConsumer {
             self.commits.due = Instant::now() + self.commit_interval().max(COMMIT_PAUSE);
             // The next commit must include all positions.
             self.commits.done.clear();
+            self.commits.repeats = REPEATS;
+            self.commits.repeat_at = Instant::now() + REPEAT_PAUSE;
             tracing::warn!(
                 "an automatic commit of the group {} failed: {error}",
                 self.group.group_id
