@@ -7,7 +7,7 @@ use kalda_protocol::ErrorCode;
 
 use crate::broker::directories::ask_to_move;
 use crate::client::batch;
-use crate::cluster::replicas::{await_leader, create_on, in_sync, produce};
+use crate::cluster::replicas::{await_leader, create_on, in_sync, move_to, produce};
 use crate::cluster::rig::Cluster;
 use crate::tier_rig::until;
 
@@ -33,6 +33,20 @@ fn throttle(cluster: &Cluster, rate: &str) {
 fn directories(cluster: &Cluster, node: usize) -> [PathBuf; 2] {
     let names = if cluster.has_log(node, "t-0") { ["a", "b"] } else { ["b", "a"] };
     names.map(|it| cluster.home(node).join(it))
+}
+
+/// `kafka-reassign-partitions` can name the directory before the broker knows of its new replica.
+#[test]
+fn a_replica_that_a_broker_does_not_have_yet_is_not_available() {
+    let cluster = Cluster::start(2, &[("log.dirs", "a,b")]);
+    create_on(&cluster, "t", &[1], &[]);
+    await_leader(&cluster, 1, "t", 1);
+    let target = cluster.home(1).join("b");
+    let refused = ask_to_move(&mut cluster.client(1), target.display().to_string(), "t", 0);
+    assert_eq!(refused, ErrorCode::ReplicaNotAvailable.code());
+    move_to(&cluster, "t", &[1, 2]);
+    until("the new replica", || in_sync(&cluster, 0, "t") == [1, 2]);
+    assert!(target.join("t-0").exists());
 }
 
 #[test]

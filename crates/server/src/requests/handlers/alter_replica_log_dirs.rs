@@ -58,9 +58,13 @@ fn start_move(cx: &RequestContext, path: &str, topic: &str, index: i32) -> Resul
         if validate_topic_name(topic).is_ok() && index >= 0 {
             cx.broker.replicas.wished_directories.add(topic, index, target.id);
         }
-        return Err(known.map_or(ErrorCode::UnknownTopicOrPartition, |known| {
-            cx.broker.node.why_not_hosted(known, index)
-        }));
+        let known = known.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        return Err(match cx.broker.node.why_not_hosted(known, index) {
+            // `kafka-reassign-partitions` retries only this error. See `alterReplicaLogDirs` in
+            // https://github.com/apache/kafka/blob/trunk/core/src/main/scala/kafka/server/ReplicaManager.scala
+            ErrorCode::NotLeaderOrFollower => ErrorCode::ReplicaNotAvailable,
+            other => other,
+        });
     };
     directory_move::start(&cx.broker.replicas, &hosted, target);
     Ok(())
