@@ -111,6 +111,17 @@ def test_all_waits_for_a_replica_that_its_broker_cannot_open(binary: str, direct
         assert not segment.with_name("diskless").exists()
 
 
+def test_a_topic_is_listed_while_its_only_broker_is_down(binary: str, directory: pathlib.Path) -> None:
+    with running(nodes_with_store(binary, directory)) as nodes:
+        server = ["--bootstrap-server", nodes[0].bootstrap]
+        call(binary, "topics", *server, "--create", "--topic", "t", "--replica-assignment", "3",
+             "--config", "diskless.enable=true")
+        nodes[2].stop()
+        until("broker 3 has left", lambda: nodes[2].bootstrap not in call("kcat", "-L", "-b", nodes[0].bootstrap))
+        [topic] = json.loads(call(binary, "diskless", "list", "--json", *server))["topics"]
+        assert (topic["topic"], topic["error"]) == ("t", "no running broker reports its records")
+
+
 @pytest.mark.full
 def test_a_view_has_nothing_to_wait_for(binary: str, directory: pathlib.Path) -> None:
     with running(create(binary, directory, 3, ["default.replication.factor=1"])) as nodes:

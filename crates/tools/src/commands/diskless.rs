@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::Admin;
 use kalda_client::admin::DisklessReplica;
+use kalda_extensions::conflicts::Feature;
 use kalda_inspect::health::{ClusterState, fetch_state};
 use serde_json::json;
 
@@ -34,7 +35,12 @@ pub(super) fn command() -> Command {
 fn run_list(request: &Request) -> Outcome {
     let format = Format::of(&request.parsed)?;
     let admin = admin_client(&request.parsed, "kalda-diskless")?.admin();
-    block_on(async { list(&replicas(&admin, &fetch_state(&admin).await?).await?, format) })
+    block_on(async {
+        let mut diskless = kalda_moves::kinds::all(&admin).await?;
+        diskless.retain(|_, kind| kind.has(Feature::Diskless) && !kind.has(Feature::View));
+        let replicas = replicas(&admin, &fetch_state(&admin).await?).await?;
+        list(&diskless.into_keys().collect(), &replicas, format)
+    })
 }
 
 fn convert(request: &Request) -> Outcome {
@@ -58,18 +64,31 @@ pub(crate) async fn replicas(admin: &Admin, state: &ClusterState) -> Outcome<Vec
     Ok(admin.describe_diskless_replicas(&live.map(|it| it.node.id).collect::<Vec<_>>()).await?)
 }
 
-fn list(replicas: &[DisklessReplica], format: Format) -> Outcome {
-    let mut topics = BTreeMap::<&str, (BTreeMap<i32, i64>, i64, Option<&str>)>::new();
+/// What the replicas of one topic report.
+#[derive(Default)]
+struct Usage<'a> {
+    /// The bytes in the store, by partition.
+    stored: BTreeMap<i32, i64>,
+    local: i64,
+    error: Option<&'a str>,
+}
+
+fn list(diskless: &BTreeSet<String>, replicas: &[DisklessReplica], format: Format) -> Outcome {
+    let mut topics = BTreeMap::<&str, Usage<'_>>::new();
     for replica in replicas {
-        let (stored, local, error) = topics.entry(&replica.partition.topic).or_default();
+        let Usage { stored, local, error } = topics.entry(&replica.partition.topic).or_default();
         // The replicas of a partition share their objects.
         let of_partition = stored.entry(replica.partition.partition).or_default();
         *of_partition = replica.stored_size.max(*of_partition);
         *local += replica.local_size;
         *error = error.or(replica.error.as_deref());
     }
+    for topic in diskless {
+        let error = Some("no running broker reports its records");
+        topics.entry(topic).or_insert_with(|| Usage { error, ..Usage::default() });
+    }
     let (mut rows, mut data) = (Vec::new(), Vec::new());
-    for (topic, (stored, local, error)) in topics {
+    for (topic, Usage { stored, local, error }) in topics {
         let stored: i64 = stored.values().sum();
         let shown = error.unwrap_or("-");
         rows.push(vec![topic.to_owned(), stored.to_string(), local.to_string(), shown.to_owned()]);
