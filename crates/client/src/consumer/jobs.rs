@@ -35,6 +35,8 @@ pub(super) enum Event {
     Refreshed(Result<()>),
     /// A backoff has ended.
     BackoffOver,
+    /// It is time to ask again for the leaders that are missing.
+    LeadersDue,
 }
 
 impl Consumer {
@@ -47,6 +49,26 @@ impl Consumer {
         }
         self.start_listing();
         self.start_fetches();
+        self.await_leaders();
+    }
+
+    /// Refreshes the metadata with a backoff of its own while a partition has no leader. The others are still read.
+    fn await_leaders(&mut self) {
+        if self.is_refreshing || self.is_awaiting_leaders {
+            return;
+        }
+        let is_leaderless = |at| !self.is_resting(at) && self.cluster.leader(at).is_none();
+        if !self.assigned.keys().any(is_leaderless) {
+            self.leaderless_refreshes = 0;
+            return;
+        }
+        self.is_awaiting_leaders = true;
+        self.leaderless_refreshes = self.leaderless_refreshes.saturating_add(1);
+        let wait = self.cluster.retry_wait(self.leaderless_refreshes);
+        self.jobs.spawn(boxed(async move {
+            tokio::time::sleep(wait).await;
+            Event::LeadersDue
+        }));
     }
 
     fn start_refresh(&mut self) {
@@ -67,9 +89,9 @@ impl Consumer {
         let specs: BTreeMap<TopicPartition, OffsetSpec> = self
             .assigned
             .iter()
-            .filter(|(partition, _)| self.cluster.leader(partition).is_some())
             .filter_map(|(partition, assigned)| {
-                Some((partition.clone(), assigned.position.spec()?))
+                let spec = assigned.position.spec()?;
+                self.cluster.leader(partition).map(|_| (partition.clone(), spec))
             })
             .collect();
         if specs.is_empty() {
@@ -109,10 +131,7 @@ impl Consumer {
             if buffered.contains(partition) {
                 continue;
             }
-            let Some((topic, leader)) = self.cluster.route(partition) else {
-                self.needs_refresh |= !self.is_refreshing;
-                continue;
-            };
+            let Some((topic, leader)) = self.cluster.route(partition) else { continue };
             match assigned.standing(topic, leader.epoch) {
                 Standing::Valid => {}
                 Standing::Replaced(known) => {
@@ -144,10 +163,6 @@ impl Consumer {
                 Event::Fetched { node, fetch, session, outcome }
             }));
         }
-        // A partition has no known leader: refresh after a backoff.
-        if self.needs_refresh {
-            self.back_off();
-        }
     }
 
     /// Starts a backoff after a retriable error.
@@ -167,6 +182,7 @@ impl Consumer {
     pub(super) fn on_event(&mut self, event: Event) {
         match event {
             Event::BackoffOver => self.is_backing_off = false,
+            Event::LeadersDue => (self.is_awaiting_leaders, self.needs_refresh) = (false, true),
             Event::Refreshed(outcome) => {
                 self.is_refreshing = false;
                 self.on_refreshed(outcome);

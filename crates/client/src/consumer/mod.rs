@@ -103,6 +103,9 @@ pub struct Consumer {
     /// Failures in a row. During a backoff the consumer sends no new requests.
     failures: u32,
     is_backing_off: bool,
+    /// Refreshes in a row after which a partition had no leader, and whether the next one is scheduled.
+    leaderless_refreshes: u32,
+    is_awaiting_leaders: bool,
     /// The error that the next poll returns.
     failure: Option<Error>,
     held: Held,
@@ -127,6 +130,8 @@ impl Consumer {
             has_changed: false,
             failures: 0,
             is_backing_off: false,
+            leaderless_refreshes: 0,
+            is_awaiting_leaders: false,
             failure: None,
             held: Held::default(),
         }

@@ -42,6 +42,25 @@ async fn paused_partitions_return_nothing_until_they_are_resumed() {
     assert!(consumer.pause(&[TopicPartition::new("u", 0)]).is_err());
 }
 
+/// A partition that does not exist yet stands for one without a leader.
+#[tokio::test]
+async fn a_partition_without_a_position_is_read_once_it_has_a_leader() {
+    let broker = Broker::start().await;
+    create(&broker, "t", 1).await;
+    let other = broker.client().build().unwrap();
+    produce(&other, "t", 1, 0..1).await;
+    let client = broker.client().set("auto.offset.reset", "earliest").build().unwrap();
+    let mut consumer = client.consumer().unwrap();
+    let [first, second] = [0, 1].map(|index| TopicPartition::new("t", index));
+    consumer.assign([first.clone(), second.clone()]);
+    assert_eq!(consumer.next().await.unwrap().partition, first);
+    consumer.pause(&[first]).unwrap();
+    other.admin().create_partitions("t", 2, &[]).await.unwrap();
+    produce(&broker.client().build().unwrap(), "t", 2, 1..2).await;
+    let read = consumer.poll(LONG).await.unwrap();
+    assert_eq!(Vec::from_iter(read.iter().map(|it| &it.partition)), [&second]);
+}
+
 /// Regression: a fetch of the partition without further records waited for some, and the other
 /// partition with it.
 #[tokio::test]

@@ -10,6 +10,7 @@ mod lost_responses;
 mod near;
 mod replicas;
 pub(crate) mod rig;
+mod share_consumers;
 mod slow_registration;
 mod stale_leaders;
 mod throttles;

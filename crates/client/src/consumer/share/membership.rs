@@ -33,8 +33,6 @@ struct State {
 /// A member of a share group.
 #[derive(Debug)]
 pub(super) struct Membership {
-    cluster: Arc<Cluster>,
-    topics: Vec<String>,
     member_id: String,
     state: watch::Receiver<State>,
     leaving: Option<oneshot::Sender<()>>,
@@ -53,15 +51,9 @@ impl Membership {
             Uuid::from_bytes(random_uuid_bytes(&*cluster.environment().rng)).to_string();
         let (sender, state) = watch::channel(State::default());
         let (leaving, closing) = oneshot::channel();
-        let task = Task {
-            cluster: Arc::clone(&cluster),
-            group,
-            member_id: member_id.clone(),
-            topics: topics.clone(),
-            state: sender,
-        };
+        let task = Task { cluster, group, member_id: member_id.clone(), topics, state: sender };
         let task = spawn(task.run(closing));
-        Self { cluster, topics, member_id, state, leaving: Some(leaving), task }
+        Self { member_id, state, leaving: Some(leaving), task }
     }
 
     pub(super) fn member_id(&self) -> String {
@@ -83,11 +75,6 @@ impl Membership {
             // The task has ended, so nothing changes any more.
             std::future::pending().await
         }
-    }
-
-    /// Finds the leaders of the topics.
-    pub(super) async fn refresh(&self, auto_create: AutoCreate) -> Result<()> {
-        self.cluster.refresh(Some(self.topics.clone()), auto_create).await.map(drop)
     }
 
     /// Leaves the group.

@@ -5,6 +5,7 @@
 //! carries the acknowledgements of its earlier records.
 
 mod acquired;
+mod leaders;
 mod membership;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -23,10 +24,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::ConsumedRecord;
-use crate::cluster::{AutoCreate, Cluster};
+use crate::cluster::Cluster;
 use crate::config::{ConsumerConfig, ShareConfig};
 use crate::{Error, Result, metrics};
 use acquired::{Acks, Acquired};
+use leaders::Leaders;
 use membership::Membership;
 
 /// The session epoch of a request that creates a session.
@@ -112,8 +114,7 @@ pub struct ShareConsumer {
     sessions: BTreeMap<BrokerId, Session>,
     fetches: JoinSet<Fetched>,
     fetching: Vec<BrokerId>,
-    /// Whether a partition has another leader than the metadata says.
-    needs_leaders: bool,
+    leaders: Leaders,
     /// When to fetch again after an error.
     fetch_at: Option<Instant>,
     /// How many records to fetch. Grows while the application is quick, because a fetch costs the broker
@@ -136,6 +137,7 @@ impl ShareConsumer {
         cluster: Arc<Cluster>,
         topics: Vec<String>,
     ) -> Self {
+        let leaders = Leaders::new(Arc::clone(&cluster), topics.clone());
         let membership = Membership::start(Arc::clone(&cluster), share.group_id.clone(), topics);
         Self {
             fetch_records: config.max_poll_records,
@@ -147,7 +149,7 @@ impl ShareConsumer {
             sessions: BTreeMap::new(),
             fetches: JoinSet::new(),
             fetching: Vec::new(),
-            needs_leaders: false,
+            leaders,
             fetch_at: None,
             buffered: VecDeque::new(),
             delivered: BTreeMap::new(),
@@ -182,19 +184,17 @@ impl ShareConsumer {
             self.membership.check()?;
             // All of this can be dropped at any time: it goes on in the next poll.
             let event = async {
-                if self.needs_leaders {
-                    self.membership.refresh(AutoCreate::Forbidden).await?;
-                    self.needs_leaders = false;
-                }
                 if let Some(fetch_at) = self.fetch_at {
                     sleep_until(fetch_at).await;
                     self.fetch_at = None;
                 }
                 self.send_fetches();
-                Ok::<_, Error>(tokio::select! {
-                    Some(fetched) = self.fetches.join_next() => Some(fetched),
-                    () = self.membership.changed() => None,
-                })
+                tokio::select! {
+                    biased;
+                    refreshed = self.leaders.refreshed() => refreshed.map(|()| None),
+                    Some(fetched) = self.fetches.join_next() => Ok(Some(fetched)),
+                    () = self.membership.changed() => Ok(None),
+                }
             };
             let Ok(event) = timeout_at(deadline, event).await else { return Ok(Vec::new()) };
             if let Some(Ok((node, outcome))) = event? {
@@ -331,15 +331,18 @@ impl ShareConsumer {
     /// Sends a fetch to each leader that has none.
     fn send_fetches(&mut self) {
         let mut by_leader: BTreeMap<BrokerId, Vec<Partition>> = BTreeMap::new();
+        let mut is_one_missing = false;
         for (id, index) in self.membership.assignment() {
             let leader = self.cluster.with_metadata(|metadata| {
                 let name = metadata.topic_name(id)?.to_owned();
                 metadata.leader(&name, index)
             });
-            if let Some(leader) = leader {
-                by_leader.entry(leader.id).or_default().push((id, index));
+            match leader {
+                Some(leader) => by_leader.entry(leader.id).or_default().push((id, index)),
+                None => is_one_missing = true,
             }
         }
+        self.leaders.on_looked_up(is_one_missing);
         for (node, partitions) in by_leader {
             if self.fetching.contains(&node) {
                 continue;
@@ -400,13 +403,13 @@ impl ShareConsumer {
         }
         if is_stale {
             self.end_session(node);
-            self.needs_leaders = true;
             self.back_off();
         }
         Ok(())
     }
 
     fn back_off(&mut self) {
+        self.leaders.on_stale();
         self.fetch_at = Some(Instant::now() + self.cluster.retry_wait(1));
     }
 
