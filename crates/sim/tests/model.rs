@@ -110,6 +110,7 @@ scripts! {
     a_shrink_reports_the_repeats_of_a_group_that_stops_after_the_plan
     a_switch_that_fails_keeps_the_fence_of_one_that_succeeds
     a_table_has_the_latest_row_of_each_key
+    a_tiered_transaction_stays_aborted_after_two_crashes
     a_view_shows_no_deleted_record_to_a_group_below_the_start
     an_erasure_reaches_an_earlier_topic_in_the_backups
     an_erasure_reaches_the_strays_of_an_abandoned_shrink

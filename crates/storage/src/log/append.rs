@@ -364,12 +364,16 @@ impl Log {
         if !self.needs_snapshot() {
             return Ok(());
         }
-        let path = self.home.path(self.log_end, SNAPSHOT);
+        self.write_snapshot(self.log_end, &snapshot::encode(&self.producers))
+    }
+
+    /// The next flush syncs the file.
+    pub(super) fn write_snapshot(&mut self, at: i64, content: &[u8]) -> Result<(), StorageError> {
+        let path = self.home.path(at, SNAPSHOT);
         let disk = |error| StorageError::Disk { path: path.clone(), source: error };
         let file = self.home.disk.open(&path, kalda_env::OpenMode::Create).map_err(disk)?;
-        let content = snapshot::encode(&self.producers);
         file.set_len(content.len() as u64).map_err(disk)?;
-        file.write_all_at(&content, 0).map_err(disk)?;
+        file.write_all_at(content, 0).map_err(disk)?;
         self.unsynced.on_small_file(path);
         Ok(())
     }

@@ -71,7 +71,10 @@ impl Log {
             if self.segments.len() == 1 {
                 self.roll_at(self.log_end, now_ms)?;
             }
-            if reason == Retained::Tiered && !self.is_in_tier(self.segments[1].base) {
+            let end = self.segments[1].base;
+            if reason == Retained::Tiered
+                && !(self.is_in_tier(end) && self.secure_transactions_at(end)?)
+            {
                 break;
             }
             let segment = self.drop_oldest(now_ms)?;
@@ -116,7 +119,10 @@ impl Log {
         now_ms: WallMs,
         high_watermark: Offset,
     ) -> Result<Option<SegmentInfo>, StorageError> {
-        if self.oldest_sealed(high_watermark)?.is_none() {
+        if self.oldest_sealed(high_watermark)?.is_none()
+            || self.config.tiering.is_some()
+                && !self.secure_transactions_at(self.segments[1].base)?
+        {
             return Ok(None);
         }
         let known = self.deleted_files.len();

@@ -165,7 +165,7 @@ impl Log {
 
     /// Prepares for a new file that must not exist before the earlier steps are done. A thread that may wait
     /// does these steps now.
-    fn queue_create(&mut self, base: i64, kind: &str) -> Result<(), StorageError> {
+    pub(super) fn queue_create(&mut self, base: i64, kind: &str) -> Result<(), StorageError> {
         if kalda_env::blocking::is_allowed() {
             return self.home.catch_up().inspect_err(|error| self.note_failure(error));
         }

@@ -233,6 +233,25 @@ impl Log {
         self.tiered_end >= Some(end) && !self.has_unsaved_epochs() && !self.awaits_patch_below(end)
     }
 
+    /// Returns whether a recovery would know the transactions that are open at `base` without the segments before it.
+    /// Otherwise it would not list them as aborted, and consumers would get their records from the tier. If needed, this
+    /// writes the snapshot, which an earlier recovery may have removed, and requests a flush.
+    pub(super) fn secure_transactions_at(&mut self, base: i64) -> Result<bool, StorageError> {
+        let producers = self.producers_at(base)?;
+        if producers.first_ongoing_offset().is_none() {
+            return Ok(true);
+        }
+        let path = self.home.path(base, SNAPSHOT);
+        if self.read_snapshot(&path)?.is_none() {
+            self.queue_create(base, SNAPSHOT)?;
+            self.unsynced.on_backlog();
+            self.write_snapshot(base, &snapshot::encode(&producers))?;
+        }
+        let is_unsynced = self.unsynced.small_files.iter().any(|(file, _)| *file == path);
+        self.unsynced.wants_flush |= is_unsynced;
+        Ok(!is_unsynced)
+    }
+
     fn copy_from(&self) -> i64 {
         self.local_start_offset().0.max(self.tiered_end.unwrap_or(0))
     }

@@ -268,7 +268,7 @@ impl Log {
     }
 
     /// Reads a snapshot; `None` if it is damaged.
-    fn read_snapshot(&self, path: &Path) -> Result<Option<Producers>, StorageError> {
+    pub(super) fn read_snapshot(&self, path: &Path) -> Result<Option<Producers>, StorageError> {
         match self.home.disk.read(path).map_err(StorageError::disk(path)) {
             Ok(bytes) => Ok(snapshot::decode(&bytes).ok()),
             Err(error) if error.blame() == Blame::Files => Ok(None),

@@ -80,6 +80,45 @@ fn a_segment_waits_for_its_commit_and_its_transactions() {
     assert_eq!(producers.first_unstable_offset(Offset(5)), Some(Offset(0)), "open at its end");
 }
 
+/// A transaction at offset 0, whose abort marker is in the next segment.
+fn aborted_across_segments() -> Rig {
+    let mut rig = Rig::new(LogConfig { tiering: Some(TIERING), ..small_segments() });
+    rig.append(&transactional(7, 0, 0, 1));
+    rig.log.flush().unwrap();
+    rig.log.roll_at(1, WallMs(0)).unwrap();
+    rig.log.append_control(marker(7, 0, false, 0), LeaderEpoch(0), WallMs(0)).unwrap();
+    rig
+}
+
+#[test]
+fn a_tiered_transaction_stays_aborted_after_two_crashes() {
+    type Removal = fn(&mut Log) -> bool;
+    let removals: [Removal; 2] = [
+        |log| !log.retain(LATER, Offset(2)).unwrap().is_empty(),
+        |log| log.remove_oldest_sealed(LATER, Offset(2)).unwrap().is_some(),
+    ];
+    for remove in removals {
+        let mut rig = aborted_across_segments();
+        rig.reopen(Cut::Kill, after_crash(0));
+        rig.log.set_tiered_end(Some(Offset(1)));
+        assert!((0..2).any(|_| rig.log.flush().is_ok() && remove(&mut rig.log)));
+        rig.reopen(Cut::Kill, after_crash(0));
+        assert_eq!(starts(&rig.log), (0, 1));
+        let aborted = rig.log.aborted_transactions(Offset(0), Offset(1)).unwrap();
+        assert_eq!(Vec::from_iter(aborted.iter().map(|it| it.first_offset)), [Offset(0)]);
+    }
+}
+
+#[test]
+fn a_segment_stays_until_the_snapshot_with_its_open_transaction_is_synced() {
+    let mut rig = aborted_across_segments();
+    rig.log.set_tiered_end(Some(Offset(1)));
+    assert_eq!(rig.log.retain(LATER, Offset(2)).unwrap(), []);
+    assert!(rig.log.take_flush_request());
+    rig.log.flush().unwrap();
+    assert_eq!(rig.log.retain(LATER, Offset(2)).unwrap().len(), 1);
+}
+
 #[test]
 fn a_copy_can_wait_for_an_age_or_a_size() {
     let rig = filled(Tiering { copy_lag_ms: 5_000, ..TIERING });
