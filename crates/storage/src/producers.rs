@@ -415,6 +415,14 @@ impl Producers {
         self.unreplicated.retain(|_, marker| *marker >= log_start.0);
     }
 
+    /// Adds a producer of which only the open transaction is known, unless the producer is there already.
+    pub(crate) fn restore_open(&mut self, id: ProducerId, first: Offset) {
+        if self.entry(id).is_none() {
+            let current_txn_first_offset = Some(first);
+            self.restore(id, ProducerEntry { current_txn_first_offset, ..Default::default() });
+        }
+    }
+
     /// Adds a producer from a snapshot.
     pub(crate) fn restore(&mut self, id: ProducerId, entry: ProducerEntry) {
         if let Some(first) = entry.current_txn_first_offset {

@@ -97,6 +97,7 @@ impl Log {
             // Records may have been acknowledged after it since, so it stays even if the copies are gone.
             (from, copies) = (from.min(skipped), Copies::OfAll);
         }
+        self.mend_first_snapshot()?;
         let (first, mut start) = self.begin_recovery(from, has_snapshots)?;
         let mut index = first;
         while index < self.segments.len() {

@@ -252,6 +252,28 @@ impl Log {
         Ok(!is_unsynced)
     }
 
+    /// Replaces a missing or damaged snapshot at the first local segment, before a recovery rebuilds the transaction
+    /// indexes from it. These indexes still name the aborted transactions that began in the tier.
+    pub(super) fn mend_first_snapshot(&self) -> Result<(), StorageError> {
+        let base = self.segments[0].base;
+        let path = self.home.path(base, SNAPSHOT);
+        if base <= self.log_start || self.read_snapshot(&path)?.is_some() {
+            return Ok(());
+        }
+        let mut producers = Producers::default();
+        for segment in &self.segments {
+            let aborted = segment.aborted(&self.home)?.into_iter().flatten();
+            for txn in aborted.filter(|txn| txn.first_offset.0 < base) {
+                producers.restore_open(txn.producer_id, txn.first_offset);
+            }
+        }
+        if producers.is_empty() {
+            return Ok(());
+        }
+        let content = snapshot::encode(&producers);
+        self.home.disk.replace(&path, &content).map_err(StorageError::disk(&path))
+    }
+
     fn copy_from(&self) -> i64 {
         self.local_start_offset().0.max(self.tiered_end.unwrap_or(0))
     }

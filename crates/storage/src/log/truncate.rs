@@ -251,7 +251,9 @@ impl Log {
     pub(super) fn producers_at(&self, upto: i64) -> Result<Producers, StorageError> {
         let mut producers = Producers::default();
         let mut from = self.local_start_offset().0;
-        for offset in self.snapshots()?.into_iter().rev().filter(|offset| *offset <= upto) {
+        // The batches after an older snapshot are gone, and with them the ends of its open transactions.
+        let usable = self.segments[0].base..=upto;
+        for offset in self.snapshots()?.into_iter().rev().filter(|offset| usable.contains(offset)) {
             let path = self.home.path(offset, SNAPSHOT);
             match self.read_snapshot(&path)? {
                 Some(found) => {

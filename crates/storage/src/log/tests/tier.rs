@@ -110,6 +110,22 @@ fn a_tiered_transaction_stays_aborted_after_two_crashes() {
 }
 
 #[test]
+fn a_tiered_transaction_stays_aborted_with_a_damaged_snapshot() {
+    let mut rig = aborted_across_segments();
+    rig.log.flush().unwrap();
+    rig.log.set_tiered_end(Some(Offset(1)));
+    rig.log.retain(LATER, Offset(2)).unwrap();
+    rig.disk.damage(&rig.path(1, crate::names::SNAPSHOT), 12, |byte| byte ^ 1);
+    for _ in 0..2 {
+        rig.reopen(Cut::Kill, after_crash(0));
+        assert_eq!(starts(&rig.log), (0, 1));
+        let aborted = rig.log.aborted_transactions(Offset(0), Offset(1)).unwrap();
+        assert_eq!(Vec::from_iter(aborted.iter().map(|it| it.first_offset)), [Offset(0)]);
+        assert_eq!(rig.log.last_stable_offset(Offset(2)), Offset(2));
+    }
+}
+
+#[test]
 fn a_segment_stays_until_the_snapshot_with_its_open_transaction_is_synced() {
     let mut rig = aborted_across_segments();
     rig.log.set_tiered_end(Some(Offset(1)));

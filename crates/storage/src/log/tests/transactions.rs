@@ -25,6 +25,22 @@ fn the_last_stable_offset_waits_for_markers_and_the_high_watermark() {
     assert_eq!(rig.log.first_unstable_offset(Offset(8)), None);
 }
 
+/// A recovery that was interrupted can leave the snapshot of a clean shutdown as the only one.
+#[test]
+fn a_snapshot_from_before_the_first_segment_opens_no_transaction() {
+    let mut rig = Rig::new(small_segments());
+    rig.append(&transactional(1, 0, 0, 1));
+    rig.close_and_reopen();
+    end(&mut rig, 1, true);
+    rig.log.roll_at(2, WallMs(0)).unwrap();
+    rig.append(&batch(1, 10, 0));
+    rig.log.flush().unwrap();
+    rig.log.remove_oldest_sealed(WallMs(0), Offset(3)).unwrap().unwrap();
+    as_disk(&rig.disk).remove_file(&rig.path(2, crate::names::SNAPSHOT)).unwrap();
+    rig.reopen(Cut::Kill, after_crash(3));
+    assert_eq!(rig.log.producers().first_ongoing_offset(), None);
+}
+
 #[test]
 fn open_and_aborted_transactions_survive_restarts() {
     let mut rig = Rig::new(small_segments());
