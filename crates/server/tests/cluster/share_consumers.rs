@@ -21,6 +21,7 @@ const SETTINGS: [(&str, &str); 4] = [
 ];
 
 struct Reader {
+    client: Client,
     consumer: ShareConsumer,
     runtime: Runtime,
 }
@@ -38,7 +39,7 @@ impl Reader {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let client = Client::builder(&cluster.address(0)).set("group.id", "g").build().unwrap();
         let consumer = runtime.block_on(async { client.share_consumer(["t"]).unwrap() });
-        let mut reader = Self { consumer, runtime };
+        let mut reader = Self { client, consumer, runtime };
         write(cluster, 1);
         assert_eq!(reader.poll(Duration::from_secs(60)), [0]);
         reader.runtime.block_on(reader.consumer.commit()).unwrap();
@@ -64,6 +65,20 @@ fn a_share_consumer_leaves_a_leader_that_is_down() {
     cluster.stop_node(1);
     write(&cluster, 0);
     assert_eq!(reader.poll(Duration::from_secs(60)), [1]);
+}
+
+#[test]
+fn only_the_first_commit_fails_when_a_leader_is_down() {
+    let mut cluster = Cluster::start(2, &SETTINGS);
+    let mut reader = Reader::start(&cluster, &[2, 1]);
+    write(&cluster, 1);
+    assert_eq!(reader.poll(Duration::from_secs(60)), [1]);
+    cluster.stop_node(1);
+    // The client notices the closed connection before it has sent the acknowledgement.
+    reader.runtime.block_on(reader.client.admin().nodes()).unwrap();
+    reader.runtime.block_on(reader.consumer.commit()).unwrap_err();
+    assert_eq!(reader.poll(Duration::from_secs(60)), [1]);
+    reader.runtime.block_on(reader.consumer.commit()).unwrap();
 }
 
 #[test]

@@ -199,7 +199,13 @@ impl Printing {
                 consumer.acknowledge(&record.record, with)?;
             }
             self.output.flush()?;
-            consumer.commit().await?;
+            match consumer.commit().await {
+                // As after a change of leader. The next poll reports a lasting failure.
+                Err(error) if self.left != Some(0) => {
+                    tracing::warn!("the group will deliver some records again: {error}");
+                }
+                committed => committed?,
+            }
         }
         Ok(())
     }

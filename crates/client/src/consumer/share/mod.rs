@@ -239,7 +239,13 @@ impl ShareConsumer {
             if self.sessions[&node].acks.is_empty() || self.fetching.contains(&node) {
                 continue;
             }
-            outcome = outcome.and(self.send_acks(node, None).await);
+            let sent = self.send_acks(node, None).await;
+            // The session ends with its connection. Otherwise each later commit would wait for this broker.
+            if let Err(Error::Disconnected { .. }) = sent {
+                self.sessions.remove(&node);
+                self.leaders.on_stale();
+            }
+            outcome = outcome.and(sent);
         }
         outcome
     }
