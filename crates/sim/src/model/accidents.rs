@@ -297,6 +297,15 @@ impl Player {
                 Entry::Occupied(mut own) if own.get().id_step == id_step => {
                     own.get_mut().views = views;
                     own.get_mut().groups = topic.groups;
+                    // It also gets the later records of the backup. An erasure reaches only scheduled backups.
+                    for (id, record) in &mut own.get_mut().records {
+                        let is_saved = topic.records.get(id).is_some_and(|it| {
+                            matches!(it.due, Due::Readable | Due::Unsure | Due::Optional)
+                        });
+                        if record.due == Due::Erased && is_saved {
+                            record.due = Due::Optional;
+                        }
+                    }
                 }
                 Entry::Occupied(_) => {}
             }
