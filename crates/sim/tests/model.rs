@@ -96,6 +96,7 @@ scripts! {
     a_mirror_follows_a_recovered_source
     a_mirror_passes_a_new_leader_epoch_at_the_start_of_a_segment
     a_new_topic_lists_no_offsets_of_a_deleted_one
+    a_power_cut_reopens_no_tiered_transaction
     a_reader_starts_a_partition_again_that_a_shrink_had_removed
     a_recovery_waits_for_the_task_of_an_interrupted_one
     a_replica_on_a_new_disk_saves_the_start_of_its_leader
@@ -114,6 +115,7 @@ scripts! {
     a_view_shows_no_deleted_record_to_a_group_below_the_start
     an_erasure_reaches_an_earlier_topic_in_the_backups
     an_erasure_reaches_the_strays_of_an_abandoned_shrink
+    an_erasure_waits_for_the_tiered_segments_of_an_earlier_topic
     copies_keep_groups_and_leave_out_aborted_records
     deleted_records_stay_deleted_after_a_blackout
 }

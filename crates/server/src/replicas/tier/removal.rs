@@ -130,6 +130,27 @@ impl Tier {
             self.due_with_image();
         }
     }
+
+    /// What an erasure waits for while deleted topics with this name have segments. Each broker looks in the partitions of
+    /// `__remote_log_metadata` that it leads, because it also deletes those segments.
+    pub(crate) async fn earlier_segments(&self, image: &Image, name: &str) -> Option<String> {
+        let partitions = &image.topics.by_name(METADATA_TOPIC)?.partitions;
+        for (index, _) in partitions.iter().filter(|(_, it)| it.leader == self.node.id) {
+            let metadata = match self.try_current_catalog(*index).await {
+                Ok(metadata) => metadata,
+                Err(error) => return Some(error.to_string()),
+            };
+            let catalog = metadata.catalog.lock();
+            let is_gone = |key: PartitionKey| image.topics.by_id(key.0).is_none();
+            if catalog.partitions().any(|key| catalog.of(key).topic == name && is_gone(key)) {
+                self.due.notify_one();
+                return Some(
+                    "objects of an earlier topic with this name wait for their deletion".to_owned(),
+                );
+            }
+        }
+        None
+    }
 }
 
 /// Deletes the segments of topics that are gone. The last leader of a partition does it at once. It may

@@ -54,6 +54,7 @@ pub(super) async fn of(
     places.extend(super::aside(broker, look).await?.into_iter().map(ErasurePlace::obstacle));
     if let Some(tier) = &broker.replicas.tier {
         tier.report_objects(&topic.name, &mut places).await;
+        places.extend(tier.earlier_segments(image, &topic.name).await.map(ErasurePlace::obstacle));
     }
     places.extend(crate::requests::backup::erasure_status(broker, &topic.name, id).await);
     places.extend(crate::requests::tables::erasure_status(broker, topic, id).await);
