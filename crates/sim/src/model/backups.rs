@@ -157,8 +157,9 @@ impl Player {
         };
         let target = if step.verb == Verb::Restore { &*step.name } else { COPY };
         let ended = self.restore_topic(step, (place, Point::Backup(number)), target).await?;
+        // A backup has only the start offsets of a share group, so the promises let it repeat records.
         if let Ended::Done(Restored { shortfalls, .. }) = &ended
-            && !shortfalls.is_empty()
+            && shortfalls.iter().any(|it| !it.cause.ends_with("finished records again"))
         {
             return broken("a whole backup falls short", format!("{shortfalls:?}"));
         }
