@@ -108,6 +108,7 @@ scripts! {
     a_restore_to_a_time_reports_a_shrunk_topic_of_unknown_age
     a_second_recovery_keeps_the_records_of_a_converted_topic
     a_share_commit_reports_dropped_acknowledgements
+    a_share_group_on_a_view_skips_nothing_after_a_restore
     a_shrink_reports_the_repeats_of_a_group_that_stops_after_the_plan
     a_switch_that_fails_keeps_the_fence_of_one_that_succeeds
     a_table_has_the_latest_row_of_each_key

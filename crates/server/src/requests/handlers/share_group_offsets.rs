@@ -9,7 +9,7 @@ use kalda_coordinator::share::{
     BeginShareReset, DeleteShareState, ForgetShareTopics, InitializeShareState, ReadShareSummary,
     ShareGroupTopics, ShareKeyOf, ShareStateInitialized, ShareTopic, ShareTopics,
 };
-use kalda_model::{Offset, TopicId};
+use kalda_model::{LeaderEpoch, Offset, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
@@ -154,14 +154,21 @@ async fn end_offset(broker: &Arc<Broker>, topic: &str, index: i32) -> Option<Off
     let leader = known.partitions.get(&index)?.leader;
     if leader == broker.node.id {
         let hosted = broker.replicas.partitions.find(known.id, index)?;
-        return hosted.with_log(|_, state| state.high_watermark()).ok();
+        // The high watermark of a new leader may be too low (KIP-207). A backup takes a lag of 0 for the end of the log.
+        let end = hosted.with_leader_log(LeaderEpoch::UNKNOWN, |_, state| {
+            let end = state.high_watermark();
+            state.epoch_start().is_none_or(|start| end >= start).then_some(end)
+        });
+        return end.ok()?;
     }
     let partition = ListOffsetsPartition {
         partition_index: index,
         timestamp: -1,
         ..ListOffsetsPartition::default()
     };
-    let topics = vec![ListOffsetsTopic { name: topic.to_owned(), partitions: vec![partition] }];
+    // A broker that names a view gets the end of the view's own, empty log.
+    let topics =
+        vec![ListOffsetsTopic { name: known.name.to_string(), partitions: vec![partition] }];
     let request = ListOffsetsRequest { topics, ..ListOffsetsRequest::default() };
     let response = remote::ask(&broker.coordinators.cluster, leader, &request).await.ok()?;
     let found = response.topics.first()?.partitions.first()?;
