@@ -120,6 +120,7 @@ def test_a_topic_is_listed_while_its_only_broker_is_down(binary: str, directory:
         until("broker 3 has left", lambda: nodes[2].bootstrap not in call("kcat", "-L", "-b", nodes[0].bootstrap))
         [topic] = json.loads(call(binary, "diskless", "list", "--json", *server))["topics"]
         assert (topic["topic"], topic["error"]) == ("t", "no running broker reports its records")
+        nodes[2].start()
 
 
 @pytest.mark.full
