@@ -233,9 +233,11 @@ impl Log {
         self.tiered_end >= Some(end) && !self.has_unsaved_epochs() && !self.awaits_patch_below(end)
     }
 
-    /// Returns whether a recovery would know the transactions that are open at `base` without the segments before it.
-    /// Otherwise it would not list them as aborted, and consumers would get their records from the tier. If needed, this
-    /// writes the snapshot, which an earlier recovery may have removed, and requests a flush.
+    /// Returns whether the transactions that are open at `base` are in a synced snapshot. If they are not, this writes the
+    /// snapshot and requests a flush.
+    ///
+    /// The segment before `base` must stay until then. A recovery that lacks both would not list these transactions as
+    /// aborted, and consumers would get their records from the tier.
     pub(super) fn secure_transactions_at(&mut self, base: i64) -> Result<bool, StorageError> {
         let producers = self.producers_at(base)?;
         if producers.first_ongoing_offset().is_none() {

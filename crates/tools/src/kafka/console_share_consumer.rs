@@ -200,7 +200,7 @@ impl Printing {
             }
             self.output.flush()?;
             match consumer.commit().await {
-                // As after a change of leader. The next poll reports a lasting failure.
+                // A change of leader loses acknowledgements. If the group cannot be read any more, the next poll fails.
                 Err(error) if self.left != Some(0) => {
                     tracing::warn!("the group will deliver some records again: {error}");
                 }

@@ -166,7 +166,7 @@ async fn end_offset(broker: &Arc<Broker>, topic: &str, index: i32) -> Option<Off
         timestamp: -1,
         ..ListOffsetsPartition::default()
     };
-    // A broker that names a view gets the end of the view's own, empty log.
+    // The request names the source: for a view, the leader would return the end of the view's own, empty log.
     let topics =
         vec![ListOffsetsTopic { name: known.name.to_string(), partitions: vec![partition] }];
     let request = ListOffsetsRequest { topics, ..ListOffsetsRequest::default() };
