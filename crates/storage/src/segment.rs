@@ -353,12 +353,8 @@ impl Segment {
         self.is_rebuilt = true;
         self.is_flawed = AtomicBool::new(false);
         let (size, appended) = (self.size, self.appended);
-        // No lookup would notice that this index lacks entries after a crash, so it is replaced at once.
-        let txns = home.at(self.base, TXN_INDEX);
-        if !aborted.is_empty() || home.disk.exists(&txns.path()) {
-            let entries: Vec<u8> = aborted.iter().flat_map(|txn| txn.encode()).collect();
-            home.disk.replace(&txns.path(), &entries).map_err(|error| txns.failed(error))?;
-            self.txns = EntryFile::default();
+        if !aborted.is_empty() || home.disk.exists(&home.path(self.base, TXN_INDEX)) {
+            self.replace_aborted(home, aborted)?;
         }
         let mut walk = self.walk(home, 0)?;
         self.clear_lookups(home)?;
@@ -379,6 +375,19 @@ impl Segment {
         let mut files =
             [self.offsets.file(offsets)?, self.times.file(times)?].into_iter().flatten();
         files.try_for_each(|file| file.sync_data()).map_err(|error| offsets.failed(error))
+    }
+
+    /// Replaces the transaction index in one step, because no lookup would notice that it lacks entries after a crash.
+    pub(crate) fn replace_aborted(
+        &mut self,
+        home: &Home,
+        aborted: &[AbortedTxn],
+    ) -> Result<(), StorageError> {
+        let at = home.at(self.base, TXN_INDEX);
+        let entries: Vec<u8> = aborted.iter().flat_map(|txn| txn.encode()).collect();
+        home.disk.replace(&at.path(), &entries).map_err(|error| at.failed(error))?;
+        self.txns = EntryFile::default();
+        Ok(())
     }
 
     /// Empties the indexes before a scan rebuilds them.

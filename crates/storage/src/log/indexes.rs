@@ -8,6 +8,8 @@ use kalda_model::Offset;
 use crate::epochs::EpochCache;
 use crate::error::StorageError;
 use crate::index::AbortedTxn;
+use crate::producers::Producers;
+use crate::segment::Segment;
 use crate::walk::Step;
 
 use super::Log;
@@ -39,14 +41,40 @@ impl Log {
         }
     }
 
+    /// Writes the transaction indexes of the segments at `bases` from their records. Operators remove `*index` to have
+    /// Kafka rebuild them all, and a reader would take a missing file for a segment without aborted transactions.
+    pub(super) fn restore_aborted(&mut self, bases: &[i64]) -> Result<(), StorageError> {
+        let is_lost = |it: &Segment| it.size > 0 && bases.binary_search(&it.base).is_ok();
+        let Some(first) = self.segments.iter().position(is_lost) else { return Ok(()) };
+        let last = self.segments.iter().rposition(is_lost).unwrap_or(first);
+        let home = self.home.clone();
+        tracing::warn!("indexes are missing in {}; reading its transactions", home.dir.display());
+        let mut producers = self.producers_at(self.segments[first].base)?;
+        for index in first..=last {
+            let aborted = self.replay_segment(&mut producers, index)?;
+            if is_lost(&self.segments[index]) {
+                self.segments[index].replace_aborted(&home, &aborted)?;
+            }
+        }
+        Ok(())
+    }
+
     /// The aborted transactions whose markers are in a segment, from the records instead of the
     /// index.
     pub(super) fn aborted_in(&self, index: usize) -> Result<Vec<AbortedTxn>, StorageError> {
-        let segment = &self.segments[index];
+        self.replay_segment(&mut self.producers_at(self.segments[index].base)?, index)
+    }
+
+    /// Advances `producers` from the start of a segment to its end. Returns the transactions that it aborts.
+    fn replay_segment(
+        &self,
+        producers: &mut Producers,
+        index: usize,
+    ) -> Result<Vec<AbortedTxn>, StorageError> {
+        let base = self.segments[index].base;
         let end = self.segments.get(index + 1).map_or(self.log_end, |next| next.base);
-        let mut producers = self.producers_at(segment.base)?;
         let mut aborted = Vec::new();
-        self.replay_producers(&mut producers, segment.base, end, &mut |txn| aborted.push(txn))?;
+        self.replay_producers(producers, base, end, &mut |txn| aborted.push(txn))?;
         Ok(aborted)
     }
 

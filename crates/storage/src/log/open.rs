@@ -154,7 +154,7 @@ impl Log {
         opening: Opening,
         replay: Option<Replay<'_>>,
     ) -> Result<(Self, RecoveryReport), StorageError> {
-        let listing = Listing::read(&home, opening)?;
+        let mut listing = Listing::read(&home, opening)?;
         let mut segments = Vec::with_capacity(listing.bases.len().max(1));
         for base in &listing.bases {
             let path = home.path(*base, LOG);
@@ -206,6 +206,10 @@ impl Log {
         } else {
             None
         };
+        // A recovery checks the later segments, whose indexes a crash may have lost.
+        let from = skipped.unwrap_or(i64::MAX).min(options.recovery_point.0);
+        let recovered = clean_end.is_none().then(|| log.segments[log.segment_index(from)].base);
+        listing.unindexed.retain(|base| recovered.is_none_or(|first| *base < first));
         let report = match clean_end {
             Some(log_end) => {
                 log.log_end = log_end;
@@ -221,6 +225,7 @@ impl Log {
             }
             None => log.recover(options, !listing.snapshots.is_empty(), replay, skipped)?,
         };
+        log.restore_aborted(&listing.unindexed)?;
         log.drop_stale_marks(&listing.skipped)?;
         log.log_start = log.log_start.min(log.log_end);
         let starts_over = log.log_end < options.log_start.0 && clean_end.is_none();
@@ -406,6 +411,8 @@ struct Listing {
     bases: Vec<i64>,
     snapshots: Vec<i64>,
     skipped: Vec<i64>,
+    /// The segments with neither an offset index nor a transaction index.
+    unindexed: Vec<i64>,
     has_epochs: bool,
     has_metadata: bool,
     has_placeholders: bool,
@@ -441,6 +448,11 @@ impl Listing {
         }
         listing.bases.sort_unstable();
         listing.snapshots.sort_unstable();
+        let indexed: BTreeSet<i64> = (names.iter())
+            .filter_map(|name| parse(name, INDEX).or_else(|| parse(name, TXN_INDEX)))
+            .collect();
+        listing.unindexed =
+            listing.bases.iter().copied().filter(|base| !indexed.contains(base)).collect();
         listing.drop_orphans(home, &names)?;
         Ok(listing)
     }

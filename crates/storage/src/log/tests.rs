@@ -75,6 +75,15 @@ impl Rig {
         assert_eq!(report, RecoveryReport::default());
     }
 
+    /// Removes all files of these kinds, as an operator would.
+    fn remove_files(&self, kinds: &[&str]) {
+        for entry in self.disk.list(Path::new(DIR)).unwrap() {
+            if kinds.iter().any(|kind| crate::names::parse(&entry.name, kind).is_some()) {
+                self.disk.remove_file(&Path::new(DIR).join(entry.name)).unwrap();
+            }
+        }
+    }
+
     fn path(&self, base: i64, kind: &str) -> PathBuf {
         Path::new(DIR).join(crate::names::file_name(base, kind))
     }

@@ -255,25 +255,35 @@ impl Log {
     }
 
     /// Replaces a missing or damaged snapshot at the first local segment, before a recovery rebuilds the transaction
-    /// indexes from it. These indexes still name the aborted transactions that began in the tier.
+    /// indexes from it.
     pub(super) fn mend_first_snapshot(&self) -> Result<(), StorageError> {
         let base = self.segments[0].base;
         let path = self.home.path(base, SNAPSHOT);
         if base <= self.log_start || self.read_snapshot(&path)?.is_some() {
             return Ok(());
         }
-        let mut producers = Producers::default();
+        let producers = self.open_in_tier()?;
+        if producers.is_empty() {
+            return Ok(());
+        }
+        let content = snapshot::encode(&producers);
+        self.home.disk.replace(&path, &content).map_err(StorageError::disk(&path))
+    }
+
+    /// Stands in for the snapshot at the first local segment. The transaction indexes still name the aborted
+    /// transactions that began in the tier.
+    pub(super) fn open_in_tier(&self) -> Result<Producers, StorageError> {
+        let (base, mut producers) = (self.segments[0].base, Producers::default());
+        if base <= self.log_start {
+            return Ok(producers);
+        }
         for segment in &self.segments {
             let aborted = segment.aborted(&self.home)?.into_iter().flatten();
             for txn in aborted.filter(|txn| txn.first_offset.0 < base) {
                 producers.restore_open(txn.producer_id, txn.first_offset);
             }
         }
-        if producers.is_empty() {
-            return Ok(());
-        }
-        let content = snapshot::encode(&producers);
-        self.home.disk.replace(&path, &content).map_err(StorageError::disk(&path))
+        Ok(producers)
     }
 
     fn copy_from(&self) -> i64 {

@@ -249,22 +249,22 @@ impl Log {
 
     /// The state of the producers at `upto`, from the last snapshot and the batches after it.
     pub(super) fn producers_at(&self, upto: i64) -> Result<Producers, StorageError> {
-        let mut producers = Producers::default();
+        let mut saved = None;
         let mut from = self.local_start_offset().0;
         // The batches after an older snapshot are gone, and with them the ends of its open transactions.
         let usable = self.segments[0].base..=upto;
         for offset in self.snapshots()?.into_iter().rev().filter(|offset| usable.contains(offset)) {
             let path = self.home.path(offset, SNAPSHOT);
             match self.read_snapshot(&path)? {
-                Some(found) => {
-                    producers = found;
-                    producers.on_snapshot_loaded();
-                    from = offset;
+                Some(mut found) => {
+                    found.on_snapshot_loaded();
+                    (saved, from) = (Some(found), offset);
                     break;
                 }
                 None => tracing::warn!("{} is damaged; an earlier one is used", path.display()),
             }
         }
+        let mut producers = saved.map_or_else(|| self.open_in_tier(), Ok)?;
         self.replay_producers(&mut producers, from, upto, &mut |_| {})?;
         Ok(producers)
     }

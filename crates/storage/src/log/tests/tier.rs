@@ -126,6 +126,22 @@ fn a_tiered_transaction_stays_aborted_with_a_damaged_snapshot() {
 }
 
 #[test]
+fn a_tiered_transaction_stays_aborted_if_indexes_are_rebuilt_without_snapshots() {
+    let mut rig = aborted_across_segments();
+    rig.log.flush().unwrap();
+    rig.log.set_tiered_end(Some(Offset(1)));
+    rig.log.retain(LATER, Offset(2)).unwrap();
+    rig.close_and_reopen();
+    rig.remove_files(&["snapshot", "index", "timeindex"]);
+    rig.reopen(Cut::Kill, OpenOptions { clean_shutdown: true, ..after_crash(2) });
+    rig.log.segments[0].note_flaw(&rig.log.home);
+    rig.log.resume().unwrap();
+    let aborted = rig.log.aborted_transactions(Offset(0), Offset(1)).unwrap();
+    assert_eq!(Vec::from_iter(aborted.iter().map(|it| it.first_offset)), [Offset(0)]);
+    assert_eq!(rig.log.last_stable_offset(Offset(2)), Offset(2));
+}
+
+#[test]
 fn a_segment_stays_until_the_snapshot_with_its_open_transaction_is_synced() {
     let mut rig = aborted_across_segments();
     rig.log.set_tiered_end(Some(Offset(1)));

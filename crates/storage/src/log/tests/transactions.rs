@@ -42,6 +42,28 @@ fn a_snapshot_from_before_the_first_segment_opens_no_transaction() {
 }
 
 #[test]
+fn transactions_stay_aborted_after_all_indexes_were_removed() {
+    let indexes = ["index", "timeindex", "txnindex"].as_slice();
+    for removed in [indexes, &[indexes, &["snapshot"]].concat()] {
+        for clean_shutdown in [true, false] {
+            let mut rig = Rig::new(small_segments());
+            for producer in 1..=3 {
+                rig.append(&transactional(producer, 0, 0, 1));
+                rig.log.flush().unwrap();
+                rig.log.roll_at(producer * 2 - 1, WallMs(0)).unwrap();
+                end(&mut rig, producer, producer == 2);
+            }
+            rig.close_and_reopen();
+            rig.remove_files(removed);
+            rig.reopen(Cut::Kill, OpenOptions { clean_shutdown, ..after_crash(6) });
+            let aborted = rig.log.aborted_transactions(Offset(0), Offset(6)).unwrap();
+            let firsts = Vec::from_iter(aborted.iter().map(|it| it.first_offset.0));
+            assert_eq!(firsts, [0, 4], "without {removed:?}, clean: {clean_shutdown}");
+        }
+    }
+}
+
+#[test]
 fn open_and_aborted_transactions_survive_restarts() {
     let mut rig = Rig::new(small_segments());
     rig.append(&transactional(1, 0, 0, 1)); // 0
