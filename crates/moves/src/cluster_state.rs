@@ -495,7 +495,7 @@ async fn credentials(admin: &Admin, notes: Notes<'_>) -> Result<Vec<Credential>>
 }
 
 async fn share_offsets(admin: &Admin, group: &str) -> Result<Vec<ShareOffset>> {
-    match admin.list_share_group_offsets(group).await {
+    match admin.list_share_group_starts(group).await {
         Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(Vec::new()),
         listed => listed.map_err(Error::about(group)),
     }

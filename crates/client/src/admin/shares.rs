@@ -12,6 +12,7 @@ use kalda_protocol::messages::delete_share_group_offsets::{
 };
 use kalda_protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+    DescribeShareGroupOffsetsResponsePartition,
 };
 use kalda_protocol::messages::share_group_describe::{self, ShareGroupDescribeRequest};
 
@@ -96,6 +97,23 @@ impl Admin {
     /// # Errors
     /// As [`Self::describe_share_group`].
     pub async fn list_share_group_offsets(&self, group: &str) -> Result<Vec<ShareOffset>> {
+        self.share_offsets(group, |found| found.start_offset).await
+    }
+
+    /// Where a share group continues. Unlike [`Self::list_share_group_offsets`], it also has the start offset
+    /// of a group that has acknowledged nothing yet, if the broker is Kalda 0.1.1 or later.
+    ///
+    /// # Errors
+    /// As [`Self::describe_share_group`].
+    pub async fn list_share_group_starts(&self, group: &str) -> Result<Vec<ShareOffset>> {
+        self.share_offsets(group, |found| found.start_offset.max(found.kalda_unread_start)).await
+    }
+
+    async fn share_offsets(
+        &self,
+        group: &str,
+        start: fn(&DescribeShareGroupOffsetsResponsePartition) -> i64,
+    ) -> Result<Vec<ShareOffset>> {
         let asked =
             DescribeShareGroupOffsetsRequestGroup { group_id: group.to_owned(), topics: None };
         let request = DescribeShareGroupOffsetsRequest { groups: vec![asked] };
@@ -107,14 +125,15 @@ impl Admin {
             let mut offsets = Vec::new();
             for topic in described.topics {
                 for found in topic.partitions {
-                    Error::check(found.error_code, found.error_message)?;
                     let known = |number: i64| (number >= 0).then_some(number);
+                    let start_offset = known(start(&found));
+                    Error::check(found.error_code, found.error_message)?;
                     offsets.push(ShareOffset {
                         partition: TopicPartition::new(
                             topic.topic_name.as_str(),
                             found.partition_index,
                         ),
-                        start_offset: known(found.start_offset),
+                        start_offset,
                         lag: known(found.lag),
                         leader_epoch: found.leader_epoch,
                     });

@@ -110,14 +110,14 @@ pub(super) fn problem(group: &str, text: impl std::fmt::Display) -> Problem {
 
 impl Group {
     async fn read(clusters: Clusters<'_>, listing: GroupListing, ends: &Offsets) -> Result<Self> {
-        let mut offsets = committed(clusters.source, &listing, finished).await?;
+        let mut offsets = committed(clusters.source, &listing, ShareStart::Next).await?;
         offsets
             .retain(|name, it| ends.get(name).map(|end| it.offset = it.offset.min(*end)).is_some());
         // The leader epochs of the source mean nothing in the target.
         offsets.values_mut().for_each(|it| it.leader_epoch = None);
         let (mut missing, mut here) = (offsets.clone(), CommittedOffsets::new());
         if !missing.is_empty() {
-            here = committed(clusters.target, &listing, stored_start).await?;
+            here = committed(clusters.target, &listing, ShareStart::Stored).await?;
             missing.retain(|name, wanted| {
                 here.get(name)
                     .is_none_or(|it| (it.offset, &it.metadata) != (wanted.offset, &wanted.metadata))
@@ -189,7 +189,7 @@ impl Seen {
             if gone.is_empty() {
                 continue;
             }
-            let read = |admin| committed(admin, &seen.listing, stored_start);
+            let read = |admin| committed(admin, &seen.listing, ShareStart::Stored);
             let (Ok(there), Ok(here)) = (read(clusters.source).await, read(clusters.target).await)
             else {
                 continue;
@@ -235,15 +235,27 @@ fn is_share(listing: &GroupListing) -> bool {
     listing.group_type.eq_ignore_ascii_case("share")
 }
 
-/// `start` tells where a share group continues.
+/// Which offset of a share group counts.
+#[derive(Clone, Copy)]
+enum ShareStart {
+    /// Where the group would continue, even if it has acknowledged nothing.
+    Next,
+    /// What acknowledgements or a reset have stored. A member that has only polled has done no work to keep.
+    Stored,
+}
+
 async fn committed(
     admin: &Admin,
     listing: &GroupListing,
-    start: fn(&ShareOffset) -> Option<i64>,
+    which: ShareStart,
 ) -> Result<CommittedOffsets> {
     let read = if is_share(listing) {
-        admin.list_share_group_offsets(&listing.group_id).await.map(|all| {
-            let starts = all.into_iter().filter_map(|it| Some((start(&it)?, it.partition)));
+        let listed = match which {
+            ShareStart::Next => admin.list_share_group_starts(&listing.group_id).await,
+            ShareStart::Stored => admin.list_share_group_offsets(&listing.group_id).await,
+        };
+        listed.map(|all| {
+            let starts = all.into_iter().filter_map(|it| Some((which.of(&it)?, it.partition)));
             starts.map(|(at, name)| (name, CommittedOffset::at(at))).collect()
         })
     } else {
@@ -257,12 +269,11 @@ async fn committed(
     }
 }
 
-fn stored_start(offset: &ShareOffset) -> Option<i64> {
-    offset.start_offset.filter(|start| *start >= 0)
-}
-
-/// Apache Kafka stores a start offset only with a later acknowledgement. A group without lag has
-/// finished all records up to any end that was read before.
-fn finished(offset: &ShareOffset) -> Option<i64> {
-    stored_start(offset).map(|start| if offset.lag == Some(0) { i64::MAX } else { start })
+impl ShareStart {
+    fn of(self, offset: &ShareOffset) -> Option<i64> {
+        let start = offset.start_offset.filter(|start| *start >= 0)?;
+        // Apache Kafka stores a start offset only with a later acknowledgement. A group without lag has
+        // finished all records up to any end that was read before.
+        Some(if matches!(self, Self::Next) && offset.lag == Some(0) { i64::MAX } else { start })
+    }
 }

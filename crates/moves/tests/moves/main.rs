@@ -112,6 +112,25 @@ impl Cluster {
         self.admin.alter_group_offsets(group, &offsets).await.unwrap();
     }
 
+    /// Lets a new share group begin at the end of a topic, and leave without a record.
+    async fn start_share_group(&self, group: &str, topic: &str) {
+        let client = self.broker.client().set("group.id", group).build().unwrap();
+        let mut consumer = client.share_consumer([topic]).unwrap();
+        let polling = async {
+            loop {
+                assert!(consumer.poll(Duration::from_millis(100)).await.unwrap().is_empty());
+                let starts = self.admin.list_share_group_starts(group).await.unwrap_or_default();
+                if starts.iter().any(|it| it.start_offset.is_some()) {
+                    break;
+                }
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), polling).await.expect("the group begins");
+        consumer.close().await.unwrap();
+        let shown = self.admin.list_share_group_offsets(group).await.unwrap();
+        assert_eq!(shown[0].start_offset, None, "Kafka shows no offset for such a group");
+    }
+
     async fn committed(&self, group: &str, topic: &str) -> Option<i64> {
         self.admin.list_group_offsets(group).await.unwrap().get(&first(topic)).map(|it| it.offset)
     }

@@ -451,6 +451,18 @@ async fn compaction_explains_only_a_missing_record_that_is_old_and_replaced() {
 }
 
 #[tokio::test]
+async fn a_share_group_that_has_got_no_record_yet_keeps_its_start() {
+    let pair = Pair::new("before").await;
+    pair.source.start_share_group("g", "t").await;
+    write(&pair.source.producer(), "t", "a b").await;
+    pair.start_with(MirrorPlan::default()).await.unwrap();
+    pair.reaches("t", 3).await;
+    pair.switch(Scope::All, 60).await.unwrap();
+    let copied = pair.target.admin.list_share_group_offsets("g").await.unwrap();
+    assert_eq!(copied[0].start_offset, Some(1));
+}
+
+#[tokio::test]
 async fn the_groups_of_a_view_are_copied_or_named() {
     let pair = Pair::new("a b c").await;
     for view in ["both", "missing"] {

@@ -131,6 +131,18 @@ async fn a_running_producer_of_the_target_never_meets_its_own_id() {
 }
 
 #[tokio::test]
+async fn a_share_group_that_has_got_no_record_yet_skips_none() {
+    let (source, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    write(&source.producer(), "t", "before").await;
+    source.start_share_group("g", "t").await;
+    write(&source.producer(), "t", "a b").await;
+    source.save(&bucket).await.unwrap();
+    let target = Cluster::start(&[]).await;
+    target.restore(&bucket, &RestoreOptions::default()).await.unwrap();
+    assert_eq!(target.admin.list_share_group_offsets("g").await.unwrap()[0].start_offset, Some(1));
+}
+
+#[tokio::test]
 async fn a_share_group_that_gets_finished_records_again_is_named() {
     let (cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
     write(&cluster.producer(), "t", "a b c").await;

@@ -64,4 +64,8 @@ pub struct DescribeShareGroupOffsetsResponsePartition {
     pub lag: i64,
     pub error_code: i16,
     pub error_message: Option<String>,
+    /// Where a group continues that has acknowledged nothing yet. Its `start_offset` is -1, as in Kafka.
+    #[tag(10000)]
+    #[default(-1)]
+    pub kalda_unread_start: i64,
 }

@@ -112,6 +112,7 @@ async fn calls_of_an_admin() {
             describe_scram_credentials(None),
             describe_share_group("s"),
             list_share_group_offsets("s"),
+            list_share_group_starts("s"),
             alter_share_group_offsets("s", &[(partition(), 1)].into()),
             delete_share_group_offsets("s", &topics()),
             describe_streams_group("g"),

@@ -143,6 +143,7 @@ async fn describe_partition(
         leader_epoch: state.leader_epoch,
         lag,
         error_message: None,
+        kalda_unread_start: persister::wire(state.start.filter(|_| start.is_none())),
         ..DescribeShareGroupOffsetsResponsePartition::default()
     })
 }
