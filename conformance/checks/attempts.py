@@ -40,6 +40,8 @@ GAVE_UP = re.compile(
     r"|Failed to deliver \d+ messages.*(leadership election|not the leader)"
     # pykafka raises the error of a heartbeat from the next call of the consumer.
     r"|SocketDisconnectedError"
+    # The admin client of kafka-python 3 does not repeat a request whose connection ends.
+    r"|KafkaConnectionError: socket disconnected"
     # no-kafka gives up during an election too.
     r"|KafkaError: NotLeaderForPartition"
     # A producer that is not idempotent may write duplicates when it retries.

@@ -53,7 +53,8 @@ class Tools:
         """The tool as a running process, which is terminated at the end of the block."""
         command = [*java(self.jars), CLASSES[name], "--bootstrap-server", self.rig.bootstrap, *arguments]
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-        late = threading.Timer(CLIENT_SECONDS_MAX, process.kill)
+        # The block runs other tools, each with its own limit. A member that is killed does not leave its group.
+        late = threading.Timer(6 * CLIENT_SECONDS_MAX, process.kill)
         late.start()
         try:
             yield process
