@@ -1,4 +1,9 @@
 //! Kalda against a [bare broker](super::bare) with the same producers, on the same disks and cores. It needs root.
+//!
+//! The producers use the same request versions as with Kalda and Kafka. One bare broker uses a journal, one syncs
+//! directly, and one chooses as Kalda does. Their journals exist before the load begins. For the bytes with 1,000
+//! partitions, a fourth fills its journal with zeros during the load, as Kalda does. On the local disk, the report also
+//! has the rate until the disk has all records, because Kafka writes them later.
 
 use std::net::SocketAddr;
 use std::path::Path;
