@@ -43,6 +43,8 @@ impl Log {
 
     /// Writes the transaction indexes of the segments at `bases` from their records. Operators remove `*index` to have
     /// Kafka rebuild them all, and a reader would take a missing file for a segment without aborted transactions.
+    /// See `loadSegmentFiles` in
+    /// <https://github.com/apache/kafka/blob/trunk/storage/src/main/java/org/apache/kafka/storage/internals/log/LogLoader.java>.
     pub(super) fn restore_aborted(&mut self, bases: &[i64]) -> Result<(), StorageError> {
         let is_lost = |it: &Segment| it.size > 0 && bases.binary_search(&it.base).is_ok();
         let Some(first) = self.segments.iter().position(is_lost) else { return Ok(()) };
