@@ -14,6 +14,8 @@ FOLLOWER_RATIO_MAX = 1.3
 MIRROR_MAKER_RATIO_MAX = 0.25
 PARTITIONS = 6
 CHUNK_RECORDS = 100_000
+# The kernel reports CPU time in steps of 10 ms, and a follower needs only about ten of them for one compressed chunk.
+CHUNKS_MIN = 5
 
 
 def cpu_seconds(process):
@@ -43,7 +45,7 @@ def measure(scene):
             try:
                 processes = [mirror[0].process, source[1].process, maker, other[0].process]
                 for number, codec in enumerate(["none", "none", "lz4"]):
-                    before, chunks = [cpu_seconds(it) for it in processes], max(1, scene.megabytes // 100)
+                    before, chunks = [cpu_seconds(it) for it in processes], max(CHUNKS_MIN, scene.megabytes // 100)
                     for _ in range(chunks):
                         scene.kcat(servers(source), "-P", "-t", "t", "-z", codec, "-X", "linger.ms=20", "-X", "enable.idempotence=true", "-l", scene.directory / "records")
                         written += CHUNK_RECORDS
