@@ -28,6 +28,8 @@ const PARTITIONS_MAX: u32 = 1_000;
 const LOCAL_DIRECT_END: u32 = 100;
 /// All rounds of all brokers must fit on an imitated disk.
 const CLOUD_RECORDS: u32 = 150_000;
+/// On one node, the runs at a fixed rate leave 4 GB of records on the disk, beside four journals of 256 MiB.
+const SINGLE_DISK_MIB: u32 = 8_000;
 const METHOD: &str = "The producers of the part `defaults`, without a reader. The bare broker only appends, syncs and \
                       responds: through a journal, directly in each segment, or mixed, with Kalda's limits, rounds and \
                       pauses.";
@@ -111,7 +113,7 @@ fn until_on_disk(
 }
 
 pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
-    let devices = [Device::create(KINDS[0])?];
+    let devices = [Device::with_size(KINDS[0], SINGLE_DISK_MIB)?];
     let directory = tempfile::tempdir_in(&devices[0].path)?;
     let kalda = Subject::start_in(bench, System::Kalda, directory, &DELETE_AT_ONCE)?;
     compare(bench, part, kalda.broker.address, &devices, RATE)

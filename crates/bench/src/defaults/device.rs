@@ -58,10 +58,14 @@ pub(super) struct Device {
 
 impl Device {
     pub(super) fn create(kind: Kind) -> Outcome<Self> {
+        Self::with_size(kind, SIZE_MIB)
+    }
+
+    pub(super) fn with_size(kind: Kind, size_mib: u32) -> Outcome<Self> {
         let home = tempfile::tempdir()?;
         let source = include_str!("../../../../conformance/fixtures/cloud_disk.c");
         fs::write(home.path().join("cloud_disk.c"), source)?;
-        let limits = format!("{SIZE_MIB} {} {WRITES_PER_S} {MIB_PER_S}", kind.latency_ms);
+        let limits = format!("{size_mib} {} {WRITES_PER_S} {MIB_PER_S}", kind.latency_ms);
         let mut command = Command::new("sh");
         command.args(["-c", include_str!("device.sh"), "device.sh", kind.file_system]);
         command.args(limits.split(' ')).current_dir(&home);
