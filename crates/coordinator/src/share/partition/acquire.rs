@@ -2,7 +2,7 @@
 
 use kalda_model::{MonotonicMs, Offset};
 
-use super::runs::{Run, State};
+use super::runs::{FetchId, Run, State};
 use super::{Member, SharePartition, ShareSettings};
 
 /// A batch that the leader read from the log.
@@ -49,6 +49,8 @@ pub struct Acquisition {
     left: i64,
     /// The records that the member gets alone are in `ranges`.
     is_over: bool,
+    /// The same for all reads. The partition assigns it.
+    fetch: Option<FetchId>,
     ranges: Vec<Acquired>,
 }
 
@@ -56,7 +58,7 @@ impl Acquisition {
     /// Begins without records.
     #[must_use]
     pub fn new(wanted: Wanted) -> Self {
-        Self { wanted, left: wanted.records_max, is_over: false, ranges: Vec::new() }
+        Self { wanted, left: wanted.records_max, is_over: false, fetch: None, ranges: Vec::new() }
     }
 
     /// Whether the member gets no more records.
@@ -153,7 +155,8 @@ impl SharePartition {
         until_ms: MonotonicMs,
     ) {
         let wanted = acquisition.wanted;
-        let lock = State::Acquired { member: wanted.member, until_ms };
+        let state = State::Acquired { member: wanted.member, until_ms };
+        let fetch = *acquisition.fetch.get_or_insert_with(|| self.take_fetch_id());
         let is_long = |range: &Acquired| range.last.0 - range.first.0 + 1 >= wanted.range_len;
         let mut starts_range = acquisition.ranges.last().is_some_and(is_long);
         for (first, run) in self.candidates(first, last, settings) {
@@ -167,13 +170,11 @@ impl SharePartition {
             let size = if wanted.is_strict { size.min(acquisition.left) } else { size };
             let last = first.plus(size - 1);
             let deliveries = run.deliveries.saturating_add(1);
+            let locked = Run { last, state, deliveries, fetch };
             if first >= self.end {
-                self.add_until(last, lock, deliveries);
+                self.add(locked);
             } else {
-                self.runs.update(first, last, |_, run| {
-                    run.state = lock;
-                    run.deliveries = deliveries;
-                });
+                self.runs.update(first, last, |_, run| *run = Run { last: run.last, ..locked });
             }
             extend(&mut acquisition.ranges, Acquired { first, last, deliveries }, starts_range);
             starts_range = false;
@@ -183,6 +184,12 @@ impl SharePartition {
                 return;
             }
         }
+    }
+
+    fn take_fetch_id(&mut self) -> FetchId {
+        let id = self.next_fetch;
+        self.next_fetch = FetchId(id.0.wrapping_add(1));
+        id
     }
 
     /// The records of a batch that can be acquired: released ones, and new ones if the group may
@@ -197,7 +204,7 @@ impl SharePartition {
         let mut found: Vec<_> = known.filter(|(_, run)| run.state == State::Available).collect();
         let first = first.max(self.end);
         if first <= last && self.runs.unfinished() < settings.unfinished_max {
-            found.push((first, Run { last, state: State::Available, deliveries: 0 }));
+            found.push((first, Run::new(last, State::Available, 0)));
         }
         found
     }

@@ -25,7 +25,7 @@ pub use dead_letters::DeadLetters;
 pub use write::StateWrite;
 
 use super::{DeliveryState, StateBatch};
-use runs::{Run, Runs, Settled, State};
+use runs::{FetchId, Run, Runs, Settled, State};
 use write::Writing;
 
 /// A member of the group. The server uses each number for one member id only.
@@ -75,6 +75,7 @@ pub struct SharePartition {
     is_unread: bool,
     writing: Option<Writing>,
     next_write: WriteId,
+    next_fetch: FetchId,
 }
 
 impl SharePartition {
@@ -96,6 +97,7 @@ impl SharePartition {
             writing: None,
             // Every test sees that the numbers repeat.
             next_write: WriteId(u16::MAX),
+            next_fetch: FetchId(u32::MAX),
         };
         let mut batches = batches.to_vec();
         batches.sort_by_key(|batch| batch.first);
@@ -165,21 +167,14 @@ impl SharePartition {
     /// ones that were acquired first can have been delivered, and the others lose no attempt. A
     /// member that fails and closes its session costs an attempt too, or it could do so forever.
     pub fn on_session_end(&mut self, member: Member, settings: &ShareSettings) {
-        let held: Vec<_> = self
-            .runs
-            .iter()
-            .filter_map(|(first, run)| match run.state {
-                State::Acquired { member: of, until_ms } if of == member => {
-                    Some((until_ms, first, run.last))
-                }
-                _ => None,
-            })
-            .collect();
-        let Some(first_until_ms) = held.iter().map(|(until_ms, ..)| *until_ms).min() else {
-            return;
-        };
-        for (until_ms, first, last) in held {
-            if until_ms == first_until_ms {
+        let is_held =
+            |run: &Run| matches!(run.state, State::Acquired { member: of, .. } if of == member);
+        let held: Vec<_> = self.runs.iter().filter(|(_, run)| is_held(run)).collect();
+        // The ends of the locks do not give that order: a member can renew a lock.
+        let age = |fetch: &FetchId| self.next_fetch.0.wrapping_sub(fetch.0);
+        let Some(oldest) = held.iter().map(|(_, run)| run.fetch).max_by_key(age) else { return };
+        for (first, Run { last, fetch, .. }) in held {
+            if fetch == oldest {
                 self.give_up(first, last, settings);
                 continue;
             }
@@ -216,9 +211,13 @@ impl SharePartition {
 
     /// Extends the window up to `last`.
     fn add_until(&mut self, last: Offset, state: State, deliveries: i16) {
-        if last >= self.end {
-            self.runs.push(self.end, Run { last, state, deliveries });
-            self.end = last.plus(1);
+        self.add(Run::new(last, state, deliveries));
+    }
+
+    fn add(&mut self, run: Run) {
+        if run.last >= self.end {
+            self.runs.push(self.end, run);
+            self.end = run.last.plus(1);
         }
     }
 

@@ -49,6 +49,10 @@ impl Settled {
     }
 }
 
+/// Numbers the fetches from a partition in their order. The numbers wrap around.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct FetchId(pub(super) u32);
+
 /// Neighbouring records with the same state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Run {
@@ -57,9 +61,16 @@ pub(super) struct Run {
     pub(super) state: State,
     /// How often the records were delivered.
     pub(super) deliveries: i16,
+    /// The fetch in which a member got the records. It has no meaning while no member has them.
+    pub(super) fetch: FetchId,
 }
 
 impl Run {
+    /// A run that no member has.
+    pub(super) fn new(last: Offset, state: State, deliveries: i16) -> Self {
+        Self { last, state, deliveries, fetch: FetchId(0) }
+    }
+
     /// Whether the records count as in flight. Those that a member has finished with do not, even before
     /// that is stored: its next request shall get as many new ones.
     fn is_open(&self) -> bool {
@@ -71,8 +82,16 @@ impl Run {
     }
 
     fn is_like(&self, other: &Self) -> bool {
-        let are_done = self.state == State::Done && other.state == State::Done;
-        are_done || self.state == other.state && self.deliveries == other.deliveries
+        self.state == other.state
+            && match self.state {
+                State::Done => true,
+                State::Acquired { .. } | State::Settling { .. } => {
+                    self.deliveries == other.deliveries && self.fetch == other.fetch
+                }
+                State::Available | State::Delayed { .. } | State::Archiving => {
+                    self.deliveries == other.deliveries
+                }
+            }
     }
 }
 

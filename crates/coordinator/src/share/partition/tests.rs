@@ -215,11 +215,50 @@ fn one_stuck_record_does_not_stop_the_partition() {
 
 #[test]
 fn records_that_were_not_delivered_lose_no_attempt() {
+    for pause_ms in [10, 0] {
+        let (mut partition, log) = (fresh(), [batch(0, 4), batch(5, 9)]);
+        fetch(&mut partition, ANNA, &log, 5, 0);
+        fetch(&mut partition, ANNA, &log, 5, pause_ms);
+        partition.on_session_end(ANNA, &RULES);
+        assert_eq!(words(&fetch(&mut partition, ANNA, &log, 500, 20)), "0-4*2 5-9*1");
+    }
+}
+
+/// Otherwise a slow record that crashes its consumers would use up the attempts of the records behind it.
+#[test]
+fn records_with_a_renewed_lock_lose_the_attempt() {
     let (mut partition, log) = (fresh(), [batch(0, 4), batch(5, 9)]);
     fetch(&mut partition, ANNA, &log, 5, 0);
     fetch(&mut partition, ANNA, &log, 5, 10);
+    acknowledge(&mut partition, ANNA, (0, 4), &[RENEW], 20).unwrap();
     partition.on_session_end(ANNA, &RULES);
-    assert_eq!(words(&fetch(&mut partition, ANNA, &log, 500, 20)), "0-4*2 5-9*1");
+    assert_eq!(words(&fetch(&mut partition, BEN, &log, 500, 30)), "0-4*2 5-9*1");
+}
+
+#[test]
+fn a_shorter_lock_does_not_change_which_records_lose_the_attempt() {
+    let (mut partition, log) = (fresh(), [batch(0, 4), batch(5, 9)]);
+    fetch(&mut partition, ANNA, &log, 5, 0);
+    let wanted = Wanted { member: ANNA, records_max: 5, is_strict: false, range_len: 500 };
+    let fetched = Fetched { from: Offset(5), batches: &log[1..], delayed: &[] };
+    let shorter = ShareSettings { lock_ms: 15_000, ..RULES };
+    partition.acquire(fetched, &mut Acquisition::new(wanted), &shorter, MonotonicMs(10));
+    partition.on_session_end(ANNA, &RULES);
+    assert_eq!(words(&fetch(&mut partition, BEN, &log, 500, 20)), "0-4*2 5-9*1");
+}
+
+#[test]
+fn all_reads_of_the_first_fetch_lose_the_attempt() {
+    let (mut partition, log) = (fresh(), [batch(0, 4), batch(5, 9), batch(10, 14)]);
+    let wanted = Wanted { member: ANNA, records_max: 10, is_strict: false, range_len: 500 };
+    let mut acquisition = Acquisition::new(wanted);
+    for read in log[..2].chunks(1) {
+        let fetched = Fetched { from: read[0].first, batches: read, delayed: &[] };
+        partition.acquire(fetched, &mut acquisition, &RULES, MonotonicMs(0));
+    }
+    fetch(&mut partition, ANNA, &log, 5, 0);
+    partition.on_session_end(ANNA, &RULES);
+    assert_eq!(words(&fetch(&mut partition, BEN, &log, 500, 20)), "0-9*2 10-14*1");
 }
 
 #[test]
