@@ -1,8 +1,10 @@
 //! A directory as the object store of tests, and what they wait for.
 
+use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::client::{Batch, Client, NOON, records};
@@ -58,6 +60,19 @@ impl Store {
     pub(crate) fn set_available(&self, is_available: bool) {
         let [on, off] = ["on", "off"].map(|name| self.home.path().join(name));
         if is_available { std::fs::rename(off, on) } else { std::fs::rename(on, off) }.unwrap();
+    }
+
+    /// Waits until the inventory knows a process of this broker. Without that, objects that no log refers to after a restart are
+    /// orphans, which stay.
+    pub(crate) fn await_inventory(&self, broker: i32) {
+        let knows_broker = |file: DirEntry| {
+            let content = std::fs::read(file.path()).unwrap_or_default();
+            let is_complete = file.path().extension().is_some_and(|it| it == "json");
+            let inventory: Value = serde_json::from_slice(&content).unwrap_or_default();
+            is_complete && inventory["writers"][broker.to_string()].is_object()
+        };
+        let files = || std::fs::read_dir(self.home.path().join("on/kalda/diskless"));
+        until("the inventory", || files().into_iter().flatten().flatten().any(knows_broker));
     }
 
     /// The objects with this suffix, in the order of their offsets. The mark and the descriptions are left out.

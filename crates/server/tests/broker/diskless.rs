@@ -149,6 +149,7 @@ fn retention_counts_the_stored_bytes_and_frees_the_objects() {
     let (rig, mut client) = start(&store, &[]);
     fill(&mut client, 0..10);
     client.produce_ok("t", 1, batch(["other"]));
+    store.await_inventory(1);
     let rig = rig.restart();
     let mut client = rig.client();
     client.alter("t", &[("retention.bytes", "2000")]);
@@ -198,6 +199,7 @@ fn a_topic_becomes_diskless_and_is_converted_while_it_is_used() {
     assert_eq!(stored_size(&mut client), -1);
     client.alter("t", &[DISKLESS[0]]);
     fill(&mut client, 3..9);
+    store.await_inventory(1);
     assert!(stored_size(&mut client) > 6 * 400);
     let (_, refusal) = client.alter_resource(TOPIC, "t", &[("cleanup.policy", "compact")]);
     assert!(refusal.unwrap().contains("kalda diskless convert"));

@@ -21,6 +21,7 @@ fn any_replica_can_lead_and_objects_stay_while_one_may_need_them() {
     leader.produce_ok("t", 0, last());
     let [own, copied] = [1, 2].map(|node| std::fs::read(cluster.log_file(node, "t-0")).unwrap());
     assert!(own == copied && own.len() < 200, "{} bytes for two batches", own.len());
+    store.await_inventory(2);
 
     cluster.stop_node(1);
     until("the election", || in_sync(&cluster, 0, "t") == [3]);
