@@ -40,7 +40,8 @@ const FSYNC: &str = "fsync";
 
 #[test]
 fn the_hot_paths_allocate_no_more_than_the_baseline() {
-    let home = tempfile::tempdir().unwrap();
+    // Many systems have /tmp in memory. There a broker needs no journal, and its syncs allocate differently.
+    let home = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let settings = [
         ("listeners".to_owned(), "PLAINTEXT://127.0.0.1:0".to_owned()),
         ("log.dirs".to_owned(), home.path().display().to_string()),
