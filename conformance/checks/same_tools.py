@@ -17,6 +17,7 @@ import types
 from fixtures.broker import apache_broker, free_ports
 from fixtures.cache import ROOM
 from fixtures.cluster import create, running
+from fixtures.processes import until
 
 from .java_clients import java
 from .tool_lines import STOPPED, comparable, tool_of
@@ -183,6 +184,12 @@ def write(side, name, text):
     (side.directory / name).write_text(text)
 
 
+def wait(side: Side, binary: str, text: str, words: list[str]) -> None:
+    """`wait TEXT TOOL …` repeats Kalda's tool until it prints the text. The two clusters finish a job at different times."""
+    command = [binary, *side.arguments(words)]
+    until(text, lambda: text in subprocess.run(command, capture_output=True, text=True, timeout=SECONDS_MAX).stdout)
+
+
 @contextlib.contextmanager
 def member(side, binary, words):
     """`member TOOL …` runs Kalda's tool until the end of the file. The next command comes after its first line."""
@@ -240,6 +247,9 @@ def run_file(path, options, cache, differences):
             if first == "file":
                 for side in both:
                     write(side, *words)
+            elif first == "wait":
+                for side in both:
+                    wait(side, options.kalda, words[0], words[1:])
             elif first == "member":
                 for side in both:
                     stack.enter_context(member(side, options.kalda, words))
