@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kalda_client::admin::{AlterOp, ConfigResource, TopicDescription};
+use kalda_client::admin::{AbortTransaction, AlterOp, ConfigResource, TopicDescription};
 use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec::Latest};
 use kalda_inspect::schemas::copy::OtherRegistry;
 use tokio::time::{Instant, sleep};
@@ -22,7 +22,9 @@ use super::preconditions::{self, Erasures};
 use super::progress::{self, Progress};
 use super::requests::{self, partitions};
 use super::topics::{self, Planner, TargetTopics};
-use super::transactions::{Transactions, open_transactions, split_transactions};
+use super::transactions::{
+    Transactions, has_lost_its_marker, open_transactions, split_transactions,
+};
 use super::views::Views;
 use super::{Clusters, MirrorPlan, Problem, bounds, groups, holds, losses, schemas, status};
 use crate::error::{check, refuse, waiting_for};
@@ -74,6 +76,8 @@ pub struct Switched {
 struct Still {
     ends: Offsets,
     offsets: Vec<CommittedOffsets>,
+    /// The transactions that are open only in the target.
+    hanging: Vec<AbortTransaction>,
 }
 
 /// Switches. Without a source it takes what the target has, and aborts open transactions.
@@ -125,20 +129,19 @@ pub async fn switch_with(
     }
     // The brokers measure a topic only until it is closed.
     let last = if source.is_none() { Some(status(target).await?.survey) } else { None };
-    let Closed { here, ends } = match closed {
+    let Closed { here, ends, mut hanging } = match closed {
         Some(closed) => closed,
         None => close(target, scope).await?,
     };
     let topics = chosen(&here, scope);
-    let mut aborted = 0;
     if let Some(last) = &last {
         last.notes.iter().for_each(|note| notes(format!("Note: {note}.")));
         lost = losses::of_forced(&TargetTopics::read(target).await?, &ends, last);
         lost.extend(split_transactions(target, &ends).await?);
-        for open in open_transactions(target, &ends).await? {
-            target.abort_transaction(&open).await.map_err(Error::about(&open.partition))?;
-            aborted += 1;
-        }
+        hanging = open_transactions(target, &ends).await?;
+    }
+    for open in &hanging {
+        target.abort_transaction(open).await.map_err(Error::about(&open.partition))?;
     }
     let names = Vec::from_iter(topics.iter().map(|it| it.name.as_str()));
     match Retries::default().repeat(|| epochs::raise(source, target, &names, Above::Both)).await {
@@ -159,7 +162,8 @@ pub async fn switch_with(
         }
         _ => end(target, notes).await?,
     }
-    Ok(Switched { topics: names.into_iter().map(str::to_owned).collect(), aborted, losses: lost })
+    let topics = names.into_iter().map(str::to_owned).collect();
+    Ok(Switched { topics, aborted: hanging.len(), losses: lost })
 }
 
 /// Changes nothing. Returns the topics that a switch would open, and what it would now wait for.
@@ -234,6 +238,8 @@ struct Closed {
     /// The topics as they were just before.
     here: TargetTopics,
     ends: Offsets,
+    /// The transactions that no marker of the source will end.
+    hanging: Vec<AbortTransaction>,
 }
 
 async fn close(target: &Admin, scope: &Scope) -> Result<Closed> {
@@ -241,7 +247,7 @@ async fn close(target: &Admin, scope: &Scope) -> Result<Closed> {
     let topics = chosen(&here, scope);
     set_state(target, &here, &topics, SWITCHING).await?;
     let ends = Retries::default().repeat(|| final_ends(target, &topics)).await?;
-    Ok(Closed { here, ends })
+    Ok(Closed { here, ends, hanging: Vec::new() })
 }
 
 /// Closes the topics when they have all of the source. Otherwise the source accepts records again.
@@ -279,7 +285,7 @@ async fn close_checked(
         if let Some(fence) = &fence {
             fence.seal().await?;
         }
-        let Closed { here, ends } = close(target, scope).await?;
+        let Closed { here, ends, .. } = close(target, scope).await?;
         let now = requests::offsets(source, ends.keys().cloned(), Latest).await;
         let above = bounds::unreplicated(source, &ends).await;
         let is_whole = now.is_ok_and(|it| it == ends) && above.is_ok_and(|it| it.is_empty());
@@ -291,7 +297,7 @@ async fn close_checked(
             set_state(target, &here, &chosen(&here, scope), FOLLOWING).await?;
             return refuse("the source has changed during the switch, so nothing was switched");
         }
-        Ok(Some(Closed { here, ends }))
+        Ok(Some(Closed { here, ends, hanging: still.hanging }))
     };
     let closed = closing.await;
     if let (Some(fence), Err(_)) = (&fence, &closed) {
@@ -462,10 +468,16 @@ async fn look(
     if obstacles.is_empty() {
         // A leader stores a finding before the records, so the findings must be newer than the ends.
         obstacles = uncompared(&TargetTopics::read(clusters.target).await?, scope);
-        let open = open_transactions(clusters.target, &ends).await?.into_iter();
-        obstacles.extend(
-            open.map(|it| Problem::general(format!("{} has an open transaction", it.partition))),
-        );
+        for open in open_transactions(clusters.target, &ends).await? {
+            if has_lost_its_marker(clusters, &open).await? {
+                still.hanging.push(open);
+            } else {
+                let text = format!("{} has an open transaction", open.partition);
+                obstacles.push(Problem::general(text));
+            }
+        }
+        // The order of a response must not count as a change of the source.
+        still.hanging.sort_by_key(|it| (it.partition.clone(), it.producer_id));
     }
     Ok((still, obstacles))
 }

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::Admin;
+use kalda_client::OffsetSpec::Earliest;
 use kalda_client::admin::AbortTransaction;
 use kalda_model::ProducerId;
 use tokio::time::Instant;
 
+use super::{Clusters, requests};
 use crate::Result;
 use crate::leaders::Offsets;
 
@@ -101,4 +103,23 @@ pub(super) async fn open_transactions(
         }));
     }
     Ok(open)
+}
+
+/// Whether the source has deleted the marker of a transaction before it was copied. No marker will end the copy then.
+/// Its records are deleted too, so an abort hides nothing. The partition must end at the same offset in both clusters.
+pub(super) async fn has_lost_its_marker(
+    Clusters { source, target }: Clusters<'_>,
+    open: &AbortTransaction,
+) -> Result<bool> {
+    let name = &open.partition;
+    let starts = requests::offsets(target, [name.clone()], Earliest).await?;
+    let Some(&start) = starts.get(name) else { return Ok(false) };
+    let here = target.describe_producers(name, None).await?;
+    let own = here.iter().find(|it| it.producer_id == open.producer_id);
+    if !own.is_some_and(|it| (0..start).contains(&it.current_txn_start_offset)) {
+        return Ok(false);
+    }
+    // If the source cannot tell, the transaction may still be open there.
+    let there = source.describe_producers(name, None).await;
+    Ok(there.is_ok_and(|all| all.iter().all(|it| it.current_txn_start_offset < 0)))
 }

@@ -187,3 +187,53 @@ async fn a_topic_is_not_switched_with_records_that_the_source_has_erased() {
     erase_key(&pair.target, b"anna").await;
     pair.switch(Scope::All, 60).await.unwrap();
 }
+
+/// Kafka Streams deletes the records of a repartition topic as soon as it has read them.
+#[tokio::test]
+async fn a_switch_ends_a_transaction_whose_marker_the_source_has_deleted() {
+    let mut pair = Pair::new("a").await;
+    let overtaken = pair.source.transaction("overtaken").await;
+    write(&overtaken, "t", "b").await;
+    pair.start().await.unwrap();
+    pair.reaches("t", 2).await;
+    pair.target.broker.stop().await;
+    let open = pair.source.transaction("open").await;
+    write(&open, "t", "c").await;
+    overtaken.commit_transaction().await.unwrap();
+    reaches(&pair.source, "t", 4).await;
+    write(&open, "t", "d").await;
+    pair.source.admin.delete_records(&first("t"), 4).await.unwrap();
+    pair.target.broker.restart().await;
+    pair.reaches("t", 5).await;
+    until(async || pair.target.offset("t", OffsetSpec::Earliest).await == 4).await;
+
+    let refused = pair.switch(Scope::All, 0).await.unwrap_err().to_string();
+    assert!(refused.contains("t-0 has an open transaction"), "{refused}");
+    open.commit_transaction().await.unwrap();
+    pair.reaches("t", 6).await;
+    let switched = pair.switch(Scope::All, 10).await.unwrap();
+    assert!(switched.losses.concat().contains("before they were copied"), "{switched:?}");
+    write(&pair.target.producer(), "t", "e").await;
+    assert_eq!(pair.target.values("t").await, "d e");
+    let producers = pair.target.admin.describe_producers(&first("t"), None).await.unwrap();
+    assert!(producers.iter().all(|it| it.current_txn_start_offset < 0), "{producers:?}");
+}
+
+/// Its first records are deleted too, but its producer can still commit the others.
+#[tokio::test]
+async fn a_switch_waits_for_a_transaction_that_began_below_the_log_start() {
+    let pair = Pair::new("a").await;
+    let open = pair.source.transaction("open").await;
+    write(&open, "t", "b").await;
+    write(&open, "t", "c").await;
+    pair.start().await.unwrap();
+    pair.reaches("t", 3).await;
+    pair.source.admin.delete_records(&first("t"), 2).await.unwrap();
+    until(async || pair.target.offset("t", OffsetSpec::Earliest).await == 2).await;
+
+    let refused = pair.switch(Scope::All, 0).await.unwrap_err().to_string();
+    assert!(refused.contains("t-0 has an open transaction"), "{refused}");
+    open.commit_transaction().await.unwrap();
+    pair.switch(Scope::All, 60).await.unwrap();
+    assert_eq!(pair.target.values("t").await, "c");
+}
