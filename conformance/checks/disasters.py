@@ -173,6 +173,9 @@ class Drills:
         expect(all(len(lines) == 100 for lines in self.read().values()), "records are missing")
 
     def lose_one_disk(self) -> None:
+        # A follower removes tiered segments later than its leader. As the new leader, it would serve them from its disk.
+        first_segments = [node.data / f"clicks-{index}" / f"{0:020}.log" for node in self.nodes for index in range(PARTITIONS)]
+        eventually(lambda: not any(it.exists() for it in first_segments), "all replicas to remove their tiered segments")
         records, objects = self.read(), self.objects()
         self.nodes[0].end(signal.SIGKILL)
         shutil.rmtree(self.nodes[0].data)

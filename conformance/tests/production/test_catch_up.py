@@ -64,9 +64,12 @@ def test_empty_replica_is_paced_only_while_out_of_sync(production: Production, m
 
     production.kalda(f"topics --alter --topic {TOPIC} --partitions {PARTITIONS + 1} --replica-assignment {ASSIGNMENT},1:2:3")
     producer = Writer(production).producer
-    producer.produce(TOPIC, "0", partition=PARTITIONS)
-    assert not producer.flush(120)
-    assert len(read(production, [TOPIC])[TOPIC]) == PARTITIONS + 1
+    # Each client asks any broker, and some brokers learn of the new partition later than others.
+    until("the producer knows the partition", lambda: PARTITIONS in producer.list_topics(TOPIC, 60).topics[TOPIC].partitions)
+    errors: list[object] = []
+    producer.produce(TOPIC, "0", partition=PARTITIONS, on_delivery=lambda error, _: errors.append(error))
+    assert not producer.flush(120) and errors == [None]
+    until("a consumer reads the record", lambda: len(read(production, [TOPIC])[TOPIC]) == PARTITIONS + 1)
     assert f"{TOPIC}-{PARTITIONS} changes to the lane" not in behind.output()
 
 

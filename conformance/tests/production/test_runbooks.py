@@ -48,6 +48,11 @@ def test_one_node_has_lost_its_disk(production: Production, application: Applica
 
 
 def lose_all_disks(production: Production, application: Application) -> None:
+    def described() -> int:
+        return sum("/topics/" in key for key in production.site.keys(f"{production.name}/"))
+
+    # One broker writes them in the background, so a young topic can have segments there, but no settings yet.
+    until("the store has the settings of the tiered and the diskless topic", lambda: described() == 2)
     application.leave()
     back_up(production)
     production.stop()
