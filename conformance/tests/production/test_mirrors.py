@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from checks.checks import KAFKA_TOOLS
@@ -199,6 +199,36 @@ def test_tombstone_that_apache_kafka_has_removed_pauses_the_mirror(production: P
         production.kalda("topic delete state")
         production.kalda("mirror switch --all", "mirror")
     assert {it.key() for it in committed(production.client("admin"), "state")} == {b"bob"}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("product", ["kalda", "apache"])
+def test_switch_ends_a_transaction_whose_marker_the_source_has_deleted(site: Site, product: str) -> None:
+    target, topic = Production(site, "target"), "ledger-repartition"
+    if product == "kalda":
+        source = Production(site, "source")
+        client, login = source.client("admin"), f"--source-config {source.login_file('mirror-source')}"
+    else:
+        client, login = site.stack.enter_context(apache(site)), ""
+    admin = AdminClient(client)
+    producer = Producer({**client, "transactional.id": "overtaken", "transaction.timeout.ms": 600_000})
+    admin.create_topics([NewTopic(topic, 1)])[topic].result()
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce(topic, b"deleted")
+    assert not producer.flush(60)
+    target.kalda(f"mirror start --source {client['bootstrap.servers']} {login}", "mirror")
+    until("the copy", lambda: f"{topic}:0:1" in target.attempt(f"get-offsets --topic {topic}").stdout)
+    with stopped(target):
+        producer.commit_transaction(60)
+        until("the marker", lambda: bool(committed(client, topic)))
+        send(client, topic)
+        for deleted in admin.delete_records([TopicPartition(topic, 0, 2)]).values():
+            deleted.result(60)
+    switched = target.kalda(f"mirror switch --all --fence --quiet-time 1s --timeout 1m {login}", "mirror")
+    assert "Aborted 1 open transaction" in switched
+    send(target.client("admin"), topic)
+    assert [it.offset() for it in committed(target.client("admin"), topic)] == [2, 4]
 
 
 @pytest.mark.full
