@@ -32,6 +32,8 @@ pub(super) enum Kind {
     Lost,
     /// The topic was switched without a fence. The offset is the sum of the ends of all partitions.
     Unfenced,
+    /// No marker will end the open transactions that began below the offset. The switch aborts them.
+    Hanging,
 }
 
 impl Finding {
@@ -54,13 +56,14 @@ impl Finding {
             Kind::Differs => Some(
                 "compaction in the source has passed the mirror, and the copy has missed a tombstone or the end of a transaction; delete the topic here to copy it again",
             ),
-            Kind::Doubt | Kind::Lost | Kind::Unfenced => None,
+            Kind::Doubt | Kind::Lost | Kind::Unfenced | Kind::Hanging => None,
         }
     }
 
     fn parse(text: &str) -> Option<Self> {
         let [kind, partition, offset] = Vec::from_iter(text.split(':'))[..] else { return None };
-        let kinds = [Kind::Gap, Kind::Differs, Kind::Doubt, Kind::Lost, Kind::Unfenced];
+        let kinds =
+            [Kind::Gap, Kind::Differs, Kind::Doubt, Kind::Lost, Kind::Unfenced, Kind::Hanging];
         let kind = kinds.into_iter().find(|it| it.name() == kind)?;
         Some(Self { kind, partition: partition.parse().ok()?, offset: offset.parse().ok()? })
     }
@@ -74,6 +77,7 @@ impl Kind {
             Self::Doubt => "doubt",
             Self::Lost => "lost",
             Self::Unfenced => "unfenced",
+            Self::Hanging => "hanging",
         }
     }
 }

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kalda_client::admin::{AbortTransaction, AlterOp, ConfigResource, TopicDescription};
+use kalda_client::admin::{AlterOp, ConfigResource, TopicDescription};
 use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec::Latest};
 use kalda_inspect::schemas::copy::OtherRegistry;
 use tokio::time::{Instant, sleep};
@@ -23,7 +23,7 @@ use super::progress::{self, Progress};
 use super::requests::{self, partitions};
 use super::topics::{self, Planner, TargetTopics};
 use super::transactions::{
-    Transactions, has_lost_its_marker, open_transactions, split_transactions,
+    Transactions, abort_hanging, has_lost_its_marker, open_transactions, split_transactions,
 };
 use super::views::Views;
 use super::{Clusters, MirrorPlan, Problem, bounds, groups, holds, losses, schemas, status};
@@ -76,8 +76,8 @@ pub struct Switched {
 struct Still {
     ends: Offsets,
     offsets: Vec<CommittedOffsets>,
-    /// The transactions that are open only in the target.
-    hanging: Vec<AbortTransaction>,
+    /// The ends of the partitions with a transaction that is open only in the target.
+    hanging: Offsets,
 }
 
 /// Switches. Without a source it takes what the target has, and aborts open transactions.
@@ -129,20 +129,22 @@ pub async fn switch_with(
     }
     // The brokers measure a topic only until it is closed.
     let last = if source.is_none() { Some(status(target).await?.survey) } else { None };
-    let Closed { here, ends, mut hanging } = match closed {
+    let Closed { here, ends, hanging } = match closed {
         Some(closed) => closed,
         None => close(target, scope).await?,
     };
     let topics = chosen(&here, scope);
+    let mut aborted = 0;
     if let Some(last) = &last {
         last.notes.iter().for_each(|note| notes(format!("Note: {note}.")));
         lost = losses::of_forced(&TargetTopics::read(target).await?, &ends, last);
         lost.extend(split_transactions(target, &ends).await?);
-        hanging = open_transactions(target, &ends).await?;
+        for open in open_transactions(target, &ends).await? {
+            target.abort_transaction(&open).await.map_err(Error::about(&open.partition))?;
+            aborted += 1;
+        }
     }
-    for open in &hanging {
-        target.abort_transaction(open).await.map_err(Error::about(&open.partition))?;
-    }
+    let hanging = save_hanging(target, &here, scope, hanging).await?;
     let names = Vec::from_iter(topics.iter().map(|it| it.name.as_str()));
     match Retries::default().repeat(|| epochs::raise(source, target, &names, Above::Both)).await {
         Err(Error::Refused(why)) => notes(format!("Clients must start again, because {why}.")),
@@ -156,6 +158,10 @@ pub async fn switch_with(
     }
     lost.extend(losses::expired(&TargetTopics::read(target).await?, scope));
     set_state(target, &here, &topics, SWITCHED).await?;
+    // Not earlier: a marker takes an offset, and after that the topic cannot follow its source again.
+    for (topic, finding) in hanging {
+        aborted += abort_hanging(target, &topic, finding).await?;
+    }
     match scope {
         Scope::Topics(names) => {
             progress::alter_switched_topics(target, AlterOp::Append, names).await?
@@ -163,7 +169,27 @@ pub async fn switch_with(
         _ => end(target, notes).await?,
     }
     let topics = names.into_iter().map(str::to_owned).collect();
-    Ok(Switched { topics, aborted: hanging.len(), losses: lost })
+    Ok(Switched { topics, aborted, losses: lost })
+}
+
+/// Saves a finding for each of these partitions. Returns them with those that an interrupted switch has left.
+async fn save_hanging(
+    target: &Admin,
+    here: &TargetTopics,
+    scope: &Scope,
+    ends: Offsets,
+) -> Result<Vec<(String, Finding)>> {
+    let mut all = Vec::new();
+    for topic in here.topics.keys().filter(|it| scope.has_topic(it)) {
+        let left = here.findings(topic).into_iter().filter(|it| it.kind == Kind::Hanging);
+        all.extend(left.map(|it| (topic.clone(), it)));
+    }
+    for (name, offset) in ends {
+        let finding = Finding { kind: Kind::Hanging, partition: name.partition, offset };
+        findings::add(target, &name.topic, finding).await?;
+        all.push((name.topic.to_string(), finding));
+    }
+    Ok(all)
 }
 
 /// Changes nothing. Returns the topics that a switch would open, and what it would now wait for.
@@ -238,8 +264,8 @@ struct Closed {
     /// The topics as they were just before.
     here: TargetTopics,
     ends: Offsets,
-    /// The transactions that no marker of the source will end.
-    hanging: Vec<AbortTransaction>,
+    /// The ends of the partitions with a transaction that no marker of the source will end.
+    hanging: Offsets,
 }
 
 async fn close(target: &Admin, scope: &Scope) -> Result<Closed> {
@@ -247,7 +273,7 @@ async fn close(target: &Admin, scope: &Scope) -> Result<Closed> {
     let topics = chosen(&here, scope);
     set_state(target, &here, &topics, SWITCHING).await?;
     let ends = Retries::default().repeat(|| final_ends(target, &topics)).await?;
-    Ok(Closed { here, ends, hanging: Vec::new() })
+    Ok(Closed { here, ends, hanging: Offsets::new() })
 }
 
 /// Closes the topics when they have all of the source. Otherwise the source accepts records again.
@@ -470,14 +496,12 @@ async fn look(
         obstacles = uncompared(&TargetTopics::read(clusters.target).await?, scope);
         for open in open_transactions(clusters.target, &ends).await? {
             if has_lost_its_marker(clusters, &open).await? {
-                still.hanging.push(open);
+                still.hanging.insert(open.partition.clone(), ends[&open.partition]);
             } else {
                 let text = format!("{} has an open transaction", open.partition);
                 obstacles.push(Problem::general(text));
             }
         }
-        // The order of a response must not count as a change of the source.
-        still.hanging.sort_by_key(|it| (it.partition.clone(), it.producer_id));
     }
     Ok((still, obstacles))
 }

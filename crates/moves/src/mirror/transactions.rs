@@ -4,15 +4,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kalda_client::Admin;
 use kalda_client::OffsetSpec::Earliest;
 use kalda_client::admin::AbortTransaction;
+use kalda_client::{Admin, TopicPartition};
 use kalda_model::ProducerId;
 use tokio::time::Instant;
 
+use super::findings::{self, Finding};
 use super::{Clusters, requests};
-use crate::Result;
 use crate::leaders::Offsets;
+use crate::{Error, Result};
 
 /// The id, the epoch and the last sequence number of a producer.
 type Producer = (i64, i32, i32);
@@ -86,21 +87,22 @@ pub(super) async fn split_transactions(
     Ok(split)
 }
 
+/// Those that began below the offset of their partition.
 pub(super) async fn open_transactions(
     target: &Admin,
     partitions: &Offsets,
 ) -> Result<Vec<AbortTransaction>> {
     let mut open = Vec::new();
-    for (partition, _) in partitions.iter().filter(|(_, end)| **end > 0) {
+    for (partition, &end) in partitions.iter().filter(|(_, end)| **end > 0) {
         let producers = target.describe_producers(partition, None).await?.into_iter();
-        open.extend(producers.filter(|it| it.current_txn_start_offset >= 0).map(|it| {
-            AbortTransaction {
+        open.extend(producers.filter(|it| (0..end).contains(&it.current_txn_start_offset)).map(
+            |it| AbortTransaction {
                 partition: partition.clone(),
                 producer_id: it.producer_id,
                 producer_epoch: it.producer_epoch as i16,
                 coordinator_epoch: it.coordinator_epoch.max(0),
-            }
-        }));
+            },
+        ));
     }
     Ok(open)
 }
@@ -122,4 +124,15 @@ pub(super) async fn has_lost_its_marker(
     // If the source cannot tell, the transaction may still be open there.
     let there = source.describe_producers(name, None).await;
     Ok(there.is_ok_and(|all| all.iter().all(|it| it.current_txn_start_offset < 0)))
+}
+
+/// Aborts the transactions that a `hanging` finding names, and returns their number. The topic must be switched.
+pub(super) async fn abort_hanging(target: &Admin, topic: &str, finding: Finding) -> Result<usize> {
+    let name = TopicPartition::new(topic, finding.partition);
+    let hanging = open_transactions(target, &[(name, finding.offset)].into()).await?;
+    for open in &hanging {
+        target.abort_transaction(open).await.map_err(Error::about(&open.partition))?;
+    }
+    findings::remove(target, topic, &[finding]).await?;
+    Ok(hanging.len())
 }

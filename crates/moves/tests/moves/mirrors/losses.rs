@@ -1,5 +1,9 @@
 //! What a mirror can miss, and how it tells that.
 
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
+
 use kalda_client::admin::ResourceType;
 use kalda_moves::erase::{self, ErasureReport, Wanted};
 
@@ -189,8 +193,7 @@ async fn a_topic_is_not_switched_with_records_that_the_source_has_erased() {
 }
 
 /// Kafka Streams deletes the records of a repartition topic as soon as it has read them.
-#[tokio::test]
-async fn a_switch_ends_a_transaction_whose_marker_the_source_has_deleted() {
+async fn with_a_deleted_marker() -> Pair {
     let mut pair = Pair::new("a").await;
     let overtaken = pair.source.transaction("overtaken").await;
     write(&overtaken, "t", "b").await;
@@ -211,12 +214,49 @@ async fn a_switch_ends_a_transaction_whose_marker_the_source_has_deleted() {
     assert!(refused.contains("t-0 has an open transaction"), "{refused}");
     open.commit_transaction().await.unwrap();
     pair.reaches("t", 6).await;
+    pair
+}
+
+#[tokio::test]
+async fn a_switch_ends_a_transaction_whose_marker_the_source_has_deleted() {
+    let pair = with_a_deleted_marker().await;
     let switched = pair.switch(Scope::All, 10).await.unwrap();
     assert!(switched.losses.concat().contains("before they were copied"), "{switched:?}");
     write(&pair.target.producer(), "t", "e").await;
     assert_eq!(pair.target.values("t").await, "d e");
     let producers = pair.target.admin.describe_producers(&first("t"), None).await.unwrap();
     assert!(producers.iter().all(|it| it.current_txn_start_offset < 0), "{producers:?}");
+}
+
+/// Starts a switch, and drops it once `is_far_enough`. It advances by one request at a time.
+async fn interrupt_switch(pair: &Pair, is_far_enough: impl AsyncFn() -> bool) {
+    let mut switch = pin!(pair.switch(Scope::All, 60));
+    while !is_far_enough().await {
+        let polled = poll_fn(|context| Poll::Ready(switch.as_mut().poll(context))).await;
+        assert!(polled.is_pending(), "{polled:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_switch_continues_after_it_has_aborted_a_transaction() {
+    let pair = with_a_deleted_marker().await;
+    interrupt_switch(&pair, async || pair.target.offset("t", OffsetSpec::Latest).await == 7).await;
+    pair.switch(Scope::All, 10).await.unwrap();
+    write(&pair.target.producer(), "t", "e").await;
+    assert_eq!(pair.target.values("t").await, "d e");
+}
+
+#[tokio::test]
+async fn a_continued_switch_aborts_no_transaction_that_began_in_the_target() {
+    let pair = with_a_deleted_marker().await;
+    let is_open = async || overtaken::state(&pair.target).await.as_deref() == Some("switched");
+    interrupt_switch(&pair, is_open).await;
+    let own = pair.target.transaction("own").await;
+    write(&own, "t", "e").await;
+    pair.switch(Scope::All, 10).await.unwrap();
+    own.commit_transaction().await.unwrap();
+    pair.reaches("t", 9).await;
+    assert_eq!(pair.target.values("t").await, "d e");
 }
 
 /// Its first records are deleted too, but its producer can still commit the others.

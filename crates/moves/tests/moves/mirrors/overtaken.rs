@@ -8,7 +8,7 @@ use super::*;
 
 const STATE: &str = "mirror.state";
 
-async fn state(cluster: &Cluster) -> Option<String> {
+pub(super) async fn state(cluster: &Cluster) -> Option<String> {
     let settings = cluster.admin.describe_configs(&ConfigResource::topic("t")).await.unwrap();
     settings.into_iter().find(|it| it.name == STATE)?.value
 }
