@@ -77,7 +77,7 @@ impl Admin {
             ..DescribeClusterRequest::default()
         };
         self.with_retries("queryKalda", async || {
-            let response = self.cluster.node(node).await?.call(&request).await?;
+            let response = self.connection(node).await?.call(&request).await?;
             Error::check(response.error_code, response.error_message)?;
             Ok(response.kalda_result)
         })

@@ -138,7 +138,7 @@ impl Admin {
 
     pub(super) async fn log_dirs_of(&self, broker: BrokerId) -> Result<Vec<DescribeLogDirsResult>> {
         let dirs = self.with_retries("describeLogDirs", async || {
-            let connection = self.cluster.node(broker).await?;
+            let connection = self.connection(broker).await?;
             let response = connection
                 .call(&DescribeLogDirsRequest { topics: None, ..Default::default() })
                 .await?;

@@ -142,6 +142,9 @@ impl Admin {
     /// # Errors
     /// The client does not know the broker, or cannot reach it.
     pub async fn connection(&self, broker: BrokerId) -> Result<Arc<Connection>> {
+        if self.cluster.with_metadata(|metadata| metadata.nodes.is_empty()) {
+            self.nodes().await?;
+        }
         self.cluster.node(broker).await
     }
 
@@ -159,10 +162,7 @@ impl Admin {
     /// A connection to `node`, or else to any broker or the active controller.
     async fn this_or_any_node(&self, node: Option<BrokerId>) -> Result<Arc<Connection>> {
         let Some(node) = node else { return self.cluster.any_broker_or_active_controller().await };
-        if self.cluster.with_metadata(|metadata| metadata.nodes.is_empty()) {
-            self.nodes().await?;
-        }
-        self.cluster.node(node).await
+        self.connection(node).await
     }
 
     /// Runs `attempt` until it succeeds, fails with a final error, or the time is over. `call` is

@@ -148,10 +148,7 @@ impl Admin {
             dirs.into_iter().map(|(path, of)| AlterReplicaLogDir { path, topics: topics(of) });
         let request = AlterReplicaLogDirsRequest { dirs: dirs.collect() };
         self.with_retries("alterReplicaLogDirs", async || {
-            if self.cluster.with_metadata(|metadata| metadata.nodes.is_empty()) {
-                self.nodes().await?;
-            }
-            let response = self.cluster.node(broker).await?.call(&request).await?;
+            let response = self.connection(broker).await?.call(&request).await?;
             let mut outcomes = BTreeMap::new();
             for topic in response.results {
                 for result in topic.partitions {

@@ -176,7 +176,7 @@ impl Admin {
         };
         self.with_retries("describeProducers", async || {
             let connection = match broker {
-                Some(broker) => self.cluster.node(broker).await?,
+                Some(broker) => self.connection(broker).await?,
                 None => self.leader_of(partition).await?,
             };
             let response = connection.call(&request).await?;

@@ -292,3 +292,14 @@ async fn users_have_passwords_and_rights() {
     assert_eq!(code(admin.expire_delegation_token("AAAA", None).await), not_allowed);
     assert_eq!(code(admin.describe_delegation_tokens(&[]).await), not_allowed);
 }
+
+#[tokio::test]
+async fn the_first_call_of_a_client_can_name_a_broker() {
+    let broker = Broker::start().await;
+    let fresh = || broker.client().build().unwrap().admin();
+    fresh().create_topic(&NewTopic::new("t", 1), false).await.unwrap();
+    let id = fresh().nodes().await.unwrap()[0].id;
+    let producers = fresh().describe_producers(&TopicPartition::new("t", 0), Some(id)).await;
+    assert!(producers.unwrap().is_empty());
+    assert_eq!(fresh().describe_log_dirs(&[id]).await.unwrap()[&id].len(), 1);
+}
