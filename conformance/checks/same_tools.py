@@ -227,6 +227,9 @@ def sides(options, cache, directory, count, settings):
             own = [setting.replace("$LOGIN", login) for setting in settings]
             cluster = apache_node(jars, version, home) if options.apache else running(create(binary, home, count, own))
             both.append((stack.enter_context(cluster), login, home))
+            # The metadata logs of two clusters can differ in size, so both tools read that of the first.
+            first_nodes, *_ = both[0]
+            (home / "shared").symlink_to(first_nodes[0].directory / "data")
         log = stack.enter_context(open(pathlib.Path(directory) / "kafka.log", "w"))
         kafka = Kafka(both[0], command, log)
         stack.callback(kafka.stop)
