@@ -232,6 +232,58 @@ def test_switch_ends_a_transaction_whose_marker_the_source_has_deleted(site: Sit
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("manner", ["--fence --quiet-time 1s", "--force"])
+def test_switch_ends_a_transaction_that_only_followers_know(pair: Pair, manner: str) -> None:
+    source, target, topic = pair.source, pair.target, "ledger-repartition"
+    client = source.client("admin")
+    admin = AdminClient(client)
+    source.kalda(f"topic create {topic} --partitions 3")
+    producer = Producer({**client, "transactional.id": "overtaken", "transaction.timeout.ms": 600_000})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    for partition in range(3):
+        producer.produce(topic, b"deleted", partition=partition)
+    assert not producer.flush(60)
+
+    def await_ends(cluster: Production, end: int) -> None:
+        until("the ends", lambda: cluster.attempt(f"get-offsets --topic {topic}").stdout.count(f":{end}\n") == 3)
+
+    def write(cluster: Production, value: bytes) -> None:
+        plain = Producer(cluster.client("admin"))
+        for partition in range(3):
+            plain.produce(topic, value, partition=partition)
+        assert not plain.flush(60)
+
+    pair.start()
+    await_ends(target, 1)
+    target.stop()
+    producer.commit_transaction(60)
+    await_ends(source, 2)
+    write(source, b"copied")
+    for deleted in admin.delete_records([TopicPartition(topic, it, 2) for it in range(3)]).values():
+        deleted.result(60)
+    # This broker returns after the log start has passed its end, and then leads one partition.
+    late = target.brokers[2]
+    for node in target.nodes.values():
+        if node is not late:
+            node.start()
+    await_ends(target, 3)
+    until("the starts", lambda: target.attempt(f"get-offsets --topic {topic} --time earliest").stdout.count(":2\n") == 3)
+    late.start()
+    target.await_health()
+
+    def is_leading() -> bool:
+        target.attempt("leader-election --election-type preferred --all-topic-partitions")
+        return "Leader: 3" in target.kalda(f"topics --describe --topic {topic}")
+
+    until("the late broker to lead", is_leading)
+    assert "Aborted 3 open transactions" in target.attempt(f"mirror switch --all {pair.login} {manner}", "mirror").stdout
+    late.stop(signal.SIGTERM)
+    write(target, b"new")
+    assert sorted(it.value() or b"" for it in committed(target.client("admin"), topic)) == [b"copied"] * 3 + [b"new"] * 3
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("product", ["kalda", "apache"])
 def test_streams_has_its_exact_state_after_a_switch(site: Site, product: str) -> None:
     target = Production(site, "target")

@@ -28,6 +28,7 @@ mod rights;
 mod schemas;
 mod source;
 mod start;
+mod still;
 mod switch;
 mod topics;
 mod transactions;
@@ -47,7 +48,9 @@ pub use plan::{MirrorPlan, ProducerIds, followed_origin};
 pub use report::{MirrorReport, Problem, Status, Survey, TopicStatus, status};
 pub use schemas::verify_schemas;
 pub use start::{StartOptions, start, start_with};
-pub use switch::{Scope, SwitchOptions, Switched, preview_switch, switch, switch_with};
+pub use switch::{
+    Scope, SwitchOptions, Switched, is_switch_ending, preview_switch, switch, switch_with,
+};
 pub use verify::{Compared, verify};
 
 /// The broker in which a mirror runs.

@@ -5,11 +5,11 @@
 //! the mirror, the ends are compared once more, and the leaders accept producers. The same call
 //! continues after a failure.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::admin::{AlterOp, ConfigResource, TopicDescription};
-use kalda_client::{Admin, BrokerId, CommittedOffsets, ErrorCode, OffsetSpec::Latest};
+use kalda_client::{Admin, BrokerId, ErrorCode, OffsetSpec::Latest};
 use kalda_inspect::schemas::copy::OtherRegistry;
 use tokio::time::{Instant, sleep};
 
@@ -19,22 +19,18 @@ use super::fence::{self, Fence};
 use super::findings::{self, FINDINGS, Finding, Kind};
 use super::plan::{FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING, alter};
 use super::preconditions::{self, Erasures};
-use super::progress::{self, Progress};
 use super::requests::{self, partitions};
+use super::still::{LOOK_PAUSE, await_still, look, uncompared};
 use super::topics::{self, Planner, TargetTopics};
-use super::transactions::{
-    Transactions, abort_hanging, has_lost_its_marker, open_transactions, split_transactions,
-};
+use super::transactions::{abort_hanging, open_transactions, split_transactions};
 use super::views::Views;
-use super::{Clusters, MirrorPlan, Problem, bounds, groups, holds, losses, schemas, status};
+use super::{
+    Clusters, MirrorPlan, Problem, bounds, groups, holds, losses, progress, schemas, status,
+};
 use crate::error::{check, refuse, waiting_for};
 use crate::leaders::Offsets;
 use crate::retries::Retries;
 use crate::{Error, Notes, Result};
-
-const LOOK_PAUSE: Duration = Duration::from_millis(250);
-/// How often the switch says what it waits for.
-const NOTE_PAUSE: Duration = Duration::from_secs(5);
 
 /// What is switched.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -69,15 +65,6 @@ pub struct Switched {
     pub aborted: usize,
     /// What the target is known to lack, or may have wrongly.
     pub losses: Vec<String>,
-}
-
-/// The part of the source that must stand still.
-#[derive(PartialEq, Default)]
-struct Still {
-    ends: Offsets,
-    offsets: Vec<CommittedOffsets>,
-    /// The ends of the partitions with a transaction that is open only in the target.
-    hanging: Offsets,
 }
 
 /// Switches. Without a source it takes what the target has, and aborts open transactions.
@@ -129,7 +116,7 @@ pub async fn switch_with(
     }
     // The brokers measure a topic only until it is closed.
     let last = if source.is_none() { Some(status(target).await?.survey) } else { None };
-    let Closed { here, ends, hanging } = match closed {
+    let Closed { here, ends, mut hanging } = match closed {
         Some(closed) => closed,
         None => close(target, scope).await?,
     };
@@ -140,8 +127,12 @@ pub async fn switch_with(
         lost = losses::of_forced(&TargetTopics::read(target).await?, &ends, last);
         lost.extend(split_transactions(target, &ends).await?);
         for open in open_transactions(target, &ends).await? {
-            target.abort_transaction(&open).await.map_err(Error::about(&open.partition))?;
-            aborted += 1;
+            if open.is_known_to_leader {
+                open.end(target).await?;
+                aborted += 1;
+            } else {
+                hanging.insert(open.abort.partition.clone(), ends[&open.abort.partition]);
+            }
         }
     }
     let hanging = save_hanging(target, &here, scope, hanging).await?;
@@ -170,6 +161,15 @@ pub async fn switch_with(
     }
     let topics = names.into_iter().map(str::to_owned).collect();
     Ok(Switched { topics, aborted, losses: lost })
+}
+
+/// Whether a switch of all topics was interrupted after it had ended the mirror. Another needs no source then.
+///
+/// # Errors
+/// The cluster fails.
+pub async fn is_switch_ending(target: &Admin) -> Result<bool> {
+    let has_plan = MirrorPlan::read(target).await?.is_some();
+    Ok(!has_plan && TargetTopics::read(target).await?.are_all_switched())
 }
 
 /// Saves a finding for each of these partitions. Returns them with those that an interrupted switch has left.
@@ -231,7 +231,7 @@ async fn check_scope(
     {
         return refuse(format!("{name} is not a topic of the mirror"));
     }
-    if plan.is_none() && (*scope != Scope::All || source.is_some()) {
+    if plan.is_none() && (*scope != Scope::All || source.is_some() && !here.are_all_switched()) {
         return refuse("this cluster has no mirror");
     }
     preconditions::check_rights(target, &chosen(&here, scope)).await?;
@@ -371,20 +371,8 @@ async fn fenced(
     Ok(source.into_values().filter(|it| scope.has_topic(&it.name) && is_open(&it.name)).collect())
 }
 
-fn chosen<'a>(here: &'a TargetTopics, scope: &Scope) -> Vec<&'a TopicDescription> {
+pub(super) fn chosen<'a>(here: &'a TargetTopics, scope: &Scope) -> Vec<&'a TopicDescription> {
     here.unswitched().filter(|it| scope.has_topic(&it.name)).collect()
-}
-
-/// The partitions in which compaction has passed the mirror.
-fn uncompared(here: &TargetTopics, scope: &Scope) -> Vec<Problem> {
-    let mut all = Vec::new();
-    for TopicDescription { name, .. } in chosen(here, scope) {
-        let text = |it: Finding| Some(format!("partition {}: {}", it.partition, it.obstacle()?));
-        all.extend(
-            here.findings(name).into_iter().filter_map(text).map(|it| Problem::of(name, it)),
-        );
-    }
-    all
 }
 
 impl Scope {
@@ -395,153 +383,6 @@ impl Scope {
             Self::All => true,
         }
     }
-}
-
-async fn await_still(
-    clusters: Clusters<'_>,
-    plan: &MirrorPlan,
-    options: &SwitchOptions,
-    fence: Option<&Fence<'_>>,
-    notes: Notes<'_>,
-) -> Result<Still> {
-    let (mut leaky, mut transactions) = (fence.filter(|it| it.has_gap()), Transactions::default());
-    let (began, mut planner) = (Instant::now(), Planner::default());
-    let (mut last, mut since, mut noted) = (Still::default(), began, began);
-    loop {
-        let asked = Instant::now();
-        let (still, mut obstacles) = match look(clusters, plan, options, &mut planner).await {
-            Err(error) if error.is_retriable() => (Still::default(), vec![Problem::general(error)]),
-            looked => looked?,
-        };
-        // Records of a few bytes would keep the source from standing still.
-        if let Some(fence) = leaky.filter(|_| still.ends != last.ends && !still.ends.is_empty())
-            && transactions.are_over(clusters.target, &still.ends, options.quiet).await
-        {
-            fence.seal().await?;
-            leaky = None;
-        }
-        let is_same = still == last;
-        if !is_same {
-            (last, since) = (still, Instant::now());
-        }
-        if obstacles.is_empty() {
-            if is_same && asked.saturating_duration_since(since) >= options.quiet {
-                return Ok(last);
-            }
-            obstacles.push(Problem::general("the source has had new records or commits just now"));
-        }
-        let lines = Vec::from_iter(obstacles.into_iter().map(|it| it.text)).join("\n  ");
-        if began.elapsed() >= options.timeout {
-            return refuse(format!("nothing was switched, because of this:\n  {lines}"));
-        }
-        if noted.elapsed() >= NOTE_PAUSE {
-            notes(format!("Waiting, because of this:\n  {lines}"));
-            noted = Instant::now();
-        }
-        sleep(LOOK_PAUSE).await;
-    }
-}
-
-/// Returns also what prevents the switch.
-async fn look(
-    clusters: Clusters<'_>,
-    plan: &MirrorPlan,
-    options: &SwitchOptions,
-    planner: &mut Planner,
-) -> Result<(Still, Vec<Problem>)> {
-    let scope = &options.scope;
-    let source = topics::selected(clusters, plan, &plan.filter()?).await?;
-    let here = TargetTopics::read(clusters.target).await?;
-    let changes = planner.changes(clusters, plan, &source, &here).await?;
-    let mut obstacles = [changes.pending(), changes.problems].concat();
-    obstacles.extend(status(clusters.target).await?.survey.problems);
-    obstacles.retain(|it| it.topic.as_ref().is_some_and(|topic| scope.has_topic(topic)));
-    let is_of_groups = matches!(scope, Scope::Groups(_));
-    let mut names = Vec::new();
-    for topic in here.unswitched().filter(|it| is_of_groups || scope.has_topic(&it.name)) {
-        let origin = here.own(&topic.name, ORIGIN).unwrap_or_default();
-        match plan.check_origin(origin, source.get(&topic.name)) {
-            Ok(original) => names.extend(partitions(original)),
-            Err(_) if is_of_groups => {}
-            Err(problem) => obstacles.push(Problem::of(&topic.name, problem)),
-        }
-    }
-    let mut still = Still {
-        ends: requests::offsets(clusters.source, names.clone(), Latest).await?,
-        ..Still::default()
-    };
-    if let Some(name) = names.iter().find(|name| !still.ends.contains_key(name)) {
-        return Err(waiting_for(format!("the end of {name} in the source")));
-    }
-    if plan.has("groups") {
-        let ends = Views::in_both(clusters.source, &here).await?.beside(&still.ends);
-        still.offsets = look_at_groups(clusters, options, &ends, &mut obstacles).await?;
-    }
-    if is_of_groups {
-        still.ends.clear();
-        return Ok((still, obstacles));
-    }
-    for lost in bounds::compare_starts(clusters, &names).await?.1 {
-        obstacles.extend((!obstacles.contains(&lost)).then_some(lost));
-    }
-    obstacles.extend(bounds::unreplicated(clusters.source, &still.ends).await?);
-    let ends = requests::offsets(clusters.target, names, Latest).await?;
-    for (name, end) in still.ends.iter().filter(|(name, end)| ends.get(name) != Some(end)) {
-        let here = ends.get(name).copied().unwrap_or(0);
-        obstacles
-            .push(Problem::general(format!("{name} ends at {here}, and in the source at {end}")));
-    }
-    if obstacles.is_empty() {
-        // A leader stores a finding before the records, so the findings must be newer than the ends.
-        obstacles = uncompared(&TargetTopics::read(clusters.target).await?, scope);
-        for open in open_transactions(clusters.target, &ends).await? {
-            if has_lost_its_marker(clusters, &open).await? {
-                still.hanging.insert(open.partition.clone(), ends[&open.partition]);
-            } else {
-                let text = format!("{} has an open transaction", open.partition);
-                obstacles.push(Problem::general(text));
-            }
-        }
-    }
-    Ok((still, obstacles))
-}
-
-/// Returns the offsets that the groups have in the source.
-async fn look_at_groups(
-    clusters: Clusters<'_>,
-    options: &SwitchOptions,
-    ends: &Offsets,
-    obstacles: &mut Vec<Problem>,
-) -> Result<Vec<CommittedOffsets>> {
-    let (scope, mut offsets) = (&options.scope, Vec::new());
-    let switched = Progress::read(clusters.target).await?.switched_groups;
-    let mut listed = groups::list(clusters.source, &switched).await?;
-    let mut concerned = Vec::new();
-    if let Scope::Groups(names) = scope {
-        listed.retain(|it| names.contains(&it.group_id));
-        let known: BTreeSet<_> = listed.iter().map(|it| &it.group_id).chain(&switched).collect();
-        if let Some(name) = names.iter().find(|name| !known.contains(name)) {
-            return refuse(format!("the source does not show a group {name}"));
-        }
-        concerned.clone_from(&listed);
-    }
-    let (groups, problems) = groups::compare(clusters, listed, ends).await;
-    obstacles.extend(problems);
-    for group in groups {
-        if !group.missing.is_empty() {
-            let text = "its last offsets are not copied; it must have no members in this cluster, and no higher offsets";
-            obstacles.push(groups::problem(&group.listing.group_id, text));
-        }
-        offsets.push(group.offsets);
-        concerned.extend((!matches!(scope, Scope::Groups(_))).then_some(group.listing));
-    }
-    // Behind a fence, members get no new records, and so their commits come to an end.
-    for listing in concerned.into_iter().filter(|_| !options.is_fenced) {
-        if groups::has_members(clusters.source, &listing).await? {
-            obstacles.push(groups::problem(&listing.group_id, "it has members in the source"));
-        }
-    }
-    Ok(offsets)
 }
 
 /// Repeats the origin of each topic, so that the controller refuses a request that arrives after a later step.
@@ -563,7 +404,7 @@ async fn set_state(
 /// The committed ends of the logs, once every leader refuses the mirror.
 async fn final_ends(target: &Admin, topics: &[&TopicDescription]) -> Result<Offsets> {
     let (current, mut ends) = (requests::topics(target).await?, Offsets::new());
-    let mut by_leader = std::collections::BTreeMap::<BrokerId, (Vec<_>, Vec<_>)>::new();
+    let mut by_leader = BTreeMap::<BrokerId, (Vec<_>, Vec<_>)>::new();
     for topic in topics.iter().filter_map(|it| current.get(&it.name)) {
         for name in partitions(topic) {
             let leader = requests::leader(topic, name.partition);

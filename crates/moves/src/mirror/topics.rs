@@ -76,6 +76,12 @@ impl TargetTopics {
             || self.topics.keys().any(|it| self.is_switched(it))
     }
 
+    /// Whether some topics have a state of the mirror, and all of these are switched.
+    pub(super) fn are_all_switched(&self) -> bool {
+        self.unswitched().next().is_none()
+            && self.topics.keys().any(|it| self.own(it, STATE).is_some())
+    }
+
     pub(super) fn findings(&self, topic: &str) -> Vec<Finding> {
         Finding::list(self.own(topic, FINDINGS))
     }

@@ -279,7 +279,8 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     // Consumers that still run commit every five seconds by default.
     let quiet = duration("quiet-time", if is_fenced { "10s" } else { "3s" })?;
     let timeout = duration("timeout", "5m")?;
-    let (source, registry) = match parsed.has("force") {
+    let is_forced = parsed.has("force");
+    let (source, registry) = match is_forced || mirror::is_switch_ending(target).await? {
         true => (None, None),
         false => {
             let plan = running(target).await?;
@@ -315,7 +316,7 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
             "The source has no fence. Nothing copies or reports the records that it gets from now on."
         );
     }
-    if source.is_none() && groups.is_empty() {
+    if is_forced && groups.is_empty() {
         complain!(
             "Partitions are copied independently, so the last transactions can lack records in some of them."
         );

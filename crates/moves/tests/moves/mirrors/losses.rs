@@ -247,6 +247,18 @@ async fn a_switch_continues_after_it_has_aborted_a_transaction() {
 }
 
 #[tokio::test]
+async fn a_switch_continues_after_it_has_ended_the_mirror() {
+    let pair = with_a_deleted_marker().await;
+    let target = &pair.target.admin;
+    interrupt_switch(&pair, async || MirrorPlan::read(target).await.unwrap().is_none()).await;
+    assert!(mirror::is_switch_ending(target).await.unwrap());
+    let switched = pair.switch(Scope::All, 10).await.unwrap();
+    assert!(switched.losses.concat().contains("before they were copied"), "{switched:?}");
+    assert_eq!(overtaken::state(&pair.target).await, None);
+    assert!(!mirror::is_switch_ending(target).await.unwrap());
+}
+
+#[tokio::test]
 async fn a_continued_switch_aborts_no_transaction_that_began_in_the_target() {
     let pair = with_a_deleted_marker().await;
     let is_open = async || overtaken::state(&pair.target).await.as_deref() == Some("switched");
