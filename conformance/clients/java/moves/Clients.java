@@ -14,6 +14,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
+import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThreadExceptionResponse;
 import org.apache.kafka.streams.kstream.Consumed;
 
 /**
@@ -88,11 +89,22 @@ public class Clients {
         var builder = new StreamsBuilder();
         builder.stream(topic, Consumed.with(Serdes.String(), Serdes.String())).foreach((key, value) -> System.out.println(group + " " + value));
         try (var streams = new KafkaStreams(builder.build(), properties)) {
+            streams.setUncaughtExceptionHandler(Clients::afterFailure);
             streams.start();
             while (!isEnding) {
                 pause();
             }
         }
+    }
+
+    /**
+     * Kafka Streams 4.4 unsubscribes and subscribes again when the coordinator does not know its member. If a heartbeat is
+     * refused in between, the first step ends after the second, and the thread is left without a subscription.
+     */
+    private static StreamThreadExceptionResponse afterFailure(Throwable error) {
+        boolean isUnsubscribed = error.getCause() instanceof IllegalStateException cause
+            && String.valueOf(cause.getMessage()).startsWith("Consumer is not subscribed");
+        return isUnsubscribed ? StreamThreadExceptionResponse.REPLACE_THREAD : StreamThreadExceptionResponse.SHUTDOWN_CLIENT;
     }
 
     private static void pause() {
