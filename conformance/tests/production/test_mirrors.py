@@ -284,6 +284,16 @@ def test_switch_ends_a_transaction_that_only_followers_know(pair: Pair, manner: 
 
 
 @pytest.mark.full
+def test_end_of_an_interrupted_switch_claims_no_fence(pair: Pair) -> None:
+    # A switch leaves this if it is killed after it has removed the plan.
+    pair.target.kalda("topic create orders")
+    pair.target.kalda("configs --alter --topic orders --add-config mirror.state=switched")
+    ended = pair.target.attempt("mirror switch --all --fence", "mirror")
+    assert "The mirror has ended" in ended.stdout and "refusing" not in ended.stdout
+    assert "did not check the source's fence" in ended.stderr
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("product", ["kalda", "apache"])
 def test_streams_has_its_exact_state_after_a_switch(site: Site, product: str) -> None:
     target = Production(site, "target")

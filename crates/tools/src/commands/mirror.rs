@@ -307,11 +307,13 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
     if it.aborted > 0 {
         text += &format!(" Aborted {}.", counted(it.aborted as u64, "open transaction"));
     }
-    if is_fenced {
+    if is_fenced && source.is_some() {
         text += " The source goes on refusing their records.";
     }
     text += " Point the clients at this cluster.";
-    if parsed.has("all") && !is_fenced {
+    if source.is_none() && !is_forced {
+        complain!("This run ended an interrupted switch, and did not check the source's fence.");
+    } else if parsed.has("all") && !is_fenced {
         complain!(
             "The source has no fence. Nothing copies or reports the records that it gets from now on."
         );
