@@ -128,11 +128,13 @@ def check_admin(bootstrap, topic):
         "the metadata does not have three partitions",
     )
     resource = ConfigResource(ResourceType.TOPIC, topic)
+    # So that retention keeps the records, whose timestamps are of 2023.
+    century = "3153600000000"
     resource.add_incremental_config(
-        ConfigEntry("retention.ms", "7200000", incremental_operation=AlterConfigOpType.SET)
+        ConfigEntry("retention.ms", century, incremental_operation=AlterConfigOpType.SET)
     )
     settle(admin.incremental_alter_configs([resource]))
-    eventually(lambda: config(admin, topic, "retention.ms") == "7200000", "retention.ms keeps its old value")
+    eventually(lambda: config(admin, topic, "retention.ms") == century, "retention.ms keeps its old value")
     cluster = admin.describe_cluster().result(PATIENCE)
     expect(len(cluster.nodes) >= 1 and cluster.cluster_id, "the cluster is not described")
     produce(bootstrap, topic, range(10))

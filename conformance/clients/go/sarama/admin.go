@@ -34,7 +34,8 @@ func checkAdmin(r run) error {
 	if err := eventually(func() error { return expectConfig(admin, r.topic, "retention.ms", retention) }); err != nil {
 		return err
 	}
-	longer := "7200000"
+	// A century, so that retention keeps the messages, whose timestamps are of 2023.
+	longer := "3153600000000"
 	if err := admin.AlterConfig(sarama.TopicResource, r.topic, map[string]*string{"retention.ms": &longer}, false); err != nil {
 		return fmt.Errorf("alter config: %w", err)
 	}
