@@ -38,6 +38,8 @@ GAVE_UP = re.compile(
     r"|Coordinator unknown and consumer is closing"
     # By default sarama retries three times within 0.3 s, which is less than an election may take.
     r"|Failed to deliver \d+ messages.*(leadership election|not the leader)"
+    # Sarama reports this if it has closed the connection to the dead node while a commit still uses it.
+    r"|kafka: broker not connected"
     # pykafka raises the error of a heartbeat from the next call of the consumer.
     r"|SocketDisconnectedError"
     # The admin client of kafka-python 3 does not repeat a request whose connection ends.
