@@ -26,11 +26,11 @@ const IN_FLIGHT_MAX: usize = 16;
 const ORDERS: u32 = 400;
 
 /// A member is removed this long after its process was killed.
-const SESSIONS: [(&str, &str); 3] = [
-    ("group.min.session.timeout.ms", "1000"),
-    ("group.consumer.min.session.timeout.ms", "1000"),
-    ("group.consumer.session.timeout.ms", "5000"),
-];
+fn session_ms() -> &'static str {
+    // After a kill, Apache Kafka starts the timers of the members at once. But it accepts no client for ten more
+    // seconds, until its own `broker.session.timeout.ms` has passed. It would remove all members with shorter sessions.
+    if std::env::var_os("KALDA_TESTING_KAFKA").is_some() { "20000" } else { "5000" }
+}
 
 /// What all processes of the service have printed.
 #[derive(Default)]
@@ -208,12 +208,17 @@ async fn serves(protocol: &str, is_secured: bool) {
     };
     properties += &format!("group.protocol={protocol}\n");
     if protocol == "classic" {
-        properties += "session.timeout.ms=5000\nheartbeat.interval.ms=500\n";
+        properties += &format!("session.timeout.ms={}\nheartbeat.interval.ms=500\n", session_ms());
     }
     let file = home.path().join("client.properties").display().to_string();
     std::fs::write(&file, &properties).unwrap();
     let settings = security.iter().map(|(key, value)| (*key, value.as_str()));
-    let settings: Vec<_> = SESSIONS.into_iter().chain(settings).collect();
+    let sessions = [
+        ("group.min.session.timeout.ms", "1000"),
+        ("group.consumer.min.session.timeout.ms", "1000"),
+        ("group.consumer.session.timeout.ms", session_ms()),
+    ];
+    let settings: Vec<_> = sessions.into_iter().chain(settings).collect();
     let mut broker = Broker::start_with(&settings).await;
     let client = Client::builder(&broker.bootstrap_servers());
     let client = client.properties(Properties::parse(&properties)).build().unwrap();
