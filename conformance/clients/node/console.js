@@ -59,10 +59,11 @@ async function foreignSites(context) {
 async function firstPage(page) {
   const devtools = await page.context().newCDPSession(page);
   await devtools.send("Performance.enable");
-  let size = 0;
-  page.on("response", async (response) => (size += (await response.body().catch(() => "")).length));
+  const bodies = [];
+  page.on("response", (response) => bodies.push(response.body().catch(() => "")));
   await open(page, "/");
   await text(page, "Everything is available");
+  const size = (await Promise.all(bodies)).reduce((sum, body) => sum + body.length, 0);
   assert(size < 300_000, `the first page has ${size} bytes`);
   await text(page, "active controller");
   // Processor time, because other programs run on this machine, too.
