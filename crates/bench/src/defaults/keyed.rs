@@ -8,10 +8,13 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use tempfile::TempDir;
 
 use super::device;
+use crate::figures::SATURATED;
 use crate::{Outcome, generators::kafka_perf};
 
 /// A system has kept up if it reaches this part of a fixed rate.
 const KEPT_UP: f64 = 0.9;
+/// It must also keep the median latency below this. Otherwise most records have waited in a backlog.
+const BACKLOG_MS: f64 = 500.0;
 /// The size of a record's value.
 pub(super) const VALUE_BYTES: f64 = 1000.0;
 
@@ -44,6 +47,14 @@ pub(super) struct Target<'a> {
 pub(super) struct Load {
     pub(super) records: u32,
     pub(super) rate: u32,
+}
+
+impl Load {
+    /// The p50 and the p99 of producers or of a reader, if they have kept up with this load.
+    fn unless_saturated(self, records_per_s: f64, [p50, p99]: [f64; 2]) -> [f64; 2] {
+        let has_kept_up = records_per_s >= KEPT_UP * f64::from(self.rate) && p50 < BACKLOG_MS;
+        if has_kept_up { [p50, p99] } else { [SATURATED; 2] }
+    }
 }
 
 /// The figures of one run.
@@ -111,13 +122,12 @@ impl Clients {
         };
         let records = f64::from(load.records);
         let payload = records * VALUE_BYTES * f64::from(target.replicas);
-        let has_kept_up = records / seconds >= KEPT_UP * f64::from(load.rate);
-        let latency = |ms| if has_kept_up { ms } else { crate::figures::SATURATED };
+        let records_per_s = records / seconds;
         Ok(Run {
-            records_per_s: records / seconds,
+            records_per_s,
             stolen: stolen / seconds,
-            acknowledged_ms: [p50, p99].map(latency),
-            read_ms: [read_p50, read_p99].map(latency),
+            acknowledged_ms: load.unless_saturated(records_per_s, [p50, p99]),
+            read_ms: load.unless_saturated(records_per_s, [read_p50, read_p99]),
             cpu_us: (cpu_seconds - before.0) / records * 1e6,
             disk_writes_per_s: (written.writes - before.1.writes) / seconds,
             amplification: (written.bytes - before.1.bytes) / payload,
@@ -146,5 +156,19 @@ impl Drop for Clients {
         // Both calls fail only if the process has already ended.
         let _ = self.process.kill();
         let _ = self.process.wait();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Load, SATURATED};
+
+    #[test]
+    fn a_backlog_has_no_latency_even_if_the_system_catches_up_at_the_end() {
+        let load = Load { records: 60_000, rate: 1_000 };
+        let is_saturated = |rate, ms| load.unless_saturated(rate, ms).contains(&SATURATED);
+        assert!(is_saturated(990.0, [6_151.0, 25_398.0]));
+        assert!(is_saturated(800.0, [20.0, 90.0]));
+        assert!(!is_saturated(990.0, [28.0, 7_561.0]), "one stall is no backlog");
     }
 }
