@@ -180,8 +180,7 @@ fn run_all(bench: &Bench, part: &mut Part, start: Start, works: &[(&str, Work)])
     for row in found.rows {
         part.row(row);
     }
-    failures.into_iter().for_each(|failure| part.note(failure));
-    Ok(())
+    if failures.is_empty() { Ok(()) } else { Err(failures.join(". ").into()) }
 }
 
 impl Pass<'_> {
