@@ -4,11 +4,12 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::net::TcpSocket;
 
 /// The environment variable with the class path of Apache Kafka.
 const CLASS_PATH: &str = "KALDA_TESTING_KAFKA";
@@ -19,6 +20,8 @@ pub(crate) struct Kafka {
     process: Child,
     /// Its listener without encryption and logins, whatever the settings of the test.
     pub(crate) nodes: SocketAddr,
+    /// Java needs seconds to bind its ports, and no other test may get them in that time.
+    _ports: [TcpSocket; 3],
 }
 
 impl Drop for Kafka {
@@ -37,9 +40,8 @@ impl Kafka {
         settings: &[(String, String)],
     ) -> io::Result<Option<(Self, SocketAddr)>> {
         let Ok(class_path) = std::env::var(CLASS_PATH) else { return Ok(None) };
-        let held = [0; 3].map(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)));
-        let [clients, nodes, controllers] =
-            held.map(|listener| listener.and_then(|listener| listener.local_addr()));
+        let ports = [reserve_port()?, reserve_port()?, reserve_port()?];
+        let [clients, nodes, controllers] = ports.each_ref().map(TcpSocket::local_addr);
         let (clients, nodes, controllers) = (clients?, nodes?, controllers?);
         // The node reaches itself without the relay and its faults.
         let mut properties = format!(
@@ -77,12 +79,41 @@ impl Kafka {
             format.args(["format", "-t", CLUSTER_ID, "-c"]).arg(&file).status()?;
         }
         let process = java("kafka.Kafka")?.arg(&file).spawn()?;
-        Ok(Some((Self { process, nodes }, clients)))
+        Ok(Some((Self { process, nodes, _ports: ports }, clients)))
     }
 
     /// Stops the node and waits for its end.
     pub(crate) fn stop(mut self) -> io::Result<()> {
         kill_process(Pid::from_child(&self.process), Signal::TERM)?;
         self.process.wait().map(drop)
+    }
+}
+
+/// Binds a free port without listening on it. Linux then assigns the port to no other socket, but a
+/// listener that names it and sets `SO_REUSEADDR`, as Java does, can bind it:
+/// <https://man7.org/linux/man-pages/man7/socket.7.html>
+fn reserve_port() -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
+    Ok(socket)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn only_a_listener_that_names_a_reserved_port_gets_it() {
+        let reserved = reserve_port().unwrap();
+        let address = reserved.local_addr().unwrap();
+        // Linux chooses among about 7,000 ports, so it would hit a free one several times.
+        for _ in 0..50_000 {
+            let other = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+            assert_ne!(other.local_addr().unwrap(), address);
+        }
+        TcpListener::bind(address).unwrap();
     }
 }
