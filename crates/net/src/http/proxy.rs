@@ -44,7 +44,7 @@ impl Proxy {
         let named = in_either_case(&name, variables).or_else(of_java);
         let Some(named) = named.filter(|_| !is_exempt(url, variables)) else { return Ok(None) };
         // The matcher ignores a value that it cannot read, and takes a password's second `@` for part of the host.
-        match Matcher::builder().all(named.trim()).build().intercept(url) {
+        match Matcher::builder().all(named.trim()).build_lossy().intercept(url) {
             Some(proxy) if super::is_plain(proxy.uri()) && has_plain_account(&named) => {
                 Ok(Some(Self(proxy)))
             }
@@ -137,7 +137,7 @@ fn is_exempt(url: &Uri, variables: Variables<'_>) -> bool {
     );
     let matcher =
         Matcher::builder().all("any").no(Vec::from_iter(entries.chain([LOCAL])).join(","));
-    matcher.build().intercept(url).is_none()
+    matcher.build_lossy().intercept(url).is_none()
         || LOCAL_VARIABLES.iter().filter_map(|it| variables(it)).any(is_here)
 }
 

@@ -56,7 +56,7 @@ fn create(request: &Request) -> Outcome {
             "Warning: the profile does not work at the moment. You can edit {}.",
             path.display()
         );
-        failure.in_plain_words().report(false);
+        let _the_profile_is_saved = failure.in_plain_words().report(false);
     }
     Ok(print_line(&format!(
         "Created profile {name}. `kalda profile use {name}` makes it the default."

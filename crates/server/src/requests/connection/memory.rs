@@ -44,7 +44,7 @@ impl RequestMemory {
             let after = used + bytes;
             (after <= self.limit || used == 0).then_some(after)
         };
-        self.used.fetch_update(Ordering::SeqCst, Ordering::SeqCst, fits).ok()?;
+        self.used.try_update(Ordering::SeqCst, Ordering::SeqCst, fits).ok()?;
         Some(MemoryGrant { memory: Arc::clone(self), bytes })
     }
 }
