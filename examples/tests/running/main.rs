@@ -41,10 +41,16 @@ impl Process {
     }
 }
 
-/// Cargo builds the examples before the tests of a package, beside the directory of this program.
+/// Cargo builds the examples before the tests of a package, and gives tests its output directory in the library path:
+/// <https://doc.rust-lang.org/cargo/reference/environment-variables.html#dynamic-library-paths>
 fn path_of(name: &str) -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    test.ancestors().nth(2).unwrap().join("examples").join(name)
+    let directories = std::env::var_os("LD_LIBRARY_PATH").unwrap_or_default();
+    std::env::split_paths(&directories)
+        .map(|directory| directory.join("examples").join(name))
+        .find(|path| path.is_file())
+        .unwrap_or_else(|| {
+            panic!("the example {name} is not built: run `cargo test -p kalda-examples`")
+        })
 }
 
 fn start(broker: &Broker, command: &str, environment: &[(&str, &str)]) -> Example {
