@@ -119,9 +119,7 @@ pub trait Disk: Send + Sync + Debug {
     /// Writes the new content of a small file to a temporary file beside it, without a sync.
     /// Returns the temporary file and its path.
     fn write_aside(&self, path: &Path, content: &[u8]) -> io::Result<(PathBuf, Arc<dyn DiskFile>)> {
-        let mut aside = path.as_os_str().to_owned();
-        aside.push(".tmp");
-        let aside = PathBuf::from(aside);
+        let aside = path.with_added_extension("tmp");
         let file = self.open(&aside, OpenMode::Create)?;
         file.set_len(0)?;
         file.write_all_at(content, 0)?;

@@ -97,7 +97,7 @@ pub(crate) fn write_string(text: &str, out: &mut Vec<u8>) {
 /// Appends `before` and a number.
 pub(crate) fn write_number(before: &str, number: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(before.as_bytes());
-    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+    out.extend_from_slice(number.format_into(&mut fmt::NumBuffer::new()).as_bytes());
 }
 
 /// An array with a limit. An entry takes far more memory than the `{}` that a client needs for it.

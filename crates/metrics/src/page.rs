@@ -1,6 +1,6 @@
 //! A page of metrics as text, in the format of OpenMetrics or the older one of Prometheus.
 
-use std::fmt::Write as _;
+use std::fmt::{NumBuffer, Write as _};
 
 use crate::histogram::{Distribution, Durations};
 
@@ -119,8 +119,8 @@ impl Labels {
     /// These labels and one more, whose value is a number.
     #[must_use]
     pub fn with_number(&self, name: &str, value: i64) -> Self {
-        let mut digits = itoa::Buffer::new();
-        Self([&*self.0, ",", name, "=\"", digits.format(value), "\""].concat())
+        let mut digits = NumBuffer::new();
+        Self([&*self.0, ",", name, "=\"", value.format_into(&mut digits), "\""].concat())
     }
 }
 
@@ -240,7 +240,7 @@ impl Page {
         }
         text.push(' ');
         match value {
-            Value::Whole(value) => text.push_str(itoa::Buffer::new().format(value)),
+            Value::Whole(value) => text.push_str(value.format_into(&mut NumBuffer::new())),
             Value::Real(f64::INFINITY) => text.push_str("+Inf"),
             Value::Real(f64::NEG_INFINITY) => text.push_str("-Inf"),
             // Writing to a string cannot fail.

@@ -11,14 +11,10 @@ pub(crate) fn read(path: &str) -> Outcome<String> {
 }
 
 fn decode(bytes: &[u8]) -> Result<String, String> {
-    let wide = |bytes: &[u8], read: fn([u8; 2]) -> u16| {
-        let (pairs, _) = bytes.as_chunks::<2>();
-        let units: Vec<u16> = pairs.iter().copied().map(read).collect();
-        String::from_utf16(&units).map_err(|_| "is damaged UTF-16: save it as UTF-8".to_owned())
-    };
+    let damaged = |_| "is damaged UTF-16: save it as UTF-8".to_owned();
     let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes)?,
-        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes)?,
+        [0xff, 0xfe, rest @ ..] => String::from_utf16le(rest).map_err(damaged)?,
+        [0xfe, 0xff, rest @ ..] => String::from_utf16be(rest).map_err(damaged)?,
         _ => {
             let rest = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
             let text = std::str::from_utf8(rest).map_err(|error| {

@@ -13,6 +13,7 @@ mod tests;
 mod transport;
 
 use std::collections::BTreeMap;
+use std::mem::DropGuard;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +28,6 @@ use object_store::{
 };
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
-use tokio::task::AbortHandle;
 
 use self::failure::{Missing, explain};
 use crate::bucket::collect;
@@ -70,9 +70,6 @@ struct CloudScan {
     page_token: Option<String>,
     has_ended: bool,
 }
-
-/// Ends a request for which the caller no longer waits.
-struct AbortOnDrop(AbortHandle);
 
 impl Cloud {
     pub(crate) fn open(location: &Location, variables: &Variables) -> Result<Self, BucketError> {
@@ -140,7 +137,8 @@ impl Cloud {
         work: std::pin::Pin<Box<dyn Future<Output = object_store::Result<T>> + Send>>,
     ) -> Result<T, BucketError> {
         let task = self.0.runtime.spawn(transport::observe(work));
-        let _abort = AbortOnDrop(task.abort_handle());
+        // Ends a request for which the caller no longer waits.
+        let _abort = DropGuard::new(task.abort_handle(), |task| task.abort());
         let (result, seen) =
             task.await.map_err(|error| BucketError::Unavailable(error.to_string()))?;
         result.map_err(|error| explain(&error, seen, key, missing))
@@ -308,12 +306,6 @@ impl std::fmt::Debug for Cloud {
 impl std::fmt::Debug for CloudUpload {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(out, "upload of {} to {}", self.key, self.cloud.0.location)
-    }
-}
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
     }
 }
 

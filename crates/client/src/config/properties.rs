@@ -16,19 +16,11 @@ impl Properties {
     /// of an editor is ignored.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Self {
-        let wide = match bytes {
-            [0xff, 0xfe, rest @ ..] => Some((rest, u16::from_le_bytes as fn([u8; 2]) -> u16)),
-            [0xfe, 0xff, rest @ ..] => Some((rest, u16::from_be_bytes as fn([u8; 2]) -> u16)),
-            _ => None,
-        };
-        if let Some((rest, read)) = wide {
-            let (pairs, _) = rest.as_chunks::<2>();
-            let units: Vec<u16> = pairs.iter().copied().map(read).collect();
-            return Self::parse(&String::from_utf16_lossy(&units));
-        }
-        let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-        let text: String = bytes.iter().copied().map(char::from).collect();
-        Self::parse(&text)
+        Self::parse(&match bytes {
+            [0xff, 0xfe, rest @ ..] => String::from_utf16le_lossy(rest),
+            [0xfe, 0xff, rest @ ..] => String::from_utf16be_lossy(rest),
+            _ => bytes.trim_prefix(b"\xef\xbb\xbf").iter().copied().map(char::from).collect(),
+        })
     }
 
     /// Parses the text of a `.properties` file with comments, continued lines and escapes. Blanks

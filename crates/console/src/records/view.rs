@@ -67,11 +67,7 @@ fn data(bytes: Option<&[u8]>, part: Part) -> Value {
 }
 
 fn text(text: &str, part: Part) -> Value {
-    let mut end = text.len().min(part.text_max());
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    let shown = &text[..end];
+    let shown = &text[..text.floor_char_boundary(part.text_max())];
     json!({ "text": shown, "size": text.len(), "isCut": shown.len() < text.len() })
 }
 

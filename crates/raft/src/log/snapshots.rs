@@ -14,9 +14,6 @@ use super::{MetadataLog, OpenError};
 use crate::quorum::{LogView, VoterSet};
 use crate::snapshot::{self, SnapshotContent, SnapshotId};
 
-/// The suffix of an incomplete snapshot file.
-const PART: &str = ".part";
-
 /// Creates the directory of the metadata log in `log_dir`, with a snapshot that contains the first
 /// voters, like `kafka-storage format` with `--standalone` or `--initial-controllers` (KIP-853).
 ///
@@ -143,9 +140,7 @@ impl MetadataLog {
         now_ms: WallMs,
     ) -> Result<Option<LogView>, StorageError> {
         let path = self.log.dir().join(id.to_string());
-        let mut part = path.clone().into_os_string();
-        part.push(PART);
-        let part = PathBuf::from(part);
+        let part = path.with_added_extension("part");
         let failed = |source| StorageError::Disk { path: part.clone(), source };
         let mode = OpenMode::Create;
         let file = self.disk.open(&part, mode).map_err(failed)?;
