@@ -22,6 +22,7 @@ pub(super) fn build(kit: &Kit) -> Result<Vec<PathBuf>, String> {
         let manifest = json!({
             "name": name, "version": kit.version, "description": description, "license": "Apache-2.0",
             "os": ["linux"], "cpu": [node_name(arch)], "files": ["bin"],
+            "engines": { "node": ">=26" },
         });
         copy(&binary, &folder.join("bin/kalda"))?;
         packages.push(pack(kit, &folder, &manifest)?);
