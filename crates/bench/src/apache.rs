@@ -7,10 +7,10 @@ use std::process::Command;
 
 use super::Outcome;
 use super::broker::{Broker, free_address, wrapped};
+use super::downloads::{GOALS, REQUIRED};
 
 /// The measured version.
 pub(crate) const VERSION: &str = "4.4.0";
-const COPY: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies";
 /// The cluster id for every formatted directory.
 pub(crate) const CLUSTER_ID: &str = "a2FsZGEtYmVuY2htYXJrcw";
 
@@ -25,7 +25,8 @@ pub(crate) fn jars(root: &Path) -> Outcome<PathBuf> {
     fs::create_dir_all(&jars)?;
     fs::write(directory.join("pom.xml"), pom())?;
     let status = Command::new("mvn")
-        .args(["-q", "-B", COPY, "-DincludeScope=runtime"])
+        .args(["-q", "-B", "-DincludeScope=runtime"])
+        .args(GOALS)
         .arg(format!("-DoutputDirectory={}", jars.display()))
         .current_dir(&directory)
         .status()
@@ -43,7 +44,7 @@ fn pom() -> String {
          <artifactId>bench</artifactId><version>1</version><packaging>pom</packaging>\
          <dependencies><dependency><groupId>org.apache.kafka</groupId>\
          <artifactId>kafka_2.13</artifactId><version>{VERSION}</version></dependency>\
-         </dependencies></project>\n"
+         </dependencies>{REQUIRED}</project>\n"
     )
 }
 

@@ -165,7 +165,7 @@ fn with_librdkafka(directory: &Path) -> Outcome<Vec<String>> {
     // Some systems name the directory of the header after the library, and its source does not.
     std::os::unix::fs::symlink(&library, directory.join("librdkafka"))?;
     let mut compile = Command::new("cc");
-    compile.args(["-O2", "-Wall", "-I"]).arg(directory).arg(&source);
+    compile.args(["-std=c23", "-O2", "-Wall", "-I"]).arg(directory).arg(&source);
     compile.arg(library.join("librdkafka.a")).args(["-lm", "-lpthread", "-ldl", "-lrt", "-o"]);
     succeed(compile.arg(&program))?;
     Ok(vec![program.display().to_string()])
@@ -175,7 +175,8 @@ fn in_java(directory: &Path) -> Outcome<Vec<String>> {
     let jars = kafka_perf::fetch()?.class_path;
     let source = directory.join("Client.java");
     std::fs::write(&source, include_str!("clients/Client.java"))?;
-    succeed(Command::new("javac").args(["-cp", &jars, "-d"]).arg(directory).arg(&source))?;
+    let options = ["--release=25", "-cp", &jars, "-d"];
+    succeed(Command::new("javac").args(options).arg(directory).arg(&source))?;
     let class_path = format!("{}:{jars}", directory.display());
     Ok(["java", "-Xmx512M", "-cp", &class_path, "Client"].map(str::to_owned).to_vec())
 }

@@ -9,7 +9,17 @@ use std::process::Command;
 
 use crate::Outcome;
 
-const COPY: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies";
+/// Maven's goals: it checks its own release and that of Java, and copies the jars.
+pub(crate) const GOALS: [&str; 2] = [
+    "enforcer:enforce",
+    "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies",
+];
+/// The part of a project with the releases that it needs.
+pub(crate) const REQUIRED: &str = "<build><plugins><plugin>\
+    <artifactId>maven-enforcer-plugin</artifactId><version>3.8.0</version><configuration><rules>\
+    <requireMavenVersion><version>3.10</version></requireMavenVersion>\
+    <requireJavaVersion><version>25</version></requireJavaVersion>\
+    </rules></configuration></plugin></plugins></build>";
 
 /// The directory with this name, after `make` has filled it. If `make` was interrupted, it runs
 /// again in the same directory, so it must accept leftovers.
@@ -47,12 +57,12 @@ pub(crate) fn class_path(
              <artifactId>bench</artifactId><version>1</version><packaging>pom</packaging>\
              <dependencies><dependency><groupId>{group}</groupId>\
              <artifactId>{artifact}</artifactId><version>{version}</version></dependency>\
-             </dependencies></project>\n"
+             </dependencies>{REQUIRED}</project>\n"
         );
         fs::write(directory.join("pom.xml"), pom)?;
         let jars = directory.join("jars");
         let mut command = Command::new("mvn");
-        command.args(["-q", "-B", COPY, "-DincludeScope=runtime"]);
+        command.args(["-q", "-B", "-DincludeScope=runtime"]).args(GOALS);
         command.arg(format!("-DoutputDirectory={}", jars.display())).current_dir(directory);
         succeed(&mut command).map(drop)
     })?;

@@ -2,6 +2,7 @@
 //
 // client produce|consume ADDRESS TOPIC RECORDS SIZE RATE
 // Prints records/s, CPU seconds for a million records, the peak memory in MiB and the p99 latency in ms.
+#define _GNU_SOURCE
 #include <librdkafka/rdkafka.h>
 #include <stdio.h>
 #include <stdlib.h>

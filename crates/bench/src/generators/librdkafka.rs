@@ -11,10 +11,10 @@ use crate::downloads::{once, succeed};
 use crate::report::Row;
 
 /// The name in notes.
-pub(super) const NAME: &str = "librdkafka 2.12.1";
-const DIRECTORY: &str = "librdkafka-2.12.1";
+pub(super) const NAME: &str = "librdkafka 2.16.0";
+const DIRECTORY: &str = "librdkafka-2.16.0";
 const MANIFEST: &str = "[package]\nname = \"source\"\nversion = \"0.0.0\"\nedition = \"2024\"\n\n\
-                        [dependencies]\nrdkafka-sys = \"=4.10.0\"\n\n[workspace]\n";
+                        [dependencies]\nrdkafka-sys = \"=4.11.1\"\n\n[workspace]\n";
 /// Features that an uncompressed, unencrypted connection does not need. Without them the build
 /// requires only libc.
 const CONFIGURE: &[&str] = &[
