@@ -11,12 +11,12 @@ import time
 import uuid
 
 from fixtures.broker import BrokerFailed, await_ready, free_ports
-from fixtures.cache import ROOM, contents, install
 from fixtures.check import Failed, expect
 from fixtures.jvm import QUICK_START
 
 from .mixed import eventually
 
+# Kalda must start on the directories of old releases too.
 VERSIONS = ["3.9.2", "4.1.2", "4.4.0"]
 CLIENTS = "4.4.0"
 STOP_SECONDS_MAX = 60
@@ -203,12 +203,7 @@ class Clients:
 
     def __init__(self, cache, cluster):
         jars = cache.kafka_jars(CLIENTS)
-        sources = sorted((ROOM / "clients/java" / "adopt").glob("*.java"))
-
-        def make(directory):
-            install(["javac", "-nowarn", "-Xlint:none", "-d", directory, "-cp", f"{jars / 'jars'}/*", *sources])
-
-        classes = cache.once(f"java-adopt/{CLIENTS}", contents(sources), make)
+        classes = cache.compiled("adopt", CLIENTS, jars)
         version = tuple(int(part) for part in cluster.scenario.version.split("."))
         features = [name for name, since in (("consumer", (4, 0)), ("share", (4, 2))) if version >= since]
         logging = f"-Dlog4j2.configurationFile={jars / 'tools.properties'}"

@@ -8,6 +8,8 @@ from .connect import read_committed, until
 from .java_clients import java
 from .kafka_tools import Tools
 
+# The connector's version ends with the release of Flink that it is built for.
+FLINK = "2.2.1"
 # The parts of Flink that run a job inside of a process.
 PARTS = ["flink-connector-base", "flink-streaming-java", "flink-clients"]
 # Flink serializes Java's own classes.
@@ -21,9 +23,7 @@ def checks(connector, tools):
 
 def copied(connector, naming, tools):
     def work(rig):
-        # The version ends with that of Flink: 4.0.1-2.0.
-        flink = connector.split("-")[1] + ".0"
-        artifacts = [f"org.apache.flink:{part}:{flink}" for part in PARTS]
+        artifacts = [f"org.apache.flink:{part}:{FLINK}" for part in PARTS]
         jars = rig.cache.jars(f"flink-{connector}", [f"org.apache.flink:flink-connector-kafka:{connector}", *artifacts])
         first, *more = java(jars, rig.cache.compiled("flink", connector, jars))
         topic = rig.topic("flink")

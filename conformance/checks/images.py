@@ -1,6 +1,5 @@
 """Programs that start Kafka in a container, with the image of Kalda: only its name is changed."""
 import os
-import re
 import shutil
 import subprocess
 
@@ -12,14 +11,11 @@ from .containers import Client
 from .kcat_client import kcat
 
 JAVA = "2.0.5"
-GO = "0.40.0"
+GO = "0.45.0"
 NODE = "12.2.0"
-# The oldest Node.js that it works with.
-NODE_JS_MIN = (22, 19)
-NODE_JS = "24"
-RUST = "0.15.0"
+RUST = "0.16.0"
 # The newest release does not name one of its dependencies.
-PYTHON = ["testcontainers==4.15.0", "packaging==26.0", f"confluent-kafka=={checks.CONFLUENT_KAFKA}"]
+PYTHON = ["testcontainers==4.16.0", "packaging==26.4", f"confluent-kafka=={checks.CONFLUENT_KAFKA}"]
 JAVA_CLASSES = ["KafkaContainer", "ConfluentKafkaContainer", "containers.KafkaContainer", "containers.KafkaContainer withKraft", "RedpandaContainer"]
 PYTHON_CLASSES = ["KafkaContainer with_kraft", "KafkaContainer", "RedpandaContainer"]
 
@@ -81,15 +77,7 @@ def python(rig, scene, name):
 
 def node(rig, scene, _):
     modules = scene.cache.node([f"@testcontainers/kafka@{NODE}", f"kafkajs@{checks.KAFKAJS}"])
-    rig.call([node_js(scene.cache), ROOM / "clients/node/containers.mjs", modules, scene.image], env=scene.variables)
-
-
-def node_js(cache):
-    """The machine's Node.js, or conda-forge's if that is too old."""
-    text = subprocess.run(["node", "--version"], capture_output=True, text=True).stdout
-    if tuple(int(part) for part in re.findall(r"\d+", text)[:2]) >= NODE_JS_MIN:
-        return "node"
-    return cache.conda("nodejs", NODE_JS) / "bin/node"
+    rig.call(["node", ROOM / "clients/node/containers.mjs", modules, scene.image], env=scene.variables)
 
 
 def rust(rig, scene, _):

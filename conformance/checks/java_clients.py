@@ -75,8 +75,8 @@ def java_check(version, name, what):
     return Check(f"kafka-clients {version}", what, Full(work) if name in VARIANTS else work, needs_peace=needs_peace(version, name))
 
 
-def java(jars, *class_path):
+def java(jars, *class_path, launcher=None):
     """The beginning of a command line for a small Java virtual machine."""
     path = ":".join([f"{jars / 'jars'}/*", *map(str, class_path)])
     logging = f"-Dlog4j2.configurationFile={jars / 'tools.properties'}"
-    return ["java", "-Xmx256m", *QUICK_START, "-Xshare:auto", logging, "-cp", path]
+    return [*(launcher or ["java", *QUICK_START]), "-Xmx256m", "-Xshare:auto", logging, "-cp", path]

@@ -29,11 +29,11 @@ FIXTURES = [
 ]
 OTHERS = ["connect-runtime", "kafka-streams", "kafka-test-common-internal-api", "kafka-test-common-runtime"]
 LIBRARIES = [
-    "org.bouncycastle:bcpkix-jdk18on:1.80",
-    "org.bitbucket.b_c:jose4j:0.9.6",
+    "org.bouncycastle:bcpkix-jdk18on:1.87",
+    "org.bitbucket.b_c:jose4j:0.9.7",
     "org.hamcrest:hamcrest:3.0",
-    "org.junit.platform:junit-platform-console-standalone:1.13.4",
-    "org.mockito:mockito-core:5.14.2",
+    "org.junit.platform:junit-platform-console-standalone:6.1.3",
+    "org.mockito:mockito-core:5.25.0",
 ]
 
 

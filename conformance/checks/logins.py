@@ -13,6 +13,7 @@ import time
 from fixtures.broker import free_ports
 from fixtures.cache import ROOM
 from fixtures.check import Check, Failed, expect
+from fixtures.jvm import OLD_JAVA_RELEASE, old_java
 
 from .java_clients import java
 
@@ -36,9 +37,10 @@ STORES = ("documentation", "pkcs12", "self-signed")
 # Go's clients accept only alternative names.
 WITH_NAMES = ("pem", "intermediate", "self-signed")
 
+# Old releases are under test, beside the newest ones.
 JAVA = ("0.10.2.2", "1.1.1", "2.8.2", "3.9.2", "4.4.0")
-CONFLUENT_KAFKA = ("2.0.2", "2.5.3", "2.16.1")
-SARAMA = ("1.29.0", "1.61.1")
+OLD_CONFLUENT_KAFKA = ("2.0.2", "2.5.3")
+SARAMA = ("1.29.0", "1.63.0")
 
 
 class Secured:
@@ -148,7 +150,11 @@ def java_client(version):
             # Old releases use a package that Java no longer has.
             artifacts = [f"org.apache.kafka:kafka-clients:{version}", "javax.xml.bind:jaxb-api:2.3.1"]
             jars = rig.cache.jars(f"kafka-logins-{version}", artifacts)
-            return rig.call([*java(jars, rig.cache.compiled("logins", version, jars)), "Login", bootstrap, topic, settings.name], check=False)
+            # Before 3.9.1, a login with SASL calls `Subject.getSubject`, which Java 23 and later refuse.
+            is_old = tuple(map(int, version.split("."))) < (3, 9, 1)
+            classes = rig.cache.compiled("logins", version, jars, OLD_JAVA_RELEASE)
+            start = java(jars, classes, launcher=old_java(rig.cache) if is_old else None)
+            return rig.call([*start, "Login", bootstrap, topic, settings.name], check=False)
 
     return log_in
 
@@ -202,14 +208,14 @@ def kafkajs(version):
     return log_in
 
 
-def clients(franz, kafkajs_version):
+def clients(franz, kafkajs_version, confluent):
     """Name, function, mechanisms, the instructions whose certificates it accepts, and whether it also logs in without TLS."""
     for version in JAVA:
         # PEM came with release 2.7.
         has_pem = tuple(map(int, version.split(".")[:2])) >= (2, 7)
         yield f"kafka-clients {version}", java_client(version), MECHANISMS, INSTRUCTIONS if has_pem else STORES, True
     yield "kcat", kcat, MECHANISMS, INSTRUCTIONS, True
-    for version in CONFLUENT_KAFKA:
+    for version in (*OLD_CONFLUENT_KAFKA, confluent):
         yield f"confluent-kafka {version}", confluent_kafka(version), MECHANISMS, INSTRUCTIONS, True
     for version in SARAMA:
         former = ("github.com/IBM/sarama", "github.com/Shopify/sarama") if version == "1.29.0" else None
@@ -277,8 +283,8 @@ def checks():
     yield check("kcat", "certificates as in Kafka's documentation, accounts in a JAAS file", "documentation", everything(kcat, MECHANISMS, True))
 
 
-def matrix(franz, kafkajs_version):
-    for name, log_in, mechanisms, instructions, has_clear in clients(franz, kafkajs_version):
+def matrix(franz, kafkajs_version, confluent):
+    for name, log_in, mechanisms, instructions, has_clear in clients(franz, kafkajs_version, confluent):
         for instruction in instructions:
             yield check(name, f"certificates/{instruction}.sh", instruction, everything(log_in, mechanisms, has_clear))
     for instruction in INSTRUCTIONS:

@@ -26,6 +26,7 @@ GROUPS = 10
 OUTPUTS = [f"{name}-{side}" for name in COPIERS for side in "ab"]
 TOPICS = ["in", "compacted", "trimmed", *OUTPUTS]
 COMPACTED = ["cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0.001"]
+# Old brokers are under test as sources.
 UNDER_ZOOKEEPER = {"2.1.1": "kafka_2.12", "2.8.2": "kafka_2.13"}
 
 
@@ -48,7 +49,7 @@ def apache(scene, version):
         f"log.dirs={home / 'data'}\nlog.cleaner.backoff.ms=100\nlog.cleaner.dedupe.buffer.size=4000000\noffsets.topic.num.partitions=3\noffsets.topic.replication.factor=1\n"
         "transaction.state.log.num.partitions=3\ntransaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n"
     )
-    # The ZooKeeper client of Kafka 2.1 does not work with Java 17.
+    # The ZooKeeper client of Kafka 2.1 does not work with Java 14 and later.
     path = ":".join([*map(str, (newer / "jars").glob("zookeeper*.jar")), f"{old}/jars/*"])
     keeper.start()
     try:

@@ -15,7 +15,7 @@ from fixtures.prometheus import await_value, prometheus, queries, running
 
 from . import checks, doctor
 
-COLLECTOR = "0.165.0"
+COLLECTOR = "0.167.0"
 OPENTELEMETRY = ["opentelemetry-sdk==1.45.1", "opentelemetry-exporter-otlp-proto-http==1.45.1", "opentelemetry-instrumentation-confluent-kafka==0.66b1"]
 
 # The metrics that dashboards for kafka_exporter (such as Grafana's 7589) and those of Strimzi query, with the labels

@@ -8,7 +8,7 @@ from fixtures.prometheus import await_value
 from . import checks, cluster_file, console_kinds, sign_on, web_console
 from .cluster_file import secured
 
-AXE = "4.14.1"
+AXE = "4.14.2"
 PACKAGES = [*web_console.node_packages(checks.KAFKAJS), f"axe-core@{AXE}"]
 
 

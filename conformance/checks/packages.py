@@ -4,15 +4,18 @@ import shutil
 import subprocess
 import time
 
+import pytest
+
 from fixtures.broker import kalda_broker
 from fixtures.cache import ROOM, Unprepared, install
 from fixtures.check import Check, Full, expect, expect_contains
 from fixtures.machine import Machine
 
+from . import checks as versions
 
-PYTHON_CLIENTS = ["confluent-kafka==2.15.0", "kafka-python==3.0.0", "aiokafka==0.14.0", "pytest==9.0.3"]
-KAFKAJS = "kafkajs@2.2.4"
-SCHEMAS = ["kubernetes-validate==1.37.0", "PyYAML==6.0.3"]
+PYTHON_CLIENTS = [f"confluent-kafka=={versions.CONFLUENT_KAFKA}", f"kafka-python=={versions.KAFKA_PYTHON[-1]}", f"aiokafka=={versions.AIOKAFKA}", f"pytest=={pytest.__version__}"]
+KAFKAJS = f"kafkajs@{versions.KAFKAJS}"
+SCHEMAS = ["kubernetes-validate==1.37.0", "PyYAML==6.0.5"]
 # The start of a broker from an installed package, with its first record.
 FIRST_RECORD_SECONDS_MAX = 5
 
@@ -167,6 +170,7 @@ def emulator(cache):
 
 def old_loader(cache):
     """The loader and the libraries of RHEL 8."""
+    # The oldest glibc that the binary must run with.
     libraries = cache.conda("sysroot_linux-64", "2.28") / "x86_64-conda-linux-gnu/sysroot/lib64"
     return f"{libraries}/ld-linux-x86-64.so.2 --inhibit-cache --library-path {libraries}"
 

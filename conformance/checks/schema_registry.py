@@ -18,8 +18,8 @@ from fixtures.processes import until
 
 from . import web_console
 
-CONFLUENT_GO = "2.12.0"
-NODE_CLIENTS = ["@confluentinc/schemaregistry@1.10.1", "@kafkajs/confluent-schema-registry@3.9.0"]
+CONFLUENT_GO = "2.16.1"
+NODE_CLIENTS = ["@confluentinc/schemaregistry@1.10.1", "@kafkajs/confluent-schema-registry@4.1.0"]
 SCHEMAS = ROOM / "data/schemas"
 WRITERS = 10
 LOGIN = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="{}" password="secret"'

@@ -13,7 +13,7 @@ from fixtures.prometheus import await_value
 
 from . import web_console
 
-PROVIDER = "oidc-provider@8.8.1"
+PROVIDER = "oidc-provider@9.17.0"
 MODULE = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required"
 
 

@@ -71,7 +71,7 @@ def glue(scene: Scene) -> None:
         with cluster.running(lake.nodes):
             lake.configure("create", "orders", "iceberg.mode=text")
             until("request for a new table", lambda: any(it.path.endswith("/tables") for it in signed))
-    program = [scene.cache.python(["botocore==1.44.5"]), ROOM / "clients/python/tables/signature.py"]
+    program = [scene.cache.python(["botocore==1.45.14"]), ROOM / "clients/python/tables/signature.py"]
     call(program, json.dumps([dataclasses.asdict(it) for it in signed]))
 
 

@@ -18,8 +18,9 @@ from .java_clients import java
 from .keys import write
 from .tables import DUCKDB, PACKAGES, Lake, pid_of
 
-OLD_PACKAGES = ["pyiceberg==0.10.0", "pyarrow==22.0.0", "polars==1.36.1", *(it.replace("1.5.5", "1.4.3") for it in DUCKDB)]
-DEBEZIUM = ["org.apache.kafka:connect-runtime:4.4.0", "io.debezium:debezium-connector-postgres:3.7.1.Final"]
+# Old readers are under test too.
+OLD_PACKAGES = ["pyiceberg==0.10.0", "pyarrow==22.0.0", "polars==1.36.1", *(f"{it}==1.4.3" for it in DUCKDB)]
+DEBEZIUM = ["org.apache.kafka:connect-runtime:4.4.0", "io.debezium:debezium-connector-postgres:3.8.0.Final"]
 WORKER = """
 bootstrap.servers={servers}
 listeners=http://127.0.0.1:{port}
@@ -234,7 +235,7 @@ def spark_changes(scene: Scene) -> None:
 def debezium(scene: Scene) -> None:
     lake = Lake(scene, 3, f"iceberg.store.url=file://{scene.folder('store')}")
     port, rest = free_ports(2)
-    programs, data = scene.cache.conda("postgresql", "17.6") / "bin", scene.folder("postgres")
+    programs, data = scene.cache.conda("postgresql", "18.6") / "bin", scene.folder("postgres")
     jars = scene.cache.jars("debezium", DEBEZIUM)
     # PostgreSQL does not run as root.
     user = ["unshare", "--map-user=65534"] if os.getuid() == 0 else []

@@ -20,17 +20,21 @@ from fixtures.broker import free_ports
 from fixtures.cache import ROOM
 from fixtures.check import Full, expect, expect_contains
 from fixtures.cluster import Node
-from fixtures.jvm import QUICK_START
+from fixtures.jvm import OLD_JAVA_RELEASE, old_java
 from fixtures.object_stores import seaweedfs, serving
 
 from .backups import Scene, background, call, servers, until
+from .checks import CONFLUENT_KAFKA
 from .keys import AUTHORIZER, SECRET, erase, files_with, write
 
-DUCKDB = [f"duckdb{part}==1.5.5" for part in ("", "_extension_avro", "_extension_httpfs", "_extension_iceberg")]
-PACKAGES = ["pyiceberg==0.12.0", "pyarrow==27.0.0", "polars==2.2.0", "fastavro==1.14.0", "confluent-kafka==2.16.1", *DUCKDB]
+DUCKDB = [f"duckdb{part}" for part in ("", "_extension_avro", "_extension_httpfs", "_extension_iceberg")]
+PACKAGES = ["pyiceberg==0.12.0", "pyarrow==27.0.0", "polars==2.2.0", "fastavro==1.16.0", f"confluent-kafka=={CONFLUENT_KAFKA}"]
+# DuckDB loads only the extensions of its own release.
+PACKAGES += [f"{it}==2.0.0" for it in DUCKDB]
+# Spark 4.0 is under test as an old reader, and 4.1 is the newest that Iceberg supports. Neither runs on today's Java.
 SPARK = {
     "4.0": ["org.apache.spark:spark-sql_2.13:4.0.1", "org.apache.iceberg:iceberg-spark-runtime-4.0_2.13:1.10.1"],
-    "4.1": ["org.apache.spark:spark-sql_2.13:4.1.2", "org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0"],
+    "4.1": ["org.apache.spark:spark-sql_2.13:4.1.4", "org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0"],
 }
 PLACES = "SELECT _kafka_partition, _kafka_offset, string(_kafka_key) FROM lake.kalda.orders"
 
@@ -110,10 +114,11 @@ class Lake:
 
     def java(self) -> list[str]:
         jars = self.scene.cache.jars(f"spark-{self.spark_version}", SPARK[self.spark_version])
-        classes = self.scene.cache.compiled("tables", "4.1", self.scene.cache.jars("spark-4.1", SPARK["4.1"]))
+        classes = self.scene.cache.compiled("tables", "4.1", self.scene.cache.jars("spark-4.1", SPARK["4.1"]), OLD_JAVA_RELEASE)
         opens = [f"--add-opens=java.base/{it}=ALL-UNNAMED" for it in ("java.nio", "sun.nio.ch", "java.lang")]
         logging = f"-Dlog4j2.configurationFile={jars}/tools.properties"
-        return ["env", "-C", str(self.scene.directory), "java", *QUICK_START, *opens, logging, "-cp", f"{classes}:{jars}/jars/*"]
+        java = old_java(self.scene.cache)
+        return ["env", "-C", str(self.scene.directory), *java, *opens, logging, "-cp", f"{classes}:{jars}/jars/*"]
 
     def spark(self, kind: str, place: str, *statements: str) -> list[str]:
         return sorted(call([*self.java(), "Spark", kind, place, *statements]).stdout.splitlines())

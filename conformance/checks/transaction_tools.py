@@ -1,5 +1,6 @@
 """Checks of kafka-transactions, and of kafka-dump-log for the topics of coordinators."""
 import contextlib
+import functools
 import subprocess
 import time
 
@@ -8,21 +9,19 @@ from fixtures.check import CLIENT_SECONDS_MAX, Failed, expect, expect_contains
 
 from .kafka_tools import tool_check
 
-CONFLUENT_KAFKA = "2.16.1"
 
-
-def checks(version):
+def checks(version, confluent):
     for name, what, work, options in (
         ("kafka-transactions", "list, describe, describe-producers, find-hanging, abort", transactions, {}),
         ("kafka-dump-log", "--transaction-log-decoder, --offsets-decoder", internal_topics, {"needs_directory": True}),
     ):
-        yield tool_check(name, version, what, work, options)
+        yield tool_check(name, version, what, functools.partial(work, confluent=confluent), options)
 
 
 @contextlib.contextmanager
-def open_transaction(tools, topic):
+def open_transaction(tools, topic, confluent):
     """A producer process with an open transaction. It commits on request."""
-    python = tools.rig.cache.python([f"confluent-kafka=={CONFLUENT_KAFKA}"])
+    python = tools.rig.cache.python([f"confluent-kafka=={confluent}"])
     command = [python, "-B", ROOM / "clients/python" / "confluent_transactions.py", tools.rig.bootstrap, topic, "killed"]
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     try:
@@ -41,9 +40,9 @@ def rows(printed):
     return [dict(zip(table[0], row)) for row in table[1:]]
 
 
-def transactions(tools):
+def transactions(tools, confluent):
     topic = tools.rig.topic("transactions")
-    with open_transaction(tools, topic) as process:
+    with open_transaction(tools, topic, confluent) as process:
         listed = [row for row in rows(tools.run("kafka-transactions", "list").stdout) if row["TransactionalId"] == topic]
         expect(len(listed) == 1 and listed[0]["TransactionState"] == "Ongoing", f"listed: {listed}")
         described = rows(tools.run("kafka-transactions", "describe", "--transactional-id", topic).stdout)[0]
@@ -64,9 +63,9 @@ def transactions(tools):
     expect_contains(refused.stderr, "Could not find any open transactions starting at offset 7")
 
 
-def internal_topics(tools):
+def internal_topics(tools, confluent):
     topic = tools.rig.topic("decoded")
-    python = tools.rig.cache.python([f"confluent-kafka=={CONFLUENT_KAFKA}"])
+    python = tools.rig.cache.python([f"confluent-kafka=={confluent}"])
     tools.rig.call([python, "-B", ROOM / "clients/python" / "confluent_transactions.py", tools.rig.bootstrap, topic, "loop"])
     transactional = records(tools, "__transaction_state", "--transaction-log-decoder", f'"transactionalId":"{topic}"')
     for status in ("Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"):

@@ -10,7 +10,9 @@ from fixtures.broker import BrokerFailed
 from fixtures.cache import ROOM
 from fixtures.cluster import await_whole, create, running
 
-CONFLUENT = "confluent-kafka==2.16.1"
+from .checks import CONFLUENT_KAFKA
+
+CONFLUENT = f"confluent-kafka=={CONFLUENT_KAFKA}"
 PAUSE_SECONDS_MAX = 5
 # Deleted files are removed soon, so that a restart finds some.
 SETTINGS = ["log.segment.delete.delay.ms=3000", "metrics.listener="]

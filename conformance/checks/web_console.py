@@ -7,7 +7,7 @@ from fixtures.broker import free_ports, started
 from fixtures.cache import ROOM
 from fixtures.check import Check, Full, expect
 
-PLAYWRIGHT = "1.66.0"
+PLAYWRIGHT = "1.66.1"
 # They encode the data for which the console needs a schema.
 AVSC = "5.7.9"
 PROTOBUFJS = "8.8.1"

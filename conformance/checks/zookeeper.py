@@ -10,6 +10,7 @@ from fixtures.check import expect, expect_contains
 
 from .mixed import Cluster, Node, eventually
 
+# The last release with ZooKeeper.
 VERSION = "3.9.2"
 BROKER = 1
 CONTROLLER = 3000

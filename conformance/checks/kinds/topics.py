@@ -54,7 +54,7 @@ class Site:
 class Topic:
     """The topic of one session. `records` has the committed records that its readers must get."""
 
-    def __init__(self, kind: "Kind", name: str, site: Site) -> None:
+    def __init__(self, kind: Kind, name: str, site: Site) -> None:
         self.name, self.partitions = name, kind.partitions
         self.records: list[Record] = []
         self.written_at = self.read_at = site.origin if kind.is_from_origin else site.home

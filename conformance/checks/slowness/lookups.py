@@ -17,7 +17,7 @@ FLAG = "slow-names"
 def named(stack: contextlib.ExitStack, directory: pathlib.Path, shape: Shape) -> Shape:
     """Gives each node a host name. All programs can resolve these, and only the nodes' lookups get slow."""
     library = directory / "slow_names.so"
-    call("cc", "-O2", "-shared", "-fPIC", "-o", library, pathlib.Path(__file__).with_name("slow_names.c"), "-ldl")
+    call("cc", "-std=c23", "-O2", "-shared", "-fPIC", "-o", library, pathlib.Path(__file__).with_name("slow_names.c"), "-ldl")
     stack.enter_context(unittest.mock.patch.dict(os.environ, LD_PRELOAD=str(library)))
     return dataclasses.replace(shape, host="node{}.kalda.test", launcher=("env", f"SLOW_NAMES={directory / FLAG}"))
 

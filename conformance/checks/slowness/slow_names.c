@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **result) {
-    __typeof__(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
+    typeof(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
     if (!name || fnmatch("*.kalda.test", name, 0) != 0) return real(name, service, hints, result);
     const char *flag = getenv("SLOW_NAMES");
     struct timespec left = {2, 500000000};

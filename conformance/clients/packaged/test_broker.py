@@ -3,9 +3,7 @@ environment with the installed wheel.
 """
 
 import asyncio
-import os
 import pathlib
-import select
 import subprocess
 import sys
 import tempfile
@@ -30,6 +28,14 @@ os.kill(os.getpid(), signal.SIGKILL)
 
 def directories():
     return set(pathlib.Path(tempfile.gettempdir()).glob("kalda-*"))
+
+
+def is_running(pid: int) -> bool:
+    """A process that has ended stays a zombie until its new parent waits for it."""
+    try:
+        return "State:\tZ" not in pathlib.Path(f"/proc/{pid}/status").read_text()
+    except (FileNotFoundError, ProcessLookupError):
+        return False
 
 
 def test_a_broker_has_the_topics_that_it_was_given():
@@ -95,10 +101,8 @@ def test_a_broker_that_cannot_start_says_why():
 def test_the_broker_ends_with_a_program_that_is_killed():
     before = directories()
     victim = subprocess.run([sys.executable, "-c", VICTIM], stdout=subprocess.PIPE, text=True, timeout=SECONDS_MAX)
-    try:
-        broker = os.pidfd_open(int(victim.stdout))
-    except ProcessLookupError:
-        pass
-    else:
-        assert select.select([broker], [], [], SECONDS_MAX)[0], "the broker is still running"
+    end = time.monotonic() + SECONDS_MAX
+    while is_running(int(victim.stdout)):
+        assert time.monotonic() < end, "the broker is still running"
+        time.sleep(0.01)
     assert directories() <= before

@@ -40,7 +40,7 @@ def await_cleaners(production: Production) -> None:
     def compact() -> None:
         before = compactions(production, "witness")
         write_keys(production, "witness")
-        until("all brokers compact", lambda: all(map(int.__gt__, compactions(production, "witness"), before)))
+        until("all brokers compact", lambda: all(map(int.__gt__, compactions(production, "witness"), before, strict=True)))
 
     compact()
     compact()
@@ -89,7 +89,7 @@ def test_backup_has_all_keys_that_transactions_replace_meanwhile(production: Pro
     production.kalda(f"restore --from {url} --topic state --rename state=copy", "restore")
     assert len({it.key() for it in committed(production.client("admin"), "copy")}) == KEYS
     assert during == before, "a replica has not waited"
-    until("compaction goes on", lambda: all(map(int.__gt__, compactions(production, "state"), before)))
+    until("compaction goes on", lambda: all(map(int.__gt__, compactions(production, "state"), before, strict=True)))
 
 
 @pytest.mark.full

@@ -1,6 +1,6 @@
 module kalda.invalid/conformance/kafkago
 
-go 1.21
+go 1.27.0
 
 require github.com/segmentio/kafka-go v0.4.47
 

@@ -1,6 +1,6 @@
 module kalda.invalid/conformance/sarama
 
-go 1.24
+go 1.27.0
 
 require (
 	github.com/Shopify/sarama v1.29.0

@@ -1,10 +1,10 @@
 module kalda.invalid/conformance/sarama
 
-go 1.21
+go 1.27.0
 
 require (
 	github.com/IBM/sarama v1.40.1
-	github.com/xdg-go/scram v1.1.2
+	github.com/xdg-go/scram v1.4.1
 )
 
 require (
@@ -24,8 +24,7 @@ require (
 	github.com/klauspost/compress v1.16.6 // indirect
 	github.com/pierrec/lz4/v4 v4.1.17 // indirect
 	github.com/rcrowley/go-metrics v0.0.0-20201227073835-cf1acfcdf475 // indirect
-	github.com/xdg-go/pbkdf2 v1.0.0 // indirect
-	github.com/xdg-go/stringprep v1.0.4 // indirect
+	github.com/xdg-go/stringprep v1.0.5 // indirect
 	golang.org/x/crypto v0.11.0 // indirect
 	golang.org/x/net v0.12.0 // indirect
 	golang.org/x/text v0.11.0 // indirect
