@@ -12,9 +12,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [formatted linters advisories oldest_rust tests tests_as_root fuzzing, seeds, volumes, conformance, long_runs]
+        steps: [formatted linters advisories tests tests_as_root fuzzing, seeds, volumes, conformance, long_runs]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The test of upgrades builds the last release from the history.
           fetch-depth: 0

@@ -10,7 +10,7 @@ jobs:
     runs-on: [self-hosted, linux]
     timeout-minutes: 1440
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
