@@ -23,6 +23,7 @@ mod lock;
 mod observe;
 mod outdated;
 mod read;
+mod refusals;
 mod relocate;
 mod scrub;
 mod shortage;
@@ -185,6 +186,7 @@ struct State {
     stable_seen: Offset,
     is_settled: bool,
     verifications: Verifications,
+    refusals: refusals::Refusals,
     producer_expiry: expiry::ProducerExpiry,
     producer_share: Share,
     /// Only a compacted log has one.
@@ -237,6 +239,7 @@ impl HostedPartition {
             stable_seen: Offset::ZERO,
             is_settled: true,
             verifications: Verifications::default(),
+            refusals: refusals::Refusals::default(),
             producer_expiry: expiry::ProducerExpiry::default(),
             producer_share: Share::of(hosting.producer_budget),
             follower_clock: None,

@@ -174,6 +174,12 @@ impl Producers {
         self.entries.get(&id.0).map(|entry| &**entry)
     }
 
+    /// Whether [`Producers::check`] notices a gap in the sequences of this producer.
+    #[must_use]
+    pub fn checks_sequences_of(&self, id: ProducerId) -> bool {
+        self.entry(id).is_some_and(|entry| entry.epoch != ProducerEpoch::NONE)
+    }
+
     /// The ids under which a producer has an open transaction that it has sent to aliases.
     pub fn open_through_aliases(&self, id: ProducerId) -> impl Iterator<Item = ProducerId> {
         let of_aliases =

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kalda_model::{LeaderEpoch, MonotonicMs, WallMs};
 use kalda_protocol::ErrorCode;
-use kalda_records::{BatchError, BatchRules, RecordError, ValidBatch};
+use kalda_records::{BatchError, BatchFacts, BatchRules, RecordError, ValidBatch};
 use kalda_replication::{Acks, Durability, Effects};
 use kalda_storage::{AppendError, Appended, Log, Route};
 
@@ -115,16 +115,17 @@ impl HostedPartition {
         let mut state = self.serving()?;
         state.check_condition(condition)?;
         state.check_writable(append.acks)?;
-        state.check_verified(batch.facts(), append.guard)?;
-        state.check_producer_limit(batch.facts())?;
-        let (count, producer_id) = (batch.facts().count, batch.facts().producer_id);
-        let epoch = state.partition.leader_epoch();
-        let appended = write(&mut state.log, batch, epoch)
-            .map_err(|error| self.append_failed(&mut state, error))?;
-        state.verifications.end(producer_id);
+        let (facts, epoch) = (*batch.facts(), state.partition.leader_epoch());
+        let appended = state.check_producer(&facts, append.guard).and_then(|()| {
+            write(&mut state.log, batch, epoch)
+                .map_err(|error| self.append_failed(&mut state, error))
+        });
+        let appended = appended.map_err(|refused| state.refusals.excuse(&facts, refused))?;
+        state.verifications.end(facts.producer_id);
         self.traffic.add(Count::Produces, 1);
         if !appended.is_duplicate {
-            self.traffic.add(Count::RecordsIn, usize::try_from(count).unwrap_or(0));
+            state.refusals.on_appended(facts.producer_id);
+            self.traffic.add(Count::RecordsIn, usize::try_from(facts.count).unwrap_or(0));
             self.traffic.add(Count::BytesIn, size);
         }
         let next = self.on_appended(&mut state, append, &appended, size);
@@ -190,6 +191,18 @@ impl State {
             return Err(read_only(self.writer));
         }
         Ok(())
+    }
+
+    /// The checks of a batch's producer that the log cannot make.
+    #[inline]
+    fn check_producer(
+        &self,
+        batch: &BatchFacts,
+        guard: Option<VerificationGuard>,
+    ) -> Result<(), AppendRefused> {
+        self.check_verified(batch, guard)?;
+        self.check_producer_limit(batch)?;
+        self.check_is_oldest(batch)
     }
 
     /// Records that the log grew by `size` bytes. Replicas can read them now, consumers later.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use kalda_records::ValidBatch;
+use kalda_protocol::ErrorCode;
 use kalda_records::placeholder::{Keeps, Reference};
+use kalda_records::{BatchHeader, ValidBatch};
 use kalda_storage::Appended;
 
 use super::append::{AppendRefused, Appending};
@@ -83,6 +84,17 @@ impl HostedPartition {
     pub fn count_failure(&self) {
         self.traffic.add(Count::Produces, 1);
         self.traffic.add(Count::FailedProduces, 1);
+    }
+}
+
+impl Gathered {
+    /// Reports that the batch was not appended. Returns `error`, for the producer.
+    pub fn refuse(&self, error: ErrorCode) -> ErrorCode {
+        self.hosted.count_failure();
+        if let Ok(header) = BatchHeader::peek(&self.batch) {
+            self.hosted.on_refused(header, error);
+        }
+        error
     }
 }
 

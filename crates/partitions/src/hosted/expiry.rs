@@ -4,7 +4,7 @@
 //! is forgotten before `producer.id.expiration.ms`, because its next retry would become a duplicate. At the
 //! limit, the leader refuses new producers instead.
 
-use kalda_model::{MonotonicMs, Offset, WallMs};
+use kalda_model::{MonotonicMs, Offset, ProducerId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchFacts, NO_SEQUENCE};
 use kalda_replication::Partition;
@@ -66,23 +66,29 @@ impl HostedPartition {
                 now_ms.min(WallMs(newest.unwrap_or(0).saturating_add(monotonic_ms - since_ms)));
         }
         state.log.expire_producers(now_ms);
+        state.refusals.expire();
     }
 }
 
 impl State {
     #[inline]
     pub(super) fn count_producers(&mut self) {
-        let bytes = if self.gone.is_none() { self.log.producers().size_bytes() } else { 0 };
-        self.producer_share.set(bytes);
+        let bytes = self.log.producers().size_bytes() + self.refusals.size_bytes();
+        self.producer_share.set(if self.gone.is_none() { bytes } else { 0 });
+    }
+
+    /// Whether the partition may keep state of this producer.
+    #[inline]
+    pub(super) fn has_room_for(&self, id: ProducerId) -> bool {
+        !self.producer_share.is_used_up() || self.log.producers().entry(id).is_some()
     }
 
     /// Batches without a sequence pass: those of plain producers, and the offsets in a transaction.
     #[inline]
     pub(super) fn check_producer_limit(&self, batch: &BatchFacts) -> Result<(), AppendRefused> {
-        if !self.producer_share.is_used_up()
+        if self.has_room_for(batch.producer_id)
             || batch.producer_id.0 < 0
             || batch.base_sequence == NO_SEQUENCE
-            || self.log.producers().entry(batch.producer_id).is_some()
         {
             return Ok(());
         }

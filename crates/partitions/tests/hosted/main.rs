@@ -14,6 +14,7 @@ mod handover;
 mod leading;
 mod locking;
 mod outdated;
+mod refusals;
 mod replica;
 mod shortages;
 mod threads;

@@ -111,3 +111,25 @@ fn the_batches_behind_a_refused_one_get_its_error_once() {
     assert_eq!([2, 3, 2].map(&mut send), errors.map(ErrorCode::code));
     assert_eq!([1, 2, 3, 4].map(send), [0; 4]);
 }
+
+#[test]
+fn the_second_batch_of_a_new_producer_does_not_overtake_its_refused_first_one() {
+    let rig = Rig::start(&[]);
+    let (mut client, mut other) = (rig.client(), rig.client());
+    client.create("t", 1, &[]);
+    let id = client.producer_id();
+    // Each batch has a connection of its own, as after a change of leader.
+    let send =
+        |sequence| rig.client().produce("t", 0, Batch::of(id, 0, sequence).build(["v"])).error_code;
+    let mut reserve = |size: &str, error: ErrorCode| {
+        other.alter_broker("log.dir.free.bytes.min", size);
+        until("the new reserve", || other.produce("t", 0, batch(["v"])).error_code == error.code());
+    };
+    for _round in 0..2 {
+        reserve("100%", ErrorCode::KafkaStorageError);
+        assert_eq!(send(0), ErrorCode::KafkaStorageError.code());
+        reserve("1", ErrorCode::None);
+        assert_eq!(send(1), ErrorCode::NotEnoughReplicas.code());
+    }
+    assert_eq!([0, 1].map(send), [0; 2]);
+}

@@ -78,7 +78,6 @@ pub(crate) struct Peer {
     pub(crate) share_sessions: OfConnection,
     /// The records of filtered views that the client cannot pass by itself.
     pub(crate) gaps: Mutex<super::handlers::fetch::Gaps>,
-    pub(crate) sequence_gaps: Mutex<super::handlers::produce::SequenceGaps>,
     /// The waker of the connection's task. It never changes.
     waker: Mutex<Option<Waker>>,
 }
@@ -115,7 +114,6 @@ impl Peer {
             counted: Mutex::new(None),
             share_sessions: OfConnection::default(),
             gaps: Mutex::default(),
-            sequence_gaps: Mutex::default(),
             waker: Mutex::new(None),
         })
     }

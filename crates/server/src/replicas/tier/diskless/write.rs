@@ -224,8 +224,7 @@ fn log_ends(tier: &Tier, batches: &mut Vec<Waiting>) -> BTreeMap<PartitionKey, E
     };
     for batch in batches.extract_if(.., is_unknown) {
         tier.diskless.queue.lock().bytes -= batch.weight();
-        batch.gathered.hosted.count_failure();
-        batch.request.complete(|_, _| Err(ErrorCode::KafkaStorageError));
+        batch.request.complete(|_, _| Err(batch.gathered.refuse(ErrorCode::KafkaStorageError)));
     }
     ends.into_iter().filter_map(|(key, end)| Some((key, end?))).collect()
 }
@@ -312,7 +311,7 @@ async fn append_uploaded(tier: &Tier, flight: Flight, mut placeholders: Placehol
                     Err(_) => Err(invalid.into()),
                 },
             };
-            appended.inspect_err(|_| hosted.count_failure()).map_err(|refused| refused.error)
+            appended.map_err(|refused| gathered.refuse(refused.error))
         });
         if (at + 1) % APPENDS_PER_TURN == 0 {
             tokio::task::yield_now().await;
@@ -325,16 +324,12 @@ async fn append_uploaded(tier: &Tier, flight: Flight, mut placeholders: Placehol
 
 fn fail_all(tier: &Tier, flights: &mut VecDeque<Flight>, error: ErrorCode) {
     let mut queue = tier.diskless.queue.lock();
-    let mut batches = std::mem::take(&mut queue.waiting);
+    let waiting = std::mem::take(&mut queue.waiting);
     (queue.waiting_bytes, queue.bytes) = (0, 0);
     queue.unsettled.clear();
     drop(queue);
-    for mut flight in flights.drain(..) {
-        flight.upload.abort();
-        batches.append(&mut flight.batches);
-    }
-    for batch in batches {
-        batch.gathered.hosted.count_failure();
-        batch.request.complete(|_, _| Err(error));
+    flights.iter().for_each(|flight| flight.upload.abort());
+    for batch in flights.drain(..).flat_map(|flight| flight.batches).chain(waiting) {
+        batch.request.complete(|_, _| Err(batch.gathered.refuse(error)));
     }
 }

@@ -12,7 +12,6 @@ mod alias;
 mod eviction;
 mod handover;
 mod schema_ids;
-mod sequence_gaps;
 mod trace_parent;
 mod verified;
 
@@ -32,6 +31,7 @@ use kalda_protocol::messages::produce::{
 use kalda_protocol::produce::{
     PartitionPosition, ProducePartitionView, ProduceTopicView, ProduceView, ProduceWriter,
 };
+use kalda_records::BatchHeader;
 use kalda_replication::Acks;
 use kalda_security::Operation;
 use kalda_security::quota::QuotaKind;
@@ -43,7 +43,6 @@ use crate::requests::connection::{EncodedResponse, Frame, Peer};
 use crate::requests::dispatch::{InPlace, LaterResponse, Refusal, RequestContext, Served};
 use crate::requests::gate::{self, Admitted, Spent, Usage};
 use schema_ids::Refusals;
-pub(crate) use sequence_gaps::SequenceGaps;
 use verified::Verified;
 
 /// From this version on, topics have ids instead of names.
@@ -269,8 +268,9 @@ impl Producing<'_> {
                         self.append_one(&image, &topic, &partition, &appending)
                     }
                 };
-                let appended =
-                    appended.map_err(|it| self.on_refused(&image, &topic, &partition, it));
+                if let Err(refused) = &appended {
+                    self.on_refused(&image, &topic, &partition, refused.error);
+                }
                 let response = match appended {
                     Ok(response) => response,
                     Err(refused) if acks == Some(Acks::None) => {
@@ -388,20 +388,24 @@ impl Producing<'_> {
         Ok(PartitionProduceResponse { index: hosted.index, ..Default::default() })
     }
 
-    /// Chooses the error of a batch, and counts it.
+    /// Counts the error of a batch, and tells its partition, so that no later batch overtakes it.
     #[cold]
     fn on_refused(
         &self,
         image: &Image,
         topic: &ProduceTopicView<'_>,
         partition: &ProducePartitionView<'_>,
-        mut refused: AppendRefused,
-    ) -> AppendRefused {
-        if let Ok(topic) = known(self.admitted.version, image, topic) {
-            refused = self.peer.sequence_gaps.lock().on_refused(topic.id, partition, refused);
+        error: ErrorCode,
+    ) {
+        self.admitted.on_error(error.code());
+        let (version, index) = (self.admitted.version, partition.index);
+        if let Ok(batch) = BatchHeader::peek(partition.records.unwrap_or_default())
+            && let Ok(named) = known(version, image, topic)
+            && let Ok(hosted) = find(self.broker, version, image, topic, index)
+            && let Ok(producer_id) = alias::producer_in_log(image, named, index, batch.producer_id)
+        {
+            hosted.on_refused(BatchHeader { producer_id, ..batch }, error);
         }
-        self.admitted.on_error(refused.error.code());
-        refused
     }
 
     #[cold]
