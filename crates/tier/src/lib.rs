@@ -14,6 +14,10 @@ mod layout;
 mod manifest;
 mod mark;
 mod packer;
+
+mod absent;
+mod orphans;
+mod ownership;
 mod recovery;
 
 mod block;
@@ -25,6 +29,7 @@ pub mod diskless;
 #[cfg(test)]
 mod tests;
 
+pub use absent::{Absence, Doubt, OtherLog, Source};
 pub use block::{Block, Selected};
 pub use cache::{Cache, Cached, Urgency, Weight};
 pub use catalog::{Catalog, METADATA_TOPIC, PartitionKey, PartitionTier, partition_hash};
@@ -33,7 +38,9 @@ pub use layout::{CustomField, IndexKind, Layout, Named, Objects, PluginLayout};
 pub use lineage::{Lineage, Piece};
 pub use manifest::{Manifest, Unreadable};
 pub use mark::{Claimant, Mark, Objection};
+pub use orphans::{SegmentEvidence, Survey, TopicState};
 pub use outline::{BLOCK_BYTES, BlockRange, Outline, aborted_entries, offset_before_timestamp};
+pub use ownership::{Access, Adoption, Aim, Claim, Marks, NotOwned, Owned};
 pub use packer::{Damaged, Ending, Packed, Packer, Packing};
-pub use recovery::Description;
+pub use recovery::{Description, without_undone};
 pub use segment::{Author, Segment, State};

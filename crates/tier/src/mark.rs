@@ -136,21 +136,21 @@ impl Mark {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    fn life(id: &str, is_inherited: bool) -> Life {
+    pub(crate) fn life(id: &str, is_inherited: bool) -> Life {
         run(&Life::new(id.to_owned(), is_inherited), 1)
     }
 
-    fn run(life: &Life, token: u32) -> Life {
+    pub(crate) fn run(life: &Life, token: u32) -> Life {
         let mut life = life.clone();
         life.begin_term(life.offset, token);
         life.offset += 10;
         life
     }
 
-    fn of<'a>(cluster_id: &'a str, life: &'a Life) -> Claimant<'a> {
+    pub(crate) fn of<'a>(cluster_id: &'a str, life: &'a Life) -> Claimant<'a> {
         Claimant { cluster_id, life: Some(life) }
     }
 

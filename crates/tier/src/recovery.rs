@@ -56,3 +56,17 @@ impl PartitionTier {
         self.segments.iter().max_by_key(|segment| (segment.last_epoch(), segment.end))
     }
 }
+
+/// The segments that count after a start from a snapshot, each with the time of its upload. The cluster has given the
+/// same offsets to other records, which were written later.
+#[must_use]
+pub fn without_undone(mut found: Vec<(Segment, WallMs)>) -> Vec<(Segment, WallMs)> {
+    found.sort_by_key(|(_, written_ms)| Reverse(*written_ms));
+    let mut taken = BTreeMap::new();
+    found.retain(|(it, _)| {
+        let is_free = taken.range(..it.end).next_back().is_none_or(|(_, end)| *end <= it.start);
+        taken.extend(is_free.then_some((it.start, it.end)));
+        is_free
+    });
+    found
+}

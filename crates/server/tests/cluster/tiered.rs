@@ -201,6 +201,23 @@ fn a_lost_only_replica_of_a_diskless_topic_loses_nothing() {
 }
 
 #[test]
+fn a_diskless_partition_without_its_directories_gives_out_no_offset_twice() {
+    let store = Store::new();
+    let mut cluster = Cluster::start(3, &store.settings(&[]));
+    fill(&mut create(&cluster, &[2, 3], &DISKLESS), 0..5);
+    for (removed, end) in [(&[1, 2][..], 5), (&[1], 7), (&[2], 9)] {
+        [2, 1].into_iter().for_each(|node| cluster.stop_node(node));
+        for node in removed {
+            std::fs::remove_dir_all(cluster.log_file(*node, "t-0").parent().unwrap()).unwrap();
+        }
+        [1, 2].into_iter().for_each(|node| cluster.start_node(node));
+        let mut leader = cluster.client(await_leader(&cluster, 0, "t", 2));
+        fill(&mut leader, end..end + 2);
+        expect(&mut leader, 0..end + 2);
+    }
+}
+
+#[test]
 fn an_only_replica_without_its_directory_continues_after_its_tiered_records() {
     let store = Store::new();
     let mut cluster = Cluster::start(1, &store.settings(&[]));

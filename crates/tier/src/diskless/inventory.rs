@@ -5,8 +5,9 @@
 //! confirm it. An object that the inventory never knew stays until an operator removes it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
-use kalda_model::WallMs;
+use kalda_model::{TopicId, WallMs};
 use kalda_records::placeholder::ObjectId;
 use kalda_storage::{ObjectSet, Shelf};
 use serde::{Deserialize, Serialize};
@@ -26,7 +27,7 @@ pub struct Inventory {
     known: ObjectSet,
     /// Those that no reporting process has written. They may have records of topics that wait for their recovery.
     #[serde(with = "as_text")]
-    pub inherited: ObjectSet,
+    inherited: ObjectSet,
     /// The unused objects, oldest first.
     waiting: Vec<Waiting>,
     /// The last report of each broker.
@@ -63,6 +64,16 @@ pub struct End {
     is_lost: bool,
 }
 
+impl fmt::Display for End {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { topic, partition, end, .. } = self;
+        write!(
+            f,
+            "{topic}-{partition} has had records up to offset {end}, and no replica has them now. No object of diskless topics is deleted until its directory is back, the topic is deleted, or `kalda store claim` accepts the loss"
+        )
+    }
+}
+
 impl Inventory {
     /// An empty one.
     #[must_use]
@@ -97,10 +108,21 @@ impl Inventory {
         self.shared.contains_key(topic)
     }
 
-    /// The ids of the topics whose partitions have placeholders.
+    /// The topics whose partitions had placeholders in the `earlier` inventory, and have none now.
     #[must_use]
-    pub fn topic_ids(&self) -> BTreeSet<&str> {
-        self.ends.iter().map(|end| end.topic_id.as_str()).collect()
+    pub fn topics_ended_since(&self, earlier: &Self) -> BTreeSet<TopicId> {
+        let [now, earlier] = [self, earlier].map(|inventory| {
+            BTreeSet::from_iter(inventory.ends.iter().filter_map(|end| end.topic_id.parse().ok()))
+        });
+        &earlier - &now
+    }
+
+    /// Those of the `due` objects that no topic can need which waits for its recovery. `None` if that is all of them.
+    #[must_use]
+    pub fn without_inherited(&self, due: &ObjectSet) -> Option<ObjectSet> {
+        let mut own = due.clone();
+        own.subtract(&self.inherited);
+        (own != *due).then_some(own)
     }
 
     /// The partitions that have lost records. While there is one, no object goes.

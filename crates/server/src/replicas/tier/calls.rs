@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use kalda_extensions::calls::store::{BUSY, Finding, Query, Reply, Task};
+use kalda_tier::{Access, Aim};
 use parking_lot::Mutex;
 use serde_json::json;
 
-use super::owner::{Aim, Standing};
 use super::work::Job;
 use super::{Tier, TierError, check, recover, repair};
 use crate::replicas::Replicas;
@@ -83,7 +83,7 @@ pub(crate) async fn serve(replicas: &Arc<Replicas>, query: Query) -> String {
 
 async fn status(tier: &Tier) -> Result<Reply, TierError> {
     let problem = match tier.look(Aim::Look).await? {
-        Standing::Refused(why) => Some(why),
+        Access::Refused(why) => Some(why),
         _ => None,
     };
     Ok(Reply::Status { place: tier.place(), problem })

@@ -13,13 +13,13 @@ use kalda_extensions::calls::store::{Finding, Kind};
 use kalda_metadata::TopicImage;
 use kalda_model::Uuid;
 use kalda_protocol::stored::remote_log::TopicIdPartition;
-use kalda_records::placeholder::ObjectId;
 use kalda_storage::ObjectSet;
-use kalda_tier::diskless::{Inventory, LISTED_FROM, Round};
-use kalda_tier::{METADATA_TOPIC, Named, PartitionKey, Segment, State};
+use kalda_tier::{
+    Access, Aim, METADATA_TOPIC, Named, PartitionKey, Segment, SegmentEvidence, State, Survey,
+    TopicState,
+};
 
 use super::catalogs::MetadataPartition;
-use super::owner::{Aim, Standing};
 use super::store::Pages;
 use super::{Tier, TierError, diskless, is_tiered, recover, recovery_of};
 use crate::node::in_order::in_order;
@@ -31,8 +31,6 @@ const EXAMPLES: usize = 10;
 /// The number of objects of which a byte is read.
 const SAMPLES: usize = 100;
 const DELETES: usize = 16;
-/// The clock of the store may differ by this much.
-const CLOCKS_MS: i64 = 900_000;
 
 /// What happens to objects that nothing names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,7 +41,6 @@ pub(super) enum Orphans {
 
 struct Check<'a> {
     tier: &'a Arc<Tier>,
-    begun_ms: i64,
     /// Empty without `__remote_log_metadata`.
     metadata_partitions: BTreeMap<i32, Arc<MetadataPartition>>,
     /// The metadata partitions that were read again since the page was listed.
@@ -52,12 +49,7 @@ struct Check<'a> {
     expected: Vec<(Uuid, u8)>,
     /// Whether a partition is known to have no gap.
     whole: BTreeMap<PartitionKey, bool>,
-    round: Round,
-    inventory: Inventory,
-    /// Whether a diskless topic waits for its recovery, or a log has lost records.
-    lacks_logs: bool,
-    /// Whether an operator has kept a snapshot, and so has given up the later segments.
-    has_undone: bool,
+    survey: Survey,
     listed: ObjectSet,
     /// The oldest object of some partitions, because a rule of the bucket takes those first.
     samples: BTreeMap<PartitionKey, (i64, String)>,
@@ -89,7 +81,7 @@ async fn compare(
     tier: &Arc<Tier>,
     orphans: Orphans,
 ) -> Result<Vec<Finding>, TierError> {
-    let standing = tier.look(Aim::Look).await?;
+    let access = tier.look(Aim::Look).await?;
     let mut check = Check::begin(replicas, tier).await?;
     if let Some(problem) = check.problems.first().filter(|_| orphans == Orphans::Remove) {
         return Err(TierError::Unavailable(format!("nothing was removed, because {problem}")));
@@ -106,11 +98,11 @@ async fn compare(
         }
     }
     let is_clean = check.problems.is_empty() && !check.counts.contains_key(&Kind::Unlisted);
-    if check.has_undone && orphans == Orphans::Remove && is_clean {
+    if check.survey.has_undone && orphans == Orphans::Remove && is_clean {
         tier.store.delete_key(&tier.settings.layout.undone()).await?;
     }
     check.read_samples().await;
-    if !matches!(standing, Standing::Refused(_)) {
+    if !matches!(access, Access::Refused(_)) {
         check.problems.extend(probe(tier).await.err());
     }
     let counts = check
@@ -138,31 +130,37 @@ impl<'a> Check<'a> {
         expected.sort_unstable();
         let (round, inventory) = diskless::survey(replicas, tier).await?;
         let mut problems: Vec<_> =
-            inventory.lost().take(EXAMPLES).map(diskless::explain_loss).collect();
+            inventory.lost().take(EXAMPLES).map(ToString::to_string).collect();
         if !round.is_complete && diskless::is_used(&image, &inventory) {
             problems
                 .push("a broker has not said which objects of diskless topics it needs".to_owned());
         }
         // The listing reports a store that refuses it.
-        let lacks_logs = inventory.lost().next().is_some()
-            || !matches!(recover::unrecovered(tier).await, Ok(None));
+        let awaits_recovery = !matches!(recover::unrecovered(tier).await, Ok(None));
         let has_undone = tier
             .store
             .read_json(&tier.settings.layout.undone())
             .await
             .is_ok_and(|it| it == Some(true));
+        let (delete_delay_ms, was_claimed) =
+            (tier.settings.delete_delay_ms, tier.ownership.was_claimed());
+        let survey = Survey {
+            round,
+            inventory,
+            begun_ms,
+            delete_delay_ms,
+            awaits_recovery,
+            was_claimed,
+            has_undone,
+        };
         let (current, whole, listed, samples, counts) = Default::default();
         Ok(Self {
             tier,
-            begun_ms,
             metadata_partitions,
             current,
             expected,
             whole,
-            round,
-            inventory,
-            lacks_logs,
-            has_undone,
+            survey,
             listed,
             samples,
             counts,
@@ -177,7 +175,11 @@ impl<'a> Check<'a> {
         for object in page {
             let (layout, keys) = (&tier.settings.layout, &tier.diskless.keys);
             let kind = if let Some(id) = keys.object_at(&object.key) {
-                self.of_batches(id, &object)
+                if self.survey.round.objects.contains(id) {
+                    self.listed.insert(id);
+                    self.sample((Uuid::ZERO, id.broker), &object);
+                }
+                self.survey.of_batches(id, object.modified_ms)
             } else if let Some(named) = layout.named(&object.key) {
                 self.of_segment(&named, &object).await?
             } else if object.key.starts_with(&layout.own(""))
@@ -215,32 +217,6 @@ impl<'a> Check<'a> {
         Ok(())
     }
 
-    fn of_batches(&mut self, id: ObjectId, object: &Object) -> Kind {
-        let round = &self.round;
-        if round.objects.contains(id) {
-            self.listed.insert(id);
-            self.sample((Uuid::ZERO, id.broker), object);
-            return Kind::Used;
-        }
-        // An earlier life may have had larger broker epochs, so only the time shows a broker that has just started.
-        let margin_ms = CLOCKS_MS.min(self.tier.settings.delete_delay_ms);
-        let is_new = round.is_of_later(id) && object.modified_ms >= self.begun_ms - margin_ms;
-        // No recovery takes an object of an earlier release.
-        let is_left_out =
-            id.number < LISTED_FROM && self.tier.ownership.was_claimed() && !self.has_undone;
-        if round.set_aside.contains(id) || is_new || !round.is_complete {
-            Kind::Used
-        } else if self.inventory.has(id) {
-            Kind::Waiting
-        } else if round.is_of_running(id) {
-            Kind::Used
-        } else if self.lacks_logs || is_left_out {
-            Kind::Unlisted
-        } else {
-            Kind::Orphan
-        }
-    }
-
     async fn of_segment(&mut self, named: &Named, object: &Object) -> Result<Kind, TierError> {
         let (tier, key) = (self.tier, (named.partition.id, named.partition.partition));
         let index = tier.catalog_index(key);
@@ -265,31 +241,30 @@ impl<'a> Check<'a> {
             let place = named.objects.required().iter().position(|it| *it == object.key);
             self.expected[at].1 |= place.map_or(0, |place| 1 << place);
         }
-        let has_had =
+        let has_had_partition =
             self.metadata_partitions.get(&index).is_some_and(|it| it.catalog.lock().has_had(key));
         let image = tier.node.image();
-        Ok(match (state(&self.metadata_partitions), image.topics.by_id(key.0)) {
-            (Some(State::CopyFinished), Some(_)) => {
-                self.sample(key, object);
-                Kind::Used
-            }
-            (Some(State::CopyStarted), Some(_)) => Kind::Used,
-            (Some(_), _) => Kind::Waiting,
-            (None, None) if has_had => Kind::Orphan,
-            (None, None) => Kind::Foreign,
-            // Both write the record after the objects are there.
-            (None, Some(topic))
+        let (state, known) = (state(&self.metadata_partitions), image.topics.by_id(key.0));
+        let topic = match known {
+            None => TopicState::Unknown,
+            Some(topic)
                 if recovery_of(&image, topic).is_some()
                     || !orders_of(&image, &topic.name).is_empty() =>
             {
-                Kind::Used
+                TopicState::Rewritten
             }
-            (None, Some(topic)) if !is_tiered(&image, topic) && has_had => Kind::Orphan,
+            Some(topic) if is_tiered(&image, topic) => TopicState::Tiered,
+            Some(_) => TopicState::Local,
+        };
+        if state == Some(State::CopyFinished) && known.is_some() {
+            self.sample(key, object);
+        }
+        Ok(match (SegmentEvidence { state, has_had_partition, topic }.kind(), known) {
             (None, Some(topic)) => self.of_unnamed(topic, named).await,
+            (kind, _) => kind.unwrap_or(Kind::Unlisted),
         })
     }
 
-    /// Such a segment is an orphan only if the log has its records elsewhere, or has given them up.
     async fn of_unnamed(&mut self, topic: &TopicImage, named: &Named) -> Kind {
         let key = (topic.id, named.partition.partition);
         if let Entry::Vacant(unknown) = self.whole.entry(key) {
@@ -303,11 +278,7 @@ impl<'a> Check<'a> {
                 || segments.has_deleted(named.start)
         };
         let metadata = self.metadata_partitions.get(&self.tier.catalog_index(key));
-        if self.whole[&key] && (self.has_undone || metadata.is_some_and(is_covered)) {
-            Kind::Orphan
-        } else {
-            Kind::Unlisted
-        }
+        self.survey.of_unnamed(self.whole[&key], metadata.is_some_and(is_covered))
     }
 
     /// What was needed before the listing and still is, and was not in it.
@@ -331,7 +302,7 @@ impl<'a> Check<'a> {
                 tokio::task::yield_now().await;
             }
         }
-        let mut unlisted = self.round.objects.clone();
+        let mut unlisted = self.survey.round.objects.clone();
         unlisted.subtract(&self.listed);
         if !unlisted.is_empty() {
             let (later, _) = diskless::survey(replicas, tier).await?;

@@ -11,12 +11,11 @@ use kalda_model::LeaderEpoch;
 use kalda_partitions::HostedPartition;
 use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_storage::{SegmentCopy, StorageError};
-use kalda_tier::{Ending, Objects, Packer, Segment, State};
+use kalda_tier::{Aim, Ending, Objects, Packer, Segment, State};
 
 use super::catalogs::MetadataPartition;
 use super::diskless::Restoring;
 use super::loads::Reader;
-use super::owner::Aim;
 use super::work::Job;
 use super::{Tier, TierError, key_of, name_of, round};
 

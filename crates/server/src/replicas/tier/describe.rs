@@ -7,15 +7,14 @@ use kalda_extensions::settings::Purpose;
 use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, TopicImage};
 use kalda_model::TopicId;
-use kalda_tier::{Description, Layout};
+use kalda_tier::{Access, Aim, Description, Layout};
 use parking_lot::Mutex;
 
-use super::owner::{Aim, Standing};
 use super::work::Job;
 use super::{Tier, diskless, topics_in_store};
 
 /// The descriptions that this process has written, each with the tenure. A claimed store may have lost them.
-pub(super) type Written = Mutex<BTreeMap<TopicId, (Description, Standing)>>;
+pub(super) type Written = Mutex<BTreeMap<TopicId, (Description, Access)>>;
 
 /// One broker writes what has changed.
 pub(super) fn start(tier: &Arc<Tier>) {
@@ -44,17 +43,17 @@ pub(super) fn start(tier: &Arc<Tier>) {
                 .filter(was_described)
                 .map(|it| (it.id, &**it)),
         );
-        let standing = tier.ownership.standing();
+        let access = tier.ownership.access();
         for topic in topics.into_values() {
             let (before, mut description) = (outdated.remove(&topic.id), of(&tier, &image, topic));
             if in_use.contains(&*topic.name) && before.as_ref().is_none_or(|it| it.0.is_diskless())
             {
                 description.settings.insert(DISKLESS_ENABLE.to_owned(), "true".to_owned());
             }
-            if before.as_ref().is_none_or(|it| (&it.0, &it.1) != (&description, &standing)) {
+            if before.as_ref().is_none_or(|it| (&it.0, &it.1) != (&description, &access)) {
                 tier.may_write().await?;
                 tier.store.put_json(&layout.description(topic.id), &description).await?;
-                tier.described.lock().insert(topic.id, (description, standing.clone()));
+                tier.described.lock().insert(topic.id, (description, access.clone()));
                 // Another topic may have come while this task ran.
                 tier.due.notify_one();
             }

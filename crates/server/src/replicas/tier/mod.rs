@@ -26,6 +26,7 @@ mod lookup;
 mod read;
 mod rescue;
 
+mod absent;
 mod calls;
 mod check;
 mod recover;
@@ -87,7 +88,7 @@ pub(crate) struct Tier {
     described: describe::Written,
     tasks: calls::Tasks,
     awaited: recover::Awaited,
-    absent: recover::Absent,
+    absent: absent::Absent,
     loads: Loads,
     erasures: erase::Erasures,
     pub(crate) ledger: Ledger,
@@ -160,7 +161,7 @@ impl Tier {
             described: describe::Written::default(),
             tasks: calls::Tasks::default(),
             awaited: recover::Awaited::default(),
-            absent: recover::Absent::default(),
+            absent: absent::Absent::default(),
             loads: Loads::new(node, &settings.cache),
             erasures: erase::Erasures::default(),
             ledger: Ledger::default(),

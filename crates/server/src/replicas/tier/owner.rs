@@ -1,13 +1,6 @@
-//! Whether this broker may write to its store: the mark there must name this life of the cluster, and the metadata must
-//! name that mark.
+//! Reads and writes the objects that say who owns the store. [`Marks::judge`] decides.
 //!
 //! A broker that may not write also deletes nothing, and keeps its local segments. It still reads.
-//!
-//! A renewal reads the mark and writes it back, so it can overwrite a claim in between. Not every store has
-//! conditional writes, and earlier releases use none. So a claim also writes a copy, which overrules an older mark.
-//!
-//! Without conditional writes, several brokers can also create the first mark, each with another id. The id in the
-//! metadata wins. A receipt in the store proves that this id was there, and not on the volume of another broker.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -18,7 +11,7 @@ use kalda_extensions::state::store::NOTE;
 use kalda_metadata::{ConfigResource, Image};
 use kalda_model::{BrokerId, Offset, Uuid};
 use kalda_protocol::ErrorCode;
-use kalda_tier::{Claimant, Mark, Objection};
+use kalda_tier::{Access, Adoption, Aim, Claim, Claimant, Mark, Marks, NotOwned, Objection};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -37,7 +30,7 @@ const PAGES_MAX: usize = 100;
 #[derive(Debug, Default)]
 pub(super) struct Ownership {
     /// It stays the same while the store does not respond.
-    standing: Mutex<Standing>,
+    access: Mutex<Access>,
     /// When the last look began that has found the cluster to be the owner.
     confirmed: Mutex<Option<Instant>>,
     /// Whether this broker has written objects since it last renewed the mark.
@@ -50,35 +43,13 @@ pub(super) struct Ownership {
     changing: tokio::sync::Mutex<()>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) enum Standing {
-    #[default]
-    Unknown,
-    /// The place has no mark, and no topic needs it yet.
-    Free,
-    /// The cluster owns it, in this tenure.
-    Own(String),
-    /// The broker may not write, for this reason.
-    Refused(String),
-}
-
-/// Why the mark is read.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Aim {
-    Look,
-    /// A free place gets a mark.
-    Write,
-    /// The mark also gets the present offset of the metadata.
-    Renew,
-}
-
 impl Ownership {
-    pub(super) fn standing(&self) -> Standing {
-        self.standing.lock().clone()
+    pub(super) fn access(&self) -> Access {
+        self.access.lock().clone()
     }
 
     pub(super) fn is_own(&self) -> bool {
-        matches!(*self.standing.lock(), Standing::Own(_))
+        matches!(*self.access.lock(), Access::Own(_))
     }
 
     fn is_confirmed_within(&self, time: Duration) -> bool {
@@ -90,8 +61,8 @@ impl Ownership {
     }
 
     pub(super) fn refusal(&self) -> Option<String> {
-        match &*self.standing.lock() {
-            Standing::Refused(why) => Some(why.clone()),
+        match &*self.access.lock() {
+            Access::Refused(why) => Some(why.clone()),
             _ => None,
         }
     }
@@ -111,7 +82,7 @@ impl Tier {
     /// Reads the mark. Called before a deletion, and before an upload counts.
     pub(super) async fn confirm(&self, aim: Aim) -> Result<(), TierError> {
         match self.look(aim).await? {
-            Standing::Refused(why) => Err(TierError::Unavailable(why)),
+            Access::Refused(why) => Err(TierError::Unavailable(why)),
             _ => Ok(()),
         }
     }
@@ -137,7 +108,7 @@ impl Tier {
     /// The look of each round. A store that no topic uses gets no requests.
     pub(super) async fn watch_owner(&self) {
         let is_used = !topics_in_store(&self.node.image()).is_empty();
-        let is_settled = matches!(self.ownership.standing(), Standing::Free | Standing::Own(_));
+        let is_settled = matches!(self.ownership.access(), Access::Free | Access::Own(_));
         let aim = match self.ownership.has_written.swap(false, Ordering::Relaxed) {
             true => Aim::Renew,
             false if is_used => Aim::Write,
@@ -157,27 +128,28 @@ impl Tier {
             read => read.ok().and_then(|text| serde_json::from_slice(&text).ok()),
         };
         let found = match found {
-            Some(mark) => Some(self.later_claim(&mark).await?.unwrap_or(mark)),
+            Some(stored) => Some(
+                Marks { stored, first: None, claim: self.last_claim().await? }.in_force().clone(),
+            ),
             None => None,
         };
-        let objection = found.as_ref().and_then(|it: &Mark| it.objection(who));
-        if let Some(Objection::Undone | Objection::Ahead(_)) = objection {
+        let claim =
+            Claim::plan(found, self.node.image().store_id(), who, || self.random_id().to_string());
+        if claim.keeps_snapshot {
             self.store
                 .put_json(&format!("{}/kept", self.settings.layout.kept_snapshot()), &true)
                 .await?;
             self.store.put_json(&self.settings.layout.undone(), &true).await?;
         }
-        if found.as_ref().map(|it| &*it.id) != self.node.image().store_id() {
+        if claim.is_new_store {
             self.forget_lost_copies().await?;
         }
-        let mark =
-            found.unwrap_or_else(|| Mark::new(self.random_id().to_string(), who)).claimed(who);
-        self.store.put_json(&self.settings.layout.claim(), &mark).await?;
-        self.store.put_json(&key, &mark).await?;
-        self.note(&mark.id, Change::Set).await?;
+        self.store.put_json(&self.settings.layout.claim(), &claim.mark).await?;
+        self.store.put_json(&key, &claim.mark).await?;
+        self.note(&claim.mark.id, Change::Set).await?;
         tracing::warn!("an operator has made this cluster the only owner of {}", self.place());
         drop(alone);
-        if objection.is_some() && self.has_leases() {
+        if claim.displaces_owner && self.has_leases() {
             tokio::time::sleep(LEASE).await;
         }
         Ok(())
@@ -204,36 +176,36 @@ impl Tier {
         }
     }
 
-    pub(super) async fn look(&self, aim: Aim) -> Result<Standing, TierError> {
+    pub(super) async fn look(&self, aim: Aim) -> Result<Access, TierError> {
         let begun = Instant::now();
         let found = match self.judge(aim, None).await {
-            Ok(Some(standing)) => Ok(standing),
+            Ok(Some(access)) => Ok(access),
             Ok(None) => self.change(aim).await,
             Err(error) => Err(error),
         };
-        let standing = self.store.observed(found).await?;
-        *self.ownership.confirmed.lock() = matches!(standing, Standing::Own(_)).then_some(begun);
-        let before = std::mem::replace(&mut *self.ownership.standing.lock(), standing.clone());
-        match (&before, &standing) {
-            _ if before == standing => {}
-            (_, Standing::Refused(why)) => tracing::error!("{why}"),
-            (Standing::Refused(_), _) => {
+        let access = self.store.observed(found).await?;
+        *self.ownership.confirmed.lock() = matches!(access, Access::Own(_)).then_some(begun);
+        let before = std::mem::replace(&mut *self.ownership.access.lock(), access.clone());
+        match (&before, &access) {
+            _ if before == access => {}
+            (_, Access::Refused(why)) => tracing::error!("{why}"),
+            (Access::Refused(_), _) => {
                 tracing::info!("this broker may write to {} now", self.place())
             }
             _ => {}
         }
-        if before != standing && matches!(standing, Standing::Own(_)) {
+        if before != access && matches!(access, Access::Own(_)) {
             self.due.notify_one();
         }
-        Ok(standing)
+        Ok(access)
     }
 
-    async fn change(&self, aim: Aim) -> Result<Standing, TierError> {
+    async fn change(&self, aim: Aim) -> Result<Access, TierError> {
         let alone = self.ownership.changing.lock().await;
         // Another broker may be faster with the mark, and again with its note.
         for _ in 0..3 {
-            if let Some(standing) = self.judge(aim, Some(&alone)).await? {
-                return Ok(standing);
+            if let Some(access) = self.judge(aim, Some(&alone)).await? {
+                return Ok(access);
             }
         }
         Err(TierError::Unavailable(format!("the owner file of {} cannot be read", self.place())))
@@ -244,31 +216,27 @@ impl Tier {
         &self,
         aim: Aim,
         lock: Option<&tokio::sync::MutexGuard<'_, ()>>,
-    ) -> Result<Option<Standing>, TierError> {
+    ) -> Result<Option<Access>, TierError> {
         // The note is written after the mark, so it is read before it.
         let (noted, key) =
             (self.node.image().store_id().map(str::to_owned), self.settings.layout.mark());
         let mark = match self.store.raw(async |bucket| bucket.read(&key).await).await {
             Ok(text) => match serde_json::from_slice::<Mark>(&text) {
                 Ok(mark) => mark,
-                Err(_) => {
-                    return Ok(Some(self.refused(
-                        "has a damaged owner file. `kalda store claim` writes a new one",
-                    )));
-                }
+                Err(_) => return Ok(Some(self.refused(&NotOwned::Damaged))),
             },
             Err(BucketError::Missing(_)) if noted.is_some() => {
-                return Ok(Some(self.is_another_store()));
+                return Ok(Some(self.refused(&NotOwned::AnotherStore)));
             }
             // S3 refuses to say that an object is missing unless the login may list the bucket.
             Err(error @ (BucketError::Missing(_) | BucketError::Refused(_))) if noted.is_none() => {
                 let is_missing = matches!(error, BucketError::Missing(_));
                 if lock.is_none() {
                     return Ok(None);
-                } else if let Some(why) = self.why_not_adopted().await? {
-                    return Ok(Some(self.refused(why)));
+                } else if let Err(why) = self.adopt().await? {
+                    return Ok(Some(self.refused(&why)));
                 } else if aim == Aim::Look && is_missing {
-                    return Ok(Some(Standing::Free));
+                    return Ok(Some(Access::Free));
                 }
                 let Some(mark) = self.create_mark(error).await? else { return Ok(None) };
                 mark
@@ -276,36 +244,32 @@ impl Tier {
             Err(error) => return Err(error.into()),
         };
         let first = self.overwritten_first(&mark, noted.as_deref()).await?;
-        let right = self.later_claim(first.as_ref().unwrap_or(&mark)).await?.or(first);
-        let (is_overruled, mark) = (right.is_some(), right.unwrap_or(mark));
-        if noted.as_ref().is_some_and(|id| *id != mark.id) {
-            return Ok(Some(self.is_another_store()));
-        } else if let Some(objection) = self.objection_of(&mark).await {
-            return Ok(Some(self.refused(&explain(&objection))));
-        }
+        let marks = Marks { stored: mark, first, claim: self.last_claim().await? };
+        self.catch_up_with(marks.in_force()).await;
         let life = self.node.image().life();
         let who = Claimant { cluster_id: &self.node.cluster_id, life: life.as_ref() };
-        let renewed = mark.clone().renewed(who);
-        let is_due = aim == Aim::Renew && !self.node.is_stopping() || mark.lacks_term_of(who);
-        let renews = is_overruled || is_due && renewed != mark;
-        let notes = noted.is_none() && life.is_some();
-        if (renews || notes) && lock.is_none() {
+        let aim = if self.node.is_stopping() { Aim::Look } else { aim };
+        let owned = match marks.judge(noted.as_deref(), who, aim) {
+            Ok(owned) => owned,
+            Err(why) => return Ok(Some(self.refused(&why))),
+        };
+        if (owned.needs_note || owned.renewal.is_some()) && lock.is_none() {
             return Ok(None);
         }
-        if notes {
-            self.store.put_json(&self.settings.layout.receipt(&mark.id), &true).await?;
-            if !self.note(&mark.id, Change::Append).await? {
+        if owned.needs_note {
+            self.store.put_json(&self.settings.layout.receipt(&owned.mark.id), &true).await?;
+            if !self.note(&owned.mark.id, Change::Append).await? {
                 return Ok(None);
             }
         }
-        if renews {
-            self.store.put_json(&key, &renewed).await?;
-            if self.later_claim(&renewed).await?.is_some() {
+        if let Some(renewed) = &owned.renewal {
+            self.store.put_json(&key, renewed).await?;
+            if self.last_claim().await?.is_some_and(|claim| claim.overrules(renewed)) {
                 return Ok(None);
             }
         }
-        self.ownership.was_claimed.store(mark.was_claimed(), Ordering::Relaxed);
-        Ok(Some(Standing::Own(mark.tenure())))
+        self.ownership.was_claimed.store(owned.mark.was_claimed(), Ordering::Relaxed);
+        Ok(Some(Access::Own(owned.mark.tenure())))
     }
 
     /// The mark with the noted id, if another broker of this cluster has overwritten it with its own first `mark`.
@@ -325,31 +289,26 @@ impl Tier {
         }
     }
 
-    /// The claim that a renewal has overwritten with `mark`, if there is one.
-    async fn later_claim(&self, mark: &Mark) -> Result<Option<Mark>, TierError> {
+    /// The copy of the mark that the last claim has written.
+    async fn last_claim(&self) -> Result<Option<Mark>, TierError> {
         let key = self.settings.layout.claim();
         match self.store.raw(async |bucket| bucket.read(&key).await).await {
-            Ok(text) => {
-                Ok(serde_json::from_slice(&text).ok().filter(|it: &Mark| it.overrules(mark)))
-            }
+            Ok(text) => Ok(serde_json::from_slice(&text).ok()),
             // S3 refuses a missing object to a login that may not list the bucket.
             Err(BucketError::Missing(_) | BucketError::Refused(_)) => Ok(None),
             Err(error) => Err(error.into()),
         }
     }
 
-    async fn objection_of(&self, mark: &Mark) -> Option<Objection> {
-        let now = || {
-            mark.objection(Claimant {
-                cluster_id: &self.node.cluster_id,
-                life: self.node.image().life().as_ref(),
-            })
-        };
+    /// Waits briefly for metadata that the writer of the mark has seen.
+    async fn catch_up_with(&self, mark: &Mark) {
+        let life = self.node.image().life();
+        let objection =
+            mark.objection(Claimant { cluster_id: &self.node.cluster_id, life: life.as_ref() });
         // A broker that already refuses must not make each producer wait.
-        if let (Some(Objection::Ahead(offset)), None) = (now(), self.ownership.refusal()) {
+        if let (Some(Objection::Ahead(offset)), None) = (objection, self.ownership.refusal()) {
             let _behind = tokio::time::timeout(LAG_MAX, self.node.published(Offset(offset))).await;
         }
-        now()
     }
 
     /// `None` if the place has a mark by now. `unread` is why it could not be read.
@@ -404,26 +363,19 @@ impl Tier {
             .ok_or_else(|| failed(&"this broker lags"))
     }
 
-    /// Why a place without a mark is not this cluster's.
-    async fn why_not_adopted(&self) -> Result<Option<&'static str>, TierError> {
+    /// Lists a place without a mark until it is clear whether it is this cluster's.
+    async fn adopt(&self) -> Result<Result<(), NotOwned>, TierError> {
         let life = self.node.image().life();
-        let is_older = Claimant { cluster_id: &self.node.cluster_id, life: life.as_ref() }
-            .is_older_than_marks();
+        let who = Claimant { cluster_id: &self.node.cluster_id, life: life.as_ref() };
         let needs_objects = self.ownership.needs_objects.load(Ordering::Relaxed);
-        if is_older && !needs_objects {
-            return Ok(None);
-        }
-        let (mut pages, mut has_others) = (Pages::of_place(&self.settings.layout), false);
+        let Some(mut adoption) = Adoption::begin(who, needs_objects) else { return Ok(Ok(())) };
+        let mut pages = Pages::of_place(&self.settings.layout);
         for _ in 0..PAGES_MAX {
             let page = match pages.next(&self.store).await {
                 Ok(Some(page)) => page,
-                Ok(None) if needs_objects && !has_others => {
-                    return Ok(Some(
-                        "is empty, though topics have records there. Mount its volume, or correct its URL and key.prefix. If the objects are lost, run `kalda store claim`",
-                    ));
-                }
+                Ok(None) => return Ok(adoption.end(true)),
                 // The login of Aiven's plugin may lack the right to list.
-                Ok(None) | Err(BucketError::Refused(_)) => break,
+                Err(BucketError::Refused(_)) => break,
                 Err(error) => return Err(error.into()),
             };
             let named = page.iter().filter_map(|it| self.settings.layout.named(&it.key));
@@ -434,37 +386,19 @@ impl Tier {
                 let owner = self.store.range(&first.key, 0..16).await?;
                 topics.extend(owner.first_chunk().map(|id| Uuid::from_bytes(*id)));
             }
-            // Brokers of an earlier release write without a mark, also in a new cluster.
             let image = self.node.image();
-            if topics.iter().any(|id| is_older || image.topics.by_id(*id).is_some()) {
-                return Ok(None);
+            if topics.iter().any(|id| adoption.on_object(image.topics.by_id(*id).is_some())) {
+                return Ok(Ok(()));
             }
-            has_others |= !topics.is_empty();
         }
-        Ok(has_others.then_some("has objects of topics that this cluster does not know. If its disks are not mounted, stop it and mount them. Otherwise give it another key.prefix, or run `kalda store recover` or `kalda store claim`"))
+        Ok(adoption.end(false))
     }
 
-    fn is_another_store(&self) -> Standing {
-        // Scripts match the first words in the output of `kalda jobs`.
-        self.refused("lacks the mark that this cluster has put into its store (the owner file kalda/owner.json). Mount the volume that all brokers share, or correct the URL and key.prefix. If the store is new on purpose, run `kalda store claim`")
-    }
-
-    fn refused(&self, why: &str) -> Standing {
-        Standing::Refused(format!(
+    fn refused(&self, why: &NotOwned) -> Access {
+        Access::Refused(format!(
             "broker {} neither writes nor deletes objects, because {} {why}",
             self.node.id,
             self.place()
         ))
-    }
-}
-
-fn explain(objection: &Objection) -> String {
-    match objection {
-        Objection::OtherCluster(id) => format!(
-            "belongs to the cluster {id}. Give this one another key.prefix. If that cluster is gone, run `kalda store recover` or `kalda store claim`"
-        ),
-        // Scripts match the first words in the output of `kalda jobs`.
-        Objection::OtherLife => "belongs to another life of this cluster id (a cluster with the same id and other metadata). If the old disks are not mounted, stop this cluster and mount them. If they are gone, run `kalda restore --recover`, or without a backup `kalda store recover` or `kalda store claim`".to_owned(),
-        Objection::Undone | Objection::Ahead(_) => "is newer than this cluster, as after a start from a snapshot or a copy of its disks. Start on the newest disks. If they are gone, run `kalda store claim`".to_owned(),
     }
 }

@@ -4,31 +4,32 @@
 //! `__remote_log_metadata`, and creates its log after the last one, with the placeholders that follow. No record is copied.
 //! A replica whose disk or directory is lost, and that has no leader to copy from, begins in the same way.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kalda_extensions::calls::store::{Finding, StoredTopic, Wanted};
 use kalda_extensions::state::store::{RECOVERY, RESTORING, Recovery, Restoring};
-use kalda_metadata::config::topic_key;
 use kalda_metadata::{ConfigResource, DISKLESS_ENABLE, Image, PartitionRegistration, TopicImage};
 use kalda_model::{BrokerId, LeaderEpoch, Offset, TopicId, WallMs};
 use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_tier::{
-    Description, Layout, METADATA_TOPIC, Manifest, Named, PartitionKey, PartitionTier, Segment,
-    State,
+    Absence, Aim, Description, Layout, METADATA_TOPIC, Manifest, Named, PartitionKey,
+    PartitionTier, Segment, Source, State, without_undone,
 };
 use parking_lot::Mutex;
 
+use super::absent::OtherLogs;
 use super::diskless::{self, Conversions, Lists};
-use super::owner::Aim;
 use super::recovered::Beginning;
 use super::store::{Pages, unreadable};
 use super::work::Job;
 use super::{TIER_ENABLE, Tier, TierError, describe, is_on};
 use crate::node::in_order::in_order;
 
+/// No message tells a follower that its leader has a log by now.
+const ASK_AGAIN: Duration = Duration::from_millis(500);
 /// The number of manifests that are read at a time.
 const READS: usize = 32;
 /// The number of partitions that one task inspects.
@@ -36,13 +37,9 @@ const PARTITIONS_MAX: usize = 100_000;
 /// The number of segments whose records are written together.
 const SEGMENTS_PER_WRITE: usize = 200;
 
-/// The replicas that wait for the end of their segments. Only [`Absent`] is locked under this lock.
+/// The replicas that wait for the end of their segments. Only [`Absent`](super::absent::Absent) is locked under this lock.
 #[derive(Debug, Default)]
 pub(super) struct Awaited(Mutex<BTreeMap<PartitionKey, Option<Beginning>>>);
-
-/// The replicas that had no log at the start. The lock is held last.
-#[derive(Debug, Default)]
-pub(super) struct Absent(Mutex<BTreeSet<PartitionKey>>);
 
 /// A partition whose records are looked for.
 pub(super) struct Sought {
@@ -85,64 +82,6 @@ fn first_new_epoch(
 }
 
 impl Tier {
-    /// The start has found no log for this replica.
-    pub(crate) fn on_absent(&self, image: &Image, topic: &TopicImage, index: i32) {
-        // The last placeholders from the store may differ from those that another replica has.
-        let continues = match is_on(image, topic, DISKLESS_ENABLE) {
-            true => self.is_only_replica(topic, index),
-            false => is_on(image, topic, TIER_ENABLE),
-        };
-        if continues && recovery_of(image, topic).is_none() {
-            self.absent.0.lock().insert((topic.id, index));
-        }
-    }
-
-    /// Whether a new log of this replica must therefore continue after the records in the store.
-    pub(crate) fn is_absent(&self, topic: &TopicImage, index: i32) -> bool {
-        let id = self.node.id;
-        let may_lead =
-            |it: &PartitionRegistration| it.leader == BrokerId::NONE || it.isr.contains(&id);
-        self.absent.0.lock().contains(&(topic.id, index))
-            && topic.partitions.get(&index).is_some_and(|it| may_lead(it))
-    }
-
-    /// Why a replica without its directory needs an operator's consent to begin like this.
-    fn objection_to(
-        &self,
-        beginning: &Beginning,
-        lists: &Lists,
-        topic: &TopicImage,
-    ) -> Option<String> {
-        const UNCLEAN: &str = "unclean.leader.election.enable";
-        let (summary, image) = (&beginning.summary, self.node.image());
-        let index = summary.partition;
-        let why = if !self.is_absent(topic, index) {
-            return None;
-        } else if summary.has_undecided && !self.is_only_replica(topic, index) {
-            "the store lacks transaction markers. If another replica has the records, stop this broker"
-        } else if summary.missing > 0 && lists.unlisted > 0 {
-            // The sweep would delete them.
-            "some objects cannot be read without it. If it exists, put it back"
-        } else {
-            return None;
-        };
-        let own = image.configs.of(&ConfigResource::topic(&topic.name)).map(|it| &**it);
-        let value = self.node.config_sources(&image).topic(topic_key(UNCLEAN)?, own).value;
-        let is_accepted = value.is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
-            && [BrokerId::NONE, self.node.id].contains(&topic.partitions[&index].leader);
-        (!is_accepted).then(|| format!(
-            "broker {} lacks the directory of {}-{index}, and {why}. To accept the loss, set {UNCLEAN}=true for the topic",
-            self.node.id, topic.name
-        ))
-    }
-
-    /// Replicas that are being added have nothing to copy from yet.
-    fn is_only_replica(&self, topic: &TopicImage, index: i32) -> bool {
-        topic.partitions.get(&index).is_some_and(|it| {
-            it.replicas.iter().filter(|id| !it.adding_replicas.contains(id)).eq([&self.node.id])
-        })
-    }
-
     /// How a new replica of a recovered partition begins. After `None`, the caller asks again.
     pub(crate) fn take_beginning(&self, key: PartitionKey) -> Option<Beginning> {
         let mut awaited = self.awaited.0.lock();
@@ -152,6 +91,11 @@ impl Tier {
         let found = awaited.entry(key).or_default().take()?;
         awaited.remove(&key);
         Some(found)
+    }
+
+    fn on_found(&self, key: PartitionKey, beginning: Beginning) {
+        self.awaited.0.lock().entry(key).and_modify(|found| *found = Some(beginning));
+        self.due.notify_one();
     }
 }
 
@@ -177,20 +121,53 @@ pub(super) fn start(tier: &Arc<Tier>) {
         Job::Recover,
         || "the recovery of topics".to_owned(),
         async move |tier| {
-            tier.confirm(Aim::Write).await?;
-            let (mut lists, mut result) = (diskless::lists(&tier, &wanted).await?, Ok(()));
+            let (mut logs, mut from_store, mut is_waiting) =
+                (OtherLogs::default(), Vec::new(), false);
             for sought in wanted {
                 let Some(topic) = image.topics.by_id(sought.name.id) else { continue };
-                let beginning = sought.begin(&tier, &mut lists, &image).await?;
-                if let Some(why) = tier.objection_to(&beginning, &lists, topic) {
-                    result = Err(TierError::Unavailable(why));
-                    continue;
+                let absence = match tier.is_absent(topic, sought.name.partition) {
+                    true => {
+                        Some(tier.absence(&image, topic, sought.name.partition, &mut logs).await)
+                    }
+                    false => None,
+                };
+                match absence.as_ref().map_or(Some(Source::Store), Absence::source) {
+                    Some(Source::Store) => from_store.push((sought, absence)),
+                    Some(Source::Replica) => tier.on_found(sought.key(), Beginning::default()),
+                    None => is_waiting = true,
                 }
-                tier.awaited.0.lock().entry(sought.key()).and_modify(|it| *it = Some(beginning));
             }
-            result.map(|()| tier.due.notify_one())
+            continue_after_store(&tier, &image, from_store).await?;
+            if is_waiting {
+                tokio::time::sleep(ASK_AGAIN).await;
+                tier.due.notify_one();
+            }
+            Ok(())
         },
     );
+}
+
+async fn continue_after_store(
+    tier: &Arc<Tier>,
+    image: &Image,
+    wanted: Vec<(Sought, Option<Absence>)>,
+) -> Result<(), TierError> {
+    if wanted.is_empty() {
+        return Ok(());
+    }
+    tier.confirm(Aim::Write).await?;
+    let (wanted, absences): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
+    let (mut lists, mut result) = (diskless::lists(tier, &wanted).await?, Ok(()));
+    for (sought, absence) in wanted.iter().zip(absences) {
+        let Some(topic) = image.topics.by_id(sought.name.id) else { continue };
+        let beginning = sought.begin(tier, &mut lists, image).await?;
+        let doubt = absence.and_then(|absence| absence.doubt(&beginning.summary, lists.unlisted));
+        match doubt.and_then(|doubt| tier.objection(doubt, topic, sought.name.partition)) {
+            Some(why) => result = Err(TierError::Unavailable(why)),
+            None => tier.on_found(sought.key(), beginning),
+        }
+    }
+    result
 }
 
 impl Sought {
@@ -410,18 +387,6 @@ pub(super) async fn find(
         found = without_undone(found);
     }
     Ok(PartitionTier::of_found(found))
-}
-
-/// After a start from a snapshot, the cluster has given the same offsets to other records. Those were written later.
-fn without_undone(mut found: Vec<(Segment, WallMs)>) -> Vec<(Segment, WallMs)> {
-    found.sort_by_key(|(_, written_ms)| Reverse(*written_ms));
-    let mut taken = BTreeMap::new();
-    found.retain(|(it, _)| {
-        let is_free = taken.range(..it.end).next_back().is_none_or(|(_, end)| *end <= it.start);
-        taken.extend(is_free.then_some((it.start, it.end)));
-        is_free
-    });
-    found
 }
 
 async fn read_manifest(tier: Arc<Tier>, named: Named) -> Result<(Segment, WallMs), TierError> {

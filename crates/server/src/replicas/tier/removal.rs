@@ -18,10 +18,9 @@ use kalda_protocol::messages::describe_quorum::{
 use kalda_protocol::stored::remote_log::TopicIdPartition;
 use kalda_replication::Partition;
 use kalda_storage::Log;
-use kalda_tier::{Layout, METADATA_TOPIC, PartitionKey, PartitionTier, Segment, State};
+use kalda_tier::{Aim, Layout, METADATA_TOPIC, PartitionKey, PartitionTier, Segment, State};
 
 use super::catalogs::MetadataPartition;
-use super::owner::Aim;
 use super::work::Job;
 use super::{Tier, TierError, key_of, name_of, round};
 use crate::cluster::peer::{Link, ask_active};

@@ -7,9 +7,8 @@ use kalda_extensions::calls::store::{Finding, StoredPartition};
 use kalda_metadata::TopicImage;
 use kalda_model::Offset;
 use kalda_protocol::stored::remote_log::TopicIdPartition;
-use kalda_tier::State;
+use kalda_tier::{Aim, State};
 
-use super::owner::Aim;
 use super::peers::{CONSUMER, Position, Replica};
 use super::recover::{count, find, register};
 use super::{Tier, TierError, tiered_topics};

@@ -11,14 +11,13 @@ use kalda_partitions::HostedPartition;
 use kalda_protocol::ErrorCode;
 use kalda_records::BatchIter;
 use kalda_storage::{Log, ReadOptions};
-use kalda_tier::PartitionKey;
 use kalda_tier::diskless::{Index, IndexPart, PartName};
+use kalda_tier::{Access, PartitionKey};
 use tokio::time::Instant;
 
 use super::Conversions;
 use crate::node::in_order::in_order;
 use crate::replicas::Replicas;
-use crate::replicas::tier::owner::Standing;
 use crate::replicas::tier::store::Pages;
 use crate::replicas::tier::{Tier, TierError, key_of, recovery_of};
 
@@ -82,7 +81,7 @@ fn led(
     tier: &Tier,
     mut known: BTreeMap<PartitionKey, Led>,
 ) -> BTreeMap<PartitionKey, Led> {
-    let Standing::Own(tenure) = tier.ownership.standing() else { return BTreeMap::new() };
+    let Access::Own(tenure) = tier.ownership.access() else { return BTreeMap::new() };
     let (image, mut all) = (tier.node.image(), BTreeMap::new());
     // All replicas of a recovered topic must find the same index.
     for (topic, _) in

@@ -30,7 +30,7 @@ pub(super) use lists::{Lists, lists};
 pub(super) use read::Restored;
 pub(super) use segment::Restoring;
 pub(crate) use sweep::report;
-pub(super) use sweep::{explain_loss, is_used, survey, topics_in_use};
+pub(super) use sweep::{is_used, survey, topics_in_use};
 pub(crate) use write::Unsettled;
 
 use super::key_of;

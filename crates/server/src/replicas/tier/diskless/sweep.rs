@@ -15,12 +15,12 @@ use kalda_model::BrokerId;
 use kalda_protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
 use kalda_records::placeholder::ObjectId;
 use kalda_storage::{ObjectSet, Shelf, Tally};
-use kalda_tier::diskless::{End, Inventory, LogState, ObjectReport, Round};
+use kalda_tier::diskless::{Inventory, LogState, ObjectReport, Round};
+use kalda_tier::{Access, Aim};
 
 use crate::node::in_order::in_order;
 use crate::replicas::Replicas;
 use crate::replicas::keys::orders_of;
-use crate::replicas::tier::owner::{Aim, Standing};
 use crate::replicas::tier::{Tier, TierError, is_on, recover, topics_in_store};
 
 /// The number of deletions at a time.
@@ -119,7 +119,7 @@ pub(super) async fn run(replicas: &Arc<Replicas>, tier: &Arc<Tier>) {
             };
             *tier.diskless.in_use.lock() = known.as_ref().map(Inventory::topics_in_use);
             let lost = known.iter().flat_map(Inventory::lost).next();
-            let problem = lost.map(|it| (Some(it.topic.clone()), explain_loss(it)));
+            let problem = lost.map(|it| (Some(it.topic.clone()), it.to_string()));
             let problem = problem.or(error.map(|it| {
                 (None, format!("unused objects of diskless topics stay in the store: {it}"))
             }));
@@ -145,13 +145,6 @@ pub(super) async fn run(replicas: &Arc<Replicas>, tier: &Arc<Tier>) {
 /// Whether a topic is diskless, or objects of one are left.
 pub(in crate::replicas::tier) fn is_used(image: &Image, inventory: &Inventory) -> bool {
     !inventory.is_empty() || image.topics_with(DISKLESS_ENABLE).next().is_some()
-}
-
-pub(in crate::replicas::tier) fn explain_loss(lost: &End) -> String {
-    format!(
-        "{}-{} has had records up to offset {}, and no replica has them now. No object of diskless topics is deleted until its directory is back, the topic is deleted, or `kalda store claim` accepts the loss",
-        lost.topic, lost.partition, lost.end
-    )
 }
 
 /// What the brokers need now, and the inventory in the store.
@@ -213,7 +206,7 @@ fn is_erased(image: &Image, inventory: &Inventory) -> bool {
 }
 
 async fn load(tier: &Tier) -> Result<Inventory, TierError> {
-    let Standing::Own(tenure) = tier.ownership.standing() else { return Ok(Inventory::default()) };
+    let Access::Own(tenure) = tier.ownership.access() else { return Ok(Inventory::default()) };
     let found = match tier.store.read_json::<Inventory>(tier.diskless.keys.inventory()).await {
         Err(TierError::Damaged(why)) => {
             tracing::warn!("{why}. The objects that only it has named become orphans");
@@ -273,7 +266,7 @@ async fn sweep(
     tier: &Arc<Tier>,
     known: &mut Option<Inventory>,
 ) -> Result<(), TierError> {
-    let is_current = |it: &Inventory| tier.ownership.standing() == Standing::Own(it.tenure.clone());
+    let is_current = |it: &Inventory| tier.ownership.access() == Access::Own(it.tenure.clone());
     let stored = match known.take().filter(is_current) {
         Some(stored) => known.insert(stored),
         None => known.insert(load(tier).await?),
@@ -313,8 +306,8 @@ async fn sweep(
         let _stays = tier.store.delete_key(&tier.diskless.keys.shelf(shelf)).await;
     }
     // A recovery must not bring back a deleted or converted topic whose objects wait.
-    let (left, in_store) = (next.topic_ids(), topics_in_store(&image));
-    for id in stored.topic_ids().difference(&left).filter_map(|id| id.parse().ok()) {
+    let in_store = topics_in_store(&image);
+    for id in next.topics_ended_since(stored) {
         if !in_store.contains_key(&id) {
             let deleted = tier.store.delete_key(&tier.settings.layout.description(id)).await;
             // The topic may be diskless again, and then needs a new one.
@@ -334,11 +327,7 @@ async fn hold_for_recovery(
     inventory: &Inventory,
     due: &mut ObjectSet,
 ) -> Result<(), TierError> {
-    let mut own = due.clone();
-    own.subtract(&inventory.inherited);
-    if own == *due {
-        return Ok(());
-    }
+    let Some(own) = inventory.without_inherited(due) else { return Ok(()) };
     let why = match recover::unrecovered(tier).await {
         Ok(None) => return Ok(()),
         Ok(Some((name, key))) => TierError::Unavailable(format!(
