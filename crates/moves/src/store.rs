@@ -10,6 +10,7 @@ use kalda_extensions::calls::store::{BUSY, Finding, Query, Reply, Task};
 use crate::error::{refuse, waiting_for};
 use crate::retries::Retries;
 use crate::{Result, query};
+pub(crate) use recover::Given;
 pub use recover::{Recovery, RecoveryOptions};
 
 const PAUSE: Duration = Duration::from_millis(100);

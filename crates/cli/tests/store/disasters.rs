@@ -139,6 +139,21 @@ async fn a_diskless_partition_without_its_directory_continues() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_topic_that_the_store_does_not_describe_gets_the_settings_of_the_backup() {
+    let home = tempfile::tempdir().unwrap();
+    let mut rig = Rig::filled(&home, &[]).await;
+    rig.ok("topic alter tiered -c retention.ms=30d -c max.message.bytes=5000");
+    let restore = rig.back_up();
+    rig.lose_disk().await;
+    rig.files("kalda/topics/").keys().for_each(|path| fs::remove_file(path).unwrap());
+    rig.ok(&format!("{restore} --recover --topic tiered"));
+    assert_eq!(rig.read("tiered"), "0a,1b,2c,3d,");
+    for setting in ["retention.ms=2592000000", "max.message.bytes=5000"] {
+        rig.expect("configs --describe --topic tiered", 0, &format!("  {setting} "));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_lost_first_segment_comes_from_the_backup_or_keeps_it() {
     for is_newer in [false, true] {
         let home = tempfile::tempdir().unwrap();

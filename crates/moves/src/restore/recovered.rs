@@ -8,6 +8,7 @@ use std::sync::Arc;
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, OffsetSpec, TopicPartition};
 use kalda_extensions::calls::store::{StoredPartition, StoredTopic};
+use kalda_extensions::settings::Purpose;
 use kalda_extensions::state::life::Relation;
 use kalda_extensions::state::store::{RECOVERY, RESTORING, Restoring};
 
@@ -19,7 +20,7 @@ use super::{RestoreOptions, RestorePlan, Shortfall, closed};
 use crate::error::{refuse, waiting_for};
 use crate::leaders::{Leaders, Offsets};
 use crate::retries::Retries;
-use crate::store::Recovery;
+use crate::store::{Given, Recovery};
 use crate::{Notes, Repository, Result, owner, topic_settings};
 
 const BESIDE: &str = "--topic with --rename restores the saved topic beside it";
@@ -61,8 +62,9 @@ impl Recovered {
                 options.selects(&it.name) && !options.excluded.is_some_and(|is| is(&it.id))
             };
             let broker = admin.nodes().await?.first().ok_or_else(|| waiting_for("a broker"))?.id;
-            let recovery =
-                Recovery::of_selected(admin, broker, &selects, &options.settings, &drop, notes);
+            let saved = |stored: &StoredTopic| as_saved(&plan.snapshot, stored);
+            let given = Given { settings: &options.settings, saved: &saved };
+            let recovery = Recovery::of_selected(admin, broker, &selects, given, &drop, notes);
             own.recovery.insert(recovery.await?).ids.clone()
         } else {
             recovered_earlier(admin, &plan.snapshot, options).await?
@@ -309,6 +311,23 @@ fn lacks(recovery: &Recovery, stored: &StoredPartition, history: Option<&History
         causes.extend(undecided.into_iter().chain(doubt).map(str::to_owned));
     }
     causes
+}
+
+/// The description of a tiered topic from the backup, if that has the same topic.
+fn as_saved(snapshot: &Snapshot, stored: &StoredTopic) -> Option<StoredTopic> {
+    let (saved, histories) =
+        snapshot.topics.get(&stored.name).filter(|(saved, _)| saved.id == stored.id)?;
+    let mut settings = saved.effective.clone();
+    settings.extend(saved.settings.clone());
+    settings.retain(|name, _| Purpose::Recovery.includes(name));
+    // It may have become tiered after the backup.
+    settings.insert("remote.storage.enable".to_owned(), "true".to_owned());
+    Some(StoredTopic {
+        partitions: i32::try_from(histories.len()).ok()?,
+        replicas: saved.replication_factor,
+        settings: Some(settings),
+        ..stored.clone()
+    })
 }
 
 /// The ids of the topics that `kalda store recover` has brought into another life of the cluster. Scripts exclude them,

@@ -36,6 +36,15 @@ pub struct RecoveryOptions {
     pub settings: BTreeMap<String, String>,
 }
 
+/// What a recovery knows about its topics beside the store.
+#[derive(Clone, Copy)]
+pub(crate) struct Given<'a> {
+    /// Settings that all of them get.
+    pub(crate) settings: &'a BTreeMap<String, String>,
+    /// The same topic as a backup describes it, in case the store lacks its description.
+    pub(crate) saved: &'a (dyn Fn(&StoredTopic) -> Option<StoredTopic> + Sync),
+}
+
 /// A recovery that was checked, and has changed nothing yet.
 #[derive(Clone, Debug)]
 pub struct Recovery {
@@ -69,8 +78,8 @@ impl Recovery {
         notes: Notes<'_>,
     ) -> Result<Self> {
         let selects = |it: &StoredTopic| options.selection.has_either(&it.name, &it.id);
-        let mut plan =
-            Self::of_selected(admin, broker, &selects, &options.settings, seen, notes).await?;
+        let given = Given { settings: &options.settings, saved: &|_| None };
+        let mut plan = Self::of_selected(admin, broker, &selects, given, seen, notes).await?;
         for it in &plan.partitions {
             let doubt = plan.doubt_about(it);
             plan.problems.extend(doubt.map(|why| format!("{}-{}: {why}", it.topic, it.partition)));
@@ -99,7 +108,7 @@ impl Recovery {
         admin: &Admin,
         broker: BrokerId,
         selects: &(dyn Fn(&StoredTopic) -> bool + Sync),
-        settings: &BTreeMap<String, String>,
+        given: Given<'_>,
         seen: Seen<'_>,
         notes: Notes<'_>,
     ) -> Result<Self> {
@@ -121,7 +130,13 @@ impl Recovery {
         let cluster_id = admin.describe_cluster().await?.cluster_id.unwrap_or_default();
         for finding in super::run(admin, broker, Task::List, seen).await? {
             match finding {
-                Finding::Topic(stored) if selects(&stored) => {
+                Finding::Topic(mut stored) if selects(&stored) => {
+                    if let Some(saved) =
+                        (given.saved)(&stored).filter(|_| stored.settings.is_none())
+                    {
+                        stored.partitions = stored.partitions.max(saved.partitions);
+                        (stored.replicas, stored.settings) = (saved.replicas, saved.settings);
+                    }
                     plan.ids.insert(stored.name.clone(), stored.id.clone());
                     if !plan.needs(admin, &stored, existing.get(&stored.name)).await? {
                         continue;
@@ -134,7 +149,8 @@ impl Recovery {
                             stored.name, stored.replicas, down.node.id
                         ));
                     }
-                    let new = new_topic(&stored, settings, (&cluster_id, statuses.len()), notes)?;
+                    let new =
+                        new_topic(&stored, given.settings, (&cluster_id, statuses.len()), notes)?;
                     if stored.settings.as_ref().is_some_and(|it| is_on(it, DISKLESS))
                         && !is_on(&new.configs, DISKLESS)
                     {
