@@ -104,7 +104,8 @@ impl ClientBuilder {
     }
 
     /// Makes settings that no Kafka client knows an error, which names the most similar one. Without it, they
-    /// only cause a warning, because applications may keep settings of their own among Kafka's.
+    /// only cause a warning, because applications may keep settings of their own among Kafka's. A misspelt
+    /// setting for TLS or SASL is an error in either case.
     ///
     /// ```
     /// use kalda_client::Client;
@@ -122,7 +123,7 @@ impl ClientBuilder {
     /// Creates the client. It connects at its first request.
     ///
     /// # Errors
-    /// A setting has an invalid value, or with [`strict`](Self::strict) an unknown name.
+    /// A setting has an invalid value, or a name that [`strict`](Self::strict) describes.
     pub fn build(mut self) -> Result<Client> {
         self.properties.resolve()?;
         if self.tokens.is_some() {

@@ -3,7 +3,7 @@
 
 use kalda_extensions::conflicts::TIER_WITH_COMPACTION;
 use kalda_extensions::state::store::{RECOVERY, Recovery};
-use kalda_metadata::config::{ConfigSources, topic_key};
+use kalda_metadata::config::{AS_TOTAL, ConfigSources, TIER_LIMITS, check_tier_limits, topic_key};
 use kalda_metadata::{ConfigMap, DISKLESS_ENABLE};
 use kalda_protocol::ErrorCode;
 
@@ -11,15 +11,7 @@ use crate::{Controller, Refusal};
 
 pub(crate) const ENABLE: &str = "remote.storage.enable";
 const SEGMENTS_TOPIC: &str = "__remote_log_metadata";
-/// The local retention that means "as the total one".
-const AS_TOTAL: i64 = -2;
 const UNLIMITED: i64 = -1;
-
-/// The total limit, the local limit and the delay of the copy, for size and for time.
-const LIMITS: [[&str; 3]; 2] = [
-    ["retention.bytes", "local.retention.bytes", "remote.copy.lag.bytes"],
-    ["retention.ms", "local.retention.ms", "remote.copy.lag.ms"],
-];
 
 impl Controller<'_> {
     /// Refuses a change after which the topic `name` would no longer list the tiered segments. `what` completes "cannot".
@@ -108,7 +100,7 @@ impl Controller<'_> {
             return refuse(TIER_WITH_COMPACTION);
         }
         let is_read_only = is_true(&text("remote.log.copy.disable"));
-        LIMITS.iter().try_for_each(|names| {
+        TIER_LIMITS.iter().try_for_each(|names| {
             let [total, local, lag] = names.map(|name| text(name).trim().parse().unwrap_or(UNLIMITED));
             if is_read_only && ![AS_TOTAL, total].contains(&local) {
                 return refuse(format!(
@@ -116,37 +108,8 @@ impl Controller<'_> {
                     names[1], names[0]
                 ));
             }
-            check_order(names, [total, local, lag])
+            check_tier_limits(names.map(str::to_owned), [total, local, lag]).or_else(|invalid| refuse(invalid.to_string()))
         })
-    }
-}
-
-/// A segment is copied before it leaves the disk, and leaves the disk before it leaves the log.
-fn check_order(names: &[&str; 3], [total, local, lag]: [i64; 3]) -> Result<(), Refusal> {
-    let [of_total, of_local, of_lag] = names;
-    let invalid =
-        |name, value, why| refuse(format!("Invalid value {value} for configuration {name}: {why}"));
-    let effective = if local == AS_TOTAL { total } else { local };
-    if total >= 0 && local == UNLIMITED {
-        invalid(
-            of_local,
-            local,
-            format!("Value must not be -1 as {of_total} value is set as {total}."),
-        )
-    } else if total >= 0 && local > total {
-        invalid(
-            of_local,
-            local,
-            format!("Value must not be more than {of_total} property value: {total}"),
-        )
-    } else if effective >= 0 && lag > effective {
-        invalid(
-            of_lag,
-            lag,
-            format!("Value must not exceed {of_local} (effective value: {effective})"),
-        )
-    } else {
-        Ok(())
     }
 }
 

@@ -7,6 +7,7 @@ mod capacity;
 mod duration;
 mod ids;
 mod offsets;
+mod setting;
 mod time;
 mod topic;
 mod uuid;
@@ -16,6 +17,7 @@ pub use capacity::Capacity;
 pub use duration::iso_duration_ms;
 pub use ids::{BrokerEpoch, BrokerId, ProducerEpoch, ProducerId};
 pub use offsets::{LeaderEpoch, Offset, PartitionEpoch};
+pub use setting::is_same_setting;
 pub use time::{MonotonicMs, WallMs, days_since_1970};
 pub use topic::{
     CLUSTER_METADATA_TOPIC, InvalidTopicName, TOPIC_NAME_LEN_MAX, TopicPartition,

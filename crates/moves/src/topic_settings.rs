@@ -102,12 +102,9 @@ impl TopicSettings {
     }
 }
 
-/// Whether two clusters mean the same value. They print fractions differently.
+/// Whether two clusters mean the same value.
 pub(crate) fn is_same(one: &str, other: Option<&String>) -> bool {
-    let fraction = |text: &str| text.parse::<f64>().ok().filter(|it| (0.0..=1.0).contains(it));
-    other.is_some_and(|other| {
-        one == other || fraction(one).is_some_and(|it| Some(it) == fraction(other))
-    })
+    other.is_some_and(|other| kalda_model::is_same_setting(one, other))
 }
 
 /// Leaves out topics that the broker does not know.

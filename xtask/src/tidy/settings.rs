@@ -94,8 +94,19 @@ Kafka also reads some options of the JVM, and Kalda finds them in the same varia
 | `-Djavax.net.ssl.trustStore=FILE`, `-Djavax.net.ssl.trustStorePassword=…` | the trust store where no setting names one |
 | `-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=…` | the setting of this name |
 
-An unknown setting causes a warning that names the most similar one. A setting that Kafka removed causes a warning that
-names its replacement.
+## What a node refuses
+
+A node does not start with these settings, and refuses them at run time:
+
+- **A misspelt setting that protects the cluster or keeps its records**, such as `authorizer.class`, `log.retention.hour`, or
+  a topic's `retention.ms`. Any other unknown setting causes a warning that names the most similar one. A setting that Kafka
+  removed causes a warning that names its replacement.
+- **What Kafka refuses**, such as `log.retention.hours=0`, or a `replica.lag.time.max.ms` below `replica.fetch.wait.max.ms`.
+  The message names the settings.
+
+Kalda accepts a few things that Kafka refuses, because they do no harm here: missing roles and voters, `log.cleaner.threads=0`, a
+`queued.max.request.bytes` below `socket.request.max.bytes`, any `early.start.listeners`, any local retention without tiered storage,
+and a number of threads that changes by more than a factor of two.
 
 ## Changes at run time
 

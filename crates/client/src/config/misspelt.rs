@@ -12,6 +12,9 @@ const DISTANCE_MAX: usize = 4;
 /// As [`DISTANCE_MAX`], for names that begin like those of Java clients. They can be right and new.
 const DISTANCE_MAX_OF_JAVA: usize = 2;
 
+/// The prefixes of the settings that protect a connection.
+const PROTECTING: [&str; 3] = ["sasl.", "security.", "ssl."];
+
 /// Settings of Java clients that this client reads elsewhere or ignores. Without them, each would count as
 /// another one with a slip.
 const OF_JAVA: &[&str] = &[
@@ -60,20 +63,23 @@ pub(crate) enum Unknown {
     Refuse,
 }
 
-/// Looks for unknown settings. The text is that of the Java client, with the most similar name.
+/// Looks for unknown settings. The text is that of the Java client, with the most similar name. A name is always
+/// refused if it stands in place of a setting that protects the connection.
 pub(crate) fn check(properties: &Properties, unknown: Unknown) -> Result<(), ConfigError> {
-    let describe = |(name, similar): (String, Option<&str>)| {
-        let text = format!("The configuration '{name}' was supplied but isn't a known config.");
-        similar.map_or(text.clone(), |similar| format!("{text} Did you mean {similar}?"))
+    let is_lacking = |name: &str| {
+        PROTECTING.iter().any(|prefix| name.starts_with(prefix)) && properties.get(name).is_none()
     };
-    let found: Vec<String> = unknown_names(properties).into_iter().map(describe).collect();
-    match unknown {
-        Unknown::Refuse if !found.is_empty() => Err(ConfigError::new(found.join(" "))),
-        _ => {
-            found.iter().for_each(|text| tracing::warn!("{text}"));
-            Ok(())
+    let mut refused = Vec::new();
+    for (name, similar) in unknown_names(properties) {
+        let text = format!("The configuration '{name}' was supplied but isn't a known config.");
+        let text =
+            similar.map_or(text.clone(), |similar| format!("{text} Did you mean {similar}?"));
+        match unknown == Unknown::Refuse || similar.is_some_and(is_lacking) {
+            true => refused.push(text),
+            false => tracing::warn!("{text}"),
         }
     }
+    if refused.is_empty() { Ok(()) } else { Err(ConfigError::new(refused.join(" "))) }
 }
 
 fn unknown_names(properties: &Properties) -> Vec<(String, Option<&'static str>)> {
@@ -113,6 +119,18 @@ fn known() -> BTreeSet<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_misspelt_protection_is_refused_unless_the_right_name_is_there_too() {
+        let mut properties = Properties::default();
+        properties.set("max.pol.records", "1");
+        assert!(check(&properties, Unknown::Warn).is_ok());
+        properties.set("security.protocl", "SSL");
+        let refusal = check(&properties, Unknown::Warn).unwrap_err().to_string();
+        assert!(refusal.ends_with("Did you mean security.protocol?"), "{refusal}");
+        properties.set("security.protocol", "SSL");
+        assert!(check(&properties, Unknown::Warn).is_ok());
+    }
 
     #[test]
     fn a_misspelt_setting_is_found_with_the_right_one() {

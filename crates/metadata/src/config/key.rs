@@ -119,6 +119,21 @@ impl ConfigKey {
         Err(InvalidConfig { name, value, reason: reason.to_owned() })
     }
 
+    /// A valid value as Kafka describes it: without blanks, a plus sign or capital letters that have no meaning.
+    #[must_use]
+    pub fn canonical(&self, value: &str) -> String {
+        let value = value.trim();
+        match self.kind {
+            ConfigType::Boolean => value.to_ascii_lowercase(),
+            ConfigType::Int | ConfigType::Short | ConfigType::Long => {
+                value.parse::<i64>().map_or_else(|_| value.to_owned(), |number| number.to_string())
+            }
+            ConfigType::Double => value.parse().map_or_else(|_| value.to_owned(), java_double),
+            ConfigType::List => Vec::from_iter(value.split(',').map(str::trim)).join(","),
+            ConfigType::String | ConfigType::Class | ConfigType::Password => value.to_owned(),
+        }
+    }
+
     fn check_value(&self, value: &str) -> Result<(), InvalidConfig> {
         let invalid = |reason: String| InvalidConfig {
             name: self.name.to_owned(),
@@ -224,4 +239,13 @@ impl ConfigKey {
             _ => Ok(()),
         }
     }
+}
+
+/// Like `Double.toString`.
+fn java_double(number: f64) -> String {
+    if number == 0.0 || (1e-3..1e7).contains(&number.abs()) {
+        return format!("{number:?}");
+    }
+    let text = format!("{number:E}");
+    if text.contains('.') { text } else { text.replace('E', ".0E") }
 }

@@ -11,6 +11,7 @@ mod min_insync_replicas;
 mod resolve;
 mod run_time;
 mod share_start;
+mod tier_limits;
 
 use kalda_extensions::settings::TOPIC_RULE;
 
@@ -23,6 +24,7 @@ pub use min_insync_replicas::{MIN_INSYNC_REPLICAS, MinInsyncReplicas};
 pub use resolve::{ConfigSource, ConfigSources, Resolved, Synonym};
 pub use run_time::{OnlyAtStart, only_at_start};
 pub use share_start::ShareStart;
+pub use tier_limits::{AS_TOTAL, TIER_LIMITS, check_tier_limits};
 
 /// The topic setting `name`, including internal ones.
 #[must_use]

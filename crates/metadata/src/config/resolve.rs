@@ -149,7 +149,12 @@ impl ConfigSources<'_> {
                 }
             }
         };
-        let dynamic = |map: Option<&ConfigMap>, name: &str| map?.get(name).cloned().map(Some);
+        let dynamic = |map: Option<&ConfigMap>, name: &str| {
+            // A controller of Kafka stores this value, and its brokers ignore it: it would delete all records.
+            let is_ignored =
+                |value: &&String| name == "log.retention.ms" && value.trim().parse() == Ok(0);
+            map?.get(name).filter(|value| !is_ignored(value)).cloned().map(Some)
+        };
         collect(ConfigSource::DynamicBroker, &|name| dynamic(own.map(AsRef::as_ref), name));
         collect(ConfigSource::DynamicDefaultBroker, &|name| dynamic(all.map(AsRef::as_ref), name));
         collect(ConfigSource::StaticBroker, &|name| {

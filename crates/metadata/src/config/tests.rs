@@ -67,3 +67,33 @@ fn messages_for_invalid_values_are_those_of_kafka() {
     );
     assert!(topic_key("cleanup.policy").unwrap().validate("compact,delete").is_ok());
 }
+
+#[test]
+fn values_are_described_as_kafka_prints_them() {
+    for (name, typed, described) in [
+        ("min.insync.replicas", " 1 ", "1"),
+        ("preallocate", "TRUE", "true"),
+        ("retention.ms", "+5000", "5000"),
+        ("cleanup.policy", "delete, compact", "delete,compact"),
+        ("min.cleanable.dirty.ratio", "1", "1.0"),
+        ("min.cleanable.dirty.ratio", "0.010", "0.01"),
+        ("min.cleanable.dirty.ratio", "0.0001", "1.0E-4"),
+    ] {
+        assert_eq!(topic_key(name).unwrap().canonical(typed), described);
+    }
+}
+
+#[test]
+fn a_stored_default_retention_of_zero_is_ignored() {
+    let (mut dynamic, resource) =
+        (crate::ConfigsImage::default(), crate::ConfigResource::broker_default());
+    let (name, value) = ("log.retention.ms".to_owned(), Some("0".to_owned()));
+    let record =
+        kalda_protocol::stored::metadata::ConfigRecord { name, value, ..Default::default() };
+    dynamic.replay(&resource, &record);
+    let static_config = &std::collections::BTreeMap::new();
+    let sources =
+        ConfigSources { dynamic: &dynamic, broker: kalda_model::BrokerId(1), static_config };
+    let retention = sources.topic(topic_key("retention.ms").unwrap(), None);
+    assert_eq!(retention.value.as_deref(), Some("604800000"));
+}

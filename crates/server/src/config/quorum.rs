@@ -56,6 +56,11 @@ impl QuorumConfig {
         if !roles.controller && voters.is_empty() && bootstrap.is_empty() {
             return Err("controller.quorum.bootstrap.servers: a node that is only a broker needs the addresses of the controllers".to_owned());
         }
+        if !roles.controller
+            && text("controller.quorum.auto.join.enable").eq_ignore_ascii_case("true")
+        {
+            return Err("controller.quorum.auto.join.enable: a node that is only a broker cannot join the voters; remove the setting, or set process.roles=broker,controller".to_owned());
+        }
         if !voters.is_empty() && roles.controller != voters.contains_key(&node) {
             return Err(match roles.controller {
                 true => format!(

@@ -6,9 +6,7 @@ use std::path::PathBuf;
 
 use kalda_client::Properties;
 use kalda_client::config::providers;
-use kalda_metadata::config::{
-    ConfigKey, broker_key, broker_keys, effect, listener_key, topic_rule_key,
-};
+use kalda_metadata::config::{broker_key, effect, listener_key, topic_rule_key};
 use kalda_model::BrokerId;
 use kalda_security::sasl::ALLOWED_URLS;
 use kalda_security::{JvmProperties, SecurityProtocol};
@@ -17,6 +15,7 @@ use super::environment::EnvironmentSettings;
 use super::listeners::{
     Address, AdvertisedHost, Listener, parse_addresses, parse_protocol_map, protocol_of,
 };
+use super::misspelt::Misspelt;
 use super::peers::{self, PeerSign};
 use super::quorum::QuorumConfig;
 use super::settings::{DynamicSettings, Settings, is_for_tier};
@@ -28,6 +27,9 @@ use crate::config::cordoned;
 const DEFAULT_LOG_DIR: &str = "kalda-data";
 /// The default of `node.id`.
 const DEFAULT_NODE_ID: &str = "1";
+
+/// The settings that belong to Kafka's authorizer, and not to the broker itself.
+pub(super) const OF_AUTHORIZER: [&str; 2] = ["super.users", "allow.everyone.if.no.acl.found"];
 
 /// With this variable at `true`, `CLUSTER_ID` is only the id of a new cluster: that of the disks or of the running
 /// controllers wins. The Helm chart sets it, because its Secret with the id can be newer than the disks.
@@ -130,7 +132,9 @@ impl BrokerConfig {
         let cluster_id = ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
         let cluster_id = cluster_id.iter().find_map(|name| environment.get(*name).cloned());
         let config = Self::typed(values, listener_values, cluster_id).map_err(ConfigError)?;
-        warnings.extend(relations::useless_listener_settings(&config).map(Warning));
+        for (misspelt, value) in Misspelt::of_listeners(&config) {
+            warnings.push(misspelt.judge(value)?);
+        }
         let peer_sign = peers::sign(&config, &given);
         if peer_sign.is_none() && peers::relies_on_zookeeper(&config, &given) {
             let line = "this node is a cluster of its own: other brokers with the same zookeeper.connect do not share its topics";
@@ -163,7 +167,9 @@ impl BrokerConfig {
         let quorum = QuorumConfig::read(&values, node_id, roles)?;
         let listeners = listeners(&values, roles, &quorum)?;
         let inter_broker_listener = inter_broker_listener(&values, roles, &listeners)?;
-        relations::check(&values)?;
+        if let Some(fault) = relations::faults(&values).into_iter().next() {
+            return Err(fault);
+        }
         DynamicSettings::read(&values).map_err(|invalid| invalid.to_string())?;
         let overrides = "max.connections.per.ip.overrides";
         let value = values.get(overrides).map_or("", String::as_str);
@@ -260,7 +266,7 @@ fn check(
 ) -> Result<(), ConfigError> {
     let mut of_tier = BTreeSet::new();
     for (name, value) in values.iter() {
-        if is_for_authorizer(name) {
+        if OF_AUTHORIZER.contains(&name.as_str()) {
             // `AccessControl` checks them.
         } else if is_for_tier(name, values) {
             of_tier.insert(name.clone());
@@ -294,41 +300,16 @@ fn check(
                 key.validate(value).map_err(|invalid| ConfigError(invalid.to_string()))?;
             }
         } else {
-            warnings.push(unknown(name, variables.get(name)));
+            let variable = variables.get(name).map(String::as_str);
+            warnings.push(Misspelt::setting(name, variable).judge(value)?);
         }
     }
     values.retain(|name, _| {
-        broker_key(name).is_some() || is_for_authorizer(name) || of_tier.contains(name)
+        broker_key(name).is_some()
+            || OF_AUTHORIZER.contains(&name.as_str())
+            || of_tier.contains(name)
     });
     Ok(())
-}
-
-/// Whether the setting belongs to Kafka's authorizer, and not to the broker itself.
-fn is_for_authorizer(name: &str) -> bool {
-    ["super.users", "allow.everyone.if.no.acl.found"].contains(&name)
-}
-
-fn unknown(name: &str, variable: Option<&String>) -> Warning {
-    let shown = |name: &str| match variable {
-        Some(_) => format!("KAFKA_{}", variable_end(name)),
-        None => name.to_owned(),
-    };
-    let given = variable.map_or(name, String::as_str);
-    Warning(match nearest(name) {
-        Some(key) => format!("`{given}` is not a setting; did you mean `{}`?", shown(key.name)),
-        None => format!("`{given}` is not a setting and has no effect"),
-    })
-}
-
-/// The end of the environment variable for a setting.
-fn variable_end(name: &str) -> String {
-    name.replace('_', "__").replace('-', "___").replace('.', "_").to_ascii_uppercase()
-}
-
-/// The setting with a similar name.
-pub(super) fn nearest(name: &str) -> Option<&'static ConfigKey> {
-    let distance = |key: &&ConfigKey| strsim::damerau_levenshtein(key.name, name);
-    broker_keys().iter().min_by_key(distance).filter(|key| distance(key) <= 4)
 }
 
 fn roles(values: &BTreeMap<String, String>) -> Roles {

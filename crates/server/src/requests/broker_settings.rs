@@ -3,13 +3,17 @@
 
 use std::sync::Arc;
 
-use kalda_metadata::config::{OnlyAtStart, broker_key, listener_store_key, only_at_start};
+use kalda_metadata::config::{
+    ConfigKey, OnlyAtStart, broker_key, custom_key, listener_key, listener_store_key,
+    only_at_start, topic_rule_key,
+};
 use kalda_metadata::{ConfigMap, ConfigResource, ResourceType};
 
 use crate::cluster::Cluster;
 use crate::cluster::security::{ListenerKind, reload};
+use crate::config::misspelt::Misspelt;
 use crate::config::settings::DynamicSettings;
-use crate::config::{cordoned, dynamic_listeners};
+use crate::config::{cordoned, dynamic_listeners, relations};
 use crate::node::Node;
 use crate::requests::console;
 use crate::requests::dispatch::RequestContext;
@@ -41,6 +45,7 @@ pub(crate) async fn check(
             return Err(format!("{name} can only be set for one broker, and through that broker."));
         }
     }
+    check_relations(node, broker, [&before, &after])?;
     let has_listeners = dynamic_listeners::KEYS.into_iter().any(is_changed);
     let mut names = before.keys().chain(after.keys());
     let has_stores = names.any(|name| listener_store_key(name).is_some() && is_changed(name));
@@ -57,8 +62,28 @@ pub(crate) async fn check(
     node.aside("kalda-settings", load).await.map_err(|error| error.to_string())?
 }
 
+/// Refuses only new faults, so that a stored one blocks no other change.
+fn check_relations(node: &Node, broker: &str, dynamic: [&ConfigMap; 2]) -> Result<(), String> {
+    let mut inherited = node.config.values.clone();
+    if !broker.is_empty() {
+        inherited.extend(stored(node, ""));
+    }
+    let [before, after] = dynamic
+        .map(|own| relations::faults(&inherited.clone().into_iter().chain(own.clone()).collect()));
+    after.into_iter().find(|fault| !before.contains(fault)).map_or(Ok(()), Err)
+}
+
 fn check_value(node: &Node, name: &str, value: &str) -> Result<(), String> {
     let key = broker_key(name);
+    if custom_key(name).is_some() && topic_rule_key(name).is_none() && only_at_start(name).is_none()
+    {
+        Misspelt::setting(name, None).judge(value).map_err(|refusal| refusal.0)?;
+    }
+    let is_limit =
+        |key: &ConfigKey| ["max.connections", "max.connection.creation.rate"].contains(&key.name);
+    if key.or_else(|| listener_key(name)).is_some_and(is_limit) && value.trim().parse() == Ok(0) {
+        return Err(format!("Invalid {name} 0: no client could connect to change it back."));
+    }
     if only_at_start(name) == Some(OnlyAtStart::Refused) {
         // A comparison must not reveal a password.
         let shown = key.filter(|key| !key.is_sensitive());

@@ -94,6 +94,7 @@ fn other_value<'a>(key: &ConfigKey, url: &'a str) -> &'a str {
         ("mirror.source.registry.url", _) => &["http://localhost:0"],
         ("mirror.producer.ids", _) => &["0+2"],
         ("mirror.skip", _) => &["acls"],
+        ("log.cleaner.threads", _) => &["2"],
         ("cordoned.log.dirs", _) => &["*"],
         ("max.connections.per.ip.overrides", _) => &["127.0.0.1:77"],
         (_, ConfigType::Boolean) => &["true", "false"],

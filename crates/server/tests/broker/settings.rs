@@ -106,6 +106,30 @@ fn the_session_of_a_group_is_longer_than_its_heartbeat_interval() {
 }
 
 #[test]
+fn a_change_of_broker_settings_that_would_delete_records_or_lock_clients_out_is_refused() {
+    let rig = Rig::start(&[("log.cleaner.min.compaction.lag.ms", "60000")]);
+    let mut client = rig.client();
+    for broker in ["", "1"] {
+        for setting in [
+            ("log.retention.ms", "0"),
+            ("log.cleaner.max.compaction.lag.ms", "1000"),
+            ("log.retention.hour", "-1"),
+            ("retention.ms", "-1"),
+            ("max.connections", "0"),
+            ("max.connections.per.ip", "0"),
+        ] {
+            let (error, message) = client.alter_resource(BROKER_RESOURCE, broker, &[setting]);
+            assert_eq!(error, ErrorCode::InvalidRequest.code(), "{setting:?}");
+            assert!(message.unwrap().contains(setting.0), "{setting:?}");
+        }
+    }
+    let both =
+        [("log.cleaner.max.compaction.lag.ms", "1000"), ("log.cleaner.min.compaction.lag.ms", "0")];
+    assert_eq!(client.alter_resource(BROKER_RESOURCE, "1", &both), (0, None));
+    client.create("t", 1, &[("retention.ms", "0")]);
+}
+
+#[test]
 fn brokers_keep_settings_of_plugins_as_secrets() {
     let rig = Rig::start(&[]);
     let mut client = rig.client();

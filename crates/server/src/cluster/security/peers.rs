@@ -67,6 +67,16 @@ fn of_listener(
     let settings = ListenerSettings { config, listener };
     let protocol = config.protocol_of(listener)?;
     let mechanism = settings.get(mechanism_key).unwrap_or_else(|| "GSSAPI".to_owned());
+    let is_enabled = |listed: String| listed.split(',').any(|name| name.trim() == mechanism);
+    let is_of_brokers = config.roles.broker && listener == config.inter_broker_listener;
+    if is_of_brokers
+        && protocol.has_sasl()
+        && !settings.get("sasl.enabled.mechanisms").is_none_or(is_enabled)
+    {
+        return Err(format!(
+            "{mechanism_key}={mechanism} must be included in sasl.enabled.mechanisms of the listener {listener}, or brokers cannot log in to each other"
+        ));
+    }
     let account = match mechanism.parse() {
         Ok(mechanism) if protocol.has_sasl() => settings.accounts(mechanism)?,
         _ => None,

@@ -76,18 +76,47 @@ fn the_properties_file_of_kafka_4_is_valid() {
 #[test]
 fn warnings_suggest_a_similar_setting_or_the_replacement() {
     let (_, warnings) = load(
-        "advertised.host.name=a\nbroker.id=1\nlog.retention.hour=1\nport=9092\nzookeeper.connect=x:2181\n",
+        "advertised.host.name=a\nbroker.id=1\nnum.partition=1\nport=9092\nzookeeper.connect=x:2181\n",
     )
     .unwrap();
     let expected = [
         "`advertised.host.name` is ignored, Kafka removed it: use `advertised.listeners`, such as PLAINTEXT://HOST:9092",
         "`broker.id` is the old name of `node.id`",
-        "`log.retention.hour` is not a setting; did you mean `log.retention.hours`?",
+        "`num.partition` is not a setting; did you mean `num.partitions`?",
         "`port` is ignored, Kafka removed it: use `listeners`, such as PLAINTEXT://:9092",
     ];
     let warnings: Vec<&str> = warnings.iter().map(|Warning(text)| text.as_str()).collect();
     assert_eq!(warnings[..4], expected);
     assert!(warnings[4].starts_with("`zookeeper.connect` is ignored"));
+}
+
+#[test]
+fn a_near_miss_of_a_setting_that_protects_or_keeps_records_is_refused() {
+    for (line, meant) in [
+        ("authorizer.class=kafka.Authorizer", "authorizer.class.name"),
+        ("log.retention.hour=-1", "log.retention.hours"),
+        ("LOG_RETENTION_HOURS=-1", "log.retention.hours"),
+        ("retention.ms=-1", "log.retention.ms"),
+        ("cleanup.policy=compact", "log.cleanup.policy"),
+        ("super.user=User:admin", "super.users"),
+        ("listener=SSL://:9093", "listeners"),
+    ] {
+        let refusal = load(line).unwrap_err().0;
+        assert!(refusal.contains(&format!("did you mean `{meant}`?")), "{refusal}");
+    }
+    let variable = [("KAFKA_AUTHORIZER_CLASS".to_owned(), "kafka.Authorizer".to_owned())];
+    let refusal = BrokerConfig::load(None, variable, &[]).unwrap_err().0;
+    assert!(refusal.contains("did you mean `KAFKA_AUTHORIZER_CLASS_NAME`?"), "{refusal}");
+    // Files and variables for Kafka often have these.
+    for line in [
+        "log.retention.hour=",
+        "security.protocol=SASL_SSL",
+        "sasl.mechanism=PLAIN",
+        "delete.topics.enable=true",
+        "confluent.license.topic.replication.factor=1",
+    ] {
+        assert_eq!(load(line).map(|(_, warnings)| warnings.len()), Ok(1), "{line}");
+    }
 }
 
 #[test]
@@ -273,16 +302,26 @@ fn blanks_around_a_value_are_cut_wherever_it_comes_from() {
 
 /// Such a setting could leave a listener without protection.
 #[test]
-fn misspelt_settings_of_listeners_cause_a_warning() {
+fn misspelt_settings_of_listeners_are_refused_if_they_protect_one() {
     let file = "listeners=CLIENT://:9092\nlistener.security.protocol.map=CLIENT:PLAINTEXT,OTHER:SSL\n\
         listener.name.client.ssl.client.auth=required\nlistener.name.other.ssl.keystore.type=PEM\n\
         listener.name.client.plain.sasl.jaas.config=x\n";
     assert_eq!(load(file).unwrap().1, []);
     for (line, expected) in [
-        ("listener.name.clients.ssl.client.auth=required", "no listener has this name"),
+        (
+            "listener.name.clients.ssl.client.auth=required",
+            "`listener.name.client.ssl.client.auth`",
+        ),
         ("listener.name.CLIENT.ssl.client.auth=required", "`listener.name.client.ssl.client.auth`"),
         ("listener.name.client.ssl.clientauth=required", "did you mean `ssl.client.auth`"),
         ("listener.name.client.plain.sasl.jass.config=x", "did you mean `sasl.jaas.config`"),
+    ] {
+        let refusal = load(&format!("{file}{line}\n")).unwrap_err().0;
+        assert!(refusal.contains(expected), "{refusal}");
+    }
+    for (line, expected) in [
+        ("listener.name.elsewhere.ssl.client.auth=required", "no listener has this name"),
+        ("listener.name.client.max.conections=5", "did you mean `max.connections`"),
     ] {
         let (_, warnings) = load(&format!("{file}{line}\n")).unwrap();
         assert!(warnings.len() == 1 && warnings[0].0.contains(expected), "{warnings:?}");

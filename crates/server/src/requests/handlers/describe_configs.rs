@@ -227,6 +227,8 @@ fn entry(
     is_broker: bool,
 ) -> DescribeConfigsResourceResult {
     let Resolved { key, value, source, synonyms } = resolved;
+    // Kafka shows the settings of brokers, and all synonyms, as they were typed.
+    let value = value.map(|value| if is_broker { value } else { key.canonical(&value) });
     let shown = |value: Option<String>| if key.is_sensitive() { None } else { value };
     let synonyms = synonyms.into_iter().map(|synonym| DescribeConfigsSynonym {
         name: synonym.name.to_owned(),

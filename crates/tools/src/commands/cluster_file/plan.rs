@@ -106,7 +106,7 @@ impl Plan {
             let from = old.get(key);
             let differs = match from {
                 Some(from) if from == HIDDEN => consent.sets_passwords,
-                Some(from) => renews || !is_same(from, to),
+                Some(from) => renews || !kalda_model::is_same_setting(from, to),
                 None => true,
             };
             if differs {
@@ -204,12 +204,4 @@ impl Edit {
 
 fn exists_without_settings(subject: &Subject) -> bool {
     matches!(subject, Subject::Topic(_) | Subject::Acl(..))
-}
-
-/// Apache Kafka returns values in its own spelling: `a, b` as `a,b`, `0.50` as `0.5`, `True` as `true`.
-fn is_same(current: &str, wanted: &str) -> bool {
-    let fraction = current.parse::<f64>().ok().filter(|_| current.contains('.'));
-    current.split(',').map(str::trim).eq(wanted.split(',').map(str::trim))
-        || (fraction.is_some() && fraction == wanted.parse().ok())
-        || (current.parse::<bool>().is_ok() && current.eq_ignore_ascii_case(wanted))
 }
