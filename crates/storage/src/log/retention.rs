@@ -168,7 +168,7 @@ impl Log {
         if !self.config.cleanup_policy.delete {
             return Ok(None);
         }
-        if !is_last && is_large(self.config.retention_bytes) {
+        if is_large(self.config.retention_bytes) {
             return Ok(Some(Retained::Size));
         }
         Ok(is_old(self.config.retention_ms)?.then_some(Retained::Time))

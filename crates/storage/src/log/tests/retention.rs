@@ -47,6 +47,13 @@ fn at_least_retention_bytes_are_kept() {
 }
 
 #[test]
+fn a_size_of_zero_keeps_no_segment() {
+    let mut rig = filled(LogConfig { retention_bytes: 0, ..small_segments() });
+    rig.log.retain(WallMs(0), Offset(20)).unwrap();
+    assert_eq!((rig.log.log_start_offset(), rig.log.size_bytes()), (Offset(20), 0));
+}
+
+#[test]
 fn compacted_logs_lose_only_segments_below_the_log_start_offset() {
     let cleanup_policy = crate::CleanupPolicy { delete: false, compact: true };
     let config =
