@@ -8,6 +8,7 @@
 use kalda_metadata::Image;
 use kalda_model::{MonotonicMs, Offset, WallMs};
 use regex::bytes::{Regex, RegexBuilder};
+use regex_syntax::hir::{Class, HirKind};
 
 use super::draft::Draft;
 use super::state::ConsumerChange;
@@ -27,7 +28,7 @@ impl Pattern {
     /// # Errors
     /// The reason why the expression is invalid.
     pub(super) fn compile(text: &str) -> Result<Self, String> {
-        let text = with_quotes_escaped(text);
+        let text = with_plain_escapes(text);
         // First without the anchors, because unbalanced brackets could match the added ones.
         build(&text)?;
         build(&format!(r"\A(?:{text})\z")).map(Self)
@@ -38,7 +39,7 @@ impl Pattern {
     }
 }
 
-/// Matches bytes instead of characters: topic names and RE2's character classes are ASCII.
+/// Matches bytes instead of characters: topic names and RE2's classes such as `\w` are ASCII.
 fn build(text: &str) -> Result<Regex, String> {
     let built = RegexBuilder::new(text).unicode(false).size_limit(COMPILED_BYTES_MAX).build();
     built.map_err(|error| {
@@ -48,9 +49,9 @@ fn build(text: &str) -> Result<Regex, String> {
     })
 }
 
-/// Escapes text between `\Q` and `\E`, which RE2 takes literally. Java's `Pattern.quote` creates
-/// such text.
-fn with_quotes_escaped(text: &str) -> String {
+/// Rewrites two escapes of RE2: text between `\Q` and `\E`, which Java's `Pattern.quote` creates, and the classes
+/// of Unicode, such as `\pL`.
+fn with_plain_escapes(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find('\\') {
@@ -60,6 +61,9 @@ fn with_quotes_escaped(text: &str) -> String {
             let (literal, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
             out += &regex::escape(literal);
             rest = after;
+        } else if let Some((class, after)) = ascii_class(escape) {
+            out += &class;
+            rest = after;
         } else {
             let end = escape.char_indices().nth(2).map_or(escape.len(), |(at, _)| at);
             out += &escape[..end];
@@ -67,6 +71,24 @@ fn with_quotes_escaped(text: &str) -> String {
         }
     }
     out + rest
+}
+
+/// The ASCII part of the class of Unicode with which `text` begins, and the text behind it.
+fn ascii_class(text: &str) -> Option<(String, &str)> {
+    let (letter, rest) = text.strip_prefix('\\')?.split_at_checked(1)?;
+    let (name, after) = match (letter, rest.strip_prefix('{')) {
+        ("p" | "P", Some(braced)) => braced.split_once('}')?,
+        ("p" | "P", None) => rest.split_at_checked(1)?,
+        _ => return None,
+    };
+    let negation = if (letter == "P") == name.starts_with('^') { "" } else { "^" };
+    let parsed = regex_syntax::parse(&format!(r"\p{{{}}}", name.trim_prefix('^'))).ok()?;
+    let HirKind::Class(Class::Unicode(class)) = parsed.kind() else { return None };
+    let ascii = class.iter().take_while(|range| range.start().is_ascii());
+    let ranges = ascii.map(|range| [range.start(), range.end().min('\x7f')].map(u32::from));
+    let ranges: String = ranges.map(|[start, end]| format!(r"\x{start:02x}-\x{end:02x}")).collect();
+    // A class must not be empty, and no topic name has this byte.
+    Some((format!(r"[{negation}{ranges}\xff]"), after))
 }
 
 /// When a group last resolved its expressions, and when it will again. In memory only.
@@ -199,6 +221,14 @@ mod tests {
         assert!(!matched(r"\Qa.b\E", "axb"));
         assert!(matched(r"\Qa.b", "a.b"));
         assert!(matched(r"a\.\w", "a.b"));
+    }
+
+    #[test]
+    fn classes_of_unicode_match_their_ascii_part() {
+        assert!(matched(r"^rx\.\pL", "rx.a") && !matched(r"^rx\.\pL", "rx.1"));
+        assert!(matched(r"[\p{Lu}\pN-]+", "A-1") && !matched(r"[\p{Lu}\pN-]+", "a"));
+        assert!(matched(r"\PL\p{^Greek}\P{^Latin}", "1ab") && !matched(r"\p{Greek}", "a"));
+        assert!(Pattern::compile(r"\p{Nothing}").is_err());
     }
 
     #[test]
