@@ -5,9 +5,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -20,6 +22,8 @@ use crate::{Net, Stream};
 const PATIENCE: Duration = Duration::from_millis(50);
 /// The pause between two lookups while an address does not respond.
 const LOOK_AGAIN: Duration = Duration::from_millis(250);
+/// How long an address may be silent before the next one of its name is tried too.
+const NEXT_ADDRESS: Duration = Duration::from_millis(250);
 /// A lookup that takes this long is worth a warning.
 const SLOW: Duration = Duration::from_secs(1);
 /// How long clients use the result of a slow lookup. Java keeps every result this long.
@@ -232,17 +236,37 @@ impl Names {
     }
 }
 
-/// Connects to the first address that accepts.
+/// Connects to the first address that accepts. The next attempt begins when one fails or is slow, and the earlier
+/// ones go on, as in [RFC 8305](https://www.rfc-editor.org/rfc/rfc8305#section-5).
 async fn dial(net: &dyn Net, addresses: &[SocketAddr], port: u16) -> io::Result<Connected> {
-    let mut refusal = io::Error::other("the host name has no address");
-    for mut address in addresses.iter().copied() {
-        address.set_port(port);
-        match net.connect_to(address).await {
-            Ok(stream) => return Ok(Connected { stream, unconfirmed: Some(address.ip()) }),
+    let mut untried = addresses.iter().copied();
+    let (mut attempts, mut refusal) =
+        (Vec::new(), io::Error::other("the host name has no address"));
+    loop {
+        if let Some(mut address) = untried.next() {
+            address.set_port(port);
+            attempts.push((address.ip(), net.connect_to(address)));
+        }
+        if attempts.is_empty() {
+            return Err(refusal);
+        }
+        let ended = poll_fn(|cx| {
+            let mut polled =
+                attempts.iter_mut().map(|(_, attempt)| attempt.as_mut().poll(cx)).enumerate();
+            let ended = polled.find(|(_, result)| result.is_ready());
+            ended.map_or(Poll::Pending, |(index, result)| result.map(|result| (index, result)))
+        });
+        let (index, result) = tokio::select! {
+            biased;
+            ended = ended => ended,
+            () = sleep(NEXT_ADDRESS), if untried.len() > 0 => continue,
+        };
+        let (ip, _) = attempts.remove(index);
+        match result {
+            Ok(stream) => return Ok(Connected { stream, unconfirmed: Some(ip) }),
             Err(error) => refusal = error,
         }
     }
-    Err(refusal)
 }
 
 #[cfg(test)]

@@ -113,3 +113,33 @@ async fn the_number_of_names_is_limited() {
     names.look_up("other").await.unwrap();
     assert_eq!(names.entries.lock().len(), NAMES_MAX);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_address_delays_the_next_one_only_briefly() {
+    /// Accepts at the third address, at once.
+    #[derive(Debug)]
+    struct Third(std::net::TcpListener);
+
+    impl Net for Third {
+        fn connect<'a>(&'a self, host: &'a str, _: u16) -> Pending<'a, Stream> {
+            match host {
+                "192.0.2.1" => Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) }),
+                "192.0.2.3" => Box::pin(async {
+                    let stream = std::net::TcpStream::connect(self.0.local_addr()?)?;
+                    stream.set_nonblocking(true)?;
+                    Ok(tokio::net::TcpStream::from_std(stream)?.into())
+                }),
+                _ => Box::pin(std::future::pending()),
+            }
+        }
+
+        fn bind(&self, _: &str, _: u16, _: i32) -> io::Result<Box<dyn Listener>> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+    }
+
+    let (net, begun) = (Third(std::net::TcpListener::bind("127.0.0.1:0").unwrap()), Instant::now());
+    let addresses = [SILENT, 1, 3].map(|last| ([192, 0, 2, last], 0).into());
+    let connected = dial(&net, &addresses, 1).await.unwrap();
+    assert_eq!((connected.unconfirmed, begun.elapsed()), (Some(addresses[2].ip()), NEXT_ADDRESS));
+}
