@@ -1,5 +1,8 @@
 //! Files of JSON lines and of spreadsheets go into a topic, and come out again.
 
+use std::io::Read as _;
+use std::process::{Command, Stdio};
+
 use bytes::Bytes;
 use kalda_client::Record;
 use kalda_testing::Broker;
@@ -72,4 +75,30 @@ async fn records_are_selected_by_times_and_by_terms() {
     let keys = |options| run(&broker, &format!("consume t -f %k {options}"), "").unwrap();
     assert_eq!(keys("-o 1970-01-02 -o e@1970-01-04T00:00:00Z"), "12");
     assert_eq!(keys("-o e@1h-ago --match $.n>1 -c 2"), "23");
+}
+
+#[tokio::test]
+async fn an_export_fails_if_records_are_deleted_before_it_reads_them() {
+    let broker = Broker::start().await;
+    run(&broker, "produce big", &format!("{}\n", "x".repeat(100_000)).repeat(100)).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
+    command.args(["topic", "export", "big", "-b", &broker.bootstrap_servers()]);
+    let mut export = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // The full pipe holds the export back.
+    export.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    run(&broker, "topic empty big --yes", "").unwrap();
+    let output = export.wait_with_output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && errors.contains("out of range"), "{errors}");
+}
+
+#[tokio::test]
+async fn a_spare_word_erases_nothing_and_a_dry_run_sends_no_dead_letter() {
+    let broker = Broker::start().await;
+    run(&broker, "produce people -K:", "Anna:1\nAnna Smith:2\n").unwrap();
+    let refusal = run(&broker, "topic erase people --key Anna Smith --yes", "").unwrap_err();
+    assert!(refusal.contains("Smith"), "{refusal}");
+    let refusal = run(&broker, "share-groups --redrive --topic people --dry-run", "").unwrap_err();
+    assert!(refusal.contains("has no --dry-run"), "{refusal}");
+    assert_eq!(content(&broker, "people").await.len(), 2);
 }

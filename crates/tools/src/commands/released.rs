@@ -1,12 +1,11 @@
 //! Respells the command lines that Kalda 0.1.0 took and clap does not.
 //!
-//! Most of its commands used the parser of Kafka's tools: a long option may have one hyphen, the verb may stand
-//! anywhere, and spare words are ignored. The others followed getopt.
+//! Most of its commands used the parser of Kafka's tools: a long option may have one hyphen, and the verb may
+//! stand anywhere. The others followed getopt.
 
 use clap::{Arg, Command};
 
 use crate::options::name_of;
-use crate::output::complain;
 
 /// The commands that followed getopt.
 const OF_GETOPT: &[&str] = &[
@@ -168,10 +167,8 @@ fn of_java(command: &Command, tokens: Vec<Token<'_>>) -> Vec<String> {
             },
         }
     }
-    let is_missing = operands.is_empty() && chosen.get_positionals().next().is_some();
-    let mut spare = spare.into_iter();
-    operands.extend(spare.by_ref().take(usize::from(is_missing)));
-    spare.for_each(|word| complain!("Warning: {word} belongs to no option, and is ignored."));
+    // clap refuses those that the command has no place for.
+    operands.extend(spare);
     line.extend((!operands.is_empty()).then(|| "--".to_owned()));
     line.extend(operands.into_iter().map(str::to_owned));
     line
@@ -193,7 +190,7 @@ mod tests {
         for (old, new) in [
             ("backup -from u --json verify -b a:1 --yes", "verify --from=u --json"),
             ("backup --to=u --key-file list", "--to=u --key-file=list"),
-            ("topic -t erase export --keep-offsets spare", "export -- erase"),
+            ("topic -t erase export --keep-offsets", "export -- erase"),
             ("topic import -t a --file -", "import -t=a --file=-"),
             ("topic --topic=-a erase --key -1 --plan", "erase --key=-1 --plan -- -a"),
             ("broker --broker-list a:1 drain -i 2 --batch 5", "drain --broker-list=a:1 -- 2"),
@@ -212,6 +209,8 @@ mod tests {
             "backup list --from u --keep 1",
             "topic erase t --key --dry-run",
             "topic erase t --topic u --key k",
+            "topic erase people --key Anna Smith",
+            "topic erase t u --key k",
             "topic import t.jsonl",
             "mirror status --force",
             "users remove bob --role reader",

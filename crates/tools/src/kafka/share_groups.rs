@@ -106,6 +106,11 @@ pub fn run(call: &Call) -> Outcome {
     }
     if parsed.has("redrive") {
         GRAMMAR.require(&parsed, &["topic"])?;
+        if parsed.has("dry-run") {
+            return Err(GRAMMAR.usage(
+                "--redrive has no --dry-run. To see the dead letters, consume their topic.",
+            ));
+        }
     }
     let needs_group = !parsed.has("list") && !parsed.has("redrive");
     if needs_group && !parsed.has("group") && !parsed.has("all-groups") {

@@ -106,6 +106,8 @@ fn client_settings(parsed: &Parsed, option: &str) -> Outcome<Properties> {
     properties.set("max.request.size", REQUEST_BYTES_MAX);
     properties.set("batch.size", BATCH_BYTES);
     properties.extend(gather(parsed, &[option], &[])?);
+    // A reset would skip records in silence when retention overtakes the copy.
+    properties.set("auto.offset.reset", "none");
     Ok(properties)
 }
 
