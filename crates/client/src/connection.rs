@@ -341,6 +341,14 @@ impl Connection {
         self.start(request, version)?.response(self).await
     }
 
+    /// Like [`Connection::call`], in a version no higher than `cap`.
+    ///
+    /// # Errors
+    /// As for [`Connection::call`].
+    pub async fn call_up_to<R: Request>(&self, request: &R, cap: i16) -> Result<R::Response> {
+        self.start(request, self.version::<R>(cap)?)?.response(self).await
+    }
+
     /// Queues the request that `encode` returns for a correlation id.
     fn enqueue(
         &self,

@@ -11,6 +11,8 @@ mod commands;
 mod erasures;
 mod generator;
 mod mirror;
+mod outages;
+mod pipelines;
 mod player;
 mod promises;
 mod readers;

@@ -87,6 +87,7 @@ scripts! {
     a_backup_notices_a_missed_tombstone_after_the_clock_was_set_back
     a_backup_stays_when_a_later_topic_of_the_name_is_shrunk
     a_broker_with_old_metadata_compacts_no_newer_record
+    a_change_of_the_voters_needs_a_live_majority
     a_deletion_waits_for_a_stopped_replica_that_can_be_elected
     a_disk_from_before_a_conversion_is_copied_again
     a_follower_learns_the_high_watermark_again_in_a_new_epoch
@@ -99,6 +100,7 @@ scripts! {
     a_power_cut_reopens_no_tiered_transaction
     a_reader_starts_a_partition_again_that_a_shrink_had_removed
     a_recovery_waits_for_the_task_of_an_interrupted_one
+    a_refused_batch_is_not_overtaken
     a_replica_on_a_new_disk_saves_the_start_of_its_leader
     a_restore_gives_recovered_topics_their_groups
     a_restore_to_a_time_distrusts_the_clock_of_a_shrink
@@ -119,6 +121,7 @@ scripts! {
     an_erasure_waits_for_the_tiered_segments_of_an_earlier_topic
     copies_keep_groups_and_leave_out_aborted_records
     deleted_records_stay_deleted_after_a_blackout
+    whole_replicas_lead_after_an_outage
 }
 
 #[test]

@@ -14,7 +14,8 @@ use tokio::time::{sleep, timeout};
 
 use super::backups::SMALL;
 use super::checks::{offsets, topics};
-use super::commands::{PATIENCE, soon};
+use super::commands::{PATIENCE, is_refusal, soon};
+use super::outages::ELECTION;
 use super::player::{Ended, Player};
 use super::promises::{Due, Promises, Topic};
 use super::script::{Step, Trouble, Verb};
@@ -57,6 +58,22 @@ impl Player {
                 None => Ok(()),
             }
         };
+        if step.trouble.is_none() && step.company.is_none() {
+            // A majority of the voters runs. So the quorum makes the change or refuses it, without the other node.
+            let attempt = async {
+                loop {
+                    match remove(&self.admin()).await {
+                        Err(error) if is_refusal(&error) => {
+                            break Ended::Refused(error.to_string());
+                        }
+                        Err(_) => sleep(Duration::from_millis(250)).await,
+                        Ok(()) => break Ended::Done(()),
+                    }
+                }
+            };
+            let ended = timeout(ELECTION, attempt).await;
+            return ended.or_else(|_| broken("a change of the voters that stops the quorum", id));
+        }
         self.command(step, remove).await
     }
 
@@ -149,7 +166,7 @@ impl Player {
     }
 
     /// Waits until every replica and every voter has everything.
-    async fn mend_nodes(&self) -> Checked {
+    pub(super) async fn mend_nodes(&self) -> Checked {
         self.heal().await?;
         sleep(ROUNDS).await;
         soon("voters that cannot be added", async || self.add_voters(&self.admin()).await).await

@@ -170,7 +170,7 @@ pub(super) fn unless(code: ErrorCode, outcome: kalda_client::Result<()>) -> Resu
     }
 }
 
-fn is_refusal(error: &Error) -> bool {
+pub(super) fn is_refusal(error: &Error) -> bool {
     match error {
         Error::Refused(_) => true,
         Error::Cluster(error) => {

@@ -91,6 +91,8 @@ impl Generator<'_> {
             (_, Some(needed)) => return self.add(needed.row()),
             (Verb::Create, _) => return self.fill("b"),
             (Verb::Mirror, _) if self.last(Verb::Mirror).is_some() => return,
+            // Operators change the voters because one has failed.
+            (Verb::Voter, _) if self.chance.percent(40) => self.add(Verb::Stop.row()),
             _ => {}
         }
         let number = self.chance.between(row.numbers.0, row.numbers.1);
@@ -99,7 +101,8 @@ impl Generator<'_> {
             step.trouble = Some(self.trouble(row.actor));
         }
         if row.actor == Actor::ToolBesideClients && self.chance.percent(30) {
-            step.company = Some([Company::Writer, Company::Transactions][self.chance.index(2)]);
+            let companies = [Company::Writer, Company::Transactions, Company::Pipelines];
+            step.company = Some(companies[self.chance.index(companies.len())]);
         }
         let deleted = (step.verb == Verb::Delete).then(|| step.name.clone());
         self.steps.push(step);

@@ -143,6 +143,7 @@ impl Player {
             Verb::Create | Verb::View => self.create(step).await,
             Verb::Write | Verb::Scatter => self.write(step).await,
             Verb::Commit | Verb::Abort => self.transact(step).await,
+            Verb::Pipeline | Verb::PipelineCommit => self.pipeline(step).await,
             Verb::Read => self.read(step).await,
             Verb::Wait => {
                 self.troubled(step, sleep(Duration::from_secs(step.number))).await?;
@@ -173,6 +174,7 @@ impl Player {
             Verb::Table => self.table(step).await,
             Verb::Move => self.move_replicas(step).await,
             Verb::Voter => self.change_voters(step).await,
+            Verb::Outage | Verb::OutageAndEmptyDisk => self.outage(step).await,
             Verb::Stop => self.stop(step).await,
             Verb::FlipBit => self.flip_bit(step).await,
             Verb::Snapshot => Ok(self.snapshot()),

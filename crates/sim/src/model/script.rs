@@ -45,6 +45,7 @@ pub(super) enum Trouble {
 pub(super) enum Company {
     Writer,
     Transactions,
+    Pipelines,
 }
 
 /// A seed switches on some of these.
@@ -52,6 +53,7 @@ pub(super) enum Company {
 pub(super) enum Feature {
     Always,
     Transactions,
+    Pipelines,
     Groups,
     ShareGroups,
     LiveReaders,
@@ -70,6 +72,7 @@ pub(super) enum Feature {
     Mirror,
     Moves,
     Voters,
+    Outages,
     OneNode,
     AllDisks,
     Tables,
@@ -86,6 +89,11 @@ pub(super) enum Verb {
     /// The same in a transaction that also writes to all other names.
     Commit,
     Abort,
+    /// A new producer has batches in flight when a refusal ends: 0 is a restore, 1 a full disk, 2 a small ISR, and 3 a
+    /// leader that does not know of its election.
+    Pipeline,
+    /// The same in a transaction.
+    PipelineCommit,
     /// Reads all topics, in the step's trouble.
     Read,
     /// So many seconds.
@@ -139,6 +147,11 @@ pub(super) enum Verb {
     Move,
     /// Removes this voter, or adds the one that is missing.
     Voter,
+    /// All nodes go down, and one stays down. Modulo 4, the number says how: kills, power cuts, stops at once, or stops
+    /// in turn. The quotient is the index of that node.
+    Outage,
+    /// The same, but that node returns with an empty disk.
+    OutageAndEmptyDisk,
     /// Kills this node. It stays down until a step cannot do without it.
     Stop,
     EmptyDisk,
@@ -214,6 +227,8 @@ pub(super) const VERBS: &[Row] = verbs! {
     Wait          "wait"           Always       Cluster  Client            1 6  1;
     Commit        "commit"         Transactions Writable Client            1 6  3;
     Abort         "abort"          Transactions Writable Client            1 6  2;
+    Pipeline      "pipeline"       Pipelines    Topic    Fate              0 3  2;
+    PipelineCommit "pipeline-commit" Pipelines  Topic    Fate              0 3  2;
     Consume       "consume"        Groups       Name     Client            0 2  5;
     Share         "share"          ShareGroups  Name     Client            0 0  3;
     Follow        "follow"         LiveReaders  Name     Fate              0 3  2;
@@ -246,6 +261,8 @@ pub(super) const VERBS: &[Row] = verbs! {
     Table         "table"          Tables       Name     ToolBesideClients 0 1  2;
     Move          "move"           Moves        Topic    ToolBesideClients 0 5  3;
     Voter         "voter"          Voters       Cluster  ToolBesideClients 1 3  2;
+    Outage        "outage"         Outages      Topic    Fate              0 11 2;
+    OutageAndEmptyDisk "outage-and-empty-disk" Outages Topic Fate          0 11 1;
     Stop          "stop"           OneNode      Cluster  Fate              1 3  3;
     EmptyDisk     "empty-disk"     OneNode      Cluster  Fate              1 3  1;
     FlipBit       "flip-bit"       OneNode      Cluster  Fate              1 3  2;
@@ -291,6 +308,7 @@ impl fmt::Display for Step {
         let company = self.company.map(|company| match company {
             Company::Writer => "beside-writer".to_owned(),
             Company::Transactions => "beside-transactions".to_owned(),
+            Company::Pipelines => "beside-pipelines".to_owned(),
         });
         out.write_str(row.word)?;
         [name, number, trouble, company].iter().flatten().try_for_each(|it| write!(out, " {it}"))
@@ -314,6 +332,7 @@ impl Step {
                 ("twice", None) => step.trouble = Some(Trouble::Twice),
                 ("beside-writer", None) => step.company = Some(Company::Writer),
                 ("beside-transactions", None) => step.company = Some(Company::Transactions),
+                ("beside-pipelines", None) => step.company = Some(Company::Pipelines),
                 _ => return None,
             }
         }

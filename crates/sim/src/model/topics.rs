@@ -115,6 +115,17 @@ impl Player {
         }))
     }
 
+    /// Sets one setting, or deletes it.
+    pub(super) async fn set_surely(
+        &self,
+        resource: &ConfigResource,
+        name: &str,
+        value: Option<&str>,
+    ) -> Checked {
+        let attempt = async || set(&self.admin(), resource, &[(name, value)]).await;
+        self.insist("a setting that cannot be changed", attempt).await
+    }
+
     pub(super) async fn tune_brokers(&self, step: &Step) -> Checked<Ended> {
         let settings = [("log.cleaner.backoff.ms".to_owned(), "200".to_owned())].into();
         let tune = async |_: &Admin| {
@@ -149,10 +160,7 @@ impl Player {
         self.snapshots.take();
         let (name, chance) = (&*step.name, self.chance(step));
         let keep_tombstones = async |time_ms| {
-            let (topic, setting) =
-                (ConfigResource::topic(name), [("delete.retention.ms", time_ms)]);
-            self.insist("a setting of a topic", async || set(&self.admin(), &topic, &setting).await)
-                .await
+            self.set_surely(&ConfigResource::topic(name), "delete.retention.ms", time_ms).await
         };
         // The cleaner gives each tombstone its time when it first sees it, so these are written after the change.
         keep_tombstones(Some("400")).await?;

@@ -60,6 +60,9 @@ pub(super) enum Order {
     /// From now on, no node may end by itself.
     Watch,
     Kill(usize, usize),
+    /// Asks a node to stop. Nodes may end until the next `Watch`.
+    Terminate(usize, usize),
+    Start(usize, usize),
     CutPower(usize, usize),
     /// Replaces the disk of a node that is off.
     Replace(usize, usize, Rc<Snapshot>),
@@ -78,6 +81,7 @@ pub(super) struct World {
     orders: RefCell<Vec<Order>>,
     storm: RefCell<Option<(usize, FaultInjector)>>,
     is_healing: Cell<bool>,
+    is_stopping: Cell<bool>,
 }
 
 impl World {
@@ -125,7 +129,7 @@ impl World {
             }
         };
         let clusters = [cluster(SOURCE_NUMBERS), cluster(1)];
-        let (joined, has_wrong_times, orders, storm, is_healing) = Default::default();
+        let (joined, has_wrong_times, orders, storm, is_healing, is_stopping) = Default::default();
         Self {
             seed,
             trace: trace.clone(),
@@ -137,6 +141,7 @@ impl World {
             orders,
             storm,
             is_healing,
+            is_stopping,
         }
     }
 
@@ -167,7 +172,8 @@ impl World {
             faults.step(sim, &self.clusters[*cluster].machines, now_ms);
         } else if self.is_healing.get() {
             self.machines().filter(|it| !it.is_up()).for_each(|it| it.start(sim));
-        } else if let Some((machine, why)) = self.machines().find_map(|it| Some((it, it.ended()?)))
+        } else if !self.is_stopping.get()
+            && let Some((machine, why)) = self.machines().find_map(|it| Some((it, it.ended()?)))
         {
             return broken("a node has ended", format!("{}: {why}", machine.name));
         }
@@ -197,7 +203,15 @@ impl World {
                 self.store.set_faults(false);
                 self.is_healing.set(true);
             }
-            Order::Watch => self.is_healing.set(false),
+            Order::Watch => {
+                self.is_healing.set(false);
+                self.is_stopping.set(false);
+            }
+            Order::Terminate(cluster, node) => {
+                self.is_stopping.set(true);
+                machine(cluster, node).terminate();
+            }
+            Order::Start(cluster, node) => machine(cluster, node).start(sim),
             Order::Kill(cluster, node) => machine(cluster, node).kill(sim),
             Order::CutPower(cluster, node) => {
                 machine(cluster, node).cut_power(sim, &Chance::of(self.seed, now_ms));

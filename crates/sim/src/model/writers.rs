@@ -16,6 +16,8 @@ use crate::chance::Chance;
 
 /// The number of keys that are written again and again.
 pub(super) const KEYS: u64 = 8;
+/// All transactional producers have this id, so each new one ends the transaction of the last.
+pub(super) const TRANSACTIONAL_ID: &str = "player";
 
 /// The index of a producer that stays connected.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -105,6 +107,18 @@ impl Player {
                         return false;
                     }
                 }
+                Company::Pipelines => {
+                    let kind = [Kind::Idempotent, Kind::Transactional][chance.index(2)];
+                    let Some(any) = names.get(chance.index(names.len().max(1))) else { break };
+                    let name = if step.name.is_empty() { any } else { &step.name };
+                    if step.verb == Verb::Shrink && round == 0 {
+                        // A shrink does not begin while a producer writes keys.
+                        self.await_pause(name, is_over).await;
+                    }
+                    if !self.pipeline_beside(promises::split(name).0, kind, is_over).await {
+                        return kind == Kind::Idempotent;
+                    }
+                }
             }
             sleep(Duration::from_millis(chance.between(1, 40 + 60 * round))).await;
         }
@@ -128,15 +142,20 @@ impl Player {
         let outcome = attempt.await;
         self.log(format_args!("the transaction {:?}: {outcome:?}", first.get()));
         let known = outcome.clone().ok().or((end == Verb::Abort).then_some(Due::Aborted));
+        self.on_transaction(first.get(), known);
+        outcome.is_ok()
+    }
+
+    /// The transaction that has begun with the record `first` is over.
+    pub(super) fn on_transaction(&self, first: Option<Id>, known: Option<Due>) {
         for topic in self.promises.borrow_mut().topics.values_mut() {
             let own = topic
                 .records
                 .values_mut()
-                .filter(|it| it.transaction.is_some() && it.transaction == first.get());
+                .filter(|it| it.transaction.is_some() && it.transaction == first);
             own.for_each(|record| record.due = known.unwrap_or(record.due));
             topic.loosen();
         }
-        outcome.is_ok()
     }
 
     /// A new producer with the same transactional id ends the transaction of the old one.
@@ -152,7 +171,8 @@ impl Player {
         if let Some(connected) = self.producers.borrow()[kind as usize].clone() {
             return Ok(connected);
         }
-        let transactional = [("transactional.id", "player"), ("transaction.timeout.ms", "15000")];
+        let transactional =
+            [("transactional.id", TRANSACTIONAL_ID), ("transaction.timeout.ms", "15000")];
         let settings: &[_] = if kind == Kind::Transactional { &transactional } else { &[] };
         let producer = Rc::new(self.client(settings).producer()?);
         if kind == Kind::Transactional {
@@ -199,7 +219,11 @@ impl Player {
     }
 
     /// Tells the promises of a record that is about to be sent.
-    fn promise(&self, draft: &Draft<'_>, transaction: Option<Id>) -> (Id, kalda_client::Record) {
+    pub(super) fn promise(
+        &self,
+        draft: &Draft<'_>,
+        transaction: Option<Id>,
+    ) -> (Id, kalda_client::Record) {
         let id = self.next_id.replace(self.next_id.get() + 1);
         let key = draft.key.clone().unwrap_or_else(|| format!("own-{id}"));
         let mut record = kalda_client::Record::to(draft.name).key(key.clone());
