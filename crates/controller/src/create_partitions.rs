@@ -12,6 +12,7 @@ use kalda_protocol::messages::create_partitions::{
 use kalda_protocol::messages::elect_leaders::RaisedEpoch;
 use kalda_protocol::stored::metadata::MetadataRecord;
 
+use crate::create_topics::PARTITIONS_PER_REQUEST_MAX;
 use crate::placement::place;
 use crate::topic_rules::Policy;
 use crate::{Controller, Decision, Refusal};
@@ -29,10 +30,11 @@ impl Controller<'_> {
         }
         let mut records = Vec::new();
         let (mut results, mut policy) = (Vec::new(), Policy::of(self));
+        let allowed = self.check_additional(request);
         for topic in &request.topics {
             let planned = match seen.remove(topic.name.as_str()) {
                 None => continue,
-                Some(1) => self.grow(topic, &mut policy),
+                Some(1) => allowed.clone().and_then(|()| self.grow(topic, &mut policy)),
                 Some(_) => Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
             };
             let (error_code, error_message) = match planned {
@@ -52,6 +54,25 @@ impl Controller<'_> {
         }
         let response = CreatePartitionsResponse { results, ..CreatePartitionsResponse::default() };
         Decision { records, response }
+    }
+
+    /// Refuses the whole request if its partitions could use up the memory (`validateTotalNumberOfPartitions`).
+    fn check_additional(&self, request: &CreatePartitionsRequest) -> Result<(), Refusal> {
+        let mut left = PARTITIONS_PER_REQUEST_MAX;
+        for asked in &request.topics {
+            let wanted = usize::try_from(asked.count).unwrap_or(0);
+            let topic = self.image.topics.by_name(&asked.name);
+            for topic in topic.into_iter().chain(self.image.views_of(&asked.name)) {
+                let additional = wanted.saturating_sub(topic.partitions.len());
+                left = left.checked_sub(additional).ok_or_else(|| {
+                    let text = format!(
+                        "Excessively large number of additional partitions per request. At most {PARTITIONS_PER_REQUEST_MAX} can be added at once."
+                    );
+                    Refusal::new(ErrorCode::PolicyViolation, text)
+                })?;
+            }
+        }
+        Ok(())
     }
 
     fn grow(

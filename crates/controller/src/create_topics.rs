@@ -22,7 +22,7 @@ use crate::topic_rules::Policy;
 use crate::{Controller, Decision, Refusal};
 
 /// The largest number of partitions that one request can create (`MAX_PARTITIONS_PER_BATCH`).
-const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
+pub(crate) const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 
 /// The settings in a request for a topic.
 type Settings = BTreeMap<String, String>;

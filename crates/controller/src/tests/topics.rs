@@ -127,6 +127,28 @@ fn partitions_can_be_added_but_not_removed() {
 }
 
 #[test]
+fn one_request_adds_at_most_ten_thousand_partitions() {
+    let mut cluster = Cluster::with_brokers(1);
+    cluster.create(vec![topic("t", 1, 1), topic("u", 1, 1)]);
+    let grow = |counts: [i32; 2], validate_only| {
+        let asked = |(name, count): (&str, i32)| CreatePartitionsTopic {
+            name: name.into(),
+            count,
+            assignments: None,
+        };
+        let topics = ["t", "u"].into_iter().zip(counts).map(asked).collect();
+        let request = CreatePartitionsRequest { topics, validate_only, ..Default::default() };
+        let decision = cluster.controller().create_partitions(&request);
+        let codes = decision.response.results.iter().map(|result| result.error_code);
+        (Vec::from_iter(codes), decision.records.len())
+    };
+    let refused = (vec![kalda_protocol::ErrorCode::PolicyViolation.code(); 2], 0);
+    assert_eq!(grow([5001, 5001], false), (vec![0, 0], 10_000));
+    assert_eq!(grow([5001, 5002], false), refused);
+    assert_eq!(grow([2, i32::MAX], true), refused);
+}
+
+#[test]
 fn a_topic_that_is_listed_twice_is_deleted_once() {
     let mut cluster = Cluster::with_brokers(1);
     cluster.create(vec![topic("t", 1, 1)]);

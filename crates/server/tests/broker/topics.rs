@@ -228,6 +228,9 @@ fn partitions_can_be_added_but_not_removed() {
     assert_eq!(add("t", 3, None, false), ErrorCode::InvalidPartitions.code());
     assert_eq!(add("t", 5, Some(&[1]), false), ErrorCode::InvalidReplicaAssignment.code());
     assert_eq!(add("u", 5, None, false), ErrorCode::UnknownTopicOrPartition.code());
+    for validate_only in [true, false] {
+        assert_eq!(add("t", i32::MAX, None, validate_only), ErrorCode::PolicyViolation.code());
+    }
     assert_eq!(add("t", 4, Some(&[1]), false), 0);
     assert_eq!(client.produce_ok("t", 3, batch(["x"])), 0);
     assert_eq!(rig.restart_killed().client().read_all("t", 3, 0).len(), 1);
