@@ -95,6 +95,7 @@ impl Controller<'_> {
             change.isr = isr.iter().map(|member| BrokerId(member.broker_id)).collect();
             change.leader_recovery_state = wanted.leader_recovery_state;
             change.election = rules.election();
+            change.gives_up_elr = true;
         });
         let Some(record) = change else { return Ok(PartitionRegistration::clone(partition)) };
         let changed = merged(partition, &record);

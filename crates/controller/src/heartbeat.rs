@@ -144,7 +144,7 @@ impl Controller<'_> {
             State::Fenced => State::Fenced,
             State::Unfenced if request.want_fence && request.want_shut_down => State::ShutdownNow,
             State::Unfenced if request.want_fence => State::Fenced,
-            State::Unfenced if request.want_shut_down && self.leads_anything(broker.id) => {
+            State::Unfenced if request.want_shut_down && self.is_needed(broker.id) => {
                 State::ControlledShutdown
             }
             State::Unfenced if request.want_shut_down => State::ShutdownNow,
@@ -186,6 +186,11 @@ impl Controller<'_> {
             ..BrokerRegistrationChangeRecord::default()
         });
         record.map(MetadataRecord::BrokerRegistrationChange).into_iter().collect()
+    }
+
+    /// Whether other brokers must learn of the shutdown of `id` before it ends.
+    fn is_needed(&self, id: BrokerId) -> bool {
+        self.leads_anything(id) || (self.is_indispensable_voter(id) && self.image.brokers.len() > 1)
     }
 
     fn leads_anything(&self, id: BrokerId) -> bool {

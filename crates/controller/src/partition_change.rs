@@ -40,6 +40,8 @@ pub(crate) enum Election {
 pub(crate) struct Rules<'a> {
     /// Whether eligible leader replicas are enabled (KIP-966).
     pub(crate) elr_enabled: bool,
+    /// Whether each replica, as the leader, commits nothing while the ELR has members.
+    pub(crate) is_elr_heeded: bool,
     /// `metadata.version`.
     pub(crate) metadata_version: i16,
     /// The topic's `min.insync.replicas`.
@@ -72,6 +74,8 @@ pub(crate) struct PartitionChange<'a> {
     pub(crate) missing: Vec<BrokerId>,
     /// Whether all replicas that leave the ISR may lack acknowledged records.
     pub(crate) is_isr_lossy: bool,
+    /// Whether the leader will serve without the replicas outside of the ISR, provided that it is large enough.
+    pub(crate) gives_up_elr: bool,
     /// Whether to increase the leader epoch even if the leader stays.
     pub(crate) new_leader_epoch: bool,
     /// Replicas with a new log directory.
@@ -106,6 +110,7 @@ impl<'a> PartitionChange<'a> {
             lossy: None,
             missing: Vec::new(),
             is_isr_lossy: false,
+            gives_up_elr: false,
             new_leader_epoch: false,
             moved: BTreeMap::new(),
             elr: partition.elr.clone(),
@@ -171,14 +176,13 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Computes the ELR. While the ISR is smaller than `min.insync.replicas`, the high watermark
-    /// cannot advance, so replicas that leave the ISR stay eligible.
+    /// Computes the ELR. Replicas that leave the ISR stay eligible while the high watermark cannot
+    /// advance.
     fn choose_eligible(&mut self) {
         if !self.rules.elr_enabled {
             return;
         }
-        let settled = self.replicas.iter().filter(|id| !self.adding.contains(id)).count();
-        if self.isr.len() >= self.rules.min_insync.effective(settled) {
+        if self.may_commit() {
             self.elr.clear();
             return;
         }
@@ -190,6 +194,13 @@ impl<'a> PartitionChange<'a> {
         let (isr, replicas, lossy) = (&self.isr, &self.replicas, self.lossy);
         self.elr.retain(|id| replicas.contains(id) && !isr.contains(id) && Some(*id) != lossy);
         self.elr.sort_unstable();
+    }
+
+    /// Whether the high watermark may advance without the replicas outside of the ISR.
+    fn may_commit(&self) -> bool {
+        let settled = self.replicas.iter().filter(|id| !self.adding.contains(id)).count();
+        self.isr.len() >= self.rules.min_insync.effective(settled)
+            && (self.gives_up_elr || !self.rules.is_elr_heeded)
     }
 
     fn elect(&mut self, record: &mut PartitionChangeRecord) {
@@ -209,7 +220,8 @@ impl<'a> PartitionChange<'a> {
             }
         } else if self.elr.contains(&leader) {
             self.isr = vec![leader];
-            self.elr.retain(|id| *id != leader);
+            let may_commit = self.may_commit();
+            self.elr.retain(|id| *id != leader && !may_commit);
         }
     }
 

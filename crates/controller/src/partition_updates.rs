@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use kalda_metadata::config::{MIN_INSYNC_REPLICAS, MinInsyncReplicas, topic_key};
-use kalda_metadata::{ConfigResource, Delta, PartitionRegistration, TopicImage};
+use kalda_metadata::{ConfigResource, Delta, KALDA_HEEDS_ELR, PartitionRegistration, TopicImage};
 use kalda_model::{BrokerId, DirectoryId};
 use kalda_protocol::stored::metadata::MetadataRecord;
 
@@ -107,6 +107,11 @@ impl Controller<'_> {
         self.image.brokers.get(&id).is_some_and(|broker| broker.is_active())
     }
 
+    /// Whether node `id` is one of so few controllers that the quorum always needs it.
+    pub(crate) fn is_indispensable_voter(&self, id: BrokerId) -> bool {
+        self.image.controllers.len() < 3 && self.image.controllers.contains_key(&id)
+    }
+
     /// Whether the log directory of the replica on broker `id` is online.
     pub(crate) fn has_online_replica(
         &self,
@@ -142,8 +147,10 @@ impl Controller<'_> {
     ) -> Option<MetadataRecord> {
         let new_directory = |id| directory_of_new_replica(self.image, id);
         let deprioritized = self.deprioritized();
+        let mut brokers = partition.replicas.iter().filter_map(|id| self.image.brokers.get(id));
         let rules = Rules {
             elr_enabled: self.elr_enabled(),
+            is_elr_heeded: brokers.all(|broker| broker.has_feature(KALDA_HEEDS_ELR)),
             metadata_version: self.image.metadata_version(),
             min_insync: rules.min_insync,
             may_lead: &|id| may_lead(id) && self.can_use(id, rules.storage),
@@ -259,6 +266,10 @@ impl Controller<'_> {
                 return;
             }
             wanted.isr.retain(|member| *member != id);
+            // After this shutdown, the leader has no controller to ask.
+            wanted.gives_up_elr = change == BrokerChange::Leaves(id)
+                && self.is_indispensable_voter(id)
+                && self.image.brokers.get(&id).is_some_and(|broker| broker.in_controlled_shutdown);
             let may_return = change.lacks_directory(partition)
                 && !is_only_replica(partition, id)
                 && self.is_stamped(partition, id);

@@ -9,6 +9,7 @@ mod disk_space;
 mod features;
 mod leaders;
 mod mirror_switch;
+mod outages;
 mod random_walk;
 mod reassignments;
 mod security;

@@ -33,8 +33,8 @@ pub use delta::{Changes, Delta, ReplayError, TopicChange};
 pub use image::Image;
 pub use loader::MetadataLoader;
 pub use releases::{
-    KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_OBJECT_STORE,
-    KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_TOPIC_RULES, KALDA_VERSION,
+    KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_HEEDS_ELR,
+    KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_TOPIC_RULES, KALDA_VERSION,
 };
 pub use topics::{DISKLESS_ENABLE, PartitionRegistration, TopicImage, TopicsImage};
 pub use views::{VIEW_FILTER, VIEW_SOURCE, View};

@@ -13,6 +13,8 @@ pub const KALDA_VERSION: &str = "kalda.version";
 pub const KALDA_OBJECT_STORE: &str = "kalda.object.store";
 /// A feature of a broker that takes part in the handover of a log when its leader changes on purpose.
 pub const KALDA_HANDOVER: &str = "kalda.handover";
+/// A feature of a broker that, as a leader, commits nothing while the partition has eligible leader replicas.
+pub const KALDA_HEEDS_ELR: &str = "kalda.heeds.elr";
 /// A feature of a broker that knows the producer ids of batches that were sent to an alias.
 pub const KALDA_ALIAS_PRODUCERS: &str = "kalda.alias.producers";
 /// A feature of a broker that uses only the files and addresses that its operator allows.

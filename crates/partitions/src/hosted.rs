@@ -317,6 +317,7 @@ impl HostedPartition {
             partition_epoch: registration.partition_epoch,
             replicas: &registration.replicas,
             isr: &registration.isr,
+            has_elr: !registration.elr.is_empty(),
             is_recovering: registration.leader_recovery_state != 0,
         };
         let was_in_isr = state.partition.is_in_isr();

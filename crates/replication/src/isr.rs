@@ -2,6 +2,9 @@
 //!
 //! Until the controller responds, the high watermark covers only records that both the current and
 //! the proposed ISR have.
+//!
+//! A replica that the controller has removed from the ISR stays in the ELR. The leader commits nothing until a
+//! proposal of its own has cleared the ELR, and makes one only when it has something to commit.
 
 use kalda_model::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicMs, Offset, PartitionEpoch};
 
@@ -21,7 +24,7 @@ pub(crate) struct IsrState {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct Pending {
     isr: Vec<BrokerId>,
-    /// The replica that the change adds; `None` if it removes replicas.
+    /// The replica that the change adds, if any.
     added: Option<BrokerId>,
     number: u64,
     step: Step,
@@ -147,6 +150,8 @@ impl Partition {
                 }
                 self.isr.commit(isr);
                 self.partition_epoch = *partition_epoch;
+                // The controller clears the ELR unless the ISR is too small, which holds the high watermark too.
+                self.has_elr = false;
                 if let Role::Leader(leading) = &mut self.role {
                     leading.on_assignment(self.local, &self.replicas, isr);
                 }
@@ -183,8 +188,24 @@ impl Partition {
         }
         let fresh = |remote: &&crate::remote::Remote| remote.is_in_sync(now_ms, lag_ms_max);
         let outside: Vec<BrokerId> = leading.remotes.iter().filter(fresh).map(|r| r.id).collect();
-        let has_proposal = outside.into_iter().any(|id| self.maybe_expand(id, brokers));
+        let has_proposal = self.maybe_give_up_elr()
+            || outside.into_iter().any(|id| self.maybe_expand(id, brokers));
         Effects { has_proposal, ..self.advance() }
+    }
+
+    /// Proposes the current ISR, so that the controller clears the ELR. Call it for work that the members of the ELR
+    /// would miss, other than an append.
+    pub fn give_up_elr(&mut self) -> Effects {
+        let has_proposal = self.is_held_by_elr() && self.isr.pending.is_none();
+        if has_proposal {
+            self.isr.propose(self.isr.committed().to_vec(), None);
+        }
+        Effects { has_proposal, ..Effects::default() }
+    }
+
+    /// Gives up the ELR if records wait for their commit. Returns whether there is a new proposal.
+    pub(crate) fn maybe_give_up_elr(&mut self) -> bool {
+        self.has_elr && self.log_end > self.high_watermark && self.give_up_elr().has_proposal
     }
 
     /// Proposes to add a replica to the ISR if it has all records that it needs, and none that were deleted.

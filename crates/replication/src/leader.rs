@@ -199,7 +199,7 @@ impl Partition {
         remote.has_room = fetch.has_room;
         remote.is_eligible = is_eligible(remote, brokers);
         let mut effects = Effects {
-            has_proposal: self.maybe_expand(fetch.replica, brokers),
+            has_proposal: self.maybe_give_up_elr() || self.maybe_expand(fetch.replica, brokers),
             ..Effects::default()
         };
         // A replica that was just proposed for the ISR counts from now on.

@@ -69,6 +69,8 @@ pub struct Metadata<'a> {
     pub replicas: &'a [BrokerId],
     /// The in-sync replicas.
     pub isr: &'a [BrokerId],
+    /// Whether the ELR has members: replicas outside of the ISR that may be elected.
+    pub has_elr: bool,
     /// The leader was elected uncleanly and has not reported its recovery yet.
     pub is_recovering: bool,
 }
@@ -91,6 +93,8 @@ pub struct Partition {
     pub(crate) replicas: Vec<BrokerId>,
     /// The ISR that the controller has committed, and a pending change.
     pub(crate) isr: IsrState,
+    /// Whether replicas outside of the ISR may be elected. They must have all committed records.
+    pub(crate) has_elr: bool,
     pub(crate) is_recovering: bool,
     pub(crate) role: Role,
     /// The log end offset, including records that do not count as written yet.
@@ -121,6 +125,7 @@ impl Partition {
             partition_epoch: PartitionEpoch(-1),
             replicas: Vec::new(),
             isr: IsrState::default(),
+            has_elr: false,
             is_recovering: false,
             role: Role::Follower(Following::default()),
             log_end,
@@ -159,6 +164,7 @@ impl Partition {
         self.leader = metadata.leader;
         self.leader_epoch = metadata.leader_epoch;
         self.partition_epoch = metadata.partition_epoch;
+        self.has_elr = metadata.has_elr;
         self.is_recovering = metadata.is_recovering;
         if self.replicas != metadata.replicas {
             self.replicas = metadata.replicas.to_vec();
@@ -176,6 +182,7 @@ impl Partition {
         }
         let mut effects = self.advance();
         effects.new_role = new_role;
+        effects.has_proposal = self.maybe_give_up_elr();
         effects.waits_refused = if was_leader && !self.is_leader() {
             Some(Refused::NotLeader)
         } else if self.is_leader() && self.is_under_min_isr() {
@@ -193,7 +200,7 @@ impl Partition {
         if let Role::Leader(leading) = &mut self.role {
             leading.on_append(log_end);
         }
-        self.advance()
+        Effects { has_proposal: self.maybe_give_up_elr(), ..self.advance() }
     }
 
     /// Everything below `flushed` is on disk.
@@ -252,8 +259,8 @@ impl Partition {
     pub fn is_acknowledged(&self, end: Offset, acks: Acks) -> bool {
         match acks {
             Acks::None => true,
-            Acks::Leader => self.local_end() >= end,
-            Acks::All => self.high_watermark >= end,
+            Acks::Leader if !self.is_held_by_elr() => self.local_end() >= end,
+            Acks::Leader | Acks::All => self.high_watermark >= end,
         }
     }
 
@@ -306,6 +313,13 @@ impl Partition {
         self.isr_against_min().is_lt()
     }
 
+    /// Whether that ISR is large enough, but this leader must [give up the ELR](Partition::give_up_elr) before it
+    /// serves without its members.
+    #[must_use]
+    pub fn is_held_by_elr(&self) -> bool {
+        self.has_elr && self.is_leader() && !self.is_under_min_isr()
+    }
+
     /// Whether that ISR lacks a replica.
     #[must_use]
     pub fn is_under_replicated(&self) -> bool {
@@ -347,6 +361,7 @@ impl Partition {
             // Records on too few replicas are not committed (KAFKA-15583): a leader elected from
             // the ELR must have all committed records.
             && !self.is_under_min_isr()
+            && !self.has_elr
         {
             let reached =
                 leading.common_end(local_end, self.high_watermark, &self.isr, &self.settings);

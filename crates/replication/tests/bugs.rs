@@ -52,6 +52,7 @@ fn state(leader: BrokerId, epoch: i32, version: i32, isr: &[BrokerId]) -> Metada
         partition_epoch: PartitionEpoch(version),
         replicas: &[ME, B, C],
         isr,
+        has_elr: false,
         is_recovering: false,
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kalda_env::Rng;
-use kalda_metadata::{Delta, Image, PartitionRegistration};
+use kalda_metadata::{Delta, Image, KALDA_HEEDS_ELR, PartitionRegistration};
 use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, MonotonicMs, Offset, Uuid};
 use kalda_protocol::messages::alter_partition::{
     AlterPartitionRequest, BrokerState, RequestPartitionData, RequestTopicData,
@@ -49,6 +49,8 @@ pub(super) struct Cluster {
     /// All records since the beginning.
     pub(super) log: Vec<MetadataRecord>,
     pub(super) incarnations: u128,
+    /// The features of Kalda with which brokers register.
+    pub(super) own_features: Vec<(&'static str, i16, i16)>,
 }
 
 impl Cluster {
@@ -61,6 +63,7 @@ impl Cluster {
             now_ms: MonotonicMs(1_000_000),
             log: Vec::new(),
             incarnations: 1000,
+            own_features: Vec::new(),
         };
         cluster.replay(&bootstrap_records());
         cluster
@@ -72,6 +75,13 @@ impl Cluster {
         for id in 1..=count {
             cluster.start(id, Shutdown::Clean);
         }
+        cluster
+    }
+
+    /// The same with brokers that heed the ELR.
+    pub(super) fn with_heeding_brokers(count: i32) -> Self {
+        let mut cluster = Self { own_features: vec![(KALDA_HEEDS_ELR, 0, 1)], ..Self::new() };
+        (1..=count).for_each(|id| cluster.start(id, Shutdown::Clean));
         cluster
     }
 
@@ -122,11 +132,12 @@ impl Cluster {
         let known = self.image.brokers.get(&BrokerId(id));
         let previous = known.map_or(-1, |known| known.epoch.0);
         let log_dirs = known.map_or_else(|| vec![directory(id, 0)], |known| known.log_dirs.clone());
-        let features = SUPPORTED_FEATURES.iter().map(|(name, min, max)| Feature {
-            name: (*name).to_owned(),
-            min_supported_version: *min,
-            max_supported_version: *max,
-        });
+        let features =
+            SUPPORTED_FEATURES.iter().chain(&self.own_features).map(|(name, min, max)| Feature {
+                name: (*name).to_owned(),
+                min_supported_version: *min,
+                max_supported_version: *max,
+            });
         BrokerRegistrationRequest {
             broker_id: id,
             cluster_id: CLUSTER_ID.to_owned(),

@@ -278,7 +278,8 @@ fn proceed(cluster: &mut Cluster, dice: &mut Dice) -> &'static str {
 }
 
 fn walk(seed: u64, steps: usize) {
-    let mut cluster = Cluster::with_brokers(BROKERS);
+    let start = if seed % 4 < 2 { Cluster::with_heeding_brokers } else { Cluster::with_brokers };
+    let mut cluster = start(BROKERS);
     let is_in_steps = seed.is_multiple_of(2);
     if is_in_steps {
         cluster.sessions.changes_per_decision = 2;

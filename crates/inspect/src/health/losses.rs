@@ -15,11 +15,15 @@ pub(super) async fn alerts(admin: &Admin, broker: BrokerId) -> kalda_client::Res
     losses.sort_by_key(|it| (it.last_offset.is_none(), it.topic.starts_with('_')));
     let mut by_cause = BTreeMap::<_, Vec<String>>::new();
     for loss in &losses {
-        by_cause.entry((loss.is_final(), &*loss.cause)).or_default().push(loss.to_string());
+        let what = match (loss.is_final(), loss.last_offset) {
+            (false, _) => "must copy records from other replicas",
+            (true, Some(_)) => "has lost records",
+            // As after an unclean election, no node knows whether there were more.
+            (true, None) => "may lack records",
+        };
+        by_cause.entry((loss.is_final(), what, &*loss.cause)).or_default().push(loss.to_string());
     }
-    let alert = |((is_final, cause), names): ((bool, &str), Vec<String>)| {
-        let what =
-            if is_final { "has lost records" } else { "must copy records from other replicas" };
+    let alert = |((is_final, what, cause), names): ((bool, &str, &str), Vec<String>)| {
         json!({
             "rule": ALERT,
             "subject": broker.to_string(),

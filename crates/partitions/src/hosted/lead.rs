@@ -83,6 +83,21 @@ impl HostedPartition {
         }
         // Do not wait for replicas that are no longer alive, unless they can be elected.
         self.release_start_waits(&mut state, brokers);
+        if !state.start_waits.is_empty() {
+            self.give_up_elr_in(&mut state);
+        }
+    }
+
+    /// Asks the controller to clear the ELR, if only that keeps this leader from serving. Returns whether it does.
+    pub fn give_up_elr(&self) -> Result<bool, ErrorCode> {
+        let mut state = self.serving()?;
+        self.give_up_elr_in(&mut state);
+        Ok(state.partition.is_held_by_elr())
+    }
+
+    fn give_up_elr_in(&self, state: &mut State) {
+        let effects = state.partition.give_up_elr();
+        self.perform(state, effects);
     }
 
     /// The ISR change to send to the controller. `local_epoch` is the broker epoch of this broker.
@@ -118,6 +133,7 @@ impl HostedPartition {
         let mut state = self.serving()?;
         if self.lowest_start(&mut state, brokers) < target {
             state.start_waits.push(ProduceWait::new(target, Acks::All, waits, slot));
+            self.give_up_elr_in(&mut state);
         }
         Ok(())
     }

@@ -1,6 +1,9 @@
 //! A single replica, and what both roles share.
 
+use kalda_model::BrokerEpoch;
+
 use super::*;
+use crate::isr::{AlterRefused, AlterResponse};
 
 const ME: BrokerId = BrokerId(1);
 
@@ -20,6 +23,7 @@ fn metadata(leader: BrokerId, epoch: i32, version: i32, replicas: &[BrokerId]) -
         partition_epoch: PartitionEpoch(version),
         replicas,
         isr: &replicas[..1],
+        has_elr: false,
         is_recovering: false,
     }
 }
@@ -99,4 +103,38 @@ fn a_restart_keeps_the_checkpointed_high_watermark() {
     assert_eq!(partition.high_watermark(), Offset(7));
     let partition = Partition::new(ME, settings, Offset(10), Offset(70));
     assert_eq!(partition.high_watermark(), Offset(10), "the log ends before its checkpoint");
+}
+
+/// A leader that is alone in the ISR, while broker 2 is eligible.
+fn beside_an_eligible_replica() -> Partition {
+    let mut partition = leading(Durability::PageCache);
+    let metadata = Metadata { has_elr: true, ..metadata(ME, 3, 1, &[ME, BrokerId(2)]) };
+    assert!(!partition.on_metadata(&metadata, MonotonicMs(0)).has_proposal, "it is idle");
+    partition
+}
+
+#[test]
+fn a_leader_acknowledges_nothing_until_the_controller_has_cleared_the_elr() {
+    let mut partition = beside_an_eligible_replica();
+    let effects = partition.on_append(Offset(10));
+    assert_eq!((effects.has_proposal, effects.high_watermark), (true, None));
+    assert!(!partition.is_acknowledged(Offset(10), Acks::Leader));
+    let proposal = partition.take_proposal(BrokerEpoch(7)).unwrap();
+    assert_eq!(proposal.isr, [(ME, BrokerEpoch(7))]);
+    assert!(!partition.on_append(Offset(11)).has_proposal, "one at a time");
+    let (leader_epoch, partition_epoch) = (LeaderEpoch(3), PartitionEpoch(2));
+    let altered = AlterResponse::Altered { leader_epoch, partition_epoch, isr: vec![ME] };
+    let effects = partition.on_alter_response(proposal.number, &altered);
+    assert_eq!(effects.high_watermark, Some(Offset(11)));
+    assert!(partition.is_acknowledged(Offset(11), Acks::Leader));
+}
+
+#[test]
+fn a_leader_stays_held_by_the_elr_after_a_refusal() {
+    let mut partition = beside_an_eligible_replica();
+    assert!(partition.give_up_elr().has_proposal);
+    let proposal = partition.take_proposal(BrokerEpoch(7)).unwrap();
+    partition.on_alter_response(proposal.number, &AlterResponse::Refused(AlterRefused::NotDone));
+    let effects = partition.on_append(Offset(10));
+    assert_eq!((effects.has_proposal, effects.high_watermark), (true, None));
 }

@@ -36,6 +36,7 @@ impl View {
             partition_epoch: self.partition_epoch,
             replicas: &self.replicas,
             isr: &self.isr,
+            has_elr: !self.elr.is_empty(),
             is_recovering: false,
         }
     }
@@ -172,6 +173,11 @@ impl Controller {
         if self.view.leader != from {
             return refused(AlterRefused::Superseded);
         }
+        let is_enough = self.view.isr.len() >= self.min_isr.min(self.view.replicas.len());
+        if is_enough && !self.view.elr.is_empty() {
+            self.view.elr.clear();
+            self.view.partition_epoch.0 += 1;
+        }
         AlterResponse::Altered {
             leader_epoch: self.view.leader_epoch,
             partition_epoch: self.view.partition_epoch,
@@ -201,15 +207,8 @@ impl Controller {
             isr.retain(|id| replicas.contains(id));
             self.view.target = None;
         }
-        let mut elr: Vec<BrokerId> = Vec::new();
-        if isr.len() < self.min_isr.min(replicas.len()) {
-            let known = self.view.elr.iter().chain(&old_isr).copied();
-            for id in known.filter(|id| !isr.contains(id) && replicas.contains(id)) {
-                if !elr.contains(&id) {
-                    elr.push(id);
-                }
-            }
-        }
+        let known = self.view.elr.iter().chain(&old_isr).copied();
+        let mut elr = Vec::from_iter(known.filter(|id| !isr.contains(id) && replicas.contains(id)));
         let mut leader = self.view.leader;
         if leader == BrokerId::NONE || !isr.contains(&leader) || !self.is_active(leader) {
             let from_isr =

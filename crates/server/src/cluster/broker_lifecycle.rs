@@ -11,7 +11,7 @@ use kalda_env::{LogLimit, Rng};
 use kalda_extensions::builds::Build;
 use kalda_metadata::Image;
 use kalda_metadata::{
-    KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_OBJECT_STORE,
+    KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_HEEDS_ELR, KALDA_OBJECT_STORE,
     KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_VERSION,
 };
 use kalda_model::{BrokerEpoch, CLUSTER_METADATA_TOPIC, DirectoryId, Offset, Uuid};
@@ -51,9 +51,10 @@ const STILL_WAITING: Duration = Duration::from_secs(5);
 const HEARTBEAT_SOON: Duration = Duration::from_millis(20);
 
 /// What this release can do beyond Apache Kafka, with the lowest and the highest level.
-const OWN_FEATURES: [(&str, i16, i16); 5] = [
+const OWN_FEATURES: [(&str, i16, i16); 6] = [
     (KALDA_VERSION, 0, 1),
     (KALDA_HANDOVER, 0, 1),
+    (KALDA_HEEDS_ELR, 0, 1),
     (KALDA_ALIAS_PRODUCERS, 0, 1),
     (KALDA_ALLOWED_LOCATIONS, 0, 1),
     (KALDA_TABLE_COLUMNS, 0, 1),

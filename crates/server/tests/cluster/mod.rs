@@ -8,6 +8,7 @@ mod elsewhere;
 mod eviction;
 mod lost_responses;
 mod near;
+mod outages;
 mod replicas;
 pub(crate) mod rig;
 mod share_consumers;

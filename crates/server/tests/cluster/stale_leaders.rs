@@ -7,7 +7,8 @@ use crate::cluster::replicas::{await_leader, create_on, in_sync, produce, read_n
 use crate::cluster::rig::Cluster;
 use crate::tier_rig::until;
 
-/// Commits `a b c`, and stops the replicas in their order. The last one starts with `a` alone, and leads.
+/// Commits `a b c`, and stops the replicas in their order. The first one is not eligible. The last one starts with `a`
+/// alone, and leads.
 fn with_stale_leader(replicas: &[i32]) -> Cluster {
     let last = replicas.len();
     let mut cluster = Cluster::start(last + 1, &[]);
@@ -17,7 +18,10 @@ fn with_stale_leader(replicas: &[i32]) -> Cluster {
         assert_eq!(produce(&mut leader, "t", -1, batch([value])).0, ErrorCode::None);
     }
     until("the commit", || (1..=last).all(|node| values(&cluster, node) == "abc"));
-    (1..=last).for_each(|node| cluster.stop_node(node));
+    cluster.stop_node(1);
+    // A change of this setting clears the ELR.
+    cluster.client(0).alter("t", &[("min.insync.replicas", &(last - 1).to_string())]);
+    (2..=last).for_each(|node| cluster.stop_node(node));
     let log = cluster.log_file(last, "t-0");
     let (whole, directory) = (std::fs::read(&log).unwrap(), log.parent().unwrap());
     std::fs::remove_dir_all(directory).and_then(|()| std::fs::create_dir(directory)).unwrap();

@@ -92,6 +92,8 @@ impl Shards<GroupShard> {
         let mut confirmed = BTreeSet::new();
         loop {
             let partition = self.partition_for(coordinators, key)?;
+            // A member of the ELR could be elected too, and may be down for long.
+            let mut is_confirmed = !partition.give_up_elr()?;
             let (epoch, others) =
                 partition.with_log(|_, state| (state.leader_epoch(), state.others_in_isr()))?;
             let index = partition.index;
@@ -100,7 +102,6 @@ impl Shards<GroupShard> {
                 .filter(|id| !confirmed.contains(&(epoch, *id)))
                 .map(|id| (id, Gathering::send(coordinators, id, LeadershipCheck { index, epoch })))
                 .collect();
-            let mut is_confirmed = true;
             for (id, response) in pending {
                 match tokio::time::timeout_at(deadline, response.response()).await {
                     Ok(Ok(ErrorCode::FencedLeaderEpoch)) => return Err(ErrorCode::NotCoordinator),
