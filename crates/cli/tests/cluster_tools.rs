@@ -418,7 +418,8 @@ fn formatted_controllers_form_a_quorum_that_can_change() {
     let mut nodes: Vec<Node> =
         (1..=3).zip(&configs).map(|(id, config)| Node::start(config, base, id)).collect();
     nodes.iter_mut().for_each(Node::await_ready);
-    let servers = ["--bootstrap-server", &nodes[0].address];
+    let address = nodes[0].address.clone();
+    let servers = ["--bootstrap-server", &address];
     let voters = || {
         let line = [&["metadata-quorum", "describe", "--json"], &servers[..]].concat();
         let parsed: Value = serde_json::from_str(&output(&line)).expect("JSON");
@@ -439,11 +440,26 @@ fn formatted_controllers_form_a_quorum_that_can_change() {
     let (_, text) = check(&["doctor"]);
     assert!(text.contains("Controller 3 runs") && text.contains("add-controller"), "{text}");
     let add = ["metadata-quorum", "--command-config", &configs[2], "add-controller"];
+    assert!(
+        output(&[&add, &servers[..], &["--dry-run"]].concat()).starts_with("DRY RUN of adding ")
+    );
     let added = output(&[&add, &servers[..]].concat());
     assert!(added.starts_with("Added controller 3 with directory id "), "{added}");
     assert_eq!(voters(), [1, 2, 3]);
     let remove = ["metadata-quorum", "remove-controller", "-i", "2", "-d", &ids[1]];
-    output(&[&remove, &servers[..]].concat());
+    let remove = [&remove, &servers[..]].concat();
+    let dry_run = [&remove[..], &["--dry-run"]].concat();
+    drop(nodes.pop());
+    for line in [&dry_run, &remove] {
+        let refused = kalda(line);
+        let why = String::from_utf8_lossy(&refused.stderr).into_owned();
+        assert!(!refused.status.success() && why.contains("Silent voters: 3."), "{why}");
+    }
+    assert_eq!(voters(), [1, 2, 3]);
+    nodes.push(Node::start(&configs[2], base, 3));
+    nodes[2].await_ready();
+    assert!(output(&dry_run).starts_with("DRY RUN of removing "));
+    output(&remove);
     assert_eq!(voters(), [1, 3]);
     // A node that has lost its disk, or is new.
     let config = Node::config(dir.path(), 4, base);

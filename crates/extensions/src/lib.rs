@@ -10,6 +10,7 @@ pub mod jobs;
 pub mod settings;
 pub mod state;
 pub mod tables;
+pub mod voters;
 
 #[cfg(test)]
 mod tests;

@@ -173,6 +173,8 @@ pub enum Refusal {
     /// `REQUEST_TIMED_OUT`: another voter change is not committed, or the replica has not caught
     /// up.
     RequestTimedOut,
+    /// `INVALID_REQUEST`: after the change, no majority of the voters would be alive. The body names the silent ones.
+    NoMajority,
     /// `DUPLICATE_VOTER`.
     DuplicateVoter,
     /// `VOTER_NOT_FOUND`.
@@ -205,6 +207,8 @@ pub enum ResponseBody {
     },
     /// To requests that have no other result.
     Plain,
+    /// To a change of the voters, with [`Refusal::NoMajority`].
+    SilentVoters(Vec<BrokerId>),
     /// To a Fetch request.
     Fetch(FetchResponse),
     /// To a FetchSnapshot request.

@@ -1,11 +1,14 @@
 //! AddRaftVoter, RemoveRaftVoter, UpdateRaftVoter (KIP-853): one voter change at a time, as a
 //! record.
+//!
+//! New voters count as soon as their record is appended. If no majority of them were alive, the quorum could commit
+//! nothing more, not even the way back. So the leader refuses such a change.
 
-use kalda_model::{LeaderEpoch, MonotonicMs};
+use kalda_model::{BrokerId, LeaderEpoch, MonotonicMs};
 
 use super::effect::RequestId;
 use super::message::{Control, Refusal, Request, ResponseBody};
-use super::role::{PendingAdd, PendingChange, Role};
+use super::role::{PendingAdd, PendingChange, PendingRemove, Role};
 use super::voters::{ReplicaKey, Voter, VoterSet};
 use super::{Moment, Quorum};
 
@@ -50,6 +53,16 @@ impl Quorum {
         if let Role::Leader(leading) = &mut self.role {
             leading.adding = None;
         }
+        // The new voter does not fetch while it waits for this response.
+        let since = MonotonicMs(at.now.0 - self.settings.fetch_timeout_ms);
+        if let Some(silent) = plan.as_ref().ok().and_then(|voters| self.too_silent(voters, since)) {
+            self.respond(
+                add.request,
+                Some(Refusal::NoMajority),
+                ResponseBody::SilentVoters(silent),
+            );
+            return MonotonicMs::NEVER;
+        }
         match plan {
             Ok(voters) if !add.until_committed => {
                 self.respond(add.request, None, ResponseBody::Plain);
@@ -78,12 +91,59 @@ impl Quorum {
         if self.is_caught_up(&voter.key, at) { Ok(voters) } else { Err(Refusal::RequestTimedOut) }
     }
 
-    pub(super) fn on_remove_voter(&mut self, id: RequestId, voter: ReplicaKey, _at: Moment<'_>) {
-        let plan = self.may_change_voters().and_then(|()| {
-            let voters = self.log.voters().without(&voter).ok_or(Refusal::VoterNotFound)?;
-            if voters.is_empty() { Err(Refusal::InvalidRequest) } else { Ok(voters) }
-        });
-        self.change_voters(id, plan);
+    /// Removes a voter once a majority of the others has fetched, or refuses the request after the fetch timeout.
+    pub(super) fn on_remove_voter(&mut self, id: RequestId, voter: ReplicaKey, at: Moment<'_>) {
+        let refusal = self.plan_remove(&voter).err();
+        match &mut self.role {
+            Role::Leader(leading) if refusal.is_none() && leading.removing.is_none() => {
+                leading.removing = Some(PendingRemove { request: id, voter, since: at.now });
+            }
+            _ => {
+                let refusal = refusal.unwrap_or(Refusal::RequestTimedOut);
+                self.respond(id, Some(refusal), ResponseBody::Plain);
+            }
+        }
+    }
+
+    /// Removes the waiting voter if possible. Returns when to check again.
+    pub(super) fn poll_remove(&mut self, at: Moment<'_>) -> MonotonicMs {
+        let Role::Leader(leading) = &self.role else { return MonotonicMs::NEVER };
+        let Some(remove) = leading.removing else { return MonotonicMs::NEVER };
+        if !self.effects.is_empty() {
+            // As for an addition, the new voters must come after these effects.
+            return at.now;
+        }
+        let plan = self.plan_remove(&remove.voter);
+        let silent = plan.as_ref().ok().and_then(|voters| self.too_silent(voters, remove.since));
+        let deadline = remove.since + self.settings.fetch_timeout_ms;
+        if silent.is_some() && at.now < deadline {
+            return deadline;
+        }
+        if let Role::Leader(leading) = &mut self.role {
+            leading.removing = None;
+        }
+        match silent.map(ResponseBody::SilentVoters) {
+            Some(body) => self.respond(remove.request, Some(Refusal::NoMajority), body),
+            None => self.change_voters(remove.request, plan),
+        }
+        MonotonicMs::NEVER
+    }
+
+    fn plan_remove(&self, voter: &ReplicaKey) -> Result<VoterSet, Refusal> {
+        self.may_change_voters()?;
+        let voters = self.log.voters().without(voter).ok_or(Refusal::VoterNotFound)?;
+        if voters.is_empty() { Err(Refusal::InvalidRequest) } else { Ok(voters) }
+    }
+
+    /// The members of `voters` without a fetch from `since` on, if the others are no majority.
+    fn too_silent(&self, voters: &VoterSet, since: MonotonicMs) -> Option<Vec<BrokerId>> {
+        let Role::Leader(leading) = &self.role else { return None };
+        let is_silent = |voter: &&Voter| {
+            !voter.is(&self.local)
+                && leading.progress_of(voter).is_none_or(|progress| progress.last_fetch_ms < since)
+        };
+        let silent = Vec::from_iter(voters.iter().filter(is_silent).map(|voter| voter.key.id));
+        (voters.len() - silent.len() < voters.majority()).then_some(silent)
     }
 
     pub(super) fn on_update_voter(

@@ -108,6 +108,8 @@ pub(super) struct Leading {
     pub(super) announced: BTreeMap<BrokerId, Voter>,
     /// A voter to add once it has caught up.
     pub(super) adding: Option<PendingAdd>,
+    /// A voter to remove once a majority of the others has fetched.
+    pub(super) removing: Option<PendingRemove>,
     /// The voter change that is not committed yet.
     pub(super) change: Option<PendingChange>,
     /// The time of the last BeginQuorumEpoch to each voter.
@@ -140,6 +142,14 @@ pub(super) struct PendingAdd {
     pub(super) voter: Voter,
     pub(super) deadline: MonotonicMs,
     pub(super) until_committed: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct PendingRemove {
+    pub(super) request: RequestId,
+    pub(super) voter: ReplicaKey,
+    /// When the request came. An earlier fetch may be the last one of its voter.
+    pub(super) since: MonotonicMs,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

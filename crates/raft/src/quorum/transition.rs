@@ -182,6 +182,7 @@ impl Quorum {
             parked: BTreeMap::new(),
             announced: BTreeMap::new(),
             adding: None,
+            removing: None,
             change: None,
             notified_at: BTreeMap::new(),
             resign_requested: false,
@@ -222,7 +223,8 @@ impl Quorum {
         let parked = leading.parked.values().map(|parked| parked.request);
         let changes = leading.change.iter().filter_map(|change| change.request);
         let adding = leading.adding.iter().map(|adding| adding.request);
-        for request in parked.chain(changes).chain(adding) {
+        let removing = leading.removing.iter().map(|removing| removing.request);
+        for request in parked.chain(changes).chain(adding).chain(removing) {
             self.respond(request, Some(Refusal::NotLeader), ResponseBody::Plain);
         }
     }

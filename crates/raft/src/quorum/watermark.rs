@@ -55,9 +55,9 @@ impl Quorum {
             self.become_resigned(at);
             return at.now;
         }
-        let added = self.poll_add(at);
+        let changed = self.poll_add(at).min(self.poll_remove(at));
         let parked = self.respond_to_parked(at);
-        check_at.min(added).min(parked).min(self.send_begin_quorum_epoch(at))
+        check_at.min(changed).min(parked).min(self.send_begin_quorum_epoch(at))
     }
 
     /// When this leader must resign if it receives no more fetches.

@@ -3,6 +3,7 @@
 mod founding;
 mod newcomers;
 mod one;
+mod silent_voters;
 mod static_voters;
 
 use std::collections::BTreeSet;

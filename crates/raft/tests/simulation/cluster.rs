@@ -325,6 +325,7 @@ impl Cluster {
             }
             Effect::Append(batches) => {
                 assert_eq!(batches[0].base_offset, node.disk.end_offset());
+                self.oracle.counts.voters_removed += u64::from(node.disk.loses_voter(&batches));
                 node.disk.batches.extend(batches);
                 let end = node.disk.end().unwrap();
                 let at = self.now + self.chance.between(1, self.network.flush_ms_max);

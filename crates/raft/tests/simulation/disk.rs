@@ -1,7 +1,7 @@
 //! The disk of a node, its power cuts, and the log view after a restart.
 
 use kalda_model::{DirectoryId, Offset};
-use kalda_raft::quorum::{Batch, LogView, OffsetAndEpoch, VoterSet};
+use kalda_raft::quorum::{Batch, Body, Control, LogView, OffsetAndEpoch, VoterSet};
 use kalda_raft::{QuorumState, SnapshotId};
 
 use kalda_env::SeededRng;
@@ -105,6 +105,14 @@ impl Disk {
             view.restore(batch);
         }
         view
+    }
+
+    /// Whether `batches` have fewer voters than this log.
+    pub(crate) fn loses_voter(&self, batches: &[Batch]) -> bool {
+        batches.iter().any(|batch| match &batch.body {
+            Body::Control(records) => matches!(&records[..], [Control::Voters(voters)] if voters.len() < self.view().voters().len()),
+            Body::Data(_) => false,
+        })
     }
 
     /// Whether all batches up to `batch` are flushed on this disk.

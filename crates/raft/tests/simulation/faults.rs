@@ -258,9 +258,7 @@ impl Cluster {
         let Some(leader) = self.leader() else { return };
         // After a lost disk, all other voters are needed, so only the lost one can be removed.
         let voter = self.wiped.unwrap_or_else(|| self.key(index));
-        let end = self.nodes[leader].disk.end_offset();
         self.request(leader, Request::RemoveVoter { voter });
-        self.oracle.counts.voters_removed += u64::from(self.nodes[leader].disk.end_offset() > end);
     }
 
     fn update_voter(&mut self, index: usize) {

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use kalda_extensions::voters::no_majority;
 use kalda_model::{BrokerId, LeaderEpoch, Uuid};
 use kalda_protocol::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use kalda_protocol::messages::remove_raft_voter::{
@@ -12,7 +13,7 @@ use kalda_protocol::messages::update_raft_voter::{
     CurrentLeader, UpdateRaftVoterRequest, UpdateRaftVoterResponse,
 };
 use kalda_protocol::{ErrorCode, Request as WireRequest};
-use kalda_raft::quorum::{Refusal, ReplicaKey, Request, Voter, VoterEndpoint};
+use kalda_raft::quorum::{Refusal, ReplicaKey, Request, ResponseBody, Voter, VoterEndpoint};
 
 use crate::cluster::peer::{Link, PeerError, PeerListener, ask_active};
 use crate::cluster::quorum::wire::{check_cluster, code};
@@ -155,7 +156,11 @@ async fn here<A>(cx: &RequestContext, change: &Change) -> Changed<A> {
         return Changed::Here(ErrorCode::BrokerNotAvailable, None);
     };
     let refusal = asked.response.refusal;
-    Changed::Here(code(refusal), refusal.map(why))
+    let text = match &asked.response.body {
+        ResponseBody::SilentVoters(silent) => Some(no_majority(silent)),
+        _ => refusal.map(why),
+    };
+    Changed::Here(code(refusal), text)
 }
 
 /// Connects to a new voter, and returns the range of `kraft.version` that it supports.

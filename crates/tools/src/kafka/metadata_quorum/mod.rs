@@ -1,6 +1,8 @@
 //! `metadata-quorum`: shows the controller quorum, and adds and removes voters, as
 //! `kafka-metadata-quorum` does.
 
+mod dry_run;
+
 use kalda_client::admin::{QuorumDescription, QuorumReplica, VoterEndpoint};
 use kalda_client::config::ClientConfig;
 use kalda_client::{Admin, Properties};
@@ -17,6 +19,7 @@ use crate::options::{
 };
 use crate::output::print_line;
 use crate::table::print_table;
+use dry_run::Change;
 
 /// A controller to add as a voter.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -276,22 +279,23 @@ fn add_controller(parsed: &Parsed, read: ReadController) -> Outcome {
     };
     let Controller { id, directory, endpoints } = read(file)?;
     let is_dry = parsed.has("dry-run");
-    if !is_dry {
-        let admin = match own {
-            Some(_) => admin(parsed)?,
-            None => client(parsed, client_settings(file)?, "adminclient-1")?.admin(),
-        };
-        let added = block_on(async { Ok(admin.add_voter(id, directory, &endpoints).await?) });
-        added.map_err(|failure| match failure {
-            Failure::Client(error) if own.is_none() && error.code().is_none() => {
-                Failure::Message(format!(
-                    "{}: {error}. If clients need security settings, name their file with --command-config, and {file} with --controller-config",
-                    error.exception_name()
-                ))
-            }
-            other => other,
-        })?;
-    }
+    let admin = match own {
+        Some(_) => admin(parsed)?,
+        None => client(parsed, client_settings(file)?, "adminclient-1")?.admin(),
+    };
+    let added = match is_dry {
+        true => block_on(dry_run::check(&admin, Change::Add((id, directory)))),
+        false => block_on(async { Ok(admin.add_voter(id, directory, &endpoints).await?) }),
+    };
+    added.map_err(|failure| match failure {
+        Failure::Client(error) if own.is_none() && error.code().is_none() => {
+            Failure::Message(format!(
+                "{}: {error}. If clients need security settings, name their file with --command-config, and {file} with --controller-config",
+                error.exception_name()
+            ))
+        }
+        other => other,
+    })?;
     let verb = if is_dry { "DRY RUN of adding" } else { "Added" };
     let endpoints: Vec<String> = endpoints.iter().map(endpoint).collect();
     let endpoints = endpoints.join(", ");
@@ -322,8 +326,10 @@ fn remove_controller(parsed: &Parsed) -> Outcome {
         Failure::usage(format!("Failed to parse --controller-directory-id: {text} is not an id"))
     })?;
     let is_dry = parsed.has("dry-run");
-    if !is_dry {
-        let admin = admin(parsed)?;
+    let admin = admin(parsed)?;
+    if is_dry {
+        block_on(dry_run::check(&admin, Change::Remove((BrokerId(id), directory))))?;
+    } else {
         block_on(async { Ok(admin.remove_voter(BrokerId(id), directory).await?) })?;
     }
     // Kafka's text has two spaces here.

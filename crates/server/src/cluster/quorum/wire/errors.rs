@@ -19,7 +19,7 @@ pub(crate) fn code(refusal: Option<Refusal>) -> ErrorCode {
         Some(Refusal::FencedLeaderEpoch) => ErrorCode::FencedLeaderEpoch,
         Some(Refusal::UnknownLeaderEpoch) => ErrorCode::UnknownLeaderEpoch,
         Some(Refusal::NotLeader) => ErrorCode::NotLeaderOrFollower,
-        Some(Refusal::InvalidRequest) => ErrorCode::InvalidRequest,
+        Some(Refusal::InvalidRequest | Refusal::NoMajority) => ErrorCode::InvalidRequest,
         Some(Refusal::InvalidVoterKey) => ErrorCode::InvalidVoterKey,
         Some(Refusal::SnapshotNotFound) => ErrorCode::SnapshotNotFound,
         Some(Refusal::PositionOutOfRange) => ErrorCode::PositionOutOfRange,

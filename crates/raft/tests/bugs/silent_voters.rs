@@ -1,0 +1,56 @@
+//! A change of the voters must leave a majority that is alive.
+
+use kalda_model::BrokerId;
+use kalda_raft::quorum::{Effect, Refusal, Request, ResponseBody};
+
+use super::one::{One, key, voters};
+use super::{end, fetch};
+
+/// Voter 1 leads three, and the others have fetched a moment ago.
+fn leader() -> One {
+    let mut one = One::new(1, voters(3));
+    one.elect();
+    one.flush();
+    for id in [2, 3] {
+        one.request(fetch(id, 1, end(3, 1)));
+    }
+    one.tick_at(one.now + 1);
+    one
+}
+
+fn silent_voters(one: &One, effects: &[Effect]) -> Option<ResponseBody> {
+    let mut responses = one.responses(effects).into_iter();
+    Some(responses.find(|response| response.refusal == Some(Refusal::NoMajority))?.body)
+}
+
+#[test]
+fn a_live_voter_is_not_removed_while_another_is_silent() {
+    let mut one = leader();
+    one.request(Request::RemoveVoter { voter: key(2) });
+    one.request(fetch(2, 1, end(3, 1)));
+    let effects = one.tick_at(one.now + 2000);
+    assert_eq!(silent_voters(&one, &effects), Some(ResponseBody::SilentVoters(vec![BrokerId(3)])));
+    assert_eq!(one.quorum.log().voters().len(), 3);
+}
+
+#[test]
+fn a_silent_voter_is_removed_when_the_others_have_fetched() {
+    let mut one = leader();
+    one.request(Request::RemoveVoter { voter: key(3) });
+    assert_eq!(one.quorum.log().voters().len(), 3, "voter 2 may have ended since its fetch");
+    one.request(fetch(2, 1, end(3, 1)));
+    one.tick_at(one.now + 1);
+    assert_eq!(one.quorum.log().voters().len(), 2);
+}
+
+#[test]
+fn no_voter_is_added_to_silent_ones() {
+    let mut one = leader();
+    one.tick_at(one.now + 2100);
+    one.request(fetch(4, 1, end(3, 1)));
+    let voter = voters(4).voter(BrokerId(4)).unwrap().clone();
+    let effects = one.request(Request::AddVoter { voter, timeout_ms: 1000, until_committed: true });
+    let silent = ResponseBody::SilentVoters(vec![BrokerId(2), BrokerId(3)]);
+    assert_eq!(silent_voters(&one, &effects), Some(silent));
+    assert_eq!(one.quorum.log().voters().len(), 3);
+}
