@@ -74,7 +74,11 @@ impl Controller<'_> {
                     planned.insert(topic.name.replace('.', "_"), topic.name.as_str());
                     results.push(self.accepted(topic, &plan));
                     if !request.validate_only {
+                        let is_chosen =
+                            topic.replication_factor > 0 || !topic.assignments.is_empty();
+                        let note = self.note_chosen_replicas(&topic.name, plan.id);
                         plan.push_records(&topic.name, &mut records);
+                        records.extend(note.filter(|_| is_chosen && !topic.kalda_may_grow));
                     }
                 }
                 Err(refusal) => results.push(CreatableTopicResult {

@@ -23,6 +23,7 @@ mod elections;
 mod features;
 mod heartbeat;
 mod holds;
+mod internal_topics;
 mod leases;
 mod life;
 mod longest_log;

@@ -52,7 +52,7 @@ impl Controller<'_> {
         let mut responses = Vec::new();
         for asked in &request.topics {
             let topic = self.image.topics.by_name(&asked.name);
-            let mut partitions = Vec::new();
+            let (mut partitions, first_record) = (Vec::new(), records.len());
             for wanted in &asked.partitions {
                 let is_first = seen.insert((asked.name.as_str(), wanted.partition_index));
                 let decided = match topic {
@@ -82,6 +82,11 @@ impl Controller<'_> {
                     error_code: code.code(),
                     error_message,
                 });
+            }
+            if let Some(topic) = topic
+                && records[first_record..].iter().any(|record| changes_factor(topic, record))
+            {
+                records.extend(self.note_chosen_replicas(&topic.name, topic.id));
             }
             responses.push(ReassignableTopicResponse { name: asked.name.clone(), partitions });
         }
@@ -215,6 +220,12 @@ fn originals(partition: &PartitionRegistration) -> Vec<BrokerId> {
 /// The number of replicas after the current reassignment.
 fn target_factor(partition: &PartitionRegistration) -> usize {
     partition.replicas.iter().filter(|id| !partition.removing_replicas.contains(id)).count()
+}
+
+fn changes_factor(topic: &TopicImage, record: &MetadataRecord) -> bool {
+    let MetadataRecord::PartitionChange(change) = record else { return false };
+    let old = &topic.partitions[&change.partition_id];
+    target_factor(old) != target_factor(&old.changed_by(change))
 }
 
 /// Checks another replication factor against the rules for topics.

@@ -149,6 +149,7 @@ impl Controller<'_> {
             replication_factor: -1,
             assignments: assignments.collect(),
             configs: settings.into_iter().map(config).collect(),
+            ..CreatableTopic::default()
         }];
         let created = self.create_topics_within(
             &CreateTopicsRequest { topics, ..Default::default() },

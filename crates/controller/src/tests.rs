@@ -7,6 +7,7 @@ mod cluster;
 mod conflicts;
 mod disk_space;
 mod features;
+mod internal_topics;
 mod leaders;
 mod mirror_switch;
 mod outages;

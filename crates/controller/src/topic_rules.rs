@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use kalda_extensions::settings::TOPIC_RULE;
-use kalda_metadata::config::{broker_key, topic_key};
+use kalda_metadata::config::topic_key;
 use kalda_metadata::topic_rules::{
     MAX_PARTITIONS, MAX_TOPICS, NAMES, PARTITIONS, REPLICAS, TopicRule,
 };
@@ -17,10 +17,6 @@ use kalda_model::validate_topic_name;
 use kalda_protocol::ErrorCode;
 
 use crate::{Controller, Refusal};
-
-/// The cluster cannot work without these. Other names with `__` are not exempt, because users can choose them.
-const OF_BROKERS: [&str; 4] =
-    ["__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata"];
 
 /// The rules during one request.
 pub(crate) struct Policy<'a> {
@@ -152,8 +148,9 @@ impl<'a> Policy<'a> {
     fn totals_of(&mut self, prefix: &str) -> [usize; 2] {
         if !self.totals.contains_key(prefix) {
             let image = self.controller.image;
-            let is_counted =
-                |name: &str| !self.is_exempt(name) && shrink::lease_of(image, name).is_none();
+            let is_counted = |name: &str| {
+                !self.controller.is_internal(name) && shrink::lease_of(image, name).is_none()
+            };
             let own = image.topics.beginning_with(prefix).filter(|it| is_counted(&it.name));
             let totals = own.fold([0, 0], |[topics, partitions], it| {
                 [topics + 1, partitions + it.partitions.len()]
@@ -163,15 +160,8 @@ impl<'a> Policy<'a> {
         self.totals[prefix]
     }
 
-    fn is_exempt(&self, name: &str) -> bool {
-        let key = broker_key("schema.registry.topic").expect("the key is in the table");
-        let schemas =
-            self.controller.static_config.get(key.name).map(String::as_str).or(key.default);
-        OF_BROKERS.contains(&name) || Some(name) == schemas
-    }
-
     fn rules(&mut self, name: &str) -> Result<Rules, Refusal> {
-        let Some(texts) = self.texts.filter(|_| !self.is_exempt(name)) else {
+        let Some(texts) = self.texts.filter(|_| !self.controller.is_internal(name)) else {
             return Ok(Rules::new());
         };
         let suffixes =

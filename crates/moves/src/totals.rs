@@ -38,6 +38,7 @@ pub async fn check(admin: &Admin, topics: &[&NewTopic]) -> Result<()> {
         replication_factor: topic.replication_factor.unwrap_or(-1),
         assignments: Vec::new(),
         configs: topic.configs.iter().map(config).collect(),
+        ..CreatableTopic::default()
     });
     let request =
         CreateTopicsRequest { topics: topics.collect(), validate_only: true, ..Default::default() };

@@ -133,6 +133,7 @@ impl Admin {
                 replication_factor: topic.replication_factor.unwrap_or(-1),
                 assignments: assignments.collect(),
                 configs: configs.collect(),
+                ..CreatableTopic::default()
             }],
             timeout_ms: self.server_timeout_ms(),
             validate_only,

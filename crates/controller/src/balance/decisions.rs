@@ -167,7 +167,7 @@ impl Controller<'_> {
     }
 
     /// The brokers that take part: active, not drained and not cordoned.
-    pub(super) fn balanced_brokers(&self) -> BTreeSet<BrokerId> {
+    pub(crate) fn balanced_brokers(&self) -> BTreeSet<BrokerId> {
         let drained = self.deprioritized();
         let open =
             self.image.brokers.values().filter(|it| it.is_active() && it.has_uncordoned_dirs());

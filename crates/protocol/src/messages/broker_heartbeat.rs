@@ -54,6 +54,19 @@ pub struct BrokerHeartbeatRequest {
     #[tag(10021)]
     #[ignorable]
     pub kalda_sync_times: Vec<SyncTimes>,
+    /// The internal topics that have fewer replicas than the settings of the broker ask for.
+    #[tag(10030)]
+    #[ignorable]
+    pub kalda_wanted_replicas: Vec<WantedReplicas>,
+}
+
+/// One of [`BrokerHeartbeatRequest::kalda_wanted_replicas`].
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct WantedReplicas {
+    pub topic: String,
+    pub replication_factor: i16,
+    /// The `min.insync.replicas` of a topic that is created with that factor.
+    pub min_insync_replicas: i16,
 }
 
 /// How long a small write and its sync take in a log directory.

@@ -35,6 +35,11 @@ pub struct CreatableTopic {
     pub replication_factor: i16,
     pub assignments: Vec<CreatableReplicaAssignment>,
     pub configs: Vec<CreatableTopicConfig>,
+    /// A broker has chosen the replication factor of this internal topic, not an operator.
+    #[tag(10000)]
+    #[versions(5..)]
+    #[ignorable]
+    pub kalda_may_grow: bool,
 }
 
 /// One of [`CreatableTopic::assignments`].

@@ -11,8 +11,8 @@ use kalda_env::{LogLimit, Rng};
 use kalda_extensions::builds::Build;
 use kalda_metadata::Image;
 use kalda_metadata::{
-    KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_HEEDS_ELR, KALDA_OBJECT_STORE,
-    KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_VERSION,
+    KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_HEEDS_ELR,
+    KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_VERSION,
 };
 use kalda_model::{BrokerEpoch, CLUSTER_METADATA_TOPIC, DirectoryId, Offset, Uuid};
 use kalda_partitions::Room;
@@ -31,6 +31,7 @@ use crate::cluster::Cluster;
 use crate::cluster::peer::{ControllerChannel, Link, PeerError, ask_active};
 use crate::cluster::publication::{MayLack, Publication};
 use crate::cluster::{cordoned, history, leases, standing};
+use crate::config::settings::wanted_replicas;
 use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::{MIGRATING, StartError};
 use crate::node::{Node, locations};
@@ -421,6 +422,11 @@ async fn heartbeat(
         kalda_sync_times: cluster.disk_watch.sync_times(),
         kalda_stamps: cluster.history.reported(),
         kalda_log_ends: cluster.lifecycle.log_ends.lock().clone(),
+        kalda_wanted_replicas: wanted_replicas(
+            &cluster.node.config.settings,
+            &cluster.node.image(),
+            cluster.node.id,
+        ),
     };
     let response = channel.call(cluster, &request).await?;
     leases::on_response(cluster, leases, &response);

@@ -28,7 +28,10 @@ use kalda_security::quota::Window;
 pub(crate) use dynamic::DynamicSettings;
 pub(crate) use http::HttpAddress;
 pub use http::HttpPort;
-pub(crate) use internal_topics::{InternalTopic, InternalTopicSettings, OFFSETS_TOPIC};
+pub(crate) use internal_topics::{
+    DEFAULT_REPLICAS, InternalTopic, InternalTopicSettings, OFFSETS_TOPIC, default_min_isr,
+    wanted_replicas,
+};
 pub(crate) use metrics::{Address, MetricsSettings};
 pub(crate) use shares::ShareSettings;
 pub(crate) use tier::{CacheSettings, TierSettings, is_for_tier};

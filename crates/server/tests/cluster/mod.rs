@@ -6,6 +6,7 @@ mod directories;
 mod diskless;
 mod elsewhere;
 mod eviction;
+mod internal_topics;
 mod lost_responses;
 mod near;
 mod outages;

@@ -76,13 +76,16 @@ impl Cluster {
         let settings = settings.iter().map(|(key, value)| ((*key).into(), (*value).into()));
         let mut cluster =
             Self { nodes: Vec::new(), controller_port, settings: settings.collect(), disk };
-        for index in 0..count {
-            let home = tempfile::tempdir().unwrap();
-            cluster.nodes.push(Node { home, port: free_port(), server: None });
-            cluster.format(index);
-            cluster.start_node(index);
-        }
+        (0..count).for_each(|_| cluster.add_node());
         cluster
+    }
+
+    /// Starts one more broker.
+    pub(crate) fn add_node(&mut self) {
+        let (index, home) = (self.nodes.len(), tempfile::tempdir().unwrap());
+        self.nodes.push(Node { home, port: free_port(), server: None });
+        self.format(index);
+        self.start_node(index);
     }
 
     fn format(&self, index: usize) {

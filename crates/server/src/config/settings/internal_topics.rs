@@ -3,6 +3,8 @@
 
 use kalda_metadata::config::InvalidConfig;
 use kalda_metadata::{ConfigResource, Image, TopicImage};
+use kalda_model::BrokerId;
+use kalda_protocol::messages::broker_heartbeat::WantedReplicas;
 use kalda_protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 
 use super::{Reader, Settings};
@@ -12,6 +14,10 @@ pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// From this number of replicas on, one can be offline while the others accept records.
 const REPLICAS_TO_SPARE_ONE: i16 = 3;
+
+/// The replicas of the topics of schemas and of tiered segments, unless a setting names them. A smaller cluster gets
+/// one on each broker.
+pub(crate) const DEFAULT_REPLICAS: i16 = 3;
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
 
@@ -133,6 +139,7 @@ impl InternalTopic {
             }
             if requested.replication_factor == -1 {
                 requested.replication_factor = self.replicas(settings, registered);
+                requested.kalda_may_grow = true;
             }
         }
         let replicas = match requested.assignments.first() {
@@ -173,8 +180,7 @@ impl InternalTopic {
 
     /// The `min.insync.replicas` for a topic with `replicas` replicas.
     fn min_isr(&self, settings: &Settings, replicas: i16) -> i16 {
-        let enough = if replicas >= REPLICAS_TO_SPARE_ONE { 2 } else { 1 };
-        (self.settings)(settings).min_insync_replicas.unwrap_or(enough)
+        (self.settings)(settings).min_insync_replicas.unwrap_or(default_min_isr(replicas))
     }
 
     /// The settings that an existing topic needs so that it loses no state. Empty if its cleanup
@@ -200,6 +206,41 @@ impl InternalTopic {
         settings.retain(|(name, value)| !is_kept(name, value));
         settings
     }
+}
+
+/// The `min.insync.replicas` of an internal topic, unless a setting names it.
+pub(crate) fn default_min_isr(replicas: i16) -> i16 {
+    if replicas >= REPLICAS_TO_SPARE_ONE { 2 } else { 1 }
+}
+
+/// The internal topics that could have more of the replicas that the settings ask for. Brokers may have different
+/// settings, so only the leader of a topic's first partition asks for it.
+pub(crate) fn wanted_replicas(
+    settings: &Settings,
+    image: &Image,
+    own: BrokerId,
+) -> Vec<WantedReplicas> {
+    let of_coordinators = INTERNAL_TOPICS.iter().map(|topic| {
+        let given = (topic.settings)(settings);
+        (topic.name, given.replication_factor, given.min_insync_replicas)
+    });
+    let of_tier = settings.tier.as_ref().map(|tier| {
+        let replicas = tier.topic.replication_factor.unwrap_or(DEFAULT_REPLICAS);
+        (kalda_tier::METADATA_TOPIC, replicas, tier.topic.min_isr)
+    });
+    let all =
+        of_coordinators.chain(of_tier).chain([(&*settings.schemas_topic, DEFAULT_REPLICAS, None)]);
+    let wanted = all.filter_map(|(name, replication_factor, min_isr)| {
+        let partitions = &image.topics.by_name(name)?.partitions;
+        let possible = image.brokers.len().min(usize::try_from(replication_factor).ok()?);
+        let is_short = partitions.values().any(|partition| partition.replicas.len() < possible);
+        (is_short && partitions.get(&0)?.leader == own).then(|| WantedReplicas {
+            topic: name.to_owned(),
+            replication_factor,
+            min_insync_replicas: min_isr.unwrap_or(default_min_isr(replication_factor)),
+        })
+    });
+    wanted.collect()
 }
 
 #[cfg(test)]

@@ -22,9 +22,8 @@ use parking_lot::Mutex;
 
 use super::peers::{CONSUMER, Position, Replica};
 use super::{Tier, TierError};
+use crate::config::settings::{DEFAULT_REPLICAS, default_min_isr};
 
-/// A smaller cluster gets a replica on each broker.
-const REPLICAS: i16 = 3;
 /// The first pause after a failed read. It doubles up to the longest.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -209,9 +208,9 @@ impl Tier {
 
     fn creatable(&self) -> CreatableTopic {
         let topic = &self.settings.topic;
-        let brokers = i16::try_from(self.node.image().brokers.len()).unwrap_or(REPLICAS);
-        let replicas = topic.replication_factor.unwrap_or(brokers.clamp(1, REPLICAS));
-        let min_isr = topic.min_isr.unwrap_or(if replicas >= REPLICAS { 2 } else { 1 });
+        let brokers = i16::try_from(self.node.image().brokers.len()).unwrap_or(i16::MAX);
+        let replicas = topic.replication_factor.unwrap_or(brokers.clamp(1, DEFAULT_REPLICAS));
+        let min_isr = topic.min_isr.unwrap_or(default_min_isr(replicas));
         let mut settings = vec![
             ("cleanup.policy", "delete".to_owned()),
             ("min.insync.replicas", min_isr.to_string()),
@@ -234,6 +233,7 @@ impl Tier {
             name: METADATA_TOPIC.to_owned(),
             num_partitions: topic.partitions,
             replication_factor: replicas,
+            kalda_may_grow: true,
             configs: settings.into_iter().map(config).collect(),
             ..CreatableTopic::default()
         }

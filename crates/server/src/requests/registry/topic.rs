@@ -9,10 +9,8 @@ use kalda_protocol::messages::create_topics::{
 };
 use kalda_registry::{Code, Error};
 
+use crate::config::settings::{DEFAULT_REPLICAS, default_min_isr};
 use crate::requests::broker::Broker;
-
-/// A smaller cluster gets a replica on each broker.
-const REPLICAS: usize = 3;
 
 pub(super) fn name(broker: &Broker) -> &str {
     &broker.node.config.settings.schemas_topic
@@ -40,10 +38,12 @@ pub(super) async fn leader_of_created(broker: &Broker) -> Result<BrokerId, Error
 }
 
 async fn create(broker: &Broker) -> Result<(), String> {
-    let replicas = broker.node.image().brokers.len().clamp(1, REPLICAS);
+    let brokers = i16::try_from(broker.node.image().brokers.len()).unwrap_or(i16::MAX);
+    let replicas = brokers.clamp(1, DEFAULT_REPLICAS);
+    let min_isr = default_min_isr(replicas).to_string();
     let settings = [
         ("cleanup.policy", "compact"),
-        ("min.insync.replicas", if replicas == REPLICAS { "2" } else { "1" }),
+        ("min.insync.replicas", min_isr.as_str()),
         ("unclean.leader.election.enable", "false"),
         // A lost schema makes records unreadable, also where the broker trusts the page cache.
         ("flush.messages", "1"),
@@ -51,7 +51,8 @@ async fn create(broker: &Broker) -> Result<(), String> {
     let topic = CreatableTopic {
         name: name(broker).to_owned(),
         num_partitions: 1,
-        replication_factor: replicas as i16,
+        replication_factor: replicas,
+        kalda_may_grow: true,
         configs: settings
             .map(|(name, value)| CreatableTopicConfig {
                 name: name.into(),

@@ -183,5 +183,6 @@ fn creatable(topic: NewTopic) -> CreatableTopic {
         replication_factor: topic.replication_factor.unwrap_or(-1),
         assignments: Vec::new(),
         configs: topic.configs.into_iter().map(config).collect(),
+        ..CreatableTopic::default()
     }
 }
