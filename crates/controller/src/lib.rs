@@ -63,7 +63,6 @@ pub use features::{
     KRAFT_VERSION, METADATA_VERSION_CORDONED, SUPPORTED_FEATURES, bootstrap_records,
 };
 pub use producer_ids::PRODUCER_ID_BLOCK_LEN;
-pub use registration::LastShutdown;
 pub use sessions::BrokerSessions;
 pub use update_features::QuorumFeature;
 

@@ -20,15 +20,6 @@ use crate::partition_updates::{Bookmark, BrokerChange, is_only_replica};
 use crate::settling::Goal;
 use crate::{BrokerSessions, Controller, Decision, RECORDS_PER_BATCH_MAX, Refusal};
 
-/// How the last run of a broker ended.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum LastShutdown {
-    /// All its records were on disk.
-    Clean,
-    /// It may have lost unflushed records.
-    Unclean,
-}
-
 /// The records for the partitions of a restarted broker.
 enum Restart {
     /// All of them.

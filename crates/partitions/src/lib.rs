@@ -17,6 +17,7 @@ mod roller;
 mod room;
 mod table;
 pub mod topic_settings;
+pub mod verdict;
 
 pub use damages::Damages;
 pub use directory::DataDirectory;

@@ -16,6 +16,7 @@ use kalda_metadata::{
 };
 use kalda_model::{BrokerEpoch, CLUSTER_METADATA_TOPIC, DirectoryId, Offset, Uuid};
 use kalda_partitions::Room;
+use kalda_partitions::verdict::Doubts;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::broker_heartbeat::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, LogEnd,
@@ -29,8 +30,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::Cluster;
 use crate::cluster::peer::{ControllerChannel, Link, PeerError, ask_active};
-use crate::cluster::publication::{MayLack, Publication};
-use crate::cluster::{cordoned, history, leases, standing};
+use crate::cluster::publication::Publication;
+use crate::cluster::{cordoned, directory_history, history, leases};
 use crate::config::settings::wanted_replicas;
 use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::{MIGRATING, StartError};
@@ -147,7 +148,7 @@ pub(crate) async fn begin(
     if cluster.node.image().is_decommissioned(cluster.node.id) {
         return stay_out(&cluster.node);
     }
-    standing::judge(&cluster.node, &mut opened).await?;
+    directory_history::compare(&cluster.node, &mut opened).await?;
     let known = cluster.node.image().brokers.get(&cluster.node.id).cloned();
     if known.as_ref().is_some_and(|known| !known.has_feature(KALDA_ALLOWED_LOCATIONS)) {
         locations::keep_those_in_use(&cluster.node);
@@ -158,19 +159,19 @@ pub(crate) async fn begin(
     until_published(&cluster.node).await;
     let (hosted, is_hosted) = oneshot::channel();
     let _ended = publications.send(Publication::Host { opened, hosted });
-    let may_lack = match is_hosted.await {
+    let doubts = match is_hosted.await {
         Ok(hosted) => hosted?,
         Err(_) => return Err(StartError("the metadata publisher ended".to_owned())),
     };
-    if may_lack != MayLack::None && previous.is_some() {
+    if doubts != Doubts::None && previous.is_some() {
         // The first registration assumed that no records were lost. Register again as a broker that
         // may have lost some.
         tracing::warn!(
-            "records that were only in the page cache may be lost: this broker must catch up before it rejoins the ISRs of its partitions"
+            "some logs may lack records that other replicas have: this broker must catch up before it rejoins their ISRs"
         );
         registration.incarnation_id = incarnation(&*cluster.node.rng);
         registration.previous_broker_epoch = -1;
-        if let MayLack::Topics(topics) = may_lack {
+        if let Doubts::Topics(topics) = doubts {
             registration.kalda_unclean_topics.extend(topics);
         }
         register(cluster, &mut registration).await?;

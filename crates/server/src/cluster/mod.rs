@@ -6,6 +6,7 @@ pub(crate) mod broker_lifecycle;
 pub(crate) mod client_quotas;
 pub(crate) mod controller_registration;
 pub(crate) mod cordoned;
+mod directory_history;
 pub(crate) mod disk_watch;
 pub(crate) mod history;
 mod leases;
@@ -15,7 +16,6 @@ pub(crate) mod peer;
 pub(crate) mod publication;
 pub(crate) mod quorum;
 pub(crate) mod security;
-mod standing;
 
 use std::sync::Arc;
 

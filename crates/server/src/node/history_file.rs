@@ -93,16 +93,6 @@ impl HistoryFile {
         disk.replace(&dir.join(NAME), &serde_json::to_vec(self)?)
     }
 
-    /// Whether the machine is known to have restarted since, or to be another one.
-    pub(crate) fn is_of_other_boot(&self, disk: &dyn Disk) -> bool {
-        self.boot_id.as_ref().is_some_and(|then| boot_id(disk).is_some_and(|now| now != *then))
-    }
-
-    /// Whether the machine is known to have kept its page cache since.
-    pub(crate) fn is_of_this_boot(&self, disk: &dyn Disk) -> bool {
-        self.boot_id.is_some() && self.boot_id == boot_id(disk)
-    }
-
     /// Whether metadata with the life `other` is known to be of another history.
     pub(crate) fn contradicts(&self, other: Option<&Life>) -> bool {
         self.life.as_ref().zip(other).is_some_and(|(own, other)| own.contradicts(other))

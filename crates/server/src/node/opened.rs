@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kalda_env::Disk;
 use kalda_model::{BrokerEpoch, ClusterId, Offset, TopicPartition};
 use kalda_partitions::directory::DataDirectory;
+use kalda_partitions::verdict::{DirectoryEvidence, DirectoryHistory, LastRun};
 use kalda_storage::journal;
 
-use super::history_file::HistoryFile;
+use super::history_file::{HistoryFile, boot_id};
 
 /// All log directories of a broker.
 pub(crate) struct OpenedDirectories {
@@ -28,24 +30,23 @@ pub(crate) struct OpenedDirectory {
     /// Whether it is in `log.dirs`, and not only `metadata.log.dir`.
     pub(crate) is_for_partitions: bool,
     pub(crate) has_partitions: bool,
-    pub(crate) history: HistoryFile,
+    pub(crate) history_file: HistoryFile,
     /// Known once the broker has the current metadata.
-    pub(crate) standing: Standing,
+    pub(crate) history: DirectoryHistory,
 }
 
-/// What a log directory is to the cluster.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Standing {
-    /// Nothing shows that it is not as the last run left it.
-    Current,
-    /// It is as an earlier run left it, and the last run did not have it.
-    Returned,
-    /// The cluster has seen a later state of it.
-    OldCopy,
-    /// It may lack records for another reason.
-    Outdated,
-    /// It has served another history, which the operator has given up.
-    Abandoned,
+impl OpenedDirectory {
+    /// What it tells about each of its replicas.
+    pub(crate) fn evidence(&self, disk: &dyn Disk) -> DirectoryEvidence {
+        let last_run = match (self.clean_epoch, &self.history_file.boot_id, boot_id(disk)) {
+            (Some(_), ..) => LastRun::Closed,
+            (None, Some(then), Some(now)) if *then == now => LastRun::Killed,
+            (None, Some(_), Some(_)) => LastRun::Rebooted,
+            (None, ..) => LastRun::Crashed,
+        };
+        let has_damaged_journal = self.journaled.damage().is_some();
+        DirectoryEvidence { history: self.history, last_run, has_damaged_journal }
+    }
 }
 
 impl OpenedDirectories {
@@ -67,11 +68,13 @@ impl OpenedDirectories {
     pub(crate) fn complete_for(&self, registered: Option<BrokerEpoch>) -> Option<BrokerEpoch> {
         let mut epochs = Vec::new();
         for one in self.for_partitions().filter(|one| !one.directory.storage.is_offline()) {
-            match one.standing {
-                Standing::Current => epochs.push(one.clean_epoch),
+            match one.history {
+                DirectoryHistory::Current => epochs.push(one.clean_epoch),
                 // The runs since its own have written nothing to it.
-                Standing::Returned => {}
-                Standing::OldCopy | Standing::Outdated | Standing::Abandoned => return None,
+                DirectoryHistory::Returned => {}
+                DirectoryHistory::OldCopy
+                | DirectoryHistory::Doubted
+                | DirectoryHistory::Abandoned => return None,
             }
         }
         let closed = epochs.into_iter().collect::<Option<Vec<_>>>().into_iter().flatten().max();

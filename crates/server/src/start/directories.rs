@@ -7,6 +7,7 @@ use std::sync::Arc;
 use kalda_env::{Shortage, random_uuid_bytes};
 use kalda_model::{BrokerEpoch, ClusterId, Offset, TopicPartition, Uuid};
 use kalda_partitions::directory::{DataDirectory, DirectoryParts, OnOffline};
+use kalda_partitions::verdict::DirectoryHistory;
 use kalda_storage::{Checkpoint, Inspection, LogDirectory, MetaProperties, StorageError};
 use kalda_storage::{Journal, JournalParts, journal};
 
@@ -14,7 +15,7 @@ use super::{full_disk, owner};
 use crate::cluster::broker_lifecycle::Lifecycle;
 use crate::config::BrokerConfig;
 use crate::node::history_file::HistoryFile;
-use crate::node::opened::{OpenedDirectories, OpenedDirectory, Standing};
+use crate::node::opened::{OpenedDirectories, OpenedDirectory};
 use crate::node::start_error::StartError;
 use crate::node::{Environment, Stop};
 
@@ -81,8 +82,8 @@ pub(super) fn open(
             cleaner_offsets: previous.cleaner_offsets,
             journaled,
             has_partitions,
-            history: previous.history,
-            standing: Standing::Current,
+            history_file: previous.history,
+            history: DirectoryHistory::Current,
         });
     }
     Ok(OpenedDirectories { cluster_id, all })

@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use kalda_controller::LastShutdown;
 use kalda_env::{Disk, Ended, Rng, Shortage};
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{DirectoryId, Offset, TopicId, TopicPartition, Uuid};
 use kalda_partitions::hosted::Succession;
 use kalda_partitions::open_files::PartitionFiles;
+use kalda_partitions::verdict::{self, DirectoryEvidence, Doubt, Doubts, Evidence};
 use kalda_partitions::{DataDirectory, TopicSettings};
-use kalda_replication::Durability;
 use kalda_storage::{Blame, Copies, Log, OpenOptions, RecoveryReport, Replay, StorageError};
 use parking_lot::Mutex;
 
@@ -19,7 +18,6 @@ use super::directories::unusable;
 use super::full_disk::{release_reserves, with_reserve};
 use super::losses::Recovered;
 use super::{absent, restored, strays};
-use crate::cluster::publication::MayLack;
 use crate::node::Node;
 use crate::node::checkpoints;
 use crate::node::opened::{OpenedDirectories, OpenedDirectory};
@@ -32,7 +30,7 @@ use crate::start::metadata_publisher;
 pub(crate) fn host_partitions(
     broker: &Arc<Broker>,
     mut opened: OpenedDirectories,
-) -> Result<MayLack, StartError> {
+) -> Result<Doubts, StartError> {
     release_reserves(&broker.node.config, &*broker.node.disk);
     let has_crashed = opened.previous_epoch().is_none();
     let image = broker.node.image();
@@ -49,14 +47,11 @@ pub(crate) fn host_partitions(
             }
         }
     }
-    let hosted = std::mem::take(&mut *hosting.hosted.lock());
-    let is_damaged = hosting.opened.all.iter().any(|one| one.journaled.damage().is_some());
-    let may_lack = match hosted.has_lost || is_damaged {
-        true => MayLack::All,
-        false if hosted.without_cache.is_empty() => MayLack::None,
-        false => MayLack::Topics(hosted.without_cache),
-    };
-    if may_lack != MayLack::None {
+    let mut hosted = std::mem::take(&mut *hosting.hosted.lock());
+    if hosting.opened.all.iter().any(|one| one.journaled.damage().is_some()) {
+        hosted.doubts = Doubts::All;
+    }
+    if hosted.doubts != Doubts::None {
         restored::remember_loss(&*broker.node.disk, &hosting.opened);
     }
     // The journal of a directory that has failed stays as it is: its flusher does nothing more.
@@ -75,7 +70,7 @@ pub(crate) fn host_partitions(
             }
         }
     }
-    Ok(may_lack)
+    Ok(hosted.doubts)
 }
 
 /// What the threads share that open the logs.
@@ -91,12 +86,27 @@ struct Hosting {
 struct Hosted {
     partitions: BTreeSet<TopicPartition>,
     settings: BTreeMap<TopicId, Arc<TopicSettings>>,
-    /// Whether records are missing that were on disk.
-    has_lost: bool,
-    /// The topics that acknowledge records in a page cache which may be gone.
-    without_cache: BTreeSet<TopicId>,
+    doubts: Doubts,
     /// Whether stray directories were taken back, which the checkpoints do not know.
     has_strays: bool,
+}
+
+impl Hosted {
+    /// `doubt` is the result of [`host_one`].
+    fn add(&mut self, topic: TopicId, name: &TopicPartition, doubt: Option<Doubt>) {
+        if let Some(doubt) = doubt {
+            self.doubts.add(topic, doubt);
+            self.partitions.insert(name.clone());
+        }
+    }
+}
+
+/// What holds for all logs of a directory.
+#[derive(Clone, Copy)]
+struct Found {
+    evidence: DirectoryEvidence,
+    /// See [`OpenOptions::is_synced`].
+    is_synced: bool,
 }
 
 /// Takes a failed directory offline. Returns an error if the broker needs it.
@@ -122,14 +132,13 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     broker.replicas.losses.load(&*broker.node.disk, storage.path())?;
     super::shrunk::rename_found(&*broker.node.rng, &hosting.image, &one.directory)?;
     let found = storage.partitions()?;
-    hosting.hosted.lock().has_lost |= absent::report(&broker.replicas, &hosting.image, one, &found);
+    let has_journaled_absent = absent::report(&broker.replicas, &hosting.image, one, &found);
     let is_synced = one.clean_epoch.is_none() && storage.sync_after_crash(found.present.len())?;
     let threads = broker.node.dynamic().opening_threads;
     let threads = threads.min(found.present.len() / TOGETHER);
     let share = Arc::new(Share {
         index,
-        is_synced,
-        has_cache: one.clean_epoch.is_some() || one.history.is_of_this_boot(&*broker.node.disk),
+        found: Found { evidence: one.evidence(&*broker.node.disk), is_synced },
         names: found.present,
         taken: AtomicUsize::new(0),
         failed: Mutex::default(),
@@ -151,7 +160,9 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     }
     let save = || broker.replicas.losses.on_opened(&*broker.node.disk, storage.path());
     let saved = with_reserve(&broker.node, save);
-    hosting.hosted.lock().has_lost |= broker.replicas.losses.awaits_copies();
+    if has_journaled_absent || broker.replicas.losses.awaits_copies() {
+        hosting.hosted.lock().doubts = Doubts::All;
+    }
     share.failed.lock().take().map_or(saved, Err)
 }
 
@@ -160,10 +171,11 @@ fn host_strays(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageError>
     let (broker, image, one) = (&hosting.broker, &hosting.image, &hosting.opened.all[index]);
     for (topic, name) in strays::take_back(&broker.replicas, image, one)? {
         let settings = metadata_publisher::settings(&broker.node, image, &topic.name);
-        let end = host_one(broker, &strays::without_state(one), false, topic, &name, &settings)?;
+        let one = strays::without_state(one);
+        let found = Found { evidence: one.evidence(&*broker.node.disk), is_synced: false };
+        let doubt = host_one(broker, &one, found, topic, &name, &settings)?;
         let mut hosted = hosting.hosted.lock();
-        hosted.has_lost |= end == Some(LastShutdown::Unclean);
-        hosted.partitions.extend(end.map(|_| name));
+        hosted.add(topic.id, &name, doubt);
         hosted.has_strays = true;
     }
     Ok(())
@@ -177,9 +189,7 @@ const TOGETHER: usize = 16;
 struct Share {
     /// The place of the directory in [`Hosting::opened`].
     index: usize,
-    is_synced: bool,
-    /// Whether the logs have what the previous run wrote without a sync.
-    has_cache: bool,
+    found: Found,
     names: Vec<TopicPartition>,
     /// The number of names that a thread has taken.
     taken: AtomicUsize,
@@ -228,30 +238,23 @@ impl Share {
             .or_insert_with(|| metadata_publisher::settings(&broker.node, image, &topic.name));
         let settings = Arc::clone(settings);
         drop(hosted);
-        if let Some(end) = host_one(broker, one, self.is_synced, topic, name, &settings)? {
-            let mut hosted = hosting.hosted.lock();
-            if settings.replication.durability == Durability::PageCache && !self.has_cache {
-                hosted.without_cache.insert(topic.id);
-            }
-            hosted.has_lost |= end == LastShutdown::Unclean;
-            hosted.partitions.insert(name.clone());
-        }
+        let doubt = host_one(broker, one, self.found, topic, name, &settings)?;
+        hosting.hosted.lock().add(topic.id, name, doubt);
         Ok(())
     }
 }
 
-/// Opens one log and starts to serve it. Returns whether all its records are there, or `None` if
-/// its directory was renamed instead.
+/// Opens one log and starts to serve it. Returns `None` if its directory was renamed instead.
 fn host_one(
     broker: &Arc<Broker>,
     one: &OpenedDirectory,
-    is_synced: bool,
+    found: Found,
     topic: &TopicImage,
     name: &TopicPartition,
     settings: &Arc<TopicSettings>,
-) -> Result<Option<LastShutdown>, StorageError> {
+) -> Result<Option<Doubt>, StorageError> {
     let files = broker.replicas.open_files.of_partition();
-    let open = || open_log(&broker.node, one, is_synced, (topic, name), (&files, settings));
+    let open = || open_log(&broker.node, one, found.is_synced, (topic, name), (&files, settings));
     let (mut log, report) = match with_reserve(&broker.node, open) {
         Ok(opened) => opened,
         Err(error) => {
@@ -262,7 +265,9 @@ fn host_one(
                 return Err(error);
             }
             leave_closed(broker, topic, name, &error);
-            return Ok(Some(LastShutdown::Clean));
+            let is_unsure =
+                settings.log.is_relaxed && !found.evidence.last_run.has_kept_page_cache();
+            return Ok(Some(if is_unsure { Doubt::Topic } else { Doubt::None }));
         }
     };
     if !log.belongs_to(topic.id) {
@@ -289,17 +294,21 @@ fn host_one(
         }
         set_aside(&*broker.node.rng, &twin.directory(), name, reason)?;
     }
-    Recovered { replicas: &broker.replicas, home: one, topic, index: name.partition }
-        .on_opened(&log, &report, displaced);
-    let high_watermark = one.high_watermarks.get(name).copied().unwrap_or(Offset::ZERO);
-    // Damage above it may have no copy. Followers of this replica could then never pass it.
-    let is_repairable = report.damaged.iter().all(|at| *at < high_watermark);
-    let is_whole = is_repairable && report.missing.is_none() && report.quarantined.is_empty();
     let registration = &topic.partitions[&name.partition];
-    let has_gone_back = !is_whole
-        || log.log_end_offset() < high_watermark
-        || strays::was_unaccounted(&broker.node, one, registration);
-    if has_gone_back && registration.replicas.len() > 1 {
+    let high_watermark = one.high_watermarks.get(name).copied().unwrap_or(Offset::ZERO);
+    let verdict = verdict::judge(&Evidence {
+        directory: found.evidence,
+        report: &report,
+        log_end: log.log_end_offset(),
+        high_watermark,
+        displaced,
+        is_relaxed: settings.log.is_relaxed,
+        is_alone: registration.replicas.len() == 1,
+        was_unaccounted: strays::was_unaccounted(&broker.node, registration),
+    });
+    Recovered { replicas: &broker.replicas, home: one, topic, index: name.partition }
+        .on_opened(&log, &verdict.lacks);
+    if verdict.is_outdated {
         with_reserve(&broker.node, || log.set_outdated())?;
     }
     let opened = metadata_publisher::OpenedLog { log, files, high_watermark };
@@ -310,7 +319,7 @@ fn host_one(
     broker.replicas.partitions.insert(Arc::clone(&partition));
     metadata_publisher::report_directory(broker, &partition, registration);
     broker.replicas.fetchers.on_partitions_changed(&[partition]);
-    Ok(Some(if is_whole { LastShutdown::Clean } else { LastShutdown::Unclean }))
+    Ok(Some(verdict.doubt))
 }
 
 /// Leaves a partition alone whose files cannot be used, and starts without it. The controller elects

@@ -14,13 +14,14 @@ use kalda_partitions::DataDirectory;
 use kalda_partitions::hosted::{HostedPartition, Hosting, Succession};
 use kalda_partitions::open_files::PartitionFiles;
 use kalda_partitions::topic_settings::TopicSettings;
+use kalda_partitions::verdict::Doubts;
 use kalda_protocol::ErrorCode;
 use kalda_storage::{Log, StorageError};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::cordoned;
-use crate::cluster::publication::{MayLack, Publication};
+use crate::cluster::publication::Publication;
 use crate::coordinators::runtime;
 use crate::node::Node;
 use crate::node::checkpoints;
@@ -119,7 +120,7 @@ pub(crate) async fn run(
 async fn host_all(
     broker: &Arc<Broker>,
     opened: OpenedDirectories,
-    hosted: oneshot::Sender<Result<MayLack, StartError>>,
+    hosted: oneshot::Sender<Result<Doubts, StartError>>,
 ) -> bool {
     broker.replicas.replication_quotas.on_settings(&broker.replicas.node, &broker.node.image());
     cordoned::on_settings(&broker.cluster, &broker.node.image());

@@ -41,7 +41,7 @@ pub(super) fn with_history(
 /// Stores that the recovery has found a loss. A start after this one would find consistent logs.
 pub(super) fn remember_loss(disk: &dyn Disk, opened: &OpenedDirectories) {
     for one in opened.for_partitions().filter(|one| !one.directory.storage.is_offline()) {
-        let file = HistoryFile { has_lost: true, ..one.history.clone() };
+        let file = HistoryFile { has_lost: true, ..one.history_file.clone() };
         if let Err(error) = file.store(disk, one.directory.path()) {
             let path = one.directory.shown_path();
             tracing::warn!("cannot store in {path} that records are missing: {error}");

@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use kalda_metadata::{Image, PartitionRegistration, TopicImage};
 use kalda_model::{DirectoryId, TopicPartition};
+use kalda_partitions::verdict::DirectoryHistory;
 use kalda_storage::{StorageError, journal};
 
 use crate::node::Node;
-use crate::node::opened::{OpenedDirectory, Standing};
+use crate::node::opened::OpenedDirectory;
 use crate::replicas::Replicas;
 
 /// Why the broker must not use its replica `name` in the directory `one`, if so.
@@ -23,14 +24,14 @@ pub(super) fn why_superseded(
     let partition = topic.partitions.get(&name.partition)?;
     let assigned = partition.directory_of(node.id);
     let is_elsewhere = assigned > DirectoryId::LOST_DIRECTORY && assigned != one.directory.id;
-    if one.standing == Standing::Current && !is_elsewhere {
+    if one.history == DirectoryHistory::Current && !is_elsewhere {
         return None;
     }
     let home = node.directories.iter().find(|it| it.id == assigned && !it.storage.is_offline());
     let has_twin =
         is_elsewhere && home.is_some_and(|it| node.disk.exists(&it.storage.partition_dir(name)));
     let is_trusted = partition.isr.contains(&node.id) || partition.elr.contains(&node.id);
-    if is_trusted && has_twin && one.standing == Standing::Returned {
+    if is_trusted && has_twin && one.history == DirectoryHistory::Returned {
         return Some("was copied again while this log directory was missing");
     }
     // An empty log would take its place, and lead.
@@ -39,25 +40,20 @@ pub(super) fn why_superseded(
     if is_needed && !has_twin {
         return None;
     }
-    if one.standing == Standing::Abandoned {
+    if one.history == DirectoryHistory::Abandoned {
         return Some("has served another history of the cluster");
     }
     let has_missed_erasure =
-        image.last_erasure(topic.id).is_some_and(|at| one.history.offset <= at.0);
+        image.last_erasure(topic.id).is_some_and(|at| one.history_file.offset <= at.0);
     has_missed_erasure.then_some(
         "has missed an erasure, and may have erased records until you remove it with `kalda storage leftovers`",
     )
 }
 
-/// Whether the other replicas may have compacted without knowing how far behind the one in `one` is.
-pub(super) fn was_unaccounted(
-    node: &Node,
-    one: &OpenedDirectory,
-    partition: &PartitionRegistration,
-) -> bool {
-    matches!(one.standing, Standing::OldCopy | Standing::Outdated)
-        // It may have been removed and added again while this broker was down.
-        || partition.adding_replicas.contains(&node.id)
+/// Whether the other replicas may have compacted without knowing how far behind the one of this broker is.
+pub(super) fn was_unaccounted(node: &Node, partition: &PartitionRegistration) -> bool {
+    // It may have been removed and added again while this broker was down.
+    partition.adding_replicas.contains(&node.id)
         // The start that knew better may have failed to open it.
         || partition.directory_of(node.id) == DirectoryId::LOST_DIRECTORY
 }
@@ -80,7 +76,8 @@ pub(super) fn take_back<'a>(
             && replicas.partitions.find(topic.id, stray.index).is_none()
             && !node.disk.exists(&storage.partition_dir(&name));
         // Nothing tells whether it was set aside before an erasure or after it.
-        let is_fit = one.standing != Standing::Abandoned && image.last_erasure(topic.id).is_none();
+        let is_fit =
+            one.history != DirectoryHistory::Abandoned && image.last_erasure(topic.id).is_none();
         if is_lacking && is_fit {
             storage.put_in_place(&stray.path, &name)?;
             tracing::warn!("the topic of {} is back: it is {name} again", stray.path.display());
@@ -108,8 +105,11 @@ pub(super) fn without_state(one: &OpenedDirectory) -> OpenedDirectory {
         high_watermarks: BTreeMap::new(),
         cleaner_offsets: BTreeMap::new(),
         journaled: journal::Found::default(),
-        history: one.history.clone(),
-        standing: if one.standing == Standing::OldCopy { one.standing } else { Standing::Outdated },
+        history_file: one.history_file.clone(),
+        history: match one.history {
+            DirectoryHistory::OldCopy => one.history,
+            _ => DirectoryHistory::Doubted,
+        },
         ..*one
     }
 }
