@@ -215,6 +215,8 @@ impl State {
         if !self.is_open() || u64::from(piece.len) > self.file_bytes_max().max(PIECE_BYTES) {
             return false;
         }
+        assert!(piece.after < piece.end && piece.len > 0, "an entry has records");
+        assert!(!self.has_old_files, "the files of the previous run take no records");
         let start = self.group.len();
         if !read(format::push_records(&mut self.group, &piece)) {
             self.group.truncate(start);
@@ -224,6 +226,7 @@ impl State {
         let known = self.logs.entry(piece.key).or_insert(new);
         (known.first, known.end) = (known.first.min(piece.after), piece.end);
         self.owners += usize::from(known.owner.replace(Weak::clone(owner)).is_none());
+        assert!(self.owners <= self.logs.len(), "a checkpoint syncs only known logs");
         self.has_new_records = true;
         true
     }
@@ -245,6 +248,7 @@ impl State {
 
     /// Moves the entries behind those in `group`. Returns the number of cuts that are durable with them.
     pub(super) fn take_entries(&mut self, group: &mut Vec<u8>) -> u64 {
+        assert!(self.durable_cuts <= self.cuts, "a cut is made before it is durable");
         if group.len() > GROUP_HEAD {
             group.extend_from_slice(&self.group[GROUP_HEAD..]);
         } else {

@@ -79,6 +79,9 @@ impl Journal {
         let (Some(slot), Some(file)) = (current, &writer.file) else {
             return Err(StorageError::Interrupted { path: self.dir.clone() });
         };
+        // A replay looks for groups only at the beginning of blocks, and the first block has the salt.
+        assert!(writer.position.is_multiple_of(BLOCK as u64), "a group begins with a block");
+        assert!(writer.position > 0, "a group follows the header of its file");
         format::seal(&mut writer.group, slot.salt, writer.sequence);
         let written = file.write_all_at(&writer.group, writer.position);
         let synced = written.and_then(|()| file.sync_data());
