@@ -199,6 +199,11 @@ impl<const N: usize> EntryFile<N> {
         self.stored.get().is_some_and(|stored| stored.is_missing)
     }
 
+    /// The number of entries in the file, as far as that is known without the disk.
+    pub(crate) fn known_len(&self) -> u32 {
+        self.stored.get().map_or(0, |stored| stored.entries)
+    }
+
     /// Whether entries in memory have to be written.
     pub(crate) fn is_pending(&self) -> bool {
         !self.pending.is_empty()

@@ -277,6 +277,12 @@ impl Disk for FaultDisk {
         Ok(content.lock().unwrap().now.len() as u64)
     }
 
+    /// The disk has no clock, so the checksum of the content stands for the time of its last change.
+    fn modified_ms(&self, path: &Path) -> Option<i64> {
+        let content = Arc::clone(self.lock().names.get(path)?);
+        Some(i64::from(kalda_records::crc32c(&content.lock().unwrap().now)) + 1)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.observe();
         self.count_short()?;

@@ -12,6 +12,7 @@ mod objects;
 mod segment;
 mod tail;
 mod walk;
+mod witness;
 
 pub mod checkpoint;
 pub mod config;
@@ -45,6 +46,7 @@ pub use log::{
 };
 pub use log::{BackgroundSync, Copies, LastPage, Reach, Replay, Taken};
 pub use log::{KeyAbsence, KeyIndexes, Keyless, SideFiles, Sweep};
+pub use log::{Refill, Unwitnessed, replay_batches};
 pub use log::{Replacement, Tally, TallyWork};
 pub use names::PARTITION_METADATA;
 pub use objects::{ObjectSet, Shelf};

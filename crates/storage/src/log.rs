@@ -6,8 +6,9 @@
 //!
 //! Modules: `open`, `recovery` and `torn` (start), `append`, `last_page`, `roll`, `read`, `lookup` (by time),
 //! `check`, `transactions`, `truncate`, `retention`, `compact`, `indexes` (repair), `outdated`, `keys`, `tier`,
-//! `placeholders`, and for durability `unsynced`, `flush`, `journaled`, `background` and `resume`.
+//! `placeholders`, for missing files `witnesses`, `gaps` and `refill`, and for durability `unsynced`, `flush`, `journaled`, `background` and `resume`.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,6 +30,7 @@ mod background;
 mod check;
 mod compact;
 mod flush;
+mod gaps;
 mod indexes;
 mod journaled;
 mod keys;
@@ -40,6 +42,7 @@ mod patch;
 mod placeholders;
 mod read;
 mod recovery;
+mod refill;
 mod resume;
 mod retention;
 mod roll;
@@ -50,6 +53,7 @@ mod torn;
 mod transactions;
 mod truncate;
 mod unsynced;
+mod witnesses;
 
 pub use aborted_check::AbortedCheck;
 pub use append::Appended;
@@ -68,11 +72,13 @@ pub(crate) use placeholders::Tallied;
 pub use placeholders::{Tally, TallyWork};
 pub use read::{LogSlice, ReadOptions};
 pub use recovery::{Quarantined, RecoveryReport, TornTail};
+pub use refill::{Refill, replay_batches};
 pub(crate) use resume::RESUME_BYTES_MIN;
 pub use retention::{Retained, Sealed};
 pub use skipped::Copies;
 pub use tier::{Continuation, SegmentCopy, Untiered};
 pub use unsynced::Flushed;
+pub use witnesses::Unwitnessed;
 
 use journaled::Attachment;
 use retention::DeletedFile;
@@ -112,6 +118,12 @@ pub struct Log {
     health: Health,
     /// The damage that the recovery has left in the log, in ascending order.
     skipped: Vec<Skipped>,
+    /// See [`Log::gaps`]. Some may have been deleted since.
+    gaps: Vec<Range<i64>>,
+    /// The first local offset when the log was opened, if it [lacks the producers](Log::lacks_producers_at).
+    lacks_producers: Option<i64>,
+    /// Whether a flush has completed changes of the files since the last [`Log::plan_witnesses`].
+    may_lack_witnesses: bool,
     /// The log end offset at the last clean close, if nothing has changed since.
     closed_at: Option<i64>,
     /// The lowest end that the log can have after an announced truncation.

@@ -29,6 +29,8 @@ pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 pub(crate) const PLACEHOLDERS: &str = "diskless";
 /// An empty file in the directory of a compacted log that has gone back in time.
 pub(crate) const OUTDATED: &str = "kalda-outdated";
+/// An empty file in the directory of a tiered log that needs a snapshot from the tier.
+pub(crate) const LACKS_PRODUCERS: &str = "kalda-lacks-producers";
 pub(crate) const RESUME_POINT: &str = "kalda-resume-point";
 /// The file in which a log has the id of its topic.
 pub const PARTITION_METADATA: &str = "partition.metadata";

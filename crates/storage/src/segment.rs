@@ -18,6 +18,7 @@ use crate::index::{AbortedTxn, OffsetEntry, TimeEntry};
 use crate::log::Tallied;
 use crate::names::{Home, INDEX, LOG, TIME_INDEX, TXN_INDEX};
 use crate::walk::Step;
+use crate::witness::Witness;
 
 mod lookup;
 mod prefix;
@@ -60,6 +61,8 @@ pub(crate) struct Segment {
     pub(crate) created_ms: WallMs,
     /// What its placeholders refer to.
     pub(crate) tallied: Tallied,
+    /// Its witness in the directory. Most active segments need none.
+    pub(crate) witness: Option<Box<Witness>>,
     file: OnceLock<Arc<dyn DiskFile>>,
     offsets: EntryFile<{ OffsetEntry::BYTES }>,
     times: EntryFile<{ TimeEntry::BYTES }>,
@@ -109,6 +112,7 @@ impl Segment {
             allocated: 0,
             created_ms: now_ms,
             tallied: if is_empty { Tallied::Nothing } else { Tallied::Unknown },
+            witness: None,
             file: OnceLock::new(),
             offsets: if is_empty { EntryFile::empty() } else { EntryFile::default() },
             times: if is_empty { EntryFile::empty() } else { EntryFile::default() },
@@ -236,6 +240,11 @@ impl Segment {
             Err(error) if error.is_passing() => Ok(()),
             written => written,
         }
+    }
+
+    /// The number of entries in the file of the transaction index; 0 if nothing has used it yet.
+    pub(crate) fn known_aborted(&self) -> u64 {
+        self.txns.known_len().into()
     }
 
     /// Whether the log file is open.

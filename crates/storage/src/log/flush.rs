@@ -270,7 +270,9 @@ impl Log {
     pub fn on_flushed(&mut self, done: Flushed) -> Offset {
         let bytes = done.bytes().saturating_sub(self.unsynced.durable.bytes);
         self.attachment.iter_mut().for_each(|it| it.on_flushed(bytes, done.place));
+        let had_changes = self.unsynced.has_changes();
         self.unsynced.on_flushed(done);
+        self.may_lack_witnesses |= had_changes && !self.unsynced.has_changes();
         self.check();
         self.flushed_offset()
     }
@@ -391,6 +393,7 @@ impl Log {
     }
 
     fn note_closed(&mut self) {
+        self.write_witnesses();
         for segment in &mut self.segments {
             segment.close();
         }

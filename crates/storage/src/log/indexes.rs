@@ -22,7 +22,8 @@ impl Log {
         let home = self.home.clone();
         let interval = self.config.index_interval_bytes;
         for index in 0..self.segments.len() {
-            if !self.segments[index].is_flawed() {
+            // The indexes of a gap may be all that is left of its records.
+            if !self.segments[index].is_flawed() || self.gap_in(index).is_some() {
                 continue;
             }
             let aborted = self.drop_resume_point().and_then(|()| self.aborted_in(index));
@@ -49,13 +50,13 @@ impl Log {
         let is_lost = |it: &Segment| it.size > 0 && bases.binary_search(&it.base).is_ok();
         let Some(first) = self.segments.iter().position(is_lost) else { return Ok(()) };
         let last = self.segments.iter().rposition(is_lost).unwrap_or(first);
-        let home = self.home.clone();
-        tracing::warn!("indexes are missing in {}; reading its transactions", home.dir.display());
+        let dir = self.home.dir.display();
+        tracing::warn!("indexes are missing in {dir}; reading its transactions");
         let mut producers = self.producers_at(self.segments[first].base)?;
         for index in first..=last {
             let aborted = self.replay_segment(&mut producers, index)?;
-            if is_lost(&self.segments[index]) {
-                self.segments[index].replace_aborted(&home, &aborted)?;
+            if is_lost(&self.segments[index]) && self.gap_in(index).is_none() {
+                self.replace_aborted(index, &aborted)?;
             }
         }
         Ok(())
@@ -68,7 +69,7 @@ impl Log {
     }
 
     /// Advances `producers` from the start of a segment to its end. Returns the transactions that it aborts.
-    fn replay_segment(
+    pub(super) fn replay_segment(
         &self,
         producers: &mut Producers,
         index: usize,
@@ -86,6 +87,9 @@ impl Log {
     /// The disk failed.
     pub fn damage_around(&self, at: Offset) -> Result<Range<Offset>, StorageError> {
         let index = self.segment_index(at.0);
+        if let Some(gap) = self.gap_in(index).filter(|gap| gap.contains(&at)) {
+            return Ok(gap);
+        }
         let end = self.segments.get(index + 1).map_or(self.log_end, |next| next.base);
         let mut walk = self.segments[index].walk(&self.home, 0)?;
         let mut start = self.segments[index].base;

@@ -13,15 +13,17 @@ use crate::epochs::EpochCache;
 use crate::error::{Blame, StorageError};
 use crate::journal::Found;
 use crate::names::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, Home, INDEX, LEADER_EPOCH_CHECKPOINT, LOG, OUTDATED,
-    PARTITION_METADATA, PLACEHOLDERS, RESUME_POINT, SKIPPED, SNAPSHOT, TIME_INDEX, TMP_SUFFIX,
-    TXN_INDEX, parse,
+    CLEANED_SUFFIX, DELETED_SUFFIX, Home, INDEX, LACKS_PRODUCERS, LEADER_EPOCH_CHECKPOINT, LOG,
+    OUTDATED, PARTITION_METADATA, PLACEHOLDERS, RESUME_POINT, SKIPPED, SNAPSHOT, TIME_INDEX,
+    TMP_SUFFIX, TXN_INDEX, file_name, parse,
 };
 use crate::producers::Producers;
 use crate::segment::{Segment, cut_to};
 use crate::tail::Tail;
+use crate::witness::Witness;
 
-use super::compact::settle_swaps;
+use super::compact::{remove_file, settle_swaps};
+use super::gaps::Findings;
 use super::recovery::RecoveryReport;
 use super::unsynced::Unsynced;
 use super::{Copies, Health, Log};
@@ -98,6 +100,9 @@ impl Log {
             deleted_files: Vec::new(),
             health: Health::Whole,
             skipped: Vec::new(),
+            gaps: Vec::new(),
+            lacks_producers: None,
+            may_lack_witnesses: false,
             closed_at: None,
             announced_end: None,
             postponed_roll: None,
@@ -155,16 +160,7 @@ impl Log {
         replay: Option<Replay<'_>>,
     ) -> Result<(Self, RecoveryReport), StorageError> {
         let mut listing = Listing::read(&home, opening)?;
-        let mut segments = Vec::with_capacity(listing.bases.len().max(1));
-        for base in &listing.bases {
-            let path = home.path(*base, LOG);
-            let size = home.disk.len(&path).map_err(StorageError::disk(&path))?;
-            segments.push(Segment::existing(*base, size, options.now_ms));
-        }
-        if segments.is_empty() {
-            segments.push(Segment::create(&home, options.log_start.0, options.now_ms)?);
-            options.is_synced = false;
-        }
+        let (segments, found) = listing.segments(&home, &mut options)?;
         let local_start = options.log_start.0.max(segments[0].base);
         // A tiered log has records below its first segment (KAFKA-15351).
         let log_start = if config.tiering.is_some() { options.log_start.0 } else { local_start };
@@ -188,6 +184,9 @@ impl Log {
             deleted_files: Vec::new(),
             health: Health::Whole,
             skipped: Vec::new(),
+            gaps: found.gaps,
+            lacks_producers: listing.lacks_producers.then_some(local_start),
+            may_lack_witnesses: false,
             closed_at: None,
             announced_end: None,
             postponed_roll: None,
@@ -195,6 +194,7 @@ impl Log {
             is_gone: Arc::default(),
         };
         let epochs_on_disk = log.read_epochs(listing.has_epochs)?;
+        found.lost_aborted.first().map(|base| log.check_producers(*base)).transpose()?;
         // It matters only while another replica can replace this log.
         if replay.is_none_or(|it| it.copies == Copies::OfAll) {
             log.keep_deleted_mark(&listing.skipped);
@@ -206,11 +206,18 @@ impl Log {
         } else {
             None
         };
+        // A witness shows that its segment was synced, so the recovery can begin after a gap.
+        if let Some(gap) = log.gaps.last() {
+            let next = &log.segments[log.segment_index(gap.start) + 1];
+            options.recovery_point = options.recovery_point.max(Offset(next.base));
+        }
         // A recovery checks the later segments, whose indexes a crash may have lost.
         let from = skipped.unwrap_or(i64::MAX).min(options.recovery_point.0);
         let recovered = clean_end.is_none().then(|| log.segments[log.segment_index(from)].base);
+        listing.unindexed.extend(found.lost_aborted);
+        listing.unindexed.sort_unstable();
         listing.unindexed.retain(|base| recovered.is_none_or(|first| *base < first));
-        let report = match clean_end {
+        let mut report = match clean_end {
             Some(log_end) => {
                 log.log_end = log_end;
                 if log.log_start > log_end {
@@ -225,6 +232,10 @@ impl Log {
             }
             None => log.recover(options, !listing.snapshots.is_empty(), replay, skipped)?,
         };
+        // After a clean shutdown, the recovery point shows that the segment had no record.
+        report.lacks_last_segment = found.lost_active.is_some() && clean_end.is_none();
+        report.gaps = log.gaps().collect();
+        report.lacks_producers = log.lacks_producers_at().is_some();
         log.restore_aborted(&listing.unindexed)?;
         log.drop_stale_marks(&listing.skipped)?;
         log.log_start = log.log_start.min(log.log_end);
@@ -235,9 +246,13 @@ impl Log {
         log.drop_stray_snapshots(&listing.snapshots)?;
         log.unsynced = Unsynced::flushed_up_to(log.log_end);
         log.closed_at = clean_end.filter(|end| listing.snapshots.last() == Some(end));
-        if starts_over {
+        if listing.txn_indexes.contains(&log.active().base) && log.active().witness.is_none() {
+            log.active().aborted(&log.home)?;
+        }
+        if starts_over || found.lost_active.is_some() {
             log.unsynced.on_names_changed();
         }
+        log.write_witnesses();
         log.settle_epochs(&epochs_on_disk);
         log.resume_behind(&report)?;
         Ok((log, report))
@@ -413,6 +428,14 @@ struct Listing {
     skipped: Vec<i64>,
     /// The segments with neither an offset index nor a transaction index.
     unindexed: Vec<i64>,
+    txn_indexes: BTreeSet<i64>,
+    /// The base offsets of all indexes whose log file is gone.
+    orphans: BTreeSet<i64>,
+    /// In the order of their base offsets.
+    witnesses: Vec<Witness>,
+    /// Whether there is no segment, although none was deleted.
+    has_only_side_files: bool,
+    lacks_producers: bool,
     has_epochs: bool,
     has_metadata: bool,
     has_placeholders: bool,
@@ -428,6 +451,12 @@ impl Listing {
         if settle_swaps(home, &names)? {
             names = self::names(home)?;
         }
+        let has_segment = names.iter().any(|name| parse(name, LOG).is_some());
+        let is_deleted_segment = |name: &str| {
+            name.strip_suffix(DELETED_SUFFIX).and_then(|name| parse(name, LOG)).is_some()
+        };
+        listing.has_only_side_files =
+            !has_segment && !names.iter().any(|name| is_deleted_segment(name));
         for name in &names {
             let name = name.as_str();
             if let Some(base) = parse(name, LOG) {
@@ -436,6 +465,12 @@ impl Listing {
                 listing.snapshots.push(offset);
             } else if let Some(offset) = parse(name, SKIPPED) {
                 listing.skipped.push(offset);
+            } else if let Some(base) = parse(name, TXN_INDEX) {
+                listing.txn_indexes.insert(base);
+            } else if let Some(witness) = Witness::parse(name) {
+                listing.witnesses.push(witness);
+            } else if !has_segment && is_deleted_segment(name) {
+                // It shows that the log was being emptied, until there is a new segment.
             } else if opening.leftovers().iter().any(|suffix| name.ends_with(suffix)) {
                 let path = home.dir.join(name);
                 home.disk.remove_file(&path).map_err(StorageError::disk(&path))?;
@@ -444,30 +479,62 @@ impl Listing {
             listing.has_metadata |= name == PARTITION_METADATA;
             listing.has_placeholders |= name == PLACEHOLDERS;
             listing.has_resume_point |= name == RESUME_POINT;
+            listing.lacks_producers |= name == LACKS_PRODUCERS;
             listing.is_outdated |= name == OUTDATED;
         }
         listing.bases.sort_unstable();
         listing.snapshots.sort_unstable();
+        listing.witnesses.sort_unstable_by_key(|witness| witness.base);
         let indexed: BTreeSet<i64> = (names.iter())
             .filter_map(|name| parse(name, INDEX).or_else(|| parse(name, TXN_INDEX)))
             .collect();
         listing.unindexed =
             listing.bases.iter().copied().filter(|base| !indexed.contains(base)).collect();
-        listing.drop_orphans(home, &names)?;
+        let all =
+            indexed.into_iter().chain(names.iter().filter_map(|name| parse(name, TIME_INDEX)));
+        listing.orphans = all.filter(|base| listing.bases.binary_search(base).is_err()).collect();
         Ok(listing)
     }
 
-    /// Removes indexes without a log file, which an interrupted removal left. A later segment with
+    /// The segments that the log should have, at least one.
+    fn segments(
+        &self,
+        home: &Home,
+        options: &mut OpenOptions,
+    ) -> Result<(Vec<Segment>, Findings), StorageError> {
+        let (log_start, now_ms) = (options.log_start.0, options.now_ms);
+        let mut segments = Vec::with_capacity(self.bases.len().max(1));
+        for base in &self.bases {
+            let path = home.path(*base, LOG);
+            let size = home.disk.len(&path).map_err(StorageError::disk(&path))?;
+            segments.push(Segment::existing(*base, size, now_ms));
+        }
+        let evidence = (&self.witnesses[..], &self.txn_indexes);
+        let mut found = Findings::of(home, &mut segments, evidence, (log_start, now_ms))?;
+        self.drop_orphans(home, &segments)?;
+        // The first record of a log stores its leader epoch.
+        if segments.is_empty() && self.has_only_side_files && self.has_epochs {
+            let epochs = text(home, LEADER_EPOCH_CHECKPOINT)?;
+            let epochs = epochs.and_then(|text| read_epochs(&text).ok()).unwrap_or_default();
+            found.lost_active = (!epochs.is_empty()).then_some(log_start);
+        }
+        if let Some(base) = found.lost_active.or(segments.is_empty().then_some(log_start)) {
+            segments.push(Segment::create(home, base, now_ms)?);
+            options.is_synced = false;
+        }
+        Ok((segments, found))
+    }
+
+    /// Removes indexes without a segment, which an interrupted removal left. A later segment with
     /// the same base offset must not use them.
-    fn drop_orphans(&self, home: &Home, names: &BTreeSet<String>) -> Result<(), StorageError> {
-        let base =
-            |name: &str| [INDEX, TIME_INDEX, TXN_INDEX].iter().find_map(|kind| parse(name, kind));
-        let is_orphan = |name: &&String| {
-            base(name).is_some_and(|base| self.bases.binary_search(&base).is_err())
-        };
-        for name in names.iter().filter(is_orphan) {
-            let path = home.dir.join(name);
-            home.disk.remove_file(&path).map_err(StorageError::disk(&path))?;
+    fn drop_orphans(&self, home: &Home, segments: &[Segment]) -> Result<(), StorageError> {
+        let is_unused =
+            |base: &&i64| segments.binary_search_by_key(*base, |segment| segment.base).is_err();
+        let intruders = self.bases.iter().filter(is_unused);
+        for base in self.orphans.iter().filter(is_unused).chain(intruders) {
+            for kind in [INDEX, TIME_INDEX, TXN_INDEX] {
+                remove_file(home, &file_name(*base, kind))?;
+            }
         }
         Ok(())
     }

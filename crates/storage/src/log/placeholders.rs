@@ -220,6 +220,7 @@ impl Log {
     pub fn plan_tally(&mut self) -> Result<Option<TallyWork>, StorageError> {
         let unknown = self.segments.iter().position(|segment| !segment.is_tallied());
         let Some(index) = unknown.filter(|_| self.has_placeholders) else { return Ok(None) };
+        self.check_whole(index)?;
         self.segments[index].tallied = Tallied::Reading;
         let segment = &self.segments[index];
         Ok(Some(TallyWork {

@@ -25,7 +25,7 @@ use crate::walk::{Found, next_intact};
 use super::torn::DamagePosition;
 use super::{Copies, Log, OpenOptions, Replay};
 
-/// What recovery found. Empty after a clean shutdown.
+/// What recovery found. After a clean shutdown, it can only have found missing files.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RecoveryReport {
     /// The number of bytes that were read and checked.
@@ -41,6 +41,12 @@ pub struct RecoveryReport {
     /// Offsets that were durable and are missing: from the log end offset to the recovery point, or
     /// to the end in the journal.
     pub missing: Option<(Offset, Offset)>,
+    /// Whether the file of the active segment is gone. It may have had records beyond `missing`.
+    pub lacks_last_segment: bool,
+    /// See [`Log::gaps`].
+    pub gaps: Vec<Range<Offset>>,
+    /// See [`Log::lacks_producers_at`].
+    pub lacks_producers: bool,
 }
 
 /// A torn tail that was removed.
@@ -101,6 +107,12 @@ impl Log {
         let (first, mut start) = self.begin_recovery(from, has_snapshots)?;
         let mut index = first;
         while index < self.segments.len() {
+            // Only earlier damage makes a recovery begin before a gap.
+            if self.gap_in(index).is_some() {
+                self.skip_damage()?;
+                (index, start) = (index + 1, 0);
+                continue;
+            }
             let damage = self.scan_segment(index, std::mem::take(&mut start), &mut report)?;
             let Some((position, damage)) = damage else {
                 index += 1;
@@ -305,6 +317,7 @@ impl Log {
         let from_offset = Offset(self.log_end);
         let path = self.home.path(self.segments[index].base, LOG);
         let bytes = self.segments[index].size - position;
+        self.drop_witnesses_from(index)?;
         let later = self.segments.split_off(index + 1);
         let rest = position..self.segments[index].size;
         if from_offset.0 >= recovery_point && self.is_torn(place)? {
@@ -415,7 +428,11 @@ impl Log {
         if is_synced && first == last {
             return Ok(());
         }
-        for (index, segment) in self.segments.iter_mut().enumerate().skip(first) {
+        for index in first..=last {
+            if self.gap_in(index).is_some() {
+                continue;
+            }
+            let segment = &mut self.segments[index];
             let files = match index < last {
                 true => segment.seal(&self.home)?,
                 false => vec![Arc::clone(segment.file(&self.home)?)],

@@ -245,7 +245,9 @@ impl Log {
         let was_first = segment.base <= self.segments.first().map_or(0, |first| first.base);
         let kinds =
             [LOG, INDEX, TIME_INDEX, TXN_INDEX].into_iter().chain(was_first.then_some(SNAPSHOT));
-        kinds.map(|kind| self.home.path(segment.base, kind)).collect()
+        // The witness goes first, or a crash would leave it without its segment.
+        let witness = segment.witness.iter().map(|witness| witness.path(&self.home));
+        witness.chain(kinds.map(|kind| self.home.path(segment.base, kind))).collect()
     }
 
     /// Renames a file if it exists, so that it is removed later.

@@ -139,7 +139,11 @@ impl Log {
         self.segments.push(segment);
         self.unsynced.on_names_changed();
         self.tail.clear();
-        match empty.filter(|old| old.base != base) {
+        match empty {
+            Some(old) if old.base == base => {
+                self.active_mut().witness = old.witness;
+                Ok(())
+            }
             Some(old) => self.retire_segment(&old, base, now_ms),
             None => Ok(()),
         }

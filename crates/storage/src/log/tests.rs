@@ -13,6 +13,7 @@ mod compact;
 mod compact_life;
 mod crash;
 mod flipped;
+mod gaps;
 mod keys;
 mod model;
 mod outdated;

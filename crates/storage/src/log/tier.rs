@@ -159,6 +159,7 @@ impl Log {
             return Ok(None);
         }
         let index = self.segment_index(self.copy_from());
+        self.check_whole(index)?;
         let (segment, end) = (&self.segments[index], self.segments[index + 1].base);
         let epochs = self.epochs.entries().iter().take_while(|(_, start)| start.0 < end);
         Ok(Some(SegmentCopy {

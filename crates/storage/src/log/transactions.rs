@@ -33,6 +33,9 @@ impl Log {
     /// watermark yet, or may be damaged.
     #[must_use]
     pub fn first_unstable_offset(&self, high_watermark: Offset) -> Option<Offset> {
+        if self.lacks_producers_at().is_some() {
+            return Some(Offset(self.log_start));
+        }
         let first = self.producers.first_unstable_offset(high_watermark);
         let first = first.into_iter().chain(self.first_doubtful_offset()).min()?;
         Some(first.max(Offset(self.log_start)))

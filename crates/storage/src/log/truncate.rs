@@ -106,6 +106,7 @@ impl Log {
             self.settle_journal()?;
         }
         let keep = self.segment_index(target);
+        self.drop_witnesses_from(keep)?;
         self.on_rewritten(self.segments[keep].base);
         // The newest first, so that a crash leaves no gap.
         for segment in self.segments.split_off(keep + 1).into_iter().rev() {
@@ -139,6 +140,7 @@ impl Log {
         (self.log_end, self.announced_end) = (log_end, None);
         self.set_tiered_end(self.tiered_end());
         self.cleaned_upto = self.cleaned_upto.min(log_end);
+        self.gaps.retain(|gap| gap.start < log_end);
         self.epochs.truncate_from_end(Offset(log_end));
         self.unsynced.on_truncated(log_end);
         self.check();
@@ -197,6 +199,7 @@ impl Log {
         // Durable at once: the old batches would not continue the new log, and would count as lost.
         self.cut_journal(i64::MIN);
         self.settle_journal()?;
+        self.drop_witnesses_from(0)?;
         self.on_rewritten(0);
         let old = std::mem::take(&mut self.segments);
         // If the records are copied again, a crash must leave their beginning: a follower fetches only what follows.
@@ -219,6 +222,7 @@ impl Log {
         (self.log_end, self.announced_end) = (start, None);
         self.tiered_end = None;
         self.cleaned_upto = 0;
+        self.gaps.clear();
         self.tail.clear();
         self.epochs.clear();
         self.producers = Producers::default();
@@ -226,6 +230,7 @@ impl Log {
         self.unsynced.on_started_over(start);
         self.check();
         self.clear_outdated()?;
+        self.forget_lack_of_producers()?;
         self.drop_skipped_from(i64::MIN)
     }
 

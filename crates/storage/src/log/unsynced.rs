@@ -120,6 +120,10 @@ impl Unsynced {
         self.generation
     }
 
+    pub(super) fn changes(&self) -> u64 {
+        self.changes
+    }
+
     pub(super) fn on_epochs_changed(&mut self) {
         self.changes += 1;
         self.epochs_changed = self.changes;

@@ -21,6 +21,7 @@ use crate::backlog::Syncs;
 use crate::error::StorageError;
 use crate::index::AbortedTxn;
 use crate::names::{CLEANED_SUFFIX, CUT_SUFFIX, DELETED_SUFFIX, Home, LOG, QUARANTINE_SUFFIX};
+use crate::witness::Witness;
 
 /// The end of the name of a file with what an erasure has removed so far.
 const RECEIPT_SUFFIX: &str = ".erased";
@@ -52,6 +53,7 @@ impl Log {
             return Ok(None);
         }
         let index = self.segment_index(from);
+        self.check_whole(index)?;
         let is_sealed = index + 1 < self.segments.len();
         Ok(Some(Sweep {
             indexes: self.key_indexes(),
@@ -268,6 +270,7 @@ impl SideFiles {
         self.0.catch_up()?;
         let entries = self.0.disk.list(&self.0.dir).map_err(StorageError::disk(&self.0.dir))?;
         let names = entries.into_iter().map(|entry| entry.name);
+        let names = names.filter(|name| Witness::parse(name).is_none());
         Ok(names.filter(|name| suffixes.iter().any(|suffix| name.ends_with(suffix))).collect())
     }
 }

@@ -130,7 +130,10 @@ impl Log {
         high_watermark: Offset,
         now_ms: WallMs,
     ) -> Result<Option<Compaction>, StorageError> {
-        if !self.config.cleanup_policy.compact || self.health != Health::Whole {
+        if !self.config.cleanup_policy.compact
+            || self.health != Health::Whole
+            || self.is_incomplete()
+        {
             return Ok(None);
         }
         self.roll_if_needed(now_ms)?;

@@ -36,6 +36,7 @@ impl Log {
     pub fn plan_replacement(&self, base: Offset) -> Result<Option<Replacement>, StorageError> {
         let index = self.segment_index(base.0);
         let Some(source) = self.sealed_at(base.0) else { return Ok(None) };
+        self.check_whole(index)?;
         Ok(Some(Replacement {
             file: Arc::clone(self.segments[index].file(&self.home)?),
             size: source.size,

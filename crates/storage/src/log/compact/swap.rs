@@ -54,6 +54,12 @@ impl Log {
                 home.backlog.queue_rename(with_suffix(&path, from), with_suffix(&path, to));
             }
         };
+        for index in first..first + rewritten.sources.len() {
+            if let Some(witness) = self.segments[index].witness.take() {
+                self.remove_later(&witness.path(&home), now_ms);
+                home.backlog.queue_delete_in_order(witness.path(&home));
+            }
+        }
         rename_new(CLEANED_SUFFIX, SWAP_SUFFIX);
         home.backlog.queue_sync_dir();
         for old in rewritten.sources.iter().map(|source| source.base) {
