@@ -1,5 +1,6 @@
 //! A broker for tests, with its directory and several kinds of restart.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -110,6 +111,25 @@ impl Rig {
     }
 }
 
+/// Copies the directory of a partition again if its segments have changed meanwhile. No kill leaves a segment beside
+/// the witness of the one that it has replaced.
+fn copy_at_one_moment(from: &Path, to: &Path) {
+    let witnesses = || {
+        let names = std::fs::read_dir(from).into_iter().flatten().flatten();
+        let names = names.map(|entry| entry.file_name().to_string_lossy().into_owned());
+        BTreeSet::from_iter(names.filter(|name| name.starts_with("kalda-witness")))
+    };
+    loop {
+        let before = witnesses();
+        copy_tree(from, to);
+        if witnesses() == before {
+            return;
+        }
+        std::fs::remove_dir_all(to).unwrap();
+        std::fs::create_dir(to).unwrap();
+    }
+}
+
 /// Copies a directory. Files that the broker deletes in the meantime, such as those of a deleted
 /// partition, are skipped.
 fn copy_tree(from: &Path, to: &Path) {
@@ -123,7 +143,7 @@ fn copy_tree(from: &Path, to: &Path) {
         let to = to.join(entry.file_name());
         if entry.file_type().unwrap().is_dir() {
             std::fs::create_dir(&to).unwrap();
-            copy_tree(&entry.path(), &to);
+            copy_at_one_moment(&entry.path(), &to);
             continue;
         }
         match std::fs::copy(entry.path(), &to) {
