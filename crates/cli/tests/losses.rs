@@ -247,3 +247,26 @@ fn page_cache_mode_reports_a_restart_of_the_machine_but_not_of_the_process() {
     fs::write(path, stamp.replace(r#""boot_id":""#, r#""boot_id":"other"#)).unwrap();
     home.expect_loss(&home.start("a"), "t-0 (any offsets from 4 on)");
 }
+
+#[test]
+fn a_missing_segment_of_an_only_replica_is_reported_until_it_is_put_back() {
+    // Each segment has one batch.
+    let (home, broker) = Home::running(&[("internal.segment.bytes", "100")]);
+    broker.stop();
+    let middle = home.path("a/t-0/00000000000000000002.log");
+    fs::rename(&middle, home.path("kept")).unwrap();
+    for _start in 0..2 {
+        let broker = home.start("a");
+        for tool in ["doctor", "cluster health"] {
+            let said = home.ask(&broker, tool, 1);
+            assert!(said.contains("t-0 (offsets 2 to 2)"), "{said}");
+        }
+        let offsets = broker.client().read_all("t", 0, 0).into_iter().map(|read| read.offset);
+        assert_eq!(Vec::from_iter(offsets), [0, 1, 3]);
+        broker.stop();
+    }
+    fs::rename(home.path("kept"), middle).unwrap();
+    let broker = home.start("a");
+    assert_eq!(broker.client().read_all("t", 0, 0).len(), 4);
+    home.ask(&broker, "cluster health", 0);
+}

@@ -190,6 +190,10 @@ impl Disk for PartitionFiles {
         }
     }
 
+    fn modified_ms(&self, path: &Path) -> Option<i64> {
+        self.all.disk.modified_ms(path)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.all.disk.rename(from, to)
     }

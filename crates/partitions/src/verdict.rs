@@ -1,6 +1,6 @@
 //! Does this replica have all its records? The start collects the evidence, and performs the verdict.
 //!
-//! Nothing here touches the disk. See `docs/decisions/0055-a-disk-belongs-to-one-history.md`.
+//! Nothing here touches the disk. See decisions 55 and 57 in `docs/decisions`.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -25,6 +25,11 @@ pub struct Evidence<'a> {
     pub is_relaxed: bool,
     /// Whether the partition has no other replica.
     pub is_alone: bool,
+    /// Whether an object store may have some of its records.
+    pub uses_store: bool,
+    /// Whether the replica may be elected, and the broker can give that up for the whole topic without leaving a
+    /// partition with no such replica.
+    pub can_step_back: bool,
     /// Whether the other replicas may have compacted without waiting for this one.
     pub was_unaccounted: bool,
 }
@@ -112,6 +117,10 @@ pub enum Cause {
     Quarantined,
     /// The log ends before records that were synced.
     Shortened,
+    /// The files of sealed segments are missing, foreign or cut short. Another replica or the tier may refill them.
+    Gap,
+    /// The same, and nothing can have a copy. The log continues without these records.
+    FinalGap,
     /// The log directory is an old copy.
     OldCopy,
     /// The records were only in the page cache.
@@ -136,10 +145,17 @@ pub fn judge(evidence: &Evidence<'_>) -> Verdict {
     let Evidence { directory, report, log_end, high_watermark, .. } = *evidence;
     // Damage above the high watermark may have no copy. Followers of this replica could then never pass it.
     let is_repairable = report.damaged.iter().all(|at| *at < high_watermark);
-    let is_whole = is_repairable && report.missing.is_none() && report.quarantined.is_empty();
+    let is_whole = is_repairable
+        && report.missing.is_none()
+        && report.quarantined.is_empty()
+        && !report.lacks_last_segment;
+    // Such a log has its last records. If no other replica is known to have them, it leads during its repair.
+    let is_incomplete = !report.gaps.is_empty() || report.lacks_producers;
     let doubt = if !is_whole || directory.has_damaged_journal {
         Doubt::Broker
-    } else if evidence.is_relaxed && !directory.last_run.has_kept_page_cache() {
+    } else if evidence.is_relaxed && !directory.last_run.has_kept_page_cache()
+        || is_incomplete && evidence.can_step_back
+    {
         Doubt::Topic
     } else {
         Doubt::None
@@ -148,7 +164,10 @@ pub fn judge(evidence: &Evidence<'_>) -> Verdict {
         || log_end < high_watermark
         || evidence.was_unaccounted
         || matches!(directory.history, DirectoryHistory::OldCopy | DirectoryHistory::Doubted);
-    let lacks = Vec::from_iter(lack_at_end(evidence));
+    let cause =
+        if evidence.is_alone && !evidence.uses_store { Cause::FinalGap } else { Cause::Gap };
+    let gaps = report.gaps.iter().map(|gap| Lack { cause, first: gap.start, end: Some(gap.end) });
+    let lacks = gaps.chain(lack_at_end(evidence)).collect();
     Verdict { doubt, is_outdated: has_gone_back && !evidence.is_alone, lacks }
 }
 
@@ -175,7 +194,7 @@ fn lack_at_end(evidence: &Evidence<'_>) -> Option<Lack> {
         (Cause::Journal, synced_end)
     } else if report.quarantined.iter().any(|part| part.from_offset >= log_end) {
         (Cause::Quarantined, synced_end)
-    } else if synced_end.is_some() {
+    } else if synced_end.is_some() || report.lacks_last_segment {
         (Cause::Shortened, synced_end)
     } else if is_alone && directory.history == DirectoryHistory::OldCopy {
         (Cause::OldCopy, None)

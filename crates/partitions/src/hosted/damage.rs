@@ -16,7 +16,7 @@ use kalda_metadata::PartitionRegistration;
 use kalda_model::{BrokerId, DirectoryId, LeaderEpoch, MonotonicMs, Offset, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchIter, MalformedBatch};
-use kalda_storage::{DamagedBytes, Patch, StorageError};
+use kalda_storage::{DamagedBytes, Patch, Producers, Refill, StorageError};
 
 use super::outdated::Approach;
 use super::{HostedPartition, State};
@@ -170,6 +170,15 @@ impl HostedPartition {
         }
     }
 
+    /// Closes the gaps of a log that was just opened to readers, and queues the repair of all that it lacks.
+    pub fn report_incomplete(&self) {
+        let Ok(mut state) = self.serving() else { return };
+        for gap in Vec::from_iter(state.log.gaps()) {
+            self.on_damaged(&mut state, gap.start, &"their file is missing or cut short");
+        }
+        self.queue_repair();
+    }
+
     /// Has the whole log copied again, once the leader has shown that it can serve the records.
     pub fn report_unusable(&self, why: &str) {
         if let Ok(mut state) = self.serving() {
@@ -250,11 +259,16 @@ impl HostedPartition {
         }
         let is_outdated = state.approach == Approach::CopyAgain(registration.leader_epoch);
         let (log_start, log_end) = (state.log.log_start_offset(), state.log.log_end_offset());
-        let damaged = state.damage.first_between(log_start, log_end);
+        // The tier serves what has left the disk.
+        let local_start = state.log.local_start_offset();
+        let damaged = state.damage.first_between(local_start, log_end);
         let needs_whole_copy = state.damage.is_unusable
             || is_outdated
             || state.log.has_deleted_damage() && registration.replicas.len() > 1;
         if damaged.is_none() && !needs_whole_copy {
+            if state.log.is_incomplete() {
+                return RepairStep::Wait;
+            }
             state.damage.reset();
             return RepairStep::Nothing;
         }
@@ -356,12 +370,35 @@ impl HostedPartition {
             let path = self.directory().path().into();
             self.on_storage_error(&StorageError::Disk { path, source })
         })?;
-        let (mut state, Range { start, end }) = (self.serving()?, damaged.offsets.clone());
-        state.damage.found.retain(|it| it != part && (it.start < start || it.end > end));
+        let Range { start, end } = damaged.offsets;
+        self.on_mended(|other| other == part || (other.start >= start && other.end <= end))?;
+        Ok(Some(kept))
+    }
+
+    /// Puts a complete copy into its gap, and serves it. Returns the gap, or `None` if the copy does not fit, or the
+    /// log has changed or is being rewritten. Waits for the disk.
+    pub fn refill(&self, mut copy: Refill) -> Result<Option<Range<Offset>>, ErrorCode> {
+        let fits = copy.finish().map_err(|error| self.on_storage_error(&error))?;
+        let Some(_alone) = self.try_rewrite().filter(|_| fits) else { return Ok(None) };
+        let Some(gap) = self.try_log_at_disk(|log| log.refill(&mut copy))? else { return Ok(None) };
+        self.on_mended(|part| part.start < gap.end && part.end > gap.start)?;
+        Ok(Some(gap))
+    }
+
+    /// See [`kalda_storage::Log::restore_producers`].
+    pub fn restore_producers(&self, at: Offset, producers: Producers) -> Result<bool, ErrorCode> {
+        let is_restored = self.try_log_at_disk(|log| log.restore_producers(at, producers))?;
+        self.on_mended(|_| false).map(|()| is_restored)
+    }
+
+    /// Serves the damaged parts again that `is_mended` selects.
+    fn on_mended(&self, is_mended: impl Fn(&Range<Offset>) -> bool) -> Result<(), ErrorCode> {
+        let mut state = self.serving()?;
+        state.damage.found.retain(|part| !is_mended(part));
         state.damage.close();
         self.patches.fetch_add(1, Ordering::AcqRel);
         state.on_change();
-        Ok(Some(kept))
+        Ok(())
     }
 
     /// The recovery point on disk is as low as the end of the truncated log, so copying can

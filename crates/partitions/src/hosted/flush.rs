@@ -75,6 +75,11 @@ impl Flushable for HostedPartition {
             me.queue_on(state.log.route());
         }
         self.on_durable(&mut state);
+        if let Some(mut segments) = state.log.plan_witnesses() {
+            drop(state);
+            segments.look();
+            self.state.lock().log.store_witnesses(segments);
+        }
     }
 
     fn begin_background(

@@ -138,6 +138,8 @@ impl HostedPartition {
             is_relaxed && !state.log.has_unflushed_truncation() || state.log.is_flushed();
         match state.partition.fetch_position(state.log.latest_epoch()) {
             _ if state.damage.is_cut() => NextFetch::Nothing,
+            // A fetch at the log end would bring it into the ISR, and so let it lead.
+            _ if state.log.is_incomplete() => NextFetch::Nothing,
             Some(position) if is_settled => {
                 // A truncation can move the start back.
                 let log_start = state.saved_start.min(state.log.log_start_offset());

@@ -19,6 +19,11 @@ enum Sign {
     QuarantinedEnd,
     DamagedAt(i64),
     DisplacedFrom(i64),
+    Stored,
+    CanStepBack,
+    GapFrom(i64),
+    NoLastSegment,
+    NoProducers,
 }
 
 fn verdict_on(signs: &[Sign]) -> Verdict {
@@ -36,6 +41,8 @@ fn verdict_on(signs: &[Sign]) -> Verdict {
         displaced: None,
         is_relaxed: false,
         is_alone: false,
+        uses_store: false,
+        can_step_back: false,
         was_unaccounted: false,
     };
     for sign in signs.iter().copied() {
@@ -57,6 +64,11 @@ fn verdict_on(signs: &[Sign]) -> Verdict {
                 reason: "wrong checksum".to_owned(),
             }),
             Sign::DamagedAt(offset) => report.damaged.push(Offset(offset)),
+            Sign::Stored => evidence.uses_store = true,
+            Sign::CanStepBack => evidence.can_step_back = true,
+            Sign::GapFrom(first) => report.gaps.push(Offset(first)..Offset(first + 10)),
+            Sign::NoLastSegment => report.lacks_last_segment = true,
+            Sign::NoProducers => report.lacks_producers = true,
             Sign::DisplacedFrom(first) => evidence.displaced = Some(Offset(first)..log_end),
         }
     }
@@ -94,6 +106,14 @@ fn each_evidence_has_its_verdict() {
         (&[DamagedAt(50), HighWatermark(50)],         Doubt::Broker, OUTDATED, vec![]),
         (&[DisplacedFrom(90)],                        Doubt::None,   CURRENT,  vec![]),
         (&[DisplacedFrom(90), Alone],                 Doubt::None,   CURRENT,  lack(Cause::Displaced, 90, Some(100))),
+        (&[CanStepBack],                              Doubt::None,   CURRENT,  vec![]),
+        (&[GapFrom(20), CanStepBack],                 Doubt::Topic,  CURRENT,  lack(Cause::Gap, 20, Some(30))),
+        (&[GapFrom(20)],                              Doubt::None,   CURRENT,  lack(Cause::Gap, 20, Some(30))),
+        (&[GapFrom(20), Alone, Stored],               Doubt::None,   CURRENT,  lack(Cause::Gap, 20, Some(30))),
+        (&[GapFrom(20), Alone],                       Doubt::None,   CURRENT,  lack(Cause::FinalGap, 20, Some(30))),
+        (&[NoLastSegment],                            Doubt::Broker, OUTDATED, lack(Cause::Shortened, 100, None)),
+        (&[NoProducers, Stored, CanStepBack],         Doubt::Topic,  CURRENT,  vec![]),
+        (&[NoProducers, Stored, Alone],               Doubt::None,   CURRENT,  vec![]),
         (&[Relaxed],                                  Doubt::None,   CURRENT,  vec![]),
         (&[Relaxed, Run(Killed), Alone],              Doubt::None,   CURRENT,  vec![]),
         (&[Relaxed, Run(Crashed), Alone],             Doubt::Topic,  CURRENT,  vec![]),

@@ -37,6 +37,8 @@ struct Repair {
     unverified: Option<(LeaderCopy, Offset)>,
     /// The parts that were added to the losses. An operator may have accepted them since.
     listed: Vec<Range<Offset>>,
+    /// The gaps for which a source could not be asked. They are not lost yet.
+    unasked: Vec<Range<Offset>>,
 }
 
 /// What follows a step.
@@ -62,7 +64,8 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
         for hosted in due {
             running.push(Arc::as_ptr(&hosted));
             let (replicas, permits) = (Arc::clone(&replicas), Arc::clone(&permits));
-            let repair = Repair { replicas, hosted, permits, unverified: None, listed: Vec::new() };
+            let (listed, unasked) = (Vec::new(), Vec::new());
+            let repair = Repair { replicas, hosted, permits, unverified: None, listed, unasked };
             repairs.spawn_local(repair.run());
         }
         tokio::select! {
@@ -97,9 +100,9 @@ impl Repair {
         }
     }
 
-    async fn patch(&self) {
+    async fn patch(&mut self) {
         let _permit = self.permits.acquire().await;
-        patch::patch_all(&self.replicas, &self.hosted).await;
+        self.unasked = patch::patch_all(&self.replicas, &self.hosted).await;
     }
 
     async fn step(&mut self) -> Next {
@@ -108,7 +111,8 @@ impl Repair {
         let leads = known.leader == id;
         match self.on_disk(move |hosted| hosted.next_repair_step(&known, id, now_ms)).await {
             RepairStep::Wait if leads => {
-                let parts = self.hosted.damaged_parts().await;
+                let mut parts = self.hosted.damaged_parts().await;
+                parts.retain(|part| !self.unasked.contains(part) || self.listed.contains(part));
                 for part in parts.iter().filter(|it| !self.listed.contains(it)) {
                     losses::on_damage(&self.replicas, &self.hosted, part);
                 }
@@ -119,6 +123,8 @@ impl Repair {
             RepairStep::Nothing => {
                 // The broker may have reported the replica as lost already.
                 self.assign(self.hosted.directory().id);
+                // An incomplete log has not fetched.
+                self.replicas.fetchers.on_partitions_changed(&[Arc::clone(&self.hosted)]);
                 Next::End
             }
             RepairStep::LeaveIsr => {

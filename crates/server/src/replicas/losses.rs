@@ -70,25 +70,36 @@ impl Losses {
         self.unreadable.lock().iter().any(|it| it == dir)
     }
 
-    /// Adds a loss, unless it was found before.
+    /// Adds a loss, unless it was found before. A final one replaces a gap that has waited for a copy.
     pub(crate) fn add(&self, dir: &Path, entry: Entry) {
         let mut current = self.current.lock();
         let entries = current.entry(dir.to_owned()).or_default();
-        if let Err(at) = entries.binary_search_by(|it| it.key().cmp(&entry.key())) {
-            entries.insert(at, entry);
-            self.added.notify_one();
+        match entries.binary_search_by(|known| known.key().cmp(&entry.key())) {
+            Err(at) => entries.insert(at, entry),
+            Ok(at) if entries[at].kind == Kind::Damaged && !entries[at].loss.is_final() => {
+                let known = &mut entries[at];
+                (known.kind, known.loss.led_in_epoch) = (entry.kind, entry.loss.led_in_epoch);
+            }
+            Ok(_) => return,
         }
+        self.added.notify_one();
     }
 
     /// Reads the batches of a replica that an earlier run has found damaged. Those that still are stay in the list.
+    /// Gaps leave it if an operator has put their file back.
     pub(crate) fn check_damage_again(&self, hosted: &HostedPartition) {
-        let mut offsets = Vec::new();
+        let (mut offsets, mut gaps) = (Vec::new(), Vec::new());
         for entries in self.current.lock().values_mut() {
             let own = of_partition(entries, &hosted.topic, hosted.index);
             let damaged = own.iter().filter(|it| it.kind == Kind::Damaged);
             offsets.extend(damaged.map(|it| Offset(it.loss.first_offset)));
+            gaps.extend(own.iter().filter(|entry| entry.kind == Kind::Gap).cloned());
         }
         offsets.into_iter().for_each(|offset| running::check_batch(hosted, offset));
+        for gap in gaps.iter().filter(|gap| running::has_records_of(hosted, gap)) {
+            tracing::info!("{}: nothing is lost, because the segment is back", gap.loss);
+            self.current.lock().values_mut().for_each(|all| all.retain(|entry| entry != gap));
+        }
     }
 
     /// A new log gets these records from the store.
@@ -206,7 +217,9 @@ pub(crate) fn list(replicas: &Replicas) -> Vec<Loss> {
         let Some(partition) = topic.partitions.get(&entry.loss.partition) else { return false };
         let hosted = replicas.partitions.find(topic.id, entry.loss.partition);
         let role = Role::of(partition, id);
-        let is_lost = if entry.kind == Kind::Damaged {
+        let is_lost = if entry.kind == Kind::Gap {
+            true
+        } else if entry.kind == Kind::Damaged {
             let is_unrepaired = hosted.and_then(|hosted| {
                 let start = hosted.with_log(|log, _| log.log_start_offset()).ok()?;
                 Some(entry.is_unrepaired(start, &hosted.try_damaged_parts()?))

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kalda_env::{Disk, Ended, Rng, Shortage};
-use kalda_metadata::{Image, TopicImage};
-use kalda_model::{DirectoryId, Offset, TopicId, TopicPartition, Uuid};
+use kalda_metadata::{Image, PartitionRegistration, TopicImage};
+use kalda_model::{BrokerId, DirectoryId, Offset, TopicId, TopicPartition, Uuid};
 use kalda_partitions::hosted::Succession;
 use kalda_partitions::open_files::PartitionFiles;
-use kalda_partitions::verdict::{self, DirectoryEvidence, Doubt, Doubts, Evidence};
+use kalda_partitions::verdict::{self, Cause, DirectoryEvidence, Doubt, Doubts, Evidence};
 use kalda_partitions::{DataDirectory, TopicSettings};
 use kalda_storage::{Blame, Copies, Log, OpenOptions, RecoveryReport, Replay, StorageError};
 use parking_lot::Mutex;
@@ -304,10 +304,20 @@ fn host_one(
         displaced,
         is_relaxed: settings.log.is_relaxed,
         is_alone: registration.replicas.len() == 1,
+        uses_store: settings.log.tiering.is_some() || log.has_placeholders(),
+        can_step_back: log.is_incomplete() && can_step_back(broker.node.id, topic, registration),
         was_unaccounted: strays::was_unaccounted(&broker.node, registration),
     });
     Recovered { replicas: &broker.replicas, home: one, topic, index: name.partition }
         .on_opened(&log, &verdict.lacks);
+    if verdict.lacks.iter().any(|lack| lack.cause == Cause::FinalGap) {
+        // The loss must be on disk before its witnesses go.
+        let give_up = || {
+            broker.replicas.losses.on_opened(&*broker.node.disk, one.directory.path())?;
+            log.give_up_gaps()
+        };
+        with_reserve(&broker.node, give_up)?;
+    }
     if verdict.is_outdated {
         with_reserve(&broker.node, || log.set_outdated())?;
     }
@@ -320,6 +330,16 @@ fn host_one(
     metadata_publisher::report_directory(broker, &partition, registration);
     broker.replicas.fetchers.on_partitions_changed(&[partition]);
     Ok(Some(verdict.doubt))
+}
+
+/// See [`Evidence::can_step_back`]. A registration names whole topics as unclean.
+fn can_step_back(id: BrokerId, topic: &TopicImage, own: &PartitionRegistration) -> bool {
+    let is_needed = |partition: &PartitionRegistration| {
+        let mut eligible = partition.isr.iter().chain(&partition.elr).peekable();
+        eligible.peek().is_some() && eligible.all(|other| *other == id)
+    };
+    (own.isr.contains(&id) || own.elr.contains(&id))
+        && !topic.partitions.values().any(|partition| is_needed(partition))
 }
 
 /// Leaves a partition alone whose files cannot be used, and starts without it. The controller elects
@@ -492,6 +512,18 @@ fn report_recovery(name: &TopicPartition, report: &RecoveryReport) {
     if let Some(restored) = &report.restored {
         let (from, to) = (restored.start, restored.end.plus(-1));
         tracing::info!("{name}: restored offsets {from} to {to} from the journal");
+    }
+    for gap in &report.gaps {
+        let (from, to) = (gap.start, gap.end.plus(-1));
+        tracing::error!("{name}: the segment with offsets {from} to {to} is missing or cut short");
+    }
+    if report.lacks_last_segment {
+        tracing::error!("{name}: the last segment is missing");
+    }
+    if report.lacks_producers {
+        tracing::warn!(
+            "{name}: a transaction index and a snapshot are missing; read_committed consumers wait until they are restored from the object store"
+        );
     }
     if let Some((from, to)) = report.missing {
         tracing::error!("{name}: offsets {from} to {to} were on disk and are missing now");

@@ -24,17 +24,24 @@ impl Recovered<'_> {
         let dir = self.home.directory.shown_path();
         if self.replicas.losses.was_unreadable(self.home.directory.path()) {
             let cause = format!("the list of earlier losses in {dir} was damaged");
-            self.add(Loss {
-                led_in_epoch: Some(0),
-                ..self.loss(log.log_start_offset(), None, cause)
-            });
+            let loss = self.loss(log.log_start_offset(), None, cause);
+            self.add(Loss { led_in_epoch: Some(0), ..loss }, Kind::Missing);
         }
         for lack in lacks {
             let mut loss = self.loss(lack.first, lack.end, describe(lack.cause, dir));
-            if lack.cause == Cause::Displaced {
-                loss.led_in_epoch = log.epochs().epoch_at(lack.first).map(|epoch| epoch.0);
+            let mut kind = Kind::Missing;
+            match lack.cause {
+                Cause::Displaced => {
+                    loss.led_in_epoch = log.epochs().epoch_at(lack.first).map(|epoch| epoch.0);
+                }
+                Cause::Gap => kind = Kind::Damaged,
+                Cause::FinalGap => {
+                    let epoch = self.topic.partitions[&self.index].leader_epoch;
+                    (kind, loss.led_in_epoch) = (Kind::Gap, Some(epoch.0));
+                }
+                _ => {}
             }
-            self.add(loss);
+            self.add(loss, kind);
         }
     }
 
@@ -44,9 +51,7 @@ impl Recovered<'_> {
             "directories of partitions are missing in {}",
             self.home.directory.shown_path()
         );
-        let loss = self.loss(log_start, end.filter(|end| *end > log_start), cause);
-        let entry = Entry::new(self.topic, loss, Kind::Removed);
-        self.replicas.losses.add(self.home.directory.path(), entry);
+        self.add(self.loss(log_start, end.filter(|end| *end > log_start), cause), Kind::Removed);
     }
 
     fn loss(&self, first: Offset, end: Option<Offset>, cause: String) -> Loss {
@@ -61,10 +66,8 @@ impl Recovered<'_> {
         }
     }
 
-    fn add(&self, loss: Loss) {
-        self.replicas
-            .losses
-            .add(self.home.directory.path(), Entry::new(self.topic, loss, Kind::Missing));
+    fn add(&self, loss: Loss, kind: Kind) {
+        self.replicas.losses.add(self.home.directory.path(), Entry::new(self.topic, loss, kind));
     }
 }
 
@@ -76,6 +79,7 @@ fn describe(cause: Cause, dir: &str) -> String {
         Cause::Journal => format!("the journal in {dir} was damaged or removed"),
         Cause::Quarantined => format!("segments in {dir} were damaged"),
         Cause::Shortened => format!("segments in {dir} lack records that were synced"),
+        Cause::Gap | Cause::FinalGap => format!("segments in {dir} were removed or replaced"),
         Cause::OldCopy => {
             format!("{dir} is an old copy; mount the right volume if it still exists")
         }

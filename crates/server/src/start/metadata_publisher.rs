@@ -490,6 +490,7 @@ pub(crate) fn host(
     opened: OpenedLog,
     settings: Arc<TopicSettings>,
 ) -> Arc<HostedPartition> {
+    let is_incomplete = opened.log.is_incomplete();
     let hosting = Hosting {
         topic: Arc::clone(&topic.name),
         index,
@@ -508,6 +509,9 @@ pub(crate) fn host(
     };
     let hosted = HostedPartition::new(hosting, &topic.partitions[&index]);
     broker.replicas.keys.on_orders(&hosted, &orders_of(&broker.node.image(), &topic.name));
+    if is_incomplete {
+        hosted.report_incomplete();
+    }
     directory.add(&hosted);
     broker.replicas.fetchers.on_partitions_changed(&[Arc::clone(&hosted)]);
     hosted

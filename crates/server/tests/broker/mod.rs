@@ -39,6 +39,6 @@ mod tiered;
 mod tokens;
 mod tools;
 mod topics;
-mod transaction_probes;
+pub(crate) mod transaction_probes;
 mod transactions;
 mod views;

@@ -8,6 +8,7 @@ mod elsewhere;
 mod eviction;
 mod internal_topics;
 mod lost_responses;
+mod missing_files;
 mod near;
 mod outages;
 mod replicas;

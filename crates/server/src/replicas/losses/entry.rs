@@ -30,6 +30,8 @@ pub(crate) enum Kind {
     Removed,
     /// They are in the log, but cannot be read.
     Damaged,
+    /// Their segment is gone, and the log has continued without it. Only the file can bring them back.
+    Gap,
 }
 
 /// The replica at one moment.
@@ -79,10 +81,11 @@ impl Entry {
         Offset(self.loss.last_offset.unwrap_or(self.loss.first_offset))
     }
 
-    /// Whether damaged records were not repaired: they are among the `damaged` parts, or were deleted.
+    /// Whether damaged records were not repaired: they are among the `damaged` parts, or were deleted
+    /// after the search for a copy had failed.
     pub(super) fn is_unrepaired(&self, log_start: Offset, damaged: &[Range<Offset>]) -> bool {
         let first = Offset(self.loss.first_offset);
-        first < log_start
+        first < log_start && self.loss.is_final()
             || damaged.iter().any(|it| it.start <= self.last_offset() && it.end > first)
     }
 

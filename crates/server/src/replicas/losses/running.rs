@@ -83,6 +83,14 @@ pub(super) fn check_batch(hosted: &HostedPartition, offset: Offset) {
     }
 }
 
+/// Whether the log has a batch at the offsets of a loss. Waits for the disk.
+pub(super) fn has_records_of(hosted: &HostedPartition, entry: &Entry) -> bool {
+    let upper = entry.last_offset().plus(1);
+    let options = ReadOptions { max_bytes: 1, upper, min_one_batch: true };
+    let read = hosted.with_log(|log, _| log.read(Offset(entry.loss.first_offset), options));
+    matches!(read, Ok(Ok(Some(_))))
+}
+
 fn entry(
     replicas: &Replicas,
     topic: &TopicImage,

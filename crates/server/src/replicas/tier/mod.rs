@@ -24,6 +24,7 @@ mod follow;
 mod loads;
 mod lookup;
 mod read;
+mod refill;
 mod rescue;
 
 mod absent;
