@@ -11,6 +11,7 @@ mod commands;
 mod erasures;
 mod generator;
 mod mirror;
+mod missing_files;
 mod outages;
 mod pipelines;
 mod player;

@@ -102,6 +102,7 @@ scripts! {
     a_recovery_waits_for_the_task_of_an_interrupted_one
     a_refused_batch_is_not_overtaken
     a_replica_on_a_new_disk_saves_the_start_of_its_leader
+    a_replica_with_a_missing_file_serves_everything
     a_restore_gives_recovered_topics_their_groups
     a_restore_to_a_time_distrusts_the_clock_of_a_shrink
     a_restore_to_a_time_follows_a_prune

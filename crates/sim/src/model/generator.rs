@@ -34,8 +34,14 @@ impl Script {
         // The chances of the features differ from seed to seed too, so that some steps come several times in a row.
         let stresses: BTreeMap<_, _> =
             features.iter().map(|it| (*it, [1, 1, 3][chance.index(3)])).collect();
-        let needs_replicas =
-            [Verb::Move, Verb::Voter, Verb::EmptyDisk, Verb::FlipBit, Verb::OldDisk];
+        let needs_replicas = [
+            Verb::Move,
+            Verb::Voter,
+            Verb::EmptyDisk,
+            Verb::FlipBit,
+            Verb::RemoveFile,
+            Verb::OldDisk,
+        ];
         let rows = VERBS.iter().filter(|row| features.contains(&row.feature));
         let rows = rows.filter(|row| nodes > 1 || !needs_replicas.contains(&row.verb));
         let weighted = Vec::from_iter(

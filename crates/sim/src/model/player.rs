@@ -177,6 +177,7 @@ impl Player {
             Verb::Outage | Verb::OutageAndEmptyDisk => self.outage(step).await,
             Verb::Stop => self.stop(step).await,
             Verb::FlipBit => self.flip_bit(step).await,
+            Verb::RemoveFile => self.remove_file(step).await,
             Verb::Snapshot => Ok(self.snapshot()),
             Verb::EmptyDisk | Verb::OldDisk => self.replace_disk(step).await,
             Verb::Unmount | Verb::OldDisks => self.start_on_wrong_disks(step).await,

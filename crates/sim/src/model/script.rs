@@ -157,6 +157,8 @@ pub(super) enum Verb {
     EmptyDisk,
     /// Flips a bit in a file of this node: an index, a snapshot, the journal or the metadata log.
     FlipBit,
+    /// Removes a segment, a transaction index or a snapshot of this node.
+    RemoveFile,
     /// Copies all disks.
     Snapshot,
     /// This node starts from its snapshot.
@@ -266,6 +268,7 @@ pub(super) const VERBS: &[Row] = verbs! {
     Stop          "stop"           OneNode      Cluster  Fate              1 3  3;
     EmptyDisk     "empty-disk"     OneNode      Cluster  Fate              1 3  1;
     FlipBit       "flip-bit"       OneNode      Cluster  Fate              1 3  2;
+    RemoveFile    "remove-file"    OneNode      Cluster  Fate              1 3  3;
     Snapshot      "snapshot"       OneNode      Cluster  Fate              0 0  1;
     OldDisk       "old-disk"       OneNode      Cluster  Fate              1 3  2;
     Unmount       "unmount"        AllDisks     Cluster  Fate              0 0  1;
