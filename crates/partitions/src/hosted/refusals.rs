@@ -3,7 +3,7 @@
 //! A producer has up to five batches in flight, and librdkafka takes the success of one as proof of all earlier
 //! ones. The log notices a gap only if it knows the producer's last sequence. If it does not, the leader appends only
 //! the producer's oldest unacknowledged batch: that with sequence 0, or that with which the producer begins its
-//! retries twice. See `docs/decisions/0057-a-producer-shows-its-oldest-batch.md`.
+//! retries twice. See `docs/decisions/0058-a-producer-shows-its-oldest-batch.md`.
 
 use std::collections::BTreeMap;
 
