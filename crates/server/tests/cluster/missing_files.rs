@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use kalda_protocol::messages::fetch::{FetchRequest, PartitionData};
+use kalda_protocol::messages::find_coordinator::FindCoordinatorRequest;
 
 use crate::broker::transaction_probes::Transactional;
 use crate::client::{Client, batch, fetch_request, only};
@@ -46,6 +47,8 @@ fn fetch_committed(client: &mut Client, offset: i64) -> PartitionData {
 
 /// Fills the offsets 0 to 4. The transaction at 0 is aborted at 4, in the segment that begins at 3.
 fn abort_in_later_segment(client: &mut Client) {
+    let find = FindCoordinatorRequest { key: "a".to_owned(), key_type: 1, ..Default::default() };
+    until("the coordinator", || client.call(3, &find).error_code == 0);
     let producer = Transactional::init(client, "a", 60_000);
     until("the transaction", || producer.produce(client, 12, "t", 0, &"x".repeat(50)) == (0, 0));
     until("the record", || first_at(client, 0) == Ok(0));
@@ -134,7 +137,8 @@ fn a_sole_replica_gets_a_missing_segment_from_the_tier() {
 
 #[test]
 fn a_missing_transaction_index_shows_no_aborted_record() {
-    let mut cluster = Cluster::start(1, &[]);
+    // The marker is years younger than the records.
+    let mut cluster = Cluster::start(1, &[("log.roll.hours", "1000000")]);
     abort_in_later_segment(&mut create(&cluster, &[1], &[SMALL]));
     cluster.stop_node(0);
     remove(&cluster, 0, 3, &["txnindex"]);
