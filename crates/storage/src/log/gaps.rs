@@ -236,6 +236,19 @@ impl Log {
         self.gaps().find(|gap| self.segment_index(gap.start.0) == index)
     }
 
+    /// Fails for a gap whose aborted transactions are unknown. They may have records before it.
+    pub(super) fn check_aborted_of_gap(
+        &self,
+        index: usize,
+        found: usize,
+    ) -> Result<(), StorageError> {
+        let witness = self.segments[index].witness.as_deref();
+        match witness.is_some_and(|witness| witness.aborted != found as u64) {
+            true => self.check_whole(index),
+            false => Ok(()),
+        }
+    }
+
     /// Fails for a segment with a gap, so that no caller takes the rest for the whole segment.
     pub(super) fn check_whole(&self, index: usize) -> Result<(), StorageError> {
         let Some(offsets) = self.gap_in(index) else { return Ok(()) };

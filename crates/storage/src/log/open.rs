@@ -194,7 +194,9 @@ impl Log {
             is_gone: Arc::default(),
         };
         let epochs_on_disk = log.read_epochs(listing.has_epochs)?;
-        found.lost_aborted.first().map(|base| log.check_producers(*base)).transpose()?;
+        if let Some(base) = found.lost_aborted.first().copied().or(found.lost_active) {
+            log.check_producers(base)?;
+        }
         // It matters only while another replica can replace this log.
         if replay.is_none_or(|it| it.copies == Copies::OfAll) {
             log.keep_deleted_mark(&listing.skipped);

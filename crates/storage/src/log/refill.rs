@@ -137,6 +137,8 @@ impl Log {
         let is_same = self.is_current(&copy.life) && self.segments[index].base == copy.base;
         let Some(gap) = self.gap_in(index).filter(|_| is_same) else { return Ok(None) };
         home.catch_up()?;
+        // The copy may have the markers of transactions that began in the tier.
+        self.check_producers(copy.base)?;
         let path = home.path(copy.base, LOG);
         let renamed = home.disk.rename(&home.dir.join(copy.temporary_name()), &path);
         renamed.map_err(StorageError::disk(path))?;
@@ -161,14 +163,14 @@ impl Log {
         let has_snapshot = |segment: &Segment| snapshots.binary_search(&segment.base).is_ok();
         let later = self.segments[index + 1..].iter().take_while(|next| !has_snapshot(next));
         let end = index + 1 + later.count();
-        self.rebuild_aborted(self.producers_at(base)?, index..end)?;
+        self.rebuild_aborted(&mut self.producers_at(base)?, index..end)?;
         let aborted = self.aborted_of(index)?;
         self.segments[index].rebuild_indexes(&home, self.config.index_interval_bytes, &aborted)?;
         home.disk.sync_dir(&home.dir).map_err(StorageError::disk(&home.dir))
     }
 
-    /// The first local offset of a tiered log that has lost a transaction index, and the snapshot from which it
-    /// could be rebuilt. Until [`Log::restore_producers`], no record counts as stable.
+    /// The first local offset of a tiered log that must rebuild a transaction index, and has lost the snapshot
+    /// for that. Until [`Log::restore_producers`], no record counts as stable.
     #[inline]
     #[must_use]
     pub fn lacks_producers_at(&self) -> Option<Offset> {
@@ -204,7 +206,7 @@ impl Log {
     pub fn restore_producers(
         &mut self,
         offset: Offset,
-        producers: Producers,
+        mut producers: Producers,
     ) -> Result<bool, StorageError> {
         if self.lacks_producers_at() != Some(offset) {
             return Ok(false);
@@ -215,7 +217,12 @@ impl Log {
         let stored = self.home.disk.replace(&path, &snapshot::encode(&producers));
         stored.map_err(StorageError::disk(path))?;
         self.drop_resume_point()?;
-        self.rebuild_aborted(producers, 0..self.segments.len())?;
+        producers.on_snapshot_loaded();
+        self.rebuild_aborted(&mut producers, 0..self.segments.len())?;
+        // A log that has lost its end gets the markers of their open transactions again.
+        if self.gaps().next().is_none() {
+            self.producers = producers;
+        }
         self.forget_lack_of_producers().map(|()| true)
     }
 
@@ -230,14 +237,14 @@ impl Log {
     /// Writes the transaction indexes of these segments, up to the first gap. `producers` are those at their start.
     fn rebuild_aborted(
         &mut self,
-        mut producers: Producers,
+        producers: &mut Producers,
         indexes: Range<usize>,
     ) -> Result<(), StorageError> {
         for index in indexes {
             if self.gap_in(index).is_some() {
                 break;
             }
-            let aborted = self.replay_segment(&mut producers, index)?;
+            let aborted = self.replay_segment(producers, index)?;
             if self.segments[index].aborted(&self.home)?.as_ref() != Some(&aborted) {
                 self.replace_aborted(index, &aborted)?;
             }

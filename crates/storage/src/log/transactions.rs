@@ -57,7 +57,7 @@ impl Log {
     /// `from` and `upto`, by first offset.
     ///
     /// # Errors
-    /// The disk failed.
+    /// The disk failed, or some of them are unknown until a gap is refilled.
     pub fn aborted_transactions(
         &self,
         from: Offset,
@@ -65,7 +65,9 @@ impl Log {
     ) -> Result<Vec<AbortedTxn>, StorageError> {
         let mut found = Vec::new();
         'segments: for index in self.segment_index(from.0)..self.segments.len() {
-            for txn in self.aborted_of(index)? {
+            let aborted = self.aborted_of(index)?;
+            self.check_aborted_of_gap(index, aborted.len())?;
+            for txn in aborted {
                 if txn.last_offset >= from && txn.first_offset < upto {
                     found.push(txn);
                 }

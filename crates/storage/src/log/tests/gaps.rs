@@ -198,13 +198,39 @@ fn tiered() -> (Rig, Vec<u8>) {
     (rig, tiered)
 }
 
+impl Rig {
+    fn restore_producers(&mut self, tiered: &[u8]) {
+        let mut producers = Producers::default();
+        assert_eq!(replay_batches(&mut producers, tiered, Offset(2)), Some(Offset(2)));
+        assert!(self.log.restore_producers(Offset(2), producers).unwrap());
+    }
+}
+
 #[test]
 fn a_tiered_log_without_its_only_segment_continues_after_the_tier() {
-    let (mut rig, _) = tiered();
+    let (mut rig, tiered) = tiered();
+    let lost = rig.segment(2);
     rig.remove(2, &ALL);
     let report = rig.start_clean();
     assert_eq!(report.missing, Some((Offset(2), Offset(3))));
     assert_eq!((rig.log.log_start_offset(), rig.log.log_end_offset()), (Offset(0), Offset(2)));
+    rig.restore_producers(&tiered);
+    rig.log.append_as_follower(&lost, WallMs(0)).unwrap();
+    assert_eq!(rig.aborted(), [(0, 2)]);
+}
+
+#[test]
+fn a_refilled_segment_aborts_the_transactions_that_began_in_the_tier() {
+    let (mut rig, tiered) = tiered();
+    rig.append(&batch(1, 900, 0));
+    rig.log.close_clean().unwrap();
+    let lost = rig.segment(2);
+    rig.remove(2, &ALL);
+    assert_eq!(gaps(&rig.start_clean()), [(2, 3)]);
+    assert!(rig.log.aborted_transactions(Offset(0), Offset(1)).is_err(), "they are unknown");
+    assert!(rig.try_refill(2, &lost) && rig.log.is_incomplete());
+    rig.restore_producers(&tiered);
+    assert_eq!(rig.aborted(), [(0, 2)]);
 }
 
 #[test]
@@ -215,9 +241,7 @@ fn a_tiered_log_without_its_first_snapshot_waits_for_the_producers_of_the_tier()
     assert!(rig.reopen(Cut::Forget, after_crash(3)).lacks_producers);
     assert_eq!(rig.log.last_stable_offset(Offset(3)), Offset(0));
 
-    let mut producers = Producers::default();
-    assert_eq!(replay_batches(&mut producers, &tiered, Offset(2)), Some(Offset(2)));
-    assert!(rig.log.restore_producers(Offset(2), producers).unwrap());
+    rig.restore_producers(&tiered);
     rig.close_and_reopen();
     assert_eq!((rig.aborted(), rig.log.last_stable_offset(Offset(3))), (vec![(0, 2)], Offset(3)));
 }
