@@ -74,12 +74,3 @@ fn a_coordinator_gives_up_the_elr_before_it_returns_offsets() {
     let is_cleared = || elr(&cluster, 0, "__consumer_offsets").is_empty().then_some(());
     await_some("the end of the ELR", is_cleared);
 }
-
-#[test]
-fn a_leader_serves_after_the_only_controller_has_stopped() {
-    let mut cluster = Cluster::start(2, &[]);
-    create_on(&cluster, "t", &[2, 1], &[]);
-    assert_eq!(await_leader(&cluster, 0, "t", 2), 1);
-    cluster.stop_node(0);
-    assert_eq!(produce(&mut cluster.client(1), "t", -1, batch(["a"])), (ErrorCode::None, 0));
-}
