@@ -100,8 +100,8 @@ scripts! {
     a_power_cut_reopens_no_tiered_transaction
     a_reader_starts_a_partition_again_that_a_shrink_had_removed
     a_recovery_waits_for_the_task_of_an_interrupted_one
-    a_refused_batch_is_not_overtaken
     a_refilled_segment_keeps_a_tiered_transaction_aborted
+    a_refused_batch_is_not_overtaken
     a_replica_on_a_new_disk_saves_the_start_of_its_leader
     a_replica_with_a_missing_file_serves_everything
     a_restore_gives_recovered_topics_their_groups
