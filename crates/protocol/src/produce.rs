@@ -240,9 +240,9 @@ impl PartitionPosition {
             5.. => 3,
         };
         let (error, rest) = encoded[self.0 + 4..].split_at_mut(2);
-        for (bytes, field) in rest.chunks_exact_mut(8).zip(&fields[..count]) {
+        for (bytes, field) in rest.as_chunks_mut().0.iter_mut().zip(&fields[..count]) {
             if error == [0, 0] {
-                bytes.copy_from_slice(&field.to_be_bytes());
+                *bytes = field.to_be_bytes();
             }
         }
     }

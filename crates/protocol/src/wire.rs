@@ -378,7 +378,7 @@ pub fn write_length<S: Sink>(
     if version.flexible {
         write_uvarint(length.map_or(0, |length| length + 1), sink);
     } else {
-        sink.put(&length.map_or(u32::MAX, |length| length).to_be_bytes());
+        sink.put(&length.unwrap_or(u32::MAX).to_be_bytes());
     }
     Ok(())
 }

@@ -131,7 +131,7 @@ pub(crate) fn to_decimal(value: &Value) -> Result<(i128, u32), String> {
         let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
         let part = digits.split_once('.').map_or(0, |it| it.1.len() as i64);
         let places = u32::try_from((part - exponent.parse::<i64>().ok()?).max(0)).ok()?;
-        Some((Decimal::parse(text)?.scaled(places)?, places)).filter(|_| places <= 38)
+        (places <= 38).then_some((Decimal::parse(text)?.scaled(places)?, places))
     };
     exact().ok_or_else(|| expected("a decimal with at most 38 digits", value))
 }

@@ -90,7 +90,7 @@ impl Workload {
                 ended.expect("an erasure does not panic");
             }
             if erasures.len() < OPEN_MAX {
-                let offset = Some(offsets[0]).filter(|_| offsets.len() == 1);
+                let offset = (offsets.len() == 1).then_some(offsets[0]);
                 let delay = Duration::from_millis(chance.between(0, 4000));
                 let erasure = Rc::clone(&self).erase(client.admin(), value, partition, offset);
                 erasures.spawn_local(async move {

@@ -81,7 +81,7 @@ impl Origins {
         let known = self.names_of(column);
         let is_new = |name: &&String| !known.contains(name);
         // A number alone is too weak a reason to bind a name for ever.
-        let own = Some(&field.name).filter(|_| self.link(column, field) != Link::Number);
+        let own = (self.link(column, field) != Link::Number).then_some(&field.name);
         let all = field.aliases.iter().filter(is_new).chain(known).chain(own.filter(is_new));
         let all = Vec::from_iter(all.cloned());
         if all.len() > known.len() {

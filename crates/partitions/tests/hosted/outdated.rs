@@ -32,7 +32,7 @@ impl Follower {
         let replica = Replica::new(TWO, &registration);
         replica.store(b"old");
         let marked = replica.hosted.with_log(|log, _| {
-            let mut config = kalda_storage::LogConfig::clone(log.config());
+            let mut config = **log.config();
             config.cleanup_policy.compact = true;
             log.set_config(config.into());
             log.set_outdated()

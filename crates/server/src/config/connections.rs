@@ -27,7 +27,7 @@ pub(crate) fn parse_overrides(text: &str) -> Result<Vec<(String, usize)>, String
     let parse = |pair: &str| {
         let (host, max) = pair.rsplit_once(':')?;
         let host = host.trim().trim_matches(['[', ']']);
-        Some((host.to_owned(), max.trim().parse().ok()?)).filter(|_| !host.is_empty())
+        (!host.is_empty()).then_some((host.to_owned(), max.trim().parse().ok()?))
     };
     let invalid = |pair| format!("`{pair}` is not an address and a number, such as 10.0.0.1:100");
     pairs.map(|pair| parse(pair).ok_or_else(|| invalid(pair))).collect()
