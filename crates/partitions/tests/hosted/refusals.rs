@@ -3,7 +3,7 @@
 use kalda_model::{ProducerEpoch, ProducerId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::ErrorCode::{KafkaStorageError, NotEnoughReplicas, NotLeaderOrFollower};
-use kalda_records::{BatchBuilder, BatchHeader, BatchOptions, Producer};
+use kalda_records::{BatchOptions, Producer};
 use kalda_replication::Acks;
 
 use crate::replica::{NOW_MS, ONE, Replica, led_by};
@@ -27,9 +27,7 @@ impl Leader {
 
     /// The server refuses a batch before it reaches the partition.
     fn refuse(&self, producer: i64, sequence: i32, error: ErrorCode) {
-        let mut batch = BatchBuilder::new(options(producer, sequence));
-        batch.append(NOW_MS, None, Some(b"v"), &[]);
-        self.0.hosted.on_refused(BatchHeader::peek(&batch.build().unwrap()).unwrap(), error);
+        self.0.refuse(options(producer, sequence), error);
     }
 
     fn send_all<const N: usize>(&self, sequences: [i32; N]) -> [Result<(), ErrorCode>; N] {

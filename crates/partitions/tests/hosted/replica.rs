@@ -27,7 +27,7 @@ use kalda_partitions::{
     Damages, DataDirectory, HostedPartition, IsrChanges, ProducerBudget, TopicSettings,
 };
 use kalda_protocol::ErrorCode;
-use kalda_records::{BatchBuilder, BatchIter, BatchOptions, Producer};
+use kalda_records::{BatchBuilder, BatchHeader, BatchIter, BatchOptions, Producer};
 use kalda_replication::Acks;
 use kalda_storage::fault_disk::FaultDisk;
 use kalda_storage::{Log, LogConfig, LogDirectory};
@@ -240,6 +240,13 @@ impl Replica {
         appended.map(drop).map_err(|it| it.error)
     }
 
+    /// Reports a refused batch with one record, as the server does.
+    pub(crate) fn refuse(&self, options: BatchOptions, error: ErrorCode) {
+        let mut batch = BatchBuilder::new(options);
+        batch.append(NOW_MS, None, Some(b"v"), &[]);
+        self.hosted.on_refused(BatchHeader::peek(&batch.build().unwrap()).unwrap(), error);
+    }
+
     pub(crate) fn append(
         &self,
         options: BatchOptions,
@@ -373,6 +380,10 @@ fn settings(given: &[(&str, &str)]) -> Arc<TopicSettings> {
     let static_config: BTreeMap<String, String> = given.iter().map(owned).collect();
     let sources =
         ConfigSources { dynamic: &image.configs, broker: ONE, static_config: &static_config };
-    let wide = BrokerWide { producer_id_expiration_ms: 86_400_000, lag_time_max_ms: 30_000 };
+    let wide = BrokerWide {
+        producer_id_expiration_ms: 86_400_000,
+        lag_time_max_ms: 30_000,
+        payload_bytes_max: 1 << 30,
+    };
     TopicSettings::resolve(&image, sources, "t", wide)
 }

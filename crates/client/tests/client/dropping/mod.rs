@@ -28,7 +28,7 @@ const LATENCY: Duration = Duration::from_millis(30);
 /// The calls that wait, by file. Those of `admin` are in a test of their own.
 const CALLS: [(&str, &str); 13] = [
     ("client.rs", "instance_id"),
-    ("connection.rs", "call open versions_now"),
+    ("connection.rs", "call call_up_to open versions_now"),
     ("consumer/group/commits.rs", "commit commit_offsets committed"),
     ("consumer/group/concurrent.rs", "for_each_concurrent"),
     ("consumer/group/mod.rs", "close list_offsets next poll"),

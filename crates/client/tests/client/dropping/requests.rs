@@ -29,6 +29,7 @@ async fn requests_to_a_broker() {
     let request = MetadataRequest::default();
     let metadata = at_each_wait(async || connection.call(&request).await).await.unwrap();
     assert_eq!(metadata.brokers.len(), 1);
+    at_each_wait(async || connection.call_up_to(&request, 4).await).await.unwrap();
 }
 
 /// Responds to each request after a round trip.
