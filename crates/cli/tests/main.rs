@@ -19,6 +19,7 @@ mod full_disk;
 mod groups;
 mod kill;
 mod losses;
+mod memory;
 mod nouns;
 mod records;
 mod refusals;

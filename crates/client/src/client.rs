@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use kalda_net::memory::Budget;
+
 use crate::cluster::Cluster;
 use crate::config::{
     self, ClientConfig, ConfigError, ConsumerConfig, GroupConfig, ProducerConfig, Properties,
@@ -22,6 +24,7 @@ pub struct ClientBuilder {
     environment: Environment,
     interceptors: Interceptors,
     tokens: Option<Tokens>,
+    memory: Option<Arc<Budget>>,
     unknown: Unknown,
 }
 
@@ -58,6 +61,13 @@ impl ClientBuilder {
     #[deprecated(note = "use `environment`")]
     pub fn world(self, environment: Environment) -> Self {
         self.environment(environment)
+    }
+
+    /// Lets consumers share a budget for their batches. For the readers inside a broker.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn memory(self, memory: Arc<Budget>) -> Self {
+        Self { memory: Some(memory), ..self }
     }
 
     /// Lets `interceptor` see all records and commits. Repeated calls add more of them.
@@ -134,7 +144,7 @@ impl ClientBuilder {
         config::check_names(&self.properties, self.unknown)?;
         Ok(Client {
             properties: self.properties,
-            cluster: Cluster::new(config, self.environment, self.interceptors),
+            cluster: Cluster::new(config, self.environment, self.interceptors, self.memory),
         })
     }
 }

@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use kalda_model::{BrokerId, TopicPartition, Uuid};
+use kalda_net::memory::Budget;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest};
 use kalda_protocol::messages::metadata::{
@@ -114,6 +115,8 @@ pub(crate) struct Cluster {
     /// By address, so that a bootstrap server that is also a known broker uses one connection.
     links: Mutex<BTreeMap<HostPort, SharedLink>>,
     pub(crate) interceptors: Interceptors,
+    /// See [`crate::ClientBuilder::memory`].
+    pub(crate) memory: Option<Arc<Budget>>,
     pub(crate) counters: Arc<Counters>,
     /// The task that pushes the counters to a broker.
     pub(crate) pushing: OnceLock<AbortHandle>,
@@ -134,6 +137,7 @@ impl Cluster {
         config: ClientConfig,
         environment: Environment,
         interceptors: Interceptors,
+        memory: Option<Arc<Budget>>,
     ) -> Arc<Self> {
         Arc::new_cyclic(|own| Self {
             counters: Arc::new(Counters::new(&config.client_id)),
@@ -145,6 +149,7 @@ impl Cluster {
             refreshing: Mutex::default(),
             links: Mutex::default(),
             interceptors,
+            memory,
             pushing: OnceLock::new(),
             pushed: tokio::sync::Mutex::default(),
             instance_id: watch::Sender::new(Uuid::ZERO),
@@ -154,7 +159,7 @@ impl Cluster {
     /// Other connections of the same client.
     pub(crate) fn another(&self, mut config: ClientConfig) -> Arc<Self> {
         config.tokens.clone_from(&self.config.tokens);
-        Self::new(config, self.environment.clone(), self.interceptors.clone())
+        Self::new(config, self.environment.clone(), self.interceptors.clone(), self.memory.clone())
     }
 
     pub(crate) fn config(&self) -> &ClientConfig {

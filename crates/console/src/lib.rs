@@ -22,6 +22,7 @@ use hyper::{Request, Response, StatusCode};
 use kalda_client::Properties;
 use kalda_inspect::remote::Remote;
 use kalda_inspect::schemas::Schemas;
+use kalda_net::memory::Budget;
 use kalda_web::Body;
 use tokio::sync::Semaphore;
 
@@ -72,6 +73,8 @@ pub struct ClusterLogin {
     pub sign_on: Option<SignOn>,
     /// The address for tools on this machine.
     pub bootstrap: String,
+    /// The memory for the batches of searches.
+    pub memory: Arc<Budget>,
 }
 
 /// The maximum number of concurrent searches and live tails.

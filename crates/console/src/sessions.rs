@@ -175,6 +175,7 @@ impl Sessions {
             .set("default.api.timeout.ms", "10000")
             .set("request.timeout.ms", "8000")
             .properties(self.target.properties.clone())
+            .memory(Arc::clone(&self.target.memory))
     }
 
     fn builder_for(&self, mechanism: &str, user: &str, password: &str) -> ClientBuilder {

@@ -14,6 +14,7 @@ use kalda_protocol::stored::metadata::MetadataRecord;
 
 use crate::create_topics::PARTITIONS_PER_REQUEST_MAX;
 use crate::placement::place;
+use crate::replica_limit::ReplicaCounts;
 use crate::topic_rules::Policy;
 use crate::{Controller, Decision, Refusal};
 
@@ -30,11 +31,13 @@ impl Controller<'_> {
         }
         let mut records = Vec::new();
         let (mut results, mut policy) = (Vec::new(), Policy::of(self));
-        let allowed = self.check_additional(request);
+        let (allowed, mut counts) = (self.check_additional(request), ReplicaCounts::of(self.image));
         for topic in &request.topics {
             let planned = match seen.remove(topic.name.as_str()) {
                 None => continue,
-                Some(1) => allowed.clone().and_then(|()| self.grow(topic, &mut policy)),
+                Some(1) => {
+                    allowed.clone().and_then(|()| self.grow(topic, &mut policy, &mut counts))
+                }
                 Some(_) => Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
             };
             let (error_code, error_message) = match planned {
@@ -79,6 +82,7 @@ impl Controller<'_> {
         &self,
         asked: &CreatePartitionsTopic,
         policy: &mut Policy<'_>,
+        counts: &mut ReplicaCounts<'_>,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         let topic = self.image.topics.by_name(&asked.name);
         let topic = topic.ok_or_else(|| Refusal::plain(ErrorCode::UnknownTopicOrPartition))?;
@@ -103,10 +107,11 @@ impl Controller<'_> {
                 ));
             }
         };
-        let mut records = Vec::new();
+        let (mut records, mut added) = (Vec::new(), Vec::new());
         for topic in std::iter::once(topic).chain(self.image.views_of(&asked.name)) {
             let current = topic.partitions.len();
             let new_replicas = self.new_replicas(asked, topic, wanted.saturating_sub(current))?;
+            added.extend(new_replicas.iter().flatten().copied());
             let leader_epoch = first_epoch(topic);
             for (index, replicas) in (current..).zip(new_replicas) {
                 let index = i32::try_from(index).unwrap_or(i32::MAX);
@@ -115,7 +120,8 @@ impl Controller<'_> {
                 records.push(MetadataRecord::Partition(partition.to_record(topic.id, index)));
             }
         }
-        policy.resize(topic, wanted).map(|()| records)
+        policy.resize(topic, wanted)?;
+        counts.add(added.into_iter()).map(|()| records)
     }
 
     fn new_replicas(

@@ -17,6 +17,7 @@ use kalda_protocol::stored::metadata::{ConfigRecord, MetadataRecord, TopicRecord
 
 use crate::partition_change::in_order_of_leading;
 use crate::placement::{directories, place};
+use crate::replica_limit::ReplicaCounts;
 use crate::store_access::{Storage, lacks_store};
 use crate::topic_rules::Policy;
 use crate::{Controller, Decision, Refusal};
@@ -57,6 +58,7 @@ impl Controller<'_> {
         let mut results = Vec::new();
         let (mut planned, mut ids) = (Planned::new(), BTreeSet::new());
         let mut partitions_left = PARTITIONS_PER_REQUEST_MAX;
+        let mut counts = ReplicaCounts::of(self.image);
         for topic in &request.topics {
             let plan = match seen.get(topic.name.as_str()) {
                 None => continue,
@@ -68,6 +70,10 @@ impl Controller<'_> {
             let plan = plan.and_then(|plan| match ids.insert(plan.id) {
                 true => policy.admit(&topic.name, plan.shape(), &plan.settings).map(|()| plan),
                 false => Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic id.")),
+            });
+            let plan = plan.and_then(|plan| {
+                let replicas = plan.partitions.values().flat_map(|it| it.replicas.iter().copied());
+                counts.add(replicas).map(|()| plan)
             });
             match plan {
                 Ok(plan) => {

@@ -51,7 +51,7 @@ impl DiskSpace {
         reported.is_some_and(|reported| reported.short.contains(&partition.directory_of(id)))
     }
 
-    /// Whether the replica on broker `id` copies nothing. Internal topics are copied to the last byte.
+    /// Whether the replica on broker `id` copies nothing. Internal topics are copied for longer.
     pub(crate) fn is_full(
         &self,
         topic: &TopicImage,

@@ -35,6 +35,7 @@ mod placement;
 mod producer_ids;
 mod reassignments;
 mod registration;
+mod replica_limit;
 mod scram_credentials;
 mod sessions;
 mod settling;

@@ -1,6 +1,6 @@
 //! BrokerRegistration and UnregisterBroker (`ClusterControlManager`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_metadata::{
     BrokerRegistration, Endpoint, PartitionRegistration, SupportedFeature, TopicImage,
@@ -119,9 +119,13 @@ impl Controller<'_> {
     ) -> Restart {
         let id = existing.id;
         let unclean = BTreeSet::from_iter(&request.kalda_unclean_topics);
+        let only = request.kalda_unclean_partitions.iter();
+        let only: BTreeMap<_, _> =
+            only.map(|it| (it.topic_id, BTreeSet::from_iter(&it.partitions))).collect();
         let update = |topic: &TopicImage, index, partition: &PartitionRegistration, rules, ()| {
             let is_clean = request.previous_broker_epoch == existing.epoch.0
-                || !unclean.is_empty() && !unclean.contains(&topic.id);
+                || !unclean.is_empty() && !unclean.contains(&topic.id)
+                || only.get(&topic.id).is_some_and(|only| !only.contains(&index));
             let change = match is_clean {
                 true => BrokerChange::Returns(id, &request.log_dirs),
                 false => BrokerChange::MayHaveLost(id, Some(&request.log_dirs)),

@@ -13,6 +13,7 @@ mod mirror_switch;
 mod outages;
 mod random_walk;
 mod reassignments;
+mod replica_limit;
 mod security;
 mod settling;
 mod shrink;

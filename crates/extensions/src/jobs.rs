@@ -11,6 +11,8 @@ pub const TABLE_QUERY: &str = "table ";
 pub const BACKUP: &str = "backup";
 /// One erasure in a topic.
 pub const ERASURE: &str = "erasure";
+/// The compaction of a topic waits for a copier, whose name is the id.
+pub const HOLD: &str = "hold";
 /// The mirror.
 pub const MIRROR: &str = "mirror";
 /// One restore.

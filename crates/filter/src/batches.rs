@@ -1,11 +1,8 @@
 //! Applies a filter to the batches of a fetch. The result is what compaction could have left.
 
-use std::borrow::Cow;
-
 use kalda_model::Offset;
-use kalda_records::compression::decompress;
 use kalda_records::{
-    BatchBuilder, BatchIter, BatchOptions, BatchView, Compression, EndTxnMarker, RecordIter,
+    BatchBuilder, BatchIter, BatchOptions, BatchView, EndTxnMarker, Rebuilder, RecordStream,
     emptied,
 };
 
@@ -57,18 +54,18 @@ impl Filter {
     /// continues.
     ///
     /// # Errors
-    /// The first batch is damaged, or has more than `decompressed_max` bytes.
+    /// The first batch is damaged, or has a compressed record of more than `record_bytes_max`.
     pub fn apply(
         &self,
         mut batches: &[u8],
         tombstones: Tombstones,
-        decompressed_max: usize,
+        record_bytes_max: usize,
         ending: Ending,
     ) -> Result<Shown, Undecodable> {
         let (mut shown, mut last, mut plain_bytes) = (Shown::default(), None, 0);
         while !batches.is_empty() && plain_bytes < PLAIN_BYTES_MAX {
             let added = BatchView::new(batches).map_err(|_| Undecodable).and_then(|batch| {
-                Ok((batch, self.add(&batch, tombstones, decompressed_max, ending, &mut shown)?))
+                Ok((batch, self.add(&batch, tombstones, record_bytes_max, ending, &mut shown)?))
             });
             let (batch, len) = match added {
                 Err(error) if last.is_none() => return Err(error),
@@ -99,7 +96,7 @@ impl Filter {
         &self,
         batches: &[u8],
         tombstones: Tombstones,
-        decompressed_max: usize,
+        record_bytes_max: usize,
         shown: &mut Shown,
     ) -> Result<(), Undecodable> {
         let mut result = Ok(());
@@ -107,7 +104,7 @@ impl Filter {
             let added = self.add(
                 &batch.map_err(|_| Undecodable)?,
                 tombstones,
-                decompressed_max,
+                record_bytes_max,
                 Ending::Header,
                 shown,
             );
@@ -121,38 +118,40 @@ impl Filter {
         &self,
         batch: &BatchView<'_>,
         tombstones: Tombstones,
-        decompressed_max: usize,
+        record_bytes_max: usize,
         ending: Ending,
         shown: &mut Shown,
     ) -> Result<usize, Undecodable> {
         // A new checksum would hide the damage.
-        let codec = batch.compression().filter(|_| batch.is_intact()).ok_or(Undecodable)?;
+        if !batch.is_intact() {
+            return Err(Undecodable);
+        }
         if batch.is_control() {
             shown.add(batch.bytes(), batch.next_offset());
             return Ok(0);
         }
-        let payload: Cow<'_, [u8]> = match codec {
-            _ if batch.count() == 0 => return Ok(0),
-            Compression::None => batch.payload().into(),
-            _ => decompress(codec, batch.payload(), decompressed_max)
-                .map_err(|_| Undecodable)?
-                .into(),
-        };
-        let mut rest = BatchBuilder::new(BatchOptions::like(batch));
-        let (mut next, mut offsets, mut matched) = (batch.base_offset(), Vec::new(), 0);
-        for record in RecordIter::new(&payload, &batch.header()) {
-            let record = record.ok().filter(|it| (next..batch.next_offset()).contains(&it.offset));
-            let record = record.ok_or(Undecodable)?;
+        if batch.count() == 0 {
+            return Ok(0);
+        }
+        let mut records = RecordStream::new(batch, record_bytes_max).map_err(|_| Undecodable)?;
+        let mut rest = Rebuilder::new(BatchOptions::like(batch));
+        let (mut next, mut offsets) = (batch.base_offset(), Vec::new());
+        let (mut matched, mut plain_bytes) = (0, 0);
+        while let Some(record) = records.read().map_err(|_| Undecodable)? {
+            if !(next..batch.next_offset()).contains(&record.offset) {
+                return Err(Undecodable);
+            }
             next = record.offset.plus(1);
+            plain_bytes += record.size() + size_of::<Offset>();
             if record.offset < self.log_start {
                 continue;
             }
             if self.matches(&record, tombstones) {
-                rest.append_record(&record);
+                rest.append(&record).map_err(|_| Undecodable)?;
                 offsets.push(record.offset);
                 matched += 1;
             } else if let Some(tombstone) = self.tombstone(&record) {
-                rest.append_record(&tombstone);
+                rest.append(&tombstone).map_err(|_| Undecodable)?;
                 offsets.push(record.offset);
             }
         }
@@ -161,13 +160,13 @@ impl Filter {
         } else if let Some(last_match) = offsets.last() {
             let mut end = last_match.plus(1);
             if ending != Ending::Marker {
-                rest.set_last_offset_delta(batch.last_offset_delta());
+                rest.builder().set_last_offset_delta(batch.last_offset_delta());
                 end = batch.next_offset();
             }
             shown.add(&rest.build().map_err(|_| Undecodable)?, end);
         }
         shown.offsets.append(&mut offsets);
-        Ok(payload.len())
+        Ok(plain_bytes)
     }
 }
 
@@ -208,6 +207,7 @@ mod tests {
     use proptest::test_runner::{Config, RngSeed};
 
     use super::*;
+    use kalda_records::Compression;
 
     fn batch(base: i64, compression: Compression, keys: &[&str]) -> Vec<u8> {
         let options = BatchOptions { base_offset: Offset(base), compression, ..Default::default() };
@@ -299,7 +299,7 @@ mod tests {
     fn what_cannot_be_tested_is_neither_shown_nor_skipped() {
         let mut damaged = batch(1, Compression::None, &["a", "b"]);
         *damaged.last_mut().unwrap() ^= 1;
-        for bad in [damaged, batch(1, Compression::Gzip, &["b"; 50])] {
+        for bad in [damaged, batch(1, Compression::Gzip, &[&"b".repeat(500)])] {
             assert_eq!(apply(std::slice::from_ref(&bad)), Err(Undecodable));
             assert_eq!(apply(&[batch(0, Compression::None, &["b"]), bad]), Ok(vec![(0, 1, 0)]));
         }

@@ -30,6 +30,7 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response};
 use kalda_client::admin::Principal;
 use kalda_client::{BrokerId, ClientBuilder, HostPort};
+use kalda_net::memory::Budget;
 use kalda_security::Groups;
 use kalda_web::Body;
 use tokio::sync::Semaphore;
@@ -49,6 +50,8 @@ use call::Call;
 pub trait Node {
     /// The settings of a client that every broker takes for `user`.
     fn client(&self, user: &User) -> ClientBuilder;
+    /// The memory that all readers share.
+    fn memory(&self) -> &Arc<Budget>;
     /// The id of the cluster.
     fn cluster_id(&self) -> &str;
     /// The value of a setting of a topic, or its default.

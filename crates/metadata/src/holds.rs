@@ -1,15 +1,47 @@
 //! Finds the holds of copiers in the metadata.
 
-use kalda_extensions::state::hold::StoredHold;
-use kalda_model::BrokerId;
+use std::collections::BTreeSet;
+
+use kalda_extensions::state::hold::{
+    DURATION_MS_MAX, Hold, PARTITIONS_MAX, StoredHold, table_writer,
+};
+use kalda_extensions::tables::{MODE, Mode};
+use kalda_model::{BrokerId, WallMs};
 
 use crate::{ConfigResource, Image};
 
+/// No copier has so many parts of its own.
+const FIRST_UNSTATED_PART: usize = 1 << 20;
+
 impl Image {
-    /// All holds, with those that have expired.
+    /// All stored holds, with those that have expired.
     pub fn holds(&self) -> impl Iterator<Item = StoredHold> {
         let notes = self.configs.of(&ConfigResource::broker(BrokerId::NONE));
         let notes = notes.into_iter().flat_map(|notes| notes.iter());
         notes.filter_map(|(name, text)| StoredHold::parse(name, text))
+    }
+
+    /// The holds that compaction obeys. A table holds all records of a partition until its writer has stated an offset.
+    #[must_use]
+    pub fn holds_at(&self, now_ms: WallMs) -> Vec<StoredHold> {
+        let mut all = Vec::from_iter(self.holds().filter(|it| now_ms.0 < it.until_ms()));
+        for (topic, _) in self.topics_with(MODE).filter(|(_, mode)| Mode::parse(mode).is_some()) {
+            let (source, copier) = (self.source_of(topic), table_writer(topic.id));
+            let id = source.id.to_string();
+            let own = all.iter().filter(|it| it.principal.is_empty() && it.hold.copier == copier);
+            let first_part = own.clone().map(|it| it.hold.part + 1).max().unwrap_or(0);
+            let stated = own.filter_map(|it| it.hold.offsets.get(&id)).flat_map(|it| it.keys());
+            let stated = BTreeSet::from_iter(stated.copied());
+            let unstated = source.partitions.keys().filter(|index| !stated.contains(index));
+            let unstated = Vec::from_iter(unstated.map(|index| (*index, 0)));
+            let parts = first_part.max(FIRST_UNSTATED_PART)..;
+            all.extend(parts.zip(unstated.chunks(PARTITIONS_MAX)).map(|(part, needed)| {
+                let offsets = [(id.clone(), needed.iter().copied().collect())].into();
+                let hold =
+                    Hold { copier: copier.clone(), part, duration_ms: DURATION_MS_MAX, offsets };
+                StoredHold { principal: String::new(), renewed_ms: now_ms.0, hold }
+            }));
+        }
+        all
     }
 }

@@ -19,6 +19,10 @@ pub const KALDA_HEEDS_ELR: &str = "kalda.heeds.elr";
 pub const KALDA_ALIAS_PRODUCERS: &str = "kalda.alias.producers";
 /// A feature of a broker that uses only the files and addresses that its operator allows.
 pub const KALDA_ALLOWED_LOCATIONS: &str = "kalda.allowed.locations";
+/// A feature whose highest level says for how many replicas a broker has memory.
+pub const KALDA_REPLICAS_MAX: &str = "kalda.replicas.max";
+/// The unit of that level.
+pub const REPLICAS_PER_LEVEL: usize = 1024;
 /// A feature of a broker that can write Iceberg tables.
 pub const KALDA_TABLES: &str = "kalda.tables";
 /// A feature of a broker that knows today's columns of tables, `iceberg.rows`, `iceberg.envelope` and
@@ -56,6 +60,13 @@ impl BrokerRegistration {
     #[must_use]
     pub fn has_feature(&self, name: &str) -> bool {
         self.features.iter().any(|feature| feature.name == name)
+    }
+
+    /// For how many replicas it has memory. Apache Kafka does not say.
+    #[must_use]
+    pub fn replicas_max(&self) -> Option<usize> {
+        let feature = self.features.iter().find(|feature| feature.name == KALDA_REPLICAS_MAX)?;
+        Some(usize::try_from(feature.max).ok()? * REPLICAS_PER_LEVEL)
     }
 
     /// Whether it serves the source of a view.

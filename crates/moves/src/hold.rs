@@ -21,6 +21,21 @@ const ATTEMPT: Duration = Duration::from_secs(5);
 /// The first needed offset, by topic id and partition.
 pub type Needs = BTreeMap<(Uuid, i32), i64>;
 
+/// Ends the holds of a copier until it reports again. Returns whether it had any.
+///
+/// # Errors
+/// The user may not alter the cluster, or the controller has not stored the change.
+pub async fn release(admin: &Admin, copier: &str) -> Result<bool> {
+    let text = Query::Release(copier.to_owned()).text();
+    for node in admin.nodes().await? {
+        if let Some(Some(count)) = query::call::<Option<usize>>(admin, node.id, &text).await? {
+            return Ok(count > 0);
+        }
+    }
+    let why = "no broker could store the release: it needs an active controller of Kalda";
+    Err(crate::Error::Refused(why.to_owned()))
+}
+
 /// The hold of one copier. It stays in the cluster when it is dropped, until it expires.
 #[derive(Debug)]
 pub struct Hold {

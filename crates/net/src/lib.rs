@@ -7,6 +7,7 @@
 mod carrier;
 #[cfg(feature = "http")]
 pub mod http;
+pub mod memory;
 mod names;
 mod stream;
 mod system;

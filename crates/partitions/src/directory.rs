@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use kalda_env::{Clock, Disk, LogLimit, Shortage, Threads};
@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 
 use crate::hosted::HostedPartition;
 use crate::roller::Roller;
-use crate::room::Room;
+use crate::room::{DiskPlan, Room};
 
 /// One entry of `log.dirs`.
 pub struct DataDirectory {
@@ -48,10 +48,8 @@ pub struct DataDirectory {
     /// Whether a flush has begun since the disk was last measured.
     is_used: AtomicBool,
     is_cordoned: AtomicBool,
-    room: Mutex<Room>,
-    /// The free space from which there is room again. 0 while there is enough, so that a Produce
-    /// request needs no system call.
-    enough_from: AtomicU64,
+    /// The room and the plan at the last look.
+    room: Mutex<(Room, DiskPlan)>,
     /// Bytes that were deleted before the retention of their topics.
     pub early_deleted: Counter,
     /// Set if the metadata log is in this directory.
@@ -159,7 +157,6 @@ impl DataDirectory {
             is_used: AtomicBool::new(false),
             is_cordoned: AtomicBool::new(false),
             room: Mutex::default(),
-            enough_from: AtomicU64::new(0),
             early_deleted: Counter::default(),
             metadata_flushed: OnceLock::new(),
             clean_epoch: parts.clean_epoch,
@@ -233,33 +230,33 @@ impl DataDirectory {
         self.is_cordoned.swap(is_cordoned, Ordering::Relaxed) != is_cordoned
     }
 
-    /// How much room its disk has for records.
+    /// How much room its disk has. There may be more than at the last look.
     pub fn room(&self) -> Room {
-        let enough_from = self.enough_from.load(Ordering::Relaxed);
-        if enough_from == 0 {
-            return Room::Enough;
+        match self.last_room() {
+            Room::Enough => Room::Enough,
+            last => self.plan().room(last, false).min(last),
         }
-        // There may be more since the last look.
-        match self.storage.space() {
-            Ok(space) if space.usable >= enough_from => Room::Enough,
-            _ => *self.room.lock(),
-        }
+    }
+
+    /// The plan for the present free space.
+    pub fn plan(&self) -> DiskPlan {
+        let (_, last) = *self.room.lock();
+        let now = |total, usable| DiskPlan { total, usable, ..last };
+        self.storage.space().map_or(last, |space| now(space.total, space.usable))
     }
 
     /// The room at the last look.
     pub fn last_room(&self) -> Room {
-        *self.room.lock()
+        self.room.lock().0
     }
 
-    /// Looks at the free space, of which `min` bytes should be left. Returns the room before and now.
-    pub fn look_at_room(&self, usable: u64, min: u64) -> (Room, Room) {
-        self.journal.on_space(usable, min);
-        let mut room = self.room.lock();
-        let before = *room;
-        *room = before.after(usable, min, self.is_full());
-        let enough_from = if *room == Room::Enough { 0 } else { min.max(1) };
-        self.enough_from.store(enough_from, Ordering::Relaxed);
-        (before, *room)
+    /// Takes a look at the free space. Returns the room before and now.
+    pub fn look_at_room(&self, plan: DiskPlan) -> (Room, Room) {
+        self.journal.on_space(plan.usable, plan.min);
+        let mut last = self.room.lock();
+        let before = last.0;
+        *last = (plan.room(before, self.is_full()), plan);
+        (before, last.0)
     }
 
     /// The path of the directory.

@@ -24,6 +24,6 @@ pub use directory::DataDirectory;
 pub use hosted::HostedPartition;
 pub use isr_changes::IsrChanges;
 pub use producer_budget::ProducerBudget;
-pub use room::Room;
+pub use room::{Claim, DiskPlan, Room};
 pub use table::PartitionTable;
 pub use topic_settings::TopicSettings;

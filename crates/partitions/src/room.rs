@@ -1,78 +1,162 @@
-//! How much room the disk of a log directory has for records.
+//! The plan for a disk that fills up: who may write at which free space. No I/O. See
+//! `docs/decisions/0032-a-nearly-full-disk-keeps-space-for-its-repair.md`.
 
-/// The free space of a file system, compared with `log.dir.free.bytes.min`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
-pub enum Room {
-    /// The minimum or more.
-    #[default]
-    Enough,
-    /// Less than the minimum. Its leaders take no records of producers. Its followers still copy, so
-    /// that they stay in sync when all disks fill up at the same time.
-    Short,
-    /// Its followers stop copying: there was less than half of the minimum, or a write failed. This
-    /// lasts until the minimum is free again, so that a replica does not leave the ISR for every
-    /// segment that is deleted.
-    Full,
+/// What takes space on a disk, in the order in which it must stop. The metadata never stops.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Claim {
+    /// Bytes that could go: those that a copier holds, and deleted files during `file.delete.delay.ms`.
+    Delay,
+    /// The records of producers.
+    Producer,
+    /// The records that a follower copies.
+    Follower,
+    /// Committed offsets and the other internal topics, on leaders and followers.
+    InternalTopic,
+    /// The new segments of a compaction or a split, which win space back.
+    Rewrite,
 }
 
+/// How many of the [`Claim`]s have stopped.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
+pub enum Room {
+    /// None.
+    #[default]
+    Enough,
+    /// Nothing that could go is kept.
+    Tight,
+    /// Leaders refuse producers. Followers still copy, so that they stay in sync when all disks fill up together.
+    Short,
+    /// Followers stop copying, also after a failed write. This lasts until producers may write again, so that a
+    /// replica does not leave the ISR for every segment that is deleted.
+    Full,
+    /// Internal topics take no records either.
+    Exhausted,
+}
+
+/// One look at a file system, in bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct DiskPlan {
+    /// Its size.
+    pub total: u64,
+    /// Its free space.
+    pub usable: u64,
+    /// `log.dir.free.bytes.min`. With 0, only a failed write stops anything.
+    pub min: u64,
+}
+
+/// Each room with the first claim that it allows.
+const STEPS: [(Room, Claim); 4] = [
+    (Room::Enough, Claim::Delay),
+    (Room::Tight, Claim::Producer),
+    (Room::Short, Claim::Follower),
+    (Room::Full, Claim::InternalTopic),
+];
+
 impl Room {
-    /// The room after another look at the disk: `usable` bytes are free, and `min` should be.
-    /// `has_failed` says that a write failed a moment ago, for example because of a disk quota.
+    /// Whether the claim may take more space.
+    #[inline]
     #[must_use]
-    pub fn after(self, usable: u64, min: u64, has_failed: bool) -> Self {
-        match self {
-            _ if has_failed => Self::Full,
-            _ if usable >= min => Self::Enough,
-            Self::Full => Self::Full,
-            _ if usable < min / 2 => Self::Full,
-            _ => Self::Short,
+    pub fn allows(self, claim: Claim) -> bool {
+        self as u8 <= claim as u8
+    }
+}
+
+impl DiskPlan {
+    /// The free space below which a claim stops.
+    #[must_use]
+    pub fn floor(self, claim: Claim) -> u64 {
+        match claim {
+            Claim::Delay if self.min == 0 => 0,
+            Claim::Delay => self.min.saturating_add((self.total / 10).min(2 << 30)),
+            Claim::Producer => self.min,
+            Claim::Follower => self.min / 2,
+            // Below the size of the reserve, so that groups go on when another program has filled the disk.
+            Claim::InternalTopic => (self.min / 4).min(6 << 20),
+            Claim::Rewrite => (self.min / 16).min(2 << 20),
         }
     }
 
-    /// How many bytes can be written before the room shrinks. `None` if only a failed write can shrink it,
-    /// or nothing.
-    pub fn leeway(self, usable: u64, min: u64) -> Option<u64> {
-        match self {
-            _ if min == 0 => None,
-            Self::Enough => Some(usable.saturating_sub(min)),
-            Self::Short => Some(usable.saturating_sub(min / 2)),
-            Self::Full => None,
+    /// The room after this look. `has_failed` says that a write failed a moment ago, for example because of a quota.
+    #[must_use]
+    pub fn room(self, before: Room, has_failed: bool) -> Room {
+        let step = STEPS.into_iter().find(|(_, claim)| self.usable >= self.floor(*claim));
+        match step.map_or(Room::Exhausted, |(room, _)| room) {
+            room if has_failed || room == Room::Short && before >= Room::Full => {
+                room.max(Room::Full)
+            }
+            room => room,
         }
+    }
+
+    /// How many bytes can be written before `room` shrinks. `None` if only a failed write can shrink it, or nothing.
+    #[must_use]
+    pub fn leeway(self, room: Room) -> Option<u64> {
+        let (_, claim) = STEPS.into_iter().find(|step| step.0 == room && self.min > 0)?;
+        Some(self.usable.saturating_sub(self.floor(claim)))
+    }
+
+    /// The largest segment that a compaction or a split may write now. The other half is for concurrent writers.
+    #[must_use]
+    pub fn rewrite_bytes_max(self) -> u64 {
+        // Some file systems report no sizes.
+        let free = if self.total == 0 { u64::MAX } else { self.usable };
+        free.saturating_sub(self.floor(Claim::Rewrite)) / 2
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Room::{Enough, Full, Short};
+    use super::Room::{Enough, Exhausted, Full, Short, Tight};
+    use super::*;
+
+    const CLAIMS: [Claim; 5] =
+        [Claim::Delay, Claim::Producer, Claim::Follower, Claim::InternalTopic, Claim::Rewrite];
+
+    fn with(usable: u64) -> DiskPlan {
+        DiskPlan { total: 1000, usable, min: 100 }
+    }
 
     #[test]
-    fn copies_stop_after_appends_and_both_continue_together() {
+    fn the_claims_stop_in_order_and_followers_continue_with_producers() {
         let mut room = Enough;
-        for (usable, expected) in [
-            (101, Enough),
-            (100, Enough),
-            (99, Short),
-            (50, Short),
-            (101, Enough),
-            (49, Full),
-            (99, Full),
-            (100, Enough),
-            (0, Full),
+        for (usable, expected, allowed) in [
+            (200, Enough, 5),
+            (199, Tight, 4),
+            (100, Tight, 4),
+            (99, Short, 3),
+            (50, Short, 3),
+            (49, Full, 2),
+            (24, Exhausted, 1),
+            (25, Full, 2),
+            (99, Full, 2),
+            (100, Tight, 4),
         ] {
-            room = room.after(usable, 100, false);
+            room = with(usable).room(room, false);
             assert_eq!(room, expected, "{usable}");
+            assert_eq!(CLAIMS.iter().filter(|claim| room.allows(**claim)).count(), allowed);
         }
-        assert_eq!(Enough.after(0, 0, false), Enough, "the setting is off");
-        assert_eq!(Enough.after(1 << 30, 100, true), Full);
+        assert_eq!(DiskPlan { min: 0, ..with(0) }.room(Enough, false), Enough, "it is off");
+        assert_eq!(with(900).room(Enough, true), Full);
+    }
+
+    #[test]
+    fn a_rewrite_has_room_wherever_internal_topics_stop() {
+        for min in [1 << 20, 64 << 20, 1 << 40] {
+            let plan = DiskPlan { total: 1 << 41, usable: 0, min };
+            assert!(CLAIMS.map(|claim| plan.floor(claim)).is_sorted_by(|one, next| one > next));
+            let stopped = DiskPlan { usable: plan.floor(Claim::InternalTopic), ..plan };
+            assert!(stopped.rewrite_bytes_max() >= (min / 32).min(2 << 20));
+        }
     }
 
     #[test]
     fn the_room_shrinks_with_the_first_byte_beyond_its_leeway() {
-        for (room, usable) in [(Enough, 300), (Enough, 100), (Short, 99), (Short, 50)] {
-            let left = usable - room.leeway(usable, 100).unwrap();
-            assert_eq!(room.after(left, 100, false), room);
-            assert!(room.after(left - 1, 100, false) > room);
+        for (room, usable) in [(Enough, 300), (Tight, 100), (Short, 99), (Full, 70)] {
+            let left = usable - with(usable).leeway(room).unwrap();
+            assert_eq!(with(left).room(room, false), room);
+            assert!(with(left - 1).room(room, false) > room);
         }
-        assert_eq!((Full.leeway(10, 100), Enough.leeway(10, 0)), (None, None));
+        assert_eq!(with(10).leeway(Exhausted), None);
+        assert_eq!(DiskPlan { min: 0, ..with(10) }.leeway(Enough), None);
     }
 }

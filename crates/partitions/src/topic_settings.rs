@@ -61,6 +61,8 @@ pub struct BrokerWide {
     pub producer_id_expiration_ms: i64,
     /// `replica.lag.time.max.ms`.
     pub lag_time_max_ms: i64,
+    /// See [`LogConfig::payload_bytes_max`].
+    pub payload_bytes_max: usize,
 }
 
 impl TopicSettings {
@@ -110,6 +112,7 @@ impl TopicSettings {
             tiering: view.tiering().filter(|_| !NEVER_TIERED.contains(&topic)),
             max_message_bytes: usize::try_from(view.number("max.message.bytes")).unwrap_or(0),
             max_decompressed_bytes: view.max_decompressed_bytes(),
+            payload_bytes_max: wide.payload_bytes_max,
             flush_messages: view.number("flush.messages"),
             flush_ms: view.number("flush.ms"),
             delete_retention_ms: view.number("delete.retention.ms"),
@@ -263,7 +266,11 @@ mod tests {
 
     use super::*;
 
-    const WIDE: BrokerWide = BrokerWide { producer_id_expiration_ms: 1, lag_time_max_ms: 30_000 };
+    const WIDE: BrokerWide = BrokerWide {
+        producer_id_expiration_ms: 1,
+        lag_time_max_ms: 30_000,
+        payload_bytes_max: 1 << 30,
+    };
 
     fn resolve(static_config: &[(&str, &str)]) -> Arc<TopicSettings> {
         let image = Image::default();

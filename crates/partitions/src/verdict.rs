@@ -2,7 +2,7 @@
 //!
 //! Nothing here touches the disk. See decisions 55 and 57 in `docs/decisions`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use kalda_model::{Offset, TopicId};
@@ -27,8 +27,7 @@ pub struct Evidence<'a> {
     pub is_alone: bool,
     /// Whether an object store may have some of its records.
     pub uses_store: bool,
-    /// Whether the replica may be elected, and the broker can give that up for the whole topic without leaving a
-    /// partition with no such replica.
+    /// Whether the replica may be elected, and another one may be too.
     pub can_step_back: bool,
     /// Whether the other replicas may have compacted without waiting for this one.
     pub was_unaccounted: bool,
@@ -89,6 +88,8 @@ pub struct Verdict {
 pub enum Doubt {
     /// None.
     None,
+    /// This one.
+    Partition,
     /// Those of this topic.
     Topic,
     /// All: a disk that has lost synced records may have lost others too.
@@ -129,14 +130,10 @@ pub enum Cause {
 
 /// The doubts about all replicas of a broker, for its registration.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub enum Doubts {
-    /// It has all acknowledged records.
-    #[default]
-    None,
-    /// It may lack records of these topics.
-    Topics(BTreeSet<TopicId>),
-    /// It may lack any.
-    All,
+pub struct Doubts {
+    is_for_all: bool,
+    topics: BTreeSet<TopicId>,
+    partitions: BTreeSet<(TopicId, i32)>,
 }
 
 /// Decides whether a replica has all its records.
@@ -153,10 +150,10 @@ pub fn judge(evidence: &Evidence<'_>) -> Verdict {
     let is_incomplete = !report.gaps.is_empty() || report.lacks_producers;
     let doubt = if !is_whole || directory.has_damaged_journal {
         Doubt::Broker
-    } else if evidence.is_relaxed && !directory.last_run.has_kept_page_cache()
-        || is_incomplete && evidence.can_step_back
-    {
+    } else if evidence.is_relaxed && !directory.last_run.has_kept_page_cache() {
         Doubt::Topic
+    } else if is_incomplete && evidence.can_step_back {
+        Doubt::Partition
     } else {
         Doubt::None
     };
@@ -215,14 +212,38 @@ impl LastRun {
 }
 
 impl Doubts {
-    /// Adds the doubt about a replica of `topic`.
-    pub fn add(&mut self, topic: TopicId, doubt: Doubt) {
-        match (doubt, &mut *self) {
-            (Doubt::None, _) | (Doubt::Topic, Self::All) => {}
-            (Doubt::Topic, Self::None) => *self = Self::Topics([topic].into()),
-            (Doubt::Topic, Self::Topics(topics)) => _ = topics.insert(topic),
-            (Doubt::Broker, _) => *self = Self::All,
+    /// Adds the doubt about one replica.
+    pub fn add(&mut self, topic: TopicId, partition: i32, doubt: Doubt) {
+        match doubt {
+            Doubt::None => {}
+            Doubt::Partition => _ = self.partitions.insert((topic, partition)),
+            Doubt::Topic => _ = self.topics.insert(topic),
+            Doubt::Broker => self.add_all(),
         }
+    }
+
+    /// Notes that the broker may lack any record.
+    pub fn add_all(&mut self) {
+        self.is_for_all = true;
+    }
+
+    /// Whether the broker has all acknowledged records.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The only topics that may lack records, each with the only partitions that may. Empty stands for all.
+    #[must_use]
+    pub fn by_topic(&self) -> BTreeMap<TopicId, Vec<i32>> {
+        let mut named = BTreeMap::<_, Vec<_>>::new();
+        if !self.is_for_all {
+            self.partitions
+                .iter()
+                .for_each(|(id, index)| named.entry(*id).or_default().push(*index));
+            named.extend(self.topics.iter().map(|id| (*id, Vec::new())));
+        }
+        named
     }
 }
 

@@ -8,6 +8,7 @@
 // `#[derive(Message)]` uses the full path of this crate, also inside it.
 extern crate self as kalda_protocol;
 
+mod allowance;
 mod api_key;
 mod cursor;
 mod error;
@@ -22,6 +23,7 @@ pub mod testing;
 #[doc(hidden)]
 pub mod wire;
 
+pub use allowance::decode_within;
 pub use api_key::{ApiKey, request_header_version, response_header_version};
 pub use error::{ErrorCode, downgrade_error};
 pub use header::{RequestHeader, RequestPrefix, ResponseHeader};

@@ -134,6 +134,12 @@ pub enum DecodeError {
         /// The declared length.
         length: usize,
     },
+    /// See [`crate::decode_within`].
+    #[error("its entries would need more than {bytes_max} bytes, an eighth of memory.max.bytes")]
+    TooManyEntries {
+        /// The limit.
+        bytes_max: usize,
+    },
     /// A string is not UTF-8.
     #[error("a string is not UTF-8")]
     Utf8,

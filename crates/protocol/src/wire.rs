@@ -7,6 +7,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 use kalda_model::Uuid;
 
+use crate::allowance;
 use crate::message::{DecodeError, EncodeError};
 
 /// The longest string in bytes, in both encodings.
@@ -441,6 +442,7 @@ impl Nullable for String {
         if length > STRING_LEN_MAX {
             return Err(DecodeError::StringLength { length });
         }
+        allowance::on_string(length);
         let text = take(input, length)?;
         let text = std::str::from_utf8(&text).map_err(|_| DecodeError::Utf8)?;
         Ok(Some(text.to_owned()))
@@ -509,6 +511,7 @@ impl<T: Field> Nullable for Vec<T> {
         if length > input.len() {
             return Err(DecodeError::Truncated { needed: length, remaining: input.len() });
         }
+        allowance::on_array(length)?;
         let reserve = ARRAY_RESERVE_BYTES_MAX / size_of::<T>().max(1);
         let mut elements = Vec::with_capacity(length.min(reserve));
         for _ in 0..length {

@@ -7,7 +7,7 @@ use std::io;
 use bytes::Bytes;
 use kalda_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
-use crate::compression::{Compression, compress};
+use crate::compression::{Compression, Compressor, compress};
 use crate::crc32c;
 use crate::header::{
     ATTRIBUTES_AT, BASE_SEQUENCE_AT, BASE_TIMESTAMP_AT, BATCH_OVERHEAD, BatchView, CONTROL_BIT,
@@ -268,7 +268,15 @@ impl BatchBuilder {
         Ok(self.seal(bytes))
     }
 
-    fn seal(&self, mut bytes: Vec<u8>) -> Bytes {
+    /// Moves the encoded records to `compressor`.
+    pub(crate) fn drain_into(&mut self, compressor: &mut Compressor) -> io::Result<()> {
+        compressor.write(&self.bytes[BATCH_OVERHEAD..])?;
+        self.bytes.truncate(BATCH_OVERHEAD);
+        Ok(())
+    }
+
+    /// Writes the header into the gap before the payload.
+    pub(crate) fn seal(&self, mut bytes: Vec<u8>) -> Bytes {
         let options = &self.options;
         let mut attributes = i16::from(options.compression.id());
         for (bit, is_set) in [

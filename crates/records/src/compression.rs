@@ -4,9 +4,7 @@
 //! `lz4_flex` has no levels: `compression.lz4.level` is accepted and has no effect.
 
 use std::fmt;
-#[cfg(any(feature = "gzip", feature = "lz4", feature = "zstd"))]
-use std::io::Write as _;
-use std::io::{self, Read};
+use std::io::{self, Read, Write as _};
 
 #[cfg(feature = "gzip")]
 mod gzip;
@@ -144,52 +142,107 @@ impl std::error::Error for CompressionError {}
 ///
 /// # Errors
 /// The codec fails, or is not built in.
-#[cfg_attr(
-    not(all(feature = "gzip", feature = "zstd")),
-    allow(unused_variables, reason = "only these codecs have levels")
-)]
 pub fn compress(
     codec: Compression,
     level: Option<i32>,
     input: &[u8],
     out: &mut Vec<u8>,
 ) -> io::Result<()> {
-    let level =
-        level.zip(codec.levels()).map(|(level, range)| level.clamp(*range.start(), *range.end()));
-    match codec {
-        Compression::None => out.extend_from_slice(input),
-        #[cfg(feature = "gzip")]
-        Compression::Gzip => {
-            let level = level
-                .and_then(|level| u32::try_from(level).ok())
-                .map_or(flate2::Compression::default(), flate2::Compression::new);
-            let mut encoder = flate2::write::GzEncoder::new(out, level);
-            encoder.write_all(input)?;
-            encoder.finish()?;
-        }
-        #[cfg(feature = "snappy")]
-        Compression::Snappy => snappy::compress(input, out)?,
-        #[cfg(feature = "lz4")]
-        Compression::Lz4 => {
-            // The format of the Java client: independent blocks of 64 KiB without checksums.
-            let info = lz4_flex::frame::FrameInfo::new()
-                .block_size(lz4_flex::frame::BlockSize::Max64KB)
-                .block_mode(lz4_flex::frame::BlockMode::Independent);
-            let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(info, out);
-            encoder.write_all(input)?;
-            encoder.finish().map_err(io::Error::other)?;
-        }
-        #[cfg(feature = "zstd")]
-        Compression::Zstd => {
-            let level = level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL);
-            let mut encoder = zstd::stream::write::Encoder::new(out, level)?;
-            encoder.write_all(input)?;
-            encoder.finish()?;
-        }
-        #[allow(unreachable_patterns, reason = "reachable without all features")]
-        absent => return Err(io::Error::new(io::ErrorKind::Unsupported, absent.absence())),
-    }
+    let mut compressor = Compressor::new(codec, level, std::mem::take(out))?;
+    compressor.write(input)?;
+    *out = compressor.finish()?;
     Ok(())
+}
+
+/// Compresses a payload piece by piece.
+#[allow(clippy::large_enum_variant, reason = "there is one for a batch at a time")]
+pub(crate) enum Compressor {
+    None(Vec<u8>),
+    #[cfg(feature = "gzip")]
+    Gzip(flate2::write::GzEncoder<Vec<u8>>),
+    #[cfg(feature = "snappy")]
+    Snappy(Vec<u8>),
+    #[cfg(feature = "lz4")]
+    Lz4(lz4_flex::frame::FrameEncoder<Vec<u8>>),
+    #[cfg(feature = "zstd")]
+    Zstd(zstd::stream::write::Encoder<'static, Vec<u8>>),
+}
+
+impl Compressor {
+    /// Appends to `out`.
+    #[cfg_attr(
+        not(all(feature = "gzip", feature = "zstd")),
+        allow(unused_variables, reason = "only these codecs have levels")
+    )]
+    pub(crate) fn new(codec: Compression, level: Option<i32>, out: Vec<u8>) -> io::Result<Self> {
+        let level = level.zip(codec.levels());
+        let level = level.map(|(level, range)| level.clamp(*range.start(), *range.end()));
+        Ok(match codec {
+            Compression::None => Self::None(out),
+            #[cfg(feature = "gzip")]
+            Compression::Gzip => {
+                let level = level
+                    .and_then(|level| u32::try_from(level).ok())
+                    .map_or(flate2::Compression::default(), flate2::Compression::new);
+                Self::Gzip(flate2::write::GzEncoder::new(out, level))
+            }
+            #[cfg(feature = "snappy")]
+            Compression::Snappy => Self::Snappy(snappy::with_header(out)),
+            #[cfg(feature = "lz4")]
+            Compression::Lz4 => {
+                // The format of the Java client: independent blocks of 64 KiB without checksums.
+                let info = lz4_flex::frame::FrameInfo::new()
+                    .block_size(lz4_flex::frame::BlockSize::Max64KB)
+                    .block_mode(lz4_flex::frame::BlockMode::Independent);
+                Self::Lz4(lz4_flex::frame::FrameEncoder::with_frame_info(info, out))
+            }
+            #[cfg(feature = "zstd")]
+            Compression::Zstd => {
+                let level = level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL);
+                Self::Zstd(zstd::stream::write::Encoder::new(out, level)?)
+            }
+            #[allow(unreachable_patterns, reason = "reachable without all features")]
+            absent => return Err(io::Error::new(io::ErrorKind::Unsupported, absent.absence())),
+        })
+    }
+
+    pub(crate) fn write(&mut self, input: &[u8]) -> io::Result<()> {
+        match self {
+            Self::None(out) => out.write_all(input),
+            #[cfg(feature = "gzip")]
+            Self::Gzip(encoder) => encoder.write_all(input),
+            #[cfg(feature = "snappy")]
+            Self::Snappy(out) => snappy::compress(input, out),
+            #[cfg(feature = "lz4")]
+            Self::Lz4(encoder) => encoder.write_all(input),
+            #[cfg(feature = "zstd")]
+            Self::Zstd(encoder) => encoder.write_all(input),
+        }
+    }
+
+    pub(crate) fn finish(self) -> io::Result<Vec<u8>> {
+        match self {
+            Self::None(out) => Ok(out),
+            #[cfg(feature = "gzip")]
+            Self::Gzip(encoder) => encoder.finish(),
+            #[cfg(feature = "snappy")]
+            Self::Snappy(out) => Ok(out),
+            #[cfg(feature = "lz4")]
+            Self::Lz4(mut encoder) => {
+                // Otherwise the header of a small frame gets the size of its content, which old Java clients refuse.
+                encoder.flush()?;
+                encoder.finish().map_err(io::Error::other)
+            }
+            #[cfg(feature = "zstd")]
+            Self::Zstd(encoder) => encoder.finish(),
+        }
+    }
+}
+
+impl fmt::Debug for Compressor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Compressor").finish_non_exhaustive()
+    }
 }
 
 /// Decompresses a whole payload.

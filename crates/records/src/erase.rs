@@ -3,21 +3,19 @@
 //! Every batch stays, with its offsets, its producer and its sequences. So transactions and the state
 //! of producers do not change.
 
-use std::borrow::Cow;
 use std::fmt::Debug;
 use std::ops::Range;
 
 use bytes::Bytes;
 use kalda_model::{LeaderEpoch, Offset};
 
-use crate::compression::decompress;
 use crate::{
-    BatchBuilder, BatchIter, BatchOptions, BatchView, Compression, MalformedBatch, RecordIter,
-    RecordView, crc32c, emptied,
+    BatchIter, BatchOptions, BatchView, MalformedBatch, Rebuilder, RecordStream, RecordView,
+    UnreadableBatch, crc32c, emptied,
 };
 
-/// The largest size of a batch after decompression.
-const PLAIN_BYTES_MAX: usize = 1 << 30;
+/// An erasure is a promise, so it reads a record of any size that a broker has accepted.
+const RECORD_BYTES_MAX: usize = 1 << 30;
 
 /// The records of one partition that an erasure removes.
 pub trait Selection: Debug + Send + Sync {
@@ -41,11 +39,6 @@ pub struct Erased {
     /// The offset after the last one.
     pub end: i64,
 }
-
-/// A batch is damaged, so its records are unknown.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("the batch cannot be read: {0}")]
-pub struct UnreadableBatch(String);
 
 impl Erased {
     /// The number of offsets that a report lists.
@@ -85,36 +78,35 @@ pub fn from_batch(
     let offsets = selection.offsets();
     // A new checksum would hide the damage.
     if !batch.is_intact() {
-        return Err(unreadable("the checksum does not match"));
+        return Err(UnreadableBatch::damaged("the checksum does not match"));
     }
     let overlaps = batch.base_offset() < offsets.end && batch.next_offset() > offsets.start;
     if !overlaps || batch.is_control() || batch.count() == 0 || batch.header().is_placeholder() {
         return Ok(None);
     }
-    let compression = batch.compression().ok_or_else(|| unreadable("its codec is unknown"))?;
-    let plain: Cow<'_, [u8]> = match compression {
-        Compression::None => batch.payload().into(),
-        codec => decompress(codec, batch.payload(), PLAIN_BYTES_MAX).map_err(unreadable)?.into(),
-    };
     let is_selected = |record: &RecordView<'_>| {
         offsets.contains(&record.offset) && selection.has(batch.leader_epoch(), record)
     };
-    let mut has_selected = false;
-    for record in RecordIter::new(&plain, &batch.header()) {
-        has_selected |= is_selected(&record.map_err(unreadable)?);
+    let (mut records, mut has_selected) = (RecordStream::new(batch, RECORD_BYTES_MAX)?, false);
+    while let Some(record) = records.read()? {
+        has_selected |= is_selected(&record);
     }
     if !has_selected {
         return Ok(None);
     }
-    let mut rest = BatchBuilder::new(BatchOptions::like(batch));
-    for record in RecordIter::new(&plain, &batch.header()).flatten() {
-        if is_selected(&record) { erased.add(record.offset) } else { rest.append_record(&record) }
+    let mut rest = Rebuilder::new(BatchOptions::like(batch));
+    records = RecordStream::new(batch, RECORD_BYTES_MAX)?;
+    while let Some(record) = records.read()? {
+        match is_selected(&record) {
+            true => erased.add(record.offset),
+            false => rest.append(&record).map_err(UnreadableBatch::damaged)?,
+        }
     }
-    if rest.count() == 0 {
+    if rest.builder().count() == 0 {
         return Ok(Some(emptied(batch)));
     }
-    rest.set_last_offset_delta(batch.last_offset_delta());
-    rest.build().map(Some).map_err(unreadable)
+    rest.builder().set_last_offset_delta(batch.last_offset_delta());
+    rest.build().map(Some).map_err(UnreadableBatch::damaged)
 }
 
 /// Whole batches after an erasure.
@@ -139,7 +131,7 @@ pub fn from_batches(
     for batch in BatchIter::new(bytes) {
         let batch = match batch {
             Err(MalformedBatch::Incomplete { .. }) => break,
-            batch => batch.map_err(unreadable)?,
+            batch => batch.map_err(UnreadableBatch::damaged)?,
         };
         match (from_batch(&batch, selection, erased)?, &mut rest.changed) {
             (Some(new), all) => all.get_or_insert_with(|| bytes[..rest.len].to_vec()).extend(new),
@@ -149,8 +141,4 @@ pub fn from_batches(
         rest.len += batch.size();
     }
     Ok(rest)
-}
-
-fn unreadable(why: impl ToString) -> UnreadableBatch {
-    UnreadableBatch(why.to_string())
 }

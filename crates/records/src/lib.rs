@@ -9,6 +9,7 @@ mod header;
 mod imported;
 mod message_set;
 mod record;
+mod stream;
 mod varint;
 
 pub mod builder;
@@ -32,7 +33,9 @@ pub use message_set::{
     InvalidMessageSet, MessageFormat, from_message_set, from_old_log, to_message_set,
 };
 pub use record::{HeaderIter, MalformedRecord, RecordHeader, RecordIter, RecordView};
+pub use stream::{Rebuilder, RecordStream, UnreadableBatch};
 pub use validate::{BatchError, BatchFacts, BatchRules, RecordError, RecordFault, ValidBatch};
+pub use validate::{HEADERS_MAX, find_record};
 
 /// The CRC-32 of zlib, which message sets and librdkafka's partitioner use.
 #[must_use]

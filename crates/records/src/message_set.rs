@@ -13,7 +13,8 @@ use crate::compression::lz4;
 use crate::compression::{Compression, CompressionError, decompress};
 use crate::crc32;
 use crate::header::{BatchIter, BatchView, MalformedBatch, NO_TIMESTAMP};
-use crate::record::{RecordIter, RecordView};
+use crate::record::RecordView;
+use crate::stream::{RecordStream, UnreadableBatch};
 
 /// The bytes before a message: its offset and its size.
 const PREFIX_LEN: usize = 12;
@@ -46,6 +47,9 @@ pub enum InvalidMessageSet {
     /// The compressed messages cannot be read.
     #[error(transparent)]
     Compressed(#[from] CompressionError),
+    /// A batch cannot be read.
+    #[error(transparent)]
+    Batch(#[from] UnreadableBatch),
 }
 
 /// A message, borrowed.
@@ -214,7 +218,7 @@ impl<'a> Messages<'a> {
 /// records, which old clients do not know. After `limit` bytes the rest is left out.
 ///
 /// # Errors
-/// A batch is damaged, or a compressed one is larger than `limit`.
+/// A batch is damaged, or a compressed record is larger than `limit`.
 pub fn to_message_set(
     batches: &[u8],
     from: Offset,
@@ -227,23 +231,16 @@ pub fn to_message_set(
         if batch.is_control() || batch.last_offset() < from {
             continue;
         }
-        if set.len() >= limit {
-            break;
-        }
-        let codec = batch.compression().ok_or(InvalidMessageSet::Format(0))?;
-        let unpacked;
-        let payload = match codec {
-            Compression::None => batch.payload(),
-            codec => {
-                unpacked = decompress(codec, batch.payload(), limit)?;
-                &unpacked
-            }
-        };
-        for record in RecordIter::new(payload, &batch.header()) {
-            let record = record.map_err(|_| InvalidMessageSet::Incomplete)?;
+        let mut records = RecordStream::new(&batch, limit)?;
+        while set.len() < limit
+            && let Some(record) = records.read()?
+        {
             if record.offset >= from {
                 put_message(&mut set, &record, format);
             }
+        }
+        if set.len() >= limit {
+            break;
         }
     }
     Ok(set)
@@ -296,6 +293,7 @@ fn take_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, InvalidMes
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::RecordIter;
     use std::io::Write as _;
 
     use crate::compression::compress;
@@ -362,6 +360,7 @@ mod tests {
     fn the_wrong_checksum_of_old_clients_is_corrected() {
         let mut frame = Vec::new();
         compress(Compression::Lz4, None, b"text", &mut frame).unwrap();
+        assert_eq!(frame[4..6], [0x60, 0x40], "the header of the Java client");
         // kafka-python writes the size of the content, too.
         let info = lz4_flex::frame::FrameInfo::new().content_size(Some(4));
         let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(info, Vec::new());

@@ -44,6 +44,12 @@ impl<'a> RecordView<'a> {
         Self { offset, timestamp, key, value: None, header_count: 0, headers: &[] }
     }
 
+    /// The bytes of its key, its value and its headers.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.key.map_or(0, <[u8]>::len) + self.value.map_or(0, <[u8]>::len) + self.headers.len()
+    }
+
     /// The number of headers.
     #[must_use]
     pub fn header_count(&self) -> usize {
@@ -115,6 +121,12 @@ impl<'a> RecordIter<'a> {
             base_timestamp: header.base_timestamp,
             append_time: header.append_time(),
         }
+    }
+
+    /// The bytes of the records that are left.
+    #[must_use]
+    pub fn rest(&self) -> &'a [u8] {
+        self.rest
     }
 
     fn read(&mut self) -> Result<RecordView<'a>, MalformedRecord> {

@@ -21,7 +21,11 @@ mod error;
 mod walk;
 
 pub use error::{BatchError, RecordError, RecordFault};
+pub use walk::find_record;
 pub(crate) use walk::walk_with_gaps;
+
+/// The most headers of a produced record. A header of two bytes costs each reader about a hundred.
+pub const HEADERS_MAX: usize = 10_000;
 
 /// The rules for a batch: topic settings, request version and time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,6 +48,8 @@ pub struct BatchRules {
     pub is_zstd_allowed: bool,
     /// The largest decompressed payload in bytes.
     pub decompressed_bytes_max: usize,
+    /// The largest payload that the memory of the broker allows, compressed or not.
+    pub payload_bytes_max: usize,
 }
 
 impl Default for BatchRules {
@@ -59,6 +65,7 @@ impl Default for BatchRules {
             is_compacted: false,
             is_zstd_allowed: true,
             decompressed_bytes_max: 256 * 1024 * 1024,
+            payload_bytes_max: usize::MAX,
         }
     }
 }
@@ -150,6 +157,9 @@ impl<'a> ValidBatch<'a> {
                 size: view.size(),
                 max: rules.max_message_bytes,
             });
+        }
+        if view.payload().len() > rules.payload_bytes_max {
+            return Err(BatchError::DecompressedTooLarge { max: rules.payload_bytes_max });
         }
         if !view.is_intact() {
             return Err(BatchError::CorruptMessage {

@@ -143,6 +143,12 @@ impl Client {
         (altered.error_code, altered.error_message)
     }
 
+    /// Sends nothing more, and reads until the broker has closed the connection.
+    pub(crate) fn end_and_drain(&mut self) -> io::Result<u64> {
+        self.stream.shutdown(std::net::Shutdown::Write)?;
+        io::copy(&mut self.stream, &mut io::sink())
+    }
+
     /// Sends raw bytes, for invalid requests.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.write_all(bytes)

@@ -25,6 +25,11 @@ pub struct Uncached {
 }
 
 impl Uncached {
+    /// Also loads the bytes up to `end`, for a reader that would miss them one page after the other.
+    pub fn extend_to(&mut self, end: u64) {
+        self.len = self.len.max(end.saturating_sub(self.position) as usize);
+    }
+
     /// Reads the bytes into the page cache, and waits for them. Returns whether the disk has delivered them.
     #[must_use]
     pub fn load(&self) -> bool {
@@ -66,6 +71,15 @@ pub(crate) fn read(file: &Arc<dyn DiskFile>, bytes: &mut [u8], position: u64) ->
     let uncached = Uncached { file: Arc::clone(file), position, len: bytes.len() };
     MISSED.with_borrow_mut(|first| _ = first.get_or_insert_with(|| Box::new(uncached)));
     Err(io::ErrorKind::WouldBlock.into())
+}
+
+/// Reads a range of a file, unless [`only_cached`] forbids it.
+///
+/// # Errors
+/// The disk failed, or the range is not cached.
+pub fn read_if_allowed(file: &Arc<dyn DiskFile>, position: u64, len: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; len];
+    read(file, &mut bytes, position).map(|()| bytes)
 }
 
 /// Like [`read`], for a few pages that may be old. A miss reads no more than these: see [`DiskFile::prefetch`].

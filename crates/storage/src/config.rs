@@ -63,6 +63,8 @@ pub struct LogConfig {
     pub max_message_bytes: usize,
     /// `max.decompressed.message.bytes`.
     pub max_decompressed_bytes: usize,
+    /// The largest batch that the memory of this broker allows, without compression.
+    pub payload_bytes_max: usize,
     /// `flush.messages`.
     pub flush_messages: i64,
     /// `flush.ms`.
@@ -111,6 +113,7 @@ impl Default for LogConfig {
             tiering: None,
             max_message_bytes: 1_048_588,
             max_decompressed_bytes: 256 * 1024 * 1024,
+            payload_bytes_max: 1 << 30,
             flush_messages: i64::MAX,
             flush_ms: i64::MAX,
             is_relaxed: false,
@@ -130,6 +133,12 @@ impl Default for LogConfig {
 }
 
 impl LogConfig {
+    /// The largest compressed record that this broker reads. A leader with more memory may have accepted it.
+    #[must_use]
+    pub fn record_bytes_max(&self) -> usize {
+        self.payload_bytes_max.saturating_mul(2)
+    }
+
     /// The validation rules for a batch that is appended now.
     #[must_use]
     pub fn batch_rules(&self, now_ms: WallMs) -> BatchRules {
@@ -142,6 +151,7 @@ impl LogConfig {
             compression: self.compression,
             is_compacted: self.cleanup_policy.compact,
             decompressed_bytes_max: self.max_decompressed_bytes,
+            payload_bytes_max: self.payload_bytes_max,
             ..BatchRules::default()
         }
     }

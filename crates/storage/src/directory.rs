@@ -292,11 +292,35 @@ impl LogDirectory {
         partition: &TopicPartition,
         unique: Uuid,
     ) -> Result<PathBuf, StorageError> {
+        let to = self.mark_deleted(partition, unique)?;
+        self.disk.sync_dir(&self.path).map_err(StorageError::disk(&self.path))?;
+        Ok(to)
+    }
+
+    /// The same for all directories of a topic, with one sync.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn rename_topic_for_delete(
+        &self,
+        topic: &str,
+        unique: Uuid,
+    ) -> Result<Vec<PathBuf>, StorageError> {
+        let own = self.partitions()?.present.into_iter().filter(|it| &*it.topic == topic);
+        let paths = own.map(|it| self.mark_deleted(&it, unique)).collect();
+        self.disk.sync_dir(&self.path).map_err(StorageError::disk(&self.path))?;
+        paths
+    }
+
+    fn mark_deleted(
+        &self,
+        partition: &TopicPartition,
+        unique: Uuid,
+    ) -> Result<PathBuf, StorageError> {
         let from = self.partition_dir(partition);
         let to = self.path.join(marked_name(partition, unique, DELETE_SUFFIX));
         // An operator may have removed it.
         unless_gone(self.disk.rename(&from, &to)).map_err(StorageError::disk(&from))?;
-        self.disk.sync_dir(&self.path).map_err(StorageError::disk(&self.path))?;
         Ok(to)
     }
 

@@ -71,6 +71,17 @@ impl<const N: usize> EntryFile<N> {
         Ok(entry)
     }
 
+    /// All entries, with one read.
+    pub(crate) fn all(&self, at: At<'_>) -> Result<Vec<[u8; N]>, StorageError> {
+        let mut entries = vec![[0; N]; self.stored_len(at)?];
+        if !entries.is_empty() {
+            let read = cached::read(self.opened(at)?, entries.as_flattened_mut(), 0);
+            read.map_err(|error| at.failed(error))?;
+        }
+        entries.extend_from_slice(self.pending.as_chunks().0);
+        Ok(entries)
+    }
+
     /// The number of entries that satisfy `before`, and the last of them. These entries come first
     /// in the file. `guess` is their expected share of all entries; if it is nearly right, one read
     /// is enough.

@@ -28,7 +28,7 @@ pub mod log;
 pub mod producers;
 pub mod reserve;
 
-pub use cached::{Uncached, only_cached};
+pub use cached::{Uncached, only_cached, read_if_allowed};
 pub use config::{CleanupPolicy, LogConfig, Tiering};
 pub use directory::{Checkpoint, Inspection, LogDirectory, MetaProperties, Stray, inspect};
 pub use epochs::EpochCache;
@@ -46,8 +46,8 @@ pub use log::{
 };
 pub use log::{BackgroundSync, Copies, LastPage, Reach, Replay, Taken};
 pub use log::{KeyAbsence, KeyIndexes, Keyless, SideFiles, Sweep};
+pub use log::{Pressure, Replacement, Split, Tally, TallyWork};
 pub use log::{Refill, Unwitnessed, replay_batches};
-pub use log::{Replacement, Tally, TallyWork};
 pub use names::PARTITION_METADATA;
 pub use objects::{ObjectSet, Shelf};
 pub use producers::{CompletedTxn, ProducerEntry, Producers, RememberedBatch};

@@ -59,7 +59,7 @@ pub use aborted_check::AbortedCheck;
 pub use append::Appended;
 pub use background::{BackgroundSync, Reach};
 pub use compact::{CompactError, Compaction, LogLife, Pace, Rewriting, Rewritten};
-pub use compact::{FollowerClock, Replacement, SideFiles, Sweep};
+pub use compact::{FollowerClock, Pressure, Replacement, SideFiles, Split, Sweep};
 pub(crate) use flush::BULK_LEN_MIN;
 pub use flush::{FlushWork, perform_all};
 pub use journaled::Taken;

@@ -13,7 +13,7 @@ const FILE: &str = "kalda-reserve";
 const BYTES: usize = 8 << 20;
 const CHUNK_BYTES: usize = 1 << 16;
 
-/// Removes the file if the disk has less free space than it keeps. Returns whether it did so.
+/// Removes the file if the disk has less free space than the file keeps. Returns whether it did so.
 ///
 /// # Errors
 /// The disk failed.

@@ -304,6 +304,26 @@ impl Segment {
     ) -> Result<(), StorageError> {
         let at = home.at(self.base, LOG);
         self.file(home)?.set_len(position).map_err(|error| at.failed(error))?;
+        self.end_at(home, position, offset)
+    }
+
+    /// Like [`Segment::truncate`], for a sealed segment, and durably. The log file is cut last, so its size tells
+    /// whether the indexes are done.
+    pub(crate) fn cut_sealed(
+        &mut self,
+        home: &Home,
+        position: u64,
+        offset: i64,
+    ) -> Result<(), StorageError> {
+        let (at, file) = (home.at(self.base, LOG), Arc::clone(self.file(home)?));
+        let failed = |error| at.failed(error);
+        self.end_at(home, position, offset)?;
+        self.seal(home)?.iter().try_for_each(|file| file.sync_data()).map_err(failed)?;
+        file.set_len(position).and_then(|()| file.sync_data()).map_err(failed)
+    }
+
+    /// Forgets the batches from `position` on, and cuts the indexes.
+    fn end_at(&mut self, home: &Home, position: u64, offset: i64) -> Result<(), StorageError> {
         (self.size, self.allocated) = (position, 0);
         self.last_read = LastRead::default();
         let relative = offset - self.base;

@@ -41,7 +41,7 @@ const OTHER: &str = "Other settings";
 /// matches the rest, so a new setting needs no entry.
 #[rustfmt::skip]
 const SUBJECTS: &[(&str, &str)] = &[
-    ("Nodes and the quorum", "node. process. broker. controller. controlled. metadata. initial."),
+    ("Nodes and the quorum", "node. process. broker. controller. controlled. memory. metadata. initial."),
     ("Listeners and requests", "listener advertised. inter. connection socket. max. queued. request. fetch. num.io."),
     ("Logs and topics", "log. cordoned. compression. message. auto.create. default. delete. num.partitions num.recovery."),
     ("Replication", "replica alter.log. follower. leader. min.insync. num.replica. unclean."),
@@ -129,7 +129,7 @@ A setting that Kafka changes without a restart takes effect at once, with these 
 | `log.dirs` | `kalda-data` in the working directory |
 | `advertised.listeners` | A client gets back the address that it connected to. |
 | `log.flush.interval.messages`, `log.flush.interval.ms` | Every batch is synced to disk before it is acknowledged. |
-| `offsets.topic.replication.factor` and the like | 3, or the number of brokers if there are fewer. |
+| `offsets.topic.replication.factor` and the like | 3, or the number of brokers if there are fewer. The topics [grow as brokers join](operations.md#add-a-broker). |
 
 `kalda start` logs to the standard output, `kalda start -daemon` to `kalda.log` in the first log directory. The
 environment variable `KALDA_LOG` sets the level: `error`, `warn`, `info`, `debug` or `trace`.

@@ -13,13 +13,21 @@ pub(crate) struct SmallDisk(PathBuf);
 impl SmallDisk {
     pub(crate) fn mount(at: PathBuf, mib: u64) -> Self {
         fs::create_dir_all(&at).unwrap();
-        if std::env::var_os("KALDA_FILE_SYSTEM").is_some_and(|name| name == "ext4") {
-            let image = at.with_extension("image");
+        let image = at.with_extension("image");
+        let format = |mib: u64, mkfs: &mut Command| {
             File::create(&image).unwrap().set_len(mib * MIB).unwrap();
-            run(Command::new("mkfs.ext4").args(["-q", "-m", "0"]).arg(&image));
+            run(mkfs.arg("-q").arg(&image));
             run(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&at));
+        };
+        let kind = std::env::var("KALDA_FILE_SYSTEM").unwrap_or_default();
+        if kind == "ext4" {
+            format(mib, Command::new("mkfs.ext4").args(["-m", "0"]));
             // It belongs to no partition.
             fs::remove_dir(at.join("lost+found")).unwrap();
+        } else if kind == "xfs" {
+            // The smallest one has 300 MiB, and its journal takes what a smaller disk must not have.
+            let journal = format!("size={}m", 300_u64.saturating_sub(mib + 18).max(64));
+            format(300, Command::new("mkfs.xfs").args(["-d", "agcount=2", "-l", &journal]));
         } else {
             let size = format!("size={mib}m,mode=0755");
             run(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(&at));

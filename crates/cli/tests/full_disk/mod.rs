@@ -4,11 +4,12 @@
 //! In each round, producers or another program fill one disk or all. Some nodes are restarted
 //! meanwhile. Then space is freed in one of several ways, and everything is checked.
 //! `KALDA_FULL_DISK_ROUNDS` (default 2) is the number of rounds, `KALDA_SEED` (default: the clock) the
-//! seed, and `KALDA_FILE_SYSTEM=ext4` uses image files instead of file systems in memory.
+//! seed, and `KALDA_FILE_SYSTEM=ext4` or `xfs` uses image files instead of file systems in memory.
 
 mod disk;
 mod nodes;
 mod round;
+mod writers;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};

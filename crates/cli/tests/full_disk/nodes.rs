@@ -10,7 +10,7 @@ use crate::full_disk::{TIMEOUT, client_of};
 use crate::process::{Broker, Ended, check_logs, free_port};
 
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
-const DISK_MIB: u64 = 160;
+pub(crate) const DISK_MIB: u64 = 160;
 /// Small segments and short delays, so that a round takes seconds.
 const SETTINGS: [(&str, &str); 12] = [
     ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"),
@@ -120,9 +120,13 @@ impl Nodes {
         self.nodes[index].broker.take().expect("it runs")
     }
 
+    pub(crate) fn stop_all(&mut self) {
+        (0..self.count()).for_each(|index| self.stop(index));
+    }
+
     /// Restarts all nodes cleanly.
     pub(crate) fn restart_all(&mut self) {
-        (0..self.count()).for_each(|index| self.stop(index));
+        self.stop_all();
         (0..self.count()).for_each(|index| self.start_one(index));
         self.wait_until_ready();
         crate::full_disk::runtime().block_on(self.wait_until_whole());
@@ -130,7 +134,7 @@ impl Nodes {
 
     /// Stops all nodes, and checks their files. Returns the number of batches.
     pub(crate) fn finish(&mut self) -> usize {
-        (0..self.count()).for_each(|index| self.stop(index));
+        self.stop_all();
         self.nodes.iter().map(|node| check_logs(node.disk.path())).sum()
     }
 

@@ -120,6 +120,17 @@ impl Broker {
         Client::connect(self.address)
     }
 
+    /// The most memory that the process has had, without its program.
+    pub(crate) fn peak_bytes(&self) -> usize {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id()));
+        let status = status.expect("it runs");
+        let kib = |name| {
+            let line = status.lines().find_map(|line| line.strip_prefix(name));
+            line.and_then(|it| it.trim_matches(['\t', ' ', 'k', 'B']).parse::<usize>().ok())
+        };
+        (kib("VmHWM:").expect("it runs") - kib("RssFile:").expect("it runs")) << 10
+    }
+
     /// Sends SIGKILL.
     pub(crate) fn kill(mut self) -> Ended {
         self.child.kill().expect("it is our child");

@@ -172,6 +172,7 @@ async fn every_bootstrap_server_is_tried() {
         config(&format!("127.0.0.1:1,{address}")),
         Environment::default(),
         Interceptors::default(),
+        None,
     );
     let serving = async {
         let mut broker = Broker::accept(&listener).await;
@@ -192,7 +193,7 @@ async fn a_broker_that_does_not_respond_is_skipped() {
     let mut properties = Properties::default();
     properties.set("bootstrap.servers", format!("{silent},{alive}"));
     let (config, _) = ClientConfig::from_properties(&properties).unwrap();
-    let cluster = Cluster::new(config, Environment::default(), Interceptors::default());
+    let cluster = Cluster::new(config, Environment::default(), Interceptors::default(), None);
     let (connection, _broker) = tokio::join!(cluster.any(), Broker::accept(&listener));
     assert_eq!(connection.unwrap().peer, alive);
 }
@@ -271,8 +272,12 @@ async fn close_at_first_request(listener: &TcpListener) {
 #[tokio::test]
 async fn a_broker_that_serves_no_connection_ends_the_retries() {
     let (listener, address) = listen().await;
-    let cluster =
-        Cluster::new(config(&address.to_string()), Environment::default(), Interceptors::default());
+    let cluster = Cluster::new(
+        config(&address.to_string()),
+        Environment::default(),
+        Interceptors::default(),
+        None,
+    );
     for _ in 0..3 {
         let (response, ()) = tokio::join!(
             cluster.refresh(Some(Vec::new()), AutoCreate::Forbidden),
@@ -290,8 +295,12 @@ async fn a_broker_that_serves_no_connection_ends_the_retries() {
 #[tokio::test]
 async fn a_broker_that_restarts_is_retried() {
     let (listener, address) = listen().await;
-    let cluster =
-        Cluster::new(config(&address.to_string()), Environment::default(), Interceptors::default());
+    let cluster = Cluster::new(
+        config(&address.to_string()),
+        Environment::default(),
+        Interceptors::default(),
+        None,
+    );
     for _ in 0..4 {
         let refresh = || cluster.refresh(Some(Vec::new()), AutoCreate::Forbidden);
         let (response, ()) = tokio::join!(refresh(), close_at_first_request(&listener));
@@ -323,8 +332,12 @@ async fn a_broker_that_restarts_is_retried() {
 /// Two brokers. The client knows both, and has sent the first one a request without a response.
 async fn with_late_request() -> (Late, Broker, Broker, MetadataResponse) {
     let ((first, one), (second, two)) = (listen().await, listen().await);
-    let cluster =
-        Cluster::new(config(&one.to_string()), Environment::default(), Interceptors::default());
+    let cluster = Cluster::new(
+        config(&one.to_string()),
+        Environment::default(),
+        Interceptors::default(),
+        None,
+    );
     let broker = |(node_id, HostPort { host, port })| MetadataResponseBroker {
         node_id,
         host,

@@ -296,7 +296,8 @@ impl Consumer {
                         self.config.isolation_level,
                         self.config.check_crcs,
                     );
-                    let fetched = fetched.with_batches_up_to(self.config.batch_bytes_max);
+                    let fetched =
+                        fetched.within(self.config.batch_bytes_max, self.cluster.memory.clone());
                     self.buffered.push_back(fetched);
                 }
                 Err(Error::Api { code: ErrorCode::OffsetOutOfRange, .. })

@@ -337,8 +337,9 @@ impl Consumer {
                 assigned.epoch = fetched.epoch().or(assigned.epoch);
             }
             match taken {
-                Ok(()) if fetched.is_empty() => drop(self.buffered.remove(index)),
-                Ok(()) => {}
+                Ok(_) if fetched.is_empty() => drop(self.buffered.remove(index)),
+                Ok(flow) if flow.is_break() => break,
+                Ok(_) => {}
                 Err(error) => {
                     self.buffered.remove(index);
                     // First return the records before the corrupt batch.

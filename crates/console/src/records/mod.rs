@@ -23,7 +23,7 @@ use crate::sessions::Account;
 use view::Part;
 
 /// The maximum number of lines that wait for a slow browser.
-const LINES_MAX: usize = 64;
+const LINES_MAX: usize = 8;
 
 /// Where a search starts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,8 +78,16 @@ struct Closed;
 
 impl Lines {
     async fn send(&self, value: &Value) -> Result<(), Closed> {
-        self.0.send(format!("{value}\n").into()).await.map_err(|_| Closed)
+        self.send_line(line(value)).await
     }
+
+    async fn send_line(&self, line: Bytes) -> Result<(), Closed> {
+        self.0.send(line).await.map_err(|_| Closed)
+    }
+}
+
+fn line(value: &Value) -> Bytes {
+    format!("{value}\n").into()
 }
 
 /// `GET /api/topics/{topic}/records`: a line of JSON for each record, and one at the end.

@@ -11,7 +11,7 @@ use kalda_model::TopicPartition;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{Lines, Search, Start, Stopped, view};
+use super::{Lines, Search, Start, Stopped, line, view};
 use crate::sessions::Account;
 
 /// The maximum number of records that one search returns.
@@ -25,6 +25,8 @@ const PROGRESS: Duration = Duration::from_millis(300);
 /// How many offsets of each partition a search with a query reads at first, and at most at once.
 const WINDOW_FIRST: i64 = 2_000;
 const WINDOW_MAX: i64 = 200_000;
+/// The most text that one search returns, unless its first record has more.
+const SHOWN_BYTES_MAX: usize = 8 << 20;
 const PARTITIONS_AT_ONCE: i32 = 2_000;
 
 /// The offsets to read, by partition.
@@ -86,6 +88,8 @@ struct Scan<'a> {
     records: usize,
     bytes: usize,
     found: usize,
+    /// The text of the records that were found.
+    shown_bytes: usize,
 }
 
 /// Runs a search. Sends the records that match, and the reason why it ended.
@@ -106,6 +110,7 @@ pub(super) async fn run(account: &Account, search: &Search, lines: &Lines) -> Re
         records: 0,
         bytes: 0,
         found: 0,
+        shown_bytes: 0,
     };
     let end = scan.run(ranges).await?;
     let (records, bytes) = (scan.records, scan.bytes);
@@ -186,18 +191,24 @@ impl Scan<'_> {
     async fn read_window(&mut self, ranges: Ranges, is_backward: bool) -> Result<End, Stopped> {
         let room = self.search.limit - self.found;
         // The first or the last records that match, by time and position.
-        let mut found = BTreeMap::new();
+        let (mut found, mut is_cut) = (BTreeMap::new(), false);
+        // A record beyond one that was left out would hide that gap.
+        let mut left_out = None;
         let mut reading = Reading::new(ranges);
         while let Step::Records(records) = self.read_next(&mut reading).await? {
             for record in records {
                 let at = (record.timestamp, record.offset, record.partition.partition);
-                found.insert(at, view::record(&record, &self.search.schemas, self.search.part));
-                if found.len() > room {
-                    if is_backward {
-                        found.pop_first()
-                    } else {
-                        found.pop_last()
-                    };
+                if left_out.is_some_and(|edge| (at < edge) == is_backward) {
+                    continue;
+                }
+                let line = line(&view::record(&record, &self.search.schemas, self.search.part));
+                self.shown_bytes += line.len();
+                found.insert(at, line);
+                while found.len() > room || found.len() > 1 && self.shown_bytes > SHOWN_BYTES_MAX {
+                    is_cut |= found.len() <= room;
+                    let farthest = if is_backward { found.pop_first() } else { found.pop_last() };
+                    let Some((at, line)) = farthest else { break };
+                    (left_out, self.shown_bytes) = (Some(at), self.shown_bytes - line.len());
                 }
             }
         }
@@ -207,9 +218,13 @@ impl Scan<'_> {
             found.reverse();
         }
         for record in found {
-            self.lines.send(&record).await?;
+            self.lines.send_line(record).await?;
         }
-        Ok(if self.found >= self.search.limit { End::Limit } else { reading.end() })
+        Ok(match self.found >= self.search.limit {
+            true => End::Limit,
+            false if is_cut || self.shown_bytes > SHOWN_BYTES_MAX => End::Budget,
+            false => reading.end(),
+        })
     }
 
     /// The next records that match, perhaps none.

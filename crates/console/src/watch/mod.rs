@@ -137,6 +137,7 @@ impl Watch {
             // The node itself responds to it.
             NodeQuery::Activity
             | NodeQuery::TopicBytes
+            | NodeQuery::RefusingPartitions
             | NodeQuery::ShortDisks
             | NodeQuery::SlowDisks => Value::Null,
             NodeQuery::Node(hours) => {

@@ -2,6 +2,7 @@
 
 use kalda_model::BrokerId;
 use kalda_protocol::ErrorCode;
+use kalda_protocol::messages::broker_registration::UncleanPartitions;
 use kalda_protocol::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 
 use super::cluster::{Cluster, Shutdown, topic, with_setting};
@@ -236,4 +237,22 @@ fn a_drained_broker_leads_no_partition_until_it_is_removed_from_the_list() {
     assert_eq!(leaders(&cluster), [3, 3, 3]);
     cluster.fence(3);
     assert_eq!(leaders(&cluster), [1, 1, 1]);
+}
+
+#[test]
+fn brokers_that_each_lack_another_partition_lead_the_one_that_they_have() {
+    let mut cluster = Cluster::with_brokers(2);
+    cluster.create_at("t", &[&[1, 2], &[1, 2]]);
+    cluster.set("t", "min.insync.replicas", "2");
+    (1..=2).for_each(|id| cluster.fence(id));
+    let topic_id = cluster.image.topics.by_name("t").unwrap().id;
+    for (id, lacked) in [(1, 0), (2, 1)] {
+        let mut request = cluster.registration(id, Shutdown::Unclean);
+        request.kalda_unclean_topics = vec![topic_id];
+        request.kalda_unclean_partitions =
+            vec![UncleanPartitions { topic_id, partitions: vec![lacked] }];
+        assert_eq!(cluster.register(&request).error_code, 0);
+        cluster.heartbeat(id, |_| {});
+    }
+    assert_eq!([0, 1].map(|index| cluster.state("t", index)), ["[2] [] 2", "[1] [] 1"]);
 }

@@ -12,6 +12,8 @@ pub const PREFIX: &str = "copies ";
 pub enum Query {
     /// Makes compaction wait. Returns whether the controller has stored the hold.
     Hold(Hold),
+    /// Ends the holds of the copier with this name. Returns their number, or null if the controller has not stored that.
+    Release(String),
     /// Returns, by partition, the offset below which this broker may have compacted a topic.
     Compacted(String),
     /// Returns what this broker knows of the consumers of a topic.

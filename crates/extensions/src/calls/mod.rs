@@ -160,7 +160,9 @@ impl<'a> Call<'a> {
             // The handler also checks `Read` on each topic.
             Self::Copies(copies::Query::Hold(_)) => Right::DescribeCluster,
             Self::Copies(copies::Query::Compacted(topic)) => Right::DescribeTopic(topic),
-            Self::Copies(copies::Query::Consumers(_)) => Right::AlterCluster,
+            Self::Copies(copies::Query::Consumers(_) | copies::Query::Release(_)) => {
+                Right::AlterCluster
+            }
             // The handler returns nothing without `Read`.
             Self::Table(topic) => Right::DescribeTopic(topic),
             Self::Find(_, topic) => Right::ReadTopic(topic),
@@ -175,6 +177,7 @@ impl<'a> Call<'a> {
                 NodeQuery::Alerts
                 | NodeQuery::ShortDisks
                 | NodeQuery::SlowDisks
+                | NodeQuery::RefusingPartitions
                 | NodeQuery::Clients
                 | NodeQuery::Activity
                 | NodeQuery::Node(_),

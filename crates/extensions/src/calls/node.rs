@@ -29,6 +29,8 @@ pub enum NodeQuery {
     TopicBytes,
     /// The log directories that take no records from producers now. The alerts need the metrics, and come later.
     ShortDisks,
+    /// The number of partitions that take no new producer ids.
+    RefusingPartitions,
     /// The slow log directories that the node knows, also of other nodes: a list of [`SlowDisk`].
     SlowDisks,
     /// The history of the node in the last hours.

@@ -12,6 +12,9 @@ pub const PARTITIONS_MAX: usize = 500;
 /// The longest time for which a hold lasts without a renewal.
 pub const DURATION_MS_MAX: i64 = 86_400_000;
 
+/// The offset in a hold that an operator has released.
+pub const RELEASED: i64 = i64::MAX;
+
 /// What a copier needs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Hold {

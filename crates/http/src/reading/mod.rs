@@ -6,11 +6,14 @@ mod reader;
 mod stream;
 
 use std::num::NonZeroUsize;
+use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use hyper::header::HeaderValue;
 use kalda_client::ConsumedRecord;
 use kalda_inspect::RecordFilter;
+use kalda_net::memory::Budget;
 use tokio::time::Instant;
 
 pub use position::Position;
@@ -24,6 +27,8 @@ use stream::{Framing, Stream};
 
 /// The largest array of records, unless its first record is larger.
 pub(crate) const PAGE_BYTES_MAX: usize = 8 << 20;
+/// An array may have this size even if the readers have used up their memory.
+const PAGE_BYTES_MIN: usize = 64 << 10;
 /// How long a request for an array may search or wait.
 pub(crate) const PAGE_TIME_MAX: Duration = Duration::from_secs(30);
 const PAGE_RECORDS_DEFAULT: usize = 100;
@@ -153,6 +158,7 @@ pub(crate) struct Page {
     bytes_max: usize,
     /// How many more records the client wants.
     left: usize,
+    memory: Arc<Budget>,
 }
 
 impl Page {
@@ -160,7 +166,8 @@ impl Page {
         // Clients of the REST proxy send -1 for no limit.
         let wanted = call.parsed::<i64>("max_bytes")?.filter(|bytes| *bytes > 0);
         let bytes_max = wanted.map_or(PAGE_BYTES_MAX, |bytes| PAGE_BYTES_MAX.min(bytes as usize));
-        Ok(Self { text: Vec::new(), bytes_max, left: usize::MAX })
+        let memory = Arc::clone(call.api.node.memory());
+        Ok(Self { text: Vec::new(), bytes_max, left: usize::MAX, memory })
     }
 
     /// Returns how many of the records it took. The first always fits, or the client would never get
@@ -175,7 +182,9 @@ impl Page {
             let len = self.text.len();
             self.text.push(if len == 0 { b'[' } else { b',' });
             let written = decoder.write(record, &mut self.text).await;
-            if len > 0 && (written.is_err() || self.text.len() >= self.bytes_max) {
+            let is_full = self.text.len() >= self.bytes_max
+                || len >= PAGE_BYTES_MIN && self.memory.is_overdrawn();
+            if len > 0 && (written.is_err() || is_full) {
                 self.text.truncate(len);
                 break;
             }
@@ -190,8 +199,9 @@ impl Page {
         self.text.is_empty()
     }
 
-    pub(crate) fn finish(mut self) -> Vec<u8> {
+    /// The text counts against the budget until the client has read it.
+    pub(crate) fn finish(mut self) -> Bytes {
         self.text.extend_from_slice(if self.is_empty() { b"[]" } else { b"]" });
-        self.text
+        self.memory.charge(self.text.len()).attach(self.text.into())
     }
 }

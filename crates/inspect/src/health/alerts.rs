@@ -50,7 +50,9 @@ pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Valu
             let alerts = admin.query_kalda(id, &NodeQuery::Alerts.to_string()).await?;
             let short = admin.query_kalda(id, &NodeQuery::ShortDisks.to_string()).await?;
             let lost = super::losses::alerts(&admin, id).await?;
-            Ok([with_short_disks(parse(&alerts), &short), lost].concat())
+            let refusing = NodeQuery::RefusingPartitions.to_string();
+            let refusing = refused_producers(id, &admin.query_kalda(id, &refusing).await?);
+            Ok([Vec::from_iter(refusing), with_short_disks(parse(&alerts), &short), lost].concat())
         }
     });
     let (results, mut alerts) = tokio::join!(results, slow_disks(admin, brokers));
@@ -136,6 +138,19 @@ fn with_short_disks(mut alerts: Vec<Value>, short: &str) -> Vec<Value> {
         alerts.push(alert);
     }
     alerts
+}
+
+/// The alert of a broker whose partitions take no new producer ids. `count` is its number of them.
+fn refused_producers(broker: BrokerId, count: &str) -> Option<Value> {
+    let count = count.parse::<usize>().ok().filter(|count| *count > 0)?;
+    Some(json!({
+        "rule": "ProducerIds",
+        "subject": broker.to_string(),
+        "isCritical": true,
+        "refusesProducers": true,
+        "text": format!("{count} partition(s) on broker {broker} refuse new producers, because producer ids use all of producer.state.max.bytes"),
+        "command": "doctor",
+    }))
 }
 
 fn unreachable(broker: &BrokerEndpoint, error: &Error) -> Value {

@@ -2,7 +2,6 @@
 
 use kalda_client::ConsumedRecord;
 
-use super::leader::BATCH_BYTES_MAX;
 use super::query::{Parts, Query};
 use crate::schemas::{Encoded, Schemas};
 
@@ -39,8 +38,7 @@ impl RecordFilter {
 
     /// Calls `build` with the settings of a consumer that gets only batches in which a record may match.
     pub fn with_settings<T>(&self, build: impl FnOnce(&[(&str, &str)]) -> T) -> T {
-        let batch_bytes_max = BATCH_BYTES_MAX.to_string();
-        let own = [("kalda.search", &*self.text), ("kalda.batch.bytes.max", &batch_bytes_max)];
+        let own = [("kalda.search", &*self.text)];
         build(&[CONSUMER, &own].concat())
     }
 

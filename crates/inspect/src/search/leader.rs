@@ -3,14 +3,10 @@
 
 use std::borrow::Cow;
 
-use kalda_records::compression::decompress;
-use kalda_records::{BatchView, Compression, RecordIter, RecordView, emptied};
+use kalda_records::{BatchView, HEADERS_MAX, RecordStream, RecordView, emptied};
 use kalda_schemas::Side;
 
 use super::query::{Parts, Query};
-
-/// The most bytes that a batch may decompress to. Larger ones are returned.
-pub(super) const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A search on a leader.
 #[derive(Debug)]
@@ -26,10 +22,10 @@ impl LeaderSearch {
     /// The batches in which a record may match, and the headers of the others, from which consumers
     /// learn their positions.
     #[must_use]
-    pub fn reduce(&self, mut batches: &[u8]) -> Vec<u8> {
+    pub fn reduce(&self, mut batches: &[u8], record_bytes_max: usize) -> Vec<u8> {
         let mut reduced = Vec::new();
         while let Ok(batch) = BatchView::new(batches) {
-            match self.may_match(&batch) {
+            match self.may_match(&batch, record_bytes_max) {
                 true => reduced.extend_from_slice(batch.bytes()),
                 false => reduced.extend_from_slice(&emptied(&batch)),
             }
@@ -38,25 +34,25 @@ impl LeaderSearch {
         reduced
     }
 
-    fn may_match(&self, batch: &BatchView<'_>) -> bool {
+    fn may_match(&self, batch: &BatchView<'_>, record_bytes_max: usize) -> bool {
         // A new checksum would hide the damage.
         if batch.is_control() || !batch.is_intact() {
             return true;
         }
-        let payload = match batch.compression() {
-            Some(Compression::None) => Cow::Borrowed(batch.payload()),
-            Some(codec) => match decompress(codec, batch.payload(), BATCH_BYTES_MAX) {
-                Ok(payload) => payload.into(),
-                Err(_) => return true,
-            },
-            None => return true,
-        };
-        // A consumer reports damaged records.
-        RecordIter::new(&payload, &batch.header())
-            .any(|record| record.map_or(true, |record| self.may_match_record(&record)))
+        // A consumer reports the records that cannot be read.
+        let Ok(mut records) = RecordStream::new(batch, record_bytes_max) else { return true };
+        loop {
+            match records.read() {
+                Ok(Some(record)) if !self.may_match_record(&record) => {}
+                other => return !matches!(other, Ok(None)),
+            }
+        }
     }
 
     fn may_match_record(&self, record: &RecordView<'_>) -> bool {
+        if record.header_count() > HEADERS_MAX {
+            return true;
+        }
         // Only the console has the schemas.
         let may_have_schema = |data: Option<&[u8]>| data.is_some_and(|data| data.starts_with(&[0]));
         let headers = record.headers().filter_map(Result::ok);
@@ -77,7 +73,7 @@ impl LeaderSearch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kalda_records::{BatchBuilder, BatchOptions};
+    use kalda_records::{BatchBuilder, BatchOptions, Compression};
 
     fn batch(base_offset: i64, compression: Compression, values: [&[u8]; 2]) -> Vec<u8> {
         let mut builder = BatchBuilder::new(BatchOptions {
@@ -95,7 +91,7 @@ mod tests {
         let header = kalda_records::NewHeader { key: "__value_schema_id", value: Some(&[1; 17]) };
         builder.append(1, None, Some(b"\x02"), &[header]);
         let batch = builder.build().unwrap().to_vec();
-        assert_eq!(LeaderSearch::parse("paid").unwrap().reduce(&batch), batch);
+        assert_eq!(LeaderSearch::parse("paid").unwrap().reduce(&batch, usize::MAX), batch);
     }
 
     #[test]
@@ -103,7 +99,7 @@ mod tests {
         let mut damaged = batch(0, Compression::None, [b"open", b"paid"]);
         let last_letter = damaged.len() - 2;
         damaged[last_letter] ^= 1;
-        assert_eq!(LeaderSearch::parse("paid").unwrap().reduce(&damaged), damaged);
+        assert_eq!(LeaderSearch::parse("paid").unwrap().reduce(&damaged, usize::MAX), damaged);
     }
 
     #[test]
@@ -112,7 +108,7 @@ mod tests {
         let with_schema = batch(4, Compression::None, [b"open", b"\0\0\0\0\x01"]);
         let all =
             [batch(0, Compression::None, [b"open", b"open"]), found.clone(), with_schema.clone()];
-        let reduced = LeaderSearch::parse("paid").unwrap().reduce(&all.concat());
+        let reduced = LeaderSearch::parse("paid").unwrap().reduce(&all.concat(), usize::MAX);
         let first = BatchView::new(&reduced).unwrap();
         assert!(first.is_intact());
         assert_eq!((first.count(), first.next_offset().0), (0, 2));

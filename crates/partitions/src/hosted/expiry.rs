@@ -8,9 +8,10 @@ use kalda_model::{MonotonicMs, Offset, ProducerId, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_records::{BatchFacts, NO_SEQUENCE};
 use kalda_replication::Partition;
-use kalda_storage::{Compaction, Log};
+use kalda_storage::{Compaction, Log, Pressure};
 
 use super::{AppendRefused, HostedPartition, State};
+use crate::Room;
 
 #[derive(Debug, Default)]
 pub(super) struct ProducerExpiry {
@@ -35,6 +36,11 @@ impl HostedPartition {
         limit: Offset,
         now_ms: WallMs,
     ) -> Result<Option<Compaction>, ErrorCode> {
+        let pressure = match self.directory().room() {
+            Room::Enough => Pressure::None,
+            Room::Tight => Pressure::Tight,
+            Room::Short | Room::Full | Room::Exhausted => Pressure::Short,
+        };
         let mut state = self.serving()?;
         let State { log, partition, follower_clock, .. } = &mut *state;
         if !log.config().cleanup_policy.compact {
@@ -44,10 +50,9 @@ impl HostedPartition {
         let (clock, high_watermark) =
             (follower_clock.get_or_insert_default(), partition.high_watermark().min(limit));
         let observed = clock.observe(log, now_ms, self.directory().now_ms());
-        let planned = observed.and_then(|()| match partition.is_leader() {
-            true => log.plan_compaction(high_watermark, now_ms),
-            false => log.plan_follower_compaction(**clock, high_watermark, now_ms),
-        });
+        let clock = (!partition.is_leader()).then_some(**clock);
+        let planned = observed
+            .and_then(|()| log.plan_compaction_with(clock, pressure, high_watermark, now_ms));
         planned.map_err(|error| self.on_error(&mut state, &error))
     }
 

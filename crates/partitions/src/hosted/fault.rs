@@ -3,7 +3,7 @@
 //! This is the only place that decides it. Other code accesses the log through [`HostedPartition::try_log`]
 //! and never sees the error.
 
-use kalda_model::{LeaderEpoch, WallMs};
+use kalda_model::{LeaderEpoch, Offset, WallMs};
 use kalda_protocol::ErrorCode;
 use kalda_replication::Partition;
 use kalda_storage::{Blame, Log, Rewritten, StorageError};
@@ -42,6 +42,21 @@ impl HostedPartition {
             return Ok(false);
         }
         files.catch_up().map(|()| true).map_err(|error| self.on_storage_error(&error))
+    }
+
+    /// Splits the last piece off the sealed segment `base`, as large as the disk allows. Returns whether there was
+    /// one. The caller holds [`HostedPartition::rewrite`].
+    pub fn split_off(&self, base: Offset) -> Result<bool, ErrorCode> {
+        let bytes_max = self.directory().plan().rewrite_bytes_max();
+        let Some(mut split) = self.try_log(|log, _| log.plan_split(base, bytes_max))? else {
+            return Ok(false);
+        };
+        if let Err(error) = split.write() {
+            // A truncation may have cut the file meanwhile. Readers and the scrub find real damage.
+            self.directory().fail(&error);
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        self.try_log_at_disk(|log| log.split_in(&split))
     }
 
     /// Like [`HostedPartition::try_log`], but only on the leader.

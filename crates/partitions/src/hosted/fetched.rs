@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kalda_env::DiskFile;
 use kalda_model::{BrokerId, LeaderEpoch, Offset, ProducerId};
 use kalda_records::BatchIter;
-use kalda_storage::{Headers, Placed, Uncached};
+use kalda_storage::{Headers, Placed, Uncached, read_if_allowed};
 
 /// The records of one partition in a Fetch response, and the offsets of the partition.
 #[derive(Clone, Debug)]
@@ -86,7 +86,7 @@ impl FetchedRecords {
 
     /// The result of a read that must wait for the disk, and not for the tier.
     #[cold]
-    pub(super) fn without_records(self, uncached: Box<Uncached>) -> Self {
+    pub fn without_records(self, uncached: Box<Uncached>) -> Self {
         Self { uncached: Some(uncached), tier_reads: None, ..self }
     }
 
@@ -174,11 +174,18 @@ impl Records {
         match self {
             Self::Bytes(bytes) => Ok(bytes.clone()),
             Self::File { file, position, len } => {
-                let mut bytes = vec![0; *len];
-                file.read_exact_at(&mut bytes, *position)?;
-                Ok(bytes.into())
+                read_if_allowed(file, *position, *len).map(Bytes::from)
             }
         }
+    }
+
+    /// Extends a miss within these records to their end.
+    #[must_use]
+    pub fn rest_from(&self, mut missed: Box<Uncached>) -> Box<Uncached> {
+        if let Self::File { position, len, .. } = self {
+            missed.extend_to(position + *len as u64);
+        }
+        missed
     }
 
     /// The headers of the batches, with their positions in the records. Reads no more than these.

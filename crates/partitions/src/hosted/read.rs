@@ -49,8 +49,9 @@ pub struct ReadLimits {
 }
 
 impl ReadLimits {
+    /// Runs `read`, and ends it at the first page that it must not wait for.
     #[inline]
-    fn allow<T>(&self, read: impl FnOnce() -> T) -> Result<T, Box<Uncached>> {
+    pub fn allow<T>(&self, read: impl FnOnce() -> T) -> Result<T, Box<Uncached>> {
         if self.is_only_cached { only_cached(read) } else { Ok(read()) }
     }
 }
@@ -193,8 +194,11 @@ impl HostedPartition {
         };
         found.is_on_older_segment = state.log.is_on_older_segment(&slice);
         if isolation == Isolation::ReadCommitted {
-            let aborted = state.log.aborted_transactions(slice.base_offset, options.upper);
-            let aborted = aborted.map_err(|error| self.on_error(&mut state, &error))?;
+            let aborted = || state.log.aborted_transactions(slice.base_offset, options.upper);
+            let aborted = match limits.allow(aborted) {
+                Ok(aborted) => aborted.map_err(|error| self.on_error(&mut state, &error))?,
+                Err(uncached) => return Ok(found.without_records(uncached)),
+            };
             found.aborted_transactions =
                 Some(aborted.iter().map(|txn| (txn.producer_id, txn.first_offset)).collect());
         }
@@ -222,6 +226,10 @@ impl HostedPartition {
         is_suspect: bool,
     ) -> Result<FetchedRecords, ErrorCode> {
         let bytes = bytes.map_err(|source| {
+            let is_cut = source.kind() == io::ErrorKind::UnexpectedEof;
+            if is_cut && self.with_log(|log, _| log.has_cut(&slice)) != Ok(false) {
+                return ErrorCode::KafkaStorageError;
+            }
             let path = self.directory().path().into();
             self.on_storage_error(&StorageError::Disk { path, source })
         })?;

@@ -107,12 +107,12 @@ fn each_evidence_has_its_verdict() {
         (&[DisplacedFrom(90)],                        Doubt::None,   CURRENT,  vec![]),
         (&[DisplacedFrom(90), Alone],                 Doubt::None,   CURRENT,  lack(Cause::Displaced, 90, Some(100))),
         (&[CanStepBack],                              Doubt::None,   CURRENT,  vec![]),
-        (&[GapFrom(20), CanStepBack],                 Doubt::Topic,  CURRENT,  lack(Cause::Gap, 20, Some(30))),
+        (&[GapFrom(20), CanStepBack],              Doubt::Partition, CURRENT,  lack(Cause::Gap, 20, Some(30))),
         (&[GapFrom(20)],                              Doubt::None,   CURRENT,  lack(Cause::Gap, 20, Some(30))),
         (&[GapFrom(20), Alone, Stored],               Doubt::None,   CURRENT,  lack(Cause::Gap, 20, Some(30))),
         (&[GapFrom(20), Alone],                       Doubt::None,   CURRENT,  lack(Cause::FinalGap, 20, Some(30))),
         (&[NoLastSegment],                            Doubt::Broker, OUTDATED, lack(Cause::Shortened, 100, None)),
-        (&[NoProducers, Stored, CanStepBack],         Doubt::Topic,  CURRENT,  vec![]),
+        (&[NoProducers, Stored, CanStepBack],      Doubt::Partition, CURRENT,  vec![]),
         (&[NoProducers, Stored, Alone],               Doubt::None,   CURRENT,  vec![]),
         (&[Relaxed],                                  Doubt::None,   CURRENT,  vec![]),
         (&[Relaxed, Run(Killed), Alone],              Doubt::None,   CURRENT,  vec![]),
@@ -129,12 +129,13 @@ fn each_evidence_has_its_verdict() {
 #[test]
 fn the_widest_doubt_decides_the_registration() {
     let (one, other, mut doubts) = (Uuid(1), Uuid(2), Doubts::default());
-    doubts.add(one, Doubt::None);
-    assert_eq!(doubts, Doubts::None);
-    doubts.add(one, Doubt::Topic);
-    doubts.add(other, Doubt::Topic);
-    assert_eq!(doubts, Doubts::Topics([one, other].into()));
-    doubts.add(one, Doubt::Broker);
-    doubts.add(other, Doubt::Topic);
-    assert_eq!(doubts, Doubts::All);
+    doubts.add(one, 0, Doubt::None);
+    assert!(doubts.is_empty());
+    [(one, 2), (one, 5), (other, 0)]
+        .into_iter()
+        .for_each(|it| doubts.add(it.0, it.1, Doubt::Partition));
+    doubts.add(other, 1, Doubt::Topic);
+    assert_eq!(doubts.by_topic(), [(one, vec![2, 5]), (other, vec![])].into());
+    doubts.add(one, 0, Doubt::Broker);
+    assert!(doubts.by_topic().is_empty() && !doubts.is_empty());
 }

@@ -34,6 +34,17 @@ pub struct BrokerRegistrationRequest {
     #[tag(10020)]
     #[ignorable]
     pub kalda_unclean_topics: Vec<Uuid>,
+    /// For some of these topics, the only partitions in which the broker may lack records.
+    #[tag(10021)]
+    #[ignorable]
+    pub kalda_unclean_partitions: Vec<UncleanPartitions>,
+}
+
+/// One of [`BrokerRegistrationRequest::kalda_unclean_partitions`].
+#[derive(Clone, Debug, PartialEq, Message)]
+pub struct UncleanPartitions {
+    pub topic_id: Uuid,
+    pub partitions: Vec<i32>,
 }
 
 /// One of [`BrokerRegistrationRequest::listeners`].

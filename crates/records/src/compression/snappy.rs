@@ -12,10 +12,15 @@ const BLOCK_BYTES: usize = 32 * 1024;
 /// declares more is invalid.
 const EXPANSION_MAX: usize = 64;
 
-pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
+pub(super) fn with_header(mut out: Vec<u8>) -> Vec<u8> {
     out.extend_from_slice(&MAGIC);
     out.extend_from_slice(&1i32.to_be_bytes());
     out.extend_from_slice(&1i32.to_be_bytes());
+    out
+}
+
+/// Appends the blocks for `input`.
+pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     let mut encoder = snap::raw::Encoder::new();
     let mut block = vec![0; snap::raw::max_compress_len(BLOCK_BYTES.min(input.len()))];
     for chunk in input.chunks(BLOCK_BYTES) {

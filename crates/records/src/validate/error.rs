@@ -4,6 +4,7 @@ use std::fmt;
 
 use kalda_model::ProducerId;
 
+use super::HEADERS_MAX;
 use crate::compression::CompressionError;
 use crate::header::MalformedBatch;
 
@@ -89,6 +90,8 @@ pub enum RecordFault {
     Malformed,
     /// Its offset does not follow the previous record's.
     OffsetDelta(i32),
+    /// It has this many headers, which is more than [`HEADERS_MAX`].
+    Headers(i32),
     /// It has no key, but the topic is compacted.
     NoKey,
     /// Its timestamp is too far from the broker's time.
@@ -109,6 +112,9 @@ impl fmt::Display for RecordError {
             RecordFault::Malformed => write!(f, "Record {index} is malformed."),
             RecordFault::OffsetDelta(delta) => {
                 write!(f, "Record {index} has offset delta {delta}, expected {index}.")
+            }
+            RecordFault::Headers(count) => {
+                write!(f, "Record {index} has {count} headers. The limit is {HEADERS_MAX}.")
             }
             RecordFault::NoKey => {
                 write!(f, "Compacted topic cannot accept message without key: record {index}.")
@@ -138,7 +144,10 @@ impl fmt::Display for BatchError {
                 "The record batch size is {size} bytes which exceeds the maximum configured value of {max}."
             ),
             Self::DecompressedTooLarge { max } => {
-                write!(f, "The decompressed records are larger than {max} bytes.")
+                write!(
+                    f,
+                    "The decompressed records are larger than {max} bytes. The limit is max.decompressed.message.bytes, and at most a sixteenth of the broker's memory.max.bytes."
+                )
             }
             Self::UnknownCompression => f.write_str("The batch names an unknown compression type."),
             Self::UnsupportedCompressionType => {

@@ -1,11 +1,16 @@
 //! Checks the records of a batch one by one, from its bytes or from the decompressed stream,
 //! without keeping them.
 
+use kalda_model::Offset;
+
 use crate::compression::{Compression, Decompressor, lz4};
 use crate::header::{BatchView, NO_TIMESTAMP, TimestampType};
 use crate::varint;
 
-use super::{BatchError, BatchRules, RecordError, RecordFault};
+use super::{BatchError, BatchRules, HEADERS_MAX, RecordError, RecordFault};
+
+/// The most faulty records of a batch that an error lists.
+const FAULTS_MAX: usize = 10_000;
 
 /// The results of the check.
 pub(super) struct Walked {
@@ -24,7 +29,8 @@ pub(super) fn walk(
             if codec == Compression::Lz4 {
                 lz4::check_for_java(view.payload()).map_err(BatchError::Undecodable)?;
             }
-            let stream = Decompressor::new(codec, view.payload(), rules.decompressed_bytes_max)?;
+            let bytes_max = rules.decompressed_bytes_max.min(rules.payload_bytes_max);
+            let stream = Decompressor::new(codec, view.payload(), bytes_max)?;
             walk_source(view, Streamed::new(stream), rules)
         }
     }
@@ -45,14 +51,41 @@ pub(crate) fn walk_with_gaps(
     }
 }
 
+/// The offset and the timestamp of the first record for which `is_sought` holds. Keeps no record in memory.
+///
+/// # Errors
+/// The batch is damaged.
+pub fn find_record(
+    view: &BatchView<'_>,
+    is_sought: impl Fn(Offset, i64) -> bool,
+) -> Result<Option<(Offset, i64)>, BatchError> {
+    let codec = view.compression().ok_or(BatchError::UnknownCompression)?;
+    let mut source = Streamed::new(Decompressor::new(codec, view.payload(), usize::MAX)?);
+    for index in 0..view.count() {
+        let record = next_record(&mut source, index)?;
+        let offset = Offset(view.base_offset().0.saturating_add(record.offset_delta.into()));
+        let created_ms = view.base_timestamp().wrapping_add(record.timestamp_delta);
+        let timestamp = view.header().append_time().unwrap_or(created_ms);
+        if is_sought(offset, timestamp) {
+            return Ok(Some((offset, timestamp)));
+        }
+    }
+    Ok(None)
+}
+
+#[inline]
+fn next_record(source: &mut impl Source, index: i32) -> Result<Record, BatchError> {
+    match read_record(source) {
+        Ok(Some(record)) => Ok(record),
+        Ok(None) | Err(Stop::End) => Err(malformed(index)),
+        Err(Stop::Batch(error)) => Err(error),
+    }
+}
+
 fn check_with_gaps(view: &BatchView<'_>, mut source: impl Source) -> Result<(), BatchError> {
     let mut last_delta = -1;
     for index in 0..view.count() {
-        let delta = match read_record(&mut source) {
-            Ok(Some(record)) => record.offset_delta,
-            Ok(None) | Err(Stop::End) => return Err(malformed(index)),
-            Err(Stop::Batch(error)) => return Err(error),
-        };
+        let delta = next_record(&mut source, index)?.offset_delta;
         if delta <= last_delta || delta > view.last_offset_delta() {
             let fault = RecordFault::OffsetDelta(delta);
             return Err(BatchError::InvalidRecord(vec![RecordError { index, fault }]));
@@ -163,23 +196,23 @@ fn walk_source(
     let mut untimely = Vec::new();
     let range = timestamp_range(rules);
     for index in 0..view.count() {
-        let record = match read_record(&mut source) {
-            Ok(Some(record)) => record,
-            Ok(None) => return Err(malformed(index)),
-            Err(Stop::Batch(error)) => return Err(error),
-            Err(Stop::End) => return Err(malformed(index)),
-        };
+        let record = next_record(&mut source, index)?;
+        if record.headers as usize > HEADERS_MAX {
+            let fault = RecordFault::Headers(record.headers);
+            return Err(BatchError::InvalidRecord(vec![RecordError { index, fault }]));
+        }
         if record.offset_delta != index {
             let fault = RecordFault::OffsetDelta(record.offset_delta);
             return Err(BatchError::InvalidRecord(vec![RecordError { index, fault }]));
         }
-        if rules.is_compacted && !record.has_key {
+        if rules.is_compacted && !record.has_key && faulty.len() < FAULTS_MAX {
             faulty.push(RecordError { index, fault: RecordFault::NoKey });
         }
         let timestamp = view.base_timestamp().wrapping_add(record.timestamp_delta);
         if let Some((min, max)) = range
             && timestamp != NO_TIMESTAMP
             && !(min..=max).contains(&timestamp)
+            && untimely.len() < FAULTS_MAX
         {
             let fault = RecordFault::Timestamp { timestamp, min, max };
             untimely.push(RecordError { index, fault });
@@ -218,6 +251,7 @@ struct Record {
     timestamp_delta: i64,
     offset_delta: i32,
     has_key: bool,
+    headers: i32,
 }
 
 /// The next record; `None` if its lengths are inconsistent.
@@ -243,7 +277,7 @@ fn read_record(source: &mut impl Source) -> Result<Option<Record>, Stop> {
         }
     }
     let is_whole = i64::try_from(source.passed() - start) == Ok(i64::from(len));
-    Ok(is_whole.then_some(Record { timestamp_delta, offset_delta, has_key }))
+    Ok(is_whole.then_some(Record { timestamp_delta, offset_delta, has_key, headers }))
 }
 
 /// Skips a length and its bytes. `Some(false)` for null, `None` for an invalid length.

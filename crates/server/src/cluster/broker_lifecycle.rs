@@ -14,14 +14,16 @@ use kalda_metadata::{
     KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_HEEDS_ELR,
     KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_VERSION,
 };
+use kalda_metadata::{KALDA_REPLICAS_MAX, REPLICAS_PER_LEVEL};
 use kalda_model::{BrokerEpoch, CLUSTER_METADATA_TOPIC, DirectoryId, Offset, Uuid};
 use kalda_partitions::Room;
-use kalda_partitions::verdict::Doubts;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::broker_heartbeat::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, LogEnd,
 };
-use kalda_protocol::messages::broker_registration::{BrokerRegistrationRequest, Feature, Listener};
+use kalda_protocol::messages::broker_registration::{
+    BrokerRegistrationRequest, Feature, Listener, UncleanPartitions,
+};
 use kalda_protocol::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, RequestPartitionData, RequestTopicData,
 };
@@ -163,7 +165,7 @@ pub(crate) async fn begin(
         Ok(hosted) => hosted?,
         Err(_) => return Err(StartError("the metadata publisher ended".to_owned())),
     };
-    if doubts != Doubts::None && previous.is_some() {
+    if !doubts.is_empty() && previous.is_some() {
         // The first registration assumed that no records were lost. Register again as a broker that
         // may have lost some.
         tracing::warn!(
@@ -171,8 +173,13 @@ pub(crate) async fn begin(
         );
         registration.incarnation_id = incarnation(&*cluster.node.rng);
         registration.previous_broker_epoch = -1;
-        if let Doubts::Topics(topics) = doubts {
-            registration.kalda_unclean_topics.extend(topics);
+        for (topic_id, partitions) in doubts.by_topic() {
+            registration.kalda_unclean_topics.push(topic_id);
+            if !partitions.is_empty() {
+                registration
+                    .kalda_unclean_partitions
+                    .push(UncleanPartitions { topic_id, partitions });
+            }
         }
         register(cluster, &mut registration).await?;
         until_published(&cluster.node).await;
@@ -416,8 +423,8 @@ async fn heartbeat(
         want_shut_down: wish == Wish::End,
         offline_log_dirs: offline.map(|directory| directory.id).chain(unopened).collect(),
         cordoned_log_dirs: cordoned::for_controller(&cluster.node),
-        kalda_short_log_dirs: with_room(&cluster.node, Room::Short),
-        kalda_full_log_dirs: with_room(&cluster.node, Room::Full),
+        kalda_short_log_dirs: with_room(&cluster.node, &[Room::Short]),
+        kalda_full_log_dirs: with_room(&cluster.node, &[Room::Full, Room::Exhausted]),
         kalda_loads: cluster.balancing.outgoing.lock().take().into_iter().collect(),
         kalda_leases: leases.topics.clone(),
         kalda_sync_times: cluster.disk_watch.sync_times(),
@@ -434,10 +441,10 @@ async fn heartbeat(
     Ok(response)
 }
 
-/// The online log directories with this room, so that the controller moves their leaderships.
-fn with_room(node: &Node, room: Room) -> Vec<DirectoryId> {
+/// The online log directories with one of these rooms, so that the controller moves their leaderships.
+fn with_room(node: &Node, rooms: &[Room]) -> Vec<DirectoryId> {
     let online = node.directories.iter().filter(|directory| !directory.storage.is_offline());
-    online.filter(|it| it.last_room() == room).map(|it| it.id).collect()
+    online.filter(|it| rooms.contains(&it.last_room())).map(|it| it.id).collect()
 }
 
 /// Registers this run of the broker. Waits for a controller, and until the session of an earlier
@@ -527,13 +534,15 @@ fn registration(cluster: &Cluster, previous: Option<BrokerEpoch>) -> BrokerRegis
     let store = cluster.node.config.settings.tier.as_ref().map(|_| &(KALDA_OBJECT_STORE, 0, 1));
     let tables = cluster.node.can_write_tables().then_some(&(KALDA_TABLES, 0, 1));
     let build = Build::current().feature();
-    let build = [(&*build, 0, 1)];
+    let replicas_max = cluster.node.config.settings.memory.replicas_max() / REPLICAS_PER_LEVEL;
+    let replicas_max = i16::try_from(replicas_max.max(1)).unwrap_or(i16::MAX);
+    let of_node = [(&*build, 0, 1), (KALDA_REPLICAS_MAX, 0, replicas_max)];
     let features = SUPPORTED_FEATURES
         .iter()
         .chain(&OWN_FEATURES)
         .chain(store)
         .chain(tables)
-        .chain(&build)
+        .chain(&of_node)
         .map(|(name, min, max)| Feature {
             name: (*name).to_owned(),
             min_supported_version: *min,

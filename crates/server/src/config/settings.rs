@@ -8,6 +8,7 @@ mod dynamic;
 mod groups;
 mod http;
 mod internal_topics;
+mod memory;
 mod metrics;
 mod shares;
 mod tables;
@@ -44,6 +45,7 @@ pub(crate) const RACK_AWARE_SELECTOR: &str =
 /// The settings by part.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
+    pub(crate) memory: memory::Memory,
     pub(crate) clients: ClientSettings,
     pub(crate) peers: PeerSettings,
     pub(crate) lifecycle: LifecycleSettings,
@@ -232,7 +234,9 @@ impl Settings {
         let topic = |topic: &InternalTopic| InternalTopicSettings::read(topic, &from);
         let protocols = from.text("group.coordinator.rebalance.protocols").unwrap_or_default();
         let has_protocol = |wanted| protocols.split(',').any(|name| name.trim() == wanted);
+        let memory = memory::Memory::new(from.number_if_given("memory.max.bytes")?);
         Ok(Self {
+            memory,
             clients: ClientSettings::read(&from)?,
             peers: PeerSettings {
                 request_timeout: from.ms("request.timeout.ms")?,
@@ -292,6 +296,7 @@ impl Settings {
             broker_wide: BrokerWide {
                 producer_id_expiration_ms: from.number("producer.id.expiration.ms")?,
                 lag_time_max_ms: from.number("replica.lag.time.max.ms")?,
+                payload_bytes_max: memory.batch_bytes_max(),
             },
             groups: groups::settings(&from)?,
             offset_commit_timeout: from.ms("offsets.commit.timeout.ms")?,

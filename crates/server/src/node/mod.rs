@@ -8,10 +8,10 @@ pub(crate) mod history_file;
 pub(crate) mod in_order;
 pub(crate) mod locations;
 pub(crate) mod log_levels;
-pub(crate) mod memory;
 pub(crate) mod opened;
 pub(crate) mod start_error;
 mod stop;
+pub(crate) mod uncached;
 mod warehouse;
 pub(crate) mod watched;
 

@@ -13,20 +13,22 @@ use std::time::Duration;
 
 use kalda_env::{Ended, Next, Worker};
 use kalda_model::{MonotonicMs, Offset, TopicId};
-use kalda_partitions::{HostedPartition, Room};
+use kalda_partitions::{Claim, HostedPartition};
 use kalda_protocol::ErrorCode;
 use kalda_storage::{Blame, Checkpoint, CompactError, Compaction, Log, LogLife, StorageError};
 use parking_lot::{Condvar, Mutex};
 
 use crate::node::checkpoints;
-use crate::replicas::Replicas;
 use crate::replicas::holds::Holds;
+use crate::replicas::{Replicas, housekeeping};
 use round::{Candidate, Round};
 
 /// How often a compaction looks for an erasure. It takes the partition's lock.
 const ASK_EVERY_BYTES: u64 = 1 << 20;
 /// After this time, a compaction notices that a mistaken rate has been corrected.
 const PAUSE_MS_MAX: i64 = 10_000;
+/// The longest pause between two rounds while a disk refuses producers.
+const SHORT_BACKOFF: Duration = Duration::from_secs(1);
 /// How often a round that waits looks at the metadata.
 const METADATA_POLL: Duration = Duration::from_millis(100);
 
@@ -59,6 +61,11 @@ impl Cleaner {
                 Err(error) => return tracing::error!(%error, "no thread to compact logs"),
             }
         }
+    }
+
+    /// Begins the next round at once.
+    pub(super) fn wake(&self) {
+        self.workers.lock().iter().for_each(|worker| worker.waker().wake());
     }
 
     /// Stops the threads and waits for them: a log must not be closed while a segment is swapped in.
@@ -162,7 +169,9 @@ impl Rounds {
                 self.clean(&partition, end);
             }
         }
-        Next::After(self.replicas.node.dynamic().cleaner.backoff)
+        let backoff = self.replicas.node.dynamic().cleaner.backoff;
+        let is_urgent = self.replicas.space.is_any_short();
+        Next::After(if is_urgent { backoff.min(SHORT_BACKOFF) } else { backoff })
     }
 
     fn is_uncleanable(&self, partition: &HostedPartition) -> bool {
@@ -179,7 +188,7 @@ impl Rounds {
             log.config().cleanup_policy.compact.then(|| end.min(replica.high_watermark()))
         })??;
         // No copier may keep producers from a disk that compaction could free.
-        if partition.directory().room() != Room::Enough {
+        if !partition.directory().room().allows(Claim::Delay) {
             return Some(end);
         }
         let (node, key) = (&self.replicas.node, (partition.topic_id, partition.index));
@@ -225,6 +234,7 @@ impl Rounds {
                 tracing::debug!("{name} changed during its compaction");
             }
             Err(CompactError::Stopped) => {}
+            Err(CompactError::TooLarge(base)) => self.split(partition, base),
             Err(CompactError::NoRoom(error)) => {
                 tracing::warn!("{name} is not compacted: {error}. Free the disk");
             }
@@ -236,6 +246,24 @@ impl Rounds {
                         self.skip(partition, life, &error);
                     }
                 }
+            }
+        }
+    }
+
+    /// Splits a segment into pieces that the next round has room for.
+    fn split(&self, partition: &HostedPartition, base: Offset) {
+        let mut pieces = 0;
+        while !self.replicas.node.is_stopping() && partition.split_off(base) == Ok(true) {
+            pieces += 1;
+        }
+        let name = format!("{}-{}", partition.topic, partition.index);
+        match pieces {
+            0 => tracing::warn!("{name} is not compacted: one batch does not fit. Free the disk"),
+            _ => {
+                tracing::info!(
+                    "split {pieces} segments off segment {base} of {name} to compact it"
+                );
+                self.replicas.cleaner.wake();
             }
         }
     }
@@ -269,15 +297,21 @@ impl Rounds {
         };
         let mut done = Compacted { before: compaction.bytes(), ..Compacted::default() };
         done.after = done.before;
-        let mut rewriting =
-            compaction.map_keys(self.replicas.node.dynamic().cleaner.map_bytes, &mut pace)?;
-        while let Some(rewritten) = rewriting.rewrite_next(&mut pace)? {
+        let node = &self.replicas.node;
+        let cleaner = node.dynamic().cleaner;
+        let share = node.config.settings.memory.for_key_maps() / cleaner.threads.max(1);
+        let mut rewriting = compaction.map_keys(cleaner.map_bytes.min(share), &mut pace)?;
+        loop {
+            rewriting.set_bytes_max(partition.directory().plan().rewrite_bytes_max());
+            let Some(rewritten) = rewriting.rewrite_next(&mut pace)? else { break };
             self.replicas.cleaner.unfinished.lock().insert(key, end);
             let (before, after) = rewritten.bytes();
             let now_ms = self.replicas.node.clock.wall_ms();
             if partition.swap_in(&rewritten, now_ms) != Ok(true) {
                 return Ok(done);
             }
+            // The next segment may need the space of the old ones.
+            housekeeping::remove_due_files(&self.replicas, partition);
             // A batch may grow, because it gets a delete horizon.
             done.after = (done.after + after).saturating_sub(before);
         }

@@ -1,10 +1,8 @@
 //! How far the copiers let the cleaner go in each partition. No I/O. See
 //! `docs/decisions/0056-copiers-hold-compaction.md`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use kalda_extensions::state::hold::table_writer;
-use kalda_extensions::tables::{MODE, Mode};
 use kalda_metadata::Image;
 use kalda_model::{MonotonicMs, Offset, TopicId, WallMs};
 
@@ -37,28 +35,13 @@ impl Holds {
         }
         (self.read_at, self.until_ms) = (Some(image.end_offset), i64::MAX);
         self.needed.clear();
-        let mut stated = BTreeMap::<String, BTreeSet<Key>>::new();
-        for stored in image.holds().filter(|it| now_ms.0 < it.until_ms()) {
+        for stored in image.holds_at(now_ms) {
             self.until_ms = self.until_ms.min(stored.until_ms());
-            let mut keys = Vec::new();
             for (topic, offsets) in &stored.hold.offsets {
                 let Ok(topic) = topic.parse() else { continue };
-                for (&index, &offset) in offsets {
-                    self.need((topic, index), Offset(offset));
-                    keys.push((topic, index));
-                }
-            }
-            if stored.principal.is_empty() {
-                stated.entry(stored.hold.copier).or_default().extend(keys);
-            }
-        }
-        // A table needs all records until its writer has stated an offset.
-        for (topic, _) in image.topics_with(MODE).filter(|(_, mode)| Mode::parse(mode).is_some()) {
-            let (source, own) = (image.source_of(topic), stated.get(&table_writer(topic.id)));
-            for key in source.partitions.keys().map(|index| (source.id, *index)) {
-                if own.is_none_or(|own| !own.contains(&key)) {
-                    self.need(key, Offset(0));
-                }
+                offsets
+                    .iter()
+                    .for_each(|(index, offset)| self.need((topic, *index), Offset(*offset)));
             }
         }
         self.waits.retain(|key, _| self.needed.contains_key(key));

@@ -10,7 +10,7 @@ use std::time::Duration;
 use kalda_env::{Ended, Next, Worker};
 use kalda_model::{MonotonicMs, WallMs};
 use kalda_partitions::hosted::{HostedPartition, retention_end};
-use kalda_partitions::{DataDirectory, Room};
+use kalda_partitions::{Claim, DataDirectory};
 use kalda_protocol::ErrorCode;
 use kalda_storage::Checkpoint;
 use parking_lot::Mutex;
@@ -23,8 +23,10 @@ use crate::replicas::{Replicas, space};
 
 /// How often the thread checks whether work is due. It accesses partitions only if it is.
 const TICK: Duration = Duration::from_secs(1);
-/// How often the total size of the logs is compared with its limit.
+/// How often the total size of the logs is compared with its limit, and retention runs on a nearly full disk.
 const TOTAL_EVERY_MS: i64 = 5_000;
+/// A smaller active segment whose records are all deleted waits for the next retention check.
+const EMPTIED_BYTES_MIN: u64 = 1 << 20;
 
 /// When each kind of work is due next, on the monotonic clock.
 struct Due {
@@ -93,7 +95,7 @@ impl Housekeeper {
         written
     }
 
-    fn serve_waiting(&self, node: &Node) {
+    pub(super) fn serve_waiting(&self, node: &Node) {
         let waiting = std::mem::take(&mut *self.waiting.lock());
         if waiting.is_empty() {
             return;
@@ -212,6 +214,9 @@ fn tick(replicas: &Arc<Replicas>, due: &mut Due) {
     }
     if now_ms >= due.total_ms {
         due.total_ms = now_ms + TOTAL_EVERY_MS;
+        if space::is_any_tight(&replicas.node) {
+            clean(replicas);
+        }
         space::trim(replicas);
     }
     if now_ms >= due.retention_ms {
@@ -299,42 +304,49 @@ fn remove_files(replicas: &Arc<Replicas>) {
     for directory in
         replicas.node.directories.iter().filter(|directory| directory.take_removal_note())
     {
-        let mut is_more_to_come = false;
-        let now_ms = match directory.room() {
-            Room::Enough => replicas.node.clock.wall_ms(),
-            Room::Short | Room::Full => WallMs(i64::MAX),
-        };
         for partition in directory.hosted() {
-            let due_files = partition.with_log(|log, _| {
-                let due = log.take_due_files(now_ms);
-                is_more_to_come |= log.next_removal_ms().is_some();
-                due
-            });
-            // From now on, the checkpoint may leave out the start of this log.
-            let due_files = due_files.unwrap_or_default();
-            if let Err(error) = directory.storage.sync_renames(&due_files) {
-                directory.fail(&error);
-            }
-            // Without the partition's lock, because removing a large file takes time.
-            for path in due_files {
-                replicas.housekeeper.serve_waiting(&replicas.node);
-                if let Err(error) = directory.storage.remove_due_file(&path) {
-                    directory.fail(&error);
+            let now_ms = replicas.node.clock.wall_ms();
+            let _retried = partition.try_log(|log, _| match log.log_start_offset() {
+                start if start == log.log_end_offset() => {
+                    log.drop_deleted(EMPTIED_BYTES_MIN, now_ms)
                 }
-            }
-        }
-        if is_more_to_come {
-            directory.note_removal();
+                _ => Ok(()),
+            });
+            remove_due_files(replicas, &partition);
         }
     }
     for directory in &replicas.node.directories {
-        let now_ms = match directory.room() {
-            Room::Enough => replicas.node.clock.monotonic_ms(),
-            Room::Short | Room::Full => MonotonicMs::NEVER,
-        };
+        let may_wait = directory.room().allows(Claim::Delay);
+        let now_ms = if may_wait { replicas.node.clock.monotonic_ms() } else { MonotonicMs::NEVER };
         for path in directory.take_deleted_before(now_ms) {
             replicas.housekeeper.serve_waiting(&replicas.node);
             remove_directory(directory, &path);
+        }
+    }
+}
+
+/// Removes the files of a partition's deleted segments that are due.
+pub(super) fn remove_due_files(replicas: &Replicas, partition: &HostedPartition) {
+    let directory = partition.directory();
+    let may_wait = directory.room().allows(Claim::Delay);
+    let now_ms = if may_wait { replicas.node.clock.wall_ms() } else { WallMs(i64::MAX) };
+    let due_files = partition.with_log(|log, _| {
+        let due = log.take_due_files(now_ms);
+        if log.next_removal_ms().is_some() {
+            directory.note_removal();
+        }
+        due
+    });
+    // From now on, the checkpoint may leave out the start of this log.
+    let due_files = due_files.unwrap_or_default();
+    if let Err(error) = directory.storage.sync_renames(&due_files) {
+        directory.fail(&error);
+    }
+    // Without the partition's lock, because removing a large file takes time.
+    for path in due_files {
+        replicas.housekeeper.serve_waiting(&replicas.node);
+        if let Err(error) = directory.storage.remove_due_file(&path) {
+            directory.fail(&error);
         }
     }
 }

@@ -22,6 +22,7 @@ mod scrub;
 pub(crate) mod space;
 mod stale_leader;
 pub(crate) mod tier;
+mod unloaded;
 pub(crate) mod wished_directories;
 
 use std::sync::Arc;
@@ -46,6 +47,7 @@ use replica_fetcher::Fetchers;
 use replication_quotas::ReplicationQuotas;
 use space::Space;
 use tier::Tier;
+use unloaded::Unloaded;
 use wished_directories::WishedDirectories;
 
 /// The replicas on this broker, and the tasks that work on them.
@@ -57,6 +59,7 @@ pub(crate) struct Replicas {
     pub(crate) open_files: Arc<OpenFiles>,
     /// Partitions whose logs could not be created or deleted yet.
     pub(crate) pending_logs: PendingLogs,
+    pub(crate) unloaded: Unloaded,
     pub(crate) fetchers: Fetchers,
     pub(crate) handovers: Handovers,
     pub(crate) replication_quotas: ReplicationQuotas,
@@ -84,6 +87,7 @@ impl Replicas {
             partitions: PartitionTable::default(),
             open_files: OpenFiles::new(Arc::clone(&node.disk)),
             pending_logs: PendingLogs::default(),
+            unloaded: Unloaded::default(),
             fetchers: Fetchers::new(event_loops(&node.config)),
             handovers: Handovers::default(),
             replication_quotas: ReplicationQuotas::new(&settings.quotas),

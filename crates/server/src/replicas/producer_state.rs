@@ -6,7 +6,7 @@ use kalda_metadata::config::broker_key;
 use kalda_model::MonotonicMs;
 use parking_lot::Mutex;
 
-use crate::node::{Node, memory};
+use crate::node::Node;
 use crate::replicas::Replicas;
 
 const BYTES_MAX: &str = "producer.state.max.bytes";
@@ -26,7 +26,7 @@ pub(crate) struct Usage {
 }
 
 pub(crate) fn bytes_max(node: &Node) -> usize {
-    setting(node, &node.image(), BYTES_MAX).unwrap_or_else(memory::for_producers)
+    setting(node, &node.image(), BYTES_MAX).unwrap_or(node.config.settings.memory.for_producers())
 }
 
 /// `producer.id.expiration.ms`, which an operator can lower while the broker runs.

@@ -8,18 +8,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use kalda_console::Watch;
 use kalda_metadata::{BrokerRegistration, ConfigResource, Image};
 use kalda_model::Offset;
+use kalda_net::memory::{Budget, Grant};
 use tokio::sync::Semaphore;
 
 use crate::cluster::Cluster;
 use crate::config::connections::{event_loops, known_hosts};
 use crate::config::{AdvertisedHost, dynamic_listeners};
 use crate::coordinators::Coordinators;
+use crate::node::Node;
 use crate::node::watched::Watched;
-use crate::node::{Node, memory};
 use crate::replicas::Replicas;
 use crate::requests::backup::Scheduled;
 use crate::requests::client_telemetry::ClientTelemetry;
-use crate::requests::connection::{Peer, RequestMemory};
+use crate::requests::connection::Peer;
 use crate::requests::console;
 use crate::requests::handlers::fetch::FetchSessions;
 use crate::requests::inner::InnerPort;
@@ -67,7 +68,7 @@ pub(crate) struct Clients {
     pub(crate) limits: Limits,
     /// See [`known_hosts`].
     pub(crate) known_hosts: HashMap<String, Vec<IpAddr>>,
-    pub(crate) request_memory: Arc<RequestMemory>,
+    pub(crate) memory: Budgets,
     /// The clients whose refused connections are in the log.
     pub(crate) reported: Reported,
     /// Changes when the metadata loses a SCRAM password.
@@ -85,24 +86,45 @@ pub(crate) struct Clients {
     pub(crate) is_rack_aware: bool,
 }
 
+/// The shares of the node's memory for what grows with the input of clients.
+#[derive(Debug)]
+pub(crate) struct Budgets {
+    /// Large requests, from their first bytes to their response.
+    pub(crate) requests: Arc<Budget>,
+    /// Large responses until they are sent, and the conversions, filters and searches that make them.
+    pub(crate) responses: Arc<Budget>,
+    /// The batches and pages of the console and the HTTP API. Their stalled clients must not hold up Kafka's.
+    pub(crate) readers: Arc<Budget>,
+}
+
+impl Clients {
+    /// Waits for the memory to read the records of one response, and to build others from them.
+    pub(crate) async fn take_work_memory(&self, node: &Node) -> Grant {
+        self.memory.responses.take(node.config.settings.memory.batch_bytes_max()).await
+    }
+}
+
 impl Broker {
     pub(crate) fn new(cluster: Arc<Cluster>) -> Arc<Self> {
         let node = Arc::clone(&cluster.node);
         let config = &node.config;
-        let settings = &config.settings.clients;
+        let (settings, memory) = (&config.settings.clients, config.settings.memory);
         let traces = config.settings.metrics.traces.clone();
         let traces = Traces::new(traces, Arc::clone(&node.clock), Arc::clone(&node.rng));
         let clock = Arc::clone(&node.clock);
         let sessions = FetchSessions::new(settings.fetch_sessions_max, Arc::clone(&node.rng))
-            .with_bytes_max(memory::for_fetch_sessions());
-        let request_memory_max = settings.queued_bytes_max.unwrap_or_else(memory::for_requests);
+            .with_bytes_max(memory.for_fetch_sessions());
         let clients = Clients {
             limits: Limits {
                 frame_len_max: settings.request_bytes_max,
-                fetch_max_bytes: settings.fetch_bytes_max,
+                fetch_max_bytes: settings.fetch_bytes_max.min(memory.batch_bytes_max()),
             },
             known_hosts: known_hosts(config),
-            request_memory: RequestMemory::new(request_memory_max),
+            memory: Budgets {
+                requests: Budget::new(settings.queued_bytes_max.unwrap_or(memory.for_requests())),
+                responses: Budget::new(memory.for_responses()),
+                readers: Budget::new(memory.for_readers()),
+            },
             reported: Reported::default(),
             removed_passwords: Watched::default(),
             fetch_sessions: sessions,

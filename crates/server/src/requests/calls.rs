@@ -4,7 +4,7 @@ use kalda_extensions::builds::{Build, Builds};
 use kalda_extensions::calls::Call;
 use kalda_extensions::calls::losses::{Query, Reply};
 use kalda_extensions::calls::node::{NodeQuery, SlowDisk};
-use kalda_partitions::Room;
+use kalda_partitions::Claim;
 use kalda_protocol::ErrorCode;
 
 use super::dispatch::RequestContext;
@@ -35,6 +35,9 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Node(NodeQuery::TopicBytes) => Ok(topic_bytes::json(broker, &cx.caller)),
         Call::Node(NodeQuery::Activity) => Ok(clients::json(&broker.clients.metrics.activities)),
         Call::Node(NodeQuery::ShortDisks) => Ok(short_disks(&broker.node)),
+        Call::Node(NodeQuery::RefusingPartitions) => {
+            Ok(broker.replicas.producer_state.lock().refusing_partitions.to_string())
+        }
         Call::Node(NodeQuery::SlowDisks) => Ok(slow_disks(&broker.cluster)),
         Call::Node(query) => Ok(broker.watch.select(query).await),
     }
@@ -81,7 +84,9 @@ fn builds(node: &Node) -> Builds {
 }
 
 fn short_disks(node: &Node) -> String {
-    let short =
-        node.directories.iter().filter(|it| !it.storage.is_offline() && it.room() != Room::Enough);
+    let short = node
+        .directories
+        .iter()
+        .filter(|it| !it.storage.is_offline() && !it.room().allows(Claim::Producer));
     serde_json::json!(Vec::from_iter(short.map(|it| it.shown_path()))).to_string()
 }

@@ -32,7 +32,7 @@ pub(crate) fn open(broker: &Broker) -> Option<Console> {
     let sign_on = sign_on(config, bound).expect("the start has checked it");
     Some(Console::new(
         config.settings.console.clone(),
-        ClusterLogin { sign_on, ..target(&broker.node, bound) },
+        ClusterLogin { sign_on, ..target(broker, bound) },
     ))
 }
 
@@ -84,7 +84,8 @@ pub(crate) fn watch(node: &Node) -> Arc<Watch> {
     }))
 }
 
-fn target(node: &Node, bound: &BoundListener) -> ClusterLogin {
+fn target(broker: &Broker, bound: &BoundListener) -> ClusterLogin {
+    let (node, memory) = (&broker.node, Arc::clone(&broker.clients.memory.readers));
     let listener = &bound.listener;
     let settings = ListenerSettings { config: &node.config, listener: &listener.name };
     let mut properties = Properties::default();
@@ -97,7 +98,14 @@ fn target(node: &Node, bound: &BoundListener) -> ClusterLogin {
     let enabled = |name: &&&str| bound.security.enabled(name).is_some();
     let mechanisms = MECHANISMS.iter().filter(enabled).map(|name| (*name).to_owned());
     let (mechanisms, needs_login) = (mechanisms.collect(), listener.protocol.has_sasl());
-    ClusterLogin { properties, needs_login, mechanisms, sign_on: None, bootstrap: address(bound) }
+    ClusterLogin {
+        properties,
+        needs_login,
+        mechanisms,
+        sign_on: None,
+        bootstrap: address(bound),
+        memory,
+    }
 }
 
 /// The address for clients on this machine.

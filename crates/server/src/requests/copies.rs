@@ -22,6 +22,7 @@ const CONTROLLER_WAIT: Duration = Duration::from_secs(2);
 pub(super) async fn serve(cx: &RequestContext, query: Query) -> String {
     let result = match query {
         Query::Hold(hold) => json!(store(cx, checked(cx, hold)).await),
+        Query::Release(copier) => json!(release(cx, &copier).await),
         Query::Compacted(topic) => json!(compacted(cx, &topic).await),
         Query::Consumers(topic) => json!(consumers(cx, &topic)),
     };
@@ -47,6 +48,15 @@ async fn store(cx: &RequestContext, hold: StoredHold) -> bool {
     let fits = i16::try_from(text.len()).is_ok();
     let noting = cx.broker.cluster.note(&resource, NOTE, Change::Set, text);
     fits && tokio::time::timeout(CONTROLLER_WAIT, noting).await == Ok(Ok(()))
+}
+
+async fn release(cx: &RequestContext, copier: &str) -> Option<usize> {
+    let holds = super::holds::released(&cx.broker.node, copier);
+    let count = holds.len();
+    for hold in holds {
+        store(cx, hold).await.then_some(())?;
+    }
+    Some(count)
 }
 
 async fn compacted(cx: &RequestContext, topic: &str) -> BTreeMap<i32, i64> {

@@ -49,7 +49,8 @@ impl RequestContext {
 
 /// A request whose response uses the generated codec: all but Produce, Fetch and ShareFetch.
 pub(crate) trait Handle: Authorize {
-    /// Writes the request in the form that the handler expects, where versions differ in meaning.
+    /// Writes the request in the form that the handler expects: without repeated entries, and where versions differ in
+    /// meaning.
     fn normalize(&mut self, _version: i16, _image: &Image) {}
 
     async fn handle(self, cx: &RequestContext) -> Self::Response;
@@ -467,13 +468,23 @@ where
     })
 }
 
+/// Decodes a request, unless its entries are too many for the memory of this node.
+pub(crate) fn decode<R: Message>(
+    broker: &Broker,
+    mut body: Bytes,
+    version: i16,
+) -> Result<R, DecodeError> {
+    let bytes_max = broker.node.config.settings.memory.decoded_bytes_max();
+    kalda_protocol::decode_within(bytes_max, || R::decode(&mut body, version))
+}
+
 /// Decodes and handles a request.
 async fn respond<R: Handle>(
     admitted: &Admitted,
     cx: &RequestContext,
-    mut body: Bytes,
+    body: Bytes,
 ) -> Result<R::Response, Refusal> {
-    let mut request = R::decode(&mut body, cx.version)?;
+    let mut request: R = decode(&cx.broker, body, cx.version)?;
     request.normalize(cx.version, &cx.broker.node.image());
     let handling = pin!(handle(request, cx));
     let (mut response, thread_us) = gate::measured(&*cx.broker.node.clock, handling).await;

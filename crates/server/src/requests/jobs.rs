@@ -33,6 +33,7 @@ pub(crate) fn list(broker: &Broker) -> Vec<JobStatus> {
         .chain(shrinks(&image))
         .chain(restores(&image))
         .chain(super::tables::jobs(broker, &image))
+        .chain(super::holds::jobs(&broker.node, &image))
         .chain(of_store)
         .chain(broker.replicas.unserved_job(&image))
         .collect()

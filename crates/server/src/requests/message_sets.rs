@@ -24,9 +24,11 @@ const PRODUCE_BATCHES: i16 = 3;
 const FETCH_BATCHES: i16 = 4;
 /// From this version of Fetch on, messages have timestamps.
 const TIMESTAMPS: i16 = 2;
-/// The most bytes that a partition of a request is decompressed to. A response contains no further
-/// partitions once its converted records have this size.
+/// The most bytes that the records of a partition are converted to, if the memory allows. A response contains no
+/// further partitions once its converted records have a quarter of that.
 const CONVERTED_MAX: usize = 64 << 20;
+/// The most bytes of batches for one response, unless its first batch is larger.
+const FETCHED_MAX: i32 = 4 << 20;
 
 /// Whether the records of this request or of its response are message sets.
 pub(crate) fn are_in(request: RequestPrefix) -> bool {
@@ -47,32 +49,37 @@ pub(crate) async fn serve(
 ) -> Result<Served, Refusal> {
     let Frame { body, _grant } = frame;
     let (header, rest) = RequestHeader::decode(&body)?;
-    let mut rest = body.slice(body.len() - rest.len()..);
+    let rest = body.slice(body.len() - rest.len()..);
+    let limit = CONVERTED_MAX.min(broker.node.config.settings.memory.batch_bytes_max());
     let version = header.api_version;
     if header.api_key == ApiKey::Fetch {
-        let request = FetchRequest::decode(&mut rest, version)?;
+        let mut request: FetchRequest = dispatch::decode(broker, rest, version)?;
+        request.max_bytes = request.max_bytes.min(FETCHED_MAX);
         let body = translated(&header, &request, FETCH_BATCHES)?;
         let served = dispatch::serve(broker, peer, Frame { body, _grant }).await?;
         let Served::Now(response) = served else { return Ok(served) };
+        let _memory = broker.clients.memory.responses.take(2 * limit).await;
         let (id, mut response) = read::<FetchRequest>(response, FETCH_BATCHES).await?;
         let converted = tokio::task::spawn_blocking(move || {
-            convert(&request, &mut response, version);
+            convert(&request, &mut response, version, limit);
             response
         });
         let response = converted.await.unwrap_or_default();
         return Ok(Served::Now(encoded::<FetchRequest>(id, &response, version)?));
     }
-    let mut request = ProduceRequest::decode(&mut rest, version)?;
+    let mut request: ProduceRequest = dispatch::decode(broker, rest, version)?;
+    let memory = broker.clients.memory.responses.take(2 * limit).await;
     let converted = tokio::task::spawn_blocking(move || {
         for partition in request.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
             let set = partition.records.take().unwrap_or_default();
             // The leader refuses records that are not a batch with the right error.
-            let batch = from_message_set(&set, CONVERTED_MAX);
+            let batch = from_message_set(&set, limit);
             partition.records = Some(batch.unwrap_or(set));
         }
         request
     });
     let request = converted.await.unwrap_or_default();
+    drop(memory);
     let body = translated(&header, &request, PRODUCE_BATCHES)?;
     let back = async move |response: EncodedResponse| {
         let (id, response) = read::<ProduceRequest>(response, PRODUCE_BATCHES).await?;
@@ -127,7 +134,7 @@ fn encoded<R: Request>(
 }
 
 /// Replaces the batches in a response by message sets.
-fn convert(request: &FetchRequest, response: &mut FetchResponse, version: i16) {
+fn convert(request: &FetchRequest, response: &mut FetchResponse, version: i16, limit: usize) {
     let format = if version >= TIMESTAMPS { MessageFormat::V1 } else { MessageFormat::V0 };
     let mut converted = 0;
     for topic in &mut response.responses {
@@ -138,11 +145,11 @@ fn convert(request: &FetchRequest, response: &mut FetchResponse, version: i16) {
             });
             let from = Offset(at.map_or(0, |at| at.fetch_offset));
             let batches = partition.records.take().unwrap_or_default();
-            if converted >= CONVERTED_MAX {
+            if converted >= limit / 4 {
                 partition.records = Some(Bytes::new());
                 continue;
             }
-            partition.records = Some(match to_message_set(&batches, from, format, CONVERTED_MAX) {
+            partition.records = Some(match to_message_set(&batches, from, format, limit) {
                 Ok(set) => {
                     converted += set.len();
                     set.into()

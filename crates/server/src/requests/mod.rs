@@ -13,6 +13,7 @@ mod copies;
 pub(crate) mod dispatch;
 pub(crate) mod gate;
 pub(crate) mod handlers;
+mod holds;
 pub(crate) mod inner;
 pub(crate) mod jobs;
 pub(crate) mod keys;

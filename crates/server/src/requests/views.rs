@@ -77,7 +77,7 @@ impl Job {
         };
         let is_table = self.source.cleanup_policy.compact;
         let tombstones = if is_table { Tombstones::Passed } else { Tombstones::Tested };
-        let bytes_max = self.source.max_decompressed_bytes;
+        let bytes_max = self.source.record_bytes_max();
         let (mut shown, mut has_skipped) = (Shown::default(), false);
         for records in &self.records {
             let batches = records.read().map_err(|_| ErrorCode::KafkaStorageError)?;

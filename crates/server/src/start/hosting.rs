@@ -34,6 +34,7 @@ pub(crate) fn host_partitions(
     release_reserves(&broker.node.config, &*broker.node.disk);
     let has_crashed = opened.previous_epoch().is_none();
     let image = broker.node.image();
+    broker.replicas.unloaded.on_start(&broker.node, &image);
     opened.all.iter_mut().for_each(|one| super::shrunk::forget_replaced(&image, one));
     let hosting =
         Arc::new(Hosting { image, broker: Arc::clone(broker), opened, hosted: Mutex::default() });
@@ -49,9 +50,9 @@ pub(crate) fn host_partitions(
     }
     let mut hosted = std::mem::take(&mut *hosting.hosted.lock());
     if hosting.opened.all.iter().any(|one| one.journaled.damage().is_some()) {
-        hosted.doubts = Doubts::All;
+        hosted.doubts.add_all();
     }
-    if hosted.doubts != Doubts::None {
+    if !hosted.doubts.is_empty() {
         restored::remember_loss(&*broker.node.disk, &hosting.opened);
     }
     // The journal of a directory that has failed stays as it is: its flusher does nothing more.
@@ -95,7 +96,7 @@ impl Hosted {
     /// `doubt` is the result of [`host_one`].
     fn add(&mut self, topic: TopicId, name: &TopicPartition, doubt: Option<Doubt>) {
         if let Some(doubt) = doubt {
-            self.doubts.add(topic, doubt);
+            self.doubts.add(topic, name.partition, doubt);
             self.partitions.insert(name.clone());
         }
     }
@@ -161,7 +162,7 @@ fn host_directory(hosting: &Arc<Hosting>, index: usize) -> Result<(), StorageErr
     let save = || broker.replicas.losses.on_opened(&*broker.node.disk, storage.path());
     let saved = with_reserve(&broker.node, save);
     if has_journaled_absent || broker.replicas.losses.awaits_copies() {
-        hosting.hosted.lock().doubts = Doubts::All;
+        hosting.hosted.lock().doubts.add_all();
     }
     share.failed.lock().take().map_or(saved, Err)
 }
@@ -228,6 +229,10 @@ impl Share {
             let reason = "belongs to no topic in the metadata";
             return set_aside(&*broker.node.rng, &one.directory, name, reason);
         };
+        if broker.replicas.unloaded.contains(topic.id, name.partition) {
+            one.directory.journal.on_unopened((topic.id, name.partition));
+            return Ok(());
+        }
         if let Some(reason) = strays::why_superseded(&broker.node, image, one, topic, name) {
             complete_stray(&broker.node, one, name)?;
             return set_aside(&*broker.node.rng, &one.directory, name, reason);
@@ -305,7 +310,7 @@ fn host_one(
         is_relaxed: settings.log.is_relaxed,
         is_alone: registration.replicas.len() == 1,
         uses_store: settings.log.tiering.is_some() || log.has_placeholders(),
-        can_step_back: log.is_incomplete() && can_step_back(broker.node.id, topic, registration),
+        can_step_back: can_step_back(broker.node.id, registration),
         was_unaccounted: strays::was_unaccounted(&broker.node, registration),
     });
     Recovered { replicas: &broker.replicas, home: one, topic, index: name.partition }
@@ -332,14 +337,10 @@ fn host_one(
     Ok(Some(verdict.doubt))
 }
 
-/// See [`Evidence::can_step_back`]. A registration names whole topics as unclean.
-fn can_step_back(id: BrokerId, topic: &TopicImage, own: &PartitionRegistration) -> bool {
-    let is_needed = |partition: &PartitionRegistration| {
-        let mut eligible = partition.isr.iter().chain(&partition.elr).peekable();
-        eligible.peek().is_some() && eligible.all(|other| *other == id)
-    };
-    (own.isr.contains(&id) || own.elr.contains(&id))
-        && !topic.partitions.values().any(|partition| is_needed(partition))
+/// See [`Evidence::can_step_back`].
+fn can_step_back(id: BrokerId, partition: &PartitionRegistration) -> bool {
+    let eligible = || partition.isr.iter().chain(&partition.elr);
+    eligible().any(|one| *one == id) && eligible().any(|one| *one != id)
 }
 
 /// Leaves a partition alone whose files cannot be used, and starts without it. The controller elects
@@ -364,7 +365,9 @@ fn create_missing(broker: &Arc<Broker>, hosted: &BTreeSet<TopicPartition>) {
     for topic in image.topics.iter() {
         let settings = std::cell::OnceCell::new();
         for (index, partition) in &topic.partitions {
-            if !hosted.contains(&TopicPartition::new(Arc::clone(&topic.name), *index)) {
+            if !hosted.contains(&TopicPartition::new(Arc::clone(&topic.name), *index))
+                && !broker.replicas.unloaded.contains(topic.id, *index)
+            {
                 let settings = settings.get_or_init(|| {
                     metadata_publisher::settings(&broker.node, &image, &topic.name)
                 });

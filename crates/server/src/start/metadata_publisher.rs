@@ -288,7 +288,7 @@ pub(crate) fn apply_partition(
             broker.replicas.partitions.remove(topic.id, index);
             return delete_partition(broker, &hosted, ErrorCode::NotLeaderOrFollower);
         }
-        None if !is_replica => return,
+        None if !is_replica || broker.replicas.unloaded.contains(topic.id, index) => return,
         None => {}
     }
     let mut beginning = None;
@@ -523,6 +523,7 @@ fn delete_topic(broker: &Arc<Broker>, topic: &TopicImage) {
         broker.replicas.tier.iter().for_each(|tier| tier.on_topic_deleted(&partition));
         delete_partition(broker, &partition, ErrorCode::UnknownTopicOrPartition);
     }
+    broker.replicas.unloaded.on_deleted(&broker.node, topic);
 }
 
 /// Removes a partition from service: all its requests fail with `error`. The directory is renamed

@@ -16,6 +16,7 @@
 use std::ops::ControlFlow;
 
 use kalda_env::Shortage;
+use kalda_model::Offset;
 use thiserror::Error;
 
 use crate::error::StorageError;
@@ -28,6 +29,7 @@ mod plan;
 mod replace;
 mod retain;
 mod rewrite;
+mod split;
 mod swap;
 mod transactions;
 mod write;
@@ -36,9 +38,10 @@ pub use clock::FollowerClock;
 pub use erase::{SideFiles, Sweep};
 pub(super) use key_map::{each_record, next_batch, open_scan};
 pub(super) use plan::Source;
-pub use plan::{Compaction, LogLife};
+pub use plan::{Compaction, LogLife, Pressure};
 pub use replace::Replacement;
 pub use rewrite::{Rewriting, Rewritten};
+pub use split::Split;
 pub(super) use swap::{remove as remove_file, settle_swaps};
 
 /// Called with the number of bytes that were read or written. It may block to limit the rate, or
@@ -54,6 +57,9 @@ pub enum CompactError {
     /// There is no space for the new segment.
     #[error("no room to compact: {0}")]
     NoRoom(StorageError),
+    /// The rest of this segment is larger than [`Rewriting::set_bytes_max`] allows. A [`Split`] helps.
+    #[error("no room to compact the segment {0} in one piece")]
+    TooLarge(Offset),
     /// The disk failed or a batch is damaged. If [`crate::Log::is_current`] returns false, ignore
     /// the error: files may be removed during a read without the lock.
     #[error(transparent)]

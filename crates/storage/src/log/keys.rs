@@ -30,6 +30,7 @@ pub struct KeyIndexes {
     pub(super) sources: Vec<Source>,
     epochs: EpochCache,
     log_start: i64,
+    record_bytes_max: usize,
 }
 
 /// The result of a lookup.
@@ -59,6 +60,7 @@ impl Log {
             sources: (0..self.segments.len()).map(|index| self.source(index)).collect(),
             epochs: self.epochs.clone(),
             log_start: self.log_start,
+            record_bytes_max: self.config.record_bytes_max(),
         }
     }
 }
@@ -123,8 +125,9 @@ impl KeyIndexes {
                 return Ok(());
             }
             if !batch.is_control() {
-                each_record(&batch, home, source, |record| {
+                each_record(&batch, home, source, self.record_bytes_max, |record| {
                     record.key.into_iter().for_each(|key| draft.add_key(key_hash(key)));
+                    Ok(())
                 })?;
             }
             draft.add_batch(&batch, position);

@@ -2,17 +2,15 @@
 //! records.
 
 use kalda_model::{LeaderEpoch, Offset};
-use kalda_records::{BatchView, Compression, NO_TIMESTAMP, RecordIter, compression::decompress};
+use kalda_records::{BatchView, NO_TIMESTAMP, find_record};
 
+use crate::cached;
 use crate::error::StorageError;
 use crate::names::LOG;
 use crate::segment::{Placed, Segment};
 use crate::walk::Step;
 
 use super::Log;
-
-/// The largest decompressed size of a batch in bytes.
-pub(super) const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
 
 /// The result of a lookup by timestamp.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -92,7 +90,7 @@ impl Log {
         let path = self.home.path(segment.base, LOG);
         let mut bytes = vec![0; placed.header.size];
         let file = segment.file(&self.home)?;
-        file.read_exact_at(&mut bytes, placed.position).map_err(StorageError::disk(&path))?;
+        cached::read(file, &mut bytes, placed.position).map_err(StorageError::disk(&path))?;
         first_record_at(&bytes, timestamp, Offset(self.log_start)).map_err(|reason| {
             StorageError::Records {
                 path,
@@ -117,24 +115,7 @@ pub fn first_record_at(
     if !view.is_intact() {
         return Err("the checksum does not match".to_owned());
     }
-    let plain;
-    let payload = match view.compression().ok_or("unknown compression")? {
-        Compression::None => view.payload(),
-        codec => {
-            plain = decompress(codec, view.payload(), DECOMPRESSED_BYTES_MAX)
-                .map_err(|error| error.to_string())?;
-            &plain
-        }
-    };
-    for record in RecordIter::new(payload, &view.header()) {
-        let record = record.map_err(|error| error.to_string())?;
-        if record.timestamp >= timestamp && record.offset >= from {
-            return Ok(Some(FoundTimestamp {
-                timestamp: record.timestamp,
-                offset: record.offset,
-                leader_epoch: view.leader_epoch(),
-            }));
-        }
-    }
-    Ok(None)
+    let found = find_record(&view, |offset, at| at >= timestamp && offset >= from);
+    let (found, leader_epoch) = (found.map_err(|error| error.to_string())?, view.leader_epoch());
+    Ok(found.map(|(offset, timestamp)| FoundTimestamp { timestamp, offset, leader_epoch }))
 }

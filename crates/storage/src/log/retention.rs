@@ -146,7 +146,7 @@ impl Log {
         if end > high_watermark || is_last && oldest.size == 0 {
             return Ok(None);
         }
-        if !is_last && end <= self.log_start {
+        if end <= self.log_start {
             return Ok(Some(Retained::LogStart));
         }
         let is_large = |max_bytes: i64| {
@@ -172,6 +172,30 @@ impl Log {
             return Ok(Some(Retained::Size));
         }
         Ok(is_old(self.config.retention_ms)?.then_some(Retained::Time))
+    }
+
+    /// Removes the segments below the log start offset, and the active one if it has `bytes_min` and no record is left.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn drop_deleted(&mut self, bytes_min: u64, now_ms: WallMs) -> Result<(), StorageError> {
+        if self.log_start == self.log_end {
+            self.roll_from_size(bytes_min, now_ms)?;
+        }
+        self.drop_before_log_start(now_ms)
+    }
+
+    /// The first segment, and the size of its batches below the log start offset.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn deleted_front(&self) -> Result<(SegmentInfo, u64), StorageError> {
+        let first = &self.segments[0];
+        let deleted = match self.log_start > first.base {
+            true => first.find(&self.home, self.log_start)?.map_or(first.size, |it| it.position),
+            false => 0,
+        };
+        Ok((SegmentInfo { base_offset: Offset(first.base), size: first.size }, deleted))
     }
 
     pub(super) fn drop_before_log_start(&mut self, now_ms: WallMs) -> Result<(), StorageError> {

@@ -23,6 +23,18 @@ impl Log {
         Ok(is_old)
     }
 
+    /// Rolls the active segment if it has at least `bytes_min`, because only a sealed one can be compacted, copied or
+    /// removed.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn roll_from_size(&mut self, bytes_min: u64, now_ms: WallMs) -> Result<(), StorageError> {
+        match self.active().size >= bytes_min.max(1) {
+            true => self.roll_at(self.log_end, now_ms),
+            false => Ok(()),
+        }
+    }
+
     #[inline]
     pub(super) fn must_roll(
         &mut self,

@@ -20,6 +20,7 @@ mod outdated;
 mod reading;
 mod resume;
 mod retention;
+mod split;
 mod tier;
 mod transactions;
 

@@ -358,12 +358,8 @@ impl Segment {
     /// The aborted transactions whose markers are in this segment. `None` if the index is damaged.
     pub(crate) fn aborted(&self, home: &Home) -> Result<Option<Vec<AbortedTxn>>, StorageError> {
         let at = home.at(self.base, TXN_INDEX);
-        let read = || {
-            let entries = 0..self.txns.len(at)?;
-            entries.map(|index| Ok(AbortedTxn::decode(&self.txns.entry(at, index)?))).collect()
-        };
-        let aborted: Option<Vec<AbortedTxn>> = match read() {
-            Ok(aborted) => aborted,
+        let aborted: Option<Vec<AbortedTxn>> = match self.txns.all(at) {
+            Ok(entries) => entries.iter().map(AbortedTxn::decode).collect(),
             Err(error) if StorageError::blame(&error) == Blame::Files => None,
             Err(error) => return Err(error),
         };

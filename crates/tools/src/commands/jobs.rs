@@ -4,11 +4,11 @@ use kalda_extensions::jobs::{JobStatus, State};
 use kalda_moves::jobs::Listed;
 use serde_json::{Value, json};
 
-use super::args::formats;
+use super::args::{formats, option};
 use super::{Command, Request};
 use crate::connect::{block_on, responding_client};
 use crate::failure::{Failure, Outcome};
-use crate::options::Format;
+use crate::options::{Format, Parsed};
 use crate::output::complain;
 use crate::report::{print, time};
 use crate::table::render;
@@ -16,17 +16,21 @@ use crate::table::render;
 pub(super) fn command() -> Command {
     Command::of_cluster(
         "jobs",
-        "Lists scheduled backups, erasures, the mirror, restores, shrinks and Iceberg tables.",
+        "Lists scheduled backups, erasures, the mirror, restores, shrinks, Iceberg tables and holds on compaction.",
         run,
     )
     .notes("The exit code is 1 if one of them has failed.")
     .example("jobs --json")
+    .args([option("release", "ID", "End the holds of a copier, so that compaction continues.")])
     .args(formats())
 }
 
 fn run(request: &Request) -> Outcome {
     let parsed = &request.parsed;
     let format = Format::of(parsed)?;
+    if let Some(copier) = parsed.value("release")? {
+        return release(parsed, copier, format);
+    }
     let Listed { jobs, unable } = block_on(async {
         let admin = responding_client(parsed, "kalda-jobs").await?.admin();
         Ok(kalda_moves::jobs::list(&admin).await?)
@@ -49,6 +53,18 @@ fn run(request: &Request) -> Outcome {
         true => Err(Failure::Code(1)),
         false => Ok(()),
     }
+}
+
+fn release(parsed: &Parsed, copier: &str, format: Format) -> Outcome {
+    let has_held = block_on(async {
+        let admin = responding_client(parsed, "kalda-jobs").await?.admin();
+        Ok(kalda_moves::hold::release(&admin, copier).await?)
+    })?;
+    if !has_held {
+        return Err(Failure::Message(format!("No hold has the id {copier}. See kalda jobs.")));
+    }
+    let text = format!("Released the holds of {copier}. If it still runs, it renews them.");
+    print(format, &text, &json!({ "released": copier }))
 }
 
 fn row(job: &JobStatus) -> Vec<String> {

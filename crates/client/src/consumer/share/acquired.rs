@@ -37,7 +37,7 @@ impl Acquired {
         let mut fetched =
             Fetched::new(partition, first.first_offset, fetched, isolation, check_crcs);
         let mut all = Vec::new();
-        fetched.take(usize::MAX / 2, &mut all)?;
+        let _without_a_budget = fetched.take(usize::MAX / 2, &mut all)?;
         let mut all = all.into_iter().peekable();
         let mut acquired = Self::default();
         for range in data.acquired_records {

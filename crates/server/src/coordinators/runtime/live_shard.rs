@@ -30,6 +30,7 @@ use super::load::{Loaded, NotLoaded};
 use super::{Hosted, load};
 use crate::coordinators::Coordinators;
 use crate::node::Node;
+use crate::replicas::{Replicas, space};
 
 /// How long a request waits for a coordinator that is loading. Most loads take less time than the
 /// pause of a client that retries.
@@ -416,7 +417,7 @@ impl<C: Hosted> LiveShard<C> {
         guard: Option<VerificationGuard>,
     ) -> Option<Committing> {
         let waits = ProduceWaits::default();
-        let appended = self.append(&coordinators.node, active, &decision, guard, &waits);
+        let appended = self.append(&coordinators.replicas, active, &decision, guard, &waits);
         let (decision, refused) = match appended {
             Ok(()) => (decision, None),
             Err(error) => {
@@ -498,7 +499,7 @@ impl<C: Hosted> LiveShard<C> {
 
     fn append(
         &self,
-        node: &Node,
+        replicas: &Replicas,
         active: &mut Active<C>,
         decision: &Decision,
         guard: Option<VerificationGuard>,
@@ -512,8 +513,12 @@ impl<C: Hosted> LiveShard<C> {
                 None => Ok(()),
             };
         }
-        let now_ms = node.clock.wall_ms();
+        let now_ms = replicas.node.clock.wall_ms();
         let batch = batch(&decision.records, decision.producer, now_ms)?;
+        space::announce(replicas, batch.size());
+        if replicas.space.refuses_appends(&self.partition) {
+            return Err(ErrorCode::KafkaStorageError);
+        }
         let appending =
             Appending { acks: Acks::All, now_ms, is_zstd_allowed: true, waits, slot: 0, guard };
         let condition = Some(self.condition(active));

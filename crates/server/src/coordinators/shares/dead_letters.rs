@@ -20,9 +20,7 @@ use kalda_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
 use kalda_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use kalda_records::{
-    BatchBuilder, BatchIter, BatchOptions, Compression, NewHeader, RecordIter, compression,
-};
+use kalda_records::{BatchBuilder, BatchIter, BatchOptions, NewHeader, RecordStream};
 
 use super::partition::LivePartition;
 use super::rules::{GroupRules, dead_letter_topic};
@@ -36,8 +34,6 @@ const AT_ONCE_MAX: i64 = 100;
 const BATCH_BYTES_MAX: usize = 1024 * 1024;
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// The maximum size of a decompressed batch.
-const DECOMPRESSED_MAX: usize = 256 * 1024 * 1024;
 
 /// Allows share groups to use a topic for dead letters.
 const ENABLE: &str = "errors.deadletterqueue.group.enable";
@@ -241,16 +237,10 @@ async fn originals(
         // The records may be deleted by now.
         let Some(Ok(batch)) = BatchIter::new(&bytes).next() else { break };
         from = batch.next_offset();
-        let payload = match batch.compression() {
-            Some(Compression::None) => Some(Bytes::copy_from_slice(batch.payload())),
-            Some(codec) => compression::decompress(codec, batch.payload(), DECOMPRESSED_MAX)
-                .ok()
-                .map(Bytes::from),
-            None => None,
-        };
         // Letters without a copy are better than none.
-        let Some(payload) = payload else { continue };
-        for record in RecordIter::new(&payload, &batch.header()).map_while(Result::ok) {
+        let record_bytes_max = partition.hosted().log_config().record_bytes_max();
+        let Ok(mut records) = RecordStream::new(&batch, record_bytes_max) else { continue };
+        while let Ok(Some(record)) = records.read() {
             let is_shown = filter.as_ref().is_none_or(|it| it.matches(&record, Tombstones::Tested));
             if !is_shown || !(first..=last).contains(&record.offset) {
                 continue;

@@ -3,14 +3,12 @@
 //!
 //! Only for groups with `kalda.share.deliver.at.enable`, because it decompresses the batches.
 
-use std::borrow::Cow;
-
 use kalda_model::{MonotonicMs, Offset, WallMs};
-use kalda_records::{BatchIter, BatchView, Compression, RecordIter, RecordView, compression};
+use kalda_records::{BatchIter, RecordStream, RecordView};
 
 const DELIVER_AT: &[u8] = b"kalda.deliver-at";
-/// The maximum size of a decompressed batch. Records of larger ones are not delayed.
-const DECOMPRESSED_MAX: usize = 64 * 1024 * 1024;
+/// A larger compressed record and those behind it in its batch are not delayed.
+const RECORD_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// The records whose time has not come, in order. The time is on the monotonic clock.
 pub(super) fn records(
@@ -20,24 +18,14 @@ pub(super) fn records(
 ) -> Vec<(Offset, MonotonicMs)> {
     let mut delayed = Vec::new();
     for batch in BatchIter::new(bytes).map_while(Result::ok).filter(|batch| !batch.is_control()) {
-        let Some(payload) = payload(&batch) else { continue };
-        for record in RecordIter::new(&payload, &batch.header()).map_while(Result::ok) {
+        let Ok(mut records) = RecordStream::new(&batch, RECORD_BYTES_MAX) else { continue };
+        while let Ok(Some(record)) = records.read() {
             if let Some(at_ms) = deliver_at(&record).filter(|at_ms| *at_ms > wall_ms.0) {
                 delayed.push((record.offset, now_ms + (at_ms - wall_ms.0)));
             }
         }
     }
     delayed
-}
-
-fn payload<'a>(batch: &BatchView<'a>) -> Option<Cow<'a, [u8]>> {
-    match batch.compression()? {
-        Compression::None => Some(Cow::Borrowed(batch.payload())),
-        codec => {
-            let payload = compression::decompress(codec, batch.payload(), DECOMPRESSED_MAX);
-            payload.ok().map(Cow::Owned)
-        }
-    }
 }
 
 fn deliver_at(record: &RecordView<'_>) -> Option<i64> {

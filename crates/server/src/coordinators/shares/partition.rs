@@ -22,13 +22,15 @@ use kalda_partitions::hosted::{
     Wanted, Who,
 };
 use kalda_protocol::ErrorCode;
+use kalda_storage::Uncached;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, oneshot};
 
-use super::reading::{Batches, Sizes};
+use super::reading::{Sizes, look_into};
 use super::rules::GroupRules;
-use super::{dead_letters, delayed, persister};
+use super::{dead_letters, persister};
 use crate::coordinators::Coordinators;
+use crate::node::uncached::{Pages, swap_errors};
 use crate::replicas::Replicas;
 use crate::replicas::tier::{Search, Sought};
 
@@ -172,37 +174,42 @@ impl LivePartition {
     async fn first_offset(&self, coordinators: &Coordinators) -> Result<Offset, ErrorCode> {
         let rules = GroupRules::of(coordinators, &coordinators.node.image(), &self.key.group);
         let now_ms = coordinators.node.clock.wall_ms();
-        let (offset, search) = self.hosted.try_leader_log(self.leader_epoch, |log, state| {
-            Ok(match rules.start {
-                ShareStart::Latest => (state.high_watermark(), None),
-                ShareStart::Earliest => (log.log_start_offset(), None),
-                ShareStart::Age { ms } => {
-                    let sought = Sought::At(now_ms.0.saturating_sub(ms));
-                    (state.high_watermark(), Some(Search::begin(log, sought)?))
-                }
-            })
-        })?;
+        let look = |pages: Pages| {
+            let looked = self.hosted.try_leader_log(self.leader_epoch, |log, state| {
+                let found = pages.allow(|| match rules.start {
+                    ShareStart::Latest => Ok((state.high_watermark(), None)),
+                    ShareStart::Earliest => Ok((log.log_start_offset(), None)),
+                    ShareStart::Age { ms } => {
+                        let sought = Sought::At(now_ms.0.saturating_sub(ms));
+                        Ok((state.high_watermark(), Some(Search::begin(log, sought)?)))
+                    }
+                });
+                swap_errors(found)
+            });
+            swap_errors(looked)
+        };
+        let (offset, search) = coordinators.node.read_cached(look).await?;
         let Some(search) = search else { return Ok(offset) };
         let (replicas, hosted) = (Arc::clone(&coordinators.replicas), Arc::clone(&self.hosted));
         let first = search.complete(replicas, hosted, None).await?;
         Ok(first.map_or(offset, |found| found.offset.min(offset)))
     }
 
-    /// Locks the next records for a member, and reads them.
+    /// Locks the next records for a member, and reads them. Returns the first page that it misses if it has none yet.
     pub(crate) fn fetch(
         self: &Arc<Self>,
         coordinators: &Arc<Coordinators>,
         image: &Image,
         rules: &GroupRules,
         acquisition: &mut Acquisition,
-        max_bytes: usize,
-    ) -> Result<Fetched, ErrorCode> {
+        (max_bytes, pages): (usize, Pages),
+    ) -> Result<Result<Fetched, Box<Uncached>>, ErrorCode> {
         let now_ms = coordinators.node.clock.monotonic_ms();
         let mut state = self.lock()?;
         state.partition.expire(&rules.partition, now_ms);
         let mut records: Vec<Records> = Vec::new();
         let mut left_bytes = max_bytes;
-        let mut seen = None;
+        let (mut seen, mut missed) = (None, None);
         let mut last_from = None;
         while !acquisition.is_over() && left_bytes > 0 {
             let Some(from) = state.partition.next_offset(&rules.partition) else {
@@ -216,7 +223,7 @@ impl LivePartition {
                 max_bytes: left_bytes.min(state.sizes.of(acquisition.left())),
                 at_least_one_batch: records.is_empty(),
                 throttled_max_bytes: None,
-                is_only_cached: false,
+                is_only_cached: pages == Pages::Cached,
             };
             let read = match self.read(&coordinators.replicas, image, rules, from, limits) {
                 // The log was truncated at its start.
@@ -246,21 +253,25 @@ impl LivePartition {
                 read => read?,
             };
             state.partition.on_log_start(read.log_start_offset);
-            let unreadable = |_| ErrorCode::KafkaStorageError;
-            let batches = Batches::of(&read).map_err(unreadable)?;
+            let looked = match read.uncached.clone() {
+                Some(uncached) => Err(uncached),
+                None => pages
+                    .allow(|| look_into(&read, rules, (now_ms, coordinators.node.clock.wall_ms())))
+                    .map_err(|uncached| read.records().rest_from(uncached)),
+            };
+            let (batches, delayed) = match looked {
+                Ok(looked) => looked.map_err(|_| ErrorCode::KafkaStorageError)?,
+                Err(uncached) => {
+                    missed = Some(uncached);
+                    break;
+                }
+            };
             if batches.batches.is_empty() {
                 seen = Some(read);
                 break;
             }
             state.sizes = batches.sizes();
             let before = acquisition.ranges().last().map(|range| range.last);
-            let delayed = match rules.has_delayed_records {
-                true => {
-                    let bytes = read.records().read().map_err(unreadable)?;
-                    delayed::records(&bytes, now_ms, coordinators.node.clock.wall_ms())
-                }
-                false => Vec::new(),
-            };
             let found = ReadRecords { from, batches: &batches.batches, delayed: &delayed };
             state.partition.acquire(found, acquisition, &rules.partition, now_ms);
             let is_new = |range: &&Acquired| before.is_none_or(|before| range.last > before);
@@ -273,9 +284,12 @@ impl LivePartition {
             }
         }
         self.write_changes(coordinators, &mut state);
+        if let Some(missed) = missed.filter(|_| records.is_empty()) {
+            return Ok(Err(missed));
+        }
         let fetched = Fetched { records, acquired: acquisition.ranges().to_vec(), seen };
         self.hosted.traffic.add(Count::BytesOut, fetched.len());
-        Ok(fetched)
+        Ok(Ok(fetched))
     }
 
     fn read(

@@ -5,10 +5,12 @@ use std::io;
 use std::ops::Range;
 
 use kalda_coordinator::share::partition::FetchedBatch;
-use kalda_model::{Offset, ProducerId};
+use kalda_model::{MonotonicMs, Offset, ProducerId, WallMs};
 use kalda_partitions::hosted::{FetchedRecords, Records};
 use kalda_records::{BatchView, ControlType};
 use kalda_storage::Placed;
+
+use super::{GroupRules, delayed};
 
 /// The most that is read at once.
 const READ_BYTES_MAX: usize = 1024 * 1024;
@@ -86,6 +88,20 @@ impl Batches {
             _ => 0..0,
         }
     }
+}
+
+/// The batches that were read, and the records in them whose time has not come.
+pub(super) fn look_into(
+    read: &FetchedRecords,
+    rules: &GroupRules,
+    (now_ms, wall_ms): (MonotonicMs, WallMs),
+) -> io::Result<(Batches, Vec<(Offset, MonotonicMs)>)> {
+    let batches = Batches::of(read)?;
+    let delayed = match rules.has_delayed_records {
+        true => delayed::records(&read.records().read()?, now_ms, wall_ms),
+        false => Vec::new(),
+    };
+    Ok((batches, delayed))
 }
 
 fn is_abort(marker: &Records) -> io::Result<bool> {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use kalda_model::{MonotonicMs, Offset};
-use kalda_partitions::{HostedPartition, Room};
+use kalda_partitions::{Claim, HostedPartition};
 
 use crate::cluster::quorum::Question;
 use crate::replicas::Replicas;
@@ -53,7 +53,7 @@ impl Round {
             }
             replicas.cleaner.on_paused(true);
             // The metadata may lag just because this disk is full.
-            self.candidates.retain(|it| it.partition.directory().room() != Room::Enough);
+            self.candidates.retain(|it| !it.partition.directory().room().allows(Claim::Producer));
         }
         if is_current {
             replicas.cleaner.on_paused(false);

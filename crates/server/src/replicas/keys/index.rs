@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 use kalda_metadata::ConfigResource;
 use kalda_metadata::config::topic_key;
 use kalda_model::Offset;
-use kalda_partitions::{HostedPartition, Room};
+use kalda_partitions::{Claim, HostedPartition};
 use kalda_storage::{CompactError, Keyless, Log, LogLife, SegmentInfo};
 use kalda_tier::PartitionKey;
 
@@ -96,7 +96,7 @@ impl Known {
         let is_current = || hosted.with_state(|log, _| log.is_current(&due.life)) == Some(true);
         let keyless = if self.is_searched { Keyless::Index } else { Keyless::Skip };
         for (segment, is_sealed) in due.segments {
-            if is_over() || hosted.directory().room() != Room::Enough {
+            if is_over() || !hosted.directory().room().allows(Claim::Producer) {
                 break;
             }
             let built = indexes.build(segment.base_offset, keyless, &is_current, &mut pace);

@@ -94,12 +94,15 @@ fn advance(replicas: &Replicas, hosted: &HostedPartition, it: &mut Erasure) -> R
         Ok(true) => it.left.start = sweep.end(),
         Ok(false) => {}
         Err(CompactError::Stopped) => return Err(Halt::Passing),
-        Err(CompactError::NoRoom(error)) => {
-            return Err(Halt::Problem(format!("the disk needs room for one segment: {error}")));
-        }
+        Err(CompactError::NoRoom(error)) => return Err(no_room(&error)),
+        Err(error @ CompactError::TooLarge(_)) => return Err(no_room(&error)),
         Err(CompactError::Storage(error)) => return Err(failed(hosted, &error)),
     }
     Ok(())
+}
+
+fn no_room(error: &dyn std::error::Error) -> Halt {
+    Halt::Problem(format!("the disk needs room for one segment: {error}"))
 }
 
 /// Returns whether the segment has no selected record now.

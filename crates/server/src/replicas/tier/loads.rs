@@ -15,7 +15,7 @@ use kalda_env::{DiskFile, OpenMode};
 use kalda_model::{LeaderEpoch, MonotonicMs, Offset, Uuid};
 use kalda_net::task::spawn_local;
 use kalda_partitions::hosted::Records;
-use kalda_partitions::{HostedPartition, Room};
+use kalda_partitions::{Claim, HostedPartition};
 use kalda_protocol::ErrorCode;
 use kalda_storage::AbortedTxn;
 use kalda_tier::{
@@ -306,7 +306,7 @@ impl Reader {
         let directory = match &settings.directory {
             _ if settings.is_in_memory || len <= IN_MEMORY_BYTES_MAX => None,
             Some(directory) => Some(directory.clone()),
-            None => (own.room() == Room::Enough).then(|| own.path().to_owned()),
+            None => own.room().allows(Claim::Producer).then(|| own.path().to_owned()),
         };
         let now_ms = self.tier.node.clock.monotonic_ms();
         match directory {

@@ -135,7 +135,11 @@ impl Reader {
         limits: ReadLimits,
     ) -> Result<FetchedRecords, ErrorCode> {
         let (has_more, local) = (found.is_on_older_segment, found.take_placeholders());
-        let restored = self.restore(&local, (limits.max_bytes, limits.at_least_one_batch))?;
+        let restore = || self.restore(&local, (limits.max_bytes, limits.at_least_one_batch));
+        let restored = match limits.allow(restore) {
+            Ok(restored) => restored?,
+            Err(uncached) => return Ok(found.without_records(uncached)),
+        };
         if let Some(Restored { batches, local_len }) = restored {
             // The fetch must not wait for `min_bytes` while there is more.
             found.is_on_older_segment =

@@ -11,10 +11,9 @@ use std::sync::Arc;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kalda_net::Stream;
+use kalda_net::memory::{Budget, Grant};
 use rustix::net::RecvFlags;
 use tokio::io::Interest;
-
-use super::memory::{MemoryGrant, RequestMemory};
 
 /// The size of the shared scratch buffer, and of one read.
 const SCRATCH_LEN: usize = 256 * 1024;
@@ -47,7 +46,7 @@ struct Scratch {
 pub(crate) struct Frame {
     pub(crate) body: Bytes,
     /// Its part of the memory budget, released when the frame is dropped.
-    pub(crate) _grant: Option<MemoryGrant>,
+    pub(crate) _grant: Option<Grant>,
 }
 
 /// Why the broker closes a connection.
@@ -102,14 +101,14 @@ pub(super) trait InPlaceService {
 #[derive(Debug)]
 pub(crate) struct Frames {
     carried: BytesMut,
-    memory: Arc<RequestMemory>,
-    grant: Option<MemoryGrant>,
+    memory: Arc<Budget>,
+    grant: Option<Grant>,
     /// The largest valid request.
     pub(super) len_max: usize,
 }
 
 impl Frames {
-    pub(crate) fn new(memory: Arc<RequestMemory>, frame_len_max: usize) -> Self {
+    pub(crate) fn new(memory: Arc<Budget>, frame_len_max: usize) -> Self {
         Self { carried: BytesMut::new(), memory, grant: None, len_max: frame_len_max }
     }
 
@@ -282,7 +281,7 @@ mod tests {
     use super::*;
 
     fn frames(bytes: &[u8]) -> Frames {
-        let mut frames = Frames::new(RequestMemory::new(1000), 100);
+        let mut frames = Frames::new(Budget::new(1000), 100);
         frames.carried.extend_from_slice(bytes);
         frames
     }
@@ -309,7 +308,7 @@ mod tests {
     /// CVE-2022-34917: memory was taken for the announced length.
     #[test]
     fn an_announced_length_takes_no_memory() {
-        let memory = RequestMemory::new(1 << 30);
+        let memory = Budget::new(1 << 30);
         let mut frames = Frames::new(Arc::clone(&memory), 100 << 20);
         let announced = [&(100_u32 << 20).to_be_bytes()[..], &[0; 100]].concat();
         frames.carry(&announced).unwrap();
@@ -365,7 +364,7 @@ mod tests {
             let address = listener.local_addr().unwrap();
             let client = tokio::net::TcpStream::connect(address).await.unwrap();
             let stream = Stream::from(listener.accept().await.unwrap().0);
-            let mut frames = Frames::new(RequestMemory::new(1 << 20), 1 << 20);
+            let mut frames = Frames::new(Budget::new(1 << 20), 1 << 20);
             let mut service = Short { sent: Vec::new() };
             let mut seen = Vec::new();
             // The beginning in small steps, the rest at once.

@@ -4,7 +4,7 @@
 //! Produce requests overlap, so that a pipelining producer does not need a flush for each request.
 
 mod frames;
-mod memory;
+mod large;
 mod page_cache;
 mod response;
 
@@ -28,7 +28,6 @@ use parking_lot::Mutex;
 use socket2::SockRef;
 
 pub(crate) use frames::{Frame, FrameError};
-pub(crate) use memory::RequestMemory;
 pub(crate) use response::{EncodedResponse, Piece};
 
 use crate::cluster::security::{ActingFor, Caller, LastAllowed, Login, LoginReply, OwnRow};
@@ -260,6 +259,10 @@ pub(crate) enum Ended {
     Refused(#[from] Refusal),
     #[error("TLS handshake at listener {listener}: {reason}")]
     Tls { listener: String, reason: String },
+    #[error(
+        "the client does not read its response of {0} bytes, and the responses to all clients may use only a quarter of memory.max.bytes"
+    )]
+    Stalled(usize),
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }
@@ -284,7 +287,7 @@ enum Event {
 impl Connection {
     pub(crate) fn new(broker: Arc<Broker>, stream: Stream, peer: Arc<Peer>) -> Self {
         let frames = Frames::new(
-            Arc::clone(&broker.clients.request_memory),
+            Arc::clone(&broker.clients.memory.requests),
             broker.clients.limits.frame_len_max,
         );
         let (outbox, pending) = (Outbox::default(), VecDeque::new());
@@ -440,6 +443,10 @@ impl Connection {
                 }
                 Served::Later(response) => self.pending.push_back(response),
             }
+            // Many small requests must not pile up large responses.
+            if self.outbox.is_large() {
+                self.write_responses().await?;
+            }
             // The request may have begun or completed a login.
             self.limit_frames();
         }
@@ -476,15 +483,15 @@ impl Connection {
 
     /// Writes the responses and waits until the client receives them. A client that does not counts
     /// as idle.
-    async fn write_responses(&mut self) -> std::io::Result<()> {
+    async fn write_responses(&mut self) -> Result<(), Ended> {
         if self.outbox.is_empty() {
             return Ok(());
         }
         let was_served = self.peer.served.swap(false, Ordering::Relaxed);
         let begun_us = self.broker.node.clock.monotonic_us();
-        while !self.outbox.is_empty() {
-            self.outbox.write_some(&self.stream).await?;
-            self.peer.active_ms.store(self.broker.node.clock.monotonic_ms().0, Ordering::Relaxed);
+        match self.outbox.is_large() {
+            true => Box::pin(self.write_large()).await?,
+            false => self.write_all().await?,
         }
         self.peer.served.store(was_served, Ordering::Relaxed);
         let us = self.broker.node.clock.monotonic_us() - begun_us;
@@ -522,7 +529,7 @@ impl Connection {
 
     async fn drain(&mut self) -> Result<(), Ended> {
         self.finish_pending().await?;
-        Ok(self.write_responses().await?)
+        self.write_responses().await
     }
 
     /// The next event. A response that is ready comes before new requests.

@@ -22,6 +22,9 @@ const SLICES_MAX: usize = 32;
 /// The chunk size for files without a descriptor to send from.
 const COPY_LEN: usize = 64 * 1024;
 
+/// From this size on, the responses of a connection count against the budget of the node.
+const LARGE_BYTES: usize = 128 << 10;
+
 /// A part of a response.
 #[derive(Clone, Debug)]
 pub(crate) enum Piece {
@@ -130,6 +133,8 @@ pub(crate) struct Outbox {
     pieces: VecDeque<Piece>,
     /// The bytes at the beginning of the first piece that are known to be in the page cache.
     cached_len: u64,
+    /// The bytes in memory that were pushed since the outbox was empty.
+    memory_bytes: usize,
 }
 
 impl Outbox {
@@ -138,7 +143,21 @@ impl Outbox {
     }
 
     pub(crate) fn push(&mut self, response: EncodedResponse) {
-        self.pieces.extend(response.pieces.into_iter().filter(|piece| piece.len() > 0));
+        self.memory_bytes = self.memory_bytes();
+        for piece in response.pieces.into_iter().filter(|piece| piece.len() > 0) {
+            if let Piece::Bytes(bytes) = &piece {
+                self.memory_bytes += bytes.len();
+            }
+            self.pieces.push_back(piece);
+        }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        if self.is_empty() { 0 } else { self.memory_bytes }
+    }
+
+    pub(super) fn is_large(&self) -> bool {
+        self.memory_bytes() >= LARGE_BYTES
     }
 
     /// Sends borrowed bytes, and keeps those that the socket does not accept at once.
@@ -157,7 +176,7 @@ impl Outbox {
             }
         }
         if !bytes.is_empty() {
-            self.pieces.push_back(Piece::Bytes(Bytes::copy_from_slice(bytes)));
+            self.push(EncodedResponse::from_sealed(Bytes::copy_from_slice(bytes)));
         }
         Ok(())
     }

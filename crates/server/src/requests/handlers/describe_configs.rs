@@ -15,17 +15,28 @@ use kalda_protocol::messages::describe_configs::{
     DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 
+use super::repeats::keep_few;
 use crate::node::log_levels;
 use crate::requests::dispatch::{Handle, RequestContext};
 
+const TOO_MANY: &str = "The response has reached an eighth of memory.max.bytes. Ask for fewer resources or settings at a time.";
+
 impl Handle for DescribeConfigsRequest {
+    fn normalize(&mut self, _version: i16, _: &Image) {
+        keep_few(&mut self.resources, |it| (it.resource_type, it.resource_name.clone()));
+    }
+
     async fn handle(self, cx: &RequestContext) -> DescribeConfigsResponse {
         let image = cx.broker.node.image();
+        let (bytes_max, mut bytes) = (cx.broker.node.config.settings.memory.decoded_bytes_max(), 0);
         let results = self.resources.iter().map(|resource| {
             if resource.resource_type == ResourceType::BrokerLogger as i8 {
                 return loggers(cx, resource);
             }
-            let described = resolve(cx, &image, resource);
+            let described = match bytes < bytes_max {
+                true => resolve(cx, &image, resource),
+                false => Err((ErrorCode::PolicyViolation, TOO_MANY.to_owned())),
+            };
             let (error, message, resolved) = match described {
                 Ok(resolved) => (ErrorCode::None, None, resolved),
                 Err((error, message)) => (error, Some(message), Vec::new()),
@@ -41,6 +52,7 @@ impl Handle for DescribeConfigsRequest {
             if is_broker && error == ErrorCode::None {
                 configs.extend(unlisted(&image, resource));
             }
+            bytes += configs.iter().map(cost).sum::<usize>();
             DescribeConfigsResult {
                 error_code: error.code(),
                 error_message: message,
@@ -52,6 +64,14 @@ impl Handle for DescribeConfigsRequest {
         let results = results.collect();
         DescribeConfigsResponse { results, ..DescribeConfigsResponse::default() }
     }
+}
+
+/// About the memory of an entry in the response, in bytes.
+fn cost(entry: &DescribeConfigsResourceResult) -> usize {
+    let (value, documentation) = (entry.value.as_ref(), entry.documentation.as_ref());
+    (1 + entry.synonyms.len())
+        * (size_of_val(entry) + entry.name.len() + value.map_or(0, String::len))
+        + documentation.map_or(0, String::len)
 }
 
 /// The altered settings that are not in the list of broker settings: the key stores and trust stores of

@@ -2,15 +2,21 @@
 //! members, v6 an error for missing groups (KIP-1043).
 
 use kalda_coordinator::DescribeGroup;
+use kalda_metadata::Image;
 use kalda_protocol::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
 };
 
 use super::authorized_operations::{self, if_requested};
 use super::group_caller::caller;
+use super::repeats::keep_few;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 impl Handle for DescribeGroupsRequest {
+    fn normalize(&mut self, _version: i16, _: &Image) {
+        keep_few(&mut self.groups, Clone::clone);
+    }
+
     async fn handle(self, cx: &RequestContext) -> DescribeGroupsResponse {
         let mut groups = Vec::with_capacity(self.groups.len());
         for id in self.groups {

@@ -1,6 +1,7 @@
 //! DescribeProducers (key 61, v0, KIP-664): the producers with state in a partition. Every replica
 //! serves it.
 
+use kalda_metadata::Image;
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,
@@ -8,9 +9,15 @@ use kalda_protocol::messages::describe_producers::{
 };
 use kalda_storage::Log;
 
+use super::repeats::keep_few;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 impl Handle for DescribeProducersRequest {
+    fn normalize(&mut self, _version: i16, _: &Image) {
+        keep_few(&mut self.topics, |topic| topic.name.clone());
+        self.topics.iter_mut().for_each(|topic| keep_few(&mut topic.partition_indexes, |it| *it));
+    }
+
     async fn handle(self, cx: &RequestContext) -> DescribeProducersResponse {
         let image = cx.broker.node.image();
         let topics = self.topics.into_iter().map(|topic| {

@@ -140,7 +140,7 @@ async fn prepare(
 ) -> Result<Prepared, Refusal> {
     let failed = |text: &str| Refusal(ErrorCode::KafkaStorageError, Some(text.to_owned()));
     space::announce(&broker.replicas, wanted.records.len());
-    if broker.replicas.space.refuses_producers(&hosted) {
+    if broker.replicas.space.refuses_appends(&hosted) {
         return Err(failed("the disk is nearly full"));
     }
     let mut upload = None;

@@ -17,6 +17,7 @@ use kalda_protocol::messages::list_offsets::{
 use kalda_replication::Partition;
 use kalda_storage::{FoundTimestamp, Log, StorageError};
 
+use crate::node::uncached::{Pages, swap_errors};
 use crate::replicas::tier::{Search, Sought};
 use crate::requests::dispatch::{Handle, RequestContext};
 
@@ -105,21 +106,25 @@ impl Handle for ListOffsetsRequest {
                         }),
                     None => Err(ErrorCode::UnknownTopicOrPartition),
                 };
-                let found = hosted.and_then(|hosted| {
+                let look = |pages: Pages| {
                     let epoch = LeaderEpoch(requested.current_leader_epoch);
                     let options = Options { version: cx.version, isolation };
-                    let look =
-                        |log: &mut Log, state: &Partition| look_up(log, state, requested, options);
-                    let looked = match self.replica_id {
-                        ANY_REPLICA => hosted.try_replica_log(epoch, look)?,
-                        _ => hosted.try_leader_log(epoch, look)?,
+                    let look = |log: &mut Log, state: &Partition| {
+                        swap_errors(pages.allow(|| look_up(log, state, requested, options)))
                     };
+                    swap_errors(match (&hosted, self.replica_id) {
+                        (Err(error), _) => Err(*error),
+                        (Ok(hosted), ANY_REPLICA) => hosted.try_replica_log(epoch, look),
+                        (Ok(hosted), _) => hosted.try_leader_log(epoch, look),
+                    })
+                };
+                let found = cx.broker.node.read_cached(look).await.and_then(|looked| {
                     match looked {
                         Looked::Done(found) => found,
                         Looked::Search(search, visible) if search.needs_tier() => {
                             // All partitions wait for the store at the same time.
                             let found =
-                                search.complete(Arc::clone(&cx.broker.replicas), hosted, timeout);
+                                search.complete(Arc::clone(&cx.broker.replicas), hosted?, timeout);
                             let place = (topics.len(), partitions.len());
                             searches.push((place, visible, spawn_local(found)));
                             Ok(Found::NOTHING)

@@ -17,6 +17,7 @@ use kalda_protocol::messages::metadata::{
 use kalda_security::Operation;
 
 use super::authorized_operations::{self, if_requested};
+use super::repeats::keep_first;
 use crate::config::settings::InternalTopic;
 use crate::requests::authorization::cluster_or_topic;
 use crate::requests::dispatch::{Handle, RequestContext};
@@ -24,6 +25,12 @@ use crate::requests::dispatch::{Handle, RequestContext};
 impl Handle for MetadataRequest {
     fn normalize(&mut self, version: i16, _: &Image) {
         self.topics.take_if(|topics| version == 0 && topics.is_empty());
+        if let Some(topics) = &mut self.topics {
+            // The id decides if there is one.
+            keep_first(topics, |it| {
+                (it.topic_id, it.name.clone().filter(|_| it.topic_id.is_zero()))
+            });
+        }
     }
 
     async fn handle(self, cx: &RequestContext) -> MetadataResponse {

@@ -64,6 +64,7 @@ pub(crate) mod produce;
 pub(crate) mod push_telemetry;
 pub(crate) mod quorum_fetch;
 pub(crate) mod raft_voters;
+mod repeats;
 pub(crate) mod sasl_authenticate;
 pub(crate) mod sasl_handshake;
 pub(crate) mod scram_credentials;

@@ -12,6 +12,7 @@ use kalda_protocol::messages::offset_fetch::{
 };
 
 use super::group_caller::caller;
+use super::repeats::keep_few;
 use super::topic_ids;
 use crate::node::in_order::in_order;
 use crate::requests::dispatch::{Handle, RequestContext};
@@ -25,6 +26,7 @@ const TOPIC_IDS: i16 = 10;
 
 impl Handle for OffsetFetchRequest {
     fn normalize(&mut self, _version: i16, image: &Image) {
+        keep_few(&mut self.groups, |group| group.group_id.clone());
         for topic in self.groups.iter_mut().filter_map(|group| group.topics.as_mut()).flatten() {
             topic_ids::complete(&mut topic.name, &mut topic.topic_id, image);
         }
@@ -81,9 +83,13 @@ impl Handle for OffsetFetchRequest {
 
 async fn fetch(
     cx: &RequestContext,
-    group: OffsetFetchRequestGroup,
+    mut group: OffsetFetchRequestGroup,
     require_stable: bool,
 ) -> OffsetFetchResponseGroup {
+    if let Some(topics) = &mut group.topics {
+        keep_few(topics, |topic| (topic.name.clone(), topic.topic_id));
+        topics.iter_mut().for_each(|topic| keep_few(&mut topic.partition_indexes, |index| *index));
+    }
     let id = group.group_id.clone();
     let request = FetchOffsets { group, require_stable };
     let response = async {

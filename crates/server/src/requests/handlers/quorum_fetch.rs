@@ -13,10 +13,10 @@ use crate::requests::dispatch::{Refusal, RequestContext};
 /// Serves a fetch from a controller listener.
 pub(crate) async fn serve(
     cx: RequestContext,
-    mut body: Bytes,
+    body: Bytes,
     mut out: BytesMut,
 ) -> Result<BytesMut, Refusal> {
-    let request = FetchRequest::decode(&mut body, cx.version)?;
+    let request: FetchRequest = crate::requests::dispatch::decode(&cx.broker, body, cx.version)?;
     let response = fetch(&request, &cx).await;
     response.encode(&mut out, cx.version)?;
     Ok(out)

@@ -9,6 +9,7 @@ use kalda_coordinator::share::{
     BeginShareReset, DeleteShareState, ForgetShareTopics, InitializeShareState, ReadShareSummary,
     ShareGroupTopics, ShareKeyOf, ShareStateInitialized, ShareTopic, ShareTopics,
 };
+use kalda_metadata::Image;
 use kalda_model::{LeaderEpoch, Offset, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::alter_share_group_offsets::{
@@ -29,6 +30,7 @@ use kalda_protocol::messages::list_offsets::{
 };
 
 use super::group_caller::caller;
+use super::repeats::keep_few;
 use crate::coordinators::runtime::remote;
 use crate::coordinators::shares::persister;
 use crate::node::in_order::in_order;
@@ -36,6 +38,10 @@ use crate::requests::broker::Broker;
 use crate::requests::dispatch::{Handle, RequestContext};
 
 impl Handle for DescribeShareGroupOffsetsRequest {
+    fn normalize(&mut self, _version: i16, _: &Image) {
+        keep_few(&mut self.groups, |group| group.group_id.clone());
+    }
+
     async fn handle(self, cx: &RequestContext) -> DescribeShareGroupOffsetsResponse {
         let mut groups = Vec::with_capacity(self.groups.len());
         for group in self.groups {

@@ -193,7 +193,9 @@ families! { ALL;
     MEMORY: Gauge "process_resident_memory_bytes" [] "bytes",
         "Memory of the process, without what is swapped out.";
     MEMORY_LIMIT: Gauge "kalda_memory_limit_bytes" [] "bytes",
-        "Memory limit of the container or systemd unit at the start, or else the memory of the machine.";
+        "memory.max.bytes, or else the memory limit of the container, the systemd unit or the machine at the start.";
+    MEMORY_USED: Gauge "kalda_memory_used_bytes" ["share"] "bytes",
+        "Memory of large requests, of large responses and conversions, and of the readers of the console and the HTTP API.";
     FETCH_SESSIONS: Gauge "kalda_fetch_sessions" [] "sessions",
         "Fetch sessions of consumers and followers.";
     FETCH_SESSION_BYTES: Gauge "kalda_fetch_session_bytes" [] "bytes",
@@ -220,6 +222,8 @@ families! { ALL;
         "1 if the last scheduled backup of this broker has failed.";
     FAILED_JOBS: Gauge "kalda_failed_jobs" ["kind", "topic"] "jobs",
         "Jobs that kalda jobs shows as failed. The broker that does the work reports them.";
+    HOLD_AGE: Gauge "kalda_compaction_hold_age_seconds" ["copier", "topic"] "seconds",
+        "Time since the last report of a backup, mirror, shrink or table for which the compaction of the topic waits.";
     TABLE_LAG: Gauge "kalda_table_lag_seconds" ["topic"] "seconds",
         "Time since the Iceberg table last had all committed records, or since this broker became its writer.";
     TABLE_BAD_ROWS: Gauge "kalda_table_bad_rows" ["topic"] "rows",

@@ -7,14 +7,14 @@ use kalda_env::clock::cpu_seconds;
 use kalda_extensions::builds::Build;
 use kalda_extensions::jobs::State;
 use kalda_metrics::{Labels, Page};
-use kalda_partitions::Room;
+use kalda_partitions::Claim;
 use rustix::process::{Resource, getrlimit};
 
 use super::families::{
     BACKUP_FAILED, BACKUP_TIME, BUILD, CERTIFICATE_EXPIRY, CPU_SECONDS, DISK_FREE, DISK_OFFLINE,
     DISK_SHORT, DISK_SLOW, DISK_SYNC, DISK_TOTAL, EARLY_DELETED, FAILED_JOBS, FLUSH_SECONDS,
-    JOURNAL_BYTES, MEMORY, MIRROR_LAG, MIRROR_PROBLEMS, MIRROR_TIME, OPEN_FILES, OPEN_FILES_MAX,
-    START_TIME, TABLE_BAD_ROWS, TABLE_LAG, TABLE_REASON, THREAD_SECONDS,
+    HOLD_AGE, JOURNAL_BYTES, MEMORY, MIRROR_LAG, MIRROR_PROBLEMS, MIRROR_TIME, OPEN_FILES,
+    OPEN_FILES_MAX, START_TIME, TABLE_BAD_ROWS, TABLE_LAG, TABLE_REASON, THREAD_SECONDS,
 };
 use crate::cluster::disk_watch::{DiskWatch, Samples, WatchedDisk};
 use crate::node::Node;
@@ -64,7 +64,13 @@ pub(super) fn write(broker: &Broker, page: &mut Page) {
 
 fn write_jobs(broker: &Broker, page: &mut Page) {
     let mut failed = std::collections::BTreeMap::<_, usize>::new();
-    for job in crate::requests::jobs::list(broker) {
+    let (all, now_ms) = (crate::requests::jobs::list(broker), broker.node.clock.wall_ms());
+    page.family(&HOLD_AGE);
+    for job in all.iter().filter(|job| job.kind == kalda_extensions::jobs::HOLD) {
+        let labels = [("copier", &*job.id), ("topic", job.topic.as_deref().unwrap_or_default())];
+        page.value(&Labels::new(labels), job.since_ms.map_or(0, |ms| (now_ms.0 - ms) / 1000));
+    }
+    for job in all {
         *failed.entry((job.kind, job.topic.unwrap_or_default())).or_default() +=
             usize::from(job.state == State::Failed);
     }
@@ -138,7 +144,7 @@ fn write_disks(node: &Node, page: &mut Page) {
     }
     page.family(&DISK_SHORT);
     for (labels, it, _) in &seen {
-        page.value(labels, it.room() != Room::Enough);
+        page.value(labels, !it.room().allows(Claim::Producer));
     }
     page.family(&EARLY_DELETED);
     for (labels, it, _) in &seen {

@@ -30,7 +30,9 @@ pub(crate) async fn check_batch(
 ) -> Result<(), AppendRefused> {
     let refused =
         |error, message| AppendRefused { error, message: Some(message), records: Vec::new() };
-    let bytes_max = partition.with_log(|log, _| log.config().max_decompressed_bytes)?;
+    let bytes_max = partition.with_log(|log, _| {
+        log.config().max_decompressed_bytes.min(log.config().payload_bytes_max)
+    })?;
     let batch = BatchView::new(records)
         .ok()
         .filter(BatchView::is_intact)

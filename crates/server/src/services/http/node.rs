@@ -11,6 +11,7 @@ use kalda_http::User;
 use kalda_metadata::ConfigResource;
 use kalda_metadata::config::topic_key;
 use kalda_model::BrokerId;
+use kalda_net::memory::Budget;
 use kalda_net::{Listener, Net, Pending, Stream};
 
 use crate::cluster::security::ActingFor;
@@ -55,6 +56,11 @@ impl kalda_http::Node for ThisNode {
         let net = Arc::new(UserNet { node: self.clone(), user });
         Client::builder(&self.inter_broker.1.to_string())
             .environment(Environment { net, ..Environment::default() })
+            .memory(Arc::clone(self.memory()))
+    }
+
+    fn memory(&self) -> &Arc<Budget> {
+        &self.broker.clients.memory.readers
     }
 
     fn cluster_id(&self) -> &str {

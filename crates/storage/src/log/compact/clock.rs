@@ -33,7 +33,7 @@ struct Horizons {
 }
 
 impl FollowerClock {
-    /// Called before each [`Log::plan_follower_compaction`].
+    /// Called before each [`Log::plan_compaction_with`].
     ///
     /// # Errors
     /// The disk failed.

@@ -10,29 +10,27 @@ use super::plan::Source;
 const ENTRY_BYTES: u64 = 8;
 
 /// Divides the sources that begin below `end` into groups.
-pub(super) fn groups(sources: &[Source], end: i64, config: &LogConfig) -> Vec<Range<usize>> {
+pub(super) fn groups(
+    sources: &[Source],
+    end: i64,
+    config: &LogConfig,
+) -> impl Iterator<Item = Range<usize>> {
     let bytes_max = config.segment_bytes.min(i32::MAX as u64);
     let index_bytes = |bytes: u64| (bytes / config.index_interval_bytes.max(1) + 1) * ENTRY_BYTES;
-    let count = sources.partition_point(|source| source.base < end);
-    let mut groups = Vec::new();
-    let mut first = 0;
-    let mut bytes = 0;
-    for (index, source) in sources[..count].iter().enumerate() {
-        let together = bytes + source.size;
-        let fits = together <= bytes_max
-            && index_bytes(together) <= config.segment_index_bytes
-            && source.end - 1 - sources[first].base <= i64::from(i32::MAX);
-        if index > first && !fits {
-            groups.push(first..index);
-            first = index;
-            bytes = 0;
-        }
-        bytes += source.size;
-    }
-    if first < count {
-        groups.push(first..count);
-    }
-    groups
+    let sources = &sources[..sources.partition_point(|source| source.base < end)];
+    let mut next = 0;
+    std::iter::from_fn(move || {
+        let (start, first) = (next, sources.get(next)?);
+        let mut bytes = first.size;
+        let fits = |source: &&Source| {
+            bytes += source.size;
+            bytes <= bytes_max
+                && index_bytes(bytes) <= config.segment_index_bytes
+                && source.end - 1 - first.base <= i64::from(i32::MAX)
+        };
+        next += 1 + sources[start + 1..].iter().take_while(fits).count();
+        Some(start..next)
+    })
 }
 
 #[cfg(test)]
@@ -57,7 +55,7 @@ mod tests {
             source(far + 41, 1, far + 60),
         ];
         let cut = |end, config: &LogConfig| -> Vec<(usize, usize)> {
-            groups(&sources, end, config).into_iter().map(|run| (run.start, run.end)).collect()
+            groups(&sources, end, config).map(|run| (run.start, run.end)).collect()
         };
         let of = |end| cut(end, &config);
         assert_eq!(of(i64::MAX), [(0, 2), (2, 3), (3, 4), (4, 6), (6, 7)]);

@@ -4,16 +4,16 @@
 //! fewer keys, so a log with many keys needs several rounds.
 
 use std::collections::HashMap;
+use std::io;
 
 use kalda_env::OpenMode;
 use kalda_model::Offset;
-use kalda_records::{BatchView, Compression, RecordIter, RecordView, compression::decompress};
+use kalda_records::{BatchView, RecordStream, RecordView, UnreadableBatch};
 
 use crate::error::StorageError;
 use crate::hop::Scan;
 use crate::names::{Home, LOG};
 
-use super::super::lookup::DECOMPRESSED_BYTES_MAX;
 use super::plan::{Compaction, Source};
 use super::rewrite::Rewriting;
 use super::transactions::Transactions;
@@ -46,7 +46,8 @@ impl KeyMap {
     }
 
     fn is_full(&self) -> bool {
-        self.bytes >= self.bytes_max
+        // Each round maps a key, so that the next one begins later.
+        self.bytes >= self.bytes_max.max(1)
     }
 
     /// The last offset of `key` in the dirty part, if it occurs there.
@@ -56,8 +57,8 @@ impl KeyMap {
 }
 
 impl Compaction {
-    /// Reads the dirty part without the lock. The map uses at most `bytes_max` bytes, plus the keys
-    /// of one batch. If it is full earlier, this round ends there.
+    /// Reads the dirty part without the lock. The map uses at most `bytes_max` bytes, plus one
+    /// key. If it is full earlier, this round ends there, also within a batch.
     ///
     /// # Errors
     /// See [`CompactError`].
@@ -77,6 +78,15 @@ impl Compaction {
         }
         Ok(Rewriting::new(self, map))
     }
+
+    pub(super) fn each_record(
+        &self,
+        view: &BatchView<'_>,
+        source: &Source,
+        show: impl FnMut(&RecordView<'_>) -> io::Result<()>,
+    ) -> Result<(), StorageError> {
+        each_record(view, &self.home, source, self.config.record_bytes_max(), show)
+    }
 }
 
 /// Returns the offset at which the map was full, if it was.
@@ -92,21 +102,23 @@ fn map_segment(
     while let Some(view) = next_batch(&mut scan, &compaction.home, source, next)? {
         let size = view.size();
         next = view.next_offset().0;
+        let mut unmapped = None;
         if view.is_control() {
             transactions.on_control(&view);
         } else if !transactions.on_batch(&view) && next > compaction.start {
-            each_record(&view, &compaction.home, source, |record| {
-                if let Some(key) = record.key
-                    && record.offset.0 >= compaction.start
-                {
-                    map.note(key, record.offset.0);
+            compaction.each_record(&view, source, |record| {
+                match record.key.filter(|_| record.offset.0 >= compaction.start) {
+                    Some(_) if map.is_full() => _ = unmapped.get_or_insert(record.offset.0),
+                    Some(key) => map.note(key, record.offset.0),
+                    None => {}
                 }
+                Ok(())
             })?;
         }
         scan.advance(size as u64);
         keep_pace(pace, size)?;
         if map.is_full() {
-            return Ok(Some(next));
+            return Ok(Some(unmapped.unwrap_or(next)));
         }
     }
     Ok(None)
@@ -144,27 +156,23 @@ pub(crate) fn each_record(
     view: &BatchView<'_>,
     home: &Home,
     source: &Source,
-    mut show: impl FnMut(&RecordView<'_>),
+    record_bytes_max: usize,
+    mut show: impl FnMut(&RecordView<'_>) -> io::Result<()>,
 ) -> Result<(), StorageError> {
-    let corrupt = |error: &dyn std::fmt::Display| StorageError::Records {
-        path: home.path(source.base, LOG),
-        positions: 0..source.size,
-        offsets: view.base_offset()..view.next_offset(),
-        reason: error.to_string(),
+    let at = home.at(source.base, LOG);
+    let unreadable = |error| match error {
+        UnreadableBatch::Damaged(reason) => StorageError::Records {
+            path: at.path(),
+            positions: 0..source.size,
+            offsets: view.base_offset()..view.next_offset(),
+            reason,
+        },
+        // No repair helps, and a broker with more memory can read it.
+        error => at.failed(io::Error::new(io::ErrorKind::OutOfMemory, error)),
     };
-    let codec = view.compression().ok_or_else(|| corrupt(&"unknown compression"))?;
-    let plain;
-    let payload = match codec {
-        Compression::None => view.payload(),
-        _ if view.count() == 0 => &[],
-        codec => {
-            plain = decompress(codec, view.payload(), DECOMPRESSED_BYTES_MAX)
-                .map_err(|error| corrupt(&error))?;
-            &plain
-        }
-    };
-    for record in RecordIter::new(payload, &view.header()) {
-        show(&record.map_err(|error| corrupt(&error))?);
+    let mut records = RecordStream::new(view, record_bytes_max).map_err(unreadable)?;
+    while let Some(record) = records.read().map_err(unreadable)? {
+        show(&record).map_err(|error| at.failed(error))?;
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 //! fast.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -14,6 +15,20 @@ use crate::names::Home;
 
 use super::super::{Health, Log};
 use super::FollowerClock;
+
+/// A smaller active segment is not worth a roll for its space.
+const ROLLED_BYTES_MIN: u64 = 32 << 10;
+
+/// How much the disk needs the space that a compaction can win.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Pressure {
+    /// The settings of the topic decide.
+    None,
+    /// The active segment counts as dirty, and is rolled for the compaction.
+    Tight,
+    /// As [`Pressure::Tight`], and a hundredth of dirty bytes is enough.
+    Short,
+}
 
 /// The state of a segment when the plan was made.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -108,25 +123,17 @@ impl Log {
         high_watermark: Offset,
         now_ms: WallMs,
     ) -> Result<Option<Compaction>, StorageError> {
-        self.plan_with(None, high_watermark, now_ms)
+        self.plan_compaction_with(None, Pressure::None, high_watermark, now_ms)
     }
 
-    /// Like [`Log::plan_compaction`], but nothing is removed for its age unless `clock` agrees.
+    /// Like [`Log::plan_compaction`]. On a follower, nothing is removed for its age unless `follower_clock` agrees.
     ///
     /// # Errors
     /// The disk failed.
-    pub fn plan_follower_compaction(
-        &mut self,
-        clock: FollowerClock,
-        high_watermark: Offset,
-        now_ms: WallMs,
-    ) -> Result<Option<Compaction>, StorageError> {
-        self.plan_with(Some(clock), high_watermark, now_ms)
-    }
-
-    fn plan_with(
+    pub fn plan_compaction_with(
         &mut self,
         follower_clock: Option<FollowerClock>,
+        pressure: Pressure,
         high_watermark: Offset,
         now_ms: WallMs,
     ) -> Result<Option<Compaction>, StorageError> {
@@ -139,21 +146,32 @@ impl Log {
         self.roll_if_needed(now_ms)?;
         let start = self.cleaned_upto.max(self.local_start_offset().0);
         let first_dirty = self.segment_index(start);
+        let ratio = match pressure {
+            Pressure::None | Pressure::Tight => self.config.min_cleanable_dirty_ratio,
+            Pressure::Short => self.config.min_cleanable_dirty_ratio.min(RATIO_ONE / 100),
+        };
+        if pressure != Pressure::None && self.is_dirty(first_dirty..self.segments.len(), ratio) {
+            self.roll_from_size(ROLLED_BYTES_MIN, now_ms)?;
+        }
         let now_ms_min = follower_clock.map_or(now_ms, |clock| clock.now_ms_min());
         let after = self.cleanable_segments(first_dirty, high_watermark, now_ms_min)?;
         if after <= first_dirty || self.segments[after].base <= start {
             return Ok(None);
         }
-        let bytes = |from: usize, to: usize| -> u64 {
-            self.segments[from..to].iter().map(|segment| segment.size).sum()
-        };
-        let (clean, dirty) = (bytes(0, first_dirty), bytes(first_dirty, after));
-        let is_dirty = u128::from(dirty) * u128::from(RATIO_ONE)
-            > u128::from(clean + dirty) * u128::from(self.config.min_cleanable_dirty_ratio);
-        if dirty == 0 || !is_dirty && !self.is_overdue(first_dirty, after, now_ms)? {
+        let is_empty = self.segments[first_dirty..after].iter().all(|segment| segment.size == 0);
+        let is_dirty = self.is_dirty(first_dirty..after, ratio);
+        if is_empty || !is_dirty && !self.is_overdue(first_dirty, after, now_ms)? {
             return Ok(None);
         }
         self.compaction_of(start, after, now_ms, follower_clock).map(Some)
+    }
+
+    /// Whether the `dirty` segments have more than `ratio` of the bytes up to their end.
+    fn is_dirty(&self, dirty: Range<usize>, ratio: u32) -> bool {
+        let bytes = |indexes: Range<usize>| -> u128 {
+            self.segments[indexes].iter().map(|segment| u128::from(segment.size)).sum()
+        };
+        bytes(dirty.clone()) * u128::from(RATIO_ONE) > bytes(0..dirty.end) * u128::from(ratio)
     }
 
     /// The present state of the log, for [`Log::is_current`].

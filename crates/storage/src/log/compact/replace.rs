@@ -8,11 +8,10 @@ use kalda_model::Offset;
 use super::super::Log;
 use super::plan::{LogLife, Source};
 use super::rewrite::Rewritten;
-use super::write::CleanedSegment;
+use super::write::Copied;
 use crate::error::StorageError;
-use crate::hop::Headers;
 use crate::index::AbortedTxn;
-use crate::names::{Home, LOG};
+use crate::names::Home;
 
 /// A sealed segment that is going to be replaced.
 #[derive(Debug)]
@@ -55,7 +54,7 @@ impl Log {
             && self.sealed_at(planned.source.base) == Some(planned.source)
     }
 
-    fn sealed_at(&self, base: i64) -> Option<Source> {
+    pub(super) fn sealed_at(&self, base: i64) -> Option<Source> {
         let [segment, next, ..] = &self.segments[self.segment_index(base)..] else { return None };
         (segment.base == base).then_some(Source { base, size: segment.size, end: next.base })
     }
@@ -67,20 +66,8 @@ impl Replacement {
     /// # Errors
     /// The disk failed or is full. The new files are removed.
     pub fn write(self, batches: &Arc<dyn DiskFile>, len: u64) -> Result<Rewritten, StorageError> {
-        let (home, base) = (&self.home, self.source.base);
-        let write = || {
-            let mut out = CleanedSegment::create(home, base, self.index_interval_bytes)?;
-            let (failed, mut bytes) = (|error| home.at(base, LOG).failed(error), Vec::new());
-            for placed in Headers::new(Arc::clone(batches), 0, len) {
-                let placed = placed.map_err(failed)?;
-                bytes.resize(placed.header.size, 0);
-                batches.read_exact_at(&mut bytes, placed.position).map_err(failed)?;
-                out.push(&bytes, &placed.header)?;
-            }
-            self.aborted.iter().for_each(|txn| out.push_aborted(*txn));
-            out.finish()
-        };
-        let kinds = write().inspect_err(|_| CleanedSegment::remove(home, base))?;
+        let copied = Copied { file: batches, positions: 0..len, aborted: &self.aborted };
+        let kinds = copied.write(&self.home, self.source.base, self.index_interval_bytes)?;
         Ok(Rewritten { life: self.life, sources: vec![self.source], size: len, kinds })
     }
 }

@@ -3,13 +3,13 @@
 use bytes::Bytes;
 use kalda_model::WallMs;
 use kalda_records::{
-    BatchBuilder, BatchOptions, BatchView, Compression, CompressionType, Producer, emptied,
+    BatchOptions, BatchView, Compression, CompressionType, Rebuilder, RecordView, emptied,
 };
 
 use crate::error::StorageError;
 use crate::names::LOG;
 
-use super::key_map::{KeyMap, each_record};
+use super::key_map::KeyMap;
 use super::plan::{Compaction, Source};
 use super::transactions::Marker;
 
@@ -48,7 +48,7 @@ impl Retention<'_> {
             return Ok(if self.is_last { Rest::Whole } else { Rest::Nothing });
         }
         match view.delete_horizon_ms() {
-            None => self.rebuild(view, &[], Some(self.horizon_ms())).map(Rest::Part),
+            None => self.rebuild(view, |_| true, Some(self.horizon_ms())).map(Rest::Part),
             Some(horizon_ms) if !self.has_passed(view, horizon_ms) => Ok(Rest::Whole),
             // It is all that is left of its producer: the epoch that fences earlier ones.
             Some(_) if self.is_of_active_producer(view) => Ok(Rest::Whole),
@@ -69,31 +69,33 @@ impl Retention<'_> {
             return Ok(Rest::Whole);
         }
         let horizon_ms = view.delete_horizon_ms();
+        // The keys from the end of this round on are not in the map, so their tombstones must wait.
+        let is_mapped = view.last_offset().0 < self.compaction.end;
         let keeps_tombstones =
-            horizon_ms.is_none_or(|horizon_ms| !self.has_passed(view, horizon_ms));
-        let mut dropped = Vec::new();
-        let mut kept = 0_i32;
-        let mut has_tombstone = false;
-        each_record(view, &self.compaction.home, self.source, |record| {
+            !is_mapped || horizon_ms.is_none_or(|horizon_ms| !self.has_passed(view, horizon_ms));
+        let stays = |record: &RecordView<'_>| {
             let is_latest = record.key.is_some_and(|key| {
                 self.map.latest(key).is_none_or(|latest| record.offset.0 >= latest)
             });
-            if is_latest && (record.value.is_some() || keeps_tombstones) {
+            is_latest && (record.value.is_some() || keeps_tombstones)
+        };
+        let (mut kept, mut has_tombstone) = (0, false);
+        self.compaction.each_record(view, self.source, |record| {
+            if stays(record) {
                 kept += 1;
                 has_tombstone |= record.value.is_none();
-            } else {
-                dropped.push(record.offset.0);
             }
+            Ok(())
         })?;
         if kept == 0 {
             return Ok(self.header_or_nothing(view));
         }
-        let needs_horizon = has_tombstone && horizon_ms.is_none();
-        if dropped.is_empty() && !needs_horizon {
+        let needs_horizon = is_mapped && has_tombstone && horizon_ms.is_none();
+        if kept == view.count() && !needs_horizon {
             return Ok(Rest::Whole);
         }
         let horizon_ms = if needs_horizon { Some(self.horizon_ms()) } else { horizon_ms };
-        self.rebuild(view, &dropped, horizon_ms).map(Rest::Part)
+        self.rebuild(view, stays, horizon_ms).map(Rest::Part)
     }
 
     fn has_passed(&self, view: &BatchView<'_>, horizon_ms: i64) -> bool {
@@ -126,39 +128,23 @@ impl Retention<'_> {
         })
     }
 
-    /// Creates the batch without the records at `dropped`, with the same offset range and
-    /// sequences.
+    /// Creates the batch with the records that stay, and the same offset range and sequences.
     fn rebuild(
         &self,
         view: &BatchView<'_>,
-        dropped: &[i64],
+        stays: impl Fn(&RecordView<'_>) -> bool,
         delete_horizon_ms: Option<i64>,
     ) -> Result<Bytes, StorageError> {
-        let compression = view.compression().unwrap_or_default();
-        let mut builder = BatchBuilder::new(BatchOptions {
-            compression,
-            level: self.level(compression),
-            producer: Producer {
-                id: view.producer_id(),
-                epoch: view.producer_epoch(),
-                base_sequence: view.base_sequence(),
-            },
-            is_transactional: view.is_transactional(),
-            is_control: view.is_control(),
-            base_offset: view.base_offset(),
-            leader_epoch: view.leader_epoch(),
-            append_time: view.header().append_time(),
-            delete_horizon_ms,
-        });
-        builder.set_placeholder(view.header().is_placeholder());
-        each_record(view, &self.compaction.home, self.source, |record| {
-            if dropped.binary_search(&record.offset.0).is_err() {
-                builder.append_record(record);
-            }
-        })?;
-        builder.set_last_offset_delta(view.last_offset_delta());
+        let options = BatchOptions::like(view);
+        let level = self.level(options.compression);
+        let mut rest = Rebuilder::new(BatchOptions { level, delete_horizon_ms, ..options });
+        rest.builder().set_placeholder(view.header().is_placeholder());
+        let copy =
+            |record: &RecordView<'_>| if stays(record) { rest.append(record) } else { Ok(()) };
+        self.compaction.each_record(view, self.source, copy)?;
+        rest.builder().set_last_offset_delta(view.last_offset_delta());
         let path = self.compaction.home.path(self.source.base, LOG);
-        builder.build().map_err(StorageError::disk(path))
+        rest.build().map_err(StorageError::disk(path))
     }
 
     /// The compression level in the topic's settings, if it is for this codec.

@@ -1,11 +1,9 @@
 //! Writes the remaining records of some segments to a new one, without the lock.
 
-use std::collections::VecDeque;
-use std::ops::Range;
-
 use kalda_model::Offset;
 use kalda_records::{BatchHeader, BatchView};
 
+use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::index::AbortedTxn;
 
@@ -23,7 +21,9 @@ pub struct Rewriting {
     compaction: Compaction,
     map: KeyMap,
     transactions: Transactions,
-    groups: VecDeque<Range<usize>>,
+    /// The first source that is left.
+    next: usize,
+    bytes_max: u64,
 }
 
 /// A new segment that is durable and can replace the old ones.
@@ -47,9 +47,23 @@ impl Rewritten {
 
 impl Rewriting {
     pub(super) fn new(compaction: Compaction, map: KeyMap) -> Self {
-        let groups = groups(&compaction.sources, compaction.end, &compaction.config).into();
         let transactions = Transactions::new(&compaction.aborted);
-        Self { compaction, map, transactions, groups }
+        Self { compaction, map, transactions, next: 0, bytes_max: u64::MAX }
+    }
+
+    /// Sets the room on the disk for the next new segment.
+    pub fn set_bytes_max(&mut self, bytes_max: u64) {
+        self.bytes_max = bytes_max;
+    }
+
+    /// The segments that become the next new one.
+    fn next_group(&mut self) -> Option<Vec<Source>> {
+        let Compaction { sources, end, config, .. } = &self.compaction;
+        let segment_bytes = config.segment_bytes.min(self.bytes_max);
+        let sources = &sources[self.next..];
+        let group = groups(sources, *end, &LogConfig { segment_bytes, ..**config }).next()?;
+        self.next += group.len();
+        Some(sources[group].to_vec())
     }
 
     /// The plan.
@@ -70,8 +84,7 @@ impl Rewriting {
     /// # Errors
     /// See [`CompactError`]. The new files are removed.
     pub fn rewrite_next(&mut self, pace: &mut Pace<'_>) -> Result<Option<Rewritten>, CompactError> {
-        while let Some(group) = self.groups.pop_front() {
-            let sources = self.compaction.sources[group].to_vec();
+        while let Some(sources) = self.next_group() {
             let home = self.compaction.home.clone();
             let interval = self.compaction.config.index_interval_bytes;
             let base = sources[0].base;
@@ -105,6 +118,9 @@ impl Rewriting {
         pace: &mut Pace<'_>,
     ) -> Result<Changes, CompactError> {
         let mut changes = Changes::None;
+        // Only a single segment can be larger than the room. Most of it may be replaced records.
+        let may_overflow = sources[0].size > self.bytes_max;
+        let mut has_overflown = false;
         let home = self.compaction.home.clone();
         for (index, source) in sources.iter().enumerate() {
             let mut scan = open_scan(&home, source)?;
@@ -124,7 +140,12 @@ impl Rewriting {
                 if !matches!(rest, Rest::Whole) {
                     changes = Changes::Some;
                 }
-                if let Ok(header) = BatchHeader::peek(stays) {
+                has_overflown |= may_overflow && out.size() + stays.len() as u64 > self.bytes_max;
+                if has_overflown && changes == Changes::Some {
+                    return Err(CompactError::TooLarge(Offset(source.base)));
+                }
+                // A segment without changes is skipped, so it needs no room.
+                if let (false, Ok(header)) = (has_overflown, BatchHeader::peek(stays)) {
                     out.push(stays, &header).map_err(CompactError::of_writing)?;
                 }
                 if let Some(txn) = aborted {
@@ -149,7 +170,7 @@ impl Rewriting {
         is_last: bool,
     ) -> Result<(Rest, Option<AbortedTxn>), StorageError> {
         let compaction = &self.compaction;
-        if view.last_offset().0 >= compaction.end {
+        if view.base_offset().0 >= compaction.end {
             // Its keys are not in the map. The next round handles it.
             return Ok((Rest::Whole, None));
         }

@@ -23,6 +23,7 @@ use crate::walk::{Step, Walk};
 use super::super::Log;
 use super::erase::SideFiles;
 use super::rewrite::{Rewriting, Rewritten};
+use super::split::complete_cut;
 use super::write::CleanedSegment;
 
 /// The files of a segment in the order of their renames. The log is last because it decides.
@@ -110,7 +111,12 @@ impl SideFiles {
     }
 }
 
-fn rename(home: &Home, path: &std::path::Path, from: &str, to: &str) -> Result<(), StorageError> {
+pub(super) fn rename(
+    home: &Home,
+    path: &std::path::Path,
+    from: &str,
+    to: &str,
+) -> Result<(), StorageError> {
     let from = with_suffix(path, from);
     home.disk.rename(&from, &with_suffix(path, to)).map_err(StorageError::disk(&from))
 }
@@ -143,6 +149,11 @@ pub(crate) fn settle_swaps(home: &Home, names: &BTreeSet<String>) -> Result<bool
 fn complete(home: &Home, base: i64, names: &BTreeSet<String>) -> Result<(), StorageError> {
     let last = last_offset(home, base)?.unwrap_or(base);
     let olds = names.iter().filter_map(|name| parse(name, LOG));
+    let before = olds.clone().filter(|old| *old < base).max();
+    // An earlier swap may have removed it.
+    if let Some(before) = before.filter(|old| home.disk.exists(&home.path(*old, LOG))) {
+        complete_cut(home, before, base)?;
+    }
     for old in olds.filter(|old| (base..=last.max(base)).contains(old)) {
         remove(home, &file_name(old, KEYS))?;
         for kind in KINDS {

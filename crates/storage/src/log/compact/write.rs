@@ -1,16 +1,51 @@
 //! Writes the files of a new segment with the suffix `.cleaned`. After a crash, the next open
 //! removes them.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use kalda_env::{DiskFile, OpenMode};
 use kalda_records::{BatchHeader, NO_TIMESTAMP};
 
 use crate::error::StorageError;
+use crate::hop::Headers;
 use crate::index::{AbortedTxn, OffsetEntry, TimeEntry};
 use crate::names::{CLEANED_SUFFIX, Home, INDEX, LOG, TIME_INDEX, TXN_INDEX, with_suffix};
 
 const BUFFER_BYTES: usize = 1 << 20;
+
+/// Batches that become a new segment as they are.
+pub(super) struct Copied<'a> {
+    pub(super) file: &'a Arc<dyn DiskFile>,
+    pub(super) positions: Range<u64>,
+    /// The transactions that their markers abort.
+    pub(super) aborted: &'a [AbortedTxn],
+}
+
+impl Copied<'_> {
+    /// Returns the result of [`CleanedSegment::finish`]. After an error, the new files are removed.
+    pub(super) fn write(
+        self,
+        home: &Home,
+        base: i64,
+        interval: u64,
+    ) -> Result<Vec<&'static str>, StorageError> {
+        let Self { file, positions, aborted } = self;
+        let write = || {
+            let mut out = CleanedSegment::create(home, base, interval)?;
+            let (failed, mut bytes) = (|error| home.at(base, LOG).failed(error), Vec::new());
+            for placed in Headers::new(Arc::clone(file), positions.start, positions.end) {
+                let placed = placed.map_err(failed)?;
+                bytes.resize(placed.header.size, 0);
+                file.read_exact_at(&mut bytes, placed.position).map_err(failed)?;
+                out.push(&bytes, &placed.header)?;
+            }
+            aborted.iter().for_each(|txn| out.push_aborted(*txn));
+            out.finish()
+        };
+        write().inspect_err(|_| CleanedSegment::remove(home, base))
+    }
+}
 
 /// A new segment that is not complete yet.
 #[derive(Debug)]

@@ -1,7 +1,5 @@
 //! The data: replication and disks.
 
-use std::collections::BTreeMap;
-
 use kalda_client::Admin;
 use kalda_client::admin::{DisklessReplica, LogDir, TieredReplica};
 use kalda_extensions::calls::node::DISK_SLOW;
@@ -9,10 +7,7 @@ use kalda_inspect::health::{ClusterState, some_of};
 use kalda_model::{BrokerId, TopicPartition};
 use serde_json::Value;
 
-use super::{Finding, Target, unchecked};
-
-/// The free part of a disk below which the tool warns, in percent.
-const FREE_PERCENT_MIN: i64 = 15;
+use super::{Finding, Target, space, unchecked};
 
 /// Whether all partitions have a leader.
 fn leaders(state: &ClusterState, target: &Target) -> Vec<Finding> {
@@ -138,7 +133,14 @@ async fn log_dirs(admin: &Admin, state: &ClusterState, target: &Target) -> Vec<F
             Ok(all) => {
                 let dirs = all.values().flatten();
                 let tiered = admin.describe_tiered_replicas(&[id]).await.unwrap_or_default();
-                findings.extend(dirs.filter_map(|dir| disk(id, dir, &tiered, target)));
+                for dir in dirs {
+                    let refuses =
+                        |it: &Value| it["refusesProducers"] == true && it["subject"] == *dir.path;
+                    let is_short = state.alerts.iter().any(refuses);
+                    findings.extend(offline(id, dir));
+                    findings
+                        .extend(space::check(admin, (id, dir), is_short, &tiered, target).await);
+                }
                 findings.extend(failing_copies(id, &tiered, target));
             }
             Err(error) => {
@@ -220,57 +222,20 @@ fn early_deletions(state: &ClusterState, target: &Target) -> Vec<Finding> {
     early.map(finding).collect()
 }
 
-fn disk(
-    broker: BrokerId,
-    dir: &LogDir,
-    tiered: &[TieredReplica],
-    target: &Target,
-) -> Option<Finding> {
-    let path = &dir.path;
-    if let Some(error) = &dir.error {
-        return Some(Finding::new(
-            format!("The log directory {path} of broker {broker} is offline: {error}"),
-            "Replace the disk, and restart the broker with an empty directory",
-        ));
-    }
-    let (total, free) = (dir.total_bytes?, dir.usable_bytes?);
-    if free.saturating_mul(100) >= total.saturating_mul(FREE_PERCENT_MIN) {
-        return None;
-    }
-    let mut sizes: BTreeMap<&str, i64> = BTreeMap::new();
-    for replica in &dir.replicas {
-        *sizes.entry(&replica.partition.topic).or_default() += replica.size;
-    }
-    let left = format!("The disk of {path} on broker {broker} has {} MiB left", free >> 20);
-    let of_topics: i64 = sizes.values().sum();
-    let largest = sizes.into_iter().max_by_key(|(_, size)| *size);
-    Some(match largest.filter(|_| of_topics > (total - free) / 2) {
-        // A shorter retention would delete its history in the store.
-        Some((topic, _)) if tiered.iter().any(|it| *it.partition.topic == *topic) => Finding::new(
-            format!("{left}, and the tiered topic {topic} uses the most space."),
-            format!(
-                "A full disk drops the segments that the store has. See whether the copies lag: {}",
-                target.command("log-dirs", "--describe")
-            ),
-        ),
-        Some((topic, _)) => {
-            let change = format!("--alter --topic {topic} --add-config retention.ms=86400000");
-            let problem = format!("{left}, and {topic} uses the most space.");
-            Finding::new(problem, target.command("configs", &change))
-        }
-        None => Finding::new(
-            format!("{left}, and most of the rest is not used by topics."),
-            "Delete other files from this disk",
-        ),
-    })
+fn offline(broker: BrokerId, dir: &LogDir) -> Option<Finding> {
+    let (path, error) = (&dir.path, dir.error.as_ref()?);
+    Some(Finding::new(
+        format!("The log directory {path} of broker {broker} is offline: {error}"),
+        "Replace the disk, and restart the broker with an empty directory",
+    ))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
-    use kalda_client::admin::{
-        BrokerEndpoint, LogDirReplica, PartitionDescription, TopicDescription,
-    };
+    use kalda_client::admin::{BrokerEndpoint, PartitionDescription, TopicDescription};
     use kalda_client::{HostPort, Node};
     use kalda_model::Uuid;
 
@@ -333,29 +298,5 @@ mod tests {
         state.alerts = vec![serde_json::json!({ "rule": "EarlyDeletion", "text": text })];
         let found = early_deletions(&state, &target());
         assert!(found.len() == 1 && found[0].problem.contains(text), "{found:?}");
-    }
-
-    #[test]
-    fn a_full_disk_is_a_problem_with_its_largest_topic() {
-        let replica = |topic: &str, size| LogDirReplica {
-            partition: TopicPartition::new(topic, 0),
-            size,
-            offset_lag: 0,
-            is_future: false,
-        };
-        let mut dir = LogDir {
-            path: "/data".to_owned(),
-            error: None,
-            replicas: vec![replica("small", 1), replica("large", 9)],
-            total_bytes: Some(20),
-            usable_bytes: Some(3),
-        };
-        assert_eq!(disk(BrokerId(1), &dir, &[], &target()), None);
-        dir.usable_bytes = Some(2);
-        let found = disk(BrokerId(1), &dir, &[], &target()).unwrap();
-        assert!(found.fix.contains("--topic large"), "{found:?}");
-        dir.replicas.pop();
-        let found = disk(BrokerId(1), &dir, &[], &target()).unwrap();
-        assert!(found.problem.contains("not used by topics"), "{found:?}");
     }
 }

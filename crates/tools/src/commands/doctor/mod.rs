@@ -7,6 +7,7 @@ mod listeners;
 mod losses;
 mod machine;
 mod nodes;
+mod space;
 mod systemd;
 mod work;
 
@@ -177,7 +178,8 @@ async fn examine(
     checked.extend(
         Some(("One cluster", Vec::from_iter(split.map(finding)))).filter(|it| !it.1.is_empty()),
     );
-    checked.extend(jobs.map(|findings| ("Jobs", findings)));
+    notes.extend(jobs.1);
+    checked.extend(jobs.0.map(|findings| ("Jobs", findings)));
     checked.extend(work::producers(&state, target).map(|findings| ("Producers", findings)));
     checked.extend(losses::check(&state, target).map(|findings| ("Lost records", findings)));
     checked.push(machine);

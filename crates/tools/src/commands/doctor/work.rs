@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::{Admin, Error, ListedOffset, OffsetSpec};
-use kalda_extensions::jobs::{JobStatus, State};
+use kalda_extensions::jobs::{HOLD, JobStatus, State};
 use kalda_inspect::health::{ClusterState, some_of};
 use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
@@ -47,8 +47,8 @@ pub(super) async fn transactions(
 }
 
 /// Whether backups, erasures, the mirror and the object store work. `None` if some brokers cannot tell, and the others
-/// have no failure.
-pub(super) async fn jobs(admin: &Admin, target: &Target) -> Option<Vec<Finding>> {
+/// have no failure. Also returns a note for each hold.
+pub(super) async fn jobs(admin: &Admin, target: &Target) -> (Option<Vec<Finding>>, Vec<String>) {
     let command = target.command("jobs", "").trim_end().to_owned();
     let finding = |job: &JobStatus| {
         let topic = job.topic.as_ref().map_or(String::new(), |topic| format!(" in {topic}"));
@@ -58,10 +58,18 @@ pub(super) async fn jobs(admin: &Admin, target: &Target) -> Option<Vec<Finding>>
         Ok(listed) => {
             let failed: Vec<_> =
                 listed.jobs.iter().filter(|job| job.state == State::Failed).map(finding).collect();
-            (listed.unable.is_empty() || !failed.is_empty()).then_some(failed)
+            let holds = listed.jobs.iter().filter(|job| job.kind == HOLD);
+            let notes = holds.map(|hold| hold_note(hold, target)).collect();
+            ((listed.unable.is_empty() || !failed.is_empty()).then_some(failed), notes)
         }
-        Err(error) => Some(unchecked("The jobs", &error, command)),
+        Err(error) => (Some(unchecked("The jobs", &error, command)), Vec::new()),
     }
+}
+
+fn hold_note(hold: &JobStatus, target: &Target) -> String {
+    let (topic, copier) = (hold.topic.as_deref().unwrap_or_default(), &hold.id);
+    let release = target.command("jobs", &format!("--release {copier}"));
+    format!("The compaction of {topic} waits for {copier}. If that copier has ended: {release}")
 }
 
 /// `None` unless a broker is short of memory for producer ids.

@@ -7,6 +7,7 @@ use kalda_partitions::hosted::ParkedFetch;
 
 use super::*;
 use crate::coordinators::shares::{GroupRules, persister};
+use crate::node::uncached::Pages;
 
 /// KAFKA-19389: a fetch waits in two lists, and after its response one of them kept it forever.
 #[test]
@@ -34,8 +35,10 @@ fn a_fetch_with_a_response_is_not_kept() {
             is_strict: false,
             range_len: 1,
         });
-        let fetched =
-            live.fetch(&broker.coordinators, &image, &rules, &mut acquisition, 1024).unwrap();
+        let fetched = live
+            .fetch(&broker.coordinators, &image, &rules, &mut acquisition, (1024, Pages::All))
+            .unwrap()
+            .unwrap();
         let parked = ParkedFetch::new(1);
         assert!(live.park(&parked, &rules, fetched.seen.as_ref()));
         assert_eq!(Arc::strong_count(&parked), 3);

@@ -9,7 +9,6 @@ mod encode;
 mod plan;
 mod search;
 mod session;
-mod uncached;
 mod view;
 
 use std::sync::Arc;
@@ -22,7 +21,6 @@ use kalda_partitions::hosted::{
     Count, FetchedRecords, Isolation, ParkedFetch, TopicRef, Wanted, Who,
 };
 use kalda_protocol::ErrorCode;
-use kalda_protocol::Message as _;
 use kalda_protocol::messages::fetch::FetchRequest;
 use kalda_security::Operation;
 
@@ -31,7 +29,7 @@ pub(crate) use view::Gaps;
 
 use crate::requests::broker::Broker;
 use crate::requests::connection::EncodedResponse;
-use crate::requests::dispatch::{Refusal, RequestContext};
+use crate::requests::dispatch::{Refusal, RequestContext, decode};
 use crate::requests::gate::Admitted;
 use crate::requests::handlers::consumer_quota::ConsumerQuota;
 use plan::{Outcome, Read};
@@ -45,6 +43,9 @@ const REPLICA_STATE: i16 = 15;
 /// requests it is sent with the next records, and with rare ones an extra empty response costs
 /// little.
 const HIGH_WATERMARK_DELAY: std::time::Duration = std::time::Duration::from_millis(10);
+
+/// How long a consumer waits for its empty response while the responses to others use up the memory.
+const MEMORY_WAIT: std::time::Duration = std::time::Duration::from_millis(100);
 
 /// The result for a partition.
 #[derive(Debug)]
@@ -75,10 +76,10 @@ impl Fetched {
 pub(crate) async fn serve(
     admitted: &Admitted,
     cx: RequestContext,
-    mut body: Bytes,
+    body: Bytes,
     out: BytesMut,
 ) -> Result<EncodedResponse, Refusal> {
-    let request = FetchRequest::decode(&mut body, cx.version)?;
+    let request: FetchRequest = decode(&cx.broker, body, cx.version)?;
     let now_ms = cx.broker.node.clock.monotonic_ms();
     let (who, isolation) = match replica(&request, cx.version) {
         Some((id, epoch)) => (Who::Replica { id, epoch }, Isolation::LogEnd),
@@ -189,6 +190,9 @@ async fn await_records(
         }
         if read.isolation == Isolation::LogEnd && session.has_changes(&fetched) {
             deadline = deadline.min(tokio::time::Instant::now() + HIGH_WATERMARK_DELAY);
+        }
+        if read.lacks_memory() {
+            deadline = deadline.min(tokio::time::Instant::now() + MEMORY_WAIT);
         }
         if is_throttled {
             deadline = deadline.min(tokio::time::Instant::now() + refill(cx));

@@ -12,8 +12,9 @@ use kalda_protocol::ErrorCode;
 use kalda_security::Operation;
 
 use super::view::Filtered;
-use super::{Fetched, TopicRef, Wanted, uncached};
+use super::{Fetched, TopicRef, Wanted};
 use crate::cluster::security::Access;
+use crate::node::uncached::Pages;
 use crate::requests::broker::Broker;
 
 /// The limits and the reader of a fetch.
@@ -60,7 +61,8 @@ impl Read<'_> {
         let node = &self.broker.node;
         let (mut image, mut now_ms) = (node.image(), node.clock.monotonic_ms());
         let mut begun_us = node.clock.monotonic_us();
-        let mut left = if self.is_paused { 0 } else { self.max_bytes };
+        let is_paused = self.is_paused || self.lacks_memory();
+        let mut left = if is_paused { 0 } else { self.max_bytes };
         let mut found_bytes = 0;
         let mut is_ready = false;
         let mut throttled_left = self.throttled_max_bytes();
@@ -70,7 +72,7 @@ impl Read<'_> {
         for want in wanted {
             let limits = ReadLimits {
                 max_bytes: want.max_bytes.min(left),
-                at_least_one_batch: found_bytes == 0 && !self.is_paused,
+                at_least_one_batch: found_bytes == 0 && !is_paused,
                 throttled_max_bytes: throttled_left,
                 is_only_cached: true,
             };
@@ -89,14 +91,18 @@ impl Read<'_> {
                 };
                 self.read_one(&self.reading(&image, now_ms), want, limits, &mut view)
             };
-            if one.records.uncached.is_some() {
+            if let Some(missed) = one.records.uncached.take() {
                 *thread_us += node.clock.monotonic_us() - begun_us;
-                let again = |limits| {
+                let again = |pages| {
                     (image, now_ms) = (node.image(), node.clock.monotonic_ms());
-                    self.read_one(&self.reading(&image, now_ms), want, limits, &mut view)
+                    let limits = ReadLimits { is_only_cached: pages == Pages::Cached, ..limits };
+                    let mut one =
+                        self.read_one(&self.reading(&image, now_ms), want, limits, &mut view);
+                    // A node that stops does not wait for its disk.
+                    one.records.uncached.take().filter(|_| !node.is_stopping()).map_or(Ok(one), Err)
                 };
                 // Boxed because it is rare: a waiting fetch needs no memory for it.
-                one = Box::pin(uncached::complete(node, one, limits, again)).await;
+                one = Box::pin(node.read_after(missed, again)).await;
                 begun_us = node.clock.monotonic_us();
             }
             views.extend(view.map(|view| (fetched.len(), view)));
@@ -118,6 +124,13 @@ impl Read<'_> {
         let awaits_tier = found_bytes == 0 && fetched.iter().any(|one| one.records.awaits_tier());
         *thread_us += node.clock.monotonic_us() - begun_us;
         Outcome { fetched, is_ready, missing_bytes, is_throttled, awaits_tier, views }
+    }
+
+    /// Whether a consumer gets no records now, because they could be in memory until it has read them.
+    #[inline]
+    pub(super) fn lacks_memory(&self) -> bool {
+        matches!(self.who, Who::Consumer { .. })
+            && self.broker.clients.memory.responses.is_overdrawn()
     }
 
     /// The partition, if this broker moves any between its log directories. A follower does not await

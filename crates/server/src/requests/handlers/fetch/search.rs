@@ -16,12 +16,15 @@ pub(super) async fn reduce(
     mut fetched: Vec<Fetched>,
 ) -> (Vec<Fetched>, i64) {
     let _place = broker.clients.searches.acquire().await;
+    let _memory = broker.clients.take_work_memory(&broker.node).await;
+    let record_bytes_max = broker.node.config.settings.memory.batch_bytes_max();
     let clock = Arc::clone(&broker.node.clock);
     let searched = tokio::task::spawn_blocking(move || {
         let begun_us = clock.monotonic_us();
         for partition in &mut fetched {
             // Records that cannot be read stay as they are. Sending them reports the problem.
-            let _unreadable = partition.records.reduce(|batches| search.reduce(batches));
+            let _unreadable =
+                partition.records.reduce(|batches| search.reduce(batches, record_bytes_max));
         }
         (fetched, clock.monotonic_us() - begun_us)
     });

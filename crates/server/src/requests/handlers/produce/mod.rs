@@ -60,6 +60,8 @@ const ADMIN_CLIENT: &str = "__admin_client";
 
 /// The message for a producer whose records would fill the disk.
 const NO_SPACE: &str = "The disk of the leader has too little free space.";
+/// Behind this length, a response names no single records of a refused batch.
+const RECORD_ERRORS_BYTES_MAX: usize = 1 << 20;
 const NO_STORE: &str = "The topic is diskless, and its leader has no object store.";
 
 /// Serves a request from a borrowed buffer. Writes the response to `out` if it is ready. It begins
@@ -280,7 +282,10 @@ impl Producing<'_> {
                         let text = format!("{name}-{}: {error}", partition.index);
                         return Err(Refusal::SilentProducer(text));
                     }
-                    Err(refused) => self.refusal(&image, &topic, partition.index, refused),
+                    Err(mut refused) => {
+                        self.limit_errors(out.len() - start, &mut refused)?;
+                        self.refusal(&image, &topic, partition.index, refused)
+                    }
                 };
                 if response.current_leader.leader_id >= 0 {
                     leaders.push(response.current_leader.leader_id);
@@ -341,7 +346,7 @@ impl Producing<'_> {
             return Err(refused.clone());
         }
         space::announce(&self.broker.replicas, partition.records.map_or(0, <[u8]>::len));
-        if self.broker.replicas.space.refuses_producers(&hosted) {
+        if self.broker.replicas.space.refuses_appends(&hosted) {
             return Err(AppendRefused {
                 error: ErrorCode::KafkaStorageError,
                 message: Some(NO_SPACE.to_owned()),
@@ -405,6 +410,23 @@ impl Producing<'_> {
             && let Ok(producer_id) = alias::producer_in_log(image, named, index, batch.producer_id)
         {
             hosted.on_refused(BatchHeader { producer_id, ..batch }, error);
+        }
+    }
+
+    /// An entry of a few bytes can have a long error, and a small batch one for each of its records.
+    #[cold]
+    fn limit_errors(
+        &self,
+        response_len: usize,
+        refused: &mut AppendRefused,
+    ) -> Result<(), Refusal> {
+        let bytes_max = self.broker.node.config.settings.memory.decoded_bytes_max();
+        if response_len > RECORD_ERRORS_BYTES_MAX {
+            refused.records.clear();
+        }
+        match response_len > bytes_max {
+            true => Err(kalda_protocol::DecodeError::TooManyEntries { bytes_max }.into()),
+            false => Ok(()),
         }
     }
 

@@ -29,8 +29,9 @@ use super::share_acknowledge::{self, AckOf, Leader};
 use crate::coordinators::shares::partition::{Fetched, LivePartition};
 use crate::coordinators::shares::sessions::{self, Changes, FINAL, INITIAL, MemberOf, Partition};
 use crate::coordinators::shares::{GroupRules, serves_share_groups};
+use crate::node::uncached::swap_errors;
 use crate::requests::connection::EncodedResponse;
-use crate::requests::dispatch::{Refusal, RequestContext};
+use crate::requests::dispatch::{Refusal, RequestContext, decode};
 use crate::requests::gate::{self, Admitted};
 use crate::requests::views::filter_of;
 
@@ -44,10 +45,10 @@ type WithRecords = (ShareFetchResponse, Vec<Vec<Records>>);
 pub(crate) async fn serve(
     admitted: &Admitted,
     cx: RequestContext,
-    mut body: Bytes,
+    body: Bytes,
     out: BytesMut,
 ) -> Result<EncodedResponse, Refusal> {
-    let request = ShareFetchRequest::decode(&mut body, cx.version)?;
+    let request: ShareFetchRequest = decode(&cx.broker, body, cx.version)?;
     let quota = ConsumerQuota::of(&cx, false);
     let filter_us = Cell::new(0);
     let responding = respond(request, &cx, &quota, &filter_us);
@@ -267,11 +268,22 @@ impl Fetch<'_> {
                 }
                 Err(error) => Err(error),
             };
-            let fetched = opened.and_then(|live| {
-                let fetched =
-                    live.fetch(&broker.coordinators, image, rules, &mut acquisition, left_bytes)?;
-                Ok((live, fetched))
-            });
+            let fetched = match opened {
+                Ok(live) => {
+                    let (coordinators, acquisition) = (&broker.coordinators, &mut acquisition);
+                    let fetch = |pages| {
+                        swap_errors(live.fetch(
+                            coordinators,
+                            image,
+                            rules,
+                            acquisition,
+                            (left_bytes, pages),
+                        ))
+                    };
+                    broker.node.read_cached(fetch).await.map(|fetched| (live, fetched))
+                }
+                Err(error) => Err(error),
+            };
             let fetched = match (fetched, view) {
                 (Ok((live, all)), Ok(Some(view))) if !all.acquired.is_empty() => {
                     found.has_more = true;

@@ -1,0 +1,50 @@
+//! The holds of copiers as an operator sees and releases them.
+
+use std::collections::BTreeMap;
+
+use kalda_extensions::jobs::{self, JobStatus, State};
+use kalda_extensions::state::hold::{RELEASED, StoredHold};
+use kalda_metadata::config::topic_key;
+use kalda_metadata::{ConfigResource, Image, TopicImage};
+
+use crate::node::Node;
+
+/// One job for each copier and compacted topic. `since_ms` is the time of the copier's last report.
+pub(crate) fn jobs(node: &Node, image: &Image) -> Vec<JobStatus> {
+    let mut held = BTreeMap::<_, (usize, i64)>::new();
+    for StoredHold { renewed_ms, hold, .. } in image.holds_at(node.clock.wall_ms()) {
+        for (id, offsets) in &hold.offsets {
+            let topic = id.parse().ok().and_then(|id| image.topics.by_id(id));
+            let count = offsets.values().filter(|offset| **offset != RELEASED).count();
+            if let Some(topic) = topic.filter(|it| count > 0 && is_compacted(node, image, it)) {
+                let key = (hold.copier.clone(), topic.name.to_string());
+                held.entry(key).or_insert((0, renewed_ms)).0 += count;
+            }
+        }
+    }
+    let job = |((copier, topic), (partitions, renewed_ms))| {
+        let detail = format!("the compaction of {partitions} partition(s) waits for this copier");
+        JobStatus {
+            topic: Some(topic),
+            id: copier,
+            since_ms: Some(renewed_ms),
+            ..JobStatus::new(jobs::HOLD, State::Running, detail)
+        }
+    };
+    held.into_iter().map(job).collect()
+}
+
+/// The notes that replace the holds of a copier. They are not removed, because a table without one holds everything.
+pub(super) fn released(node: &Node, copier: &str) -> Vec<StoredHold> {
+    let mut holds = node.image().holds_at(node.clock.wall_ms());
+    holds.retain(|stored| stored.hold.copier == copier);
+    let offsets = holds.iter_mut().flat_map(|stored| stored.hold.offsets.values_mut());
+    offsets.flat_map(BTreeMap::values_mut).for_each(|offset| *offset = RELEASED);
+    holds
+}
+
+fn is_compacted(node: &Node, image: &Image, topic: &TopicImage) -> bool {
+    let own = image.configs.of(&ConfigResource::topic(&topic.name)).map(AsRef::as_ref);
+    let policy = topic_key("cleanup.policy").map(|key| node.config_sources(image).topic(key, own));
+    policy.and_then(|it| it.value).is_some_and(|policy| policy.contains("compact"))
+}
