@@ -40,7 +40,7 @@ class Scene:
         return cluster.running(cluster.create(self.binary, self.folder(name), count, ["offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3", *settings]))
 
     def kalda(self, tool, nodes, *arguments, check=True):
-        return call([self.binary, tool, "--bootstrap-server", servers(nodes), *arguments], check=check)
+        return call([self.binary, tool, *arguments, "--bootstrap-server", servers(nodes)], check=check)
 
     def kcat(self, bootstrap, *arguments, stdin="", check=True):
         return call([self.cache.program("kcat"), "-b", bootstrap, *arguments], stdin, check)
@@ -86,7 +86,7 @@ def background(command):
 
 def with_a_kill(scene, node, tool, nodes, arguments, is_under_way):
     """Runs a tool, and kills a node while it works. The node starts again at once."""
-    with background([scene.binary, tool, "--bootstrap-server", servers(nodes), *arguments]) as process:
+    with background([scene.binary, tool, *arguments, "--bootstrap-server", servers(nodes)]) as process:
         until(f"progress of {tool}", lambda: process.poll() is not None or is_under_way())
         was_running = process.poll() is None
         node.process.kill()

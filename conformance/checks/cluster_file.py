@@ -55,7 +55,7 @@ class Cluster:
 
     def await_equal(self, text):
         """Brokers learn of a change a moment after the controller."""
-        plan = lambda: self.apply(text, "--plan", "--delete", "all", check=False)
+        plan = lambda: self.apply(text, "--dry-run", "--delete", "all", check=False)
         await_value(lambda: plan().stdout == "Nothing to change.\n", lambda: str(plan()))
 
     def kcat(self, password):
@@ -136,7 +136,7 @@ def refusals(rig):
         ]:
             expect_contains(refused(f"topics:\n a:\n{rest}\n"), f"cluster.yaml:{line}: ", word)
         file = ["topics: {new: {}}", "--delete", "topics"]
-        plan = lambda: json.loads(cluster.apply(*file, "--plan", "--json").stdout)["id"]
+        plan = lambda: json.loads(cluster.apply(*file, "--dry-run", "--json").stdout)["id"]
         stale = plan()
         # The same name and settings, but other records.
         cluster.tool("topics", "--delete", "--topic", "old")
@@ -152,6 +152,6 @@ def many_topics(rig):
     with secured(rig, 1) as cluster:
         cluster.apply(text)
         began = time.monotonic()
-        plan = cluster.apply(text.replace("109999", "1"), "--plan").stdout
+        plan = cluster.apply(text.replace("109999", "1"), "--dry-run").stdout
         print(f"    compared in {time.monotonic() - began:.2f} s")
         expect_contains(plan, "retention.ms: 109999 -> 1", "0 to create, 1 to change")

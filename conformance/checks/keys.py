@@ -37,7 +37,7 @@ def find(scene, nodes, topic, key, *arguments):
 
 
 def erase(scene, nodes, topic, *arguments, check=True):
-    return scene.kalda("topic", nodes, "erase", "--topic", topic, *arguments, check=check)
+    return scene.kalda("topic", nodes, "erase", topic, *arguments, check=check)
 
 
 def files_with(text, *directories):
@@ -168,7 +168,7 @@ def everywhere(scene):
         nodes[2].await_ready()
         # The first fetches that the node serves.
         expect(SECRET not in "".join(scene.read(nodes[2].bootstrap, "people", "%k\n", "-o", "-100")), "the record is served")
-        with background([scene.binary, "topic", "erase", "-b", servers(nodes), "-t", "people", "--resume", "--json"]) as process:
+        with background([scene.binary, "topic", "erase", "-b", servers(nodes), "people", "--resume", "--json"]) as process:
             nodes[0].process.kill()
             nodes[0].process.wait()
             nodes[0].start()
@@ -203,7 +203,7 @@ def while_killed(scene):
         kept = [line for line in scene.read(servers(nodes), "people") if SECRET not in line]
         aside = data / "people-0" / f"{0:020}.log.5.quarantine"
         aside.write_text(SECRET)
-        with background([scene.binary, "topic", "erase", "-b", servers(nodes), "-t", "people", "--key", SECRET]):
+        with background([scene.binary, "topic", "erase", "-b", servers(nodes), "people", "--key", SECRET]):
             until("the first receipt", lambda: list(data.glob("people-0/*.erased")))
             node.process.kill()
         kills = 0
@@ -256,19 +256,19 @@ def rights(scene):
     (scene.directory / "alice").write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={module} username=alice password=secret;\n")
 
     def as_alice(tool, *arguments):
-        return call([scene.binary, tool, "--bootstrap-server", f"127.0.0.1:{port}", "--command-config", scene.directory / "alice", *arguments], check=False)
+        return call([scene.binary, tool, *arguments, "--bootstrap-server", f"127.0.0.1:{port}", "--command-config", scene.directory / "alice"], check=False)
 
     with scene.nodes("node", 1, settings) as nodes:
         create(scene, nodes, "people", 1)
         write(scene, nodes, "people", [(SECRET, "1"), ("b", "2")])
         allow = ["--add", "--allow-principal", "User:alice"]
         scene.kalda("acls", nodes, *allow, "--operation", "All", "--topic", "people")
-        refused = as_alice("topic", "erase", "--topic", "people", "--key", SECRET)
+        refused = as_alice("topic", "erase", "people", "--key", SECRET)
         expect(refused.returncode != 0 and "@erase:people" in refused.stderr, f"All on the topic is enough: {refused}")
         forged = as_alice("configs", "--alter", "--topic", "people", "--add-config", "erase.orders=1:7:0::await:offset:0/1/0;")
         expect(forged.returncode != 0 and len(scene.read(servers(nodes), "people")) == 2, f"a client can write an order: {forged}")
         scene.kalda("acls", nodes, *allow, "--operation", "Delete", "--topic", "@erase:people")
-        expect_contains(as_alice("topic", "erase", "--topic", "people", "--key", SECRET).stdout, "Ordered by: User:alice", "(offsets 0)")
+        expect_contains(as_alice("topic", "erase", "people", "--key", SECRET).stdout, "Ordered by: User:alice", "(offsets 0)")
         for arguments, message in [(["nothing", "--key", "k"], "no topic nothing"), (["people", "--partition", 0, "--offset", 2], "no offset 2"), (["people", "--partition", 1, "--key", "k"], "0 to 0")]:
             expect_contains(erase(scene, nodes, *arguments, check=False).stderr, message)
 
@@ -286,7 +286,7 @@ def send_again(scene):
                 continue
 
             def resend(*arguments, check=True):
-                return scene.kalda("topic", nodes, "resend", "--topic", "orders", *arguments, check=check)
+                return scene.kalda("topic", nodes, "resend", "orders", *arguments, check=check)
 
             def read(topic):
                 return scene.read(servers(nodes), topic, "%p %o %k %s %h\n")

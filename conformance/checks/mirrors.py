@@ -209,7 +209,7 @@ def with_logins(scene):
     admin, reader = ["--command-config", login("admin", "admin", "admin")], login("reader", "reader", secret)
     source, target = (cluster.create(scene.binary, scene.folder(name), 1, secure) for name in ("source", "target"))
     allow = lambda nodes, operations, *resource: scene.kalda("acls", nodes, *admin, "--add", "--allow-principal", "User:reader", *(f"--operation={it}" for it in operations), *resource)
-    start = lambda file: scene.kalda("mirror", target, *admin, "start", "--source", servers(source), "--source-config", file, check=False)
+    start = lambda file: scene.kalda("mirror", target, "start", *admin, "--source", servers(source), "--source-config", file, check=False)
     with contextlib.ExitStack() as stack:
         for nodes in (source, target):
             nodes[0].start()
@@ -232,7 +232,7 @@ def with_logins(scene):
         expect(begun.returncode == 0, begun.stdout + begun.stderr)
         expect_contains(begun.stderr, "These users need a new password: alice.")
         described = scene.kalda("configs", target, *admin, "--describe", "--broker-defaults").stdout
-        scene.kalda("mirror", target, *admin, "switch", "--all", "--source-config", reader, "--quiet-time", "1s", "--timeout", "1m")
+        scene.kalda("mirror", target, "switch", *admin, "--all", "--source-config", reader, "--quiet-time", "1s", "--timeout", "1m")
         read = scene.kalda("console-consumer", target, "--command-config", reader, "--topic", "orders", "--partition", 0, "--offset", 0, "--max-messages", 1)
         expect(read.stdout == "one\n", "the ACLs of the source do not apply")
     expect(secret not in described + target[0].output().read_text(), "the password is shown")
@@ -259,7 +259,7 @@ def move_running(scene, source, target, types, switch):
 
 
 def fenced(scene, target):
-    return [scene.binary, "mirror", "--bootstrap-server", servers(target), "switch", "--all", "--fence", "--quiet-time", "3s", "--timeout", "1m"]
+    return [scene.binary, "mirror", "switch", "--bootstrap-server", servers(target), "--all", "--fence", "--quiet-time", "3s", "--timeout", "1m"]
 
 
 def running_from_apache(version, scene):

@@ -17,7 +17,7 @@ HASHES = {"Java": "murmur2", "librdkafka": "crc32", "franz": "murmur2", "sarama"
 
 
 def shrink(scene, nodes, topic, count, *arguments, check=True):
-    return scene.kalda("topic", nodes, "shrink", "--topic", topic, "--partitions", count, *arguments, check=check)
+    return scene.kalda("topic", nodes, "shrink", topic, "--partitions", count, *arguments, check=check)
 
 
 def described(scene, nodes, topic):
@@ -84,7 +84,7 @@ def with_kills(scene):
         }
         kills = [("copy", None), ("pause", None), ("copy", nodes[:1]), ("pause", nodes[1:2]), ("replacement", nodes[2:]), ("pause", nodes), ("replacement", nodes)]
         for step, victims in kills:
-            with background([scene.binary, "topic", "shrink", "--bootstrap-server", servers(nodes), "--topic", "t", "--partitions", count // 2]) as tool:
+            with background([scene.binary, "topic", "shrink", "--bootstrap-server", servers(nodes), "t", "--partitions", count // 2]) as tool:
                 until(f"step {step}", steps[step])
                 for node in victims or []:
                     kill(node)
@@ -114,7 +114,7 @@ def back_to_apache(scene):
         refused = scene.kalda("topics", nodes, "--alter", "--topic", "t", "--partitions", 4, check=False)
         expect_contains(refused.stdout, "The topic t currently has 6 partition(s); 4 would not be an increase.")
         expect_contains(refused.stderr, "kalda topic shrink")
-        expect_contains(shrink(scene, nodes, "t", 4, "--plan").stdout, "Group half continues with its next record.")
+        expect_contains(shrink(scene, nodes, "t", 4, "--dry-run").stdout, "Group half continues with its next record.")
         expect(count_of(scene, nodes, "t") == 6, "the plan has changed the topic")
         for count in (4, 2):
             shrink(scene, nodes, "t", count)

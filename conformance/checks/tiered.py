@@ -39,7 +39,7 @@ class Records:
         self.counts = [0] * PARTITIONS
 
     def kalda(self, tool, *arguments):
-        command = [self.cluster.binary, tool, "--bootstrap-server", self.cluster.bootstrap(), *map(str, arguments)]
+        command = [self.cluster.binary, tool, *map(str, arguments), "--bootstrap-server", self.cluster.bootstrap()]
         return subprocess.run(command, capture_output=True, text=True, timeout=mixed.TOOL_SECONDS_MAX)
 
     def create(self, replicas, segment_bytes):
@@ -172,7 +172,7 @@ class ThreeNodes:
     def while_killed(self, *arguments):
         """Runs a tool, and kills a leader when the tool has moved a hundredth of the records."""
         self.await_in_sync()
-        command = [self.cluster.binary, arguments[0], "--bootstrap-server", self.cluster.bootstrap(), *map(str, arguments[1:])]
+        command = [self.cluster.binary, *map(str, arguments), "--bootstrap-server", self.cluster.bootstrap()]
         traffic = lambda: self.metric("kalda_topic_bytes_in_total") + self.metric("kalda_topic_bytes_out_total")
         before = traffic()
         with subprocess.Popen(["timeout", "1800", *command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as tool:
@@ -262,7 +262,7 @@ class ThereAndBack:
 
     def erase(self):
         """It is an aborted one, so that the next turns expect the same records."""
-        done = self.records.kalda("topic", "erase", "--topic", TOPIC, "--partition", 0, "--offset", 5, "--timeout", 60)
+        done = self.records.kalda("topic", "erase", TOPIC, "--partition", 0, "--offset", 5, "--timeout", 60)
         expect_contains(done.stdout + done.stderr, "1 from partition 0 in the object store")
         fields = ["-C", "-p", 0, "-o", 4, "-c", 2, "-f", "%o ", "-X", "isolation.level=read_uncommitted"]
         offsets = subprocess.run(self.records.command(*fields), capture_output=True, timeout=60).stdout.split()

@@ -28,7 +28,7 @@ def test_a_shrink_waits_for_the_coordinator_of_a_stopped_group(scene: Scene) -> 
         coordinator.stop()
         until("partition without a leader", lambda: not leader().isdigit())
 
-        plan = ["topic", "shrink", "--topic", "t", "--partitions", "1", "--plan"]
+        plan = ["topic", "shrink", "t", "--partitions", "1", "--dry-run"]
         with background([scene.binary, *plan, "--bootstrap-server", servers(others)]) as tool:
             with pytest.raises(subprocess.TimeoutExpired):
                 print(tool.communicate(timeout=PATIENCE_SECONDS)[0])

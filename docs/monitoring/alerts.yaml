@@ -8,21 +8,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions have no leader"
-          action: "`kalda topics --describe --unavailable-partitions` lists them. Start their brokers."
+          action: "`kalda partition list --unavailable` lists them. Start their brokers."
       - alert: KaldaPartitionsUnderMinIsr
         expr: sum(kalda_under_min_isr_partitions) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions refuse records with acks=all"
-          action: "`kalda topics --describe --under-min-isr-partitions` lists them."
+          action: "`kalda partition list --under-min-isr` lists them."
       - alert: KaldaPartitionsUnderReplicated
         expr: sum(kalda_under_replicated_partitions) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions lack a replica in their ISR"
-          action: "`kalda topics --describe --under-replicated-partitions` lists them."
+          action: "`kalda partition list --under-replicated` lists them."
       - alert: KaldaNoController
         expr: sum(kalda_active_controller) != 1
         for: 1m
@@ -53,7 +53,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.path }} at {{ $labels.instance }} will be full within a day"
-          action: "`kalda log-dirs --describe` shows the largest partitions. Lower `retention.bytes`, or move partitions."
+          action: "`kalda partition sizes` shows the largest partitions. Lower `retention.bytes`, or move partitions."
       - alert: KaldaDiskAlmostFull
         expr: kalda_log_dir_free_bytes / kalda_log_dir_total_bytes < 0.05
         for: 5m
@@ -79,7 +79,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.path }} at {{ $labels.instance }} has no space for the records of producers"
-          action: "Delete records or topics. `kalda log-dirs --describe` shows the largest partitions."
+          action: "Delete records or topics. `kalda partition sizes` shows the largest partitions."
       - alert: KaldaDiskSlow
         expr: kalda_log_dir_slow > 0
         for: 1m
@@ -93,7 +93,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
-          action: "`kalda consumer-groups --describe --group NAME` shows the partitions."
+          action: "`kalda group describe NAME` shows the partitions."
       - alert: KaldaGroupStalled
         expr: >-
           sum by (consumergroup, topic) (kafka_consumergroup_lag) > 0

@@ -148,7 +148,7 @@ def switch(site: Site, topics: list[Topic]) -> None:
 def shrink(site: Site, topics: list[Topic]) -> None:
     """Two old partitions go into each new one, where their records get new offsets."""
     def shrink_one(topic: Topic) -> None:
-        site.tool(site.home, "topic", "shrink", "--topic", topic.name, "--partitions", PARTITIONS)
+        site.tool(site.home, "topic", "shrink", topic.name, "--partitions", PARTITIONS)
         topic.partitions = PARTITIONS
         for record in topic.records:
             record.partition, record.offset = record.partition % PARTITIONS, None

@@ -122,7 +122,7 @@ def test_erasure_does_not_wait_for_a_table_and_a_copy_gets_no_table(production: 
     write_keys(production, "orders", 2)
     await_cleaners(production)
     assert not any(compactions(production, "orders"))
-    production.kalda("topic erase --topic orders --key 3", "privacy")
+    production.kalda("topic erase orders --key 3", "privacy")
     assert len(committed(production.client("admin"), "orders")) == 2 * (KEYS - 1)
     production.kalda("topic alter orders --config iceberg.commit.ms=1000")
     until("compaction follows the table", lambda: all(compactions(production, "orders")), 60)
@@ -155,6 +155,6 @@ def test_rights_hide_no_group_from_a_shrink_and_no_transaction_from_a_backup(pro
     production.kalda("topic create orders --partitions 2")
     write_keys(production, "orders")
     production.kalda("consumer-groups --reset-offsets --group hidden --topic orders --to-offset 1 --execute")
-    refused = production.attempt("topic shrink --topic orders --partitions 1", "store")
+    refused = production.attempt("topic shrink orders --partitions 1", "store")
     assert refused.returncode == 1 and "group hidden" in refused.stderr
     assert "orders" in production.kalda("transactions list", "store")

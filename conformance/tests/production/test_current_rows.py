@@ -98,10 +98,10 @@ def test_tables_of_change_events(site: Site) -> None:
     production.await_health()
 
     erased = source.current()[0][0]
-    production.attempt(f"topic erase --topic state --key {erased} --timeout 1")
+    production.attempt(f"topic erase state --key {erased} --timeout 1")
     writer(production).process.kill()
     for topic in ("state", "history"):
-        production.kalda(f"topic erase --topic {topic} --key {erased}")
+        production.kalda(f"topic erase {topic} --key {erased}")
     source.events = [it for it in source.events if it[0] != erased]
     source.change()
     source.await_table("state", source.current())

@@ -100,7 +100,7 @@ def test_erasure(production: Production, application: Application, before: State
     application.pause()
     production.brokers[2].process.kill()
     for topic in ["orders", "clicks"]:
-        production.kalda(f"topic erase --topic {topic} --key key-3", "privacy")
+        production.kalda(f"topic erase {topic} --key key-3", "privacy")
         written = application.acknowledged[topic]
         application.acknowledged[topic] = {number: key for number, key in written.items() if key != b"key-3"}
     application.advance()
@@ -110,7 +110,7 @@ def test_erasure(production: Production, application: Application, before: State
 @pytest.mark.full
 def test_shrink(production: Production, application: Application, before: State) -> None:
     application.leave()
-    production.kalda("topic shrink --topic orders --partitions 1 --allow-producers", "shrink")
+    production.kalda("topic shrink orders --partitions 1 --allow-producers", "shrink")
     production.brokers[0].process.kill()
     application.connect(production)
     application.advance()

@@ -68,7 +68,19 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     (Tool::Stop, "stop", &["kafka-server-stop"], "Stop the nodes on this machine"),
     (Tool::Topics, "topics", &["kafka-topics"], "Create, list, describe, alter, delete topics"),
     (Tool::Own("topic"), "topic", &[], "Create, list, describe, alter, delete and copy topics"),
-    (Tool::Own("group"), "group", &[], "List, describe, seek and delete groups of all kinds"),
+    (
+        Tool::Own("group"),
+        "group",
+        &[],
+        "List, describe, seek, alter and delete groups of all kinds",
+    ),
+    (
+        Tool::Own("partition"),
+        "partition",
+        &[],
+        "List partitions, move their replicas, and elect leaders",
+    ),
+    (Tool::Own("feature"), "feature", &[], "Show and change the levels of the cluster's features"),
     (Tool::Own("schema"), "schema", &[], "Register, list, print and delete schemas"),
     (Tool::Own("user"), "user", &[], "Create, list and delete users"),
     (Tool::Own("acl"), "acl", &[], "Allow and deny operations"),
@@ -151,7 +163,7 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
     (Tool::Own("top"), "top", &[], "Show the busiest topics, groups and consumers"),
     (Tool::Own("apply"), "apply", &[], "Make topics, settings, users and ACLs what a file says"),
     (Tool::Own("export-config"), "export-config", &[], "Write the file of a cluster for apply"),
-    (Tool::Own("users"), "users", &[], "List, add and remove users with their rights"),
+    (Tool::Own("users"), "users", &[], "The earlier spelling of `kalda user`"),
     (
         Tool::MetadataQuorum,
         "metadata-quorum",
@@ -182,7 +194,7 @@ const TOOLS: &[(Tool, &str, &[&str], &str)] = &[
         &["kafka-replica-verification"],
         "Compare the replicas of topics",
     ),
-    (Tool::Own("broker"), "broker", &[], "List brokers, and move leaders or replicas off one"),
+    (Tool::Own("broker"), "broker", &[], "List and configure brokers, and move replicas off one"),
     (
         Tool::Own("balance"),
         "balance",
@@ -413,12 +425,29 @@ fn run_class(call: &Call) -> Outcome {
     }
 }
 
-/// The tools that fit on the first screen.
-const EVERYDAY: [(&str, &[&str]); 3] = [
+/// The commands that the first screen describes. It only names the others.
+const EVERYDAY: [(&str, &[&str]); 2] = [
     ("Records", &["topic", "produce", "consume", "group", "schema"]),
-    ("Cluster", &["start", "stop", "profile", "user", "acl", "apply", "broker", "cluster"]),
-    ("Operations", &["doctor", "top", "backup", "restore", "mirror", "jobs"]),
+    (
+        "Cluster",
+        &[
+            "start",
+            "stop",
+            "secure",
+            "profile",
+            "user",
+            "acl",
+            "apply",
+            "broker",
+            "partition",
+            "cluster",
+            "doctor",
+            "top",
+            "backup",
+        ],
+    ),
 ];
+const OTHERS: &str = "restore, mirror, jobs, store, diskless, balance, feature, export-config";
 
 /// The output of `kalda` without arguments.
 pub(crate) fn first_screen() -> String {
@@ -427,23 +456,31 @@ pub(crate) fn first_screen() -> String {
     for (heading, tools) in EVERYDAY {
         text.push_str(&format!("{heading}:\n"));
         for (name, what) in tools.iter().filter_map(|it| Tool::by_name(it)).map(Tool::description) {
-            text.push_str(&format!("  {name:<8}  {what}\n"));
+            text.push_str(&format!("  {name:<9}  {what}\n"));
         }
     }
-    text + "`kalda help all` also lists Kafka's tools, such as topics and console-consumer."
+    format!(
+        "{text}Also: {OTHERS}\nKafka's tools, such as topics and console-consumer: see `kalda help all`."
+    )
 }
 
 /// The output of `kalda help all`.
 pub(crate) fn overview() -> String {
-    let mut text = String::from("Usage: kalda <tool> [options]\n\nTools:\n");
+    let mut text = String::from("Usage: kalda COMMAND [OPTIONS]\n");
     let width = Tool::names().map(str::len).max().unwrap_or(0);
-    for (tool, name, _, what) in TOOLS {
-        if *tool != Tool::ZooKeeper {
-            text.push_str(&format!("  {name:<width$}  {what}\n"));
+    let headings =
+        [(true, "Kalda's commands"), (false, "Kafka's tools, with Kafka's options and output")];
+    for (is_own, heading) in headings {
+        text.push_str(&format!("\n{heading}:\n"));
+        for (tool, name, links, what) in TOOLS {
+            let is_everyday = EVERYDAY.iter().any(|(_, names)| names.contains(name));
+            if *tool != Tool::ZooKeeper && (links.is_empty() || is_everyday) == is_own {
+                text.push_str(&format!("  {name:<width$}  {what}\n"));
+            }
         }
     }
-    text.push_str("\n`kalda <tool> --help` lists the options of a tool.\n");
-    text.push_str("`--watch [SECONDS]` repeats any tool.\n");
+    text.push_str("\n`kalda COMMAND --help` lists the options of a command.\n");
+    text.push_str("`--watch [SECONDS]` repeats any command.\n");
     text
 }
 

@@ -217,6 +217,27 @@ fn brokers_and_controllers_describe_quorum_features_and_endpoints() {
 }
 
 #[test]
+fn own_commands_move_partitions_and_elect_leaders() {
+    let cluster = Cluster::start();
+    cluster.run("topics", &["--create", "--topic", "t", "--replica-assignment", "1:2,2:3"]);
+    let list = |name: &str| cluster.run("partition list --json", &[name]);
+    let moved = cluster.run("partition move t:0 --to 3,1 --throttle 10MB", &[]);
+    assert!(
+        moved.contains("10000000 B/s") && moved.ends_with("The move is complete.\n"),
+        "{moved}"
+    );
+    assert!(!cluster.run("topic describe t", &[]).contains("throttled"));
+    assert!(list("t:0").contains(r#""leader":1,"replicas":[3,1]"#), "{}", list("t:0"));
+    assert_eq!(cluster.run("partition elect t", &[]), "Elected the leader of t-0.\n");
+    cluster.run("partition move t --across 1,2,3 -r 3", &[]);
+    assert_eq!(cluster.run("partition sizes t", &[]).lines().count(), 1 + 6);
+    assert_eq!(cluster.run("partition list --moving --json", &[]), "[]\n");
+    assert!(cluster.run("partition cancel t", &[]).starts_with("None of the specified"));
+    assert_eq!(cluster.code("partition move t --to 1,9", &[]).0, Some(1));
+    cluster.stop();
+}
+
+#[test]
 fn partitions_are_moved_and_leaders_elected() {
     let cluster = Cluster::start();
     cluster.run("topics", &["--create", "--topic", "t", "--replica-assignment", "1:2,2:3"]);

@@ -8,15 +8,21 @@ use std::process::{Command, Stdio};
 use kalda_testing::Broker;
 use tempfile::TempDir;
 
+/// The tools may do everything, and other users what ACLs allow.
+pub(crate) const OPEN_AUTHORIZER: &[(&str, &str)] = &[
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    ("super.users", "User:ANONYMOUS"),
+];
+
 /// A user with an empty home directory.
-struct Shell {
-    broker: Broker,
-    home: TempDir,
+pub(crate) struct Shell {
+    pub(crate) broker: Broker,
+    pub(crate) home: TempDir,
 }
 
 impl Shell {
     /// The profile in use names the broker.
-    async fn start(more: &[(&str, &str)]) -> Self {
+    pub(crate) async fn start(more: &[(&str, &str)]) -> Self {
         let own = [("offsets.topic.num.partitions", "1"), ("auto.create.topics.enable", "false")];
         let shell = Self {
             broker: Broker::start_with(&[&own, more].concat()).await,
@@ -28,7 +34,7 @@ impl Shell {
     }
 
     /// Words in front such as `A=b` are variables. Returns the exit code and both outputs.
-    fn call(&self, line: &str, input: &str) -> (i32, String) {
+    pub(crate) fn call(&self, line: &str, input: &str) -> (i32, String) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
         command.env_clear().env("HOME", self.home.path()).current_dir(self.home.path());
         command.envs(line.split(' ').map_while(|it| it.split_once('=')));
@@ -48,20 +54,20 @@ impl Shell {
     }
 
     #[track_caller]
-    fn ok(&self, line: &str) -> String {
+    pub(crate) fn ok(&self, line: &str) -> String {
         let (code, text) = self.call(line, "");
         assert_eq!(code, 0, "{line}: {text}");
         text.trim().to_owned()
     }
 
     #[track_caller]
-    fn shows(&self, line: &str, words: &str) {
+    pub(crate) fn shows(&self, line: &str, words: &str) {
         let text = self.ok(line);
         assert!(text.contains(words), "{line}: {text}");
     }
 
     #[track_caller]
-    fn refuses(&self, line: &str, words: &str) {
+    pub(crate) fn refuses(&self, line: &str, words: &str) {
         let (code, text) = self.call(line, "");
         assert!(
             code == 1 && text.contains(words) && !text.contains("Exception"),
@@ -166,11 +172,7 @@ async fn schemas_are_registered_checked_and_deleted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn users_get_and_lose_rights() {
-    let shell = Shell::start(&[
-        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-        ("super.users", "User:ANONYMOUS"),
-    ])
-    .await;
+    let shell = Shell::start(OPEN_AUTHORIZER).await;
     shell.shows("user create alice", "Password: ");
     shell.ok("acl allow alice read write -t orders --prefixed");
     shell.ok("acl deny alice write -t audit");

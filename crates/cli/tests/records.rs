@@ -100,9 +100,9 @@ async fn copies_have_the_same_records() {
     let source = content(&broker, "source").await;
     assert_eq!(source.len(), 300);
 
-    run(&broker, "topic copy --topic source --to-topic copy", "").unwrap();
+    run(&broker, "topic copy source --to-topic copy", "").unwrap();
     assert_eq!(content(&broker, "copy").await, source);
-    let exported = run(&broker, "topic export --topic source", "").unwrap();
+    let exported = run(&broker, "topic export source", "").unwrap();
     assert_eq!(exported.lines().count(), 301);
     run(&broker, "topic import --to-topic imported", &exported).unwrap();
     assert_eq!(content(&broker, "imported").await, source);
@@ -114,13 +114,13 @@ async fn copies_have_the_same_records() {
 async fn records_go_to_no_other_place_than_the_named_one() {
     let broker = Broker::start().await;
     run(&broker, "produce -t source", "a\n").unwrap();
-    let exported = run(&broker, "topic export --topic source", "").unwrap();
+    let exported = run(&broker, "topic export source", "").unwrap();
     for (line, reason) in [
         ("topic import --topic other", "use --to-topic other"),
         ("topic import --to-server localhost:1", "unexpected argument '--to-server'"),
         ("topic import source.jsonl", "unexpected argument 'source.jsonl'"),
-        ("topic export --topic source --to-topic other", "unexpected argument '--to-topic'"),
-        ("topic copy --topic source --to-topic other --file x", "unexpected argument '--file'"),
+        ("topic export source --to-topic other", "unexpected argument '--to-topic'"),
+        ("topic copy source --to-topic other --file x", "unexpected argument '--file'"),
     ] {
         let error = run(&broker, line, &exported).unwrap_err();
         assert!(error.contains(reason), "{line}: {error}");
@@ -152,9 +152,9 @@ async fn the_copy_of_a_view_is_an_ordinary_topic() {
     run(&format!("{view} alias"), "").unwrap();
     run(&format!("{view} eu --config view.filter=key=eu"), "").unwrap();
 
-    run("topic copy --topic alias --to-topic a", "").unwrap();
-    run("topic copy --topic eu --to-topic b", "").unwrap();
-    let file = run("topic export --topic eu", "").unwrap();
+    run("topic copy alias --to-topic a", "").unwrap();
+    run("topic copy eu --to-topic b", "").unwrap();
+    let file = run("topic export eu", "").unwrap();
     assert!(!file.contains("view."), "{file}");
     run("topic import --to-topic c", &file).unwrap();
     let of_old_release = r#"{"topic":"alias","partitions":2,"configs":{"view.source":"orders","retention.ms":"1"}}
@@ -171,9 +171,9 @@ async fn the_copy_of_a_view_is_an_ordinary_topic() {
 
     let same = format!("--to-server {}", broker.bootstrap_servers());
     for line in [
-        "topic copy --topic orders --to-topic alias",
-        "topic copy --topic alias --to-topic orders",
-        &format!("topic copy --topic eu --to-topic alias {same}"),
+        "topic copy orders --to-topic alias",
+        "topic copy alias --to-topic orders",
+        &format!("topic copy eu --to-topic alias {same}"),
         "topic import",
     ] {
         let error = run(line, of_old_release).unwrap_err();
@@ -195,7 +195,7 @@ async fn a_file_creates_and_deletes_views_with_their_sources() {
         (&format!("{view}, a: {{configs: {{view.source: eu}}}}"), "eu is a view"),
         ("eu: {configs: {view.source: other}}", "does not exist"),
     ] {
-        let error = apply("--plan", &format!("src: {{partitions: 3}}, {wrong}")).unwrap_err();
+        let error = apply("--dry-run", &format!("src: {{partitions: 3}}, {wrong}")).unwrap_err();
         assert!(error.contains(why), "{error}");
     }
     apply("-y", &format!("src: {{partitions: 3}}, a: {{}}, {view}")).unwrap();
@@ -203,7 +203,7 @@ async fn a_file_creates_and_deletes_views_with_their_sources() {
     apply("-y", &format!("{grown}, _own: {{configs: {{view.source: a}}}}")).unwrap();
 
     for (topics, source) in [(&*format!("a: {{}}, {view}"), "topic src"), ("src: {}", "topic a")] {
-        let error = apply("--plan --delete topics", topics).unwrap_err();
+        let error = apply("--dry-run --delete topics", topics).unwrap_err();
         assert!(error.starts_with(source) && error.contains("which stays"), "{error}");
     }
     apply("-y", "a: {}, z: {configs: {view.source: src}}").unwrap();
@@ -216,10 +216,10 @@ async fn a_file_neither_has_nor_removes_the_state_of_a_shrink() {
     let broker = Broker::start().await;
     run(&broker, "topics --create --topic t --partitions 2", "").unwrap();
     run(&broker, "produce -t t -K:", "a:1\nb:2\n").unwrap();
-    run(&broker, "topic shrink --topic t --partitions 1", "").unwrap();
+    run(&broker, "topic shrink t --partitions 1", "").unwrap();
     assert!(run(&broker, "configs --describe --topic t", "").unwrap().contains("shrink.offsets"));
     assert!(!exported(&broker, "t").contains("shrink."));
-    let plan = |file| run(&broker, "apply -f - --plan --delete configs", file).unwrap();
+    let plan = |file| run(&broker, "apply -f - --dry-run --delete configs", file).unwrap();
     assert_eq!(plan("topics: {t: {}}"), "Nothing to change.\n");
     assert!(!plan("topics: {new: {configs: {shrink.offsets: x}}}").contains("shrink."));
 }
@@ -231,7 +231,7 @@ async fn the_directory_of_a_replica_can_be_imported() {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/data/9fd6cb1/payments-0");
     run(&broker, &format!("topic import --log-dir {dir} --to-topic restored"), "").unwrap();
     assert_eq!(run(&broker, "consume -t restored -e -q", "").unwrap(), "paid-0\npaid-1\npaid-2\n");
-    let same = format!("topic copy --topic restored --to-server {}", broker.bootstrap_servers());
+    let same = format!("topic copy restored --to-server {}", broker.bootstrap_servers());
     let error = run(&broker, &same, "").unwrap_err();
     assert!(error.contains("is the same cluster"), "{error}");
 }
@@ -243,7 +243,7 @@ async fn offsets_can_be_kept() {
     let admin = broker.client().build().unwrap().admin();
     let partition = kalda_client::TopicPartition::new("source", 0);
     admin.delete_records(&partition, 2).await.unwrap();
-    let copy = "topic copy --topic source --to-topic copy --keep-offsets";
+    let copy = "topic copy source --to-topic copy --keep-offsets";
     run(&broker, copy, "").unwrap();
     let copied = content(&broker, "copy").await;
     assert_eq!(copied, content(&broker, "source").await);
@@ -377,7 +377,7 @@ async fn the_console_writes_with_the_subjects_of_a_topic() {
     send("dead/resend", json!({"records": [[0, 0]], "to": "pay", "value": r#"{"id": 1}"#}))
         .await
         .unwrap();
-    let again = r#"topic resend -t dead --partition 0 --offset 0 --to-topic pay --schema --set-value {"id":2}"#;
+    let again = r#"topic resend dead --partition 0 --offset 0 --to-topic pay --schema --set-value {"id":2}"#;
     run(&broker, again, "").unwrap();
     for (path, body) in [
         ("pay/records", json!({"value": r#"{"di": 9}"#})),
@@ -414,8 +414,7 @@ async fn a_copy_goes_where_the_producers_of_the_target_put_its_key() {
     for (from, to, more) in
         [("from", "to", ""), ("to", "empty", ""), ("from", "named", " --partitioner crc32")]
     {
-        run(&broker, &format!("topic resend -t {from} --to-topic {to} --match v{more}"), "")
-            .unwrap();
+        run(&broker, &format!("topic resend {from} --to-topic {to} --match v{more}"), "").unwrap();
         for copy in content(&broker, to).await {
             assert_eq!(copy.partition.partition, as_librdkafka(&copy.key.unwrap()), "{to}");
         }
@@ -448,14 +447,12 @@ async fn an_erasure_names_the_dead_letters_with_its_records() {
         assert_eq!(output.status.code(), Some(4));
         String::from_utf8(output.stdout).unwrap()
     };
-    let report = erase("topic erase -t t --key anna");
+    let report = erase("topic erase t --key anna");
     assert!(
-        report.ends_with(
-            "too:\n            kalda topic erase --topic dlq.t --partition 0 --offset 1\n"
-        ),
+        report.ends_with("too:\n            kalda topic erase dlq.t --partition 0 --offset 1\n"),
         "{report}"
     );
-    let report = erase("topic erase -t t --partition 0 --offset 1 --json");
+    let report = erase("topic erase t --partition 0 --offset 1 --json");
     let named = serde_json::json!([{"topic": "dlq.t", "partition": 0, "offset": 2}]);
     assert_eq!(serde_json::from_str::<Value>(&report).unwrap()["deadLetters"], named);
 }
@@ -469,7 +466,7 @@ async fn a_missing_right_and_a_refused_connection_are_named() {
     run(&broker, "produce -t t", "a\n").unwrap();
     run(&broker, "acls --add --allow-principal User:other --operation Read --topic secret", "")
         .unwrap();
-    for line in ["consume -t secret -e", "topic resend -t t --match a --to-topic secret"] {
+    for line in ["consume -t secret -e", "topic resend t --match a --to-topic secret"] {
         let refused = run(&broker, line, "").unwrap_err();
         assert!(refused.contains("may not describe the topic secret"), "{refused}");
     }
@@ -511,13 +508,13 @@ async fn brokers_finish_an_erasure_in_the_backups_and_list_what_fails() {
     run(&broker, &format!("backup --to {url} --schedule 1h"), "").unwrap();
     await_jobs(&broker, 0, "backup 1 is the newest");
 
-    run(&broker, "topic erase --topic t --key anna --timeout 0", "").unwrap_err();
+    run(&broker, "topic erase t --key anna --timeout 0", "").unwrap_err();
     await_jobs(&broker, 0, r#""state":"done""#);
     let target = Broker::start().await;
     run(&target, &format!("restore --from {url}"), "").unwrap();
     let values = content(&target, "t").await.into_iter().map(|record| record.value.unwrap());
     assert_eq!(Vec::from_iter(values), ["public"]);
-    let report = run(&broker, "topic erase --topic t --resume", "").unwrap();
+    let report = run(&broker, "topic erase t --resume", "").unwrap();
     assert!(report.contains("1 from the scheduled backups"), "{report}");
     assert!(report.contains("other backups and mirrors are unchanged"), "{report}");
     assert!(!run(&broker, "jobs", "").unwrap().contains("erasure"));

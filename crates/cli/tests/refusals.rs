@@ -18,27 +18,27 @@ async fn an_erasure_makes_no_older_value_current() {
     for more in ["", " --dry-run"] {
         refuses(
             &broker,
-            &format!("topic erase -t t --partition 0 --offset 2{more}"),
+            &format!("topic erase t --partition 0 --offset 2{more}"),
             "",
             "older value at offset 1",
         );
     }
     for offset in [1, 3] {
-        run(&broker, &format!("topic erase -t t --partition 0 --offset {offset}"), "").unwrap();
+        run(&broker, &format!("topic erase t --partition 0 --offset {offset}"), "").unwrap();
     }
     assert_eq!(run(&broker, "consume -t t -e -q", "").unwrap(), "1\n3\n");
     run(&broker, "topic create v --config view.source=t", "").unwrap();
-    refuses(&broker, "topic erase -t v --key anna --dry-run", "", "Erase them from 't'");
+    refuses(&broker, "topic erase v --key anna --dry-run", "", "Erase them from 't'");
 }
 
 #[tokio::test]
 async fn a_resumed_resend_sends_only_what_is_missing() {
     let broker = Broker::start().await;
     run(&broker, "produce -t t -K:", "k:a\nk:b\n").unwrap();
-    let first = "topic resend -t t --partition 0 --offset 0";
+    let first = "topic resend t --partition 0 --offset 0";
     run(&broker, first, "").unwrap();
     for _ in 0..2 {
-        run(&broker, "topic resend -t t --key k --resume", "").unwrap();
+        run(&broker, "topic resend t --key k --resume", "").unwrap();
     }
     run(&broker, &format!("{first} --set-value c --resume"), "").unwrap();
     run(&broker, first, "").unwrap();
@@ -54,7 +54,7 @@ async fn a_plan_whose_changes_exceed_a_total_together_changes_nothing() {
     let file = |a, b| format!("topics:\n  s.a: {{partitions: {a}}}\n  s.b: {{partitions: {b}}}\n");
     run(&broker, "apply -f -", &(file(1, 1) + "topic-rules:\n  s.: {max-partitions: 4}\n"))
         .unwrap();
-    refuses(&broker, "apply -f - --plan", &file(3, 2), "max-partitions=4");
+    refuses(&broker, "apply -f - --dry-run", &file(3, 2), "max-partitions=4");
     refuses(&broker, "apply -f -", &file(3, 2), "Nothing was changed");
     run(&broker, "apply -f -", &file(2, 2)).unwrap();
 }

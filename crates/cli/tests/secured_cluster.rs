@@ -84,7 +84,7 @@ impl Cluster {
         let (server, login) = (format!("{server}:9092"), self.path("client.properties"));
         let options = ["--bootstrap-server", &server, "--command-config", &login];
         let words: Vec<&str> = command.split(' ').collect();
-        kalda(&[&words[..1], &options, &words[1..]].concat()).1
+        kalda(&[&words[..], &options].concat()).1
     }
 
     /// Repeats a command until its output is as expected.
@@ -174,6 +174,6 @@ fn a_single_node_makes_backups_writes_tables_and_finishes_erasures() {
     cluster.until(&host, "backup status", |printed| printed.contains("The newest is backup 1"));
     let fill = "producer-perf-test --topic t --num-records 1 --record-size 9 --throughput -1";
     assert!(cluster.tool(&host, fill).contains("1 records sent"));
-    cluster.tool(&host, "topic erase --topic t --partition 0 --offset 0 --timeout 0");
+    cluster.tool(&host, "topic erase t --partition 0 --offset 0 --timeout 0");
     cluster.until(&host, "jobs", |printed| printed.contains("--resume` prints the report"));
 }

@@ -10,7 +10,7 @@ use crate::process::Broker;
 fn kalda(broker: &Broker, tool: &str, args: &str) -> Output {
     let server = broker.address.to_string();
     let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
-    command.args([tool, "--bootstrap-server", &server]).args(args.split(' '));
+    command.arg(tool).args(args.split(' ')).args(["--bootstrap-server", &server]);
     command.stdin(Stdio::null()).output().expect("the binary runs")
 }
 

@@ -332,13 +332,9 @@ async fn the_list_of_segments_is_protected_and_its_loss_is_repaired() {
     rig.until("jobs", "lists no segment for the offsets 0 to 2");
     assert_eq!(rig.ok("get-offsets --topic tiered --time earliest"), "tiered:0:0\n");
     assert_eq!(rig.check(" --remove-orphans").get("unlisted"), Some(&9));
-    rig.expect(
-        "topic erase --topic tiered --partition 0 --offset 1 --timeout 2",
-        1,
-        "kalda store repair",
-    );
+    rig.expect("topic erase tiered --partition 0 --offset 1 --timeout 2", 1, "kalda store repair");
     rig.expect("store repair", 0, "the offsets 0 to 2 are listed again.");
-    rig.expect("topic erase --topic tiered --resume", 0, "omplete");
+    rig.expect("topic erase tiered --resume", 0, "omplete");
     assert_eq!(rig.read("tiered"), "0a,2c,3d,");
     rig.until("jobs", "No job is open");
 }
@@ -442,7 +438,7 @@ async fn an_erasure_waits_for_the_objects_of_a_converted_topic_and_no_delay_appl
     );
     until("the inventory", || !rig.files("kalda/diskless/").is_empty());
     rig.ok("diskless convert --all");
-    rig.expect("topic erase --topic t --key anna", 0, "omplete");
+    rig.expect("topic erase t --key anna", 0, "omplete");
     assert!(!rig.files("").values().any(|bytes| bytes.windows(6).any(|it| it == b"secret")));
 }
 
@@ -538,11 +534,7 @@ async fn an_erasure_names_the_objects_that_stay_and_no_recovery_undoes_it() {
     let mut rig = Rig::start(&home, &[SLOW_UPLOADS]).await;
     share_an_object(&rig, ["t", "other"]).await;
     rig.ok("diskless convert --topic t");
-    rig.expect(
-        "topic erase --topic t --key anna",
-        4,
-        "objects that it shared with other diskless topics",
-    );
+    rig.expect("topic erase t --key anna", 4, "objects that it shared with other diskless topics");
     rig.ok("configs --alter --topic t --add-config diskless.enable=true");
     rig.ok("topics --alter --topic t --partitions 2");
     until("the description", || {
@@ -558,7 +550,7 @@ async fn an_erasure_names_the_objects_that_stay_and_no_recovery_undoes_it() {
     assert_eq!([rig.read("t"), rig.read("other")], ["", "0v,"]);
     rig.ok("diskless convert --topic other");
     rig.expect(
-        "topic erase --topic other --key anna",
+        "topic erase other --key anna",
         0,
         "objects from before this cluster took the store",
     );

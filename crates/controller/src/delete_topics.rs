@@ -67,7 +67,7 @@ impl Controller<'_> {
             return Ok(());
         }
         let text = format!(
-            "{name} has an open erasure, which would end with the topic. Finish it first: kalda topic erase --topic {name} --resume"
+            "{name} has an open erasure, which would end with the topic. Finish it first: kalda topic erase {name} --resume"
         );
         Err(Refusal::new(ErrorCode::PolicyViolation, text))
     }

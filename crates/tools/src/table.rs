@@ -3,78 +3,99 @@
 use std::fmt;
 use std::io::Write as _;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::columns::{row, visible, width};
 use crate::failure::Outcome;
 use crate::options::Format;
 use crate::output::stdout;
 
-/// The columns that stay texts in data, even if they look like numbers.
-const TEXTS: &[&str] =
-    &["group", "topic", "consumerId", "groupInstanceId", "clientId", "member", "transactionalId"];
+/// The values of a row. A table shows null as `-`, and a list with commas.
+pub(crate) type Row = Vec<Value>;
+
+/// A [`Row`] of these values.
+macro_rules! cells {
+    ($($value:expr),* $(,)?) => { vec![$(serde_json::json!($value)),*] };
+}
+pub(crate) use cells;
+
+const MISSING: &str = "-";
 
 /// A table of the tools for groups: an empty line, then columns with spaces between them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Table {
-    /// The header and the rows, without hidden columns. An empty table has no header.
-    rows: Vec<Vec<String>>,
+    /// The columns that are shown. An empty table has none.
+    header: Vec<&'static str>,
+    rows: Vec<Row>,
     /// The least width of each column. A column with 0 is not padded.
     least: Vec<usize>,
 }
 
 impl Table {
-    /// A table. The first row is the header, and `hidden` are the columns without `--verbose`.
-    pub(crate) fn new(rows: &[Vec<String>], least: &[usize], hidden: &[usize]) -> Self {
-        let columns: Vec<usize> = (0..least.len()).filter(|at| !hidden.contains(at)).collect();
-        let shown = |cells: &Vec<String>| columns.iter().map(|at| cells[*at].clone()).collect();
+    /// A table. `hidden` are the columns without `--verbose`.
+    pub(crate) fn new(
+        header: &[&'static str],
+        rows: impl IntoIterator<Item = Row>,
+        least: &[usize],
+        hidden: &[usize],
+    ) -> Self {
+        let shown = || (0..header.len()).filter(|at| !hidden.contains(at));
         Self {
-            rows: rows.iter().map(shown).collect(),
-            least: columns.iter().map(|at| least[*at]).collect(),
+            header: shown().map(|at| header[at]).collect(),
+            rows: rows
+                .into_iter()
+                .map(|mut row| shown().map(|at| row[at].take()).collect())
+                .collect(),
+            least: shown().map(|at| least[at]).collect(),
         }
     }
 
     /// The output.
     pub(crate) fn show(&self, format: Format) -> String {
-        match (format, self.rows.split_first()) {
-            (Format::Text, _) => self.to_string(),
-            (Format::Data(encoding), Some((header, rows))) => encoding.text(&records(header, rows)),
-            (Format::Data(encoding), None) => encoding.text(&Value::Array(Vec::new())),
+        match format {
+            Format::Text => self.to_string(),
+            Format::Data(encoding) => encoding.text(&records(&self.header, &self.rows)),
         }
     }
 }
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.header.is_empty() {
+            return Ok(());
+        }
+        let rows = texts(&self.rows);
         let widths = self.least.iter().enumerate().map(|(at, least)| match least {
             0 => 0,
-            least => width(*least, self.rows.iter().map(|row| row[at].as_str())),
+            least => width(*least, rows.iter().map(|row| &*row[at]).chain([self.header[at]])),
         });
         let widths: Vec<usize> = widths.collect();
-        if !self.rows.is_empty() {
-            writeln!(f)?;
-        }
-        self.rows.iter().try_for_each(|cells| writeln!(f, "{}", row(&widths, cells)))
+        writeln!(f, "\n{}", row(&widths, &self.header))?;
+        rows.iter().try_for_each(|cells| writeln!(f, "{}", row(&widths, cells)))
     }
 }
 
-/// A row of texts.
-pub(crate) fn cells<const N: usize>(cells: [&str; N]) -> Vec<String> {
-    cells.map(str::to_owned).to_vec()
+/// The cells as a table shows them.
+pub(crate) fn texts(rows: &[Row]) -> Vec<Vec<String>> {
+    rows.iter().map(|row| row.iter().map(text).collect()).collect()
 }
 
-/// An object for each row. Missing values are null, and numbers are numbers.
-pub(crate) fn records<H: AsRef<str>>(header: &[H], rows: &[Vec<String>]) -> Value {
-    let keys: Vec<String> = header.iter().map(|name| key(name.as_ref())).collect();
-    let value = |key: &str, cell: &String| match (cell.as_str(), cell.parse::<i64>()) {
-        ("-" | "None", _) => Value::Null,
-        (_, Ok(number)) if !TEXTS.contains(&key) => number.into(),
-        _ => cell.as_str().into(),
-    };
-    let record = |row: &Vec<String>| -> Value {
+fn text(value: &Value) -> String {
+    match value {
+        Value::Null => MISSING.to_owned(),
+        Value::String(text) => text.clone(),
+        Value::Array(items) => Vec::from_iter(items.iter().map(text)).join(","),
+        other => other.to_string(),
+    }
+}
+
+/// An object for each row.
+pub(crate) fn records(header: &[&str], rows: &[Row]) -> Value {
+    let keys: Vec<String> = header.iter().map(|name| key(name)).collect();
+    let record = |row: &Row| {
         // A column without a name only exists for a space at the end of Kafka's lines.
-        let named = keys.iter().zip(row).filter(|(key, _)| !key.is_empty());
-        named.map(|(key, cell)| (key.clone(), value(key, cell))).collect::<Map<_, _>>().into()
+        let named = keys.iter().cloned().zip(row.iter().cloned());
+        Value::Object(named.filter(|(key, _)| !key.is_empty()).collect())
     };
     rows.iter().map(record).collect()
 }
@@ -94,9 +115,9 @@ fn key(header: &str) -> String {
 }
 
 /// Prints a table in the layout of Kafka's newer tools (`ToolsUtils.prettyPrintTable`).
-pub(crate) fn print_table(format: Format, headers: &[&str], rows: &[Vec<String>]) -> Outcome {
+pub(crate) fn print_table(format: Format, headers: &[&str], rows: &[Row]) -> Outcome {
     let text = match format {
-        Format::Text => render(headers, rows),
+        Format::Text => render(headers, &texts(rows)),
         Format::Data(encoding) => encoding.text(&records(headers, rows)),
     };
     let mut output = stdout();
@@ -129,18 +150,16 @@ mod tests {
 
     #[test]
     fn columns_are_as_wide_as_their_widest_cell() {
-        let rows = [cells(["a", "longer"])];
+        let rows = texts(&[cells!["a", "longer"]]);
         assert_eq!(render(&["Id", "State"], &rows), "Id\tState \t\na \tlonger\t\n");
         assert_eq!(render(&["Id"], &[]), "Id\t\n");
     }
 
     #[test]
     fn rows_are_objects_in_data() {
-        let rows = [
-            cells(["GROUP", "#PARTITIONS", "LOG-END-OFFSET", "COORDINATOR (ID)", "x"]),
-            cells(["7", "3", "-", "h:1 (1)", "hidden"]),
-        ];
-        let table = Table::new(&rows, &[9, 0, 0, 0, 0], &[4]);
+        let header = ["GROUP", "#PARTITIONS", "LOG-END-OFFSET", "COORDINATOR (ID)", "x"];
+        let rows = [cells!["7", 3, (), "h:1 (1)", "hidden"]];
+        let table = Table::new(&header, rows, &[9, 0, 0, 0, 0], &[4]);
         assert_eq!(
             table.show(Format::Data(Encoding::Json)),
             "[{\"group\":\"7\",\"partitions\":3,\"logEndOffset\":null,\"coordinatorId\":\"h:1 (1)\"}]\n"

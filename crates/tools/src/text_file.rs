@@ -11,20 +11,14 @@ pub(crate) fn read(path: &str) -> Outcome<String> {
 }
 
 fn decode(bytes: &[u8]) -> Result<String, String> {
-    let damaged = |_| "is damaged UTF-16: save it as UTF-8".to_owned();
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => String::from_utf16le(rest).map_err(damaged)?,
-        [0xfe, 0xff, rest @ ..] => String::from_utf16be(rest).map_err(damaged)?,
-        _ => {
-            let rest = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-            let text = std::str::from_utf8(rest).map_err(|error| {
-                let line =
-                    1 + rest[..error.valid_up_to()].iter().filter(|it| **it == b'\n').count();
-                format!("has a character in line {line} that is not UTF-8: save it as UTF-8")
-            })?;
-            text.to_owned()
-        }
-    };
+    let (text, encoding, is_damaged) = encoding_rs::UTF_8.decode(bytes);
+    if is_damaged {
+        let line = text.split('\n').take_while(|it| !it.contains(char::REPLACEMENT_CHARACTER));
+        let (line, encoding) = (line.count() + 1, encoding.name());
+        return Err(format!(
+            "has a character in line {line} that is not {encoding}: save it as UTF-8"
+        ));
+    }
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 

@@ -160,9 +160,7 @@ fn a_volume_that_has_missed_an_erasure_does_not_serve_its_records() {
     nodes.start(&[2]);
     nodes.expect("abcdef");
     // One key of each partition.
-    ["a", "d"]
-        .iter()
-        .for_each(|key| drop(nodes.tool(&format!("topic erase -t t --key {key} --yes"))));
+    ["a", "d"].iter().for_each(|key| drop(nodes.tool(&format!("topic erase t --key {key} --yes"))));
     nodes.stop(&[2]);
     nodes.rename("away", "2b");
     nodes.start(&[2]);

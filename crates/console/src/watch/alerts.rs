@@ -120,7 +120,7 @@ impl Rules {
                 let text = format!(
                     "records in {path} are deleted before the retention of their topics, because of log.retention.total.bytes"
                 );
-                let command = "log-dirs --describe".to_owned();
+                let command = "partition sizes".to_owned();
                 all.push(alert("EarlyDeletion", path, text, command));
             }
         }
@@ -175,11 +175,10 @@ fn failed_job((kind, topic): &(String, String)) -> Alert {
 }
 
 fn partitions(measured: &Measured, all: &mut Vec<Alert>) {
-    let describe = |which: &str| format!("topics --describe {which}");
     if measured.leaderless > 0.0 {
         let text =
             format!("{} without a leader: clients cannot use them", count(measured.leaderless));
-        let command = describe("--unavailable-partitions");
+        let command = "partition list --unavailable".to_owned();
         all.push(Alert { is_critical: true, ..alert("LeaderlessPartitions", "", text, command) });
     }
     if measured.under_min_isr > 0.0 {
@@ -187,7 +186,7 @@ fn partitions(measured: &Measured, all: &mut Vec<Alert>) {
             "{} under min.insync.replicas: producers with acks=all get errors",
             count(measured.under_min_isr)
         );
-        let command = describe("--under-min-isr-partitions");
+        let command = "partition list --under-min-isr".to_owned();
         all.push(Alert { is_critical: true, ..alert("UnderMinIsr", "", text, command) });
     }
 }
@@ -202,7 +201,7 @@ fn count(partitions: f64) -> String {
 
 fn disks(measured: &Measured, full_in_s: impl Fn(&str) -> Option<f64>, all: &mut Vec<Alert>) {
     for (path, disk) in &measured.disks {
-        let command = "log-dirs --describe".to_owned();
+        let command = "partition sizes".to_owned();
         if disk.is_slow {
             all.push(alert(
                 DISK_SLOW,
@@ -213,6 +212,7 @@ fn disks(measured: &Measured, full_in_s: impl Fn(&str) -> Option<f64>, all: &mut
         }
         if disk.is_offline {
             let text = format!("log directory {path} has failed");
+            let command = "doctor".to_owned();
             all.push(Alert { is_critical: true, ..alert("DiskFailed", path, text, command) });
         } else if disk.is_short {
             let text = format!("the disk of {path} {DISK_IS_SHORT}");
@@ -245,7 +245,7 @@ fn certificates(now_ms: i64, measured: &Measured, all: &mut Vec<Alert>) {
                 format!("the certificate of listener {listener} expires in {} days", days.floor())
             }
         };
-        let command = "configs --describe --entity-type brokers".to_owned();
+        let command = "doctor".to_owned();
         let expiring = alert("CertificateExpiry", listener, text, command);
         all.push(Alert { is_critical: days < 1.0, ..expiring });
     }
@@ -265,8 +265,7 @@ impl Remembered {
         while self.lags.get(1).is_some_and(|(at, _)| now_ms - at >= GROWTH_MS) {
             self.lags.pop_front();
         }
-        let tool = if group.is_streams { "streams-groups" } else { "consumer-groups" };
-        let command = format!("{tool} --describe --group {}", quoted(name));
+        let command = format!("group describe {}", quoted(name));
         // A group without members makes no progress.
         if group.members > 0.0 && now_ms - self.moved_ms >= STALLED_MS {
             let text = match group.unread > 0.0 {
@@ -385,14 +384,14 @@ mod tests {
     #[test]
     fn a_group_that_reads_nothing_is_stalled() {
         assert_eq!(fires(40, |_| group(1.0, 9.0, 60.0, 5.0)), ["StalledGroup"]);
-        let streams = Group { is_streams: true, members: 1.0, lag: 9.0, ..Group::default() };
+        let stalled = Group { members: 1.0, lag: 9.0, ..Group::default() };
         let measured =
-            Measured { groups: [("g".to_owned(), streams)].into(), ..Measured::default() };
+            Measured { groups: [("g".to_owned(), stalled)].into(), ..Measured::default() };
         let mut rules = Rules::default();
         rules.apply(1, &measured, |_| None);
         rules.apply(1 + STALLED_MS, &measured, |_| None);
         let alerts = rules.apply(1 + STALLED_MS + PATIENCE_MS, &measured, |_| None);
-        assert_eq!(alerts[0].command, "streams-groups --describe --group g");
+        assert_eq!(alerts[0].command, "group describe g");
         for healthy in [group(0.0, 9.0, 60.0, 5.0), group(1.0, 0.0, 0.0, 5.0)] {
             assert_eq!(fires(40, |_| healthy.clone()), [""; 0]);
         }

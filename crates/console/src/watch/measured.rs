@@ -68,8 +68,6 @@ pub(super) struct Disk {
 /// A group that this broker coordinates.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub(super) struct Group {
-    /// Whether it is a Kafka Streams application.
-    pub(super) is_streams: bool,
     pub(super) members: f64,
     /// The records that it has not read.
     pub(super) lag: f64,
@@ -141,9 +139,6 @@ impl Measured {
                     it.topics.insert(label("topic"), value);
                 }
                 "kafka_consumergroup_members" => it.group(label("consumergroup")).members = value,
-                "kalda_consumergroup_state" => {
-                    it.group(label("consumergroup")).is_streams = label("type") == "streams";
-                }
                 "kafka_consumergroup_lag_sum" => it.group(label("consumergroup")).lag += value,
                 "kafka_consumergroup_current_offset_sum" => {
                     it.group(label("consumergroup")).offsets += value;

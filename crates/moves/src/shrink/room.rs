@@ -41,7 +41,7 @@ impl Room {
             // The quarter is for records that arrive until the next attempt.
             let enough = same_total.max(largest + largest / 4).min(i64::MAX as u64);
             room.obstacles.push(format!(
-                "a new partition has {largest} bytes, and {PARTITION_MAX}={limit} would delete its oldest records; first run `kalda configs --alter --topic {name} --add-config {PARTITION_MAX}={enough}`"
+                "a new partition has {largest} bytes, and {PARTITION_MAX}={limit} would delete its oldest records; first run `kalda topic alter {name} -c {PARTITION_MAX}={enough}`"
             ));
         } else {
             room.notes.push(format!(

@@ -16,7 +16,7 @@ const RETIRED: &[(&str, &str)] = &[
     ("host.name", "use `listeners`, such as PLAINTEXT://HOST:9092"),
     (
         "inter.broker.protocol.version",
-        "the level of the cluster is `metadata.version`, which `kalda features` shows and changes",
+        "the level of the cluster is `metadata.version`, which `kalda feature` shows and changes",
     ),
     ("leader.imbalance.per.broker.percentage", "every imbalance is corrected"),
     ("log.message.downconversion.enable", "message formats 0 and 1 were removed in Kafka 4.0"),

@@ -121,7 +121,7 @@ impl Followed {
         }
         Ok((
             State::Done,
-            format!("`kalda topic erase --topic {topic} --resume` prints the report and closes it"),
+            format!("`kalda topic erase {topic} --resume` prints the report and closes it"),
         ))
     }
 }

@@ -10,7 +10,16 @@ use super::args::{dry_run, flag, json, operand, operands, option, yes};
 use super::{Command, Request};
 use crate::failure::{Failure, Outcome};
 use crate::kafka::acls;
+use crate::kafka::acls::explain::{Change, Question, connection};
+use crate::kafka::acls::text::{operation, quoted};
 use crate::options::Format;
+
+/// The options that name a resource.
+const RESOURCES: [(&str, ResourceKind); 3] = [
+    ("topic", ResourceKind::Topic),
+    ("group", ResourceKind::Group),
+    ("transactional-id", ResourceKind::TransactionalId),
+];
 
 pub(super) fn command() -> Command {
     let resources = || {
@@ -19,20 +28,23 @@ pub(super) fn command() -> Command {
             option("group", "GROUP", "A group; * is every group. Can be repeated.").short('g'),
             option("transactional-id", "ID", "A transactional id. Can be repeated."),
             flag("cluster", "The cluster itself."),
-            flag("prefixed", "All names that begin with the given ones."),
+            option("host", "ADDRESS", "The address of the client. (default: every address)"),
         ]
     };
+    let prefixed = || flag("prefixed", "All names that begin with the given ones.");
     Command::noun("acl", "Allows and denies operations.").verbs([
         Command::of_cluster("allow", "Allows a user, or the members of Group:NAME, some operations.", allow)
             .notes("They are read, write, create, delete, alter, describe, DescribeConfigs, AlterConfigs and all.\nACLs need an authorizer, such as that of `kalda start --secure`.")
             .needs("Alter on the cluster")
             .example("acl allow alice read -t orders -g billing")
             .args(resources())
+            .args([prefixed()])
             .args([operand("USER"), operands("OPERATION"), dry_run(), json()]),
         Command::of_cluster("deny", "Denies a user some operations, whatever other ACLs allow.", deny)
             .needs("Alter on the cluster")
             .example("acl deny alice write -t audit- --prefixed")
             .args(resources())
+            .args([prefixed()])
             .args([operand("USER"), operands("OPERATION"), dry_run(), json()]),
         Command::of_cluster("list", "Lists the ACLs, or those of one user.", list)
             .needs("Describe on the cluster")
@@ -42,10 +54,16 @@ pub(super) fn command() -> Command {
             .needs("Describe on the cluster")
             .example("acl describe alice")
             .args([operand("USER"), json()]),
+        Command::of_cluster("explain", "Names the ACL that decides whether a user may do something, and the command that changes the result.", explain)
+            .needs("Describe on the cluster")
+            .example("acl explain alice read -t orders")
+            .args(resources())
+            .args([operand("USER"), operand("OPERATION")]),
         Command::of_cluster("delete", "Deletes what `allow` has added with the same words.", delete)
             .needs("Alter on the cluster")
             .example("acl delete alice read -t orders")
             .args(resources())
+            .args([prefixed()])
             .args([
                 operand("USER"),
                 operands("OPERATION"),
@@ -67,13 +85,8 @@ fn principal(request: &Request) -> Principal {
 /// An ACL for each resource with each operation that it has.
 fn named(request: &Request, permission: Permission) -> Outcome<Vec<Acl>> {
     let parsed = &request.parsed;
-    let kinds = [
-        ("topic", ResourceKind::Topic),
-        ("group", ResourceKind::Group),
-        ("transactional-id", ResourceKind::TransactionalId),
-    ];
     let pattern = if parsed.has("prefixed") { PatternKind::Prefixed } else { PatternKind::Literal };
-    let resources = kinds
+    let resources = RESOURCES
         .iter()
         .flat_map(|(option, kind)| parsed.values(option).map(|name| (*kind, name, pattern)));
     let cluster = parsed.has("cluster").then_some((
@@ -87,7 +100,7 @@ fn named(request: &Request, permission: Permission) -> Outcome<Vec<Acl>> {
             "Name a resource with -t, -g, --transactional-id or --cluster.",
         ));
     }
-    let mut all = Vec::new();
+    let (host, mut all) = (parsed.value("host")?.unwrap_or("*"), Vec::new());
     for word in &request.words[1..] {
         let operation: Operation =
             word.parse().map_err(|error| Failure::usage(format!("{error}")))?;
@@ -105,7 +118,7 @@ fn named(request: &Request, permission: Permission) -> Outcome<Vec<Acl>> {
                 pattern: *pattern,
                 name: (*name).into(),
                 principal: principal(request),
-                host: Host::new("*"),
+                host: Host::new(host),
                 operation,
                 permission,
             }
@@ -127,7 +140,7 @@ fn deny(request: &Request) -> Outcome {
     add(request, &named(request, Permission::Deny)?)
 }
 
-fn add(request: &Request, all: &[Acl]) -> Outcome {
+pub(super) fn add(request: &Request, all: &[Acl]) -> Outcome {
     if let Some(why) = all.iter().find_map(why_useless) {
         return Err(Failure::usage(why));
     }
@@ -167,11 +180,48 @@ fn delete(request: &Request) -> Outcome {
     report(request, ["Deleted", "delete"], &all)
 }
 
+fn explain(request: &Request) -> Outcome {
+    let Ok([Acl { principal, operation, resource, name, .. }]) =
+        <[_; 1]>::try_from(named(request, Permission::Allow)?)
+    else {
+        return Err(Failure::usage("Name only one resource."));
+    };
+    let (host, connection) = (request.parsed.number("host")?, connection(&request.parsed)?);
+    let question = Question { principal, host, operation, resource, name: name.to_string() };
+    request.require_authorizer()?;
+    request.connected(async |client| {
+        question.answer(&client.admin(), |it| line(it) + &connection).await
+    })
+}
+
+/// The command for a change.
+fn line(change: &Change) -> String {
+    let (Change::Add(acl) | Change::Remove(acl)) = change;
+    let verb = match (change, acl.permission == Permission::Allow) {
+        (Change::Add(_), true) => "allow",
+        (Change::Add(_), false) => "deny",
+        (Change::Remove(_), true) => "delete",
+        (Change::Remove(_), false) => "delete --denied",
+    };
+    let resource = match RESOURCES.iter().find(|(_, kind)| *kind == acl.resource) {
+        Some((option, _)) => format!("{option} {}", quoted(&acl.name)),
+        None => "cluster".to_owned(),
+    };
+    let prefixed = if acl.pattern == PatternKind::Prefixed { " --prefixed" } else { "" };
+    let host = Some(acl.host.text()).filter(|it| *it != "*").map(|it| format!(" --host {it}"));
+    let (who, what) = (quoted(&acl.principal.to_string()), operation(acl.operation));
+    format!("kalda acl {verb} {who} {what} --{resource}{prefixed}{}", host.unwrap_or_default())
+}
+
 fn text(acl: &Acl) -> String {
     let Acl { principal, operation, name, .. } = acl;
     let [permission, kind] = [acl.permission.name(), acl.resource.name()].map(str::to_lowercase);
     let prefix = if acl.pattern == PatternKind::Prefixed { " prefix" } else { "" };
-    format!("{permission} {principal} {operation:?} on {kind}{prefix} {name}")
+    let host = Some(acl.host.text()).filter(|it| *it != "*").map(|it| format!(" from {it}"));
+    format!(
+        "{permission} {principal} {operation:?} on {kind}{prefix} {name}{}",
+        host.unwrap_or_default()
+    )
 }
 
 fn report(request: &Request, verbs: [&str; 2], all: &[Acl]) -> Outcome {

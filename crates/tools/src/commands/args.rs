@@ -41,7 +41,7 @@ pub(super) fn formats() -> [Arg; 2] {
 }
 
 pub(super) fn dry_run() -> Arg {
-    flag("dry-run", "Check and show the change, and do not make it.").alias("plan")
+    flag("dry-run", "Check and show the change, and do not make it.")
 }
 
 pub(super) fn yes() -> Arg {
@@ -49,20 +49,17 @@ pub(super) fn yes() -> Arg {
 }
 
 pub(super) fn brokers() -> Arg {
-    option("bootstrap-server", "HOST:PORT,...", "The brokers.")
-        .short('b')
-        .aliases(["b", "broker-list"])
+    option("bootstrap-server", "HOST:PORT,...", "The brokers.").short('b')
 }
 
 pub(super) fn settings_file() -> Arg {
-    option("command-config", "FILE", "A file with client settings.").short('F').alias("F")
+    option("command-config", "FILE", "A file with client settings.").short('F')
 }
 
 pub(super) fn setting() -> Arg {
     option("command-property", "KEY=VALUE", "A client setting. Can be repeated.")
         .long("property")
         .short('X')
-        .alias("command-property")
 }
 
 /// The options that [select a cluster](crate::profile).

@@ -99,6 +99,9 @@ pub(super) fn command() -> Command {
         .verbs(verbs.map(|it| it.args(formats())))
 }
 
+/// The options that say where and what to save.
+const OF_BACKUPS: [&str; 6] = ["to", "key-file", "store-config", "keep", "topic", "exclude"];
+
 /// How long the tool waits for the brokers to begin a new schedule.
 const SCHEDULE_WAIT: Duration = Duration::from_secs(5);
 
@@ -108,6 +111,9 @@ fn run(request: &Request) -> Outcome {
         Some(interval) if interval != "off" && !parsed.has("to") => {
             Err(Failure::usage("A schedule needs --to."))
         }
+        Some("off") if OF_BACKUPS.iter().any(|it| parsed.has(it)) => Err(Failure::usage(
+            "--schedule off ends the whole schedule, and takes no other option.",
+        )),
         Some(interval) => schedule(admin, parsed, interval, format).await,
         None => save(admin, parsed, format).await,
     })
@@ -275,8 +281,7 @@ async fn schedule(admin: &Admin, parsed: &Parsed, interval: &str, format: Format
         selection(parsed)?;
         if facts(admin).await?.is_empty() {
             return Err(Failure::Message(
-                "No broker can make backups: they run Apache Kafka or an earlier release."
-                    .to_owned(),
+                "No broker can make backups: they run Apache Kafka.".to_owned(),
             ));
         }
     }
@@ -297,13 +302,8 @@ async fn schedule(admin: &Admin, parsed: &Parsed, interval: &str, format: Format
         ensure_allowed(admin, &settings, Granting::Write, &|note| complain!("{note}")).await?;
     }
     let brokers = ConfigResource { kind: ResourceType::Broker, name: String::new() };
-    // A controller of an earlier release does not know these settings, so they are sent only if they change.
-    let present = admin.describe_configs(&brokers).await.unwrap_or_default();
     let patterns = [("backup.topics", "topic"), ("backup.topics.exclude", "exclude")]
         .map(|(name, option)| (name, pattern(parsed, option)));
-    let patterns = patterns
-        .into_iter()
-        .filter(|(name, value)| value.is_some() || present.iter().any(|it| it.name == *name));
     let changes = settings.into_iter().chain(patterns).map(|(name, value)| {
         let value = value.filter(|_| is_on);
         ConfigChange {

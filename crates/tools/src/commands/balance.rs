@@ -26,10 +26,11 @@ fn run(request: &Request) -> Outcome {
     let (format, mode) = (Format::of(parsed)?, parsed.value("mode")?);
     let admin = admin_client(parsed, "adminclient-1")?.admin();
     block_on(async {
-        let mut status: Value = serde_json::from_str(&admin.describe_balance().await?).map_err(|_| {
-            let text = "The active controller has no balancer: it runs Apache Kafka or an earlier release";
-            Failure::Message(text.to_owned())
-        })?;
+        let mut status: Value =
+            serde_json::from_str(&admin.describe_balance().await?).map_err(|_| {
+                let text = "The active controller has no balancer: it runs Apache Kafka";
+                Failure::Message(text.to_owned())
+            })?;
         if let Some(mode) = mode {
             let brokers = ConfigResource { kind: ResourceType::Broker, name: String::new() };
             let change = ConfigChange {

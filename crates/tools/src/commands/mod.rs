@@ -10,13 +10,15 @@ mod cluster_file;
 mod consume;
 mod diskless;
 mod doctor;
+mod feature;
+mod getopt;
 mod group;
 mod jobs;
 mod manual;
 mod mirror;
+mod partition;
 mod produce;
 mod profile;
-mod released;
 mod request;
 mod restore;
 mod schema;
@@ -26,6 +28,7 @@ pub mod secure;
 #[cfg(not(feature = "authority"))]
 #[path = "secure_left_out.rs"]
 pub mod secure;
+mod settings;
 mod store;
 mod top;
 mod topic;
@@ -61,9 +64,11 @@ static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(|| {
         consume::command(),
         diskless::command(),
         doctor::command(),
+        feature::command(),
         group::command(),
         jobs::command(),
         mirror::command(),
+        partition::command(),
         produce::command(),
         profile::command(),
         restore::command(),
@@ -84,11 +89,17 @@ const HINTS: &[[&str; 3]] = &[
     ["consume", "--max-messages", "use -c"],
     ["topic", "--add-config", "use -c"],
     ["topic", "--replication-factor", "use -r"],
+    ["topic", "--topic", "name the topic after the verb, as in: kalda topic describe orders"],
     ["topic", "--zookeeper", "name a broker with -b"],
 ];
 
 fn find(name: &str) -> Option<&'static Command> {
     COMMANDS.iter().find(|it| it.syntax.get_name() == name)
+}
+
+/// The names of all commands.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    COMMANDS.iter().map(|it| it.syntax.get_name())
 }
 
 /// The verbs and options of a command. `None` for Kafka's tools.
@@ -105,7 +116,14 @@ fn under_kalda(command: &Command) -> clap::Command {
 }
 
 fn parse(command: &Command, args: &[String]) -> Result<ArgMatches, clap::Error> {
-    under_kalda(command).try_get_matches_from(released::respell(&command.syntax, args))
+    let verb = args.first().and_then(|it| command.syntax.find_subcommand(it));
+    under_kalda(command)
+        .try_get_matches_from(getopt::respell(verb.unwrap_or(&command.syntax), args))
+}
+
+/// Parses the arguments after the name of a command, and runs nothing. `None` for Kafka's tools.
+pub fn check(name: &str, args: &[String]) -> Option<Result<(), clap::Error>> {
+    find(name).map(|command| parse(command, args).map(drop))
 }
 
 /// Runs a command with the arguments after its name.

@@ -10,7 +10,7 @@ use crate::failure::{Failure, Outcome};
 use crate::options::Format;
 use crate::output::{complain, print_line};
 use crate::profile::{self, SERVERS};
-use crate::table::print_table;
+use crate::table::{cells, print_table};
 
 pub(super) fn command() -> Command {
     Command::noun("profile", "Saves the address and the login of a cluster.").verbs([
@@ -96,7 +96,7 @@ fn describe(request: &Request) -> Outcome {
     let settings = properties_file(&profile::checked_path(request.name())?)?;
     let rows = settings.iter().map(|(name, value)| {
         let is_shown = SHOWN.iter().any(|end| usual_name(name).ends_with(end));
-        vec![name.to_owned(), if is_shown { value } else { "(hidden)" }.to_owned()]
+        cells![name, if is_shown { value } else { "(hidden)" }]
     });
     print_table(Format::of(&request.parsed)?, &["SETTING", "VALUE"], &Vec::from_iter(rows))
 }
@@ -113,7 +113,7 @@ fn list(request: &Request) -> Outcome {
     for name in profile::names() {
         let servers = profile::servers_in(&profile::path(&name)?.display().to_string());
         let mark = if current.as_ref() == Some(&name) { "yes" } else { "no" };
-        rows.push(vec![name, servers.ok().flatten().unwrap_or_default(), mark.to_owned()]);
+        rows.push(cells![name, servers.ok().flatten().unwrap_or_default(), mark]);
     }
     print_table(Format::of(&request.parsed)?, &["PROFILE", "BROKERS", "IN-USE"], &rows)
 }

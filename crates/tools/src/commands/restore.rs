@@ -11,6 +11,7 @@ use super::{Command, Request};
 use crate::commands::backup::{Metered, Unit, exclude, from, key_file, open, store_config};
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
+use crate::moment::{has_time_of_day, moment_ms};
 use crate::options::{Format, Parsed};
 use crate::output::complain;
 use crate::report::{counted, print, time};
@@ -134,7 +135,7 @@ fn time_ms(text: &str) -> Option<i64> {
         return (text.len() >= 12).then_some(ms);
     }
     // A day alone may mean its end, and its beginning would leave out the records of that day.
-    crate::units::moment_ms(text).filter(|_| text.contains('T') || text.ends_with("-ago"))
+    moment_ms(text).filter(|_| has_time_of_day(text) || text.ends_with("-ago"))
 }
 
 fn pairs(parsed: &Parsed, option: &str) -> Outcome<BTreeMap<String, String>> {
@@ -153,7 +154,7 @@ fn pairs(parsed: &Parsed, option: &str) -> Outcome<BTreeMap<String, String>> {
 pub(crate) fn settings(parsed: &Parsed) -> Outcome<BTreeMap<String, String>> {
     let mut all = pairs(parsed, "config")?;
     for (name, value) in &mut all {
-        *value = crate::units::plain(name, value);
+        *value = kalda_moves::units::plain(name, value);
     }
     Ok(all)
 }

@@ -272,11 +272,11 @@ fn describe(request: &Request) -> Outcome {
         for version in versions.as_array().into_iter().flatten() {
             let found = get(format!("/subjects/{subject}/versions/{version}")).await?;
             let format = found["schemaType"].as_str().unwrap_or("AVRO");
-            rows.push(vec![version.to_string(), found["id"].to_string(), format.to_owned()]);
+            rows.push(table::cells![version, found["id"], format]);
             schema = text_of(&found["schema"]);
         }
         let config = get(format!("/config/{subject}?defaultToGlobal=true")).await?;
-        let (level, list) = (text_of(&config["compatibilityLevel"]), table::render(&COLUMNS, &rows));
+        let (level, list) = (text_of(&config["compatibilityLevel"]), table::render(&COLUMNS, &table::texts(&rows)));
         let text = format!("Subject:       {name}\nCompatibility: {level}\n\n{list}\n{schema}");
         let data = json!({
             "subject": name, "compatibility": level, "versions": table::records(&COLUMNS, &rows), "schema": schema,

@@ -6,7 +6,6 @@ use kalda_client::{Admin, BrokerId};
 use kalda_extensions::calls::store::{Finding, Kind, StoredPartition, Task};
 use kalda_extensions::state::store::RECOVERY;
 use kalda_moves::store::{self, Recovery, RecoveryOptions, Status};
-use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::args::{dry_run, flag, formats, number, option, yes};
@@ -17,7 +16,7 @@ use crate::connect::{admin_client, block_on};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::options::{Format, Parsed};
 use crate::output::{complain, is_agreed};
-use crate::progress::Progress;
+use crate::progress;
 use crate::report::{counted, print, time};
 use crate::table::render;
 
@@ -66,7 +65,6 @@ struct Session {
     broker: BrokerId,
     parsed: Parsed,
     format: Format,
-    bar: Mutex<Progress>,
 }
 
 fn run(request: &Request, verb: impl AsyncFnOnce(&Session) -> Outcome) -> Outcome {
@@ -77,13 +75,7 @@ fn run(request: &Request, verb: impl AsyncFnOnce(&Session) -> Outcome) -> Outcom
         let (wanted, nodes) = (parsed.number("broker")?.map(BrokerId), admin.nodes().await?);
         let broker = nodes.iter().map(|it| it.id).find(|id| wanted.is_none_or(|it| it == *id));
         let broker = broker.ok_or_else(|| Failure::usage("--broker names no broker that runs."))?;
-        let session = Session {
-            admin,
-            broker,
-            parsed: parsed.clone(),
-            format,
-            bar: Mutex::new(Progress::new(None, "objects")),
-        };
+        let session = Session { admin, broker, parsed: parsed.clone(), format };
         verb(&session).await
     })
 }
@@ -113,11 +105,8 @@ impl Session {
     }
 
     async fn work(&self, task: Task) -> Outcome<Vec<Finding>> {
-        let found =
-            store::run(&self.admin, self.broker, task, &|seen| self.bar.lock().show(seen, None))
-                .await;
-        self.bar.lock().clear();
-        Ok(found?)
+        let counter = progress::counter("objects");
+        Ok(store::run(&self.admin, self.broker, task, &|seen| counter.set_position(seen)).await?)
     }
 
     async fn check(&self) -> Outcome {
@@ -203,13 +192,11 @@ impl Session {
             selection: selection(&self.parsed)?,
             settings: settings(&self.parsed)?,
         };
-        let seen = |seen| self.bar.lock().show(seen, None);
-        let notes = |note: String| {
-            self.bar.lock().clear();
-            complain!("{note}");
-        };
+        let counter = progress::counter("objects");
+        let seen = |seen| counter.set_position(seen);
+        let notes = |note: String| counter.suspend(|| complain!("{note}"));
         let plan = Recovery::plan(&self.admin, self.broker, &options, &seen, &notes).await;
-        self.bar.lock().clear();
+        counter.finish_and_clear();
         let (plan, is_dry) = (plan?, self.parsed.has("dry-run"));
         if plan.topics.is_empty() {
             plan.problems.iter().for_each(|problem| complain!("Problem: {problem}."));

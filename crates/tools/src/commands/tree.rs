@@ -69,6 +69,11 @@ impl Command {
         self.with(|it| it.group(ArgGroup::new("choice").args(options).required(true)))
     }
 
+    /// Demands at least one of these options.
+    pub(super) fn some_of(self, options: &[&'static str]) -> Self {
+        self.with(|it| it.group(ArgGroup::new("some").args(options).required(true).multiple(true)))
+    }
+
     /// Adds a paragraph to the end of the help.
     pub(super) fn notes(self, text: &str) -> Self {
         let before = self.syntax.get_after_help().map(|it| format!("{it}\n\n"));

@@ -36,11 +36,17 @@ pub(super) fn command() -> Command {
         .needs("Describe on the cluster")
         .example("user describe alice")
         .args([operand("USER"), json()]),
-        Command::of_cluster("alter", "Changes the password for all mechanisms.", alter)
-            .needs("Alter on the cluster")
-            .example("user alter alice --password-file new.txt")
-            .args([operand("USER"), dry_run(), json()])
-            .args([option("password-file", "FILE", "The file with the password.").required(true)]),
+        Command::of_cluster(
+            "alter",
+            "Changes the password for all mechanisms, or adds a role.",
+            alter,
+        )
+        .needs("Alter on the cluster")
+        .example("user alter alice --password-file new.txt")
+        .args([operand("USER"), dry_run(), json()])
+        .args([option("password-file", "FILE", "The file with the password.")])
+        .args(users::role())
+        .one_of(&["password-file", "role"]),
         Command::of_cluster(
             "delete",
             "Deletes the password, ACLs and quotas of a user, and closes its connections.",
@@ -83,8 +89,7 @@ fn describe(request: &Request) -> Outcome {
         let rows = Vec::from_iter(own.map(|it| {
             let (permission, operation) = (it.permission.name(), it.operation.name());
             let (resource, pattern) = (it.resource.name(), it.pattern.name());
-            let cells = [permission, operation, resource, &it.name, pattern, it.host.text()];
-            cells.map(str::to_owned).to_vec()
+            table::cells![permission, operation, resource, &*it.name, pattern, it.host.text()]
         }));
         let quotas = quotas_of(&client.admin(), name).await?;
         let limits = Vec::from_iter(quotas.iter().flatten().map(|(key, to)| format!("{key}={to}")));
@@ -95,7 +100,7 @@ fn describe(request: &Request) -> Outcome {
         let text = format!(
             "User:       {name}\nMechanisms: {}\n{limits}\n{}",
             mechanisms.join(", "),
-            table::render(&COLUMNS, &rows).trim_end()
+            table::render(&COLUMNS, &table::texts(&rows)).trim_end()
         );
         let acls = table::records(&COLUMNS, &rows);
         let data =
@@ -114,6 +119,10 @@ async fn quotas_of(admin: &Admin, name: &str) -> Outcome<Option<Quotas>> {
 }
 
 fn alter(request: &Request) -> Outcome {
+    let acls = users::acls_of_role(request.name(), &request.parsed)?;
+    if !acls.is_empty() {
+        return super::acl::add(request, &acls);
+    }
     let (name, file) = (request.name(), request.parsed.value("password-file")?);
     let password = users::password_in(file.unwrap_or_default()).map_err(Failure::Message)?;
     request.connected(async |client| {

@@ -17,7 +17,7 @@ use crate::connect::{admin_client, block_on, gather};
 use crate::failure::{Failure, Outcome};
 use crate::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Format, Parsed};
 use crate::output::{complain, print_line};
-use crate::table::print_table;
+use crate::table::{cells, print_table};
 use crate::text_file;
 
 pub(super) fn command() -> Command {
@@ -40,12 +40,20 @@ pub(super) fn command() -> Command {
 
 /// The options for a new user.
 pub(super) fn account() -> [Arg; 3] {
+    let [role, prefix] = role();
     [
         option(
             "password-file",
             "FILE",
             "The file with the password. (default: a random password is printed)",
         ),
+        role,
+        prefix,
+    ]
+}
+
+pub(super) fn role() -> [Arg; 2] {
+    [
         option("role", "ROLE", "reader, writer or admin of --prefix, or cluster-admin."),
         option("prefix", "PREFIX", "The beginning of the names that the role is for."),
     ]
@@ -75,9 +83,17 @@ pub(super) fn list(request: &Request) -> Outcome {
     if let Format::Data(encoding) = format {
         return encoding.print(&serde_json::json!(all));
     }
-    let rows =
-        all.into_iter().map(|it| vec![it.name, it.mechanisms.join(","), it.acls.to_string()]);
+    let rows = all.into_iter().map(|it| cells![it.name, it.mechanisms, it.acls]);
     print_table(format, &["USER", "MECHANISMS", "ACLS"], &rows.collect::<Vec<_>>())
+}
+
+pub(super) fn acls_of_role(name: &str, parsed: &Parsed) -> Outcome<Vec<kalda_client::admin::Acl>> {
+    let acls = match (parsed.value("role")?, parsed.value("prefix")?) {
+        (Some(role), prefix) => role.parse().and_then(|role: Role| role.acls(name, prefix, None)),
+        (None, Some(_)) => Err("--prefix needs --role".to_owned()),
+        (None, None) => Ok(Vec::new()),
+    };
+    acls.map_err(Failure::usage)
 }
 
 /// The ACLs and the password of a new user.
@@ -85,12 +101,7 @@ pub(crate) fn wanted(
     name: &str,
     parsed: &Parsed,
 ) -> Outcome<(Vec<kalda_client::admin::Acl>, String)> {
-    let acls = match (parsed.value("role")?, parsed.value("prefix")?) {
-        (Some(role), prefix) => role.parse().and_then(|role: Role| role.acls(name, prefix, None)),
-        (None, Some(_)) => Err("--prefix needs --role".to_owned()),
-        (None, None) => Ok(Vec::new()),
-    };
-    let acls = acls.map_err(Failure::usage)?;
+    let acls = acls_of_role(name, parsed)?;
     let password = match parsed.value("password-file")? {
         Some(path) => password_in(path).map_err(Failure::Message)?,
         None => {

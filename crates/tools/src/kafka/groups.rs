@@ -90,9 +90,8 @@ async fn list(admin: &Admin, filter: &Filter, format: Format) -> Outcome {
     let groups = admin.list_groups().await?;
     let shown = filter.select(&groups);
     if let Format::Data(encoding) = format {
-        let row = |group: &&GroupListing| {
-            cells([&group.group_id, type_name(group), &group.protocol_type])
-        };
+        let row =
+            |group: &&GroupListing| cells![group.group_id, type_name(group), group.protocol_type];
         return encoding.print(&records(&HEADER, &shown.iter().map(row).collect::<Vec<_>>()));
     }
     let mut output = stdout();

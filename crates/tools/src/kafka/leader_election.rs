@@ -151,7 +151,7 @@ fn report(election: ElectionType, outcomes: &Outcomes) -> Outcome {
     }
 }
 
-fn is_noop(error: &kalda_client::Error) -> bool {
+pub(crate) fn is_noop(error: &kalda_client::Error) -> bool {
     error.code() == Some(ErrorCode::ElectionNotNeeded)
 }
 

@@ -16,10 +16,10 @@ use crate::connect::{block_on, client, gather};
 use crate::failure::{Blame, Failure, Outcome};
 use crate::kafka::consumer_groups::describe::assignment_text;
 use crate::kafka::consumer_groups::list::of_one_type;
-use crate::kafka::consumer_groups::reset::moment::datetime_ms;
 use crate::kafka::consumer_groups::topics::TopicArg;
-use crate::kafka::consumer_groups::{GroupTool, delete};
+use crate::kafka::consumer_groups::{GroupTool, delete, reset};
 use crate::kafka::features;
+use crate::moment::datetime_ms;
 use crate::options::{
     Arg, COMMAND_CONFIG, CommandLine, Format, Grammar, Parsed, REQUIRED_SERVER, Show,
 };
@@ -112,6 +112,7 @@ pub fn run(call: &Call) -> Outcome {
             ));
         }
     }
+    GRAMMAR.forbid(&parsed, "dry-run", &["delete", "delete-offsets"])?;
     let needs_group = !parsed.has("list") && !parsed.has("redrive");
     if needs_group && !parsed.has("group") && !parsed.has("all-groups") {
         return Err(GRAMMAR.usage("One of these options is required: [all-groups], [group]"));
@@ -119,18 +120,13 @@ pub fn run(call: &Call) -> Outcome {
     let mut properties = gather(&parsed, &["command-config"], &[])?;
     let timeout: Option<i64> = parsed.number("timeout")?;
     properties.set("default.api.timeout.ms", timeout.unwrap_or(TIMEOUT_MS).to_string());
-    let letters = parsed.value("topic")?.filter(|_| parsed.has("redrive")).map(str::to_owned);
-    if let Some(topic) = &letters {
-        properties.set("group.id", redrive::group_of(topic));
-        properties.set("share.acknowledgement.mode", "explicit");
-    }
-    let client = client(&parsed, properties, "adminclient-1")?;
     let mut output = stdout();
     let acted = block_on(async {
-        match &letters {
-            Some(topic) => redrive::run(&client, &mut output, topic).await,
-            None => act(&parsed, &client.admin(), &mut output).await,
+        if parsed.has("redrive") {
+            return redrive::run(&parsed, properties, parsed.value("topic")?.unwrap_or_default())
+                .await;
         }
+        act(&parsed, &client(&parsed, properties, "adminclient-1")?.admin(), &mut output).await
     });
     match acted {
         Err(Failure::Client(error)) => {
@@ -203,19 +199,11 @@ pub(crate) async fn describe(parsed: &Parsed, admin: &Admin, group: &str) -> Out
 
 fn offsets(group: &str, offsets: &[ShareOffset], is_verbose: bool) -> Table {
     let header = ["GROUP", "TOPIC", "PARTITION", "LEADER-EPOCH", "START-OFFSET", "LAG"];
-    let mut rows = vec![cells(header)];
-    let shown = |number: Option<i64>| number.map_or("-".to_owned(), |number| number.to_string());
-    rows.extend(offsets.iter().map(|offset| {
-        vec![
-            group.to_owned(),
-            offset.partition.topic.to_string(),
-            offset.partition.partition.to_string(),
-            shown(offset.start_offset.map(|_| offset.leader_epoch.into())),
-            shown(offset.start_offset),
-            shown(offset.lag),
-        ]
-    }));
-    Table::new(&rows, &[15, 15, 10, 13, 13, 0], if is_verbose { &[] } else { &[3] })
+    let rows = offsets.iter().map(|it| {
+        let (at, epoch) = (&it.partition, it.start_offset.map(|_| it.leader_epoch));
+        cells![group, &*at.topic, at.partition, epoch, it.start_offset, it.lag]
+    });
+    Table::new(&header, rows, &[15, 15, 10, 13, 13, 0], if is_verbose { &[] } else { &[3] })
 }
 
 fn members(group: &ShareGroupDescription, is_verbose: bool) -> Table {
@@ -224,35 +212,27 @@ fn members(group: &ShareGroupDescription, is_verbose: bool) -> Table {
     }
     let header =
         ["GROUP", "CONSUMER-ID", "HOST", "CLIENT-ID", "#PARTITIONS", "MEMBER-EPOCH", "ASSIGNMENT"];
-    let mut rows = vec![cells(header)];
-    rows.extend(group.members.iter().map(|member| {
-        vec![
-            group.group_id.clone(),
-            member.member_id.clone(),
-            member.host.clone(),
-            member.client_id.clone(),
-            member.assignment.len().to_string(),
-            member.epoch.to_string(),
-            assignment_text(&member.assignment),
-        ]
-    }));
-    Table::new(&rows, &[15, 15, 15, 15, 12, 13, 0], if is_verbose { &[] } else { &[5] })
+    let rows = group.members.iter().map(|it| {
+        let (count, assignment) = (it.assignment.len(), assignment_text(&it.assignment));
+        cells![group.group_id, it.member_id, it.host, it.client_id, count, it.epoch, assignment]
+    });
+    Table::new(&header, rows, &[15, 15, 15, 15, 12, 13, 0], if is_verbose { &[] } else { &[5] })
 }
 
 fn state(group: &ShareGroupDescription, is_verbose: bool) -> Table {
     let header =
         ["GROUP", "COORDINATOR (ID)", "STATE", "GROUP-EPOCH", "ASSIGNMENT-EPOCH", "#MEMBERS"];
     let node = &group.coordinator;
-    let values = vec![
-        group.group_id.clone(),
+    let values = cells![
+        group.group_id,
         format!("{}:{}  ({})", node.address.host, node.address.port, node.id),
-        group.state.clone(),
-        group.group_epoch.to_string(),
-        group.assignment_epoch.to_string(),
-        group.members.len().to_string(),
+        group.state,
+        group.group_epoch,
+        group.assignment_epoch,
+        group.members.len(),
     ];
     let hidden: &[usize] = if is_verbose { &[] } else { &[3, 4] };
-    Table::new(&[cells(header), values], &[15, 25, 15, 12, 17, 0], hidden)
+    Table::new(&header, [values], &[15, 25, 15, 12, 17, 0], hidden)
 }
 
 async fn delete_offsets(
@@ -269,15 +249,19 @@ async fn delete_offsets(
     }
     let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
     let results = admin.delete_share_group_offsets(group, &names).await?;
-    let mut rows = vec![cells(["TOPIC", "STATUS"])];
+    let mut rows = Vec::new();
     let mut has_failed = false;
     for (topic, result) in results {
         has_failed |= result.is_err();
         let status =
             result.map_or_else(|error| format!("Error: {error}"), |()| "Successful".to_owned());
-        rows.push(vec![topic, status]);
+        rows.push(cells![topic, status]);
     }
-    write!(output, "{}", Table::new(&rows, &[15, 0], &[]).show(Format::of(parsed)?))?;
+    write!(
+        output,
+        "{}",
+        Table::new(&["TOPIC", "STATUS"], rows, &[15, 0], &[]).show(Format::of(parsed)?)
+    )?;
     output.flush()?;
     if has_failed { Err(Failure::Reported(Blame::Refused)) } else { Ok(()) }
 }
@@ -330,12 +314,11 @@ async fn reset(
     if parsed.has("execute") {
         admin.alter_share_group_offsets(group, &new).await?;
     }
-    let mut rows = vec![cells(["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"])];
-    rows.extend(new.into_iter().map(|(partition, offset)| {
-        let (topic, index) = (partition.topic.to_string(), partition.partition.to_string());
-        vec![group.to_owned(), topic, index, offset.to_string()]
-    }));
-    write!(output, "{}", Table::new(&rows, &[15, 15, 10, 0], &[]).show(Format::of(parsed)?))?;
+    write!(
+        output,
+        "{}",
+        reset::table(&[(group.to_owned(), new)].into()).show(Format::of(parsed)?)
+    )?;
     Ok(output.flush()?)
 }
 

@@ -85,6 +85,13 @@ impl Commands {
         None
     }
 
+    /// The first word of a call that is neither its command, nor an option or its value.
+    pub fn spare(&self, call: &Call, command: &str) -> Option<String> {
+        let mut args: Vec<String> = call.args.iter().map(|arg| self.long(arg)).collect();
+        args.remove(args.iter().position(|arg| arg == command)?);
+        self.stray(&args).cloned()
+    }
+
     /// An option with its short name, as in `--id/-i`.
     fn flag(&self, option: &str) -> String {
         let long = format!("--{option}");

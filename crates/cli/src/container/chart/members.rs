@@ -137,7 +137,7 @@ impl Members {
         }
         let names: Vec<_> = topics.iter().map(|it| it.name.as_str()).collect();
         Err(Failure::Message(format!(
-            "These topics have more replicas than brokers would remain ({staying}): {}. Keep more brokers, or give the topics fewer replicas with `kalda reassign-partitions`",
+            "These topics have more replicas than brokers would remain ({staying}): {}. Keep more brokers, or give the topics fewer replicas with `kalda partition move`",
             names.join(", ")
         )))
     }
@@ -150,7 +150,7 @@ impl Members {
 
     fn call(&self, tool: &str, arguments: &str) -> Call {
         let line =
-            format!("--bootstrap-server {} --command-config {SETTINGS} {arguments}", self.servers);
+            format!("{arguments} --bootstrap-server {} --command-config {SETTINGS}", self.servers);
         Call { name: format!("kalda {tool}"), args: line.split(' ').map(str::to_owned).collect() }
     }
 }

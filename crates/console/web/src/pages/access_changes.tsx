@@ -69,8 +69,8 @@ export function UserActions({ user, onDone }: { user: User; onDone: Done }) {
   const { name, mechanisms } = user;
   const isOwn = useSession().user === name;
   const send = (action: string) => (value: Values) => changeUser(action, name, value).then(onDone);
-  const grant = (value: Values) => `acls grant --user ${quoted(name)}${roleOptions(value)}`;
-  const password = () => `configs --alter --user ${quoted(name)}${option("add-config", mechanisms.map((it) => `${it}=[password=…]`).join(","))}`;
+  const grant = (value: Values) => `user alter ${quoted(name)}${roleOptions(value)}`;
+  const password = () => `user alter ${quoted(name)} --password-file password.txt`;
   const remove = () => `user delete ${quoted(name)}`;
   return (
     <>
@@ -103,6 +103,19 @@ function aclOptions(acl: Acl): string {
   ].join("");
 }
 
+function aclCommand(acl: Acl, change: "add" | "remove"): string {
+  // Only Kafka's tool knows the other resources and principals.
+  if (!/^(TOPIC|GROUP|TRANSACTIONAL_ID|CLUSTER)$/.test(acl.resource) || !/^(User|Group):/.test(acl.principal)) return `acls --${change}${aclOptions(acl)}`;
+  const kind = words(acl.resource).replace(" ", "-");
+  return [
+    `acl ${change === "add" ? words(acl.permission) : "delete"} ${quoted(acl.principal)} ${acl.operation.replaceAll("_", "").toLowerCase()}`,
+    kind === "cluster" ? " --cluster" : option(kind, acl.name),
+    acl.pattern === "PREFIXED" ? " --prefixed" : "",
+    acl.host === "*" ? "" : option("host", acl.host),
+    change === "remove" && acl.permission === "DENY" ? " --denied" : "",
+  ].join("");
+}
+
 function aclOf(value: Values): Acl {
   const name = value("resource") === "CLUSTER" ? "kafka-cluster" : value("name");
   const isPrefix = /.\*$/.test(name);
@@ -125,7 +138,7 @@ export function AddAcl({ onDone }: { onDone: Done }) {
       kind="main"
       start={{ permission: "ALLOW", operation: "READ", resource: "TOPIC" }}
       send={(value) => post<object>(path("acls", "add"), aclOf(value)).then(onDone)}
-      command={(value) => `acls --add${aclOptions(aclOf(value))}`}
+      command={(value) => aclCommand(aclOf(value), "add")}
     >
       {(value) => (
         <>
@@ -154,7 +167,7 @@ export function RemoveAcl({ acl, onDone }: { acl: Acl; onDone: Done }) {
       verb="Remove"
       isDangerous
       send={() => post<object>(path("acls", "remove"), acl).then(onDone)}
-      command={() => `acls --remove${aclOptions(acl)}`}
+      command={() => aclCommand(acl, "remove")}
     >
       {() => <p>The change applies to the next request of {acl.principal}.</p>}
     </Action>

@@ -18,13 +18,7 @@ interface Listed {
   worst: At | null;
 }
 
-/** Each has its own tool. */
 export type GroupType = "consumer" | "share" | "streams";
-
-function typeOf(group: Listed): GroupType {
-  const type = group.type.toLowerCase();
-  return type === "share" || type === "streams" ? type : "consumer";
-}
 
 export function State({ state }: { state: string }) {
   const tone: Tone = state === "Stable" ? "good" : state === "Empty" || state === "Dead" ? "quiet" : "warn";
@@ -110,9 +104,7 @@ export function GroupList({ topic = "" }: { topic?: string }) {
           ]}
         />
       </Card>
-      {[...new Set(data.groups.map(typeOf))].sort().map((type) => (
-        <Command of={command(`${type}-groups --describe --all-groups${type === "consumer" && !topic ? " --totals" : ""}`)} />
-      ))}
+      <Command of={command("group list")} />
     </>
   );
 }

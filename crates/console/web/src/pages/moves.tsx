@@ -63,7 +63,7 @@ export function Moves() {
         </Card>
       )}
       {balance && <Plan balance={balance} />}
-      <Command of={command("reassign-partitions --list")} />
+      <Command of={command("partition list --moving")} />
     </>
   );
 }

@@ -106,7 +106,7 @@ function Form({ topic, records, onClose }: { topic: string; records: Record[]; o
         )}
         {only && (
           <Command
-            of={command(`topic resend --topic ${quoted(topic)} --partition ${only.partition} --offset ${only.offset} --to-topic ${quoted(to.trim())}${options.join("")}`)}
+            of={command(`topic resend ${quoted(topic)} --partition ${only.partition} --offset ${only.offset} --to-topic ${quoted(to.trim())}${options.join("")}`)}
           />
         )}
         <div class="buttons">

@@ -93,7 +93,7 @@ export function Settings() {
       </Header>
       {data?.failed.map((why) => <Problem>{why}</Problem>)}
       {!rows ? <Waiting error={error} /> : !rows.length && data!.failed.length ? null : <SettingsTable settings={rows} />}
-      <Command of={command(`configs --describe --entity-type brokers${wantsAll ? " --all" : ""}`)} />
+      <Command of={command("export-config --only brokers")} />
     </>
   );
 }

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use indicatif::ProgressBar;
 use kalda_moves::Repository;
-use parking_lot::Mutex;
 
 use crate::output::complain;
-use crate::progress::Progress;
+use crate::progress;
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -20,7 +20,7 @@ pub(crate) enum Unit {
 pub(crate) struct Metered<'a> {
     repository: &'a Repository,
     divisor: u64,
-    bar: Mutex<Progress>,
+    bar: ProgressBar,
 }
 
 impl<'a> Metered<'a> {
@@ -29,13 +29,12 @@ impl<'a> Metered<'a> {
             Unit::Offsets => ("records", 1),
             Unit::Bytes => ("MB", 1_000_000),
         };
-        Self { repository, divisor, bar: Mutex::new(Progress::new(None, name)) }
+        Self { repository, divisor, bar: progress::bar(name) }
     }
 
     /// Prints a line in the place of the bar.
     pub(crate) fn note(&self, line: &str) {
-        self.bar.lock().clear();
-        complain!("{line}");
+        self.bar.suspend(|| complain!("{line}"));
     }
 
     /// Has a bar for as long as `work` runs.
@@ -46,12 +45,13 @@ impl<'a> Metered<'a> {
                 biased;
                 _ = looks.tick() => {
                     let (done, total) = self.repository.meter().read();
-                    self.bar.lock().show(done / self.divisor, Some(total / self.divisor));
+                    self.bar.set_length(total / self.divisor);
+                    self.bar.set_position(done / self.divisor);
                 }
                 result = &mut work => break result,
             }
         };
-        self.bar.lock().clear();
+        self.bar.finish_and_clear();
         result
     }
 }

@@ -163,7 +163,7 @@ impl Work {
             tracing::debug!("broker {id} is not drained first: {error:?}");
         }
         self.move_replicas(&targets).await?;
-        // Apache Kafka and earlier releases have no such setting.
+        // Apache Kafka has no such setting.
         match self.alter(DECOMMISSIONED, AlterOp::Append).await {
             Err(Failure::Client(error)) if error.code().is_some_and(is_refusal) => complain!(
                 "The controllers cannot keep broker {id} out ({error}). Make sure that nothing restarts it."
@@ -182,7 +182,7 @@ impl Work {
         let options = &self.options;
         let remove = match voter.directory.is_zero() {
             true => format!(
-                "`kalda features {options} upgrade --feature kraft.version=1`, because it is static, and then `kalda metadata-quorum {options} remove-controller` with the ids that `describe --status` shows"
+                "`kalda feature upgrade kraft.version=1 {options}`, because it is static, and then `kalda metadata-quorum {options} remove-controller` with the ids that `describe --status` shows"
             ),
             false => format!(
                 "`kalda metadata-quorum {options} remove-controller -i {id} -d {}`, then stop it",

@@ -9,7 +9,7 @@ use kalda_model::BrokerId;
 use crate::connect::responding_client;
 use crate::failure::{Failure, Outcome};
 use crate::options::{Format, Parsed};
-use crate::table::{print_table, records, render};
+use crate::table::{Row, cells, print_table, records, render, texts};
 
 const BROKER: [&str; 6] = ["ID", "ADDRESS", "RACK", "STATE", "LEADERS", "REPLICAS"];
 const DIRECTORY: [&str; 5] = ["DIRECTORY", "STATE", "REPLICAS", "BYTES", "FREE-BYTES"];
@@ -29,33 +29,36 @@ pub(super) async fn describe(parsed: &Parsed, id: BrokerId) -> Outcome {
         Vec::from_iter(admin.nodes().await?.into_iter().map(|it| it.id).filter(|it| *it == id));
     let directories = admin.describe_log_dirs(&live).await?.into_values().flatten();
     let directories = Vec::from_iter(directories.map(|it| {
-        vec![
+        cells![
             it.path,
-            if it.error.is_some() { "offline" } else { "online" }.to_owned(),
-            it.replicas.len().to_string(),
-            it.replicas.iter().map(|replica| replica.size).sum::<i64>().to_string(),
-            it.usable_bytes.map_or("-".to_owned(), |bytes| bytes.to_string()),
+            if it.error.is_some() { "offline" } else { "online" },
+            it.replicas.len(),
+            it.replicas.iter().map(|replica| replica.size).sum::<i64>(),
+            it.usable_bytes,
         ]
     }));
-    let text =
-        format!("{}\n{}", render(&BROKER, &broker), render(&DIRECTORY, &directories).trim_end());
+    let text = format!(
+        "{}\n{}",
+        render(&BROKER, &texts(&broker)),
+        render(&DIRECTORY, &texts(&directories)).trim_end()
+    );
     let mut data = records(&BROKER, &broker)[0].take();
     data["directories"] = records(&DIRECTORY, &directories);
     crate::report::print(Format::of(parsed)?, &text, &data)
 }
 
-async fn rows(admin: &Admin) -> Outcome<BTreeMap<BrokerId, Vec<String>>> {
+async fn rows(admin: &Admin) -> Outcome<BTreeMap<BrokerId, Row>> {
     let topics = admin.describe_all_topics().await?;
     let partitions = || topics.iter().flat_map(|it| &it.partitions);
     let rows = all_endpoints(admin).await?.nodes.into_iter().map(|broker| {
         let id = broker.node.id;
-        let row = vec![
-            id.to_string(),
+        let row = cells![
+            id.0,
             broker.node.address.to_string(),
-            broker.node.rack.unwrap_or("-".to_owned()),
-            if broker.is_fenced { "fenced" } else { "up" }.to_owned(),
-            partitions().filter(|it| it.leader == Some(id.0)).count().to_string(),
-            partitions().filter(|it| it.replicas.contains(&id.0)).count().to_string(),
+            broker.node.rack,
+            if broker.is_fenced { "fenced" } else { "up" },
+            partitions().filter(|it| it.leader == Some(id.0)).count(),
+            partitions().filter(|it| it.replicas.contains(&id.0)).count(),
         ];
         (id, row)
     });

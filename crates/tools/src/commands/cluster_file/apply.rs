@@ -29,7 +29,7 @@ pub(in crate::commands) fn command() -> Command {
         .example("apply -f cluster.yaml --dry-run")
         .args([
             option("file", "FILE", "A file or a directory, also with Strimzi's KafkaTopic and KafkaUser; may be repeated. - is the standard input.").short('f').required(true),
-            flag("dry-run", "Check and show the changes, and make none.").alias("plan"),
+            flag("dry-run", "Check and show the changes, and make none."),
             option("expect", "ID", "Only apply the plan with this id, which --dry-run has printed."),
             option("delete", "KINDS", "Delete what the file does not have: topics, configs, users, quotas, acls or topic-rules, with commas between them, or all."),
             flag("set-passwords", "Also set the passwords of users that exist."),
@@ -137,7 +137,7 @@ async fn compare(
             _ => {}
         }
     }
-    let id = hash.finish().as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+    let id = hex::encode(&hash.finish().as_ref()[..8]);
     Ok((current, plan, id))
 }
 

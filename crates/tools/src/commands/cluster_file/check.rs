@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use kalda_client::admin::{
-    AlterOp, ConfigChange, ConfigResource, Operation, Permission, ResourceKind, ResourceType,
+    AlterOp, ConfigChange, ConfigResource, NewTopic, Operation, Permission, ResourceKind,
+    ResourceType,
 };
-use kalda_client::{Error, ErrorCode, Result};
+use kalda_client::{Admin, Error, ErrorCode, Result};
 use kalda_extensions::settings::TOPIC_RULE;
+use kalda_model::BrokerId;
 
 use super::current::{BATCH, Current};
 use super::document::unknown;
@@ -69,6 +71,24 @@ pub(super) async fn problems(
     Ok(problems)
 }
 
+/// Refuses unknown settings for a broker that runs. Brokers accept any name, because it could belong to a plugin.
+pub(in crate::commands) async fn check_broker_names(
+    admin: &Admin,
+    broker: BrokerId,
+    mut keys: impl Iterator<Item = &str>,
+) -> Result<()> {
+    let entries = admin
+        .describe_configs(&ConfigResource { kind: ResourceType::Broker, name: broker.to_string() })
+        .await?;
+    let known: Vec<&str> = entries.iter().map(|entry| entry.name.as_str()).collect();
+    let is_known = |key: &str| {
+        let is_of_listener = key.starts_with("listener.name.");
+        is_temporary(key)
+            || known.iter().any(|it| key == *it || (is_of_listener && key.ends_with(it)))
+    };
+    keys.find(|key| !is_known(key)).map_or(Ok(()), |key| refuse(unknown(key, &known)))
+}
+
 fn refuse(why: impl Into<String>) -> Result<()> {
     Err(Error::InvalidArgument(why.into()))
 }
@@ -77,29 +97,33 @@ impl Checker<'_> {
     /// A broker names only the first invalid setting, so the change is checked again without that one.
     async fn all_problems(&self, change: &Change, valid: &Results) -> Result<Vec<String>> {
         let (mut rest, mut problems) = (change.clone(), Vec::new());
-        loop {
-            let message = match self.check(&rest, valid).await {
-                Ok(()) => return Ok(problems),
-                Err(Error::Api { code: ErrorCode::PolicyViolation, message })
-                    if self.changes_rules && message.contains("the rule for") =>
-                {
-                    format!("{message}; to change that rule, apply it first by itself")
+        'changes: while let Some(why) = self.problem(&rest, valid).await? {
+            let problem = self.wanted.locate(&change.subject, &why);
+            if problems.contains(&problem) {
+                break;
+            }
+            problems.push(problem);
+            // The invalid setting is the one that is refused in the same way when it stands alone.
+            for (key, edit) in rest.edits.clone() {
+                let alone = Change { edits: [(key.clone(), edit)].into(), ..rest.clone() };
+                if key != VIEW_SOURCE && self.problem(&alone, valid).await?.as_ref() == Some(&why) {
+                    rest.edits.remove(&key);
+                    continue 'changes;
                 }
-                Err(Error::Api { message, .. } | Error::InvalidArgument(message)) => message,
-                Err(error) => return Err(error),
-            };
-            problems.push(self.wanted.locate(&change.subject, &message));
-            let is_named = |key: &&String| {
-                [format!("for configuration {key}:"), format!("{key} is unknown")]
-                    .iter()
-                    .any(|it| message.contains(it))
-                    || message.ends_with(&format!("config name: {key}"))
-            };
-            let Some(key) = rest.edits.keys().filter(is_named).max_by_key(|key| key.len()).cloned()
-            else {
-                return Ok(problems);
-            };
-            rest.edits.remove(&key);
+            }
+            break;
+        }
+        Ok(problems)
+    }
+
+    async fn problem(&self, change: &Change, valid: &Results) -> Result<Option<String>> {
+        match self.check(change, valid).await {
+            Ok(()) => Ok(None),
+            Err(Error::Api { code: ErrorCode::PolicyViolation, message }) if self.changes_rules => {
+                Ok(Some(format!("{message}; to change a rule, apply it first by itself")))
+            }
+            Err(Error::Api { message, .. } | Error::InvalidArgument(message)) => Ok(Some(message)),
+            Err(error) => Err(error),
         }
     }
 
@@ -115,7 +139,7 @@ impl Checker<'_> {
                     _ => match valid.get(name) {
                         Some(None) => Ok(()),
                         // Only the request with all topics shows that they exceed a total together.
-                        Some(Some(error)) if error.to_string().contains(" has max-") => {
+                        Some(Some(error @ Error::Api { code: ErrorCode::PolicyViolation, .. })) => {
                             Err(error.clone())
                         }
                         _ => self.creation(name, change).await,
@@ -135,7 +159,16 @@ impl Checker<'_> {
                     return refuse("this needs the right Delete on the topic");
                 }
             }
-            (Subject::Broker(name), _) => self.broker(name, change).await?,
+            (Subject::Broker(name), _) => {
+                let mut ids = self.current.nodes.iter().map(|node| node.id);
+                let Some(id) = ids.find(|id| name == DEFAULT || id.to_string() == *name) else {
+                    return refuse(format!(
+                        "no running broker has this id; {DEFAULT} stands for all"
+                    ));
+                };
+                let new = change.edits.iter().filter(|(_, edit)| edit.from.is_none());
+                check_broker_names(admin, id, new.map(|(key, _)| &**key)).await?;
+            }
             (Subject::User(name), _) => {
                 if self.own == Some(name.as_str())
                     && change.edits.values().any(|it| it.to.is_none())
@@ -172,18 +205,23 @@ impl Checker<'_> {
         if source.starts_with("__") || name.starts_with("__") {
             return refuse("an internal topic can neither be a view nor have one");
         }
-        match checked {
-            // The controller has accepted the name, the settings and the filter before it looks for the source.
-            Err(Error::Api { message, .. })
-                if message.contains(&format!("{VIEW_SOURCE} '{source}' does not exist")) =>
-            {
-                Ok(())
-            }
-            checked => checked,
+        let Err(Error::Api { code: ErrorCode::InvalidConfig, message }) = &checked else {
+            return checked;
+        };
+        if self.current.topics.contains_key(source) {
+            return checked;
+        }
+        // The controller looks for the source last. If a view without other settings is refused in the same way, it
+        // has accepted the name, the settings and the filter.
+        let configs = [(VIEW_SOURCE.to_owned(), source.to_owned())].into();
+        let bare = NewTopic { name: name.to_owned(), configs, ..NewTopic::default() };
+        match self.current.admin.create_topic(&bare, true).await {
+            Err(Error::Api { message: of_bare, .. }) if of_bare == *message => Ok(()),
+            _ => checked,
         }
     }
 
-    /// Apache Kafka and earlier releases store any broker setting, so they accept an invalid rule too.
+    /// Apache Kafka stores any broker setting, so it accepts an invalid rule too.
     async fn knows_rules(&self) -> Result<()> {
         let brokers = ConfigResource { kind: ResourceType::Broker, name: String::new() };
         let invalid = ConfigChange {
@@ -192,9 +230,7 @@ impl Checker<'_> {
             op: AlterOp::Set,
         };
         match self.current.admin.check_configs(&brokers, &[invalid]).await {
-            Ok(()) => {
-                refuse("the controller would not enforce it: rules need this release of Kalda")
-            }
+            Ok(()) => refuse("the controller would not enforce it: rules need Kalda"),
             Err(Error::Api { code: ErrorCode::InvalidConfig, .. }) => Ok(()),
             Err(error) => Err(error),
         }
@@ -263,25 +299,5 @@ impl Checker<'_> {
             resized(topic, factor, &self.current.racks()).map_err(Error::InvalidArgument)?;
         }
         Ok(())
-    }
-
-    /// Brokers accept any name, because it could belong to a plugin.
-    async fn broker(&self, name: &str, change: &Change) -> Result<()> {
-        let mut ids = self.current.nodes.iter().map(|node| node.id.to_string());
-        let Some(id) = ids.find(|id| name == DEFAULT || id == name) else {
-            return refuse(format!("no running broker has this id; {DEFAULT} stands for all"));
-        };
-        let resource = ConfigResource { kind: ResourceType::Broker, name: id };
-        let entries = self.current.admin.describe_configs(&resource).await?;
-        let known: Vec<&str> = entries.iter().map(|entry| entry.name.as_str()).collect();
-        let is_known = |key: &str| {
-            let is_of_listener = key.starts_with("listener.name.");
-            is_temporary(key)
-                || known.iter().any(|it| key == *it || (is_of_listener && key.ends_with(it)))
-        };
-        match change.edits.iter().find(|(key, edit)| edit.from.is_none() && !is_known(key)) {
-            Some((key, _)) => refuse(unknown(key, &known)),
-            None => Ok(()),
-        }
     }
 }

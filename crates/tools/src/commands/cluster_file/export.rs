@@ -23,7 +23,7 @@ pub(in crate::commands) fn command() -> Command {
         .example("export-config >cluster.yaml")
         .args([
             option("only", "SECTIONS", "Some of brokers, topics, groups, client-metrics, users, quotas, acls and topic-rules, with commas between them."),
-            option("from", "julie|kafka-gitops|strimzi", "Convert the files of this tool, which follow the options, instead of reading a cluster.").conflicts_with("bootstrap-server"),
+            option("from", "julie|kafka-gitops|strimzi", "Convert the files of this tool, which follow the options, instead of reading a cluster.").conflicts_with_all(["bootstrap-server", "command-config", "command-property", "profile"]),
             operands("FILE").required(false),
         ])
 }

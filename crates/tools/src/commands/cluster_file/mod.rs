@@ -4,7 +4,7 @@
 //! `check` and `perform` use the network.
 
 pub(super) mod apply;
-mod check;
+pub(super) mod check;
 mod convert;
 mod current;
 mod defaults;

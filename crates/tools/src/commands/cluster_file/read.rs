@@ -17,7 +17,7 @@ use super::state::{
     DEFAULT, PARTITIONS, Password, REPLICAS, RESOURCES, Rule, SECTIONS, Settings, Subject, Wanted,
 };
 use crate::failure::Outcome;
-use crate::units;
+use kalda_moves::units;
 
 /// A setting with its line.
 type Setting = (String, String, SourceLine);

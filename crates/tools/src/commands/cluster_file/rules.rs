@@ -5,7 +5,7 @@ use kalda_extensions::settings::TOPIC_RULE;
 
 use super::plan::{Action, Change};
 use super::state::{REPLICAS, Settings, State, Subject};
-use crate::units;
+use kalda_moves::units;
 
 /// The rule in a broker setting, if it has one.
 pub(super) fn of_setting(name: &str, text: &str) -> Option<(Subject, Settings)> {

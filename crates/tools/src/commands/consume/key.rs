@@ -23,13 +23,8 @@ pub(crate) fn key_of(parsed: &Parsed) -> Outcome<Option<Vec<u8>>> {
     if parsed.has("key") {
         return Err(Failure::usage("give --key or --key-hex, not both"));
     }
-    let byte = |pair: &[u8]| {
-        let digit = |at: usize| char::from(*pair.get(at)?).to_digit(16);
-        Some((digit(0)? * 16 + digit(1)?) as u8)
-    };
-    let key = digits.as_bytes().chunks(2).map(byte).collect::<Option<Vec<u8>>>();
-    let invalid = || Failure::usage(format!("--key-hex {digits} needs two digits for each byte"));
-    key.map(Some).ok_or_else(invalid)
+    let invalid = |_| Failure::usage(format!("--key-hex {digits} needs two digits for each byte"));
+    hex::decode(digits).map(Some).map_err(invalid)
 }
 
 /// The number of `--last`.

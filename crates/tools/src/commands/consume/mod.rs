@@ -109,9 +109,13 @@ fn range(parsed: &Parsed) -> Outcome<(Start, Option<OffsetSpec>)> {
     let mut start = Start::At(OffsetSpec::Earliest);
     let mut end = parsed.has("exit").then_some(OffsetSpec::Latest);
     for text in parsed.values("offset") {
-        let invalid = |_| Failure::usage(format!("-o {text} is not an offset"));
+        let invalid = |_| {
+            Failure::usage(format!(
+                "-o {text} is neither an offset nor a time such as 2026-03-01T12:00:00Z"
+            ))
+        };
         let ms = |time: &str| {
-            crate::units::moment_ms(time).map_or_else(|| time.parse().map_err(invalid), Ok)
+            crate::moment::moment_ms(time).map_or_else(|| time.parse().map_err(invalid), Ok)
         };
         match text.split_once('@') {
             Some(("s", time)) => {
@@ -119,7 +123,7 @@ fn range(parsed: &Parsed) -> Outcome<(Start, Option<OffsetSpec>)> {
             }
             Some(("e", time)) => end = Some(OffsetSpec::Timestamp(ms(time)?)),
             _ => {
-                if let Some(ms) = crate::units::moment_ms(text) {
+                if let Some(ms) = crate::moment::moment_ms(text) {
                     start = Start::At(OffsetSpec::Timestamp(ms));
                     continue;
                 }

@@ -102,7 +102,7 @@ impl Template {
             Self::Csv => {
                 let mut headers = Vec::new();
                 Part::Headers.write(record, style.null, &mut headers);
-                out.extend(super::csv::row(record, &headers).into_bytes());
+                super::csv::write(record, &headers, out);
             }
         }
         style.escape(out, start);

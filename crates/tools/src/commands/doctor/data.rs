@@ -23,10 +23,7 @@ fn leaders(state: &ClusterState, target: &Target) -> Vec<Finding> {
     if !leaderless.is_empty() {
         findings.push(Finding::new(
             format!("Partitions without a leader: {}.", some_of(&leaderless)),
-            format!(
-                "Start their brokers: {}",
-                target.command("topics", "--describe --unavailable-partitions")
-            ),
+            format!("Start their brokers: {}", target.command("partition list --unavailable")),
         ));
     }
     if !unelected.is_empty() {
@@ -34,7 +31,7 @@ fn leaders(state: &ClusterState, target: &Target) -> Vec<Finding> {
             format!("Partitions without a leader, whose brokers run but may lack their records: {}.", some_of(&unelected)),
             format!(
                 "Mount the missing log directory and restart its broker. Or let a replica lead with the records that it has: {}. An only replica whose directory is lost starts empty if you set unclean.leader.election.enable=true for the topic and restart its broker.",
-                target.command("leader-election", "--election-type unclean --all-topic-partitions")
+                target.command("partition elect --all --unclean")
             ),
         ));
     }
@@ -78,7 +75,7 @@ pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding>
             ),
             format!(
                 "Start the missing brokers: {}",
-                target.command("topics", "--describe --under-min-isr-partitions")
+                target.command("partition list --under-min-isr")
             ),
         ));
     }
@@ -88,27 +85,29 @@ pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding>
         let remedy = if is_disk { "Repair the slow disk" } else { "Start the missing brokers" };
         findings.push(Finding::new(
             format!("Partitions with replicas that are not in sync: {}.", some_of(&lacking)),
-            format!(
-                "{remedy}: {}",
-                target.command("topics", "--describe --under-replicated-partitions")
-            ),
+            format!("{remedy}: {}", target.command("partition list --under-replicated")),
         ));
     }
     if state.brokers.len() > 1 && !single.is_empty() {
+        let ids = Vec::from_iter(state.brokers.iter().map(|it| it.node.id.to_string()));
         findings.push(Finding::new(
             format!("Topics with one replica, which fail with their broker: {}.", some_of(&single)),
-            target.command("reassign-partitions", "--execute --reassignment-json-file FILE"),
+            target.command(&format!(
+                "partition move {} --across {} -r {}",
+                single[0],
+                ids.join(","),
+                ids.len().clamp(2, 3)
+            )),
         ));
     }
     if let Some(first) = strict.first() {
-        let change =
-            format!("--alter --topic {first} --add-config min.insync.replicas=REPLICAS_MINUS_ONE");
+        let change = format!("topic alter {first} -c min.insync.replicas=REPLICAS_MINUS_ONE");
         findings.push(Finding::new(
             format!(
                 "Topics that accept no writes while one broker is down, because min.insync.replicas includes all replicas: {}.",
                 some_of(&strict)
             ),
-            target.command("configs", &change),
+            target.command(&change),
         ));
     }
     findings
@@ -162,7 +161,7 @@ pub(super) async fn diskless_note(
     let mut topics: Vec<_> = replicas.iter().map(|it| it.partition.topic.to_string()).collect();
     topics.sort_unstable();
     topics.dedup();
-    let convert = target.command("diskless convert", "--all");
+    let convert = target.command("diskless convert --all");
     let names = topics.join(", ");
     (!topics.is_empty()).then(|| {
         format!("Apache Kafka cannot read these diskless topics: {names}. Before a move to it: {convert}")
@@ -178,7 +177,7 @@ fn failing_uploads(diskless: &[DisklessReplica], target: &Target) -> Option<Find
         ),
         format!(
             "Check the object store and the settings rsm.config.storage.*. This shows each topic: {}",
-            target.command("diskless list", "")
+            target.command("diskless list")
         ),
     ))
 }
@@ -197,7 +196,7 @@ fn failing_copies(broker: BrokerId, tiered: &[TieredReplica], target: &Target) -
         ),
         format!(
             "Check the object store and the settings rsm.config.storage.*. This shows each partition: {}",
-            target.command("log-dirs", "--describe")
+            target.command("partition sizes")
         ),
     ))
 }
@@ -213,7 +212,7 @@ fn early_deletions(state: &ClusterState, target: &Target) -> Vec<Finding> {
     let early = state.alerts.iter().filter(|alert| alert["rule"] == "EarlyDeletion");
     let finding = |alert: &Value| {
         let text = alert["text"].as_str().unwrap_or_default();
-        let largest = target.command("log-dirs", "--describe");
+        let largest = target.command("partition sizes");
         Finding::new(
             format!("Too little space: {text}."),
             format!("Add disk space, or lower the retention of large topics: {largest}"),

@@ -9,12 +9,12 @@ use super::{Finding, Target};
 /// `None` without a loss. The remedies that give up nothing come first.
 pub(super) fn check(state: &ClusterState, target: &Target) -> Option<Vec<Finding>> {
     let finding = |alert: &Value| {
-        let list = target.command("cluster losses", "");
+        let list = target.command("cluster losses");
         let fix = match alert["isCritical"] == true {
             true => format!(
                 "Start any stopped replica: it may have the records. Otherwise get them from a backup, from their producers, or from the files that `kalda storage leftovers -c server.properties --journals` finds on the broker. `{}` lists all offsets. When you are done: {}",
                 list.trim_end(),
-                target.command("cluster accept-loss", "--all")
+                target.command("cluster accept-loss --all")
             ),
             false => format!(
                 "Start the other replicas, and wait. This shows what is left: {}",

@@ -70,8 +70,8 @@ impl Target {
     }
 
     /// A command line for this cluster.
-    fn command(&self, tool: &str, arguments: &str) -> String {
-        format!("kalda {tool} {} {arguments}", self.options)
+    fn command(&self, words: &str) -> String {
+        format!("kalda {words} {}", self.options)
     }
 }
 
@@ -200,8 +200,8 @@ fn refusal(failure: &Failure, target: &Target) -> Option<Finding> {
         ));
     }
     is_forbidden(error).then(|| {
-        let allow = "--add --allow-principal User:NAME --operation Describe --cluster";
-        let fix = format!("As an administrator: {}", target.command("acls", allow));
+        let fix =
+            format!("As an administrator: {}", target.command("acl allow NAME describe --cluster"));
         Finding::new("This user may not describe the cluster.", fix)
     })
 }

@@ -36,7 +36,7 @@ pub(super) fn addresses(
             format!("Broker {id} is registered, but sends no heartbeats."),
             format!(
                 "{START}. If it is gone: {}",
-                target.command("cluster unregister", &format!("--id {id}"))
+                target.command(&format!("cluster unregister --id {id}"))
             ),
         ));
     }
@@ -178,7 +178,7 @@ fn missing_voters(
     target: &Target,
 ) -> Vec<Finding> {
     let add =
-        target.command("metadata-quorum", "add-controller --controller-config server.properties");
+        target.command("metadata-quorum add-controller --controller-config server.properties");
     if outsiders.is_empty() && quorum.voters.len() == 2 {
         let problem = "The quorum has two voters, and fails with either of them.";
         return vec![Finding::new(
@@ -193,7 +193,7 @@ fn missing_voters(
                 "remove-controller --controller-id {id} --controller-directory-id {}",
                 old.directory
             );
-            format!("{} && ", target.command("metadata-quorum", &line))
+            format!("{} && ", target.command(&format!("metadata-quorum {line}")))
         });
         Finding::new(
             format!("Controller {id} runs, but is not a voter."),
@@ -249,7 +249,7 @@ pub(super) async fn versions(
                     Release::of_level(old.finalized).map_or("0", |it| it.name),
                     newest.name
                 ),
-                target.command("features", &format!("upgrade --release-version {}", newest.name)),
+                target.command(&format!("feature upgrade --release {}", newest.name)),
             )]
         }
         Err(error) => unchecked("The features", &error, "Repeat this command".into()),

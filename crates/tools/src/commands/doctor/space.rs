@@ -86,24 +86,24 @@ fn advice(usage: &str, topic: &str, remedy: Remedy, target: &Target) -> Finding 
     let (sentence, command) = match remedy {
         Remedy::Empty => (
             "Shorten its retention, or delete all its records:".to_owned(),
-            target.command("topic empty", topic),
+            target.command(&format!("topic empty {topic}")),
         ),
         Remedy::Release(copier) => (
             format!("Its compaction waits for {copier}:"),
-            target.command("jobs", &format!("--release {copier}")),
+            target.command(&format!("jobs --release {copier}")),
         ),
         Remedy::Delete => (
             "It is compacted, so its keys need that space. Add disk space, or delete the topic:".to_owned(),
-            target.command("topic delete", topic),
+            target.command(&format!("topic delete {topic}")),
         ),
         // A shorter retention would delete its history in the store.
         Remedy::Tiered => (
             "A full disk drops the segments that the object store has. See whether the copies lag:".to_owned(),
-            target.command("log-dirs", "--describe"),
+            target.command("partition sizes"),
         ),
         Remedy::Internal => (
             "The brokers compact it before the disk is full. If it stays large, delete unused groups:".to_owned(),
-            target.command("group list", ""),
+            target.command("group list"),
         ),
     };
     Finding::new(format!("{usage}. {sentence}"), command)

@@ -9,6 +9,7 @@ use kalda_model::TopicPartition;
 use kalda_protocol::ErrorCode;
 
 use super::{Finding, Target, unchecked, why};
+use crate::kafka::acls::text::quoted;
 use crate::kafka::transactions::hanging;
 
 /// The age of the oldest unread record from which a group is behind.
@@ -31,17 +32,17 @@ pub(super) async fn transactions(
             .map(|open| {
                 let (partition, start) = (&open.partition, open.state.current_txn_start_offset);
                 let arguments = format!(
-                    "abort --topic {} --partition {} --start-offset {start}",
+                    "transactions abort --topic {} --partition {} --start-offset {start}",
                     partition.topic, partition.partition
                 );
                 Finding::new(
                     format!("A transaction in {partition} never ends, so that readers of committed records stop at offset {start}."),
-                    target.command("transactions", &arguments),
+                    target.command(&arguments),
                 )
             })
             .collect(),
         Err(failure) => {
-            unchecked("The transactions", &why(failure), target.command("transactions", "list"))
+            unchecked("The transactions", &why(failure), target.command("transactions list"))
         }
     }
 }
@@ -49,7 +50,7 @@ pub(super) async fn transactions(
 /// Whether backups, erasures, the mirror and the object store work. `None` if some brokers cannot tell, and the others
 /// have no failure. Also returns a note for each hold.
 pub(super) async fn jobs(admin: &Admin, target: &Target) -> (Option<Vec<Finding>>, Vec<String>) {
-    let command = target.command("jobs", "").trim_end().to_owned();
+    let command = target.command("jobs");
     let finding = |job: &JobStatus| {
         let topic = job.topic.as_ref().map_or(String::new(), |topic| format!(" in {topic}"));
         Finding::new(format!("The {}{topic} fails: {}", job.kind, job.detail), &command)
@@ -68,17 +69,16 @@ pub(super) async fn jobs(admin: &Admin, target: &Target) -> (Option<Vec<Finding>
 
 fn hold_note(hold: &JobStatus, target: &Target) -> String {
     let (topic, copier) = (hold.topic.as_deref().unwrap_or_default(), &hold.id);
-    let release = target.command("jobs", &format!("--release {copier}"));
+    let release = target.command(&format!("jobs --release {copier}"));
     format!("The compaction of {topic} waits for {copier}. If that copier has ended: {release}")
 }
 
 /// `None` unless a broker is short of memory for producer ids.
 pub(super) fn producers(state: &ClusterState, target: &Target) -> Option<Vec<Finding>> {
     let text = state.alerts.iter().find(|it| it["rule"] == "ProducerIds")?["text"].as_str()?;
-    let lower = "--alter --entity-type brokers --entity-default --add-config producer.id.expiration.ms=3600000";
     let fix = format!(
         "Let applications reuse their producers, or raise the limit. If no producer retries for an hour: {}",
-        target.command("configs", lower)
+        target.command("broker alter --all -c producer.id.expiration.ms=3600000")
     );
     Some(vec![Finding::new(format!("Too many producers: {text}."), fix)])
 }
@@ -88,7 +88,7 @@ pub(super) async fn groups(admin: &Admin, target: &Target, now_ms: i64) -> Vec<F
     let listed = match admin.list_groups().await {
         Ok(listed) => listed,
         Err(error) => {
-            return unchecked("The groups", &error, target.command("groups", "--list"));
+            return unchecked("The groups", &error, target.command("group list"));
         }
     };
     let mut findings = Vec::new();
@@ -97,8 +97,7 @@ pub(super) async fn groups(admin: &Admin, target: &Target, now_ms: i64) -> Vec<F
         let behind = match behind(admin, id, now_ms).await {
             Ok(behind) => behind,
             Err(error) => {
-                let describe =
-                    target.command("consumer-groups", &format!("--describe --group {id}"));
+                let describe = target.command(&format!("group describe {}", quoted(id)));
                 findings.extend(unchecked(&format!("Group {id}"), &error, describe));
                 continue;
             }
@@ -113,12 +112,12 @@ pub(super) async fn groups(admin: &Admin, target: &Target, now_ms: i64) -> Vec<F
                 format!("Group {id} has no members, and unread records in {names}."),
                 format!(
                     "Start its consumers, or if it is abandoned: {}",
-                    target.command("consumer-groups", &format!("--delete --group {id}"))
+                    target.command(&format!("group delete {}", quoted(id)))
                 ),
             ),
             _ => Finding::new(
                 format!("Group {id} is more than {BEHIND_MINUTES} minutes behind in {names}."),
-                target.command("consumer-groups", &format!("--describe --group {id}")),
+                target.command(&format!("group describe {}", quoted(id))),
             ),
         });
     }

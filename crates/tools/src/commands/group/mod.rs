@@ -2,17 +2,17 @@
 
 mod seek;
 
-use kalda_client::admin::{GroupListing, Operation, ResourceKind};
+use kalda_client::admin::{ConfigResource, GroupListing, Operation, ResourceKind, ResourceType};
 use serde_json::json;
 
 use super::args::{dry_run, flag, json, operand, option, yes};
 use super::request::unknown;
-use super::{Command, Request};
+use super::{Command, Request, settings};
 use crate::failure::{Failure, Outcome};
 use crate::kafka::{consumer_groups, share_groups, streams_groups};
 use crate::options::Format;
 use crate::output::stdout;
-use crate::table::print_table;
+use crate::table::{cells, print_table};
 use std::io::Write as _;
 
 pub(super) fn command() -> Command {
@@ -20,7 +20,18 @@ pub(super) fn command() -> Command {
         Command::of_cluster("describe", "Shows the offsets and the lag of a group.", describe)
             .needs("Describe on the group and its topics")
             .example("group describe billing")
-            .args([operand("GROUP"), flag("members", "Show the members instead of the offsets."), json()]),
+            .args([
+                operand("GROUP"),
+                flag("members", "Show the members instead of the offsets."),
+                settings::shown().conflicts_with("members"),
+                flag("topology", "Show the topology of a streams group instead.").conflicts_with_all(["members", "settings", "json"]),
+                json(),
+            ]),
+        Command::of_cluster("alter", "Changes the settings of a group, also before it has its first member.", alter)
+            .needs("AlterConfigs and DescribeConfigs on the group")
+            .example("group alter billing -c share.auto.offset.reset=earliest")
+            .args([operand("GROUP"), settings::config(), settings::unset(), dry_run(), json()])
+            .some_of(&["config", "unset"]),
         Command::of_cluster("list", "Lists the groups of all kinds.", list)
             .example("group list --json")
             .args([json()]),
@@ -81,14 +92,20 @@ fn require_idle(group: &GroupListing) -> Outcome {
 }
 
 fn list(request: &Request) -> Outcome {
-    let rows = groups(request)?.into_iter().map(|it| vec![it.group_id, it.group_type, it.state]);
-    let mut rows = Vec::from_iter(rows);
-    rows.sort();
+    let mut all = groups(request)?;
+    all.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    let rows = Vec::from_iter(all.iter().map(|it| cells![it.group_id, it.group_type, it.state]));
     print_table(Format::of(&request.parsed)?, &["GROUP", "TYPE", "STATE"], &rows)
 }
 
 fn describe(request: &Request) -> Outcome {
+    if request.parsed.has("settings") {
+        return settings::describe(request, &resource(request));
+    }
     let kind = Kind::of(find(request, &groups(request)?)?);
+    if request.parsed.has("topology") && kind != Kind::Streams {
+        return Err(Failure::usage("Only a streams group has a topology."));
+    }
     let (parsed, mut output) = (&request.parsed, stdout());
     request.connected(async |client| {
         let (admin, name) = (&client.admin(), request.name());
@@ -103,6 +120,18 @@ fn describe(request: &Request) -> Outcome {
             }
         }
     })
+}
+
+fn resource(request: &Request) -> ConfigResource {
+    ConfigResource { kind: ResourceType::Group, name: request.name().to_owned() }
+}
+
+fn alter(request: &Request) -> Outcome {
+    let (owner, changes) = (format!("group {}", request.name()), settings::changes(request)?);
+    request.connected(async |client| {
+        settings::alter(request, &client.admin(), (&resource(request), &owner), &changes).await
+    })?;
+    settings::report(request, &owner, &changes, json!({ "group": request.name() }))
 }
 
 fn delete(request: &Request) -> Outcome {

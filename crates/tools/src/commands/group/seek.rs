@@ -13,10 +13,10 @@ use crate::commands::Request;
 use crate::failure::{Blame, Failure, Outcome};
 use crate::kafka::consumer_groups::reset::{self as of_kafka, Plan};
 use crate::kafka::consumer_groups::topics::TopicArg;
+use crate::moment::moment_ms;
 use crate::options::Format;
 use crate::output::{complain, stdout};
 use crate::table::render;
-use crate::units;
 
 pub(super) const TARGETS: &str = "start, end, an offset, a shift such as +1 or -10, an age such as 1h-ago, or a time such as 2026-03-01T12:00:00Z.";
 
@@ -92,7 +92,7 @@ fn target(text: &str) -> Option<Target> {
         "start" | "earliest" | "beginning" => Some(Target::Earliest),
         "end" | "latest" => Some(Target::Latest),
         _ if text.starts_with(['+', '-']) => text.parse().ok().map(Target::Shift),
-        _ => units::moment_ms(text).map(Target::Time).or(text.parse().ok().map(Target::Offset)),
+        _ => moment_ms(text).map(Target::Time).or(text.parse().ok().map(Target::Offset)),
     }
 }
 

@@ -9,6 +9,7 @@ use encoding_rs_io::DecodeReaderBytesBuilder;
 use tokio::sync::mpsc;
 
 use super::csv::Csv;
+use crate::csv_file::line_breaks;
 use crate::failure::Outcome;
 use crate::input::unreadable;
 
@@ -69,10 +70,6 @@ impl Layout {
         });
         Ok(pieces)
     }
-}
-
-pub(super) fn line_breaks(text: &[u8]) -> u64 {
-    text.iter().map(|byte| u64::from(*byte == b'\n')).sum()
 }
 
 fn split(mut input: impl BufRead, delimiter: &[u8], sink: Sink<'_>) -> io::Result<()> {

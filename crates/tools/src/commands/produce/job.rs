@@ -17,7 +17,7 @@ use crate::input::unreadable;
 use crate::options::Parsed;
 use crate::outbox::Outbox;
 use crate::output::{complain, stdout};
-use crate::progress::Progress;
+use crate::progress;
 
 /// What becomes of the input.
 pub(super) struct Job {
@@ -32,7 +32,7 @@ pub(super) struct Job {
     prints: bool,
     pub(super) encoder: Encoder,
     pub(super) keys: KeyPlacement,
-    pub(super) progress: Progress,
+    pub(super) progress: indicatif::ProgressBar,
     /// How many more to send, if there is a limit.
     left: Option<u64>,
 }
@@ -73,7 +73,7 @@ impl Job {
             is_json: parsed.has("json"),
             keeps_partitions: parsed.has("keep-partitions"),
             key_field: parsed.value("key-field")?.map(str::to_owned),
-            progress: Progress::new(None, "records"),
+            progress: progress::counter("records"),
             key_delimiter,
             sends_nulls: parsed.has("null"),
             encoder: Encoder::default(),
@@ -118,7 +118,7 @@ impl Job {
             self.print(&record)?;
             outbox.send_line(self.complete(record).map_err(invalid)?, line).await?;
             if has_bar {
-                self.progress.add(1);
+                self.progress.inc(1);
             }
         }
         Ok(())

@@ -8,6 +8,8 @@ use bytes::Bytes;
 use kalda_client::Record;
 use serde_json::value::RawValue;
 
+use crate::csv_file::text;
+
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 type Header = (String, Option<Bytes>);
 type Decode = fn(&RawValue) -> Result<Option<Bytes>, String>;
@@ -87,14 +89,6 @@ pub(super) fn field(value: &[u8], path: &str) -> Result<Bytes, String> {
         (fields, rest) =
             (fields.remove(outer).and_then(|it| object(it.get()).ok()).ok_or_else(lacks)?, inner);
     }
-}
-
-pub(super) fn text(bytes: &[u8]) -> Result<&str, String> {
-    // UTF-16 without a byte order mark is valid UTF-8 with zeros.
-    let text = str::from_utf8(bytes).ok().filter(|it| !it.contains('\0'));
-    text.ok_or_else(|| {
-        "it is not UTF-8. Name its encoding, such as --encoding windows-1252".to_owned()
-    })
 }
 
 fn object(text: &str) -> Result<Object<'_>, String> {

@@ -124,7 +124,7 @@ fn run(request: &Request) -> Outcome {
             flushed = outbox.flush() => flushed.and(outcome),
             signal = signals.next() => Err(Failure::Code(SIGNAL_CODE + signal)),
         };
-        job.progress.clear();
+        job.progress.finish_and_clear();
         outcome.inspect_err(|_| {
             let refused = outbox
                 .failed_line()

@@ -122,7 +122,7 @@ fn explain(dir: &Path, hosts: &[String], cluster: &Cluster) -> Outcome {
     print_line(&format!("3. Administrate with: {client}"))?;
     if cluster.is_static() {
         print_line(&format!(
-            "The controllers of this cluster are static. New ones vote after: kalda features {client} upgrade --feature kraft.version=1"
+            "The controllers of this cluster are static. New ones vote after: kalda feature upgrade kraft.version=1 {client}"
         ))?;
     }
     Ok(())

@@ -127,7 +127,7 @@ ssl.keystore.location={dir}/{host}.pem
 ssl.truststore.type=PEM
 ssl.truststore.location={dir}/ca.pem
 
-# The administrator. Create other users with: kalda configs --alter --entity-type users
+# The administrator. Create other users with: kalda user create NAME
 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512
 {ADMIN_ACCOUNT}=org.apache.kafka.common.security.plain.PlainLoginModule required user_{ADMIN}=\"{password}\";
 listener.name.client.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;

@@ -20,7 +20,7 @@ use crate::failure::{Failure, Outcome};
 use crate::offset_range::{OffsetRange, Selection, Start};
 use crate::options::Parsed;
 use crate::output::{complain, stdout};
-use crate::progress::Progress;
+use crate::progress;
 use crate::whole_file::{Readers, WholeFile};
 
 use super::file::Export;
@@ -177,9 +177,10 @@ async fn copy(from: &Client, to: &Client, parsed: &Parsed) -> Outcome {
     let (mut range, shape) = open(from, parsed).await?;
     let keys = KeySample::read(&from.admin(), from.consumer()?, &shape.topic).await?;
     let mut target = open_target(to, shape, keys, parsed).await?;
-    let mut progress = Progress::new(Some(range.total), "records");
+    let progress = progress::bar("records");
+    progress.set_length(range.total);
     while let Some(records) = range.next().await? {
-        progress.add(records.len());
+        progress.inc(records.len() as u64);
         for record in records {
             target.send(record.into()).await?;
         }
@@ -204,16 +205,17 @@ async fn export(from: &Client, parsed: &Parsed) -> Outcome {
 }
 
 async fn write(mut range: OffsetRange, shape: &Shape, output: &mut impl Write) -> Outcome {
-    let mut progress = Progress::new(Some(range.total), "records");
+    let progress = progress::bar("records");
+    progress.set_length(range.total);
     writeln!(output, "{}", shape.to_line())?;
     while let Some(records) = range.next().await? {
-        progress.add(records.len());
+        progress.inc(records.len() as u64);
         for record in records {
             writeln!(output, "{}", Entry::from(record).to_line())?;
         }
     }
     if shape.is_counted {
-        writeln!(output, "{}", Count(progress.done).to_line())?;
+        writeln!(output, "{}", Count(progress.position()).to_line())?;
     }
     output.flush()?;
     finish(&progress, "exported");
@@ -269,10 +271,11 @@ async fn import(to: &Client, parsed: &Parsed) -> Outcome {
     // Earlier releases exported the settings of a view as they were.
     shape.configs = settings::of_copy(&admin, &shape.topic, shape.configs).await?;
     let mut target = open_target(to, shape, keys, parsed).await?;
-    let mut progress = Progress::new(Some(records), "records");
+    let progress = progress::bar("records");
+    progress.set_length(records);
     while let Some(entry) = source.next()? {
         target.send(entry).await?;
-        progress.add(1);
+        progress.inc(1);
     }
     target.close().await?;
     finish(&progress, "imported");
@@ -314,7 +317,8 @@ async fn open_target(
     Destination::open(client, shape, placement, keys).await
 }
 
-fn finish(progress: &Progress, what: &str) {
-    progress.clear();
-    complain!("{} records {what}", progress.done);
+fn finish(progress: &indicatif::ProgressBar, what: &str) {
+    let count = progress.position();
+    progress.finish_and_clear();
+    complain!("{count} records {what}");
 }

@@ -157,7 +157,7 @@ async fn follow(
         }
         if is_late {
             return Err(Failure::Message(format!(
-                "The erasure {id:016x} is not complete, and stays open. Finish it with: kalda topic erase --topic {} --resume",
+                "The erasure {id:016x} is not complete, and stays open. Finish it with: kalda topic erase {} --resume",
                 report.topic
             )));
         }
@@ -171,14 +171,14 @@ fn subject(order: &Order) -> String {
             format!("offset {} of partition {partition}", bound.end - 1)
         }
         (ErasureTarget::Key { salt, digest, .. }, _) => {
-            format!("one key; SHA-256 of the salt {} and the key: {}", hex(&salt), hex(&digest))
+            format!(
+                "one key; SHA-256 of the salt {} and the key: {}",
+                hex::encode(salt),
+                hex::encode(digest)
+            )
         }
         _ => "none".to_owned(),
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn text(report: &ErasureReport, letters: &[Letters], completed_ms: i64) -> String {
@@ -249,7 +249,7 @@ fn letters_text(Letters { topic, found }: &Letters) -> String {
         Ok(places) => {
             let command = |(partition, offset): &(i32, i64)| {
                 format!(
-                    "\n            kalda topic erase --topic {topic} --partition {partition} --offset {offset}"
+                    "\n            kalda topic erase {topic} --partition {partition} --offset {offset}"
                 )
             };
             format!(

@@ -14,37 +14,32 @@ mod resent;
 mod settings;
 mod shrink;
 mod target;
+mod trim;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::admin::{
-    AlterOp, ConfigChange, ConfigResource, NewTopic, Operation, ResourceKind, TopicListing,
-    TopicRef,
+    ConfigResource, NewTopic, Operation, ResourceKind, TopicListing, TopicRef,
 };
 use kalda_client::{Admin, Error, ErrorCode, OffsetSpec, TopicPartition};
 use kalda_moves::empty::Emptying;
 use kalda_moves::kinds::{self, is_internal};
 use serde_json::json;
 
-use super::args::{dry_run, flag, json, number, operand, operands, option, yes};
+use super::args::{dry_run, flag, json, number, operand, operands, yes};
 use super::request::unknown;
+use super::settings::{alter as alter_settings, changes, config, unset};
 use super::{Command, Request};
+use crate::connect::{block_on, gather};
 use crate::failure::{Failure, Outcome};
+use crate::kafka::share_groups::redrive;
 use crate::options::Format;
 use crate::output::complain;
-use crate::table::print_table;
+use crate::table::{cells, print_table};
 pub(crate) use settings::VIEW_SOURCE;
 
 pub(super) fn command() -> Command {
     let partitions = || number("partitions", "COUNT", "The number of partitions.").short('p');
-    let config = || {
-        option(
-            "config",
-            "NAME=VALUE",
-            "A setting, such as retention.ms=7d or retention.bytes=1GB. Can be repeated.",
-        )
-        .short('c')
-    };
     Command::noun("topic", "Manages topics and their records.").verbs([
         Command::of_cluster("create", "Creates topics. What you leave out has the default of the cluster.", create)
             .notes("A view shows the records of another topic: -c view.source=orders -c view.filter=key=eu")
@@ -72,7 +67,7 @@ pub(super) fn command() -> Command {
                 operand("TOPIC"),
                 partitions(),
                 config(),
-                option("unset", "NAME", "A setting that gets its default again. Can be repeated."),
+                unset(),
                 dry_run(),
                 yes(),
                 json(),
@@ -89,14 +84,16 @@ pub(super) fn command() -> Command {
         copy::export_command(),
         copy::import_command(),
         erase::command(),
+        Command::of_cluster("redrive", "Sends the records of a dead letter topic back to their topics.", redrive)
+            .notes("Each dead letter is sent once. Every group of its topic receives the record again.")
+            .needs("Read on the dead letter topic, Write on the other topics, and Read and AlterConfigs on the group redrive-TOPIC")
+            .example("topic redrive dlq.orders")
+            .args([operand("TOPIC")]),
         resend::command(),
         shrink::command(),
+        trim::command(),
     ])
 }
-
-/// The settings that decide which records a broker deletes.
-const DELETING: [&str; 4] =
-    ["retention.ms", "retention.bytes", "cleanup.policy", "iceberg.retention.ms"];
 
 /// The topics of the request. All must exist before anything changes.
 async fn existing(request: &Request, admin: &Admin) -> Outcome<Vec<TopicListing>> {
@@ -166,7 +163,7 @@ fn list(request: &Request) -> Outcome {
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     let rows = topics.into_iter().map(|it| {
         let replicas = it.partitions.first().map_or(0, |first| first.replicas.len());
-        vec![it.name, it.partitions.len().to_string(), replicas.to_string()]
+        cells![it.name, it.partitions.len(), replicas]
     });
     print_table(
         Format::of(&request.parsed)?,
@@ -202,11 +199,11 @@ fn offsets(request: &Request) -> Outcome {
         let admin = client.admin();
         let count = admin.describe_topic(&request.name().into(), i32::MAX).await?.partitions.len();
         let all = (0..).take(count).map(|it| TopicPartition::new(request.name(), it));
-        let mut rows = Vec::from_iter(all.clone().map(|it| vec![it.partition.to_string()]));
+        let mut rows = Vec::from_iter(all.clone().map(|it| cells![it.partition]));
         for spec in [OffsetSpec::Earliest, OffsetSpec::Latest] {
             let listed = admin.list_offsets(&all.clone().map(|it| (it, spec)).collect()).await?;
             for (row, listed) in rows.iter_mut().zip(listed.into_values()) {
-                row.push(listed?.offset.map_or("-".to_owned(), |it| it.to_string()));
+                row.push(listed?.offset.map(|it| it.0).into());
             }
         }
         Ok(rows)
@@ -216,15 +213,7 @@ fn offsets(request: &Request) -> Outcome {
 
 fn alter(request: &Request) -> Outcome {
     let (name, count) = (request.name(), request.parsed.number::<i32>("partitions")?);
-    let set = crate::commands::restore::settings(&request.parsed)?
-        .into_iter()
-        .map(|(name, value)| ConfigChange { name, value: Some(value), op: AlterOp::Set });
-    let unset = request.parsed.values("unset").map(|name| ConfigChange {
-        name: name.to_owned(),
-        value: None,
-        op: AlterOp::Delete,
-    });
-    let changes = Vec::from_iter(set.chain(unset));
+    let changes = changes(request)?;
     if changes.is_empty() && count.is_none() {
         return Err(Failure::usage("Name a change with -c, --unset or -p."));
     }
@@ -248,22 +237,8 @@ fn alter(request: &Request) -> Outcome {
             admin.check_partitions(name, count, &[]).await?;
         }
         if !changes.is_empty() {
-            admin.check_configs(&resource, &changes).await?;
-            // The broker accepts the deletion of any name.
-            let known = admin.describe_configs(&resource).await?;
-            if let Some(typo) =
-                request.parsed.values("unset").find(|name| known.iter().all(|it| it.name != *name))
-            {
-                return Err(Failure::Message(format!(
-                    "{typo} is not a setting of the topic {name}."
-                )));
-            }
-            if changes.iter().any(|it| DELETING.contains(&&*it.name)) {
-                request.confirm(&format!("This can delete records. Change {what}"))?;
-            }
-            if !request.is_dry_run() {
-                admin.alter_configs(&resource, &changes).await?;
-            }
+            alter_settings(request, &admin, (&resource, &format!("topic {name}")), &changes)
+                .await?;
         }
         match count.filter(|_| !request.is_dry_run()) {
             Some(count) => Ok(admin.create_partitions(name, count, &[]).await?),
@@ -292,6 +267,12 @@ fn empty(request: &Request) -> Outcome {
         }
         request.report(["Emptied", "empty"], &format!("topic {name}"), json!({ "topic": name }))
     })
+}
+
+fn redrive(request: &Request) -> Outcome {
+    request.connected(async |client| existing(request, &client.admin()).await)?;
+    let settings = gather(&request.parsed, &["command-config"], &[])?;
+    block_on(redrive::run(&request.parsed, settings, request.name()))
 }
 
 fn delete(request: &Request) -> Outcome {

@@ -30,7 +30,7 @@ pub(super) fn command() -> Command {
             option("partitions", "COUNT", "Its new number of partitions.")
                 .short('p')
                 .required(true),
-            flag("dry-run", "Print what would happen, and change nothing.").alias("plan"),
+            flag("dry-run", "Print what would happen, and change nothing."),
             option("partitioner", "NAME", "How the producers place keys: murmur2 (Java), crc32 (librdkafka), fnv1a (Sarama) or none. (default: found out from the records)"),
             flag("allow-repeats", "Let stopped groups without exact offsets get some records again."),
             flag("allow-reordering", "Go on if a key is in several partitions, and its timestamps do not give it one order."),

@@ -3,6 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use kalda_client::Admin;
 use kalda_model::Uuid;
 use kalda_security::{
     Acl, AclFilter, Acls, Authorizer, CLUSTER_NAME, InvalidAcl, Operation, PatternKind, Permission,
@@ -49,17 +50,17 @@ const GRAMMAR: Grammar = Grammar {
 
 /// What the operator wants to know.
 #[derive(Debug)]
-struct Question {
-    principal: Principal,
-    host: Option<IpAddr>,
-    operation: Operation,
-    resource: ResourceKind,
-    name: String,
+pub(crate) struct Question {
+    pub(crate) principal: Principal,
+    pub(crate) host: Option<IpAddr>,
+    pub(crate) operation: Operation,
+    pub(crate) resource: ResourceKind,
+    pub(crate) name: String,
 }
 
 /// A command that changes the result.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Change {
+pub(crate) enum Change {
     Add(Acl),
     Remove(Acl),
 }
@@ -70,16 +71,27 @@ pub(super) fn run(call: &Call) -> Outcome {
     GRAMMAR.require(&parsed, &["principal", "operation"])?;
     let question = Question::of(&parsed)?;
     let admin = connect(&parsed)?;
-    let acls = block_on(async { Ok(admin.describe_acls(&AclFilter::ANY).await?) })?;
-    let authorizer = authorizer(&acls)
-        .map_err(|error| Failure::Message(format!("an ACL cannot be read: {error}")))?;
+    let connection = connection(&parsed)?;
+    block_on(question.answer(&admin, |change| of_kafka(change, &connection)))
+}
+
+/// The options with which a printed command reaches the same cluster.
+pub(crate) fn connection(parsed: &Parsed) -> Outcome<String> {
     let mut connection = String::new();
     for option in ["bootstrap-server", "bootstrap-controller", "command-config"] {
         if let Some(value) = parsed.value(option)? {
             connection.push_str(&format!(" --{option} {}", text::quoted(value)));
         }
     }
-    Ok(print_line(question.explanation(authorizer, &connection).trim_end())?)
+    Ok(connection)
+}
+
+fn of_kafka(change: &Change, connection: &str) -> String {
+    let (action, acl) = match change {
+        Change::Add(acl) => ("--add", acl),
+        Change::Remove(acl) => ("--remove --force", acl),
+    };
+    format!("kalda acls{connection} {action} {}", text::options(acl))
 }
 
 /// The rules of the cluster, as far as clients can see them.
@@ -127,6 +139,17 @@ impl Question {
         Ok(Self { principal, host: host.transpose()?, operation, resource, name })
     }
 
+    /// Prints the explanation. `command` makes the command line for a change.
+    pub(crate) async fn answer(
+        &self,
+        admin: &Admin,
+        command: impl Fn(&Change) -> String,
+    ) -> Outcome {
+        let authorizer = authorizer(&admin.describe_acls(&AclFilter::ANY).await?)
+            .map_err(|error| Failure::Message(format!("an ACL cannot be read: {error}")))?;
+        Ok(print_line(self.explanation(authorizer, command).trim_end())?)
+    }
+
     fn rule<'a>(&self, authorizer: &'a Authorizer) -> Rule<'a> {
         // No client has this address, so only ACLs for every host match.
         let host = self.host.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
@@ -134,16 +157,14 @@ impl Question {
         authorizer.authorize(&self.principal, host, operation, resource, &self.name).rule
     }
 
-    fn explanation(&self, authorizer: Authorizer, connection: &str) -> String {
+    fn explanation(&self, authorizer: Authorizer, command: impl Fn(&Change) -> String) -> String {
         let Self { principal, resource, name, .. } = self;
         let operation = text::operation(self.operation);
         let what = format!("{principal}: {operation} on {resource} {name}");
-        let mut explanation = match self.rule(&authorizer) {
-            Rule::Acl(acl) if acl.permission == Permission::Allow => {
-                format!("{what} is allowed.\n")
-            }
-            _ => format!("{what} is denied.\n"),
-        };
+        let is_allowed =
+            matches!(self.rule(&authorizer), Rule::Acl(acl) if acl.permission == Permission::Allow);
+        let mut explanation =
+            format!("{what} is {}.\n", if is_allowed { "allowed" } else { "denied" });
         explanation.push_str(&match self.rule(&authorizer) {
             Rule::Acl(acl) => {
                 format!("The rule that decides: {} of {}\n", text::entry(acl), text::pattern(acl))
@@ -155,15 +176,9 @@ impl Question {
                 "Other ACLs are about certain hosts: name the address of the client with --host.\n",
             );
         }
-        let is_allowed = explanation.contains("is allowed.\n");
         explanation.push_str(if is_allowed { "To deny it:\n" } else { "To allow it:\n" });
         for change in self.changes(authorizer) {
-            let (action, acl) = match change {
-                Change::Add(acl) => ("--add", acl),
-                Change::Remove(acl) => ("--remove --force", acl),
-            };
-            let options = text::options(&acl);
-            explanation.push_str(&format!("  kalda acls{connection} {action} {options}\n"));
+            explanation.push_str(&format!("  {}\n", command(&change)));
         }
         if !is_allowed {
             explanation.push_str(
@@ -252,7 +267,9 @@ mod tests {
         }
         let line = format!("--principal User:bob --operation Read --topic orders {options}");
         let question = Question::of(&parse(&GRAMMAR, &line)).unwrap();
-        question.explanation(authorizer(&acls).unwrap(), " --bootstrap-server b:9092")
+        question.explanation(authorizer(&acls).unwrap(), |it| {
+            of_kafka(it, " --bootstrap-server b:9092")
+        })
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! In addition to Kafka's options there are two commands: `acls explain` names the rule that decides,
 //! and `acls grant` adds all ACLs of a role.
 
-mod explain;
+pub(crate) mod explain;
 mod grant;
 mod request;
 pub(crate) mod text;

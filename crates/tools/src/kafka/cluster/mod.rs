@@ -82,6 +82,17 @@ pub fn run(call: &Call) -> Outcome {
     let Some(Chosen { command, mut parsed, .. }) = TOOL.parse(call)? else { return Ok(()) };
     // The other commands are Kafka's, which have no default address.
     let is_own = ["health", "losses", "accept-loss"].contains(&command);
+    if is_own {
+        let foreign: &[&str] = match command {
+            "health" => &["id", "include-fenced-brokers", "topic", "all"],
+            "losses" => &["id", "include-fenced-brokers", "all"],
+            _ => &["id", "include-fenced-brokers"],
+        };
+        let ignored = foreign.iter().find(|it| parsed.has(it)).map(|it| format!("--{it}"));
+        if let Some(word) = TOOL.spare(call, command).or(ignored) {
+            return Err(Failure::usage(format!("{command} does not take {word}.")));
+        }
+    }
     if !parsed.has("bootstrap-controller") && (is_own || parsed.has("profile")) {
         crate::profile::apply(&mut parsed)?;
     }

@@ -6,10 +6,7 @@ use kalda_client::CommittedOffsets;
 use kalda_client::admin::{GroupDescription, GroupMember};
 use kalda_model::TopicPartition;
 
-use crate::table::{Table, cells};
-
-/// The text for a missing value.
-const MISSING: &str = "-";
+use crate::table::{Row, Table, cells};
 
 /// The end offsets of partitions, if known.
 pub(crate) type LogEnds = BTreeMap<TopicPartition, i64>;
@@ -71,7 +68,7 @@ pub(super) fn offsets(
     columns: Width,
 ) -> Section {
     let mut section = Section::of_state(group);
-    let mut rows: Vec<Vec<String>> = Vec::new();
+    let mut rows = Vec::new();
     let mut members: Vec<&GroupMember> =
         group.members.iter().filter(|member| !member.assignment.is_empty()).collect();
     members.sort_by_key(|member| std::cmp::Reverse(member.assignment.len()));
@@ -79,21 +76,17 @@ pub(super) fn offsets(
         let at = committed.get(partition);
         let end = ends.get(partition).copied();
         let lag = at.zip(end).map(|(at, end)| end - at.offset);
-        let number = |value: Option<i64>| value.map_or(MISSING.to_owned(), |n| n.to_string());
-        let text = |pick: fn(&GroupMember) -> &String| {
-            member.map_or(MISSING.to_owned(), |member| pick(member).clone())
-        };
-        vec![
-            group.group_id.clone(),
-            partition.topic.to_string(),
-            partition.partition.to_string(),
-            number(at.and_then(|at| at.leader_epoch).map(i64::from)),
-            number(at.map(|at| at.offset)),
-            number(end),
-            number(lag),
-            text(|member| &member.member_id),
-            text(|member| &member.host),
-            text(|member| &member.client_id),
+        cells![
+            group.group_id,
+            &*partition.topic,
+            partition.partition,
+            at.and_then(|at| at.leader_epoch),
+            at.map(|at| at.offset),
+            end,
+            lag,
+            member.map(|it| &it.member_id),
+            member.map(|it| &it.host),
+            member.map(|it| &it.client_id),
         ]
     };
     for member in &members {
@@ -111,7 +104,7 @@ pub(super) fn offsets(
     section
 }
 
-fn offsets_table(mut rows: Vec<Vec<String>>, columns: Width) -> Table {
+fn offsets_table(rows: Vec<Row>, columns: Width) -> Table {
     let header = [
         "GROUP",
         "TOPIC",
@@ -124,9 +117,8 @@ fn offsets_table(mut rows: Vec<Vec<String>>, columns: Width) -> Table {
         "HOST",
         "CLIENT-ID",
     ];
-    rows.insert(0, cells(header));
     let hidden: &[usize] = if columns == Width::Verbose { &[] } else { &[3] };
-    Table::new(&rows, &[15, 15, 10, 15, 15, 15, 15, 15, 15, 0], hidden)
+    Table::new(&header, rows, &[15, 15, 10, 15, 15, 15, 15, 15, 15, 0], hidden)
 }
 
 /// Formats the members of a group.
@@ -146,24 +138,23 @@ pub(super) fn members(group: &GroupDescription, columns: Width) -> Section {
         "TARGET-ASSIGNMENT",
         "UPGRADED",
     ];
-    let mut rows = vec![cells(header)];
-    rows.extend(group.members.iter().map(|member| {
-        vec![
-            group.group_id.clone(),
-            member.member_id.clone(),
-            member.instance_id.clone().unwrap_or_default(),
-            member.host.clone(),
-            member.client_id.clone(),
-            member.assignment.len().to_string(),
-            String::new(),
+    let rows = group.members.iter().map(|member| {
+        cells![
+            group.group_id,
+            member.member_id,
+            member.instance_id.as_deref().unwrap_or_default(),
+            member.host,
+            member.client_id,
+            member.assignment.len(),
+            "",
             // A classic group has no epochs and no target assignment.
-            number(member.epoch),
+            member.epoch,
             assignment_text(&member.assignment),
-            number(group.epochs.map(|epochs| epochs.target_assignment)),
+            group.epochs.map(|epochs| epochs.target_assignment),
             assignment_text(&member.target_assignment),
-            member.is_upgraded.map_or(MISSING.to_owned(), |is| is.to_string()),
+            member.is_upgraded,
         ]
-    }));
+    });
     let has = |upgraded| group.members.iter().any(|member| member.is_upgraded == Some(upgraded));
     let is_migrating = has(true) && has(false);
     let mut hidden = match columns {
@@ -175,18 +166,11 @@ pub(super) fn members(group: &GroupDescription, columns: Width) -> Section {
         hidden.push(2);
     }
     let least = [15, 15, 17, 15, 15, 15, 0, 15, 20, 15, 20, 0];
-    Section { table: Table::new(&rows, &least, &hidden), ..Section::of_state(group) }
-}
-
-fn number(value: Option<i32>) -> String {
-    value.map_or_else(|| MISSING.to_owned(), |value| value.to_string())
+    Section { table: Table::new(&header, rows, &least, &hidden), ..Section::of_state(group) }
 }
 
 /// Formats partitions by topic: `foo:0,1;bar:2`.
-pub(crate) fn assignment_text(assignment: &[TopicPartition]) -> String {
-    if assignment.is_empty() {
-        return MISSING.to_owned();
-    }
+pub(crate) fn assignment_text(assignment: &[TopicPartition]) -> Option<String> {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for partition in assignment {
         topics.entry(&partition.topic).or_default().push(partition.partition);
@@ -197,7 +181,7 @@ pub(crate) fn assignment_text(assignment: &[TopicPartition]) -> String {
         format!("{topic}:{}", partitions.join(","))
     };
     let topics: Vec<String> = topics.into_iter().map(topic).collect();
-    topics.join(";")
+    (!topics.is_empty()).then(|| topics.join(";"))
 }
 
 /// Formats the state of a group.
@@ -217,17 +201,17 @@ pub(super) fn state(group: &GroupDescription, columns: Width) -> Section {
         "TARGET-ASSIGNMENT-EPOCH",
         "#MEMBERS",
     ];
-    let values = vec![
-        group.group_id.clone(),
+    let values = cells![
+        group.group_id,
         coordinator,
-        if group.assignor.is_empty() { MISSING.to_owned() } else { group.assignor.clone() },
-        group.state.clone(),
-        number(group.epochs.map(|epochs| epochs.group)),
-        number(group.epochs.map(|epochs| epochs.target_assignment)),
-        group.members.len().to_string(),
+        Some(&group.assignor).filter(|it| !it.is_empty()),
+        group.state,
+        group.epochs.map(|epochs| epochs.group),
+        group.epochs.map(|epochs| epochs.target_assignment),
+        group.members.len(),
     ];
     let hidden: &[usize] = if columns == Width::Verbose { &[] } else { &[4, 5] };
-    section.table = Table::new(&[cells(header), values], &[15, 25, 20, 20, 15, 25, 0], hidden);
+    section.table = Table::new(&header, [values], &[15, 25, 20, 20, 15, 25, 0], hidden);
     section
 }
 

@@ -95,7 +95,7 @@ impl Listing {
 
 /// The groups with all that is known about them.
 fn data(groups: &[&GroupListing], encoding: Encoding) -> String {
-    let row = |group: &&GroupListing| cells([&group.group_id, type_name(group), &group.state]);
+    let row = |group: &&GroupListing| cells![group.group_id, type_name(group), group.state];
     let rows: Vec<_> = groups.iter().map(row).collect();
     encoding.text(&records(&["GROUP", "TYPE", "STATE"], &rows))
 }

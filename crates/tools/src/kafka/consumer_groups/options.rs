@@ -112,6 +112,7 @@ pub(super) fn check(parsed: &Parsed) -> Outcome {
     check_describe(parsed)?;
     check_delete(parsed)?;
     check_reset(parsed)?;
+    GRAMMAR.forbid(parsed, "dry-run", &["delete", "delete-offsets"])?;
     GRAMMAR.forbid(parsed, "group", &["all-groups"])?;
     GRAMMAR.forbid(parsed, "group", &["list"])?;
     GRAMMAR.forbid(parsed, "topic", &["list", "describe"])?;

@@ -1,7 +1,6 @@
 //! `--reset-offsets`: computes new offsets for groups and commits them.
 
 mod csv;
-pub(crate) mod moment;
 pub(crate) mod options;
 
 use std::collections::BTreeMap;
@@ -16,6 +15,7 @@ use kalda_protocol::ErrorCode;
 use super::topics::TopicArg;
 use super::{GroupTool, print_error};
 use crate::failure::{Blame, Failure, Outcome};
+use crate::moment;
 use crate::options::{Format, Grammar, Parsed};
 use crate::output::Output;
 use crate::table::{Table, cells};
@@ -414,13 +414,10 @@ pub(crate) fn commits(plan: &Plan) -> CommittedOffsets {
 }
 
 pub(crate) fn table(plans: &Plans) -> Table {
-    let mut rows = vec![cells(["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"])];
-    for (group, plan) in plans {
-        rows.extend(plan.iter().map(|(at, offset)| {
-            cells([group, &at.topic, &at.partition.to_string(), &offset.to_string()])
-        }));
-    }
-    Table::new(&rows, &[15, 15, 10, 0], &[])
+    let rows = plans.iter().flat_map(|(group, plan)| {
+        plan.iter().map(move |(at, offset)| cells![group, &*at.topic, at.partition, offset])
+    });
+    Table::new(&["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"], rows, &[15, 15, 10, 0], &[])
 }
 
 #[cfg(test)]

@@ -106,13 +106,13 @@ pub fn advise(feature: &str, error: &Error, parsed: &Parsed) -> Outcome {
         }
         let release = Release::of_new_clusters().name;
         complain!(
-            "The cluster may be older than its brokers, without {feature}. When all brokers have the same release: kalda features{options} upgrade --release-version {release}"
+            "The cluster may be older than its brokers, without {feature}. When all brokers have the same release: kalda feature upgrade --release {release}{options}"
         );
     }
     Ok(())
 }
 
-fn downgrade(parsed: &Parsed) -> FeatureUpdate {
+pub(crate) fn downgrade(parsed: &Parsed) -> FeatureUpdate {
     match parsed.has("unsafe") {
         true => FeatureUpdate::UnsafeDowngrade,
         false => FeatureUpdate::SafeDowngrade,
@@ -131,7 +131,7 @@ fn once(before: Option<i16>, feature: &str) -> Outcome {
 }
 
 /// The levels that `--release-version`, `--metadata` or `--feature` select.
-fn wanted(parsed: &Parsed, update: FeatureUpdate) -> Outcome<BTreeMap<String, i16>> {
+pub(crate) fn wanted(parsed: &Parsed, update: FeatureUpdate) -> Outcome<BTreeMap<String, i16>> {
     if let Some(name) = release(parsed)? {
         if parsed.has("metadata") || parsed.has("feature") {
             return Err(Failure::usage(
@@ -178,7 +178,7 @@ fn describe(admin: &Admin, parsed: &Parsed) -> Outcome {
 }
 
 /// A level in Kafka's format. Metadata versions have names.
-fn shown(feature: &str, level: i16) -> String {
+pub(crate) fn shown(feature: &str, level: i16) -> String {
     if feature != METADATA_VERSION {
         return level.to_string();
     }
@@ -199,7 +199,7 @@ fn lines(features: &Features) -> Vec<String> {
     features.features.iter().map(line).collect()
 }
 
-fn to_json(features: &Features) -> Value {
+pub(crate) fn to_json(features: &Features) -> Value {
     let all: Vec<Value> = features
         .features
         .iter()
@@ -216,13 +216,13 @@ fn to_json(features: &Features) -> Value {
 }
 
 /// A requested change.
-struct Change {
-    verb: &'static str,
-    levels: BTreeMap<String, i16>,
-    update: FeatureUpdate,
+pub(crate) struct Change {
+    pub(crate) verb: &'static str,
+    pub(crate) levels: BTreeMap<String, i16>,
+    pub(crate) update: FeatureUpdate,
 }
 
-fn update(admin: &Admin, parsed: &Parsed, change: Change) -> Outcome {
+pub(crate) fn update(admin: &Admin, parsed: &Parsed, change: Change) -> Outcome {
     if change.levels.is_empty() {
         let verb = change.verb;
         return Err(Failure::usage(format!("You must specify at least one feature to {verb}")));

@@ -18,7 +18,7 @@ use crate::options::{
     Parsed, Show,
 };
 use crate::output::print_line;
-use crate::table::print_table;
+use crate::table::{Row, cells, print_table};
 use dry_run::Change;
 
 /// A controller to add as a voter.
@@ -158,7 +158,7 @@ fn in_order(quorum: &QuorumDescription) -> impl Iterator<Item = (&QuorumReplica,
     leader.chain(others.map(|it| (it, "Follower"))).chain(observers)
 }
 
-fn rows(quorum: &QuorumDescription, now_ms: Option<i64>) -> Vec<Vec<String>> {
+fn rows(quorum: &QuorumDescription, now_ms: Option<i64>) -> Vec<Row> {
     let moment = |at: Option<i64>| match (at, now_ms) {
         (None, _) => "-1".to_owned(),
         (Some(at), None) => at.to_string(),
@@ -166,14 +166,14 @@ fn rows(quorum: &QuorumDescription, now_ms: Option<i64>) -> Vec<Vec<String>> {
         (Some(at), Some(now)) => format!("{} ms ago", (now - at).max(0)),
     };
     let row = |(replica, status): (&QuorumReplica, &str)| {
-        vec![
-            replica.id.to_string(),
+        cells![
+            replica.id.0,
             replica.directory.to_string(),
-            replica.log_end_offset.to_string(),
-            lag(quorum, replica).to_string(),
+            replica.log_end_offset,
+            lag(quorum, replica),
             moment(replica.last_fetch_ms),
             moment(replica.last_caught_up_ms),
-            status.to_owned(),
+            status,
         ]
     };
     in_order(quorum).map(row).collect()
@@ -381,7 +381,7 @@ CurrentObservers:       [{\"id\": 3}]"
 
     #[test]
     fn the_leader_comes_first_and_observers_last() {
-        let rows = rows(&quorum(), None);
+        let rows = crate::table::texts(&rows(&quorum(), None));
         let statuses: Vec<&str> = rows.iter().map(|row| row[6].as_str()).collect();
         assert_eq!(statuses, ["Leader", "Follower", "Observer"]);
         assert_eq!(rows[1][..6], ["1", "AAAAAAAAAAAAAAAAAAAAAQ", "90", "10", "900", "900"]);

@@ -72,7 +72,7 @@ pub(super) async fn states(admin: &Admin, targets: BTreeMap<Replica, String>) ->
 }
 
 /// The directories in which these replicas are now. Those of brokers that are down are unknown.
-pub(super) async fn current(admin: &Admin, replicas: &Replicas) -> Outcome<Directories> {
+pub(crate) async fn current(admin: &Admin, replicas: &Replicas) -> Outcome<Directories> {
     let alive = admin.nodes().await?.into_iter().map(|node| node.id);
     let wanted: Vec<BrokerId> =
         alive.filter(|id| replicas.values().flatten().any(|broker| *broker == id.0)).collect();

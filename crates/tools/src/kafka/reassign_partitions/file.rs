@@ -8,28 +8,28 @@ use serde_json::{Value, json};
 use super::{Replicas, joined};
 
 /// The broker chooses the directory.
-const ANY: &str = "any";
+pub(crate) const ANY: &str = "any";
 
 /// The target replicas of a partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Assignment {
-    pub(super) partition: TopicPartition,
-    pub(super) replicas: Vec<i32>,
+pub(crate) struct Assignment {
+    pub(crate) partition: TopicPartition,
+    pub(crate) replicas: Vec<i32>,
     /// The directory of each replica, or [`ANY`].
-    pub(super) directories: Vec<String>,
+    pub(crate) directories: Vec<String>,
 }
 
 /// The content of a reassignment file.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct ReassignmentFile {
-    pub(super) assignments: Vec<Assignment>,
+pub(crate) struct ReassignmentFile {
+    pub(crate) assignments: Vec<Assignment>,
 }
 
 /// A replica. The order of the fields gives Kafka's order of the output.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct Replica {
-    pub(super) broker: i32,
-    pub(super) partition: TopicPartition,
+pub(crate) struct Replica {
+    pub(crate) broker: i32,
+    pub(crate) partition: TopicPartition,
 }
 
 impl std::fmt::Display for Replica {
@@ -39,7 +39,7 @@ impl std::fmt::Display for Replica {
 }
 
 /// The directory of each replica.
-pub(super) type Directories = BTreeMap<Replica, String>;
+pub(crate) type Directories = BTreeMap<Replica, String>;
 
 fn parse(text: &str) -> Result<Value, String> {
     let json: Value = serde_json::from_str(text)
@@ -65,14 +65,14 @@ fn number(value: &Value) -> Option<i32> {
 impl ReassignmentFile {
     /// Parses
     /// `{"partitions":[{"topic":…,"partition":…,"replicas":[…],"log_dirs":[…]}],"version":1}`.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let json = parse(text)?;
         let assignments = entries(&json, "partitions")?.iter().map(assignment);
         Ok(Self { assignments: assignments.collect::<Result<_, _>>()? })
     }
 
     /// Validates the plan.
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), String> {
         if self.assignments.is_empty() {
             return Err("Partition reassignment list cannot be empty".to_owned());
         }
@@ -103,17 +103,17 @@ impl ReassignmentFile {
     }
 
     /// The topics of the plan.
-    pub(super) fn topics(&self) -> BTreeSet<String> {
+    pub(crate) fn topics(&self) -> BTreeSet<String> {
         self.assignments.iter().map(|it| it.partition.topic.to_string()).collect()
     }
 
     /// The target replicas of each partition.
-    pub(super) fn replicas(&self) -> impl Iterator<Item = (TopicPartition, Vec<i32>)> {
+    pub(crate) fn replicas(&self) -> impl Iterator<Item = (TopicPartition, Vec<i32>)> {
         self.assignments.iter().map(|it| (it.partition.clone(), it.replicas.clone()))
     }
 
     /// The target directories by replica, without [`ANY`].
-    pub(super) fn directories(&self) -> Directories {
+    pub(crate) fn directories(&self) -> Directories {
         let replicas = self.assignments.iter().flat_map(|assignment| {
             let partition = &assignment.partition;
             assignment.replicas.iter().zip(&assignment.directories).map(|(broker, dir)| {
@@ -152,7 +152,7 @@ fn assignment(entry: &Value) -> Result<Assignment, String> {
 }
 
 /// Parses `{"topics":[{"topic":…}],"version":1}`.
-pub(super) fn parse_topics(text: &str) -> Result<BTreeSet<String>, String> {
+pub(crate) fn parse_topics(text: &str) -> Result<BTreeSet<String>, String> {
     let json = parse(text)?;
     let mut topics = Vec::new();
     for entry in entries(&json, "topics")? {
@@ -170,7 +170,7 @@ pub(super) fn parse_topics(text: &str) -> Result<BTreeSet<String>, String> {
 }
 
 /// The items that occur more than once.
-pub(super) fn duplicates<T: Ord>(items: impl IntoIterator<Item = T>) -> BTreeSet<T> {
+pub(crate) fn duplicates<T: Ord>(items: impl IntoIterator<Item = T>) -> BTreeSet<T> {
     let mut seen = BTreeSet::new();
     let mut twice = BTreeSet::new();
     for item in items {
@@ -182,7 +182,7 @@ pub(super) fn duplicates<T: Ord>(items: impl IntoIterator<Item = T>) -> BTreeSet
 }
 
 /// A reassignment file with these replicas.
-pub(super) fn to_json(replicas: &Replicas, directories: &Directories) -> String {
+pub(crate) fn to_json(replicas: &Replicas, directories: &Directories) -> String {
     let partitions = replicas.iter().map(|(partition, replicas)| {
         let directory = |broker: &i32| {
             let replica = Replica { broker: *broker, partition: partition.clone() };

@@ -39,6 +39,17 @@ pub(super) async fn run(admin: &Admin, parsed: &Parsed) -> Outcome {
     Ok(print_line(&format!("Proposed partition reassignment configuration\n{proposed}"))?)
 }
 
+/// The same distribution each time for the same `turn`, so that an interrupted move can be repeated.
+pub(crate) fn spread(
+    current: &Replicas,
+    nodes: &[Node],
+    wanted: &BTreeSet<i32>,
+    turn: usize,
+) -> Result<Replicas, String> {
+    let is_rack_blind = nodes.iter().any(|it| wanted.contains(&it.id.0) && it.rack.is_none());
+    propose(current, &targets(nodes, wanted, is_rack_blind)?, Start { first: turn, shift: turn })
+}
+
 fn below(count: usize) -> usize {
     let count = u64::try_from(count).unwrap_or(u64::MAX);
     usize::try_from(OsRng.below(count)).unwrap_or_default()

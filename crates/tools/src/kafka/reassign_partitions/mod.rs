@@ -1,12 +1,12 @@
 //! `reassign-partitions`: moves partitions between brokers and between the log directories of a
 //! broker, as `kafka-reassign-partitions` does.
 
-mod directories;
-mod file;
-mod generate;
+pub(crate) mod directories;
+pub(crate) mod file;
+pub(crate) mod generate;
 mod options;
-mod throttle;
-mod waiting;
+pub(crate) mod throttle;
+pub(crate) mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,7 +28,7 @@ use file::{Assignment, ReassignmentFile};
 use options::GRAMMAR;
 
 /// The replicas of each partition.
-type Replicas = BTreeMap<TopicPartition, Vec<i32>>;
+pub(crate) type Replicas = BTreeMap<TopicPartition, Vec<i32>>;
 
 /// The largest number of partitions in one response.
 const PARTITIONS_PER_RESPONSE: i32 = 2000;
@@ -48,7 +48,7 @@ pub fn run(call: &Call) -> Outcome {
             "verify" => verify(&admin, &parsed).await,
             "generate" => generate::run(&admin, &parsed).await,
             "execute" => execute(&admin, &parsed).await,
-            "cancel" => cancel(&admin, &parsed).await,
+            "cancel" => cancel(&admin, &parsed, read_plan(&parsed)?).await,
             _ => list(&admin, &parsed).await,
         }
     });
@@ -76,6 +76,10 @@ fn read_file(parsed: &Parsed, option: &str) -> Outcome<String> {
         Failure::Message(why) => error(why),
         other => other,
     })
+}
+
+fn read_plan(parsed: &Parsed) -> Outcome<ReassignmentFile> {
+    ReassignmentFile::parse(&read_file(parsed, "reassignment-json-file")?).map_err(error)
 }
 
 pub(crate) fn joined<T: ToString>(items: impl IntoIterator<Item = T>, separator: &str) -> String {
@@ -143,8 +147,7 @@ pub(crate) async fn replicas_of(admin: &Admin, topics: &BTreeSet<String>) -> Out
 }
 
 async fn execute(admin: &Admin, parsed: &Parsed) -> Outcome {
-    let plan =
-        ReassignmentFile::parse(&read_file(parsed, "reassignment-json-file")?).map_err(error)?;
+    let plan = read_plan(parsed)?;
     plan.check().map_err(error)?;
     let moving = admin.reassignments().await?;
     if !parsed.has("additional") && !moving.is_empty() {
@@ -159,12 +162,28 @@ async fn execute(admin: &Admin, parsed: &Parsed) -> Outcome {
         "Current partition replica assignment\n\n{}\n\nSave this to use as the --reassignment-json-file option during rollback",
         file::to_json(&current, &directories::current(admin, &current).await?)
     ))?;
+    let rate = |option| Ok::<_, Failure>(parsed.number::<i64>(option)?.filter(|rate| *rate >= 0));
+    let rates = throttle::Rates {
+        between_brokers: rate("throttle")?,
+        between_dirs: rate("replica-alter-log-dirs-throttle")?,
+    };
+    if rates.between_brokers.or(rates.between_dirs).is_some() {
+        print_line(
+            "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.",
+        )?;
+    }
     throttle::set(
         admin,
-        parsed,
+        rates,
         &throttle::Moves { moving: &moving, plan: &plan, current: &current },
     )
     .await?;
+    start(admin, parsed, &plan).await?;
+    if parsed.has("wait") { verify(admin, parsed).await } else { Ok(()) }
+}
+
+/// Starts the moves between brokers, and then those between log directories.
+pub(crate) async fn start(admin: &Admin, parsed: &Parsed, plan: &ReassignmentFile) -> Outcome {
     let factor = match parsed.has("disallow-replication-factor-change") {
         true => FactorChange::Forbidden,
         false => FactorChange::Allowed,
@@ -181,8 +200,7 @@ async fn execute(admin: &Admin, parsed: &Parsed) -> Outcome {
         s(targets.len()),
         joined(targets.keys(), ",")
     ))?;
-    directories::start_moves(admin, parsed, plan.directories()).await?;
-    if parsed.has("wait") { verify(admin, parsed).await } else { Ok(()) }
+    directories::start_moves(admin, parsed, plan.directories()).await
 }
 
 /// The failed partitions, one on each line.
@@ -227,14 +245,13 @@ async fn existing_replicas(admin: &Admin, plan: &ReassignmentFile) -> Outcome<Re
     Ok(current)
 }
 
-async fn verify(admin: &Admin, parsed: &Parsed) -> Outcome {
-    let plan =
-        ReassignmentFile::parse(&read_file(parsed, "reassignment-json-file")?).map_err(error)?;
-    if parsed.has("wait") {
-        waiting::until_moved(admin, &plan).await?;
-    }
+/// The active moves, and the replicas of the plan's topics.
+pub(crate) async fn settled(
+    admin: &Admin,
+    plan: &ReassignmentFile,
+) -> Outcome<(BTreeMap<TopicPartition, Reassignment>, Replicas)> {
     let moving = admin.reassignments().await?;
-    let mut current = existing_replicas(admin, &plan).await?;
+    let mut current = existing_replicas(admin, plan).await?;
     // The controller may have completed a move that the queried broker does not know yet.
     for _ in 0..VERIFY_ATTEMPTS {
         let is_as_planned = |Assignment { partition, replicas, .. }: &Assignment| {
@@ -244,8 +261,17 @@ async fn verify(admin: &Admin, parsed: &Parsed) -> Outcome {
             break;
         }
         sleep(VERIFY_INTERVAL).await;
-        current = existing_replicas(admin, &plan).await?;
+        current = existing_replicas(admin, plan).await?;
     }
+    Ok((moving, current))
+}
+
+async fn verify(admin: &Admin, parsed: &Parsed) -> Outcome {
+    let plan = read_plan(parsed)?;
+    if parsed.has("wait") {
+        waiting::until_moved(admin, &plan).await?;
+    }
+    let (moving, current) = settled(admin, &plan).await?;
     print_line(&states(&plan.assignments, &moving, &current))?;
     let moves = directories::states(admin, plan.directories()).await?;
     print_line(&directories::lines(&moves))?;
@@ -281,9 +307,7 @@ fn states(
     lines.join("\n")
 }
 
-async fn cancel(admin: &Admin, parsed: &Parsed) -> Outcome {
-    let plan =
-        ReassignmentFile::parse(&read_file(parsed, "reassignment-json-file")?).map_err(error)?;
+pub(crate) async fn cancel(admin: &Admin, parsed: &Parsed, plan: ReassignmentFile) -> Outcome {
     let moving = admin.reassignments().await?;
     let ended: BTreeMap<TopicPartition, Option<Vec<i32>>> = plan
         .replicas()

@@ -10,7 +10,6 @@ use kalda_model::TopicPartition;
 use super::file::ReassignmentFile;
 use super::{Replicas, error, joined, s};
 use crate::failure::Outcome;
-use crate::options::Parsed;
 use crate::output::print_line;
 
 const LEADER_RATE: &str = "leader.replication.throttled.rate";
@@ -20,10 +19,10 @@ const LEADERS: &str = "leader.replication.throttled.replicas";
 const FOLLOWERS: &str = "follower.replication.throttled.replicas";
 
 /// The new moves and those that are already active.
-pub(super) struct Moves<'a> {
-    pub(super) moving: &'a BTreeMap<TopicPartition, Reassignment>,
-    pub(super) plan: &'a ReassignmentFile,
-    pub(super) current: &'a Replicas,
+pub(crate) struct Moves<'a> {
+    pub(crate) moving: &'a BTreeMap<TopicPartition, Reassignment>,
+    pub(crate) plan: &'a ReassignmentFile,
+    pub(crate) current: &'a Replicas,
 }
 
 /// The brokers that a partition is copied from and to.
@@ -75,17 +74,15 @@ fn broker(id: i32) -> ConfigResource {
     ConfigResource { kind: ResourceType::Broker, name: id.to_string() }
 }
 
-/// Sets the throttles of the options.
-pub(super) async fn set(admin: &Admin, parsed: &Parsed, moves: &Moves<'_>) -> Outcome {
-    let between_brokers = parsed.number::<i64>("throttle")?.filter(|rate| *rate >= 0);
-    let between_dirs = parsed.number::<i64>("replica-alter-log-dirs-throttle")?;
-    let between_dirs = between_dirs.filter(|rate| *rate >= 0);
-    if between_brokers.is_none() && between_dirs.is_none() {
-        return Ok(());
-    }
-    print_line(
-        "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.",
-    )?;
+/// Bytes a second.
+#[derive(Clone, Copy)]
+pub(crate) struct Rates {
+    pub(crate) between_brokers: Option<i64>,
+    pub(crate) between_dirs: Option<i64>,
+}
+
+pub(crate) async fn set(admin: &Admin, rates: Rates, moves: &Moves<'_>) -> Outcome {
+    let Rates { between_brokers, between_dirs } = rates;
     if let Some(rate) = between_brokers {
         let map = moves.map();
         let mut followers = pairs(&map, |one| &one.destinations);
@@ -116,7 +113,7 @@ pub(super) async fn set(admin: &Admin, parsed: &Parsed, moves: &Moves<'_>) -> Ou
 }
 
 /// Removes the throttles of the plan's topics and of all brokers.
-pub(super) async fn clear(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
+pub(crate) async fn clear(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
     let end = |name: &str| ConfigChange { name: name.to_owned(), value: None, op: AlterOp::Delete };
     let mut brokers: BTreeSet<i32> = admin.nodes().await?.iter().map(|node| node.id.0).collect();
     let live = brokers.clone();

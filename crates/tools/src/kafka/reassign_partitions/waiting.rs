@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::directories;
 use super::file::ReassignmentFile;
 use crate::failure::Outcome;
-use crate::progress::Progress;
+use crate::progress;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
@@ -19,18 +19,18 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 type Sizes = BTreeMap<(i32, TopicPartition), u64>;
 
 /// Waits until none of the planned replicas moves.
-pub(super) async fn until_moved(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
-    let mut progress = Progress::new(None, "bytes");
+pub(crate) async fn until_moved(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
+    let progress = progress::bar("bytes");
     loop {
         let mut moving = admin.reassignments().await?;
         moving.retain(|partition, _| plan.replicas().any(|(planned, _)| planned == *partition));
         let moves = directories::states(admin, plan.directories()).await?;
         if moving.is_empty() && moves.values().all(directories::State::is_done) {
-            progress.clear();
             return Ok(());
         }
         let (copied, total) = copied(&moving, &sizes(admin, &moving).await?);
-        progress.show(copied, Some(total));
+        progress.set_length(total);
+        progress.set_position(copied);
         sleep(LOOK_EVERY).await;
     }
 }

@@ -1,4 +1,4 @@
-//! `--redrive`: sends dead letters back to the topic from which they came.
+//! `topic redrive` and `share-groups --redrive`: sends dead letters back to the topic from which they came.
 //!
 //! A share group of its own reads the dead letter topic, and accepts each letter when its record is
 //! written. So an interrupted run continues where it ended.
@@ -8,12 +8,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
-use kalda_client::{Acknowledge, Client, ConsumedRecord, Producer, Record, Seek, SharedRecord};
+use kalda_client::{
+    Acknowledge, Client, ConsumedRecord, Producer, Properties, Record, Seek, SharedRecord,
+};
 use kalda_model::TopicPartition;
 
-use super::GRAMMAR;
+use crate::connect::client;
 use crate::failure::{Blame, Failure, Outcome};
-use crate::output::Output;
+use crate::options::Parsed;
+use crate::output::stdout;
 
 /// The headers that tell where a dead letter comes from.
 const ABOUT: &str = "__dlq.errors.";
@@ -47,14 +50,12 @@ impl Origin {
     }
 }
 
-/// The share group that reads a dead letter topic.
-pub(super) fn group_of(topic: &str) -> String {
-    format!("redrive-{topic}")
-}
-
 /// Sends all dead letters of a topic back.
-pub(super) async fn run(client: &Client, output: &mut Output, topic: &str) -> Outcome {
-    let resource = ConfigResource { kind: ResourceType::Group, name: group_of(topic) };
+pub(crate) async fn run(parsed: &Parsed, mut settings: Properties, topic: &str) -> Outcome {
+    let resource = ConfigResource { kind: ResourceType::Group, name: format!("redrive-{topic}") };
+    settings.set("group.id", &resource.name);
+    settings.set("share.acknowledgement.mode", "explicit");
+    let (client, mut output) = (&client(parsed, settings, "adminclient-1")?, stdout());
     let earliest = ConfigChange {
         name: "share.auto.offset.reset".to_owned(),
         value: Some("earliest".to_owned()),
@@ -111,7 +112,7 @@ async fn revive(
     let letter = &letter.record;
     let Some(Origin { topic, partition, offset, has_copy }) = Origin::of(letter) else {
         let (at, offset) = (&letter.partition, letter.offset);
-        return Err(GRAMMAR.usage(format!("The record {offset} of {at} is not a dead letter")));
+        return Err(Failure::usage(format!("The record {offset} of {at} is not a dead letter")));
     };
     let from = TopicPartition::new(topic.as_str(), partition);
     let original = if has_copy { None } else { read(client, &from, offset).await? };

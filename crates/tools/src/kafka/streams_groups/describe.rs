@@ -28,27 +28,17 @@ pub(super) fn offsets(
         "LOG-END-OFFSET",
         "OFFSET-LAG",
     ];
-    let mut rows = vec![cells(header)];
-    rows.extend(ends.iter().map(|(partition, end)| {
+    let rows = ends.iter().map(|(partition, end)| {
         let known = committed.get(partition);
         let current = known.map(|known| known.offset);
         let start = starts.get(partition).copied().unwrap_or(0);
-        let shown =
-            |number: Option<i64>| number.map_or("-".to_owned(), |number| number.to_string());
-        vec![
-            group.group_id.clone(),
-            partition.topic.to_string(),
-            partition.partition.to_string(),
-            shown(current),
-            shown(known.and_then(|known| known.leader_epoch).map(i64::from)),
-            end.to_string(),
-            (end - current.unwrap_or(start)).to_string(),
-        ]
-    }));
+        let (epoch, lag) = (known.and_then(|it| it.leader_epoch), end - current.unwrap_or(start));
+        cells![group.group_id, &*partition.topic, partition.partition, current, epoch, end, lag]
+    });
     // As in Kafka, only the wide table has spaces at the end.
     match is_verbose {
-        true => Table::new(&rows, &[15, 15, 10, 15, 15, 15, 15], &[]),
-        false => Table::new(&rows, &[15, 15, 10, 15, 15, 15, 0], &[3, 4, 5]),
+        true => Table::new(&header, rows, &[15, 15, 10, 15, 15, 15, 15], &[]),
+        false => Table::new(&header, rows, &[15, 15, 10, 15, 15, 15, 0], &[3, 4, 5]),
     }
 }
 
@@ -68,27 +58,26 @@ pub(super) fn members(group: &DescribedGroup, is_verbose: bool) -> Table {
         "CLIENT-ID",
         "ASSIGNMENTS",
     ];
-    let mut rows = vec![cells(header)];
     let topology_epoch = group.topology.as_ref().map_or(0, |topology| topology.epoch);
-    rows.extend(group.members.iter().map(|member| {
+    let rows = group.members.iter().map(|member| {
         let mut assignments = tasks(&member.assignment, "");
         if is_verbose {
             assignments += &tasks(&member.target_assignment, "TARGET-");
         }
-        vec![
-            group.group_id.clone(),
-            group.assignment_epoch.to_string(),
-            topology_epoch.to_string(),
-            member.member_id.clone(),
-            if member.is_classic { "classic" } else { "streams" }.to_owned(),
-            member.member_epoch.to_string(),
-            member.process_id.clone(),
-            member.client_id.clone(),
+        cells![
+            group.group_id,
+            group.assignment_epoch,
+            topology_epoch,
+            member.member_id,
+            if member.is_classic { "classic" } else { "streams" },
+            member.member_epoch,
+            member.process_id,
+            member.client_id,
             assignments,
         ]
-    }));
+    });
     let hidden: &[usize] = if is_verbose { &[] } else { &[1, 2, 4, 5] };
-    Table::new(&rows, &[15, 25, 14, 15, 15, 15, 15, 15, 0], hidden)
+    Table::new(&header, rows, &[15, 25, 14, 15, 15, 15, 15, 15, 0], hidden)
 }
 
 /// As `ACTIVE: 0:[0,1]; 1:[0,1]; `.
@@ -121,17 +110,17 @@ pub(super) fn state(described: &StreamsGroupDescription, is_verbose: bool) -> Ta
         "TARGET-ASSIGNMENT-EPOCH",
         "#MEMBERS",
     ];
-    let values = vec![
-        group.group_id.clone(),
+    let values = cells![
+        group.group_id,
         format!("{}:{} ({})", node.address.host, node.address.port, node.id),
-        group.assignor_name.clone().unwrap_or_else(|| "-".to_owned()),
-        group.group_state.clone(),
-        group.group_epoch.to_string(),
-        group.assignment_epoch.to_string(),
-        group.members.len().to_string(),
+        group.assignor_name,
+        group.group_state,
+        group.group_epoch,
+        group.assignment_epoch,
+        group.members.len(),
     ];
     let hidden: &[usize] = if is_verbose { &[] } else { &[4, 5] };
-    Table::new(&[cells(header), values], &[15, 25, 15, 25, 15, 25, 0], hidden)
+    Table::new(&header, [values], &[15, 25, 15, 25, 15, 25, 0], hidden)
 }
 
 #[cfg(test)]

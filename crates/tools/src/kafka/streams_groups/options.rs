@@ -98,6 +98,7 @@ pub(super) fn check(parsed: &Parsed) -> Outcome {
             "Option [{action}] takes one of these options: [all-groups], [group]"
         )));
     }
+    GRAMMAR.forbid(parsed, "dry-run", &["delete", "delete-offsets"])?;
     GRAMMAR.forbid(parsed, "group", &["all-groups", "list"])?;
     if action == "describe" && VIEWS.iter().filter(|view| parsed.has(view)).count() > 1 {
         return Err(GRAMMAR.usage("Option [describe] takes at most one of these options: [members], [offsets], [state], [topology]"));

@@ -22,7 +22,7 @@ pub(super) enum ShownLines {
 
 /// A filter for partitions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Filter {
+pub(crate) enum Filter {
     UnderReplicated,
     Unavailable,
     UnderMinIsr,
@@ -49,11 +49,11 @@ type Configs = Vec<(String, String)>;
 
 /// The data to print.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct View<'a> {
-    pub(super) topics: &'a [TopicDescription],
+pub(crate) struct View<'a> {
+    pub(crate) topics: &'a [TopicDescription],
     /// The config overrides of each topic.
-    pub(super) overrides: &'a BTreeMap<String, Configs>,
-    pub(super) moving: &'a BTreeMap<TopicPartition, Reassignment>,
+    pub(crate) overrides: &'a BTreeMap<String, Configs>,
+    pub(crate) moving: &'a BTreeMap<TopicPartition, Reassignment>,
 }
 
 impl View<'_> {
@@ -113,7 +113,7 @@ impl View<'_> {
         set.and_then(|(_, value)| value.parse().ok()).unwrap_or(1)
     }
 
-    fn moving(&self, topic: &TopicDescription, index: i32) -> Option<&Reassignment> {
+    pub(crate) fn moving(&self, topic: &TopicDescription, index: i32) -> Option<&Reassignment> {
         self.moving.get(&TopicPartition::new(topic.name.as_str(), index))
     }
 
@@ -131,7 +131,7 @@ impl View<'_> {
         })
     }
 
-    fn passes(
+    pub(crate) fn passes(
         &self,
         topic: &TopicDescription,
         partition: &PartitionDescription,

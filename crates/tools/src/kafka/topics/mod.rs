@@ -4,7 +4,7 @@
 //! exception is logged to the standard error.
 
 mod assignment;
-mod describe;
+pub(crate) mod describe;
 mod options;
 
 use std::collections::BTreeMap;
@@ -37,9 +37,7 @@ pub fn run(call: &Call) -> Outcome {
             print_line(&format!("Error while executing topic command : {error}"))?;
             tracing::error!("{}: {error}", error.exception_name());
             if error.to_string().ends_with("would not be an increase.") {
-                complain!(
-                    "For fewer partitions, use `kalda topic shrink --topic T --partitions N`."
-                );
+                complain!("For fewer partitions, use `kalda topic shrink T --partitions N`.");
             }
             Err(Failure::Reported(Blame::of(&error)))
         }

@@ -7,7 +7,7 @@ use kalda_model::{BrokerId, TopicPartition};
 use super::{failed, now_ms};
 use crate::failure::{Failure, Outcome};
 use crate::options::{Format, Parsed};
-use crate::table::print_table;
+use crate::table::{cells, print_table};
 
 /// The default of `--max-transaction-timeout`, in minutes.
 const TIMEOUT_DEFAULT_MIN: i64 = 15;
@@ -137,15 +137,15 @@ async fn is_known(admin: &Admin, open: &Open) -> Outcome<bool> {
 fn print(hanging: &[Open], format: Format) -> Outcome {
     let rows = hanging.iter().map(|open| {
         let minutes = (now_ms() - open.state.last_timestamp) / 60_000;
-        vec![
-            open.partition.topic.to_string(),
-            open.partition.partition.to_string(),
-            open.state.producer_id.to_string(),
-            open.state.producer_epoch.to_string(),
-            open.state.coordinator_epoch.to_string(),
-            open.state.current_txn_start_offset.to_string(),
-            open.state.last_timestamp.to_string(),
-            minutes.to_string(),
+        cells![
+            &*open.partition.topic,
+            open.partition.partition,
+            open.state.producer_id,
+            open.state.producer_epoch,
+            open.state.coordinator_epoch,
+            open.state.current_txn_start_offset,
+            open.state.last_timestamp,
+            minutes,
         ]
     });
     let headers = [

@@ -14,7 +14,7 @@ use crate::call::Call;
 use crate::connect::{admin_client, block_on};
 use crate::failure::{Failure, Outcome};
 use crate::options::{Arg, Chosen, Commands, Format, Grammar, Parsed, Show};
-use crate::table::print_table;
+use crate::table::{cells, print_table};
 
 const TOOL: Commands = Commands {
     grammar: Grammar {
@@ -131,12 +131,7 @@ async fn list(admin: &Admin, parsed: &Parsed) -> Outcome {
     let listed = admin.list_transactions(&filter).await;
     let listed = listed.map_err(|error| failed("Failed to list transactions", &error))?;
     let rows = listed.into_iter().map(|listed| {
-        vec![
-            listed.transactional_id,
-            listed.coordinator.to_string(),
-            listed.producer_id.to_string(),
-            listed.state,
-        ]
+        cells![listed.transactional_id, listed.coordinator.0, listed.producer_id, listed.state,]
     });
     let headers = ["TransactionalId", "Coordinator", "ProducerId", "TransactionState"];
     print_table(Format::of(parsed)?, &headers, &rows.collect::<Vec<_>>())
@@ -151,16 +146,16 @@ async fn describe(admin: &Admin, parsed: &Parsed) -> Outcome {
             "{what}: DescribeTransactions request for transactionalId `{id}` failed because the ID could not be found. Enable debug logging for additional detail."
         ))
     })?;
-    let or_none = |value: Option<i64>| value.map_or("None".to_owned(), |value| value.to_string());
-    let row = vec![
-        described.coordinator.to_string(),
-        id.to_owned(),
-        described.producer_id.to_string(),
-        described.producer_epoch.to_string(),
+    let format = Format::of(parsed)?;
+    let row = cells![
+        described.coordinator.0,
+        id,
+        described.producer_id,
+        described.producer_epoch,
         described.state,
-        described.timeout_ms.to_string(),
-        or_none(described.start_time_ms),
-        or_none(described.start_time_ms.map(|start_ms| now_ms() - start_ms)),
+        described.timeout_ms,
+        or_none(format, described.start_time_ms),
+        or_none(format, described.start_time_ms.map(|start_ms| now_ms() - start_ms)),
         described.partitions.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
     ];
     let headers = [
@@ -174,7 +169,7 @@ async fn describe(admin: &Admin, parsed: &Parsed) -> Outcome {
         "TransactionDurationMs",
         "TopicPartitions",
     ];
-    print_table(Format::of(parsed)?, &headers, &[row])
+    print_table(format, &headers, &[row])
 }
 
 async fn describe_producers(admin: &Admin, parsed: &Parsed) -> Outcome {
@@ -185,15 +180,16 @@ async fn describe_producers(admin: &Admin, parsed: &Parsed) -> Outcome {
         let what = format!("Failed to describe producers for partition {partition} on {place}");
         failed(&what, &error)
     })?;
+    let format = Format::of(parsed)?;
     let rows = states.iter().map(|state| {
         let start = state.current_txn_start_offset;
-        vec![
-            state.producer_id.to_string(),
-            state.producer_epoch.to_string(),
-            state.coordinator_epoch.to_string(),
-            state.last_sequence.to_string(),
-            state.last_timestamp.to_string(),
-            if start >= 0 { start.to_string() } else { "None".to_owned() },
+        cells![
+            state.producer_id,
+            state.producer_epoch,
+            state.coordinator_epoch,
+            state.last_sequence,
+            state.last_timestamp,
+            or_none(format, Some(start).filter(|it| *it >= 0)),
         ]
     });
     let headers = [
@@ -204,7 +200,12 @@ async fn describe_producers(admin: &Admin, parsed: &Parsed) -> Outcome {
         "LastTimestamp",
         "CurrentTransactionStartOffset",
     ];
-    print_table(Format::of(parsed)?, &headers, &rows.collect::<Vec<_>>())
+    print_table(format, &headers, &rows.collect::<Vec<_>>())
+}
+
+/// The tables of this tool have `None` for a missing number.
+fn or_none(format: Format, number: Option<i64>) -> serde_json::Value {
+    if number.is_none() && format == Format::Text { "None".into() } else { number.into() }
 }
 
 async fn abort(admin: &Admin, parsed: &Parsed) -> Outcome {

@@ -4,9 +4,7 @@
 use kalda_model::TopicPartition;
 
 use super::Plans;
-
-/// The separators of tables. Where a comma is the decimal sign, spreadsheets use a semicolon.
-const SEPARATORS: [char; 3] = [',', ';', '\t'];
+use crate::csv_file;
 
 /// The columns of a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,18 +21,23 @@ impl Shape {
 
 /// Parses a file. Lines without a group belong to the only group of the call.
 pub(super) fn parse(text: &str, groups: &[String]) -> Result<Plans, String> {
+    let mut rows = Vec::new();
+    let read = csv_file::read(text.as_bytes(), |number, cells| {
+        rows.push((
+            number,
+            cells.map(|it| Vec::from_iter(it.iter().map(|it| it.trim().to_owned()))),
+        ));
+        true
+    });
+    read.map_err(|error| error.to_string())?;
     let mut plans = Plans::new();
-    let mut is_first = true;
-    for (number, line) in (1..).zip(text.lines()) {
-        let is_blank = line.trim_matches([' ', ',', ';', '\t', '"']).is_empty();
-        if is_blank || line.starts_with("sep=") {
-            continue;
-        }
-        let cells = cells(line);
-        let is_header = is_first
+    for (index, (number, cells)) in rows.into_iter().enumerate() {
+        let mut cells = cells.map_err(|why| format!("line {number}: {why}"))?;
+        // Spreadsheets add empty columns at the end.
+        while cells.len() > 3 && cells.pop_if(|cell| cell.is_empty()).is_some() {}
+        let is_header = index == 0
             && cells.iter().any(|cell| cell.eq_ignore_ascii_case("partition"))
             && cells.iter().all(|cell| cell.parse::<i64>().is_err());
-        is_first = false;
         if is_header {
             continue;
         }
@@ -48,7 +51,8 @@ pub(super) fn parse(text: &str, groups: &[String]) -> Result<Plans, String> {
             }
             _ => {
                 return Err(format!(
-                    "line {number} is neither topic,partition,offset nor group,topic,partition,offset: {line}"
+                    "line {number} is neither topic,partition,offset nor group,topic,partition,offset: {}",
+                    cells.join(",")
                 ));
             }
         };
@@ -64,34 +68,6 @@ pub(super) fn parse(text: &str, groups: &[String]) -> Result<Plans, String> {
         }
     }
     Ok(plans)
-}
-
-/// The cells of a line. The separator is the first one that gives three or four cells.
-fn cells(line: &str) -> Vec<String> {
-    let mut all = SEPARATORS.map(|separator| split(line, separator)).into_iter();
-    let fits = |cells: &Vec<String>| matches!(cells.len(), 3 | 4);
-    all.find(fits).unwrap_or_else(|| split(line, SEPARATORS[0]))
-}
-
-/// Splits a line at a separator outside of quotes. A quote within quotes is doubled.
-fn split(line: &str, separator: char) -> Vec<String> {
-    let mut cells = vec![String::new()];
-    let mut is_quoted = false;
-    let mut chars = line.chars().peekable();
-    while let Some(char) = chars.next() {
-        let cell = cells.last_mut().expect("there is always one");
-        match char {
-            '"' if is_quoted && chars.next_if_eq(&'"').is_some() => cell.push('"'),
-            '"' if is_quoted || cell.trim().is_empty() => is_quoted = !is_quoted,
-            _ if char == separator && !is_quoted => cells.push(String::new()),
-            _ => cell.push(char),
-        }
-    }
-    // Spreadsheets add empty columns at the end.
-    while cells.len() > 3 && cells.last().is_some_and(|cell| cell.trim().is_empty()) {
-        cells.pop();
-    }
-    cells.iter().map(|cell| cell.trim().to_owned()).collect()
 }
 
 /// A whole number, also as `5.0`. With three decimals, the point may separate thousands.
@@ -124,19 +100,15 @@ fn exponential(text: &str) -> Option<i64> {
 
 /// Formats a file.
 pub(super) fn render(plans: &Plans, shape: Shape) -> String {
-    let mut text = String::new();
+    let mut writer = csv::Writer::from_writer(Vec::new());
     for (group, plan) in plans {
         for (at, offset) in plan {
-            let (topic, partition) = (&at.topic, at.partition);
-            match shape {
-                Shape::OneGroup => text.push_str(&format!("{topic},{partition},{offset}\n")),
-                Shape::ManyGroups => {
-                    text.push_str(&format!("{group},{topic},{partition},{offset}\n"));
-                }
-            }
+            let cells = [group, &*at.topic, &at.partition.to_string(), &offset.to_string()];
+            let skipped = usize::from(shape == Shape::OneGroup);
+            writer.write_record(&cells[skipped..]).expect("all rows are equally long");
         }
     }
-    text
+    String::from_utf8_lossy(&writer.into_inner().expect("a vector takes all")).into_owned()
 }
 
 #[cfg(test)]
@@ -177,6 +149,7 @@ mod tests {
         let group = "a;b,c";
         let quoted = parse("\"a;b,c\",foo,0,1\n", &names(&["x", "y"])).unwrap();
         assert!(quoted.contains_key(group), "{quoted:?}");
+        assert_eq!(render(&quoted, Shape::ManyGroups), "\"a;b,c\",foo,0,1\n");
     }
 
     #[test]

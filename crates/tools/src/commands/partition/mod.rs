@@ -1,0 +1,111 @@
+//! `kalda partition`: where the replicas of partitions are, and which of them leads.
+
+mod list;
+mod moves;
+
+use kalda_client::admin::{ElectionType, Operation, ResourceKind, TopicDescription};
+use kalda_client::{Admin, TopicPartition};
+use serde_json::json;
+
+use super::args::{dry_run, flag, json, operand, yes};
+use super::request::unknown;
+use super::{Command, Request};
+use crate::failure::{Blame, Failure, Outcome};
+use crate::kafka::consumer_groups::topics::TopicArg;
+use crate::kafka::leader_election::is_noop;
+use crate::output::complain;
+
+pub(super) const SOME: &str = "TOPIC may name some of its partitions, as in orders:0,1.";
+
+pub(super) fn command() -> Command {
+    Command::noun("partition", "Shows partitions, moves their replicas, and elects leaders.").verbs([
+        list::list_command(),
+        list::sizes_command(),
+        moves::move_command(),
+        moves::cancel_command(),
+        Command::of_cluster("elect", "Lets the first replica of partitions lead again.", elect)
+            .notes(SOME)
+            .needs("Alter on the cluster")
+            .example("partition elect orders:0")
+            .args([
+                operand("TOPIC").required(false),
+                flag("all", "All topics."),
+                flag("unclean", "Instead, let any replica lead the partitions without a leader. The records that it lacks are lost."),
+                dry_run(),
+                yes(),
+                json(),
+            ])
+            .one_of(&["TOPIC", "all"]),
+    ])
+}
+
+/// The topic of `orders` or `orders:0,1`, with only the named partitions.
+pub(super) async fn chosen(admin: &Admin, word: &str) -> Outcome<TopicDescription> {
+    let TopicArg { name, partitions } = TopicArg::parse(word).map_err(Failure::usage)?;
+    let all = admin.list_topics().await?;
+    if all.iter().all(|it| it.name != name) {
+        return Err(unknown("topic", &name, all.iter().map(|it| &*it.name)));
+    }
+    let mut topic = admin.describe_topic(&name.as_str().into(), i32::MAX).await?;
+    let Some(named) = partitions else { return Ok(topic) };
+    topic.partitions.retain(|it| named.contains(&it.index));
+    match named.iter().find(|index| topic.partitions.iter().all(|it| it.index != **index)) {
+        Some(index) => Err(Failure::Message(format!("There is no partition {name}-{index}."))),
+        None => Ok(topic),
+    }
+}
+
+/// The topic that the request names, or all topics in the order of their names.
+async fn chosen_or_all(request: &Request, admin: &Admin) -> Outcome<Vec<TopicDescription>> {
+    if !request.words.is_empty() {
+        return Ok(vec![chosen(admin, request.name()).await?]);
+    }
+    let mut all = admin.describe_all_topics().await?;
+    all.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(all)
+}
+
+async fn check_right(request: &Request, admin: &Admin) -> Outcome {
+    request.check_right(admin, Operation::Alter, (ResourceKind::Cluster, "")).await
+}
+
+fn elect(request: &Request) -> Outcome {
+    let is_unclean = request.parsed.has("unclean");
+    request.connected(async |client| {
+        let (admin, mut wanted) = (client.admin(), Vec::new());
+        check_right(request, &admin).await?;
+        for topic in chosen_or_all(request, &admin).await? {
+            let needy = topic.partitions.iter().filter(|it| match is_unclean {
+                true => it.leader.is_none(),
+                false => it.leader.as_ref() != it.replicas.first(),
+            });
+            wanted.extend(needy.map(|it| TopicPartition::new(topic.name.as_str(), it.index)));
+        }
+        if wanted.is_empty() {
+            complain!("No partition needs an election.");
+            return Ok(());
+        }
+        if is_unclean {
+            request.confirm(&format!(
+                "This can lose records. Elect leaders of {} partition(s)",
+                wanted.len()
+            ))?;
+        }
+        let kind = if is_unclean { ElectionType::Unclean } else { ElectionType::Preferred };
+        let outcomes = match request.is_dry_run() {
+            true => wanted.into_iter().map(|at| (at, Ok(()))).collect(),
+            false => admin.elect_leaders(kind, Some(&wanted)).await?,
+        };
+        let mut outcome = Ok(());
+        for (at, elected) in outcomes {
+            if let Some(error) = elected.err().filter(|it| !is_noop(it)) {
+                complain!("No leader of {at} was elected: {error}");
+                outcome = Err(Failure::Reported(Blame::Refused));
+                continue;
+            }
+            let data = json!({ "topic": &*at.topic, "partition": at.partition });
+            request.report(["Elected", "elect"], &format!("the leader of {at}"), data)?;
+        }
+        outcome
+    })
+}
