@@ -38,14 +38,13 @@ topic delete t
 topic erase t --key k
 topic resend t --key k
 topic shrink t --partitions 1
-topic trim t --before 0s-ago
+topic trim t --before 2100-01-01
 user create alice --role reader --prefix t
 user alter bob --role writer --prefix t
 user delete bob";
 
-/// These need more brokers, a mirror or an object store, so this cluster refuses them.
-const REFUSED: [&str; 4] =
-    ["broker drain", "broker decommission", "mirror switch", "store recover"];
+/// These need more brokers or an object store, so this cluster refuses them.
+const REFUSED: [&str; 2] = ["broker decommission", "store recover"];
 
 /// The actions of Kafka's tools that would ignore the option.
 const OF_KAFKA: [&str; 7] = [

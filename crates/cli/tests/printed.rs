@@ -46,11 +46,9 @@ fn words(line: &str) -> Vec<String> {
     };
     // These placeholders stand for whole options.
     let line = replace(line, r" ?\{(options|client|connection)\}", "");
-    let line = replace(
-        &line,
-        r#"(\. |, | \(|\$\{[^}]*$|\$\{(option|roleOptions|change|scope|options)).*"#,
-        "",
-    );
+    let line = replace(&line, r"\$\{([^}]*$|option|roleOptions|change|scope).*", "");
+    // A sentence goes on after its command, but not within quotes.
+    let line = replace(&line, r"^([^']*?)(?:\. |, | \().*", "$1");
     let line = replace(&line, r#""?\$\([^)]*\)"?|\$?\{[^}"]*\}|\$\w+"#, "1");
     let words = shlex::Shlex::new(&line)
         .take_while(|it| !it.starts_with(['|', '>', '<', '&', '…', '[']) && !it.starts_with("2>"));
@@ -113,7 +111,9 @@ fn every_printed_command_line_parses() {
         let is_whole = !pattern.contains('`');
         for file in places.split(' ').flat_map(|it| files(&root.join(it), endings)) {
             let text = fs::read_to_string(&file).unwrap().replace("\\\n", "");
-            for line in regex.captures_iter(&text).map(|it| it[1].to_owned()) {
+            let lines = regex.captures_iter(&text).map(|it| it[1].to_owned());
+            // That is the output of `kalda start -daemon`.
+            for line in lines.filter(|it| !it.starts_with("runs in the background")) {
                 count += 1;
                 let why = problem(words(&line), is_whole, &mut helps);
                 let file = file.strip_prefix(&root).unwrap().display();

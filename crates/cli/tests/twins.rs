@@ -41,6 +41,7 @@ async fn records_before_an_offset_or_a_time_are_deleted() {
     shell.refuses("topic trim t --before 1", "t:0");
     shell.refuses("topic trim t:0 --before 4", "ends at offset 3");
     shell.refuses("topic trim t:2 --before 1", "no partition t-2");
+    shell.refuses("topic trim _schemas:0 --before 1", "state of the cluster");
     shell.shows("topic trim t --before 1h-ago", "No record");
     assert_eq!(shell.ok("topic trim t:0 --before 1"), "Deleted offsets 0 to 0 of t-0.");
     assert_eq!(shell.ok("consume t -e -o 2020-03-01T12:00:00.123456+00:00"), "b\nc");
@@ -89,5 +90,7 @@ async fn words_and_options_without_an_effect_are_refused() {
     let shell = Shell::start(&[]).await;
     shell.refuses("cluster accept-loss orders --all", "does not take orders");
     shell.refuses("cluster health --topic orders", "does not take --topic");
+    shell.refuses("consume orders -J -f %s", "cannot be used with");
+    shell.refuses("store status --broker 1", "unexpected argument");
     shell.refuses("backup --schedule off --topic orders", "takes no other option");
 }

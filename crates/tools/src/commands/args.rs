@@ -37,7 +37,11 @@ pub(super) fn json() -> Arg {
 }
 
 pub(super) fn formats() -> [Arg; 2] {
-    [json(), option("format", "table|json|yaml", "How to print the result. (default: table)")]
+    [
+        json(),
+        option("format", "table|json|yaml", "How to print the result. (default: table)")
+            .conflicts_with("json"),
+    ]
 }
 
 pub(super) fn dry_run() -> Arg {

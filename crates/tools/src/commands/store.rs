@@ -24,12 +24,12 @@ pub(super) fn command() -> Command {
     let consent = || yes().help("Do not ask before the cluster takes the store.");
     let broker =
         || number("broker", "ID", "The broker that does the work. The default is the first.");
+    let status = Command::of_cluster(
+        "status",
+        "Shows whether each broker sees the cluster's store.",
+        |it| run(it, Session::status),
+    );
     let verbs = [
-        Command::of_cluster(
-            "status",
-            "Shows whether each broker sees the cluster's store.",
-            |it| run(it, Session::status),
-        ),
         Command::of_cluster("check", "Compares the store with the cluster.", |it| {
             run(it, Session::check)
         })
@@ -56,6 +56,7 @@ pub(super) fn command() -> Command {
     ];
     Command::noun("store", "Works on the object store of tiered and diskless topics.")
         .example("store check")
+        .verbs([status.args(formats())])
         .verbs(verbs.map(|it| it.args([broker()]).args(formats())))
 }
 

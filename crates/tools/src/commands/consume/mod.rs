@@ -45,7 +45,7 @@ pub(super) fn command() -> Command {
             option("group", "GROUP", "Read as a member of this group. It excludes -o and -p.")
                 .short('G')
                 .conflicts_with_all(["offset", "partition", "key", "key-hex", "match"]),
-            flag("json", "Print each record as a JSON object.").short('J'),
+            flag("json", "Print each record as a JSON object.").short('J').conflicts_with_all(["template", "delimiter", "key-delimiter"]),
             option("key", "KEY", "Only the records with this key that exist now. The brokers' indexes find them."),
             key_hex(),
             option("key-delimiter", "TEXT", "Print keys too, with this text after each.").short('K'),

@@ -42,6 +42,8 @@ pub(super) fn command() -> Command {
                 "dry-run",
             ]),
             option("withdraw", "ID", "End an open erasure. Copies that are not erased yet stay.").conflicts_with_all([
+                "timeout",
+                "json",
                 "partition",
                 "remove-set-aside",
                 "dry-run",

@@ -107,7 +107,8 @@ async fn existing(request: &Request, admin: &Admin) -> Outcome<Vec<TopicListing>
 }
 
 fn refuse_internal(request: &Request, tool: &str) -> Outcome {
-    match request.words.iter().find(|it| is_internal(it)) {
+    // `topic trim` takes partitions after a colon.
+    match request.words.iter().filter_map(|it| it.split(':').next()).find(|it| is_internal(it)) {
         Some(name) => Err(Failure::Message(format!(
             "{name} holds state of the cluster. If you mean it, use `kalda {tool}`."
         ))),
