@@ -6,7 +6,8 @@ use kalda_tools::commands;
 
 use crate::nouns::{OPEN_AUTHORIZER, Shell};
 
-/// A call for each verb with `--dry-run`, which would change something without it. `$O` is another cluster.
+/// A call for each verb with `--dry-run`, which would change something without it.
+/// `$O` is another cluster, `$R` its schema registry, and `$B` has backups.
 const CALLS: &str = "acl allow bob write -t t
 acl deny bob write -t t
 acl delete bob read -t t
@@ -21,7 +22,7 @@ feature downgrade share.version=0
 group alter g -c consumer.session.timeout.ms=50000
 group seek g --to end
 group delete g
-mirror start --source $O
+mirror start --source $O --topic foreign
 mirror switch --all --force
 partition move t:0 --to 1 --throttle 1MB
 partition cancel t
@@ -30,6 +31,8 @@ restore --from $B --topic t --rename t=restored
 schema register t-value long.avsc
 schema compatibility s-value NONE
 schema delete s-value
+schema infer t --register
+schema copy http://$R
 store recover
 topic create new
 topic alter t -p 3 -c retention.ms=1
@@ -69,6 +72,7 @@ fn state(shell: &Shell, backups: &str) -> String {
         "consume t -e -p 0 -J".to_owned(),
         "consume t -e -p 1 -J".to_owned(),
         "jobs".to_owned(),
+        "schema list".to_owned(),
         format!("configs {server} --describe --entity-type brokers"),
         format!("get-offsets {server} --time earliest"),
         format!("get-offsets {server} --time latest"),
@@ -80,13 +84,18 @@ fn state(shell: &Shell, backups: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_verb_is_refused_or_changes_nothing() {
     let settings = [OPEN_AUTHORIZER, &[("schema.registry.listener", "127.0.0.1:0")]].concat();
-    let (shell, other) = (Shell::start(&settings).await, Shell::start(&[]).await);
+    let registry = format!("127.0.0.1:{}", crate::process::free_port());
+    let shell = Shell::start(&settings).await;
+    let other = Shell::start(&[("schema.registry.listener", &registry)]).await;
     let backups = format!("file://{}/backups", shell.home.path().display());
     fs::write(shell.home.path().join("cluster.yaml"), "topics:\n  applied: {}\n").unwrap();
     fs::write(shell.home.path().join("long.avsc"), "\"long\"").unwrap();
     other.ok("topic create foreign");
+    for subject in ["s-value", "u-value"] {
+        other.ok(&format!("schema register {subject} {}/long.avsc", shell.home.path().display()));
+    }
     shell.ok("topic create t -p 2");
-    assert_eq!(shell.call("produce t -K:", "k:1\nl:2\nm:3\n").0, 0);
+    assert_eq!(shell.call("produce t -K:", "k:{\"a\":1}\nl:2\nm:3\n").0, 0);
     for line in [
         "group seek g --new -t t --to start",
         "user create bob",
@@ -109,8 +118,10 @@ async fn each_verb_is_refused_or_changes_nothing() {
             }
             let call = CALLS.lines().find(|it| it.starts_with(&format!("{path} ")) || *it == path);
             let call = call.unwrap_or_else(|| panic!("CALLS lacks {path}"));
-            let call =
-                call.replace("$B", &backups).replace("$O", &other.broker.bootstrap_servers());
+            let call = call
+                .replace("$R", &registry)
+                .replace("$B", &backups)
+                .replace("$O", &other.broker.bootstrap_servers());
             let (code, text) = shell.call(&format!("{call} --dry-run"), "");
             assert_eq!(code != 0, REFUSED.contains(&&*path), "{call}: {text}");
             assert_eq!(state(&shell, &backups), before, "{call}");
@@ -118,7 +129,8 @@ async fn each_verb_is_refused_or_changes_nothing() {
     }
     for line in OF_KAFKA {
         let server = shell.broker.bootstrap_servers();
-        shell.refuses(&format!("{line} --dry-run --bootstrap-server {server}"), "dry-run");
+        let (code, text) = shell.call(&format!("{line} --dry-run --bootstrap-server {server}"), "");
+        assert!(code == 1 && text.lines().next().unwrap().contains("dry-run"), "{line}: {text}");
     }
     assert_eq!(state(&shell, &backups), before);
 }
