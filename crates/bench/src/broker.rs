@@ -8,7 +8,6 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kalda_env::disk::BENCH_SYNC_MS;
 use kalda_protocol::messages::api_versions::ApiVersionsRequest;
 use kalda_protocol::messages::metadata::{MetadataRequest, MetadataResponse};
 
@@ -24,8 +23,6 @@ const POLL_INTERVAL: Duration = Duration::from_micros(500);
 pub(crate) struct Kalda {
     /// `target/dist/kalda`.
     pub(crate) binary: PathBuf,
-    /// The nodes of a cluster run as many threads as on this many cores.
-    pub(crate) cores: Option<usize>,
 }
 
 impl Kalda {
@@ -45,36 +42,6 @@ impl Kalda {
         for setting in settings {
             command.args(["--override", setting]);
         }
-        Broker::spawn(command, address, directory)
-    }
-
-    /// Starts the broker on a disk that needs this time for each sync.
-    pub(crate) fn start_slow(&self, directory: &Path, sync_ms: u64) -> Outcome<Broker> {
-        let address = free_address()?;
-        let mut command = self.command(address, &directory.join("data"), &[]);
-        command.env(BENCH_SYNC_MS, sync_ms.to_string());
-        Broker::spawn(command, address, directory)
-    }
-
-    /// Starts the broker with only these settings, which contain its listeners.
-    pub(crate) fn start_at(
-        &self,
-        address: SocketAddr,
-        directory: &Path,
-        settings: &[&str],
-    ) -> Outcome<Broker> {
-        let mut command = Command::new(&self.binary);
-        command.arg("start");
-        for setting in settings {
-            command.args(["--override", setting]);
-        }
-        Broker::spawn(command, address, directory)
-    }
-
-    /// Starts the broker under a wrapper that replaces itself with the broker, such as `strace -D`.
-    pub(crate) fn start_in(&self, directory: &Path, wrapper: &[&str]) -> Outcome<Broker> {
-        let address = free_address()?;
-        let command = self.command(address, &directory.join("data"), wrapper);
         Broker::spawn(command, address, directory)
     }
 }
@@ -125,21 +92,6 @@ impl Broker {
             }
             thread::sleep(POLL_INTERVAL);
         }
-    }
-
-    /// Waits until the address accepts connections, for systems without Metadata.
-    pub(crate) fn await_listening(&mut self) -> Outcome<Duration> {
-        while Connection::open(self.address).is_err() {
-            if self.process.try_wait()?.is_some() || self.started.elapsed() > READY_WITHIN {
-                return Err(format!(
-                    "the broker does not listen: {}",
-                    fs::read_to_string(&self.output)?
-                )
-                .into());
-            }
-            thread::sleep(POLL_INTERVAL);
-        }
-        Ok(self.started.elapsed())
     }
 
     /// Sends the process a signal, such as `STOP`.

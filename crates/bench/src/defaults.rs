@@ -1,8 +1,6 @@
 //! What a person sees who replaces Kafka and changes no setting: keyed records from Java producers.
 //! Kalda syncs them before it responds, and Kafka does not.
 
-mod bare;
-pub(crate) mod bound;
 mod device;
 mod keyed;
 pub(crate) mod limited;
@@ -12,7 +10,7 @@ use std::cell::RefCell;
 use crate::cluster::nodes::{Cluster, NODES};
 use crate::figures::Samples;
 use crate::report::{Part, Row};
-use crate::rounds::{Measured, Rounds};
+use crate::rounds::Rounds;
 use crate::subjects::{Subject, System};
 use crate::{Bench, Outcome, idle};
 use keyed::{Clients, Load, Run, Target};
@@ -134,7 +132,6 @@ fn target(subject: &Subject) -> Target<'_> {
         address: subject.broker.address,
         replicas: 1,
         setting: "",
-        has_reader: true,
         directory: subject.directory.path(),
         cpu_seconds: Box::new(|| subject.broker.cpu_seconds()),
     }
@@ -146,7 +143,6 @@ fn cluster_target(cluster: &Cluster) -> Outcome<Target<'_>> {
         address: cluster.address(NODES[0])?,
         replicas: 3,
         setting: "",
-        has_reader: true,
         directory: cluster.directory(),
         cpu_seconds: Box::new(|| cluster.cpu_seconds()),
     })
@@ -224,7 +220,7 @@ impl<'a> Session<'a> {
         let targets: Vec<&Target<'_>> = self.targets.iter().collect();
         Rounds::new(0, self.scale.rounds, bytes).run(part, &targets, |target, _| {
             let run = self.clients.borrow_mut().run(target, partitions, load)?;
-            Ok(Measured { figures: figures.iter().map(|of| of(&run)).collect(), control: 1.0 })
+            Ok(figures.iter().map(|of| of(&run)).collect())
         })
     }
 

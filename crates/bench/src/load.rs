@@ -1,7 +1,8 @@
 //! Loads with pre-encoded requests, so that the generator costs little and the broker dominates.
-//! The same code drives every system, including [`crate::ceiling`].
+//! The same code drives every system.
 
 pub(crate) mod connections;
+pub(crate) mod groups;
 pub(crate) mod large;
 pub(crate) mod paced;
 pub(crate) mod tiny;

@@ -1,25 +1,10 @@
-//! SVG charts of the results: bars on a logarithmic axis.
+//! The SVG chart of the report.
 
 use std::fmt::Write as _;
 
 use crate::defaults::HEADLINE_PARTITIONS;
 use crate::report::{Better, Part, Row};
 use crate::subjects::{KAFKA, KALDA};
-
-const WIDTH: f64 = 960.0;
-const LABEL_WIDTH: f64 = 430.0;
-const BAR_HEIGHT: f64 = 16.0;
-const ROW_HEIGHT: f64 = 24.0;
-const HEAD_HEIGHT: f64 = 56.0;
-/// The space for the value after the longest bar.
-const VALUE_WIDTH: f64 = 70.0;
-
-/// One bar.
-struct Bar {
-    label: String,
-    value: f64,
-    colour: &'static str,
-}
 
 /// The chart of the report: for each headline figure, a bar from Kafka's value to Kalda's.
 pub(crate) fn against_kafka(part: &Part) -> Option<String> {
@@ -74,71 +59,6 @@ fn headline(row: &Row) -> Option<(&'static str, String, f64)> {
     let ratio = row.ratios().iter().find(|(of, _)| *of == KAFKA)?.1.median()?;
     let times = if row.better == Better::Less { 1.0 / ratio } else { ratio };
     Some((row.headline?, format!("Kalda {}, Kafka {}", short(kalda), short(kafka)), times))
-}
-
-/// All figures of a part in milliseconds, Kalda's and Kafka's below each other.
-pub(crate) fn latencies(part: &Part) -> Option<String> {
-    let rows = part.rows.iter().filter(|row| row.figure.ends_with(" ms"));
-    let bars = rows.flat_map(|row| {
-        row.values.iter().filter_map(move |(name, samples)| {
-            let colour = if *name == KALDA { "#2a7f4f" } else { "#8a8f98" };
-            let label = format!("{}, {name}", row.figure.trim_end_matches(" ms"));
-            Some(Bar { label, value: samples.median()?, colour })
-        })
-    });
-    picture("From due to consumed, ms", bars.collect())
-}
-
-/// `None` if there are no bars.
-fn picture(title: &str, bars: Vec<Bar>) -> Option<String> {
-    let bars: Vec<Bar> =
-        bars.into_iter().filter(|bar| bar.value.is_finite() && bar.value > 0.0).collect();
-    let shown = bars.iter().map(|bar| bar.value);
-    let (low, high) = shown.fold((1.0_f64, 1.0_f64), |(low, high), v| (low.min(v), high.max(v)));
-    let (low, high) = (low.log10().floor(), high.log10().ceil().max(low.log10().floor() + 1.0));
-    let scale = (WIDTH - LABEL_WIDTH - VALUE_WIDTH) / (high - low);
-    let at = |value: f64| LABEL_WIDTH + (value.log10() - low) * scale;
-    let height = HEAD_HEIGHT + ROW_HEIGHT * bars.len() as f64 + 12.0;
-    if bars.is_empty() {
-        return None;
-    }
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" \
-         font-family=\"sans-serif\" font-size=\"11\">\n\
-         <rect width=\"100%\" height=\"100%\" fill=\"#ffffff\"/>\n\
-         <text x=\"12\" y=\"22\" font-size=\"15\" font-weight=\"bold\">{}</text>\n",
-        escaped(title)
-    );
-    for power in low as i32..=high as i32 {
-        let value = 10_f64.powi(power);
-        let x = at(value);
-        let _ = writeln!(
-            svg,
-            "<line x1=\"{x:.1}\" x2=\"{x:.1}\" y1=\"{:.1}\" y2=\"{height}\" stroke=\"#dddddd\"/>\
-             <text x=\"{x:.1}\" y=\"{:.1}\" text-anchor=\"middle\" fill=\"#666666\">{value}</text>",
-            HEAD_HEIGHT - 8.0,
-            HEAD_HEIGHT - 14.0
-        );
-    }
-    for (number, bar) in bars.iter().enumerate() {
-        let y = HEAD_HEIGHT + ROW_HEIGHT * number as f64;
-        let middle = y + BAR_HEIGHT / 2.0 + 4.0;
-        let (from, to) = (at(1.0).min(at(bar.value)), at(1.0).max(at(bar.value)));
-        let _ = writeln!(
-            svg,
-            "<text x=\"{:.1}\" y=\"{middle:.1}\" text-anchor=\"end\">{}</text>\
-             <rect x=\"{from:.1}\" y=\"{y:.1}\" width=\"{:.1}\" height=\"{BAR_HEIGHT}\" fill=\"{}\"/>\
-             <text x=\"{:.1}\" y=\"{middle:.1}\">{}</text>",
-            LABEL_WIDTH - 10.0,
-            escaped(&bar.label),
-            (to - from).max(1.5),
-            bar.colour,
-            to + 6.0,
-            short(bar.value)
-        );
-    }
-    svg.push_str("</svg>\n");
-    Some(svg)
 }
 
 fn short(value: f64) -> String {

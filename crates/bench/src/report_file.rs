@@ -11,22 +11,16 @@ use crate::{Outcome, PARTS, apache, figures, plot};
 const HEAD: &str = "# Results of `cargo xtask bench`\n\nA value is a median, with the smallest and largest in \
                     brackets. Ratios are calculated per round. The method: `docs/benchmarks.md`.";
 
-/// Writes the parts of this run into `report.md`. It also draws their pictures.
+/// Writes the parts of this run into `report.md`. It also draws the chart.
 pub(crate) fn update(directory: &Path, options: &Options, parts: &[Part]) -> Outcome<()> {
     fs::create_dir_all(directory)?;
     let part = |name: &str| parts.iter().find(|part| part.name == name);
-    let pictures = [
-        ("kafka.svg", "Defaults against defaults", part("defaults").and_then(plot::against_kafka)),
-        ("latency.svg", "Latency at fixed rates", part("latency").and_then(plot::latencies)),
-    ];
-    let mut blocks = vec![HEAD.to_owned()];
-    for (name, title, svg) in pictures {
-        let file = directory.join(name);
-        if let Some(svg) = svg {
-            fs::write(&file, svg)?;
-        }
-        blocks.extend(file.exists().then(|| format!("![{title}]({name})")));
+    let chart = directory.join("kafka.svg");
+    if let Some(svg) = part("defaults").and_then(plot::against_kafka) {
+        fs::write(&chart, svg)?;
     }
+    let mut blocks = vec![HEAD.to_owned()];
+    blocks.extend(chart.exists().then(|| "![Defaults against defaults](kafka.svg)".to_owned()));
     let peer = if options.is_alone {
         String::new()
     } else {

@@ -2,21 +2,13 @@
 
 use crate::figures::{Samples, TOO_MUCH_STOLEN, unless_stolen};
 use crate::report::Part;
-use crate::subjects::Subject;
 use crate::{Outcome, memory};
 
-/// How far the generator's own cost may deviate from its median before a round counts as disturbed.
-const DRIFT_MAX: f64 = 0.15;
-/// How often a system may try in one round. With five systems, a busy host would leave few rounds whole.
+/// How often a system may try in one round. A busy host would otherwise leave few rounds whole.
 const ATTEMPTS: usize = 4;
 
-/// The result of one system in one round.
-#[derive(Clone, Debug)]
-pub(crate) struct Measured {
-    pub(crate) figures: Vec<f64>,
-    /// The generator's CPU time for this work, which should be the same each time.
-    pub(crate) control: f64,
-}
+/// The figures of one system in one round.
+type Measured = Vec<f64>;
 
 /// A run from which the host did not take too much.
 struct Attempt {
@@ -37,22 +29,17 @@ pub(crate) struct Tally {
     all: usize,
     stolen: usize,
     untouched: usize,
-    drifted: usize,
 }
 
 impl Tally {
     /// One note for each reason that has excluded rounds.
     pub(crate) fn notes(self) -> impl Iterator<Item = String> {
-        [
-            (self.stolen, TOO_MUCH_STOLEN),
-            (self.untouched, "a system got untouched memory"),
-            (self.drifted, "the generator's own CPU was off its median by more than 15 %"),
-        ]
-        .into_iter()
-        .filter(|(count, _)| *count > 0)
-        .map(move |(count, reason)| {
-            format!("{count} of {} rounds were excluded: {reason}.", self.all)
-        })
+        [(self.stolen, TOO_MUCH_STOLEN), (self.untouched, "a system got untouched memory")]
+            .into_iter()
+            .filter(|(count, _)| *count > 0)
+            .map(move |(count, reason)| {
+                format!("{count} of {} rounds were excluded: {reason}.", self.all)
+            })
     }
 }
 
@@ -74,13 +61,8 @@ impl Rounds {
         Self { warm_up, counted, touched_bytes, write_bytes: memory::WRITE_BYTES }
     }
 
-    /// The same rounds for a load that leaves this many bytes in the page cache.
-    pub(crate) fn writing(self, bytes: u64) -> Self {
-        Self { touched_bytes: self.touched_bytes.max(bytes), ..self }
-    }
-
     /// Runs the rounds in alternating order (A B C, then C B A), so that drift affects all systems.
-    /// Returns the samples of each figure for each system. Rounds with a drifting control or with
+    /// Returns the samples of each figure for each system. Rounds with
     /// untouched memory are excluded, and counted in the part's [`Tally`]. `work` gets a new number
     /// in each call, for the names of its topics.
     pub(crate) fn run<S: ?Sized>(
@@ -115,14 +97,13 @@ impl Rounds {
         part.rounds.all += all + stolen;
         part.rounds.stolen += stolen;
         part.rounds.untouched += untouched;
-        part.rounds.drifted += all - untouched - rounds.len();
         if rounds.is_empty() {
             part.note("Some figures come from disturbed rounds, because the machine was too busy for others.");
             rounds = kept.iter().map(|round| &round.measured).collect();
         }
-        let figures = rounds[0][0].figures.len();
+        let figures = rounds[0][0].len();
         let samples = |subject: usize, figure: usize| {
-            rounds.iter().map(|round| round[subject].figures[figure]).collect::<Samples>()
+            rounds.iter().map(|round| round[subject][figure]).collect::<Samples>()
         };
         Ok((0..subjects.len())
             .map(|subject| (0..figures).map(|figure| samples(subject, figure)).collect())
@@ -156,48 +137,14 @@ fn one_round(
     Ok(Some(round))
 }
 
-/// The rounds with touched memory in which the control of every system was near its median.
+/// The rounds with touched memory.
 fn undisturbed(rounds: &[Round]) -> Vec<&Vec<Measured>> {
-    let touched = || rounds.iter().filter(|round| round.is_touched).map(|round| &round.measured);
-    let subjects = touched().next().map_or(0, Vec::len);
-    let control = |subject: usize| touched().map(move |round| round[subject].control);
-    let medians: Vec<f64> = (0..subjects)
-        .filter_map(|subject| control(subject).collect::<Samples>().median())
-        .collect();
-    let is_fair = |round: &&Vec<Measured>| {
-        round
-            .iter()
-            .zip(&medians)
-            .all(|(measured, median)| (measured.control - median).abs() <= DRIFT_MAX * median)
-    };
-    touched().filter(is_fair).collect()
-}
-
-/// The samples of one figure for all systems, with their names.
-pub(crate) fn of_figure(
-    subjects: &[&Subject],
-    samples: &[Vec<Samples>],
-    figure: usize,
-) -> Vec<(&'static str, Samples)> {
-    subjects
-        .iter()
-        .zip(samples)
-        .map(|(subject, samples)| (subject.system.name(), samples[figure].clone()))
-        .collect()
+    rounds.iter().filter(|round| round.is_touched).map(|round| &round.measured).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn counted(rounds: &[(f64, bool)]) -> Vec<f64> {
-        let round = |&(control, is_touched): &(f64, bool)| Round {
-            measured: vec![Measured { figures: vec![1.0], control }],
-            is_touched,
-        };
-        let rounds: Vec<Round> = rounds.iter().map(round).collect();
-        undisturbed(&rounds).iter().map(|round| round[0].control).collect()
-    }
 
     const FAIR: Option<bool> = Some(true);
     const UNTOUCHED: Option<bool> = Some(false);
@@ -208,7 +155,7 @@ mod tests {
         let mut ends = (1..).zip(ends);
         let attempt = |_| {
             let (number, end) = ends.next().expect("the round has tried too often");
-            let measured = Measured { figures: vec![f64::from(number)], control: 1.0 };
+            let measured = vec![f64::from(number)];
             Ok(end.map(|is_touched| Attempt { measured, is_touched }))
         };
         one_round(3, true, attempt).unwrap()
@@ -217,7 +164,7 @@ mod tests {
     #[test]
     fn only_a_disturbed_system_runs_again() {
         let round = round_of(&[FAIR, STOLEN, UNTOUCHED, FAIR, FAIR]).unwrap();
-        assert_eq!(Vec::from_iter(round.measured.iter().map(|it| it.figures[0])), [5.0, 4.0, 1.0]);
+        assert_eq!(Vec::from_iter(round.measured.iter().map(|it| it[0])), [5.0, 4.0, 1.0]);
         assert!(round.is_touched);
     }
 
@@ -228,15 +175,9 @@ mod tests {
     }
 
     #[test]
-    fn a_round_with_a_drifting_control_is_excluded() {
-        assert_eq!(counted(&[(1.0, true), (1.1, true), (2.0, true), (0.9, true)]), [1.0, 1.1, 0.9]);
-    }
-
-    #[test]
-    fn a_round_with_untouched_memory_is_excluded_and_does_not_move_the_median() {
-        assert_eq!(
-            counted(&[(1.0, true), (1.0, false), (2.0, false), (2.0, false), (2.0, false)]),
-            [1.0]
-        );
+    fn a_round_with_untouched_memory_is_excluded() {
+        let rounds = [(1.0, true), (2.0, false)]
+            .map(|(figure, is_touched)| Round { measured: vec![vec![figure]], is_touched });
+        assert_eq!(undisturbed(&rounds), [&[[1.0]]]);
     }
 }

@@ -1,12 +1,10 @@
-//! The measured systems: Kalda, Apache Kafka and the ceiling, each a process with its own
-//! directory.
+//! The measured systems: Kalda and Apache Kafka, each a process with its own directory.
 
-use std::process::Command;
 use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::broker::{Broker, free_address};
+use crate::broker::Broker;
 use crate::load::topics;
 use crate::wire::Connection;
 use crate::{Bench, Outcome, apache};
@@ -16,16 +14,12 @@ use crate::{Bench, Outcome, apache};
 pub(crate) enum System {
     Kalda,
     Kafka,
-    /// The ceiling, see [`crate::ceiling`].
-    Ceiling,
 }
 
 /// Kalda's name in the report.
 pub(crate) const KALDA: &str = "Kalda";
 /// Kafka's name in the report.
 pub(crate) const KAFKA: &str = "Apache Kafka";
-/// The ceiling's name in the report.
-pub(crate) const CEILING: &str = "bare ceiling";
 
 impl System {
     /// Its name in the report.
@@ -33,7 +27,6 @@ impl System {
         match self {
             Self::Kalda => KALDA,
             Self::Kafka => KAFKA,
-            Self::Ceiling => CEILING,
         }
     }
 }
@@ -107,31 +100,22 @@ impl Subject {
 
     /// Waits until it responds. Returns the time since its start.
     pub(crate) fn await_ready(&mut self) -> Outcome<Duration> {
-        match self.system {
-            System::Ceiling => self.broker.await_listening(),
-            _ => self.broker.await_ready(|_, metadata| Ok(!metadata.brokers.is_empty())),
-        }
+        self.broker.await_ready(|_, metadata| Ok(!metadata.brokers.is_empty()))
     }
 
-    /// Creates a topic with this durability. The ceiling creates topics when they are written to.
+    /// Creates a topic with this durability.
     pub(crate) fn create_topic(
         &self,
         name: &str,
         partitions: i32,
         durability: Durability,
     ) -> Outcome<()> {
-        if self.system == System::Ceiling {
-            return Ok(());
-        }
         let mut connection = Connection::open(self.broker.address)?;
         topics::create_topic(&mut connection, name, partitions, durability.configs(self.system))
     }
 
     /// Deletes a topic.
     pub(crate) fn delete_topic(&self, name: &str) -> Outcome<()> {
-        if self.system == System::Ceiling {
-            return Ok(());
-        }
         topics::delete_topic(&mut Connection::open(self.broker.address)?, name)
     }
 }
@@ -145,12 +129,6 @@ fn spawn(bench: &Bench, system: System, directory: &TempDir, settings: &[&str]) 
             let settings: Vec<&str> =
                 settings.iter().copied().chain(["offsets.topic.replication.factor=1"]).collect();
             apache::start_with(jars, path, &settings)
-        }
-        System::Ceiling => {
-            let address = free_address()?;
-            let mut command = Command::new(std::env::current_exe()?);
-            command.args(["ceiling", &address.to_string()]).arg(path);
-            Broker::spawn(command, address, path)
         }
     }
 }

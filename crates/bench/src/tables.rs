@@ -87,7 +87,7 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
         vec![scene.broker.peak_mib()? - resident],
     );
     let mut ratios = [Vec::new(), Vec::new()];
-    for round in 0..bench.scale.paced_rounds.counted {
+    for round in 0..bench.scale.paced_rounds {
         let pace = Pace { rate: 10_000, ..bench.scale.pace };
         let without = scene.p99_ms(&format!("without{round}"), "off", pace)?;
         ratios[0].push(scene.p99_ms(&format!("with{round}"), "bytes", pace)? / without);

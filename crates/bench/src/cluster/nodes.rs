@@ -13,7 +13,7 @@ use super::network::Network;
 use crate::broker::{Broker, wrapped};
 use crate::subjects::System;
 use crate::wire::Connection;
-use crate::{Bench, Outcome, apache, memory};
+use crate::{Bench, Outcome, apache};
 
 /// The node ids.
 pub(crate) const NODES: [i32; 3] = [1, 2, 3];
@@ -43,8 +43,6 @@ pub(crate) struct Cluster {
     pub(crate) system: System,
     nodes: Vec<Node>,
     directory: TempDir,
-    /// The memory that is used before each load.
-    touched_bytes: u64,
     /// `None` if the nodes share the loopback interface.
     pub(super) network: Option<Network>,
 }
@@ -107,8 +105,7 @@ impl Cluster {
         for node in &mut nodes {
             node.broker.await_ready(|_, metadata| Ok(metadata.brokers.len() == NODES.len()))?;
         }
-        let touched_bytes = bench.scale.cluster.load_bytes * NODES.len() as u64;
-        Ok(Self { system, nodes, directory, touched_bytes, network })
+        Ok(Self { system, nodes, directory, network })
     }
 
     /// The address of a node for clients.
@@ -190,21 +187,6 @@ impl Cluster {
         self.nodes.iter().map(|node| node.broker.resident_mib()).sum()
     }
 
-    /// Waits until deleted topics are gone from the disk, and syncs the page cache, so that the
-    /// next load pays for neither. It also uses as much memory as a load.
-    pub(super) fn settle(&self) -> Outcome<memory::Touched> {
-        let deadline = Instant::now() + DELETION_MAX;
-        for node in &self.nodes {
-            while self.is_deleting(node.id)? {
-                if Instant::now() > deadline {
-                    return Err("deleted topics stay on the disk".into());
-                }
-                thread::sleep(Duration::from_millis(50));
-            }
-        }
-        memory::touch(self.touched_bytes, memory::WRITE_BYTES)
-    }
-
     /// Kills all nodes and keeps the directory for an investigation.
     pub(super) fn keep(self) -> PathBuf {
         self.directory.keep()
@@ -251,7 +233,6 @@ fn spawn(
     }
     let mut command = wrapped(wrapper, &bench.kalda.binary);
     command.arg("start").env("CLUSTER_ID", apache::CLUSTER_ID);
-    command.envs(bench.kalda.cores.map(|cores| ("KALDA_BENCH_CORES", cores.to_string())));
     for setting in settings {
         command.args(["--override", setting]);
     }

@@ -37,7 +37,6 @@ public class Keyed {
     final String address;
     final String topic;
     final List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
-    /** Null unless READS is true. */
     final KafkaConsumer<byte[], byte[]> consumer;
     final Random random = new Random(1);
     final byte[] value = new byte[VALUE_BYTES];
@@ -69,7 +68,7 @@ public class Keyed {
         address = words[1];
         topic = words[2];
         int partitions = Integer.parseInt(words[3]);
-        create(partitions, Short.parseShort(words[4]), words.length > 6 ? words[6].split("=") : null);
+        create(partitions, Short.parseShort(words[4]), words.length > 5 ? words[5].split("=") : null);
         random.nextBytes(value);
         for (int i = 0; i < 2; i++) {
             var producer = new KafkaProducer<>(Map.of("bootstrap.servers", address), new ByteArraySerializer(), new ByteArraySerializer());
@@ -80,7 +79,7 @@ public class Keyed {
             producer.flush();
             producers.add(producer);
         }
-        consumer = Boolean.parseBoolean(words[5]) ? subscribe(partitions) : null;
+        consumer = subscribe(partitions);
         System.out.println("done");
     }
 
@@ -106,7 +105,7 @@ public class Keyed {
 
     void run(int records, int rate) throws Exception {
         long[] acknowledged = new long[records], read = new long[records];
-        var reading = rate > 0 && consumer != null ? readAlong(read) : CompletableFuture.completedFuture(null);
+        var reading = rate > 0 ? readAlong(read) : CompletableFuture.completedFuture(null);
         System.out.println("begin");
         long begun = System.nanoTime();
         for (int i = 0; i < records; i++) {

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::device;
 use crate::figures::SATURATED;
-use crate::{Outcome, generators::kafka_perf};
+use crate::{Outcome, apache, downloads};
 
 /// A system has kept up if it reaches this part of a fixed rate.
 const KEPT_UP: f64 = 0.9;
@@ -34,8 +34,6 @@ pub(super) struct Target<'a> {
     pub(super) replicas: u32,
     /// A setting of the topic, or nothing.
     pub(super) setting: &'static str,
-    /// Whether a consumer group reads along at a fixed rate.
-    pub(super) has_reader: bool,
     /// A path on its disk.
     pub(super) directory: &'a Path,
     /// The CPU time of all its nodes so far.
@@ -80,7 +78,10 @@ impl Clients {
         std::fs::write(&file, include_str!("Keyed.java"))?;
         let mut command = Command::new("java");
         command.args(["-Xmx1g", "-Dslf4j.internal.verbosity=ERROR", "-cp"]);
-        command.arg(kafka_perf::fetch()?.class_path).arg(file);
+        let name = format!("kafka-tools-{}", apache::VERSION);
+        command
+            .arg(downloads::class_path(&name, "org.apache.kafka", "kafka-tools", apache::VERSION)?)
+            .arg(file);
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let input = process.stdin.take().ok_or("java has no input")?;
         let output = BufReader::new(process.stdout.take().ok_or("java has no output")?).lines();
@@ -89,14 +90,9 @@ impl Clients {
 
     /// Creates the topic, and connects the clients.
     pub(super) fn open(&mut self, target: &Target<'_>, partitions: u32) -> Outcome<()> {
-        let Target { replicas, has_reader, setting, .. } = target;
-        self.call(
-            "open",
-            target,
-            partitions,
-            &format!("{partitions} {replicas} {has_reader} {setting}"),
-        )
-        .map(drop)
+        let Target { replicas, setting, .. } = target;
+        self.call("open", target, partitions, &format!("{partitions} {replicas} {setting}"))
+            .map(drop)
     }
 
     /// The CPU time of all clients so far.

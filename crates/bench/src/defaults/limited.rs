@@ -1,6 +1,10 @@
 //! The load of the part `defaults` on imitated disks of a cloud. It needs root.
 
+use std::fs::File;
+use std::path::Path;
 use std::time::Instant;
+
+use rustix::fs::{Advice, fadvise};
 
 use super::device::{self, Device, Kind, MIB_PER_S, WRITES_PER_S};
 use super::keyed::{Load, Run, Target, VALUE_BYTES};
@@ -8,19 +12,13 @@ use super::{RATE, Session, named, target};
 use crate::cluster::nodes::{Cluster, NODES};
 use crate::figures::{TOO_MUCH_STOLEN, unless_stolen};
 use crate::load::large;
-use crate::recovery::drop_from_cache;
 use crate::report::{Part, Row};
 use crate::subjects::{Durability, Subject, System};
 use crate::{Bench, Outcome, idle, memory};
 
-pub(super) const KINDS: [Kind; 4] = [
-    Kind { file_system: "xfs", latency_ms: 1 },
-    Kind { file_system: "ext4", latency_ms: 1 },
-    Kind { file_system: "xfs", latency_ms: 3 },
-    Kind { file_system: "ext4", latency_ms: 3 },
-];
-pub(super) const BYTES_PER_S: u64 = MIB_PER_S << 20;
-pub(super) const CLUSTER_RATE: u32 = 1_000;
+const KIND: Kind = Kind { file_system: "xfs", latency_ms: 1 };
+const BYTES_PER_S: u64 = MIB_PER_S << 20;
+const CLUSTER_RATE: u32 = 1_000;
 /// The partitions of the producers beside a reader of old records, or beside an empty broker.
 const BESIDE_PARTITIONS: u32 = 16;
 /// The partitions of the topic that this broker copies.
@@ -40,13 +38,7 @@ pub(crate) fn measure(bench: &Bench, part: &mut Part) -> Outcome<()> {
          a second. The highest rate includes the time until the disk has all records.",
         bench.scale.defaults.limited_seconds
     ));
-    compare(bench, part, KINDS[0], on_one_node)
-}
-
-/// One node on the other kinds of disks.
-pub(crate) fn measure_kinds(bench: &Bench, part: &mut Part) -> Outcome<()> {
-    part.note("The part `defaults-limited` on ext4, and with 3 ms for an operation.");
-    KINDS[1..].iter().try_for_each(|kind| compare(bench, part, *kind, on_one_node))
+    compare(bench, part, KIND, on_one_node)
 }
 
 /// Three nodes with a disk each.
@@ -54,7 +46,7 @@ pub(crate) fn measure_cluster(bench: &Bench, part: &mut Part) -> Outcome<()> {
     part.note(format!(
         "The part `defaults-limited` at {CLUSTER_RATE} records/s, with three replicas and a disk for each node."
     ));
-    compare(bench, part, KINDS[0], on_three_nodes)
+    compare(bench, part, KIND, on_three_nodes)
 }
 
 /// Measures one system after the other, because the disks lie in memory.
@@ -116,7 +108,6 @@ fn on_three_nodes(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>
         address,
         replicas: 3,
         setting: "",
-        has_reader: true,
         directory: paths[0],
         cpu_seconds: Box::new(|| Ok(0.0)),
     };
@@ -207,4 +198,19 @@ impl Session<'_> {
         }
         Ok(rows)
     }
+}
+
+/// Syncs every file of at least 1 MiB and drops it from the page cache.
+fn drop_from_cache(directory: &Path) -> Outcome<()> {
+    for entry in std::fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            drop_from_cache(&entry.path())?;
+        } else if entry.metadata()?.len() >= 1 << 20 {
+            let file = File::open(entry.path())?;
+            file.sync_data()?;
+            fadvise(&file, 0, None, Advice::DontNeed)?;
+        }
+    }
+    Ok(())
 }
