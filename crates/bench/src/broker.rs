@@ -1,6 +1,5 @@
 //! Brokers as processes: start, measure through `/proc`, stop.
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -146,24 +145,6 @@ impl Broker {
     /// The user and system time of all its threads so far, in seconds.
     pub(crate) fn cpu_seconds(&self) -> Outcome<f64> {
         crate::figures::cpu_seconds(&self.process)
-    }
-
-    /// As [`Self::cpu_seconds`], in nanoseconds instead of ticks of 10 ms, but without threads that
-    /// have ended.
-    pub(crate) fn fine_cpu_seconds(&self) -> Outcome<f64> {
-        Ok(self.cpu_ns_by_thread()?.values().sum::<u64>() as f64 / 1e9)
-    }
-
-    /// The CPU time of each of its threads so far, by thread id.
-    pub(crate) fn cpu_ns_by_thread(&self) -> Outcome<BTreeMap<u32, u64>> {
-        let mut threads = BTreeMap::new();
-        for thread in fs::read_dir(format!("/proc/{}/task", self.process.id()))? {
-            let thread = thread?;
-            let Ok(stat) = fs::read_to_string(thread.path().join("schedstat")) else { continue };
-            let ns = stat.split_whitespace().next().ok_or("schedstat is empty")?.parse()?;
-            threads.insert(thread.file_name().to_string_lossy().parse()?, ns);
-        }
-        Ok(threads)
     }
 }
 

@@ -99,16 +99,6 @@ pub(crate) fn stolen_seconds() -> Outcome<f64> {
     processor_seconds(8)
 }
 
-/// The result of `work`, and for how many percent of its time the processors had nothing to do.
-pub(crate) fn with_idle_percent<T>(work: impl FnOnce() -> Outcome<T>) -> Outcome<(T, f64)> {
-    // The kernel counts an idle processor apart while one of its threads waits for a disk.
-    let idle = || -> Outcome<f64> { Ok(processor_seconds(4)? + processor_seconds(5)?) };
-    let (started, before) = (Instant::now(), idle()?);
-    let result = work()?;
-    let processors = std::thread::available_parallelism()?.get() as f64;
-    Ok((result, 100.0 * (idle()? - before) / processors / started.elapsed().as_secs_f64()))
-}
-
 /// A column of the sum over all processors: <https://man7.org/linux/man-pages/man5/proc_stat.5.html>
 fn processor_seconds(column: usize) -> Outcome<f64> {
     const TICKS_PER_SECOND: f64 = 100.0;

@@ -31,34 +31,6 @@ impl System {
     }
 }
 
-/// When a record is acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Durability {
-    /// When it is on disk: Kalda's default, and Kafka with `flush.messages=1`.
-    Fsync,
-    /// When it is in the page cache: Kafka's default, and Kalda with the largest `flush.messages`.
-    PageCache,
-}
-
-impl Durability {
-    /// Its name in the report.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Fsync => "fsync",
-            Self::PageCache => "page cache",
-        }
-    }
-
-    /// The topic settings for this durability.
-    pub(crate) fn configs(self, system: System) -> &'static [(&'static str, &'static str)] {
-        match (self, system) {
-            (Self::PageCache, System::Kalda) => &[("flush.messages", "9223372036854775807")],
-            (Self::Fsync, System::Kafka) => &[("flush.messages", "1")],
-            _ => &[],
-        }
-    }
-}
-
 /// A running system.
 pub(crate) struct Subject {
     pub(crate) system: System,
@@ -103,20 +75,13 @@ impl Subject {
         self.broker.await_ready(|_, metadata| Ok(!metadata.brokers.is_empty()))
     }
 
-    /// Creates a topic with this durability.
-    pub(crate) fn create_topic(
-        &self,
-        name: &str,
-        partitions: i32,
-        durability: Durability,
-    ) -> Outcome<()> {
-        let mut connection = Connection::open(self.broker.address)?;
-        topics::create_topic(&mut connection, name, partitions, durability.configs(self.system))
-    }
-
-    /// Deletes a topic.
-    pub(crate) fn delete_topic(&self, name: &str) -> Outcome<()> {
-        topics::delete_topic(&mut Connection::open(self.broker.address)?, name)
+    /// Creates a topic with one partition, whose records are acknowledged from the page cache.
+    pub(crate) fn create_unsynced_topic(&self, name: &str) -> Outcome<()> {
+        let configs: &[_] = match self.system {
+            System::Kalda => &[("flush.messages", "9223372036854775807")],
+            System::Kafka => &[],
+        };
+        topics::create_topic(&mut Connection::open(self.broker.address)?, name, 1, configs)
     }
 }
 

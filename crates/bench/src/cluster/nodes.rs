@@ -4,8 +4,7 @@
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tempfile::TempDir;
 
@@ -23,8 +22,6 @@ pub(super) const HEAP: &str = "768m";
 const PORTS: std::ops::Range<u16> = 21_000..32_000;
 /// The prefixes of the files that a wiped node keeps.
 const KEPT: [&str; 4] = ["__cluster_metadata", "meta.properties", "bootstrap.checkpoint", ".lock"];
-/// How long the deletion of topics may take.
-const DELETION_MAX: Duration = Duration::from_secs(60);
 /// The settings of both systems.
 const SETTINGS: [&str; 8] = [
     "process.roles=broker,controller",
@@ -190,15 +187,6 @@ impl Cluster {
     /// Kills all nodes and keeps the directory for an investigation.
     pub(super) fn keep(self) -> PathBuf {
         self.directory.keep()
-    }
-
-    fn is_deleting(&self, id: i32) -> Outcome<bool> {
-        for entry in fs::read_dir(self.own(id).join("data"))? {
-            if entry?.file_name().to_string_lossy().ends_with("-delete") {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     fn own(&self, id: i32) -> PathBuf {

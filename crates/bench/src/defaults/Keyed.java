@@ -1,7 +1,7 @@
 // The load of `cargo xtask bench --only defaults`: keyed records from two producers, and a consumer group that
 // reads along. All clients have their default settings. Each line of the input is one command:
 //
-//   open ADDRESS TOPIC PARTITIONS REPLICAS READS [SETTING=VALUE]    creates the topic and its clients; prints "done"
+//   open ADDRESS TOPIC PARTITIONS REPLICAS [SETTING=VALUE]          creates the topic and its clients; prints "done"
 //   run ADDRESS TOPIC RECORDS RATE                                  prints "begin", and later the figures
 //   close ADDRESS TOPIC                                             deletes the topic; prints "done"
 //
@@ -147,7 +147,7 @@ public class Keyed {
 
     void close() throws Exception {
         producers.forEach(KafkaProducer::close);
-        if (consumer != null) consumer.close();
+        consumer.close();
         try (var admin = Admin.create(Map.of("bootstrap.servers", address))) {
             admin.deleteTopics(List.of(topic)).all().get();
         }

@@ -95,11 +95,6 @@ impl Clients {
             .map(drop)
     }
 
-    /// The CPU time of all clients so far.
-    pub(super) fn cpu_seconds(&self) -> Outcome<f64> {
-        crate::figures::cpu_seconds(&self.process)
-    }
-
     /// Deletes the topic.
     pub(super) fn close(&mut self, target: &Target<'_>, partitions: u32) -> Outcome<()> {
         self.call("close", target, partitions, "").map(drop)

@@ -13,7 +13,7 @@ use crate::cluster::nodes::{Cluster, NODES};
 use crate::figures::{TOO_MUCH_STOLEN, unless_stolen};
 use crate::load::large;
 use crate::report::{Part, Row};
-use crate::subjects::{Durability, Subject, System};
+use crate::subjects::{Subject, System};
 use crate::{Bench, Outcome, idle, memory};
 
 const KIND: Kind = Kind { file_system: "xfs", latency_ms: 1 };
@@ -78,7 +78,7 @@ fn on_one_node(bench: &Bench, system: System, kind: Kind) -> Outcome<Vec<Row>> {
 
     // Enough to keep the reader busy until the producers have ended.
     let (address, bytes) = (subject.broker.address, BYTES_PER_S * u64::from(scale.seconds + 1));
-    subject.create_topic(OLD, 1, Durability::PageCache)?;
+    subject.create_unsynced_topic(OLD)?;
     large::produce(address, OLD, bytes)?;
     drop_from_cache(&subject.directory.path().join(format!("data/{OLD}-0")))?;
     let load = Load { records: RATE * scale.seconds, rate: RATE };

@@ -95,36 +95,6 @@ pub(crate) fn run(address: SocketAddr, topic: &str, pace: Pace) -> Outcome<Run> 
     Ok(run.sort())
 }
 
-/// How often a disturbed run is repeated.
-const REPEATS_MAX: usize = 4;
-/// The part of the time that the host may take from this virtual machine. The generator sends no
-/// record then, and each record that is due counts as late.
-const STOLEN_MAX: f64 = 0.005;
-
-/// Runs a load until it is undisturbed by the host of this virtual machine. `run` gets the number of
-/// the attempt. Returns the least disturbed run, and the part of its time that was stolen.
-pub(crate) fn undisturbed(mut run: impl FnMut(usize) -> Outcome<Run>) -> Outcome<(Run, f64)> {
-    let mut best: Option<(Run, f64)> = None;
-    for attempt in 0..=REPEATS_MAX {
-        let (found, stolen) = with_stolen(|| run(attempt))?;
-        if best.as_ref().is_none_or(|(_, least)| stolen < *least) {
-            best = Some((found, stolen));
-        }
-        if stolen <= STOLEN_MAX {
-            break;
-        }
-    }
-    best.ok_or("there was no run".into())
-}
-
-/// Runs a load once. Also returns the part of its time that the host took.
-pub(crate) fn with_stolen(run: impl FnOnce() -> Outcome<Run>) -> Outcome<(Run, f64)> {
-    let before = stolen_seconds()?;
-    let found = run()?;
-    let stolen = (stolen_seconds()? - before) / found.seconds;
-    Ok((found, stolen))
-}
-
 /// Records are produced in the order in which they are due, so an offset determines the due time.
 fn consume(
     mut connection: Connection,

@@ -19,8 +19,6 @@ use crate::wire::Connection;
 /// Versions that every broker supports, with topics by name.
 const CREATE_TOPICS: i16 = 5;
 const DELETE_TOPICS: i16 = 4;
-/// The first version with topic ids.
-const METADATA: i16 = 10;
 /// The version for [`latest_offsets`].
 pub(crate) const LIST_OFFSETS: i16 = 5;
 const LATEST: i64 = -1;
@@ -50,19 +48,6 @@ pub(crate) fn create_topic(
         return Err(format!("{name}: {} {:?}", topic.error_code, topic.error_message).into());
     }
     await_log(connection, name)
-}
-
-/// The id of a topic.
-pub(crate) fn topic_id(connection: &mut Connection, name: &str) -> Outcome<Uuid> {
-    let topic =
-        MetadataRequestTopic { name: Some(name.to_owned()), ..MetadataRequestTopic::default() };
-    let request = MetadataRequest {
-        topics: Some(vec![topic]),
-        allow_auto_topic_creation: false,
-        ..MetadataRequest::default()
-    };
-    let response = connection.call(&request, METADATA)?;
-    Ok(response.topics.first().ok_or("a topic without metadata")?.topic_id)
 }
 
 /// Waits until partition 0 is served: the controller responds before the broker has created the
