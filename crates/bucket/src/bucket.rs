@@ -24,6 +24,9 @@ pub enum BucketError {
     /// The store refuses the login or the request, or has no such bucket. An operator must act.
     #[error("the object store refuses the request: {0}")]
     Refused(String),
+    /// The store does not implement the condition of [`Bucket::create`].
+    #[error("the object store has no conditional writes: {0}")]
+    Unconditional(String),
     /// The store cannot be reached, is slow or throttles. The request can be repeated.
     #[error("the object store is not available: {0}")]
     Unavailable(String),

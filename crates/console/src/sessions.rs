@@ -2,7 +2,6 @@
 //! tokens stay in memory, and end with the session.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -190,10 +189,7 @@ impl Sessions {
 pub(crate) fn secret() -> String {
     let mut random = [0; 32];
     OsRng.fill(&mut random);
-    random.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    hex::encode(random)
 }
 
 /// A value within quotation marks in `sasl.jaas.config`.

@@ -147,7 +147,7 @@ impl Warehouse {
         match self.bucket.create(&listed.key(), "probe".into()).await {
             Ok(()) if self.is_shared => pause(format!("the store ignores If-None-Match. {advice}")),
             Ok(()) | Err(BucketError::Exists(_)) => Ok(()),
-            Err(BucketError::Refused(why)) => {
+            Err(BucketError::Refused(why) | BucketError::Unconditional(why)) => {
                 pause(format!("the store refuses If-None-Match: {why}. {advice}"))
             }
             Err(error) => Err(error.into()),

@@ -294,10 +294,12 @@ mod tests {
     fn an_age_keeps_the_backup_before_it() {
         let backups =
             [0, 1000, 5000, 9000].map(|time_ms| Summary { time_ms, ..Summary::default() });
-        for (text, surplus) in [("1", 3), ("9", 0), ("4s", 2), ("5s", 1), ("9s", 0), ("1d", 0)] {
+        for (text, surplus) in
+            [("1", 3), ("9", 0), ("4s", 2), ("5s", 1), ("9s", 0), ("7 days", 0), ("1d", 0)]
+        {
             assert_eq!(text.parse::<Keep>().unwrap().surplus(&backups), surplus, "{text}");
         }
-        for text in ["0", "0d", "-1h", "", "d", "7 days", "9223372036854775807d"] {
+        for text in ["0", "0d", "-1h", "", "d", "7 nights", "9223372036854775807d"] {
             assert!(text.parse::<Keep>().is_err(), "{text}");
         }
     }

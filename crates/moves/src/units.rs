@@ -2,23 +2,10 @@
 
 use kalda_model::Capacity;
 
-const DAY_MS: i64 = 86_400_000;
-const DURATIONS: [(&str, i64); 7] = [
-    ("ms", 1),
-    ("s", 1000),
-    ("m", 60_000),
-    ("h", 3_600_000),
-    ("d", DAY_MS),
-    ("w", 7 * DAY_MS),
-    ("y", 365 * DAY_MS),
-];
-
-/// The milliseconds of a positive duration such as `30s` or `2w`.
+/// The milliseconds of a positive duration such as `30s`, `1h30m` or `2w`. A year has 365.25 days.
 #[must_use]
 pub fn duration_ms(text: &str) -> Option<i64> {
-    let (number, unit_ms) =
-        DURATIONS.into_iter().find_map(|(unit, ms)| Some((text.strip_suffix(unit)?, ms)))?;
-    number.parse::<i64>().ok().filter(|number| *number > 0)?.checked_mul(unit_ms)
+    humantime::parse_duration(text).ok()?.as_millis().try_into().ok().filter(|ms| *ms > 0)
 }
 
 /// The value that a broker expects for a setting: for `7d` in `retention.ms`, `1GB` in `retention.bytes`, `1_000` in
@@ -59,7 +46,14 @@ mod tests {
             ("segment.bytes", "1 MiB", "1048576"),
             ("segment.bytes", "1Gi", "1073741824"),
             ("retention.ms", "1w", "604800000"),
-            ("retention.ms", "1y", "31536000000"),
+            ("retention.ms", "1y", "31557600000"),
+            ("retention.ms", "1h30m", "5400000"),
+            ("retention.ms", "15m", "900000"),
+            ("retention.ms", "6h", "21600000"),
+            ("retention.ms", "30s", "30000"),
+            ("retention.ms", "0s", "0s"),
+            ("retention.ms", "-1d", "-1d"),
+            ("retention.ms", "400000000y", "400000000y"),
             ("flush.ms", "5ms", "5"),
             ("retention.ms", "-1", "-1"),
             ("retention.ms", "1GB", "1GB"),

@@ -27,11 +27,6 @@ macro_rules! rewrite_any {
     };
 }
 
-fn from_hex(hex: &str) -> Bytes {
-    let digits: Vec<u8> = hex.chars().map(|digit| digit.to_digit(16).unwrap() as u8).collect();
-    digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
-}
-
 fn rewrite_named(name: &str, version: i16, bytes: Bytes) -> Bytes {
     rewrite_any! {
         name, version, bytes;
@@ -171,7 +166,8 @@ fn kafkas_bytes_round_trip() {
     for line in lines {
         let mut fields = line.split(' ');
         let mut next = || fields.next().unwrap();
-        let (name, version, bytes) = (next(), next().parse().unwrap(), from_hex(next()));
+        let (name, version, bytes) =
+            (next(), next().parse().unwrap(), Bytes::from(hex::decode(next()).unwrap()));
         assert_eq!(rewrite_named(name, version, bytes.clone()), bytes, "{name} v{version}");
     }
 }

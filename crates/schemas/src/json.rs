@@ -66,14 +66,11 @@ pub(crate) fn to_bytes(text: &str) -> Vec<u8> {
 }
 
 fn hexadecimal(bytes: &[u8]) -> String {
-    let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("\"0x{digits}\"")
+    format!("\"0x{}\"", hex::encode(bytes))
 }
 
 fn from_hexadecimal(text: &[u8]) -> Option<Vec<u8>> {
-    let digit = |digit: &u8| char::from(*digit).to_digit(16);
-    let byte = |pair: &[u8]| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8);
-    text.strip_prefix(b"0x")?.chunks(2).map(byte).collect()
+    hex::decode(text.strip_prefix(b"0x")?).ok()
 }
 
 /// JSON has no infinity, so that it becomes a text.

@@ -2,6 +2,8 @@
 
 use kalda_json::Value;
 use kalda_model::WallMs;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
 
 use crate::{Style, json};
 
@@ -29,36 +31,14 @@ fn fraction(nanos: i64) -> String {
 
 /// The seconds and nanoseconds of a time in RFC 3339.
 pub(crate) fn parse_timestamp(text: &str) -> Option<[i64; 2]> {
-    let (local, rest) = text.split_at_checked("2026-01-01T00:00:00".len())?;
-    let (part, zone) = rest.split_at(rest.find(['Z', '+', '-'])?);
-    let numbers = |text: &str| {
-        text.split(['-', 'T', ':'])
-            .map(|it| it.parse::<u16>().ok().map(i64::from))
-            .collect::<Option<Vec<_>>>()
-    };
-    let [year, month, day, hours, minutes, seconds] = numbers(local)?[..] else { return None };
-    // Years begin in March, so that a leap day is the last one.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let days =
-        year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 719_469;
-    let seconds = ((days * 24 + hours) * 60 + minutes) * 60 + seconds;
-    let ahead = match (&zone[..1], numbers(&zone[1..]).as_deref()) {
-        _ if zone == "Z" => 0,
-        ("+", Some([hours, minutes])) => hours * 60 + minutes,
-        ("-", Some([hours, minutes])) => -hours * 60 - minutes,
-        _ => return None,
-    };
-    let [0, nanos] = parse_duration(&format!("0{part}s"))? else { return None };
-    // A day that does not exist is printed as another one.
-    (clock(seconds)? == local).then_some([seconds - ahead * 60, nanos])
+    let time = OffsetDateTime::parse(text, &Rfc3339).ok()?;
+    Some([time.unix_timestamp(), time.nanosecond().into()])
 }
 
 /// The microseconds since 1970. A time without a zone, as Python writes it, counts as UTC.
 pub(crate) fn parse_micros(text: &str) -> Option<i64> {
-    let [seconds, nanos] = parse_timestamp(text).or_else(|| {
-        let text = text.to_ascii_uppercase().replacen(' ', "T", 1);
-        parse_timestamp(&text).or_else(|| parse_timestamp(&format!("{text}Z")))
-    })?;
+    let [seconds, nanos] =
+        parse_timestamp(text).or_else(|| parse_timestamp(&format!("{text}Z")))?;
     Some(seconds * 1_000_000 + nanos / 1000)
 }
 
@@ -71,4 +51,24 @@ pub(crate) fn parse_duration(text: &str) -> Option<[i64; 2]> {
     let (digits, places) = json::to_decimal(&Value::from(text.strip_suffix('s')?)).ok()?;
     let nanos = digits.checked_mul(10_i128.pow(9_u32.checked_sub(places)?))?;
     Some([(nanos / NANOS).try_into().ok()?, (nanos % NANOS) as i64])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_read_as_programs_print_them() {
+        for text in [
+            "1970-01-01T00:00:01.5Z",
+            "1970-01-01t00:00:01.500000000z",
+            "1970-01-01 01:00:01.500000+01:00",
+            "1970-01-01 00:00:01.5",
+        ] {
+            assert_eq!(parse_micros(text), Some(1_500_000), "{text}");
+        }
+        assert_eq!(parse_timestamp("1969-12-31T23:59:59.25Z"), Some([-1, 250_000_000]));
+        assert_eq!([parse_date("1969-12-30"), parse_date("2023-02-29")], [Some(-2), None]);
+        assert_eq!([parse_micros("1970-01-01"), parse_micros("1970-01-01T24:00:00Z")], [None; 2]);
+    }
 }

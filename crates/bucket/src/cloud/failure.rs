@@ -49,6 +49,13 @@ pub(super) fn explain(error: &Error, seen: Seen, key: &str, missing: Missing) ->
     }
 }
 
+/// The error of a conditional write, if the store does not implement its condition.
+pub(super) fn unconditional(error: &Error, seen: Seen) -> Option<BucketError> {
+    let whole = error.to_string();
+    (seen.status == Some(501) || whole.contains("<Code>NotImplemented<"))
+        .then(|| BucketError::Unconditional(shortened(&whole)))
+}
+
 /// Keeps only the code and the message of a body in XML. The rest can repeat the request with its
 /// session token.
 fn shortened(text: &str) -> String {

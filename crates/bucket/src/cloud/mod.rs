@@ -197,11 +197,16 @@ impl Bucket for Cloud {
             let sent = content.clone();
             let put = self.with(key, Missing::Bucket, |store, path| async move {
                 match store.put_opts(&path, sent.into(), options).await {
-                    Err(object_store::Error::AlreadyExists { .. }) => Ok(Some(transport::seen())),
-                    other => other.map(|_| None),
+                    Err(object_store::Error::AlreadyExists { .. }) => {
+                        Ok(Ok(Some(transport::seen())))
+                    }
+                    Err(error) => {
+                        failure::unconditional(&error, transport::seen()).map(Err).ok_or(error)
+                    }
+                    Ok(_) => Ok(Ok(None)),
                 }
             });
-            let Some(seen) = put.await? else { return Ok(()) };
+            let Some(seen) = put.await?? else { return Ok(()) };
             // The object may stem from an earlier attempt of this call. S3 also reports a conflict
             // with a write that fails later.
             match self.read(key).await {

@@ -126,6 +126,16 @@ async fn without_keys_the_role_of_the_instance_is_used() {
 }
 
 #[tokio::test]
+async fn a_store_without_conditional_writes_is_known_by_its_status_or_code() {
+    for response in [(501, ""), (400, "<Error><Code>NotImplemented</Code></Error>")] {
+        let server = Server::start(&[response; 20]).await;
+        let bucket = server.open("s3://b", KEYS, &[]).unwrap();
+        let error = bucket.create("k", "x".into()).await.unwrap_err();
+        assert!(matches!(error, BucketError::Unconditional(_)), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn a_missing_role_is_not_a_missing_object() {
     let server = Server::start(&[(200, "t"), (404, "")]).await;
     let error = server.open("s3://b", &[], &[]).unwrap().read("k").await.unwrap_err();

@@ -81,16 +81,22 @@ pub(crate) fn is_closed_handshake(error: &Error) -> bool {
 /// Names the likely cause of a failed handshake.
 #[cfg(feature = "tls-pem")]
 fn explain(error: &std::io::Error) -> String {
-    match kalda_security::tls::explain(error) {
-        // A Kalda node responds with the alert, others with Kafka's bytes or not at all.
-        text if text.contains("InvalidContentType") || text.contains("UnexpectedMessage") => {
-            "the broker does not use TLS at this port: check security.protocol".to_owned()
-        }
+    use kalda_security::tls;
+    use rustls::{AlertDescription, CertificateError, Error as Tls};
+
+    let cause = tls::cause(error);
+    // A Kalda node responds with the alert, others with Kafka's bytes or not at all.
+    if tls::is_plaintext(error)
+        || matches!(cause, Some(Tls::AlertReceived(AlertDescription::UnexpectedMessage)))
+    {
+        return "the broker does not use TLS at this port: check security.protocol".to_owned();
+    }
+    match cause {
         _ if error.kind() == std::io::ErrorKind::UnexpectedEof => CLOSED.to_owned(),
-        text if text.contains("UnknownIssuer") => {
-            format!("{text}; the CA of the broker is missing in ssl.truststore.location")
+        Some(Tls::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+            format!("{error}; the CA of the broker is missing in ssl.truststore.location")
         }
-        text => text,
+        _ => tls::explain(error),
     }
 }
 

@@ -60,8 +60,7 @@ fn data(bytes: Option<&[u8]>, part: Part) -> Value {
         Some(shown) => text(shown, part),
         None => {
             let shown = &bytes[..bytes.len().min(part.binary_max())];
-            let digits: String = shown.iter().map(|byte| format!("{byte:02x}")).collect();
-            json!({ "hex": digits, "size": bytes.len(), "isCut": shown.len() < bytes.len() })
+            json!({ "hex": hex::encode(shown), "size": bytes.len(), "isCut": shown.len() < bytes.len() })
         }
     }
 }

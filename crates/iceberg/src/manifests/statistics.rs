@@ -2,8 +2,6 @@
 //!
 //! <https://iceberg.apache.org/spec/#binary-single-value-serialization>
 
-use std::fmt::Write as _;
-
 use parquet::basic::ConvertedType;
 use parquet::file::statistics::Statistics;
 use serde_json::json;
@@ -119,15 +117,11 @@ fn bounds(statistics: &Statistics, kind: ConvertedType) -> Option<(Bound, Bound)
 }
 
 fn readable(bytes: &[u8]) -> String {
-    bytes.iter().fold("0x".to_owned(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    format!("0x{}", hex::encode(bytes))
 }
 
 fn bound(all: &[Pair<String>], id: i32) -> Option<Vec<u8>> {
     let text = &all.iter().find(|it| it.key == id)?.value;
-    let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
-    let bytes = text.strip_prefix("0x").and_then(|it| it.as_bytes().chunks(2).map(byte).collect());
+    let bytes = text.strip_prefix("0x").and_then(|it| hex::decode(it).ok());
     Some(bytes.unwrap_or_else(|| text.clone().into_bytes()))
 }

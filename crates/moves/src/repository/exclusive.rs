@@ -27,7 +27,7 @@ impl Repository {
         let is_conditional = match probe {
             Ok(()) => false,
             Err(Error::Store(BucketError::Exists(_))) => true,
-            Err(error) if is_unimplemented(&error) => false,
+            Err(Error::Store(BucketError::Unconditional(_))) => false,
             Err(error) => return Err(error),
         };
         if !is_conditional {
@@ -44,7 +44,7 @@ impl Repository {
                 Err(Error::Store(BucketError::Exists(_))) => {
                     return Ok(self.read(key).await? == content);
                 }
-                Err(error) if is_unimplemented(&error) => {}
+                Err(Error::Store(BucketError::Unconditional(_))) => {}
                 created => return created.map(|()| true),
             }
         }
@@ -89,10 +89,4 @@ impl Repository {
         let _left = self.delete(&own).await;
         written
     }
-}
-
-/// [`BucketError`] has the status and S3's code only in its text.
-fn is_unimplemented(error: &Error) -> bool {
-    matches!(error, Error::Store(BucketError::Refused(text))
-        if text.contains("501 Not Implemented") || text.contains("NotImplemented"))
 }

@@ -54,8 +54,7 @@ impl Marks {
     /// `identity` is all that decides which batches a restore writes.
     pub(super) async fn read(admin: &Admin, identity: &impl Serialize) -> Result<Self> {
         let digest = ring::digest::digest(&ring::digest::SHA256, &to_json(identity));
-        let hex: String = digest.as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
-        let group = format!("{GROUP_PREFIX}{hex}");
+        let group = format!("{GROUP_PREFIX}{}", hex::encode(&digest.as_ref()[..8]));
         let found = admin.list_group_offsets(&group).await.map_err(Error::about(&group))?;
         Ok(Self { group, found })
     }

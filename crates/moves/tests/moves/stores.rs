@@ -148,7 +148,7 @@ struct Unconditional {
 impl Bucket for Unconditional {
     fn create<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, ()> {
         match self.refusal {
-            Some(text) => Box::pin(async move { Err(BucketError::Refused(text.to_owned())) }),
+            Some(text) => Box::pin(async move { Err(BucketError::Unconditional(text.to_owned())) }),
             None => self.put(key, content),
         }
     }

@@ -135,18 +135,18 @@ impl TokenSource {
         let mut body = "grant_type=client_credentials".to_owned();
         if let Some(scope) = value(SCOPE, "scope") {
             body.push_str("&scope=");
-            body.extend(scope.bytes().map(form_encoded));
+            body.extend(form_urlencoded::byte_serialize(scope.as_bytes()));
         }
         let is_encoded = setting(URL_ENCODE).is_some_and(|it| it.eq_ignore_ascii_case("true"));
         let encoded = |text: String| match is_encoded {
-            true => text.bytes().map(form_encoded).collect(),
+            true => form_urlencoded::byte_serialize(text.as_bytes()).collect(),
             false => text,
         };
         let account = format!("{}:{}", encoded(id), encoded(secret));
         let authorization = format!("Basic {}", STANDARD.encode(account));
         if let Some(audience) = strimzi.and_then(|it| it.get("oauth.audience")) {
             body.push_str("&audience=");
-            body.extend(audience.bytes().map(form_encoded));
+            body.extend(form_urlencoded::byte_serialize(audience.as_bytes()));
         }
         let tls = issuer_tls_with(&url, (Some(jaas), strimzi), setting)?;
         let request = TokenRequest { url, authorization, body, tls };
@@ -253,17 +253,6 @@ pub fn issuer_tls_with(
     };
     let tls = url.starts_with("https://").then(|| tls::client_config(&option)).transpose();
     tls.map_err(|error| InvalidSecurity(format!("sasl.jaas.config: {error} (for {url})")))
-}
-
-/// One byte of a parameter in a form.
-fn form_encoded(byte: u8) -> String {
-    match byte {
-        b' ' => "+".to_owned(),
-        byte if byte.is_ascii_alphanumeric() || b"-._*".contains(&byte) => {
-            char::from(byte).to_string()
-        }
-        byte => format!("%{byte:02X}"),
-    }
 }
 
 #[cfg(test)]

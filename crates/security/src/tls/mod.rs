@@ -37,7 +37,7 @@ pub use keys::{JVM_TRUST_STORE, files, is_of_jvm};
 #[cfg(feature = "server")]
 pub use mapping::{InvalidRule, MappingRules, NoMatchingRule};
 pub use own_certificate::OwnCertificate;
-pub use refusal::explain;
+pub use refusal::{cause, explain, is_plaintext};
 pub use subject::{subject, valid_until_ms};
 
 /// A setting is wrong. The text is one line that names the setting, and contains no secrets.

@@ -36,18 +36,13 @@ pub(super) fn sections(text: &str) -> Option<Vec<Section<'_>>> {
                 let (cipher, rest) = rest.split_once(',')?;
                 let is_long = LONG_BLOCKS.iter().any(|name| cipher.starts_with(name));
                 let (iv, body) = rest.split_at_checked(if is_long { 32 } else { 16 })?;
-                (Some((cipher.to_owned(), from_hex(iv)?)), body)
+                (Some((cipher.to_owned(), hex::decode(iv).ok()?)), body)
             }
             None => (None, &*body),
         };
         sections.push(Section { label, encryption, der: STANDARD.decode(body).ok()? });
     }
     Some(sections)
-}
-
-fn from_hex(digits: &str) -> Option<Vec<u8>> {
-    let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    (0..digits.len()).step_by(2).map(byte).collect()
 }
 
 #[cfg(test)]

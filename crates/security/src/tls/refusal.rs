@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
-use rustls::{CertificateError, Error, OtherError};
+use rustls::{CertificateError, Error, InvalidMessage, OtherError};
 use webpki::Error as ChainError;
 
 use super::certificate::{Certificate, KeyKind};
@@ -25,11 +25,22 @@ struct Refusal(String);
 /// The error of a failed TLS handshake as text.
 #[must_use]
 pub fn explain(error: &std::io::Error) -> String {
-    let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
-    match tls {
+    match cause(error) {
         Some(Error::InvalidCertificate(CertificateError::Other(refusal))) => refusal.to_string(),
         _ => error.to_string(),
     }
+}
+
+/// Whether a handshake failed because the other side does not use TLS.
+#[must_use]
+pub fn is_plaintext(error: &std::io::Error) -> bool {
+    matches!(cause(error), Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)))
+}
+
+/// The error of rustls with which a handshake failed.
+#[must_use]
+pub fn cause(error: &std::io::Error) -> Option<&Error> {
+    error.get_ref()?.downcast_ref()
 }
 
 /// The error of rustls for an error of webpki, as rustls converts its own.

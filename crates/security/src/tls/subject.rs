@@ -56,7 +56,7 @@ fn attribute_text(Attribute { id, tag, value }: &Attribute<'_>) -> String {
         Some(keyword) if STRINGS.contains(tag) => {
             format!("{keyword}={}", escape(&String::from_utf8_lossy(value)))
         }
-        _ => format!("{}=#{}", keyword.unwrap_or(id), hex(&element(*tag, &[value]))),
+        _ => format!("{}=#{}", keyword.unwrap_or(id), hex::encode(element(*tag, &[value]))),
     }
 }
 
@@ -79,10 +79,6 @@ fn escape(value: &str) -> String {
     text
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::certificate::name;
@@ -97,10 +93,8 @@ mod tests {
     fn subjects_are_printed_like_java_does() {
         let mut count = 0;
         for line in JAVA.lines() {
-            let (hex, text) = line.split_once(' ').unwrap();
-            let der: Vec<u8> = (0..hex.len() / 2)
-                .map(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap())
-                .collect();
+            let (digits, text) = line.split_once(' ').unwrap();
+            let der = hex::decode(digits).unwrap();
             let name = name(take(&der, SEQUENCE).unwrap().0).unwrap();
             assert_eq!(name_text(&name).escape_debug().to_string(), text);
             count += 1;

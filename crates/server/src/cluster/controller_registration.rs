@@ -15,6 +15,7 @@ use kalda_security::SecurityProtocol;
 use tokio::time::sleep;
 
 use crate::cluster::Cluster;
+use crate::node::pauses::Pauses;
 
 /// The first pause before a retry; it doubles up to the longest. At the start of a cluster, the first
 /// request comes before a controller is elected. Tools address this controller soon afterwards.
@@ -48,7 +49,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         listeners: listeners.collect(),
         features: features.collect(),
     };
-    let mut pause = RETRY;
+    let mut pauses = Pauses::new(RETRY, RETRY_MAX);
     loop {
         let asked = tokio::select! {
             biased;
@@ -66,8 +67,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         tokio::select! {
             biased;
             () = cluster.node.stopping() => return,
-            () = sleep(pause) => {}
+            () = sleep(pauses.next()) => {}
         }
-        pause = RETRY_MAX.min(pause * 2);
     }
 }

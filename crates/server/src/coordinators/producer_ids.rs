@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::coordinators::Coordinators;
+use crate::node::pauses::Pauses;
 
 /// The broker requests the next block when fewer ids are left.
 const LEFT_MIN: i64 = 100;
@@ -101,7 +102,7 @@ impl ProducerIds {
     /// Requests a block until one arrives. If a response is lost, its ids stay unused, because the
     /// controller never assigns a block twice (KAFKA-20114).
     async fn fill(&self, coordinators: &Arc<Coordinators>) {
-        let mut pause = RETRY;
+        let mut pauses = Pauses::new(RETRY, RETRY_MAX);
         loop {
             match block(coordinators).await {
                 Ok(block) => {
@@ -113,7 +114,7 @@ impl ProducerIds {
             tokio::select! {
                 biased;
                 () = coordinators.node.stopping() => return,
-                () = tokio::time::sleep(pause) => pause = (pause * 2).min(RETRY_MAX),
+                () = tokio::time::sleep(pauses.next()) => {}
             }
         }
     }

@@ -9,6 +9,7 @@ pub(crate) mod in_order;
 pub(crate) mod locations;
 pub(crate) mod log_levels;
 pub(crate) mod opened;
+pub(crate) mod pauses;
 pub(crate) mod start_error;
 mod stop;
 pub(crate) mod uncached;

@@ -19,6 +19,7 @@ use tokio::time::sleep;
 use super::other_replica::OtherReplica;
 use super::{Replicas, losses, patch};
 use crate::node::checkpoints;
+use crate::node::pauses::Pauses;
 
 /// The name of the threads that wait for the disk.
 pub(super) const THREAD: &str = "kalda-repair";
@@ -88,14 +89,13 @@ impl Repair {
         if has_successor.await != Some(true) {
             self.patch().await;
         }
-        let mut pause = PAUSE_MIN;
+        let mut pauses = Pauses::new(PAUSE_MIN, PAUSE_MAX);
         loop {
             match self.step().await {
                 Next::Step => continue,
-                Next::Pause => sleep(pause).await,
+                Next::Pause => sleep(pauses.next()).await,
                 Next::End => return self.hosted,
             }
-            pause = PAUSE_MAX.min(pause * 2);
             self.patch().await;
         }
     }

@@ -16,6 +16,7 @@ use kalda_replication::{CommittedAtRisk, FetchPosition};
 
 use super::Replicas;
 use super::other_replica::OtherReplica;
+use crate::node::pauses::Pauses;
 
 /// The first pause between two attempts. It doubles up to the longest.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -58,7 +59,8 @@ pub(super) fn replace(
 
 impl Stopped {
     async fn run(mut self) {
-        let (epoch, mut pause) = (self.asked.leader_epoch, PAUSE_MIN);
+        let epoch = self.asked.leader_epoch;
+        let mut pauses = Pauses::new(PAUSE_MIN, PAUSE_MAX);
         while self.hosted.with_state_async(|_, state| state.leader_epoch()).await == Some(epoch) {
             if self.hosted.resume_if_loss_is_allowed().await {
                 return self.replicas.fetchers.on_partitions_changed(&[self.hosted]);
@@ -69,8 +71,7 @@ impl Stopped {
             {
                 self.ask_to_lead(&known).await;
             }
-            tokio::time::sleep(pause).await;
-            pause = PAUSE_MAX.min(pause * 2);
+            tokio::time::sleep(pauses.next()).await;
         }
     }
 

@@ -5,10 +5,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use super::super::kit::at;
+use tar::{Builder, EntryType, Header};
 
-/// The size of tar's headers, to which contents are padded.
-const BLOCK: usize = 512;
+use super::super::kit::at;
 
 /// Who owns a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -91,49 +90,33 @@ impl Layer {
 
     /// The archive. `time` is that of all files, in seconds since 1970.
     pub(super) fn tar(&self, time: u64) -> Result<Vec<u8>, String> {
-        let mut tar = Vec::new();
+        let mut tar = Builder::new(Vec::new());
         for (path, entry) in &self.0 {
-            tar.extend_from_slice(&header(path, entry, time)?);
-            if let Content::File(content) = &entry.content {
-                tar.extend_from_slice(content);
-                tar.resize(tar.len().next_multiple_of(BLOCK), 0);
-            }
+            entry.append(&mut tar, path, time).map_err(|error| format!("{path}: {error}"))?;
         }
-        tar.resize(tar.len() + 2 * BLOCK, 0);
-        Ok(tar)
+        tar.into_inner().map_err(|error| error.to_string())
     }
 }
 
-/// A header in the format `ustar`.
-fn header(path: &str, entry: &Entry, time: u64) -> Result<[u8; BLOCK], String> {
-    let (kind, size, target) = match &entry.content {
-        Content::File(content) => (b'0', content.len(), ""),
-        Content::Link(target) => (b'2', 0, target.as_str()),
-        Content::Directory => (b'5', 0, ""),
-    };
-    let owner = if entry.owner == Owner::Root { 0 } else { 1000 };
-    let mut header = [0; BLOCK];
-    let mut put = |at: usize, length: usize, text: &str| match text.len() <= length {
-        true => {
-            header[at..at + text.len()].copy_from_slice(text.as_bytes());
-            Ok(())
+impl Entry {
+    fn append(&self, tar: &mut Builder<Vec<u8>>, path: &str, time: u64) -> std::io::Result<()> {
+        let (kind, data) = match &self.content {
+            Content::File(content) => (EntryType::Regular, &content[..]),
+            Content::Link(_) => (EntryType::Symlink, &[][..]),
+            Content::Directory => (EntryType::Directory, &[][..]),
+        };
+        let mut header = Header::new_ustar();
+        header.set_entry_type(kind);
+        header.set_size(data.len() as u64);
+        header.set_mode(self.mode);
+        header.set_uid(if self.owner == Owner::Root { 0 } else { 1000 });
+        header.set_gid(0);
+        header.set_mtime(time);
+        match &self.content {
+            Content::Link(target) => tar.append_link(&mut header, path, target),
+            _ => tar.append_data(&mut header, path, data),
         }
-        false => Err(format!("{path}: `{text}` is too long for the archive")),
-    };
-    put(0, 100, path)?;
-    put(100, 8, &format!("{:07o}", entry.mode))?;
-    put(108, 8, &format!("{owner:07o}"))?;
-    put(116, 8, &format!("{:07o}", 0))?;
-    put(124, 12, &format!("{size:011o}"))?;
-    put(136, 12, &format!("{time:011o}"))?;
-    // The checksum counts its own field as blanks.
-    put(148, 8, "        ")?;
-    put(157, 100, target)?;
-    put(257, 8, "ustar\u{0}00")?;
-    header[156] = kind;
-    let sum: u32 = header.iter().map(|byte| u32::from(*byte)).sum();
-    header[148..156].copy_from_slice(format!("{sum:06o}\u{0} ").as_bytes());
-    Ok(header)
+    }
 }
 
 #[cfg(test)]
@@ -145,7 +128,7 @@ mod tests {
     #[test]
     fn tar_reads_the_archive() {
         let mut layer = Layer::default();
-        layer.own_file("a/b/run", "x".repeat(BLOCK + 1), 0o755);
+        layer.own_file("a/b/run", "x".repeat(513), 0o755);
         layer.directory("a", 0o775, Owner::User);
         layer.link("c", "/a/b");
         layer.link("a/b/run", "never");

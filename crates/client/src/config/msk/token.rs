@@ -70,7 +70,10 @@ fn signed_url(keys: &AwsKeys, region: &str, now: WallMs) -> String {
         hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
     };
     let key = scope.split('/').fold(format!("AWS4{}", keys.secret).into_bytes(), sign);
-    format!("https://{host}/?{begin}{headers}{session}&X-Amz-Signature={}", hex(&sign(key, &text)))
+    format!(
+        "https://{host}/?{begin}{headers}{session}&X-Amz-Signature={}",
+        hex::encode(sign(key, &text))
+    )
 }
 
 fn escaped(text: &str) -> String {
@@ -78,11 +81,7 @@ fn escaped(text: &str) -> String {
 }
 
 fn hash(text: &str) -> String {
-    hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    Vec::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))).concat()
+    hex::encode(digest::digest(&digest::SHA256, text.as_bytes()))
 }
 
 #[cfg(test)]

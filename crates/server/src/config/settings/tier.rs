@@ -12,6 +12,7 @@ use kalda_bucket::Location;
 use kalda_metadata::config::InvalidConfig;
 use kalda_replication::QuotaWindow;
 use kalda_tier::{CustomField, Layout, Packing, PluginLayout};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::Reader;
 
@@ -174,11 +175,8 @@ impl Prefixed {
     fn directory_url(&self) -> Result<String, InvalidConfig> {
         let path = std::path::absolute(self.text("dir"))
             .map_err(|_| self.invalid("dir", "Name a directory that all brokers share"))?;
-        let escape = |byte: u8| match byte {
-            b'/' | b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' => char::from(byte).to_string(),
-            _ => format!("%{byte:02X}"),
-        };
-        Ok(format!("file://{}", path.to_string_lossy().bytes().map(escape).collect::<String>()))
+        const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
+        Ok(format!("file://{}", utf8_percent_encode(&path.to_string_lossy(), ESCAPED)))
     }
 
     fn layout(&self) -> Result<PluginLayout, InvalidConfig> {

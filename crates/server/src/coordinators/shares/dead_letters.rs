@@ -26,6 +26,7 @@ use super::partition::LivePartition;
 use super::rules::{GroupRules, dead_letter_topic};
 use crate::coordinators::Coordinators;
 use crate::node::Node;
+use crate::node::pauses::Pauses;
 use crate::replicas::Replicas;
 
 /// The maximum number of dead letters in one batch.
@@ -43,7 +44,7 @@ pub(super) async fn write_dead_letters(
     coordinators: &Arc<Coordinators>,
     partition: &Arc<LivePartition>,
 ) {
-    let mut pause = FIRST_PAUSE;
+    let mut pauses = Pauses::new(FIRST_PAUSE, PAUSE_MAX);
     let group = partition.key().group.clone();
     while !coordinators.node.is_stopping() {
         let image = coordinators.node.image();
@@ -53,7 +54,7 @@ pub(super) async fn write_dead_letters(
             return;
         }
         let Err(reason) = write(coordinators, &image, partition, &rules, letters).await else {
-            pause = FIRST_PAUSE;
+            pauses = Pauses::new(FIRST_PAUSE, PAUSE_MAX);
             continue;
         };
         let (topic, index) = (&partition.hosted().topic, partition.hosted().index);
@@ -62,7 +63,7 @@ pub(super) async fn write_dead_letters(
         );
         tokio::select! {
             () = coordinators.node.stopping() => return,
-            () = tokio::time::sleep(pause) => pause = (pause * 2).min(PAUSE_MAX),
+            () = tokio::time::sleep(pauses.next()) => {}
         }
         if !partition.is_led() {
             return;

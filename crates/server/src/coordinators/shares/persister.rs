@@ -22,6 +22,7 @@ use kalda_protocol::messages::{
 
 use crate::coordinators::Coordinators;
 use crate::coordinators::runtime::remote;
+use crate::node::pauses::Pauses;
 
 /// The pause before the first repetition. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
@@ -50,7 +51,7 @@ pub(crate) async fn ask<R: StateRequest>(
     request: R,
 ) -> Result<R::Value, ErrorCode> {
     let key = request.key().text();
-    let mut pause = FIRST_PAUSE;
+    let mut pauses = Pauses::new(FIRST_PAUSE, Duration::MAX);
     let mut attempts = 1;
     loop {
         let error = match once(coordinators, &key, &request).await {
@@ -67,8 +68,7 @@ pub(crate) async fn ask<R: StateRequest>(
         if !is_passing || attempts >= ATTEMPTS_MAX || coordinators.node.is_stopping() {
             return Err(error);
         }
-        tokio::time::sleep(pause).await;
-        pause *= 2;
+        tokio::time::sleep(pauses.next()).await;
         attempts += 1;
     }
 }

@@ -13,6 +13,7 @@ use super::{Marker, MarkersToWrite, Written, write_markers};
 use crate::coordinators::Coordinators;
 use crate::coordinators::runtime::{Gathering, LiveShard};
 use crate::node::Node;
+use crate::node::pauses::Pauses;
 
 /// The first and the longest pause before a marker is sent retry to a partition. Newer metadata
 /// ends the pause.
@@ -35,7 +36,7 @@ pub(super) async fn deliver(
         decided_ms: Some(ending.decided_ms).filter(|decided| decided.0 > 0),
     };
     let mut left = ending.partitions.clone();
-    let mut pause = RETRY;
+    let mut pauses = Pauses::new(RETRY, RETRY_MAX);
     loop {
         let mut retry = TopicPartitions::new();
         let written = tokio::select! {
@@ -68,9 +69,8 @@ pub(super) async fn deliver(
             () = coordinators.node.stopping() => return,
             () = owner.closed() => return,
             () = coordinators.transactions.metadata_changed() => {}
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(pauses.next()) => {}
         }
-        pause = (pause * 2).min(RETRY_MAX);
     }
     let ended = &coordinators.ended;
     if ending.commit {

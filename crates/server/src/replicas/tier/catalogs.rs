@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use super::peers::{CONSUMER, Position, Replica};
 use super::{Tier, TierError};
 use crate::config::settings::{DEFAULT_REPLICAS, default_min_isr};
+use crate::node::pauses::Pauses;
 
 /// The first pause after a failed read. It doubles up to the longest.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -70,12 +71,13 @@ impl Tier {
 
     /// A metadata partition with all records that were committed before the call. Tries until it has them.
     pub(super) async fn current_catalog(&self, index: i32) -> Arc<MetadataPartition> {
-        let mut pause = PAUSE_MIN;
+        let mut pauses = Pauses::new(PAUSE_MIN, PAUSE_MAX);
         loop {
             let error = match self.try_current_catalog(index).await {
                 Ok(metadata) => return metadata,
                 Err(error) => error,
             };
+            let pause = pauses.next();
             // Elections are no reason for a warning.
             if pause == PAUSE_MAX {
                 let mut failing = self.catalogs.failing.lock();
@@ -84,7 +86,6 @@ impl Tier {
                 }
             }
             tokio::time::sleep(pause).await;
-            pause = PAUSE_MAX.min(pause * 2);
         }
     }
 

@@ -131,9 +131,9 @@ impl From<BucketError> for TierError {
             BucketError::Missing(_) | BucketError::Short(_) | BucketError::Exists(_) => {
                 Self::Damaged(error.to_string())
             }
-            BucketError::Refused(_) | BucketError::Unavailable(_) => {
-                Self::Unavailable(error.to_string())
-            }
+            BucketError::Refused(_)
+            | BucketError::Unconditional(_)
+            | BucketError::Unavailable(_) => Self::Unavailable(error.to_string()),
         }
     }
 }

@@ -323,9 +323,10 @@ impl Tier {
             (Ok(()), _) => {}
             (Err(BucketError::Exists(_)), _) => return Ok(None),
             // Not every store has conditional writes.
-            (Err(BucketError::Refused(_)), BucketError::Missing(_)) => {
-                self.store.put_json(&key, &mark).await?
-            }
+            (
+                Err(BucketError::Refused(_) | BucketError::Unconditional(_)),
+                BucketError::Missing(_),
+            ) => self.store.put_json(&key, &mark).await?,
             (Err(error), _) => return Err(error.into()),
         }
         tracing::info!("{} now has the owner file of this cluster", self.place());

@@ -269,12 +269,11 @@ pub(crate) enum Ended {
 
 /// Names the likely cause of a failed TLS handshake.
 fn explain_tls(error: &std::io::Error) -> String {
-    let text = kalda_security::tls::explain(error);
-    if text.contains("InvalidContentType") {
+    if kalda_security::tls::is_plaintext(error) {
         return "the client did not use TLS: set security.protocol=SSL or SASL_SSL in the client"
             .to_owned();
     }
-    text
+    kalda_security::tls::explain(error)
 }
 
 enum Event {

@@ -242,7 +242,6 @@ async fn ask_all(replicas: &Arc<Replicas>, image: &Image, inventory: &Inventory)
     round
 }
 
-/// The report of an earlier release has no logs, and does not count.
 async fn ask(
     replicas: &Arc<Replicas>,
     broker: &BrokerRegistration,
