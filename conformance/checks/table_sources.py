@@ -7,7 +7,7 @@ import signal
 import socket
 import urllib.request
 
-from fixtures import cluster, last_release
+from fixtures import cluster
 from fixtures.broker import free_ports
 from fixtures.check import Full, expect, expect_contains
 from fixtures.object_stores import seaweedfs, serving
@@ -135,59 +135,6 @@ def readers(scene: Scene) -> None:
             expect(lake.spark("rest", lake.catalog, view, "SELECT * FROM t", query) == rows, "Spark finds other rows")
 
 
-def upgrade(scene: Scene) -> None:
-    lake = Lake(scene, 2, f"iceberg.store.url=file://{scene.folder('store')}")
-    old = last_release.binary(scene.cache)
-    properties: dict[str, object] = {}
-    # The first node writes the table. A new column has today's type only when no old broker could become its writer.
-    for number, binaries in enumerate([(old, old), (scene.binary, old), (old, scene.binary), (scene.binary, scene.binary)]):
-        lake.nodes[0].command[0], lake.nodes[1].command[0] = binaries
-        with cluster.running(lake.nodes):
-            if number == 0:
-                scene.kalda("topics", lake.nodes, "--create", "--topic", "orders", "--replica-assignment", "1")
-                lake.configure("alter", "orders", "iceberg.mode=schema", "iceberg.commit.ms=100", "min.insync.replicas=1")
-            cluster.await_whole(scene.binary, lake.nodes)
-            alter = [scene.binary, "topic", "alter", "orders", "-c", "iceberg.retention.ms=1d", "--yes"]
-            is_accepted = call([*alter, "-b", servers(lake.nodes)], check=False).returncode == 0
-            expect(is_accepted == (old not in binaries), f"iceberg.retention.ms is accepted with {binaries}: {is_accepted}")
-            properties[f"s{number}"] = {"enum": ["A"]}
-            schema = {"type": "object", "properties": properties, "additionalProperties": False}
-            produce(lake, "order.json", schema, {number: dict.fromkeys(properties, "A")})
-            if old not in binaries:
-                rows = ['"A"', '"A""A"', '"A""A""A"', '"A""A""A"A']
-                expect_rows(lake, "orders", "SELECT concat(s0, s1, s2, s3) FROM t", rows)
-
-
-def old_values(scene: Scene) -> None:
-    lake = Lake(scene, 1)
-    counts = {"avro": 6, "protobuf": 1, "json": 1}
-    varying = {"_kafka_offset", "_kafka_timestamp"}
-
-    def write_and_read(binary: str, times: int) -> dict[str, list[dict[str, str]]]:
-        lake.nodes[0].command[0] = binary
-        with cluster.running(lake.nodes):
-            lake.python("values.py", "write", servers(lake.nodes), lake.registry, lake.catalog)
-            for topic, count in counts.items():
-                lake.configure("alter", topic, "iceberg.mode=schema", "iceberg.commit.ms=100")
-                lake.await_rows(topic, count * times)
-            return {
-                f"{topic} in {reader}": json.loads(lake.python("cells.py", reader, lake.catalog, f"kalda.{topic}"))
-                for topic in counts
-                for reader in ("pyiceberg", "duckdb")
-            }
-
-    before, after = write_and_read(last_release.binary(scene.cache), 1), write_and_read(scene.binary, 2)
-    for table, rows in before.items():
-        kept, added = after[table][: len(rows)], after[table][len(rows) :]
-        for old, same, again in zip(rows, kept, added, strict=True):
-            expect(old.items() <= same.items(), f"{table}: a row has lost {old.items() - same.items()}")
-            changed = {name for name, cell in old.items() if again[name] != cell} - varying
-            if old["_kafka_value"].endswith(" None"):
-                # New rows also keep their bytes, because the subjects are not named after the topics.
-                changed.discard("_kafka_value")
-            expect(not changed, f"{table}: the same record now has {[(it, again[it], old[it]) for it in changed]}")
-
-
 def leaders(scene: Scene) -> None:
     plan, options = scene.directory / "plan.json", scene.directory / "store.properties"
 
@@ -299,8 +246,6 @@ def debezium(scene: Scene) -> None:
 CHECKS = {
     "plain JSON: bad rows fail the job, and an inferred schema gives columns": Full(plain_json),
     "Java: new and old readers read floats, times, reserved names and deletions": Full(readers),
-    "two nodes: a table of the last release keeps its columns": Full(upgrade),
-    "one node: tables of the last release keep each value, and new rows get the same": Full(old_values),
     "three nodes: 200 changes of leader beside a slow store pause no table": Full(leaders),
     "Java: a rollback pauses the latest rows, and they continue after Spark's merge": Full(spark_changes),
     "Java: the table of Debezium's events equals that of PostgreSQL": Full(debezium),

@@ -1,16 +1,14 @@
-//! Scripts and data of earlier releases keep working.
+//! Data of earlier releases opens. None of these files may change.
 //!
-//! `data` has directories that the binaries of two earlier commits wrote, each ended by a crash
-//! (`make_data.py`). `commands.txt` has command lines with what the tools printed at commit 9fd6cb1, and
-//! `options.txt` all their options, `settings.txt` the settings. None of these files may change, except where an output was wrong.
-//!
-//! `KALDA_RELEASED=BINARY` writes the outputs of an earlier binary into `commands.txt`.
+//! `data` has directories that the binaries of two commits wrote, each ended by a crash (`make_data.py`). Each later
+//! release has an archive (`make_release.sh`).
 
-use std::collections::BTreeMap;
+mod archives;
+
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::{env, fs, io};
+use std::{fs, io};
 
 use crate::process::{Broker, free_port};
 use kalda_client::{Environment, http};
@@ -28,11 +26,6 @@ const SETTINGS: [(&str, &str); 6] = [
 
 pub(crate) fn here() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
-}
-
-/// An earlier binary whose outputs are to be written down.
-fn released() -> Option<String> {
-    env::var("KALDA_RELEASED").ok()
 }
 
 /// A broker on a copy of the data of a release.
@@ -56,7 +49,7 @@ impl Restored {
             assert!(broker.stop().status.success());
         }
         let (port, output) = (free_port(), self.home.path().join("log"));
-        let mut command = Command::new(binary());
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
         command.arg("start");
         let listeners = format!("PLAINTEXT://127.0.0.1:{port}");
         let data = self.home.path().join("data").display().to_string();
@@ -73,20 +66,15 @@ impl Restored {
     fn run(&self, line: &str) -> String {
         let address = self.broker.as_ref().unwrap().address;
         let server = ["--bootstrap-server".to_owned(), address.to_string()];
-        let mut command = Command::new(binary());
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
         let command = command.args(line.split(' ')).args(server).stdin(Stdio::null());
         let output = command.output().unwrap();
         let mut text = String::from_utf8(output.stdout).unwrap();
-        text = text.replace(&address.port().to_string(), "PORT");
         if !output.status.success() {
             writeln!(text, "exit code {}", output.status.code().unwrap()).unwrap();
         }
         text
     }
-}
-
-fn binary() -> String {
-    released().unwrap_or_else(|| env!("CARGO_BIN_EXE_kalda").to_owned())
 }
 
 pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
@@ -130,62 +118,6 @@ fn data_of_earlier_releases_is_complete() {
             assert!(!restored.run("topics --list").contains("deleted"), "{release}");
             restored.restart();
         }
-    }
-}
-
-#[test]
-fn command_lines_print_what_they_printed() {
-    let file = here().join("commands.txt");
-    let recorded = fs::read_to_string(&file).unwrap();
-    let restored = Restored::start("9fd6cb1");
-    let mut printed = String::new();
-    for line in recorded.lines().filter_map(|line| line.strip_prefix("$ ")) {
-        writeln!(printed, "$ {line}\n{}", restored.run(line).trim_end()).unwrap();
-    }
-    match released() {
-        Some(_) => fs::write(file, printed).unwrap(),
-        None => assert_eq!(printed, recorded),
-    }
-}
-
-#[test]
-fn every_option_is_still_there() {
-    let recorded = fs::read_to_string(here().join("options.txt")).unwrap();
-    let mut helps = BTreeMap::new();
-    for (tool, option) in recorded.lines().filter_map(|line| line.split_once(' ')) {
-        if kalda_tools::commands::syntax(tool).is_some() {
-            assert!(is_accepted(tool, option), "{tool} no longer has {option}");
-            continue;
-        }
-        let help = helps.entry(tool).or_insert_with(|| {
-            let output = Command::new(binary()).args([tool, "--help"]).output().unwrap();
-            String::from_utf8(output.stdout).unwrap()
-        });
-        let is_there = help.split([' ', ',', '\n', '[', ']']).any(|word| word == option);
-        assert!(is_there, "{tool} no longer has {option}");
-    }
-}
-
-/// Whether one of Kalda's own commands, or one of its verbs, takes an option. Their help hides old spellings.
-fn is_accepted(tool: &str, option: &str) -> bool {
-    let syntax = kalda_tools::commands::syntax(tool).unwrap();
-    let mut verbs = syntax.get_subcommands().map(|it| Some(it.get_name())).chain([None]);
-    verbs.any(|verb| {
-        [format!("{option}=1"), option.to_owned()].iter().any(|typed| {
-            let output =
-                Command::new(binary()).arg(tool).args(verb).args([typed, "--help"]).output();
-            output.unwrap().status.success()
-        })
-    })
-}
-
-/// The page lists what the code reads, which `cargo xtask tidy` checks.
-#[test]
-fn every_setting_is_still_there() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
-    let page = fs::read_to_string(page).unwrap();
-    for setting in fs::read_to_string(here().join("settings.txt")).unwrap().lines() {
-        assert!(page.contains(&format!("`{setting}`")), "{setting} is gone");
     }
 }
 
