@@ -153,7 +153,6 @@ fn a_loss_is_reported_across_restarts_until_it_is_accepted() {
     fs::write(home.path("node.properties"), "log.dirs=a").unwrap();
     let leftovers =
         |options| home.run(&format!("storage leftovers -c node.properties {options}"), 0);
-    // Scripts of earlier releases know only directories.
     assert_eq!(leftovers("--json").trim(), "[]");
     assert_eq!(leftovers("--keep kept") + &leftovers("--remove all"), "");
     assert!(leftovers("--journals").contains(".quarantine: a journal"));

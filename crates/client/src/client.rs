@@ -56,13 +56,6 @@ impl ClientBuilder {
         self
     }
 
-    /// The former name of [`environment`](Self::environment).
-    #[must_use]
-    #[deprecated(note = "use `environment`")]
-    pub fn world(self, environment: Environment) -> Self {
-        self.environment(environment)
-    }
-
     /// Lets consumers share a budget for their batches. For the readers inside a broker.
     #[doc(hidden)]
     #[must_use]

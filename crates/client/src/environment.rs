@@ -24,7 +24,3 @@ impl Default for Environment {
         Self { clock: Arc::new(SystemClock::new()), rng: Arc::new(OsRng), net: Arc::new(SystemNet) }
     }
 }
-
-/// The former name of [`Environment`].
-#[deprecated(note = "use `Environment`")]
-pub type World = Environment;

@@ -108,8 +108,6 @@ pub use consumer::{
     Rebalancing, RecordStream, Seek, ShareConsumer, SharedRecord, StoreResult, Subscription,
 };
 pub use environment::Environment;
-#[allow(deprecated, reason = "applications may still use it")]
-pub use environment::World;
 pub use error::Error;
 pub use group_offsets::{CommittedOffset, CommittedOffsets, ConsumerGroupMetadata};
 pub use interceptor::Interceptor;

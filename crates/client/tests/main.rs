@@ -1,6 +1,5 @@
-//! The client against a broker, and against the programs of earlier releases.
+//! The client against a broker.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod client;
-mod released;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_metadata::{
     BrokerRegistration, Endpoint, PartitionRegistration, SupportedFeature, TopicImage,
+    is_unsupported_release,
 };
 use kalda_model::{BrokerEpoch, BrokerId, DirectoryId, MonotonicMs, Offset};
 use kalda_protocol::ErrorCode;
@@ -180,6 +181,7 @@ impl Controller<'_> {
         }
         let checks = [
             self.check_duplicate(request, sessions, now_ms),
+            check_release(request),
             self.check_features(request),
             self.check_knows_placeholders(request),
             self.check_log_dirs(request),
@@ -333,6 +335,17 @@ fn endpoints(request: &BrokerRegistrationRequest) -> Vec<Endpoint> {
         security_protocol: listener.security_protocol,
     };
     request.listeners.iter().map(endpoint).collect()
+}
+
+fn check_release(request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
+    if !is_unsupported_release(&features(request)) {
+        return Ok(());
+    }
+    let text = format!(
+        "Broker {} runs Kalda 0.1.0, which cannot join this cluster. Upgrade it.",
+        request.broker_id
+    );
+    Err(Refusal::new(ErrorCode::UnsupportedVersion, text))
 }
 
 fn features(request: &BrokerRegistrationRequest) -> Vec<SupportedFeature> {

@@ -1,8 +1,8 @@
 //! Checks that a topic may be written to a table.
 
-use kalda_extensions::tables::{ENVELOPE, MODE, Mode, Name, ROW_RETENTION_MS, ROWS, TABLE};
+use kalda_extensions::tables::{ENVELOPE, MODE, Mode, Name, ROWS, TABLE};
 use kalda_filter::Filter;
-use kalda_metadata::{ConfigMap, KALDA_TABLE_COLUMNS, KALDA_TABLES, VIEW_FILTER};
+use kalda_metadata::{ConfigMap, KALDA_TABLES, VIEW_FILTER};
 
 use crate::tiered_topics::refuse;
 use crate::{Controller, Refusal};
@@ -19,17 +19,6 @@ impl Controller<'_> {
             return refuse(format!(
                 "{TABLE} is like sales.orders: small letters, digits and underscores, with one dot."
             ));
-        }
-        let earlier = self.image.brokers.values().find(|it| !it.has_feature(KALDA_TABLE_COLUMNS));
-        for (name, default) in [(ROW_RETENTION_MS, "-1"), (ROWS, "all"), (ENVELOPE, "none")] {
-            let value = new.get(name).filter(|it| it.trim() != default);
-            let is_new = value.is_some() && value != old.and_then(|old| old.get(name));
-            if let Some(broker) = earlier.filter(|_| is_new) {
-                return refuse(format!(
-                    "Broker {} would ignore {name}. Run this release of Kalda there.",
-                    broker.id
-                ));
-            }
         }
         if new.get(ENVELOPE).is_some_and(|it| it.trim() != "none")
             && new.get(MODE).and_then(|it| Mode::parse(it)).is_some_and(|it| it != Mode::Schema)

@@ -60,17 +60,6 @@ pub struct Wish {
     pub settings: Settings,
     /// The value of `iceberg.locations` of the source.
     pub locations: Vec<String>,
-    /// The oldest release among the brokers that may write the table next.
-    pub oldest_writer: Release,
-}
-
-/// What a broker knows of tables.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Release {
-    /// Only early columns; see [`kalda_schemas::columns`].
-    Early,
-    /// All.
-    Current,
 }
 
 /// The outcome of a turn.
@@ -483,7 +472,7 @@ async fn create<'a>(
         Listed { name: name.clone(), topic: wish.topic.clone(), source: wish.source.clone() };
     warehouse.mark(&listed).await?;
     warehouse.check_is_exclusive(&listed).await?;
-    let own = Own::of(wish, &Schema::default());
+    let own = Own::of(wish);
     let (schema, _) = Schema::default().with(own.fields()).map_err(Error::Paused)?;
     let ends = Offsets::from_iter(logs.iter().map(|(at, log)| (at.partition, log.end)));
     let mut properties = state::of_new(wish, &ends);
@@ -492,7 +481,7 @@ async fn create<'a>(
         compacted.extend(compaction::ends(client, &wish.source, &ends).await?);
         properties.insert(state::FIRST_COMPACTED.to_owned(), json!(compacted).to_string());
     }
-    let base = warehouse.hadoop_url.as_deref().filter(|_| own > Own::Early);
+    let base = warehouse.hadoop_url.as_deref();
     let location = warehouse.url_like(base.unwrap_or_default(), &directory(&name));
     Ok(Table {
         version: warehouse.create(&name, location, &schema, properties).await?,

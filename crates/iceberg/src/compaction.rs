@@ -51,7 +51,7 @@ pub(crate) async fn ends(client: &Client, source: &str, needed: &Offsets) -> Res
     for (leader, led) in by_leader {
         let query = Query::Compacted(source.to_owned()).text();
         let result = admin.query_kalda(BrokerId(leader), &query).await?;
-        // An earlier release returns nothing.
+        // Apache Kafka returns nothing.
         let compacted: Offsets = serde_json::from_str(&result).unwrap_or_default();
         all.extend(compacted.into_iter().filter(|it| led.contains(&it.0)));
     }

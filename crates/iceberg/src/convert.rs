@@ -13,8 +13,8 @@ use crate::files::{Finished, NewFile, Plan, Row};
 use crate::latest::Keys;
 use crate::lookup::{self, Found, Lookup, SCHEMAS_MAX};
 use crate::schema::Schema;
-use crate::state::{self, BadRows};
-use crate::{Error, Release, Result, Wish, pause};
+use crate::state::BadRows;
+use crate::{Error, Result, Wish, pause};
 
 pub(crate) const PARTITION: &str = "_kafka_partition";
 pub(crate) const OFFSET: &str = "_kafka_offset";
@@ -33,8 +33,7 @@ const FIRST_MESSAGE: &[u8] = &[0];
 /// Which of Kalda's own columns a table has. Each includes the ones before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Own {
-    Early,
-    Tombstone,
+    Plain,
     Schema,
 }
 
@@ -88,11 +87,9 @@ enum Flaw {
 }
 
 impl Own {
-    pub(crate) fn of(wish: &Wish, schema: &Schema) -> Self {
-        let is_shared = wish.oldest_writer == Release::Early && state::is_plain(wish);
+    pub(crate) fn of(wish: &Wish) -> Self {
         match wish.settings.mode {
-            _ if is_shared && schema.origins.last_early_id.is_none() => Self::Early,
-            Mode::Bytes | Mode::Text => Self::Tombstone,
+            Mode::Bytes | Mode::Text => Self::Plain,
             Mode::Schema => Self::Schema,
         }
     }
@@ -101,14 +98,14 @@ impl Own {
         let header =
             Type::Struct(vec![Field::new("key", Type::Text), Field::new("value", Type::Bytes)]);
         let all = [
-            (Self::Early, PARTITION, Type::Int),
-            (Self::Early, OFFSET, Type::Long),
-            (Self::Early, TIMESTAMP, Type::Timestamp),
-            (Self::Early, KEY, Type::Bytes),
-            (Self::Early, "_kafka_headers", Type::List(header.into())),
-            (Self::Early, "_kafka_error", Type::Text),
-            (Self::Early, VALUE, Type::Bytes),
-            (Self::Tombstone, TOMBSTONE, Type::Boolean),
+            (Self::Plain, PARTITION, Type::Int),
+            (Self::Plain, OFFSET, Type::Long),
+            (Self::Plain, TIMESTAMP, Type::Timestamp),
+            (Self::Plain, KEY, Type::Bytes),
+            (Self::Plain, "_kafka_headers", Type::List(header.into())),
+            (Self::Plain, "_kafka_error", Type::Text),
+            (Self::Plain, VALUE, Type::Bytes),
+            (Self::Plain, TOMBSTONE, Type::Boolean),
             (Self::Schema, KEY_JSON, Type::Text),
             (Self::Schema, "_kafka_schema_id", Type::Int),
             (Self::Schema, "_kafka_type", Type::Text),
@@ -136,10 +133,8 @@ impl<'a> Converter<'a> {
         mut schema: Schema,
         mut bad_rows: BadRows,
     ) -> Result<Self> {
-        let (own, mut lookup) = (Own::of(wish, &schema), Lookup::new(registry, &wish.source));
-        if own > Own::Early {
-            schema.origins.last_early_id.get_or_insert(schema.last_id);
-        }
+        let (own, mut lookup) = (Own::of(wish), Lookup::new(registry, &wish.source));
+        schema.origins.last_early_id.get_or_insert(schema.last_id);
         lookup.expects_registry =
             schema.columns.iter().any(|it| !it.name.starts_with("_kafka_") && it.name != "value");
         bad_rows.doubt = None;
@@ -317,10 +312,7 @@ impl<'a> Converter<'a> {
 
     /// Gives the table the columns of a message. The inner error says why they do not fit.
     fn plan(&mut self, found: &Found, message: usize) -> Result<Result<(Columns, Plan), String>> {
-        let columns = match self.own {
-            Own::Early => found.schema.early_columns(message),
-            _ => found.schema.mixed_columns(message, |fields| self.schema.early_paths(fields)),
-        };
+        let columns = found.schema.mixed_columns(message, |fields| self.schema.early_paths(fields));
         let grown = columns.and_then(|columns| {
             let fields = match self.wish.settings.envelope {
                 Envelope::None => &columns.fields[..],
@@ -379,9 +371,7 @@ impl<'a> Head<'a> {
         }
         row.push_bytes(self.flaw.map(str::as_bytes));
         row.push_bytes(value);
-        if own >= Own::Tombstone {
-            row.cells.push(Cell::Integer((self.effect == Effect::Delete).into()));
-        }
+        row.cells.push(Cell::Integer((self.effect == Effect::Delete).into()));
         if own >= Own::Schema {
             row.push_bytes(key_json);
             row.cells.push(self.schema_id.map_or(Cell::Null, Cell::Integer));

@@ -30,7 +30,7 @@ mod unread;
 mod upkeep;
 mod warehouse;
 
-pub use append::{OpenTransaction, Progress, Release, Wish, Writer};
+pub use append::{OpenTransaction, Progress, Wish, Writer};
 pub use catalog::{Access, Login, RestCatalog, serve};
 pub use erase::Erasure;
 pub use files::Row;

@@ -94,13 +94,8 @@ fn shape(wish: &Wish) -> Option<String> {
     rows.into_iter().chain(envelope).reduce(|first, second| format!("{first} and {second}"))
 }
 
-/// Whether a release with only early columns can write the table.
-pub(crate) fn is_plain(wish: &Wish) -> bool {
-    shape(wish).is_none()
-}
-
 fn positions_name(wish: &Wish) -> &'static str {
-    if is_plain(wish) { POSITIONS } else { SHAPED_POSITIONS }
+    if shape(wish).is_none() { POSITIONS } else { SHAPED_POSITIONS }
 }
 
 /// The properties of a new table.

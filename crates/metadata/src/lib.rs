@@ -35,6 +35,7 @@ pub use loader::MetadataLoader;
 pub use releases::{
     KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_HEEDS_ELR,
     KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_TOPIC_RULES, KALDA_VERSION,
+    is_unsupported_release,
 };
 pub use releases::{KALDA_REPLICAS_MAX, REPLICAS_PER_LEVEL};
 pub use topics::{DISKLESS_ENABLE, PartitionRegistration, TopicImage, TopicsImage};

@@ -4,7 +4,7 @@
 
 use kalda_model::BrokerId;
 
-use crate::{BrokerRegistration, Image};
+use crate::{BrokerRegistration, Image, SupportedFeature};
 
 /// A feature in the registration of a broker that knows views and placeholders. Kalda's own features are
 /// never finalized, so Apache Kafka ignores them.
@@ -25,8 +25,7 @@ pub const KALDA_REPLICAS_MAX: &str = "kalda.replicas.max";
 pub const REPLICAS_PER_LEVEL: usize = 1024;
 /// A feature of a broker that can write Iceberg tables.
 pub const KALDA_TABLES: &str = "kalda.tables";
-/// A feature of a broker that knows today's columns of tables, `iceberg.rows`, `iceberg.envelope` and
-/// `iceberg.retention.ms`.
+/// A feature of every broker from 0.1.1 on. Nodes of 0.1.1 need it on all brokers for today's columns of tables.
 pub const KALDA_TABLE_COLUMNS: &str = "kalda.table.columns";
 /// A feature of a controller that enforces the rules for topics.
 /// Level 2 also enforces the rules for suffixes.
@@ -35,23 +34,31 @@ pub const KALDA_TOPIC_RULES: &str = "kalda.topic.rules";
 /// The highest `metadata.version` of the first release of Kalda: that of Kafka 4.1.
 const FIRST_METADATA_VERSION: i16 = 27;
 
+/// Whether a broker with these features runs Kalda 0.1.0, which cannot share a cluster with this release.
+#[must_use]
+pub fn is_unsupported_release(features: &[SupportedFeature]) -> bool {
+    let max = |name: &str| features.iter().find(|it| it.name == name).map(|it| it.max);
+    // Its first build has no feature of its own. Unlike Kafka 4.1, it lacks `share.version`.
+    let is_first =
+        max("metadata.version") == Some(FIRST_METADATA_VERSION) && max("share.version").is_none();
+    is_first || max(KALDA_VERSION).is_some() && max(KALDA_TABLE_COLUMNS).is_none()
+}
+
 impl Image {
-    /// Whether a broker of the first release of Kalda is registered. It cannot read an explicit null
-    /// in a tagged field.
-    #[must_use]
-    pub fn has_first_release(&self) -> bool {
-        self.brokers.values().any(|broker| broker.is_first_release())
+    /// The unfenced brokers that have registered with Kalda 0.1.0.
+    pub fn unsupported_brokers(&self) -> impl Iterator<Item = BrokerId> {
+        let unfenced = self.brokers.values().filter(|it| !it.fenced);
+        unfenced.filter(|it| is_unsupported_release(&it.features)).map(|it| it.id)
     }
 
     /// Whether `node` and all running brokers are known to be Kalda's. A node of Apache Kafka may pause for
     /// seconds to collect garbage, and its operator has chosen the timeouts for that.
     #[must_use]
     pub fn is_kalda_among_kalda(&self, node: BrokerId) -> bool {
-        let is_kalda = |it: &BrokerRegistration| it.knows_views() || it.is_first_release();
         let mut features = self.controllers.get(&node).into_iter().flat_map(|it| &it.features);
-        let is_known = self.brokers.get(&node).is_some_and(|it| is_kalda(it))
+        let is_known = self.brokers.get(&node).is_some_and(|it| it.knows_views())
             || features.any(|it| it.name == KALDA_TOPIC_RULES);
-        is_known && self.brokers.values().all(|it| it.fenced || is_kalda(it))
+        is_known && self.brokers.values().all(|it| it.fenced || it.knows_views())
     }
 }
 
@@ -80,16 +87,6 @@ impl BrokerRegistration {
     pub fn has_object_store(&self) -> bool {
         self.has_feature(KALDA_OBJECT_STORE)
     }
-
-    /// The first release supports the metadata version of Kafka 4.1, but not `share.version`, which
-    /// Kafka 4.1 has.
-    fn is_first_release(&self) -> bool {
-        let max = |name: &str| {
-            let feature = self.features.iter().find(|feature| feature.name == name);
-            feature.map(|feature| feature.max)
-        };
-        max("metadata.version") == Some(FIRST_METADATA_VERSION) && max("share.version").is_none()
-    }
 }
 
 #[cfg(test)]
@@ -116,25 +113,26 @@ mod tests {
 
     /// The features in the registrations of these releases.
     #[test]
-    fn the_first_release_is_known_by_its_features() {
-        let image = |features: &[(&str, i16)]| {
-            let feature = |(name, max): &(&str, i16)| BrokerFeature {
-                name: (*name).to_owned(),
-                min_supported_version: 0,
-                max_supported_version: *max,
+    fn release_0_1_0_is_known_by_its_features() {
+        let with = |features: &[(&str, i16)]| {
+            let feature = |&(name, max): &(&str, i16)| SupportedFeature {
+                name: name.to_owned(),
+                min: 0,
+                max,
             };
-            let features = features.iter().map(feature).collect();
-            let record = RegisterBrokerRecord { features, ..RegisterBrokerRecord::default() };
-            let broker = BrokerRegistration::from(&record);
-            let brokers = Arc::new([(broker.id, Arc::new(broker))].into());
-            Image { brokers, ..Image::default() }
+            is_unsupported_release(&Vec::from_iter(features.iter().map(feature)))
         };
-        let common = [("group.version", 1), ("kraft.version", 1), ("transaction.version", 2)];
-        let with = |more: &[(&str, i16)]| image(&[&common, more].concat()).has_first_release();
-        assert!(with(&[("metadata.version", 27)]));
+        let newest = [
+            ("metadata.version", 33),
+            ("share.version", 2),
+            (KALDA_VERSION, 1),
+            (KALDA_TABLE_COLUMNS, 1),
+        ];
+        assert!(with(&[("metadata.version", 27)]), "the first build");
+        assert!(with(&newest[..3]), "the last build");
+        assert!(!with(&newest), "0.1.1");
+        assert!(!with(&newest[..2]), "Kafka 4.4");
         assert!(!with(&[("metadata.version", 27), ("share.version", 1)]), "Kafka 4.1");
         assert!(!with(&[("metadata.version", 25)]), "Kafka 4.0");
-        assert!(!with(&[("metadata.version", 33), ("share.version", 2), ("streams.version", 1)]));
-        assert!(!Image::default().has_first_release());
     }
 }

@@ -2,14 +2,13 @@
 //!
 //! `start` runs a node with the settings of the environment variables and of a mounted file. `configure` writes the
 //! same settings to a file, because programs that extend images for Kafka expect one. `redpanda start`, `rpk`, `strimzi`
-//! and `kafka-ready` are commands of other images, `chart` is that of the Helm chart, and `pod-health` that of earlier charts.
+//! and `kafka-ready` are commands of other images, and `chart` is that of the Helm chart.
 
 mod chart;
 mod commands;
 mod host;
 mod mounted;
 mod node;
-mod pod_health;
 mod ready;
 mod redpanda;
 mod strimzi;
@@ -43,7 +42,6 @@ pub(crate) fn run(call: &Call) -> Outcome {
     match call.args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         Some(("chart", rest)) => return chart::run(rest),
         Some(("kafka-ready", rest)) => return ready::run(rest),
-        Some(("pod-health", rest)) => return pod_health::run(rest),
         Some(("rpk", rest)) => return redpanda::rpk::run(rest),
         _ => {}
     }

@@ -417,3 +417,14 @@ fn a_broker_that_stops_fetching_metadata_is_reported_before_its_heartbeat_is_lat
     assert_eq!(sessions.silent(MonotonicMs(13_999)).count(), 0);
     assert_eq!(sessions.silent(MonotonicMs(14_000)).collect::<Vec<_>>(), [BrokerId(1)]);
 }
+
+#[test]
+fn a_broker_of_release_0_1_0_cannot_register() {
+    let mut cluster = Cluster::with_brokers(1);
+    cluster.own_features.push((kalda_metadata::KALDA_VERSION, 0, 1));
+    let request = cluster.registration(2, Shutdown::Clean);
+    assert_eq!(cluster.register(&request).error_code, ErrorCode::UnsupportedVersion.code());
+    cluster.own_features.push((kalda_metadata::KALDA_TABLE_COLUMNS, 0, 1));
+    let request = cluster.registration(2, Shutdown::Clean);
+    assert_eq!(cluster.register(&request).error_code, 0);
+}

@@ -100,14 +100,7 @@ impl ConsumerGroup {
         let before = current(&self.state, member_id).assigned;
         let old = draft.state.members.get(member_id).map(|member| member.metadata.clone());
         let old = old.unwrap_or_else(subscription::blank);
-        let metadata = ConsumerGroupMemberMetadataValue {
-            // Kafka takes a member without this field for a classic one.
-            classic_member_metadata: match turn.cx.image.has_first_release() {
-                true => ClassicMember::Unsaid,
-                false => ClassicMember::No,
-            },
-            ..updated_metadata(&request, caller, old)
-        };
+        let metadata = updated_metadata(&request, caller, old);
         let timeout_ms = metadata.rebalance_timeout_ms;
         let change = subscription::put(&mut draft, member_id, metadata);
         self.deadlines.renew_session(member_id, turn.now_ms(), session_ms);
@@ -364,6 +357,7 @@ fn updated_metadata(
         subscribed_topic_regex: regex.filter(|regex| !regex.is_empty()),
         rebalance_timeout_ms: sent_timeout_ms.unwrap_or(old.rebalance_timeout_ms),
         server_assignor: request.server_assignor.clone().or(old.server_assignor),
+        // Kafka takes a member without this field for a classic one.
         classic_member_metadata: ClassicMember::No,
     }
 }

@@ -105,50 +105,26 @@ fn protobuf(names: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_field_keeps_its_column_in_new_and_in_early_tables() {
-    for release in [Release::Early, Release::Current] {
-        let mut scene = Scene::with_schemas().await;
-        let [card, bank] = ["Card", "Bank"].map(|it| record(it, json!({"id": "int"})));
-        let list = |items: Value| json!({"type": "array", "items": items});
-        scene.wish.oldest_writer = release;
-        scene.shown(Protobuf, &protobuf("phone email city"), json!({})).await;
-        let first = avro(json!({"pay": ["null", card], "all": list("Card".into()), "a": "int"}));
-        scene.shown(Avro, &first, json!({"pay": null, "all": [], "a": 0})).await;
-        scene.wish.oldest_writer = Release::Current;
-        let shown = scene
-            .shown(Protobuf, &protobuf("email city zip"), json!({"email": "b@x", "zip": "1"}))
-            .await;
-        assert_eq!(shown, "email=b@x zip=1");
-        let wider =
-            avro(json!({"pay": ["null", bank, card], "all": list(json!(["Bank", "Card"]))}));
-        let value =
-            json!({"pay": {"Card": {"id": 1}}, "all": [{"Bank": {"id": 2}}, {"Card": {"id": 3}}]});
-        assert_eq!(scene.shown(Avro, &wider, value).await, "all.1.id=3 all_Bank.0.id=2 pay.id=1");
-        let mut renamed = record("R", json!({"b": "long"}));
-        for aliases in [json!(["a"]), json!([])] {
-            renamed["fields"][0]["aliases"] = aliases;
-            assert_eq!(scene.shown(Avro, &renamed.to_string(), json!({"b": 4})).await, "a=4");
-        }
+async fn a_field_keeps_its_column_while_its_schema_changes() {
+    let scene = Scene::with_schemas().await;
+    let [card, bank] = ["Card", "Bank"].map(|it| record(it, json!({"id": "int"})));
+    let list = |items: Value| json!({"type": "array", "items": items});
+    scene.shown(Protobuf, &protobuf("phone email city"), json!({})).await;
+    let first = avro(json!({"pay": ["null", card], "all": list("Card".into()), "a": "int"}));
+    scene.shown(Avro, &first, json!({"pay": null, "all": [], "a": 0})).await;
+    let shown = scene
+        .shown(Protobuf, &protobuf("email city zip"), json!({"email": "b@x", "zip": "1"}))
+        .await;
+    assert_eq!(shown, "email=b@x zip=1");
+    let wider = avro(json!({"pay": ["null", bank, card], "all": list(json!(["Bank", "Card"]))}));
+    let value =
+        json!({"pay": {"Card": {"id": 1}}, "all": [{"Bank": {"id": 2}}, {"Card": {"id": 3}}]});
+    assert_eq!(scene.shown(Avro, &wider, value).await, "all.1.id=3 all_Bank.0.id=2 pay.id=1");
+    let mut renamed = record("R", json!({"b": "long"}));
+    for aliases in [json!(["a"]), json!([])] {
+        renamed["fields"][0]["aliases"] = aliases;
+        assert_eq!(scene.shown(Avro, &renamed.to_string(), json!({"b": 4})).await, "a=4");
     }
-}
-
-#[tokio::test]
-async fn early_columns_keep_their_types_beside_new_ones() {
-    let mut scene = Scene::with_schemas().await;
-    let schema = |names: &[&str]| {
-        json!({"properties": Value::from_iter(names.iter().map(|it| (*it, json!({"enum": ["A"]}))))}).to_string()
-    };
-    let union = avro(json!({"u": ["int", "string"]}));
-    for (release, name) in [(Release::Early, "first"), (Release::Current, "renamed")] {
-        scene.wish.oldest_writer = release;
-        assert_eq!(scene.shown(Json, &schema(&["old"]), json!({"old": "A"})).await, r#"old="A""#);
-        assert_eq!(scene.shown(Avro, &union, json!({"u": 1})).await, "u.int=1");
-        assert_eq!(scene.shown(Protobuf, &protobuf(name), json!({name: "x"})).await, "first=x");
-    }
-    assert_eq!(
-        scene.shown(Json, &schema(&["new", "old"]), json!({"new": "A", "old": "A"})).await,
-        r#"new=A old="A""#
-    );
 }
 
 #[tokio::test]

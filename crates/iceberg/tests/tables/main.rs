@@ -19,7 +19,7 @@ use kalda_client::{Admin, Environment, Producer, Record, TopicPartition};
 use kalda_env::{ManualClock, SeededRng};
 use kalda_extensions::calls::copies::Query;
 use kalda_extensions::tables::{Envelope, Errors, Mode, Name, Rows, Settings};
-use kalda_iceberg::{Error, Progress, Release, Warehouse, Wish, Writer};
+use kalda_iceberg::{Error, Progress, Warehouse, Wish, Writer};
 use kalda_testing::Broker;
 use serde_json::{Value, json};
 
@@ -167,7 +167,6 @@ async fn create(admin: &Admin) -> Wish {
         source_id: id,
         settings,
         locations: Vec::new(),
-        oldest_writer: Release::Current,
     }
 }
 

@@ -92,7 +92,11 @@ async fn a_writer_that_its_successor_overtakes_pauses_nothing() {
 async fn a_store_without_conditional_writes_gets_no_table_from_a_cluster() {
     let scene = Scene::new().await;
     let store = |response| warehouse(Odd { on_create: Some(response), ..Odd::default() });
-    for response in [Ok(()), Err(BucketError::Refused("501".into()))] {
+    for response in [
+        Ok(()),
+        Err(BucketError::Refused("403".into())),
+        Err(BucketError::Unconditional("501".into())),
+    ] {
         let error = scene.writer().turn(&store(response), &scene.wish).await.unwrap_err();
         assert!(error.to_string().ends_with("or set iceberg.catalog.uri"), "{error}");
     }
@@ -101,13 +105,12 @@ async fn a_store_without_conditional_writes_gets_no_table_from_a_cluster() {
 
 #[tokio::test]
 async fn a_table_keeps_the_spelling_of_the_store_with_which_it_began() {
-    let mut scene = Scene::new().await;
-    for (release, other) in [(Release::Early, "abfss:"), (Release::Current, "s3://l")] {
-        let (bucket, hadoop_url) =
-            (MemoryBucket::new(), Some("abfss://lake@a.dfs.example/of".to_owned()));
-        let store = warehouse(Odd { bucket: bucket.clone(), hadoop_url, ..Odd::default() });
-        for release in [release, Release::Current] {
-            scene.wish.oldest_writer = release;
+    let scene = Scene::new().await;
+    let hadoop_url = Some("abfss://lake@a.dfs.example/of".to_owned());
+    for (first, other) in [(None, "abfss:"), (hadoop_url.clone(), "s3://l")] {
+        let bucket = MemoryBucket::new();
+        for hadoop_url in [first, hadoop_url.clone()] {
+            let store = warehouse(Odd { bucket: bucket.clone(), hadoop_url, ..Odd::default() });
             scene.write(0, "a").await;
             scene.writer().turn(&store, &scene.wish).await.unwrap();
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, TopicDescription};
-use kalda_client::{Admin, Client, ErrorCode, Properties, Uuid};
+use kalda_client::{Admin, Client, Properties, Uuid};
 pub(super) use kalda_extensions::state::mirror::{FOLLOWING, ORIGIN, STATE, SWITCHED, SWITCHING};
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
@@ -226,7 +226,7 @@ pub(super) async fn cluster_id(admin: &Admin) -> Result<String> {
     Ok(id.unwrap_or_else(|| "unknown".to_owned()))
 }
 
-/// Adds items to a list, or removes them. A controller of an earlier release stores no list that it does not know.
+/// Adds items to a list, or removes them.
 pub(super) async fn alter_list(
     target: &Admin,
     resource: &ConfigResource,
@@ -238,10 +238,8 @@ pub(super) async fn alter_list(
         return Ok(());
     }
     let value = Some(Vec::from_iter(items.iter().map(ToString::to_string)).join(","));
-    match target.alter_configs(resource, &[ConfigChange { name: name.into(), value, op }]).await {
-        Err(error) if error.code() == Some(ErrorCode::InvalidConfig) => Ok(()),
-        altered => altered.map_err(Error::about(name)),
-    }
+    let change = [ConfigChange { name: name.into(), value, op }];
+    target.alter_configs(resource, &change).await.map_err(Error::about(name))
 }
 
 /// Sets the settings that have a value, and removes the others.

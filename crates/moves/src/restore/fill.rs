@@ -71,7 +71,7 @@ pub(super) async fn fill_topics(
         is_resumed: marks.any().is_some(),
         backup: snapshot.numbers.first().copied(),
     });
-    let mut ends = recovered.fill(&filling, marks, notes).await?;
+    let mut ends = recovered.fill(&filling, marks).await?;
     ends.extend(fill_all(&filling, partitions, &ids, marks).await?);
     let mut kept = leaders.refresh().await?;
     kept.retain(|topic| {

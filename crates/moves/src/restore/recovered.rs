@@ -163,12 +163,7 @@ impl Recovered {
     }
 
     /// Appends what the logs lack. Returns the ends of those whose offsets mean the same as in the backup.
-    pub(super) async fn fill(
-        &mut self,
-        filling: &Filling,
-        marks: &Marks,
-        notes: Notes<'_>,
-    ) -> Result<Offsets> {
+    pub(super) async fn fill(&mut self, filling: &Filling, marks: &Marks) -> Result<Offsets> {
         let (leaders, mut ends) = (&filling.leaders, Offsets::new());
         if self.topics.is_empty() {
             return Ok(ends);
@@ -190,7 +185,7 @@ impl Recovered {
             let fits = !self.diverged.contains(name);
             if is_due && marks.end(name).is_none() {
                 if topic.closed.is_none() {
-                    closed::close(&leaders.admin, &name.topic, notes).await?;
+                    closed::close(&leaders.admin, &name.topic).await?;
                     topic.closed = Some(Restoring::Backup);
                 }
                 // The next attempt must find a diverged log again.

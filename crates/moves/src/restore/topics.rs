@@ -209,10 +209,10 @@ pub(super) async fn create(
             (false, true) => {
                 admin.create_topic(new, false).await.map_err(Error::about(&new.name))?
             }
-            (false, false) => closed::create(admin, new, notes).await?,
+            (false, false) => closed::create(admin, new).await?,
             (true, is_view) => {
                 if !is_view {
-                    closed::close(admin, &new.name, notes).await?;
+                    closed::close(admin, &new.name).await?;
                 }
                 cluster_state::set(admin, &ConfigResource::topic(&new.name), &new.configs).await?;
             }

@@ -147,6 +147,7 @@ pub(crate) async fn begin(
     if cluster.node.image().is_migrating_from_zookeeper() {
         return Err(StartError(MIGRATING.to_owned()));
     }
+    super::releases::check(&cluster.node).await?;
     if cluster.node.image().is_decommissioned(cluster.node.id) {
         return stay_out(&cluster.node);
     }

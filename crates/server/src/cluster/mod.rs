@@ -15,6 +15,7 @@ pub(crate) mod notes;
 pub(crate) mod peer;
 pub(crate) mod publication;
 pub(crate) mod quorum;
+mod releases;
 pub(crate) mod security;
 
 use std::sync::Arc;

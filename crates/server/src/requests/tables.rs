@@ -9,11 +9,9 @@ use std::sync::Arc;
 use kalda_extensions::calls::erase::{ErasurePlace, Kind};
 use kalda_extensions::jobs::{self, JobStatus, State};
 use kalda_extensions::tables::{BEHIND_MS_MAX, LOCATIONS, MODE, Settings};
-use kalda_iceberg::{
-    BadRows, Error, NO_SCHEMA, OpenTransaction, Release, Warehouse, Wish, missing,
-};
+use kalda_iceberg::{BadRows, Error, NO_SCHEMA, OpenTransaction, Warehouse, Wish, missing};
 use kalda_metadata::config::topic_key;
-use kalda_metadata::{ConfigResource, Image, KALDA_TABLE_COLUMNS, KALDA_TABLES, TopicImage};
+use kalda_metadata::{ConfigResource, Image, KALDA_TABLES, TopicImage};
 use kalda_model::BrokerId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -91,12 +89,6 @@ fn locations(image: &Image, topic: &TopicImage) -> Vec<String> {
 
 /// All tables that topics ask for, each with its writer.
 pub(crate) fn wishes(node: &Node, image: &Image) -> Vec<(Wish, Option<BrokerId>)> {
-    let mut writers = image.brokers.values().filter(|it| it.has_feature(KALDA_TABLES));
-    let oldest_writer = if writers.all(|it| it.has_feature(KALDA_TABLE_COLUMNS)) {
-        Release::Current
-    } else {
-        Release::Early
-    };
     let wish = |(topic, _): (&Arc<TopicImage>, &str)| {
         let own = image.configs.of(&ConfigResource::topic(&topic.name)).map(Arc::as_ref);
         let value = |name: &str| node.config_sources(image).topic(topic_key(name)?, own).value;
@@ -109,7 +101,6 @@ pub(crate) fn wishes(node: &Node, image: &Image) -> Vec<(Wish, Option<BrokerId>)
             source: source.name.to_string(),
             source_id: source.id.to_string(),
             locations: locations(image, source),
-            oldest_writer,
         };
         Some((wish, writer_of(source)))
     };

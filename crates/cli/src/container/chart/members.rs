@@ -79,11 +79,7 @@ impl Members {
         let admin = self.admin()?;
         for id in ids {
             for list in [DECOMMISSIONED, DEPRIORITIZED] {
-                // Earlier releases lack the first list.
-                except(
-                    ErrorCode::InvalidConfig,
-                    alter_list(&admin, list, AlterOp::Subtract, *id).await,
-                )?;
+                alter_list(&admin, list, AlterOp::Subtract, *id).await?;
             }
         }
         Ok(())

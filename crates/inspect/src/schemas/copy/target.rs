@@ -51,9 +51,9 @@ impl<'a> Target<'a> {
 
     pub(super) async fn put(&self, step: &Step) -> Result<(), SchemaError> {
         let sent = self.send(["PUT", &step.path(), &step.body.to_string()]).await;
-        sent.map(drop).map_err(|SchemaError { code, message }| {
-            let why = if code == 404 { "a broker runs an earlier release" } else { &message };
-            SchemaError { code, message: format!("the copy has stopped at {step}: {why}") }
+        sent.map(drop).map_err(|SchemaError { code, message }| SchemaError {
+            code,
+            message: format!("the copy has stopped at {step}: {message}"),
         })
     }
 
