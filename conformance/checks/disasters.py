@@ -1,4 +1,4 @@
-"""Three nodes lose disks, volumes and time. The commands are those of the runbooks in docs/operations.md.
+"""Three nodes lose disks, volumes and time. The commands are those of the runbooks in docs/recovery.md.
 
 kcat writes and compares every record. The objects are listed through S3, without Kalda.
 """
@@ -21,7 +21,7 @@ from fixtures.check import expect, expect_contains
 from . import mixed
 from .mixed import eventually
 
-OPERATIONS = pathlib.Path(__file__).resolve().parents[2] / "docs/operations.md"
+RECOVERY = pathlib.Path(__file__).resolve().parents[2] / "docs/recovery.md"
 TOPICS = {
     "orders": [],
     "clicks": ["remote.storage.enable=true", "internal.segment.bytes=20000", "local.retention.bytes=1"],
@@ -40,7 +40,7 @@ Records = dict[tuple[str, int], list[str]]
 
 def runbook(heading: str) -> list[str]:
     """The commands below a heading."""
-    section = OPERATIONS.read_text().split(f"\n### {heading}\n")[1].split("\n#")[0]
+    section = RECOVERY.read_text().split(f"\n### {heading}\n")[1].split("\n#")[0]
     return [line for block in re.findall(r"^```sh\n(.*?)^```", section, re.MULTILINE | re.DOTALL) for line in block.splitlines()]
 
 

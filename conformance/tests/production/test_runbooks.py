@@ -1,4 +1,4 @@
-"""The runbooks of docs/operations.md on the production shape. The commands are taken from that page."""
+"""The runbooks of docs/recovery.md on the production shape. The commands are taken from that page."""
 import shutil
 import signal
 

@@ -1,7 +1,7 @@
 //! Starts a cluster on volumes that are intact, empty, old or mounted late, in any order (decision 55).
 //!
 //! A healthy cluster must serve every record that a mounted volume has. Any other must have destroyed nothing, and the
-//! runbooks of `docs/operations.md` must make it healthy.
+//! runbooks of `docs/recovery.md` must make it healthy.
 
 mod case;
 mod records;

@@ -19,4 +19,4 @@ pub(crate) fn missing_metadata(config: &BrokerConfig, partitions: usize) -> Stri
 pub(crate) const MIGRATING: &str = "the migration of the cluster from ZooKeeper is not complete: finish the migration with Kafka 3.9 first, then start Kalda (docs/migrating-from-kafka.md)";
 
 /// Where an operator reads what to do if nodes have different histories.
-pub(crate) const RUNBOOK: &str = "docs/operations.md#nodes-have-different-histories";
+pub(crate) const RUNBOOK: &str = "docs/recovery.md#nodes-have-different-histories";

@@ -165,7 +165,7 @@ impl Repair {
         };
         if earlier.is_none() {
             let kind = match self.hosted.with_state_async(|log, _| log.is_outdated()).await {
-                Some(true) => "outdated log (docs/operations.md#compaction-waits-for-copies)",
+                Some(true) => "outdated log (docs/recovery.md#a-compacted-replica-is-outdated)",
                 _ => "damaged log",
             };
             tracing::warn!(

@@ -1,4 +1,4 @@
-//! What happens to nodes and disks, and what the runbooks of `docs/operations.md` do about it.
+//! What happens to nodes and disks, and what the runbooks of `docs/recovery.md` do about it.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use crate::connect::client_of;
 
 /// What to do about a disagreement.
-pub(crate) const FIX: &str = "Check the addresses. If they are right, look for nodes that have started without their volumes: docs/operations.md#nodes-have-different-histories";
+pub(crate) const FIX: &str = "Check the addresses. If they are right, look for nodes that have started without their volumes: docs/recovery.md#nodes-have-different-histories";
 
 /// The timeout for each bootstrap address. The check skips an address that does not respond.
 const PATIENCE: Duration = Duration::from_secs(2);
