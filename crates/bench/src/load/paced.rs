@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use super::{Batches, Run, await_produced, fetch_frame, fetched, own_cpu_seconds, produce_frame};
 use crate::Outcome;
-use crate::figures::stolen_seconds;
 use crate::wire::Connection;
 
 /// `max.in.flight.requests.per.connection`. Records that become due in the meantime go into the

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use kalda_model::Uuid;
 use kalda_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
@@ -10,7 +9,6 @@ use kalda_protocol::messages::delete_topics::DeleteTopicsRequest;
 use kalda_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use kalda_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 use super::WAIT_MS;
 use crate::Outcome;
