@@ -332,6 +332,11 @@ fn open_log(opening: &Opening<'_>, dir: &Path) -> Result<Log, OpenError> {
         max_message_bytes: BATCH_LEN_MAX,
         ..LogConfig::default()
     });
+    if opening.disk.exists(dir) && Log::lacks_last_segment(opening.disk, dir)? {
+        // With the shorter log, this voter could elect a controller that lacks committed records.
+        let reason = "the file of its last segment is missing".to_owned();
+        return Err(OpenError::Unusable { path: dir.to_owned(), reason });
+    }
     if !has_segments(opening, dir)? {
         let topic_id = Some(Uuid::METADATA_TOPIC);
         return Ok(Log::create(opening.disk, dir, config, topic_id, opening.now_ms)?);

@@ -125,6 +125,24 @@ fn an_undecodable_record_is_reported_with_its_offset() {
 }
 
 #[test]
+fn a_log_without_its_last_segment_is_refused_until_the_file_is_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut alone, _) = start(dir.path());
+    alone.append(&[topic("a")]).unwrap();
+    alone.flush();
+    drop(alone);
+    let segment = dir.path().join("__cluster_metadata-0/00000000000000000000.log");
+    let (away, disk) = (dir.path().join("away"), Arc::new(FsDisk) as Arc<dyn Disk>);
+    std::fs::rename(&segment, &away).unwrap();
+    for _ in 0..2 {
+        let error = Alone::open(&opening(&disk, dir.path())).err().unwrap();
+        assert!(error.to_string().ends_with("its last segment is missing"), "{error}");
+    }
+    std::fs::rename(&away, &segment).unwrap();
+    assert_eq!(start(dir.path()).1, [("a".to_owned(), 2)]);
+}
+
+#[test]
 fn the_first_leader_records_the_voters_of_the_format_command() {
     let dir = tempfile::tempdir().unwrap();
     let disk: Arc<dyn Disk> = Arc::new(FsDisk);

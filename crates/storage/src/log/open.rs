@@ -138,6 +138,20 @@ impl Log {
         Self::open_in(Self::home(disk, dir), config, options, Opening::First, None)
     }
 
+    /// Whether the file of the last segment was removed from the log in `dir`. Unlike [`Log::open`], this leaves the
+    /// evidence for the next start.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn lacks_last_segment(disk: &Arc<dyn Disk>, dir: &Path) -> Result<bool, StorageError> {
+        let home = Self::home(disk, dir);
+        let names = names(&home)?;
+        let last = names.iter().filter_map(|name| parse(name, LOG)).max();
+        let witnesses = names.iter().filter_map(|name| Witness::parse(name));
+        let witnessed = witnesses.map(|it| it.sealed.map_or(it.base, |file| file.end)).max();
+        Ok(witnessed > last || has_only_side_files(&names) && has_had_records(&home)?)
+    }
+
     /// Like [`Log::open`], for a log that may have used a journal.
     ///
     /// # Errors
@@ -435,7 +449,6 @@ struct Listing {
     orphans: BTreeSet<i64>,
     /// In the order of their base offsets.
     witnesses: Vec<Witness>,
-    /// Whether there is no segment, although none was deleted.
     has_only_side_files: bool,
     lacks_producers: bool,
     has_epochs: bool,
@@ -454,11 +467,7 @@ impl Listing {
             names = self::names(home)?;
         }
         let has_segment = names.iter().any(|name| parse(name, LOG).is_some());
-        let is_deleted_segment = |name: &str| {
-            name.strip_suffix(DELETED_SUFFIX).and_then(|name| parse(name, LOG)).is_some()
-        };
-        listing.has_only_side_files =
-            !has_segment && !names.iter().any(|name| is_deleted_segment(name));
+        listing.has_only_side_files = has_only_side_files(&names);
         for name in &names {
             let name = name.as_str();
             if let Some(base) = parse(name, LOG) {
@@ -514,11 +523,8 @@ impl Listing {
         let evidence = (&self.witnesses[..], &self.txn_indexes);
         let mut found = Findings::of(home, &mut segments, evidence, (log_start, now_ms))?;
         self.drop_orphans(home, &segments)?;
-        // The first record of a log stores its leader epoch.
         if segments.is_empty() && self.has_only_side_files && self.has_epochs {
-            let epochs = text(home, LEADER_EPOCH_CHECKPOINT)?;
-            let epochs = epochs.and_then(|text| read_epochs(&text).ok()).unwrap_or_default();
-            found.lost_active = (!epochs.is_empty()).then_some(log_start);
+            found.lost_active = has_had_records(home)?.then_some(log_start);
         }
         if let Some(base) = found.lost_active.or(segments.is_empty().then_some(log_start)) {
             segments.push(Segment::create(home, base, now_ms)?);
@@ -566,6 +572,21 @@ fn write_topic_id(home: &Home, id: TopicId) -> Result<PathBuf, StorageError> {
         file.write_all_at(text.as_bytes(), 0).and_then(|()| cut_to(&*file, text.len() as u64));
     written.map_err(StorageError::disk(&path))?;
     Ok(path)
+}
+
+/// Whether there is no segment, although none was deleted.
+fn has_only_side_files(names: &BTreeSet<String>) -> bool {
+    !names.iter().any(|name| parse(name, LOG).is_some() || is_deleted_segment(name))
+}
+
+fn is_deleted_segment(name: &str) -> bool {
+    name.strip_suffix(DELETED_SUFFIX).and_then(|name| parse(name, LOG)).is_some()
+}
+
+/// The first record of a log stores its leader epoch.
+fn has_had_records(home: &Home) -> Result<bool, StorageError> {
+    let epochs = text(home, LEADER_EPOCH_CHECKPOINT)?.and_then(|text| read_epochs(&text).ok());
+    Ok(epochs.is_some_and(|epochs| !epochs.is_empty()))
 }
 
 /// Reads a small file; `None` if it is missing or not text.
