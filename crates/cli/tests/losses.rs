@@ -269,3 +269,19 @@ fn a_missing_segment_of_an_only_replica_is_reported_until_it_is_put_back() {
     assert_eq!(broker.client().read_all("t", 0, 0).len(), 4);
     home.ask(&broker, "cluster health", 0);
 }
+
+#[test]
+fn the_registry_gives_out_no_id_while_its_topic_has_a_loss() {
+    let home = Home(tempfile::tempdir().unwrap());
+    fs::write(home.path("long.avsc"), r#""long""#).unwrap();
+    let settings = [("schema.registry.listener", "127.0.0.1:0")];
+    let start = || Broker::start(home.path("a").to_str().unwrap(), &home.path("output"), &settings);
+    let broker = start();
+    home.ask(&broker, "schema register a-value long.avsc", 0);
+    broker.stop();
+    fs::remove_file(home.path("a/_schemas-0/00000000000000000000.log")).unwrap();
+    let broker = start();
+    home.ask(&broker, "schema register b-value long.avsc", 1);
+    home.ask(&broker, "cluster accept-loss --topic _schemas", 0);
+    home.ask(&broker, "schema register b-value long.avsc", 0);
+}

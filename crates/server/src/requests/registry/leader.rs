@@ -19,6 +19,7 @@ use tokio::time::timeout;
 
 use super::copy::{self, Position};
 use super::{BODY_BYTES_MAX, Decided, batches, topic, work};
+use crate::replicas::losses;
 use crate::requests::broker::Broker;
 
 /// The number of bytes in a read.
@@ -147,6 +148,11 @@ fn check_topic(
     if deletes {
         return Err(Code::Store.with(format!(
             "The topic {name} would delete old schemas. Set its cleanup.policy to compact."
+        )));
+    }
+    if losses::list(&broker.replicas).iter().any(|loss| loss.topic == *name) {
+        return Err(Code::Store.with(format!(
+            "The topic {name} has lost records, so a new schema could get the id of a lost one. Restore the topic, or run `kalda cluster accept-loss --topic {name}`."
         )));
     }
     if batch_bytes > bytes_max {
