@@ -14,17 +14,25 @@ const DISTANCE_MAX: usize = 4;
 const LISTENER_DISTANCE_MAX: usize = 2;
 
 /// The prefixes of the settings that protect a cluster or keep its records.
-const VITAL: [&str; 17] = [
+const VITAL: [&str; 25] = [
     "allow.everyone.",
     "alter.config.policy.",
+    "audit.log.",
     "authorizer.",
+    "connections.max.reauth.",
+    "console.access",
+    "console.oidc.",
     "create.topic.policy.",
+    "default.replication.factor",
+    "http.security.",
     "listener.security.",
     "listeners",
     "log.cleanup.policy",
     "log.dir",
     "log.local.retention.",
     "log.retention.",
+    "metadata.log.dir",
+    "metrics.bearer.",
     "min.insync.replicas",
     "offsets.retention.minutes",
     "principal.builder.",
@@ -45,6 +53,10 @@ impl Misspelt {
     /// For a name that is no setting. `variable` is the environment variable that has given it.
     pub(crate) fn setting(name: &str, variable: Option<&str>) -> Self {
         let given = variable.unwrap_or(name);
+        if let Some(rest) = name.strip_prefix("listeners.name.") {
+            let text = format!("`{given}` is not a setting; did you mean `listener.name.{rest}`?");
+            return Self { text, is_vital: true };
+        }
         let Some(meant) = meant_by(name) else {
             let text = format!("`{given}` is not a setting and has no effect");
             return Self { text, is_vital: false };

@@ -94,6 +94,8 @@ fn warnings_suggest_a_similar_setting_or_the_replacement() {
 fn a_near_miss_of_a_setting_that_protects_or_keeps_records_is_refused() {
     for (line, meant) in [
         ("authorizer.class=kafka.Authorizer", "authorizer.class.name"),
+        ("metrics.bearer.tokn=secret", "metrics.bearer.token"),
+        ("listeners.name.client.ssl.client.auth=required", "listener.name.client.ssl.client.auth"),
         ("log.retention.hour=-1", "log.retention.hours"),
         ("LOG_RETENTION_HOURS=-1", "log.retention.hours"),
         ("retention.ms=-1", "log.retention.ms"),
