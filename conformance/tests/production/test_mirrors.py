@@ -277,8 +277,7 @@ def test_switch_ends_a_transaction_that_only_followers_know(pair: Pair, manner: 
         return "Leader: 3" in target.kalda(f"topics --describe --topic {topic}")
 
     until("the late broker to lead", is_leading)
-    login = "" if manner == "--force" else pair.login
-    assert "Aborted 3 open transactions" in target.attempt(f"mirror switch --all {login} {manner}", "mirror").stdout
+    assert "Aborted 3 open transactions" in target.attempt(f"mirror switch --all {pair.login} {manner}", "mirror").stdout
     late.stop(signal.SIGTERM)
     write(target, b"new")
     assert sorted(it.value() or b"" for it in committed(target.client("admin"), topic)) == [b"copied"] * 3 + [b"new"] * 3

@@ -56,7 +56,7 @@ pub(super) fn command() -> Command {
                 flag("fence", "Make the topics of the source refuse records, so that its clients need not be stopped."),
                 option("quiet-time", "TIME", "How long the source must have no new record or commit (default: 3s, or 10s with --fence)."),
                 option("timeout", "TIME", "How long to wait for that (default: 5m)."),
-                flag("force", "Do not ask the source. What is not copied is lost, and open transactions are aborted.").conflicts_with("source-config"),
+                flag("force", "Do not ask the source. What is not copied is lost, and open transactions are aborted."),
                 source_config(),
                 dry_run(),
             ]),

@@ -4,7 +4,6 @@ use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use csv::{QuoteStyle, WriterBuilder};
 use kalda_client::ConsumedRecord;
 use regex_lite::Regex;
 
@@ -18,25 +17,24 @@ static NOT_TEXT: LazyLock<Regex> = LazyLock::new(|| {
         .expect("the pattern is valid")
 });
 
-/// Fits most rows. The writer passes a longer one on in parts.
-const BUFFER_BYTES: usize = 512;
-
-pub(super) fn write(record: &ConsumedRecord, headers: &[u8], out: &mut Vec<u8>) {
-    let numbers = [record.partition.partition.into(), record.offset.0, record.timestamp];
-    let texts = [record.key.as_deref(), record.value.as_deref(), Some(headers)];
-    let cells =
-        numbers.iter().map(i64::to_string).chain(texts.map(|it| cell(it.unwrap_or_default())));
-    let mut builder = WriterBuilder::new();
-    builder.quote_style(QuoteStyle::NonNumeric).buffer_capacity(BUFFER_BYTES);
-    builder.from_writer(out).write_record(cells).expect("a vector takes all");
+pub(super) fn row(record: &ConsumedRecord, headers: &[u8]) -> String {
+    let headers = Some(headers).filter(|it| !it.is_empty());
+    let cells = [record.key.as_deref(), record.value.as_deref(), headers]
+        .map(|it| it.map(cell).unwrap_or_default());
+    format!(
+        "{},{},{},{}\n",
+        record.partition.partition,
+        record.offset,
+        record.timestamp,
+        cells.join(",")
+    )
 }
 
 fn cell(bytes: &[u8]) -> String {
-    match str::from_utf8(bytes).ok().filter(|it| !it.contains('\0')) {
-        None => format!("base64:{}", BASE64_STANDARD.encode(bytes)),
-        Some(text) if NOT_TEXT.is_match(text) => format!("'{text}"),
-        Some(text) => text.to_owned(),
-    }
+    let Some(text) = str::from_utf8(bytes).ok().filter(|it| !it.contains('\0')) else {
+        return format!("\"base64:{}\"", BASE64_STANDARD.encode(bytes));
+    };
+    format!("\"{}{}\"", if NOT_TEXT.is_match(text) { "'" } else { "" }, text.replace('"', "\"\""))
 }
 
 #[cfg(test)]
@@ -45,7 +43,7 @@ mod tests {
 
     #[test]
     fn formulas_and_numbers_stay_text() {
-        let cells = [&b"=1+1"[..], b"007", b"a\"b", b"\xff"].map(cell);
-        assert_eq!(cells, ["'=1+1", "'007", "a\"b", "base64:/w=="]);
+        let cells = [&b"=1+1"[..], b"007", b"a\"b", b"\xff"].map(cell).join(",");
+        assert_eq!(cells, r#""'=1+1","'007","a""b","base64:/w==""#);
     }
 }

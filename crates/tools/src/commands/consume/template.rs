@@ -102,7 +102,7 @@ impl Template {
             Self::Csv => {
                 let mut headers = Vec::new();
                 Part::Headers.write(record, style.null, &mut headers);
-                super::csv::write(record, &headers, out);
+                out.extend(super::csv::row(record, &headers).into_bytes());
             }
         }
         style.escape(out, start);
