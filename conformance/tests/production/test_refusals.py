@@ -45,7 +45,7 @@ class Linked(Production):
                 "listener.security.protocol.map=SECURE:SASL_SSL,LINKED:SASL_SSL,CONTROLLER:SASL_SSL",
                 f"listener.name.linked.scram-sha-256.sasl.jaas.config={jaas('node')}",
             ]
-        return super().add_node(id, settings)
+        return super().add_node(id, [*settings, "balance=off"])
 
     def lead(self, topic: str, broker: int) -> None:
         replicas = sorted(BROKERS, key=lambda id: id != broker)
@@ -67,14 +67,16 @@ class Linked(Production):
 
     def is_refused(self, topic: str, partition: int) -> bool:
         errors: list[KafkaError | None] = []
-        producer = Producer({**self.client("admin"), "enable.idempotence": True, "retries": 1, "retry.backoff.ms": 1, "log_level": 0})
+        impatient = {"enable.idempotence": True, "retries": 1, "retry.backoff.ms": 1, "log_level": 0}
+        producer = Producer({**self.client("admin"), **impatient})
         producer.produce(topic, "", "other", partition, on_delivery=lambda error, _: errors.append(error))
         assert not producer.flush(120)
-        return errors != [None]
+        return errors[0] is not None
 
     def stored(self, topic: str, isolation: str) -> list[str]:
         login = [f"-X{key}={value}" for key, value in self.client("admin").items()]
-        return call("kcat", *login, f"-Xisolation.level={isolation}", "-C", "-e", "-q", "-t", topic, "-p", "0", "-f", "%k\n").split()
+        keys = ["-C", "-e", "-q", "-t", topic, "-p", "0", "-f", "%k\n"]
+        return call("kcat", *login, f"-Xisolation.level={isolation}", *keys).split()
 
     def await_keys(self, topic: str, expected: list[str]) -> None:
         """The markers of a transaction are written after its commit has returned."""
@@ -115,6 +117,7 @@ class Librdkafka:
 
 class Java:
     def __init__(self, cluster: Linked) -> None:
+        cluster.kalda("topics --create --topic everywhere --replica-assignment 1:2:3,2:3:1,3:1:2")
         cache = cluster.site.cache
         jars = cache.client_jars(KAFKA_CLIENTS[-1])
         path = f"{cache.compiled('refusals', KAFKA_CLIENTS[-1], jars)}:{jars}/jars/*"

@@ -34,6 +34,10 @@ public class Pipeline {
                         producer.initTransactions();
                         producer.beginTransaction();
                     }
+                    // With only one connection, the producer would ask for metadata behind a batch that is held back.
+                    for (int partition = 0; partition < 3; partition++) {
+                        producer.send(new ProducerRecord<>("everywhere", partition, "", "")).get();
+                    }
                 }
                 case "send" -> sent.add(producer.send(new ProducerRecord<>(topic, 0, words[1], "x".repeat(Integer.parseInt(words[2])))));
                 case "flush" -> {
