@@ -6,15 +6,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use kalda_controller::SUPPORTED_FEATURES;
 use kalda_env::{LogLimit, Rng};
-use kalda_extensions::builds::Build;
-use kalda_metadata::Image;
-use kalda_metadata::{
-    KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_HEEDS_ELR,
-    KALDA_OBJECT_STORE, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_VERSION,
-};
-use kalda_metadata::{KALDA_REPLICAS_MAX, REPLICAS_PER_LEVEL};
+use kalda_metadata::{Image, KALDA_ALLOWED_LOCATIONS};
 use kalda_model::{BrokerEpoch, CLUSTER_METADATA_TOPIC, DirectoryId, Offset, Uuid};
 use kalda_partitions::Room;
 use kalda_protocol::ErrorCode;
@@ -22,7 +15,7 @@ use kalda_protocol::messages::broker_heartbeat::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, LogEnd,
 };
 use kalda_protocol::messages::broker_registration::{
-    BrokerRegistrationRequest, Feature, Listener, UncleanPartitions,
+    BrokerRegistrationRequest, Listener, UncleanPartitions,
 };
 use kalda_protocol::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, RequestPartitionData, RequestTopicData,
@@ -33,7 +26,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::cluster::Cluster;
 use crate::cluster::peer::{ControllerChannel, Link, PeerError, ask_active};
 use crate::cluster::publication::Publication;
-use crate::cluster::{cordoned, directory_history, history, leases};
+use crate::cluster::{cordoned, directory_history, history, leases, releases};
 use crate::config::settings::wanted_replicas;
 use crate::node::opened::OpenedDirectories;
 use crate::node::start_error::{MIGRATING, StartError};
@@ -53,16 +46,6 @@ const WAITING: Duration = Duration::from_millis(500);
 const STILL_WAITING: Duration = Duration::from_secs(5);
 /// The interval of heartbeats while the broker's state must change.
 const HEARTBEAT_SOON: Duration = Duration::from_millis(20);
-
-/// What this release can do beyond Apache Kafka, with the lowest and the highest level.
-const OWN_FEATURES: [(&str, i16, i16); 6] = [
-    (KALDA_VERSION, 0, 1),
-    (KALDA_HANDOVER, 0, 1),
-    (KALDA_HEEDS_ELR, 0, 1),
-    (KALDA_ALIAS_PRODUCERS, 0, 1),
-    (KALDA_ALLOWED_LOCATIONS, 0, 1),
-    (KALDA_TABLE_COLUMNS, 0, 1),
-];
 
 /// The state that this broker requests from the controller.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -147,7 +130,7 @@ pub(crate) async fn begin(
     if cluster.node.image().is_migrating_from_zookeeper() {
         return Err(StartError(MIGRATING.to_owned()));
     }
-    super::releases::check(&cluster.node).await?;
+    releases::check(&cluster.node).await?;
     if cluster.node.image().is_decommissioned(cluster.node.id) {
         return stay_out(&cluster.node);
     }
@@ -532,23 +515,6 @@ fn registration(cluster: &Cluster, previous: Option<BrokerEpoch>) -> BrokerRegis
             security_protocol: bound.listener.protocol.code(),
         }
     });
-    let store = cluster.node.config.settings.tier.as_ref().map(|_| &(KALDA_OBJECT_STORE, 0, 1));
-    let tables = cluster.node.can_write_tables().then_some(&(KALDA_TABLES, 0, 1));
-    let build = Build::current().feature();
-    let replicas_max = cluster.node.config.settings.memory.replicas_max() / REPLICAS_PER_LEVEL;
-    let replicas_max = i16::try_from(replicas_max.max(1)).unwrap_or(i16::MAX);
-    let of_node = [(&*build, 0, 1), (KALDA_REPLICAS_MAX, 0, replicas_max)];
-    let features = SUPPORTED_FEATURES
-        .iter()
-        .chain(&OWN_FEATURES)
-        .chain(store)
-        .chain(tables)
-        .chain(&of_node)
-        .map(|(name, min, max)| Feature {
-            name: (*name).to_owned(),
-            min_supported_version: *min,
-            max_supported_version: *max,
-        });
     let directories = cluster.node.directories.iter();
     let opened = directories.filter(|directory| directory.id != DirectoryId::ZERO);
     // The first heartbeat reports that they are offline. Without them, the controller would take
@@ -559,7 +525,7 @@ fn registration(cluster: &Cluster, previous: Option<BrokerEpoch>) -> BrokerRegis
         cluster_id: cluster.node.cluster_id.clone(),
         incarnation_id: incarnation(&*cluster.node.rng),
         listeners: listeners.collect(),
-        features: features.collect(),
+        features: releases::features(&cluster.node),
         rack: cluster.node.config.settings.lifecycle.rack.clone(),
         log_dirs: opened.map(|directory| directory.id).chain(unopened.iter().copied()).collect(),
         previous_broker_epoch: previous.map_or(-1, |epoch| epoch.0),

@@ -1,11 +1,47 @@
-//! Keeps a broker out of a cluster in which another broker runs Kalda 0.1.0. The controller refuses the opposite case.
+//! What a broker tells the cluster about its release, and the releases beside which it does not start.
 
-use kalda_metadata::Image;
+use kalda_controller::SUPPORTED_FEATURES;
+use kalda_extensions::builds::Build;
+use kalda_metadata::{
+    Image, KALDA_ALIAS_PRODUCERS, KALDA_ALLOWED_LOCATIONS, KALDA_HANDOVER, KALDA_HEEDS_ELR,
+    KALDA_OBJECT_STORE, KALDA_REPLICAS_MAX, KALDA_TABLE_COLUMNS, KALDA_TABLES, KALDA_VERSION,
+    REPLICAS_PER_LEVEL,
+};
+use kalda_protocol::messages::broker_registration::Feature;
 use tokio::time::Instant;
 
 use crate::node::Node;
 use crate::node::start_error::StartError;
 
+/// What this release can do beyond Apache Kafka, with the lowest and the highest level.
+const OWN_FEATURES: [(&str, i16, i16); 6] = [
+    (KALDA_VERSION, 0, 1),
+    (KALDA_HANDOVER, 0, 1),
+    (KALDA_HEEDS_ELR, 0, 1),
+    (KALDA_ALIAS_PRODUCERS, 0, 1),
+    (KALDA_ALLOWED_LOCATIONS, 0, 1),
+    (KALDA_TABLE_COLUMNS, 0, 1),
+];
+
+/// The features in the broker's registration.
+pub(super) fn features(node: &Node) -> Vec<Feature> {
+    let store = node.config.settings.tier.as_ref().map(|_| (KALDA_OBJECT_STORE, 0, 1));
+    let tables = node.can_write_tables().then_some((KALDA_TABLES, 0, 1));
+    let build = Build::current().feature();
+    let replicas_max = node.config.settings.memory.replicas_max() / REPLICAS_PER_LEVEL;
+    let replicas_max = i16::try_from(replicas_max.max(1)).unwrap_or(i16::MAX);
+    let of_node = [(&*build, 0, 1), (KALDA_REPLICAS_MAX, 0, replicas_max)];
+    let all = SUPPORTED_FEATURES.iter().copied().chain(OWN_FEATURES).chain(store).chain(tables);
+    let feature = |(name, min, max): (&str, i16, i16)| Feature {
+        name: name.to_owned(),
+        min_supported_version: min,
+        max_supported_version: max,
+    };
+    all.map(feature).chain(of_node.map(feature)).collect()
+}
+
+/// Keeps the broker out of a cluster in which another broker runs Kalda 0.1.0. The controller refuses the opposite case.
+///
 /// After a stop of all nodes, their old registrations look alive until the controller fences them. So this waits
 /// for two session timeouts before it refuses.
 pub(super) async fn check(node: &Node) -> Result<(), StartError> {

@@ -10,22 +10,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_coordinator::{
-    Asked, Caller, Context, CoordinatorRecord, Decision, ReplyTo, ShardRequest, ShardResponse,
-    Token, TransactionEnding, coordinator_error,
+    Asked, Caller, Context, Decision, ReplyTo, ShardRequest, ShardResponse, Token,
+    TransactionEnding, coordinator_error,
 };
 use kalda_env::Rng;
-use kalda_model::{LeaderEpoch, MonotonicMs, Offset, ProducerEpoch, ProducerId, Uuid, WallMs};
+use kalda_model::{LeaderEpoch, MonotonicMs, Offset, Uuid};
 use kalda_net::task::spawn_local;
 use kalda_partitions::hosted::{
     AppendCondition, Appending, HostedPartition, MarkerToAppend, PendingProduce, ProduceWaits,
     VerificationGuard,
 };
 use kalda_protocol::ErrorCode;
-use kalda_records::{BatchBuilder, BatchOptions, EndTxnMarker, Producer, ValidBatch};
+use kalda_records::EndTxnMarker;
 use kalda_replication::Acks;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
+use super::batch::batch;
 use super::load::{Loaded, NotLoaded};
 use super::{Hosted, load};
 use crate::coordinators::Coordinators;
@@ -582,23 +583,4 @@ fn member_id(rng: &dyn Rng) -> String {
     let hex = format!("{:032x}", id.0);
     let parts = [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]];
     parts.join("-")
-}
-
-fn batch(
-    records: &[CoordinatorRecord],
-    producer: Option<(ProducerId, ProducerEpoch)>,
-    now_ms: WallMs,
-) -> Result<ValidBatch<'static>, ErrorCode> {
-    let mut options = BatchOptions::default();
-    if let Some((id, epoch)) = producer {
-        // Without sequence numbers: the coordinator ensures the order, not the producer.
-        options.producer = Producer { id, epoch, ..Producer::NONE };
-        options.is_transactional = true;
-    }
-    let mut batch = BatchBuilder::new(options);
-    for record in records {
-        batch.append(now_ms.0, Some(&record.key), record.value.as_deref(), &[]);
-    }
-    let bytes = batch.build().map_err(|_| ErrorCode::UnknownServerError)?;
-    ValidBatch::own(bytes).map_err(|_| ErrorCode::UnknownServerError)
 }

@@ -5,6 +5,7 @@
 //! coordinator belongs to one leader epoch: it is loaded when this broker becomes the leader, and
 //! closed when that epoch ends.
 
+mod batch;
 mod gathering;
 mod internal_topic;
 mod leadership;
