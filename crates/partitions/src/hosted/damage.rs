@@ -203,8 +203,8 @@ impl HostedPartition {
         let remedy = match state.has_others() {
             true => "this broker will copy them from another replica",
             false => {
-                "no other replica is in sync: the other records are served; unless another replica or \
-                 the object store has a copy, restore the partition's directory from a backup, or delete the records up to the end of the damage"
+                "the other records are served while this broker looks for a copy in the other replicas and the object \
+                 store; `kalda cluster losses` lists the records until it has found one"
             }
         };
         tracing::error!(

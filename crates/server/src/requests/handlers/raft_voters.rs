@@ -139,6 +139,7 @@ async fn change<R: WireRequest>(
 }
 
 async fn here<A>(cx: &RequestContext, change: &Change) -> Changed<A> {
+    let is_removal = matches!(change, Change::Remove(_));
     let change = match change {
         Change::Remove(voter) => Request::RemoveVoter { voter: *voter },
         Change::Add { key, endpoints, timeout_ms, until_committed } => {
@@ -158,6 +159,9 @@ async fn here<A>(cx: &RequestContext, change: &Change) -> Changed<A> {
     let refusal = asked.response.refusal;
     let text = match &asked.response.body {
         ResponseBody::SilentVoters(silent) => Some(no_majority(silent)),
+        _ if is_removal && refusal == Some(Refusal::InvalidRequest) => {
+            Some("The last voter cannot be removed.".to_owned())
+        }
         _ => refusal.map(why),
     };
     Changed::Here(code(refusal), text)
