@@ -10,6 +10,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::volumes::eventually;
+
 /// Free ports for three nodes, below the range of outgoing connections.
 fn free_ports() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
@@ -124,9 +126,12 @@ impl Cluster {
         self.run("topics", &["--create", "--topic", "t", "--replica-assignment", &replicas]);
         let others = others.map(|id| format!("localhost:{}", i32::from(self.base) + 2 * (id - 1)));
         let (others, leads) = (others.join(","), format!("Leader: {id}\t"));
-        let described =
-            || output(&["topics", "--describe", "--topic", "t", "--bootstrap-server", &others]);
-        assert!(described().contains(&leads));
+        let described = || output(&["topics", "--describe", "--bootstrap-server", &others]);
+        // Each broker learns of the topic at its own time.
+        for server in others.split(',') {
+            let describe = ["topics", "--describe", "--bootstrap-server", server];
+            eventually("the new topic", || output(&describe).contains(&leads));
+        }
         self.signal_node(id, Signal::STOP);
         while described().contains(&leads) {}
         self.signal_node(id, Signal::CONT);

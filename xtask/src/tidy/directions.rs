@@ -131,6 +131,7 @@ const BESIDE: &[(&str, &[&str])] = &[
         &[
             "kalda-model",
             "kalda-env",
+            "kalda-net",
             "kalda-security",
             "kalda-client",
             "kalda-inspect",

@@ -78,7 +78,7 @@ The last one that sets a value wins:
    `KALDA_SECRETS_DIR`. `_FILE` after a variable reads its value from a file:
    `KAFKA_SSL_KEY_PASSWORD_FILE=/run/secrets/key`.
 4. `--override key=value` on the command line.
-5. What `kalda configs --alter` sets at run time.
+5. What `kalda broker alter` sets at run time.
 
 `config.providers` works with Kafka's own three sources: `EnvVarConfigProvider`, `FileConfigProvider` and
 `DirectoryConfigProvider`. With `config.providers=env` and `config.providers.env.class`, `log.dirs=${env:DATA_DIR}`

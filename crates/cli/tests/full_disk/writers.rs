@@ -141,9 +141,9 @@ impl Writers {
         self.check("the deletion of half a segment").await;
         assert!(self.keys("bulk").await.len() as i64 >= taken / 2);
 
-        self.kalda("configs --alter --entity-type brokers --entity-default --add-config log.retention.total.bytes=50%");
+        self.kalda("broker alter --all -c log.retention.total.bytes=50%");
         assert_eq!(self.produce("bulk", 0..RECORDS_MAX * 2 / 3, 30).await, RECORDS_MAX * 2 / 3);
-        self.kalda("configs --alter --entity-type brokers --entity-default --delete-config log.retention.total.bytes");
+        self.kalda("broker alter --all --unset log.retention.total.bytes");
         self.kalda("topic delete bulk");
         self.check("the limit of the disk").await;
 

@@ -85,12 +85,12 @@ fn what_the_node_could_not_work_on_is_refused_with_its_limit() {
     let node = Node::start();
     let mut client = node.client();
     client.create("t", 200, &[]);
-    for (records, error, named) in [
-        (expanding(17, 1 << 20, 0), ErrorCode::MessageTooLarge, "memory.max.bytes"),
-        (expanding(1, 0, HEADERS_MAX + 1), ErrorCode::InvalidRecord, "The limit is 10000"),
+    for (records, named) in [
+        (expanding(17, 1 << 20, 0), "memory.max.bytes"),
+        (expanding(1, 0, HEADERS_MAX + 1), "The limit is 10000"),
     ] {
         let refused = client.produce("t", 0, records);
-        assert_eq!(refused.error_code, error.code());
+        assert_eq!(refused.error_code, ErrorCode::InvalidRecord.code());
         assert!(refused.error_message.as_ref().unwrap().contains(named), "{refused:?}");
     }
     let mut grow = |name: &str| {

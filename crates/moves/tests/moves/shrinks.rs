@@ -325,7 +325,7 @@ async fn a_limit_that_would_delete_records_is_named_with_the_value_that_keeps_th
     write(1).await;
     let refused = planned.run(&drop).await.unwrap_err().to_string();
     assert!(refused.contains("t was not shrunk: a new partition has 12"), "{refused}");
-    assert!(cluster.obstacles().await.contains("--add-config retention.bytes=2000000"));
+    assert!(cluster.obstacles().await.contains("-c retention.bytes=2000000"));
 
     cluster.set(&ConfigResource::topic("t"), "retention.bytes", "2000000").await;
     let brokers = ConfigResource { kind: ResourceType::Broker, name: String::new() };

@@ -52,7 +52,7 @@ fn values(records: &[ConsumedRecord]) -> Vec<(i64, &str)> {
 
 fn all(fetched: &mut Fetched) -> Vec<ConsumedRecord> {
     let mut records = Vec::new();
-    fetched.take(1000, &mut records).unwrap();
+    assert!(fetched.take(1000, &mut records).unwrap().is_continue());
     assert!(fetched.is_empty());
     records
 }
@@ -75,9 +75,9 @@ fn take_returns_at_most_the_requested_number_of_records() {
     bytes.extend(batch(3, &["d"], BatchOptions::default()));
     let mut fetched = fetched(0, bytes, vec![]);
     let mut records = Vec::new();
-    fetched.take(2, &mut records).unwrap();
+    assert!(fetched.take(2, &mut records).unwrap().is_continue());
     assert_eq!((values(&records), fetched.next_offset()), (vec![(0, "a"), (1, "b")], 2));
-    fetched.take(2, &mut records).unwrap();
+    assert!(fetched.take(2, &mut records).unwrap().is_continue());
     assert_eq!((records.len(), fetched.next_offset()), (4, 4));
 }
 

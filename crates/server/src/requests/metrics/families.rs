@@ -193,7 +193,7 @@ families! { ALL;
     MEMORY: Gauge "process_resident_memory_bytes" [] "bytes",
         "Memory of the process, without what is swapped out.";
     MEMORY_LIMIT: Gauge "kalda_memory_limit_bytes" [] "bytes",
-        "memory.max.bytes, or else the memory limit of the container, the systemd unit or the machine at the start.";
+        "The setting memory.max.bytes, or else the memory limit of the container, the systemd unit or the machine at the start.";
     MEMORY_USED: Gauge "kalda_memory_used_bytes" ["share"] "bytes",
         "Memory of large requests, of large responses and conversions, and of the readers of the console and the HTTP API.";
     FETCH_SESSIONS: Gauge "kalda_fetch_sessions" [] "sessions",
