@@ -1,5 +1,5 @@
 //! Compares the replicas of each partition on the disks of the nodes. They must have the same
-//! bytes.
+//! bytes, apart from what a full disk has made one of them compact.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -41,6 +41,15 @@ impl Copy {
         let before = before.take_while(|batch| batch.base_offset().0 < offset);
         &self.bytes[before.map(|batch| batch.size()).sum()..]
     }
+}
+
+/// The offset up to which the cleaner has compacted a replica.
+fn compacted_up_to(dir: &Path) -> Option<i64> {
+    let checkpoint = fs::read_to_string(dir.with_file_name("cleaner-offset-checkpoint")).ok()?;
+    checkpoint.lines().find_map(|line| {
+        let (partition, offset) = line.rsplit_once(' ')?;
+        dir.ends_with(partition.replace(' ', "-")).then(|| offset.parse().unwrap())
+    })
 }
 
 /// The directories of each partition, by name.
@@ -85,7 +94,8 @@ fn compare(data: &[PathBuf], topics: &BTreeSet<&str>) -> Result<(usize, usize), 
             return Err(format!("{name} is only in {dirs:?}"));
         }
         let copies: Vec<Copy> = dirs.iter().map(|dir| Copy::read(dir)).collect();
-        let start = copies.iter().map(|copy| copy.start).max().unwrap_or(0);
+        let compacted = dirs.iter().filter_map(|dir| compacted_up_to(dir));
+        let start = copies.iter().map(|copy| copy.start).chain(compacted).max().unwrap_or(0);
         let copies: Vec<&[u8]> = copies.iter().map(|copy| copy.from(start)).collect();
         let common = copies.iter().map(|copy| copy.len()).min().unwrap_or(0);
         for (copy, dir) in copies.iter().zip(&dirs) {
