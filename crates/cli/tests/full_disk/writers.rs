@@ -100,7 +100,8 @@ impl Writers {
     fn follow_doctor(&self, expected: &str) {
         let report: Value = serde_json::from_str(&self.kalda("doctor --json")).unwrap();
         let mut findings = report["findings"].as_array().unwrap().iter();
-        let fix = findings.find(|it| it["check"] == "Disks").unwrap()["fix"].as_str().unwrap();
+        let disk = findings.find(|it| it["problem"].as_str().unwrap().starts_with("The disk of"));
+        let fix = disk.unwrap()["fix"].as_str().unwrap();
         assert!(fix.starts_with(expected), "{report:#}");
         self.kalda(fix.strip_prefix("kalda ").unwrap());
     }

@@ -118,7 +118,7 @@ impl Rules {
             known.0 = disk.early_deleted;
             if known.1.is_some_and(|at_ms| now_ms - at_ms < EARLY_DELETION_MS) {
                 let text = format!(
-                    "records in {path} are deleted before the retention of their topics, because of log.retention.total.bytes"
+                    "in the last hour, records in {path} were deleted before the retention of their topics, because of log.retention.total.bytes"
                 );
                 let command = "partition sizes".to_owned();
                 all.push(alert("EarlyDeletion", path, text, command));

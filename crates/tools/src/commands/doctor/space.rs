@@ -48,7 +48,11 @@ pub(super) async fn check(
     let names = Vec::from_iter(sizes.iter().map(|(topic, _)| topic.clone()));
     // A user who may not read these gets the advice for an ordinary topic.
     let policies = admin.topic_config(&names, "cleanup.policy").await.unwrap_or_default();
-    let jobs = kalda_moves::jobs::list(admin).await.map(|it| it.jobs).unwrap_or_default();
+    // A broker ignores holds on a disk that is so full, so releasing one would free nothing.
+    let jobs = match is_short {
+        true => Vec::new(),
+        false => kalda_moves::jobs::list(admin).await.map(|it| it.jobs).unwrap_or_default(),
+    };
     let finding = |(topic, bytes): &(String, i64)| {
         let remedy = match tiered.iter().any(|it| *it.partition.topic == **topic) {
             true => Remedy::Tiered,
