@@ -20,7 +20,7 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::node::checkpoints;
 use crate::replicas::holds::Holds;
-use crate::replicas::{Replicas, housekeeping};
+use crate::replicas::{Replicas, housekeeping, space};
 use round::{Candidate, Round};
 
 /// How often a compaction looks for an erasure. It takes the partition's lock.
@@ -253,7 +253,9 @@ impl Rounds {
     /// Splits a segment into pieces that the next round has room for.
     fn split(&self, partition: &HostedPartition, base: Offset) {
         let mut pieces = 0;
-        while !self.replicas.node.is_stopping() && partition.split_off(base) == Ok(true) {
+        while !self.replicas.node.is_stopping()
+            && space::split_off(&self.replicas, partition, base) == Ok(true)
+        {
             pieces += 1;
         }
         let name = format!("{}-{}", partition.topic, partition.index);
@@ -293,6 +295,7 @@ impl Rounds {
                 return ControlFlow::Break(());
             }
             unasked %= ASK_EVERY_BYTES;
+            space::announce(&self.replicas, usize::try_from(bytes).unwrap_or(usize::MAX));
             throttle.on_bytes(bytes)
         };
         let mut done = Compacted { before: compaction.bytes(), ..Compacted::default() };

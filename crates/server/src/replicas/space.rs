@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use kalda_metadata::config::Capacity;
+use kalda_model::Offset;
 use kalda_partitions::hosted::HostedPartition;
 use kalda_partitions::{Claim, DataDirectory, DiskPlan, Room};
+use kalda_protocol::ErrorCode;
 use kalda_storage::reserve;
 use parking_lot::Mutex;
 
@@ -71,7 +73,7 @@ pub(super) fn is_any_tight(node: &Node) -> bool {
     online(node).any(|directory| !directory.last_room().allows(Claim::Delay))
 }
 
-/// Counts records that a leader or a follower is about to append. A fast writer would otherwise fill
+/// Counts bytes that a leader, a follower or the cleaner is about to write. A fast writer would otherwise fill
 /// the disk between two regular looks.
 #[inline]
 pub(crate) fn announce(replicas: &Replicas, bytes: usize) {
@@ -82,6 +84,17 @@ pub(crate) fn announce(replicas: &Replicas, bytes: usize) {
     {
         look(replicas, bytes);
     }
+}
+
+/// Splits a piece off a sealed segment, and counts its bytes. Returns whether there was a piece.
+pub(super) fn split_off(
+    replicas: &Replicas,
+    partition: &HostedPartition,
+    base: Offset,
+) -> Result<bool, ErrorCode> {
+    let bytes_max = partition.directory().plan().rewrite_bytes_max();
+    announce(replicas, usize::try_from(bytes_max).unwrap_or(usize::MAX));
+    partition.split_off(base)
 }
 
 /// The bytes that a directory can take before it refuses producers.

@@ -12,7 +12,7 @@ use kalda_partitions::{Claim, DataDirectory, Room};
 use kalda_protocol::ErrorCode;
 use kalda_storage::{Log, Sealed};
 
-use super::{is_any_tight, is_internal, online, plan};
+use super::{is_any_tight, is_internal, online, plan, split_off};
 use crate::node::Node;
 use crate::replicas::Replicas;
 
@@ -84,7 +84,7 @@ fn drop_deleted_front(
         Ok(Some(first.base_offset))
     })?;
     let Some(base) = first else { return Ok(()) };
-    while !replicas.node.is_stopping() && partition.split_off(base)? {
+    while !replicas.node.is_stopping() && split_off(replicas, partition, base)? {
         replicas.housekeeper.serve_waiting(&replicas.node);
     }
     partition.directory().note_removal();
