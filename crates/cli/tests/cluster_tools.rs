@@ -239,6 +239,10 @@ fn own_commands_move_partitions_and_elect_leaders() {
     assert_eq!(cluster.run("partition list --moving --json", &[]), "[]\n");
     assert!(cluster.run("partition cancel t", &[]).starts_with("None of the specified"));
     assert_eq!(cluster.code("partition move t --to 1,9", &[]).0, Some(1));
+    // What an interrupted move leaves.
+    cluster.run("topic alter t -c leader.replication.throttled.replicas=0:1", &[]);
+    cluster.run("partition move t --to 1,2,3", &[]);
+    assert!(!cluster.run("topic describe t", &[]).contains("throttled"));
     cluster.stop();
 }
 

@@ -38,7 +38,7 @@ pub(super) fn move_command() -> Command {
 pub(super) fn cancel_command() -> Command {
     Command::of_cluster(
         "cancel",
-        "Cancels the moves of partitions, and removes the throttles of the topic and the brokers.",
+        "Cancels the moves of partitions, and removes their throttle unless other partitions are moving.",
         cancel,
     )
     .notes(SOME)
@@ -70,20 +70,30 @@ fn run(request: &Request) -> Outcome {
         }
         let between_dirs = rate.filter(|_| !plan.directories().is_empty());
         let rates = Rates { between_brokers: rate, between_dirs };
-        throttle::set(&admin, rates, &Moves { moving: &moving, plan: &plan, current: &current }).await?;
+        throttle::set(&admin, rates, &Moves { moving: &moving, plan: &plan, current: &current })
+            .await?;
         of_kafka::start(&admin, &request.parsed, &plan).await?;
         if request.parsed.has("no-wait") {
             return Ok(());
         }
         waiting::until_moved(&admin, &plan).await?;
-        // The moves of other partitions use the same throttles of the brokers.
-        if rate.is_some() && admin.reassignments().await?.is_empty() {
-            throttle::clear(&admin, &plan).await?;
-        } else if rate.is_some() {
-            complain!("The throttle stays, because other partitions are moving. Repeat this command afterwards.");
+        // An interrupted command may have left its throttle.
+        if rate.is_some() || throttle::is_set(&admin, &plan).await {
+            end_throttle(&admin, &plan).await?;
         }
         confirm_end(&admin, &plan).await
     })
+}
+
+async fn end_throttle(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
+    // The moves of other partitions use the same throttles of the brokers.
+    if admin.reassignments().await?.is_empty() {
+        return throttle::clear(admin, plan).await;
+    }
+    complain!(
+        "The throttle stays, because other partitions are moving. Repeat this command afterwards."
+    );
+    Ok(())
 }
 
 /// A move also ends if somebody cancels it.
@@ -176,6 +186,7 @@ fn cancel(request: &Request) -> Outcome {
             Assignment { partition, replicas, directories }
         };
         let plan = ReassignmentFile { assignments: current.into_iter().map(assignment).collect() };
-        of_kafka::cancel(&admin, &request.parsed, plan).await
+        of_kafka::stop(&admin, &request.parsed, &plan).await?;
+        end_throttle(&admin, &plan).await
     })
 }

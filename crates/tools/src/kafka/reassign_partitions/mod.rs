@@ -307,7 +307,16 @@ fn states(
     lines.join("\n")
 }
 
-pub(crate) async fn cancel(admin: &Admin, parsed: &Parsed, plan: ReassignmentFile) -> Outcome {
+async fn cancel(admin: &Admin, parsed: &Parsed, plan: ReassignmentFile) -> Outcome {
+    stop(admin, parsed, &plan).await?;
+    match parsed.has("preserve-throttles") || parsed.has("bootstrap-controller") {
+        true => Ok(()),
+        false => throttle::clear(admin, &plan).await,
+    }
+}
+
+/// Cancels the moves of the plan, and leaves the throttles.
+pub(crate) async fn stop(admin: &Admin, parsed: &Parsed, plan: &ReassignmentFile) -> Outcome {
     let moving = admin.reassignments().await?;
     let ended: BTreeMap<TopicPartition, Option<Vec<i32>>> = plan
         .replicas()
@@ -336,11 +345,7 @@ pub(crate) async fn cancel(admin: &Admin, parsed: &Parsed, plan: ReassignmentFil
     if parsed.has("bootstrap-controller") {
         return Ok(());
     }
-    directories::stop_moves(admin, parsed, plan.directories()).await?;
-    match parsed.has("preserve-throttles") {
-        true => Ok(()),
-        false => throttle::clear(admin, &plan).await,
-    }
+    directories::stop_moves(admin, parsed, plan.directories()).await
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, Reassignment, R
 use kalda_model::TopicPartition;
 
 use super::file::ReassignmentFile;
-use super::{Replicas, error, joined, s};
+use super::{Replicas, joined, s};
 use crate::failure::Outcome;
 use crate::output::print_line;
 
@@ -74,6 +74,11 @@ fn broker(id: i32) -> ConfigResource {
     ConfigResource { kind: ResourceType::Broker, name: id.to_string() }
 }
 
+/// Only a broker that runs can change its rates. The others copy nothing.
+async fn live(admin: &Admin) -> Outcome<BTreeSet<i32>> {
+    Ok(admin.nodes().await?.iter().map(|node| node.id.0).collect())
+}
+
 /// Bytes a second.
 #[derive(Clone, Copy)]
 pub(crate) struct Rates {
@@ -94,7 +99,7 @@ pub(crate) async fn set(admin: &Admin, rates: Rates, moves: &Moves<'_>) -> Outco
         let brokers: BTreeSet<i32> =
             map.values().flat_map(|one| one.sources.union(&one.destinations)).copied().collect();
         let rate = rate.to_string();
-        for id in brokers {
+        for &id in brokers.intersection(&live(admin).await?) {
             let changes = [set_to(LEADER_RATE, &rate), set_to(FOLLOWER_RATE, &rate)];
             admin.alter_configs(&broker(id), &changes).await?;
         }
@@ -112,12 +117,16 @@ pub(crate) async fn set(admin: &Admin, rates: Rates, moves: &Moves<'_>) -> Outco
     Ok(())
 }
 
-/// Removes the throttles of the plan's topics and of all brokers.
+/// Whether a topic of the plan has a throttle, as far as the user may see that.
+pub(crate) async fn is_set(admin: &Admin, plan: &ReassignmentFile) -> bool {
+    let found = admin.topic_config(&Vec::from_iter(plan.topics()), LEADERS).await;
+    found.is_ok_and(|found| found.values().any(|replicas| !replicas.is_empty()))
+}
+
+/// Removes the throttles of the plan's topics and of the brokers that run.
 pub(crate) async fn clear(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
     let end = |name: &str| ConfigChange { name: name.to_owned(), value: None, op: AlterOp::Delete };
-    let mut brokers: BTreeSet<i32> = admin.nodes().await?.iter().map(|node| node.id.0).collect();
-    let live = brokers.clone();
-    brokers.extend(plan.replicas().flat_map(|(_, replicas)| replicas));
+    let brokers = live(admin).await?;
     print_line(&format!(
         "Clearing broker-level throttles on broker{} {}",
         s(brokers.len()),
@@ -125,12 +134,7 @@ pub(crate) async fn clear(admin: &Admin, plan: &ReassignmentFile) -> Outcome {
     ))?;
     let rates = [LEADER_RATE, FOLLOWER_RATE, DIRECTORY_RATE].map(end);
     for id in &brokers {
-        let outcome = admin.alter_configs(&broker(*id), &rates).await;
-        if !live.contains(id) {
-            outcome.map_err(|why| error(format!("broker {id} is not available: {why}")))?;
-        } else {
-            outcome?;
-        }
+        admin.alter_configs(&broker(*id), &rates).await?;
     }
     let topics = plan.topics();
     print_line(&format!(
