@@ -133,7 +133,8 @@ fn committed_records_need_no_later_segment_without_an_abort_16780() {
     let is_first =
         |path: &std::path::Path| path.to_string_lossy().contains("/00000000000000000000-");
     let later = store.objects("").into_iter().filter(|path| !is_first(path));
-    assert!(later.map(|path| std::fs::remove_file(path).unwrap()).count() > 15);
+    // The temporary file of an upload may be gone by now.
+    assert!(later.filter(|path| std::fs::remove_file(path).is_ok()).count() > 15);
     let mut request = fetch_request("t", 0, 0);
     request.isolation_level = 1;
     let fetched = only(client.call(12, &request));
