@@ -144,7 +144,7 @@ class OneNode:
 
     def table(self):
         self.clients.create("users", "cleanup.policy=compact")
-        self.clients.create("adults", "view.source=users", "view.filter=$.age>=18")
+        self.clients.create("adults", "view.source=users", "view.filter=$.age>=18 else=tombstone")
         self.clients.kcat("users", "-P", "-K", "=", "-Z", stdin='a={"age":30}\nb={"age":9}\nc={"age":40}\na={"age":31}\nc=\nz={"age":18}\n')
         table = self.clients.java("adults", "table", "z")
         expect(table == ['a {"age":31}', 'z {"age":18}'], f"the table is {table}")

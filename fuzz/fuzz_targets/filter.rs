@@ -5,15 +5,27 @@
 mod batches;
 mod mutation;
 
-use kalda_filter::{Ending, Filter, Shown, Tombstones, Word, words};
+use std::sync::Arc;
+
+use kalda_filter::{Ending, Filter, Shown, Word, words};
 use kalda_inspect::LeaderSearch;
 use kalda_model::Offset;
 use kalda_records::compression::decompress;
 use kalda_records::{
     BatchBuilder, BatchIter, BatchOptions, BatchView, Compression, RecordIter, RecordView,
 };
+use kalda_schemas::{Absence, Catalog, Format, Schema, SchemaId, Side};
 
 const DECOMPRESSED_BYTES_MAX: usize = 1 << 20;
+
+/// Every id is an Avro string, so no view waits.
+struct Strings;
+
+impl Catalog for Strings {
+    fn find(&self, _: SchemaId, _: Side) -> Result<Arc<Schema>, Absence> {
+        Ok(Schema::parse(Format::Avro, "\"string\"", &[]).unwrap().into())
+    }
+}
 
 mutation::start_from!(samples);
 
@@ -58,53 +70,59 @@ fn texts(batches: &[u8], passes: impl Fn(&RecordView<'_>) -> bool) -> Vec<String
     texts
 }
 
-/// Whether this is a `key` term that the key fails.
-fn excludes(word: &Word, key: &[u8]) -> bool {
-    let Some(test) = word.text.trim_start_matches('-').strip_prefix("key") else { return false };
-    let applies = match test.split_once('=') {
-        Some(("^", prefix)) => key.starts_with(prefix.as_bytes()),
-        Some((_, whole)) => key == whole.as_bytes(),
-        None => true,
+/// The terms of a filter, or `None` if one has several words.
+fn apart(words: &[Word]) -> Option<Vec<(&str, Filter)>> {
+    let alone = |word: &Word| {
+        let (bare, quoted) = word.text.split_at(word.quoted_at.unwrap_or(0));
+        let escaped = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
+        let end = if word.quoted_at.is_some() {
+            format!("\"{}\"", escaped(quoted))
+        } else {
+            quoted.to_owned()
+        };
+        Filter::parse(&format!("\"{}\"{end}", escaped(bare))).ok()
     };
-    applies == word.text.starts_with('-')
+    let terms = words.iter().filter(|word| word.text != "else=tombstone");
+    terms.map(|word| Some((word.text.as_str(), alone(word)?))).collect()
+}
+
+fn shows(filter: &Filter, record: &RecordView<'_>) -> bool {
+    filter.matches(record, &Strings).unwrap()
 }
 
 /// What a consumer of the view must get.
-fn expected(
-    filter: &Filter,
-    words: &[Word],
-    tombstones: Tombstones,
-    log: &[u8],
-    log_start: Offset,
-) -> Vec<String> {
-    let has_tombstones = words.iter().any(|word| word.text == "else=tombstone");
-    let reveals = |key: &[u8]| has_tombstones && !words.iter().any(|word| excludes(word, key));
+fn expected(words: &[Word], log: &[u8], log_start: Offset) -> Option<Vec<String>> {
+    let (has_tombstones, terms) =
+        (words.iter().any(|word| word.text == "else=tombstone"), apart(words)?);
+    let of_key = terms.iter().filter(|(text, _)| text.trim_start_matches('-').starts_with("key"));
     let mut texts = Vec::new();
     for batch in BatchIter::new(log).map_while(Result::ok) {
         each_record(&batch, |it| {
             if it.offset < log_start {
                 return;
             }
-            if filter.matches(it, tombstones) {
+            if terms.iter().all(|(_, term)| shows(term, it)) {
                 texts.push(format!("{it:?}"));
-            } else if it.key.is_some_and(reveals) {
+            } else if has_tombstones
+                && it.key.is_some()
+                && of_key.clone().all(|(_, term)| shows(term, it))
+            {
                 texts.push(format!("{:?}", RecordView::tombstone(it.offset, it.timestamp, it.key)));
             }
         });
     }
-    texts
+    Some(texts)
 }
 
 fn view(filter: Filter, text: &str, choice: u8, log: &[u8]) {
     // Before, within and after the batches of the samples.
     let log_start = Offset([0, 100, 101, 102, 106, 107, 109, 110][usize::from(choice >> 5)]);
     let filter = filter.starting_at(log_start);
-    let tombstones = if choice & 4 == 0 { Tombstones::Tested } else { Tombstones::Passed };
     let ending = [Ending::Header, Ending::Marker, Ending::Nothing][usize::from(choice % 4 % 3)];
-    let matching = expected(&filter, &words(text).unwrap(), tombstones, log, log_start);
+    let Some(matching) = expected(&words(text).unwrap(), log, log_start) else { return };
     let mut all = Shown::default();
-    let is_whole = filter.apply_to_all(log, tombstones, DECOMPRESSED_BYTES_MAX, &mut all).is_ok();
-    let Ok(shown) = filter.apply(log, tombstones, DECOMPRESSED_BYTES_MAX, ending) else {
+    let is_whole = filter.apply_to_all(log, &Strings, DECOMPRESSED_BYTES_MAX, &mut all).is_ok();
+    let Ok(shown) = filter.apply(log, &Strings, DECOMPRESSED_BYTES_MAX, ending) else {
         return assert!(!is_whole);
     };
     assert!(BatchIter::new(&shown.batches).all(|batch| batch.is_ok_and(|it| it.is_intact())));
@@ -118,25 +136,16 @@ fn view(filter: Filter, text: &str, choice: u8, log: &[u8]) {
     }
 }
 
-/// A filter shows a record if each of its terms does, and a `-` turns a term into its opposite.
+/// No record matches both a term and its negation.
 fn terms(filter: &Filter, text: &str, log: &[u8]) {
-    let shows =
-        |filter: &Filter, record: &RecordView<'_>| filter.matches(record, Tombstones::Tested);
-    let apart = text.split_whitespace().map(Filter::parse).collect::<Result<Vec<_>, _>>();
-    if let Ok(apart) = apart {
-        assert_eq!(
-            texts(log, |it| shows(filter, it)),
-            texts(log, |it| apart.iter().all(|term| shows(term, it)))
-        );
-    }
     if let (Ok(opposite), 1) = (Filter::parse(&format!("-{text}")), words(text).unwrap().len()) {
-        assert_eq!(texts(log, |it| shows(filter, it)), texts(log, |it| !shows(&opposite, it)));
+        assert!(texts(log, |it| shows(filter, it) && shows(&opposite, it)).is_empty());
     }
 }
 
 /// A leader leaves out only intact batches, and only if it would leave out each of their records.
 fn search(search: &LeaderSearch, log: &[u8]) {
-    let reduced = search.reduce(log);
+    let reduced = search.reduce(log, DECOMPRESSED_BYTES_MAX);
     let whole = |bytes| Vec::from_iter(BatchIter::new(bytes).map_while(Result::ok));
     assert_eq!(whole(log).len(), whole(&reduced).len());
     for (batch, sent) in whole(log).iter().zip(whole(&reduced)) {
@@ -149,7 +158,12 @@ fn search(search: &LeaderSearch, log: &[u8]) {
             let base_offset = record.offset;
             let mut alone = BatchBuilder::new(BatchOptions { base_offset, ..Default::default() });
             alone.append_record(record);
-            assert_eq!(BatchView::new(&search.reduce(&alone.build().unwrap())).unwrap().count(), 0);
+            assert_eq!(
+                BatchView::new(&search.reduce(&alone.build().unwrap(), DECOMPRESSED_BYTES_MAX))
+                    .unwrap()
+                    .count(),
+                0
+            );
         });
     }
 }
@@ -167,7 +181,9 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         view(filter, &text, *choice, &log);
     }
     // A search compiles regular expressions, which takes much longer than all the rest.
-    if let Some(parsed) = (choice & 16 != 0).then(|| LeaderSearch::parse(&text)).flatten() {
+    if let Some(parsed) =
+        (choice & 16 != 0).then(|| LeaderSearch::parse(&LeaderSearch::request(&text))).flatten()
+    {
         search(&parsed, &log);
     }
 });

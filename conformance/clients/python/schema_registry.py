@@ -55,7 +55,8 @@ avro, plain = (pathlib.Path(schemas, f"order.{kind}").read_text() for kind in ("
 foreign = check("py-avro", order, order, lambda conf: AvroSerializer(client(), avro, conf=conf), AvroDeserializer(client()))
 check("py-json", order, order, lambda conf: JSONSerializer(plain, client(), conf=conf), JSONDeserializer(None, schema_registry_client=client()))
 # Its file has options, maps, and imports that become references.
-kind, shown = MonitoredResourceDescriptor, {"name": "n", "labels": [{"key": "k", "value_type": "BOOL"}], "launch_stage": "GA"}
+kind, label = MonitoredResourceDescriptor, {"key": "k", "value_type": "BOOL", "description": ""}
+shown = {"name": "n", "type": "", "display_name": "", "description": "", "labels": [label], "launch_stage": "GA"}
 check("py-proto", kind(**shown), shown, lambda conf: ProtobufSerializer(kind, client(), conf), ProtobufDeserializer(kind, {}, client()))
 for refused in (foreign, b"text", b"\0\0\0\7\7"):
     assert send("py-json", refused) == KafkaError.INVALID_RECORD

@@ -242,7 +242,7 @@ impl Controller<'_> {
                 None => new.remove(name),
             };
         }
-        crate::views::check_change(old, &new)?;
+        self.check_view_change(old, &new)?;
         crate::mirror_switch::check_step(&resource.name, old, changes)?;
         self.check_conflicts(&resource.name, old, &new)?;
         if let Some(source) = new.get(VIEW_SOURCE).and_then(|name| self.image.topics.by_name(name))

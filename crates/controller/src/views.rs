@@ -4,7 +4,9 @@ use kalda_extensions::conflicts::{Feature, VIEW_IS_FIXED};
 use kalda_extensions::settings::applies_to_views;
 use kalda_filter::Filter;
 use kalda_metadata::config::topic_key;
-use kalda_metadata::{ConfigMap, ConfigResource, TopicImage, VIEW_FILTER, VIEW_SOURCE};
+use kalda_metadata::{
+    ConfigMap, ConfigResource, KALDA_VIEW_SCHEMAS, TopicImage, VIEW_FILTER, VIEW_SOURCE,
+};
 use kalda_model::{AliasTag, TopicId};
 use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::create_topics::CreatableTopic;
@@ -19,7 +21,7 @@ impl Controller<'_> {
         topic: &CreatableTopic,
         settings: &ConfigMap,
     ) -> Result<Option<&TopicImage>, Refusal> {
-        check_filter(settings)?;
+        self.check_filter(settings)?;
         let Some(name) = settings.get(VIEW_SOURCE) else { return Ok(None) };
         let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidConfig, text));
         let Some(source) = self.image.topics.by_name(name) else {
@@ -98,27 +100,41 @@ impl Controller<'_> {
         );
         Err(Refusal::new(ErrorCode::PolicyViolation, text))
     }
-}
 
-/// Checks a change of settings. Groups and rights of a view belong to its source, and to whether producers
-/// may write to it.
-pub(crate) fn check_change(old: Option<&ConfigMap>, new: &ConfigMap) -> Result<(), Refusal> {
-    let old = |name| old.and_then(|old| old.get(name));
-    if old(VIEW_SOURCE) != new.get(VIEW_SOURCE) {
-        return refuse(VIEW_IS_FIXED);
-    }
-    if old(VIEW_FILTER).is_some() != new.contains_key(VIEW_FILTER) {
-        return refuse(format!("{VIEW_FILTER} cannot be added or removed. Create another view."));
-    }
-    check_filter(new)
-}
-
-fn check_filter(settings: &ConfigMap) -> Result<(), Refusal> {
-    match settings.get(VIEW_FILTER).map(|text| Filter::parse(text)) {
-        Some(Err(why)) => refuse(format!("Invalid {VIEW_FILTER}: {why}.")),
-        Some(Ok(_)) if !settings.contains_key(VIEW_SOURCE) => {
-            refuse(format!("{VIEW_FILTER} needs {VIEW_SOURCE}."))
+    /// Checks a change of settings. Groups and rights of a view belong to its source, and to whether producers
+    /// may write to it.
+    pub(crate) fn check_view_change(
+        &self,
+        old: Option<&ConfigMap>,
+        new: &ConfigMap,
+    ) -> Result<(), Refusal> {
+        let old = |name| old.and_then(|old| old.get(name));
+        if old(VIEW_SOURCE) != new.get(VIEW_SOURCE) {
+            return refuse(VIEW_IS_FIXED);
         }
-        _ => Ok(()),
+        if old(VIEW_FILTER).is_some() != new.contains_key(VIEW_FILTER) {
+            return refuse(format!(
+                "{VIEW_FILTER} cannot be added or removed. Create another view."
+            ));
+        }
+        if old(VIEW_FILTER) == new.get(VIEW_FILTER) { Ok(()) } else { self.check_filter(new) }
+    }
+
+    fn check_filter(&self, settings: &ConfigMap) -> Result<(), Refusal> {
+        let filter = match settings.get(VIEW_FILTER).map(|text| Filter::parse_new(text)) {
+            None => return Ok(()),
+            Some(Err(why)) => return refuse(format!("Invalid {VIEW_FILTER}: {why}.")),
+            Some(Ok(filter)) => filter,
+        };
+        if !settings.contains_key(VIEW_SOURCE) {
+            return refuse(format!("{VIEW_FILTER} needs {VIEW_SOURCE}."));
+        }
+        match self.image.brokers.values().find(|it| !it.has_feature(KALDA_VIEW_SCHEMAS)) {
+            Some(broker) if filter.needs_decoding() => refuse(format!(
+                "This {VIEW_FILTER} needs this release of Kalda, also on broker {}, which could show records that the filter hides.",
+                broker.id
+            )),
+            _ => Ok(()),
+        }
     }
 }

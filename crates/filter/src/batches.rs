@@ -5,8 +5,9 @@ use kalda_records::{
     BatchBuilder, BatchIter, BatchOptions, BatchView, EndTxnMarker, Rebuilder, RecordStream,
     emptied,
 };
+use kalda_schemas::Catalog;
 
-use crate::{Filter, Tombstones};
+use crate::{Filter, NoSchema};
 
 /// After this many decompressed bytes, the rest is left for the next fetch.
 const PLAIN_BYTES_MAX: usize = 16 << 20;
@@ -14,6 +15,17 @@ const PLAIN_BYTES_MAX: usize = 16 << 20;
 /// A batch is damaged, so its records can neither be shown nor skipped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Undecodable;
+
+/// A batch that the filter cannot test yet. Neither it nor a later one is shown or skipped.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Wait {
+    /// The first offset of the batch.
+    pub batch: Offset,
+    /// The record that names the schema.
+    pub record: Offset,
+    /// What the filter waits for.
+    pub schema: NoSchema,
+}
 
 /// What moves a consumer past the last records of a fetch, if they do not match.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,15 +50,19 @@ pub struct Shown {
     pub offsets: Vec<Offset>,
     /// The offset after the last batch that [`Filter::apply`] has tested.
     pub read_end: Option<Offset>,
+    /// Set if the filter has stopped because it lacks a schema.
+    pub wait: Option<Wait>,
     /// The offset after the last batch that is shown.
     end: Option<Offset>,
 }
 
 impl Filter {
-    /// Leaves the deleted records of a batch out. A consumer with a position below `log_start` would not skip them.
+    /// Leaves out the records of a batch that are deleted or that the reader has passed. A consumer with a position
+    /// below the start of the log would not skip them. And no batch may end below the offset of the fetch: Sarama
+    /// skips an offset for it (`parseRecords` in <https://github.com/IBM/sarama/blob/main/consumer.go>).
     #[must_use]
-    pub fn starting_at(mut self, log_start: Offset) -> Self {
-        self.log_start = log_start;
+    pub fn starting_at(mut self, start: Offset) -> Self {
+        self.start = start;
         self
     }
 
@@ -58,18 +74,19 @@ impl Filter {
     pub fn apply(
         &self,
         mut batches: &[u8],
-        tombstones: Tombstones,
+        catalog: &dyn Catalog,
         record_bytes_max: usize,
         ending: Ending,
     ) -> Result<Shown, Undecodable> {
         let (mut shown, mut last, mut plain_bytes) = (Shown::default(), None, 0);
         while !batches.is_empty() && plain_bytes < PLAIN_BYTES_MAX {
             let added = BatchView::new(batches).map_err(|_| Undecodable).and_then(|batch| {
-                Ok((batch, self.add(&batch, tombstones, record_bytes_max, ending, &mut shown)?))
+                Ok((batch, self.add(&batch, catalog, record_bytes_max, ending, &mut shown)?))
             });
             let (batch, len) = match added {
                 Err(error) if last.is_none() => return Err(error),
                 Err(_) => break,
+                Ok(_) if shown.wait.is_some() => break,
                 Ok(added) => added,
             };
             last = Some(batch);
@@ -95,15 +112,18 @@ impl Filter {
     pub fn apply_to_all(
         &self,
         batches: &[u8],
-        tombstones: Tombstones,
+        catalog: &dyn Catalog,
         record_bytes_max: usize,
         shown: &mut Shown,
     ) -> Result<(), Undecodable> {
         let mut result = Ok(());
         for batch in BatchIter::new(batches) {
+            if shown.wait.is_some() {
+                break;
+            }
             let added = self.add(
                 &batch.map_err(|_| Undecodable)?,
-                tombstones,
+                catalog,
                 record_bytes_max,
                 Ending::Header,
                 shown,
@@ -117,7 +137,7 @@ impl Filter {
     fn add(
         &self,
         batch: &BatchView<'_>,
-        tombstones: Tombstones,
+        catalog: &dyn Catalog,
         record_bytes_max: usize,
         ending: Ending,
         shown: &mut Shown,
@@ -143,16 +163,24 @@ impl Filter {
             }
             next = record.offset.plus(1);
             plain_bytes += record.size() + size_of::<Offset>();
-            if record.offset < self.log_start {
+            if record.offset < self.start {
                 continue;
             }
-            if self.matches(&record, tombstones) {
-                rest.append(&record).map_err(|_| Undecodable)?;
-                offsets.push(record.offset);
-                matched += 1;
-            } else if let Some(tombstone) = self.tombstone(&record) {
-                rest.append(&tombstone).map_err(|_| Undecodable)?;
-                offsets.push(record.offset);
+            let kept = self.matches(&record, catalog).and_then(|is_match| {
+                matched += i32::from(is_match);
+                if is_match { Ok(Some(record)) } else { self.tombstone(&record, catalog) }
+            });
+            match kept {
+                Ok(Some(kept)) => {
+                    rest.append(&kept).map_err(|_| Undecodable)?;
+                    offsets.push(record.offset);
+                }
+                Ok(None) => {}
+                Err(schema) => {
+                    let (batch, record) = (batch.base_offset(), record.offset);
+                    shown.wait = Some(Wait { batch, record, schema });
+                    return Ok(plain_bytes);
+                }
             }
         }
         if matched == batch.count() {
@@ -171,16 +199,6 @@ impl Filter {
 }
 
 impl Shown {
-    /// Removes a first batch that was cut to end below the offset of the fetch. Kafka never sends one, and Sarama
-    /// skips an offset for it (`parseRecords` in <https://github.com/IBM/sarama/blob/main/consumer.go>).
-    pub fn begin_at(&mut self, offset: Offset) {
-        if let Some(first) =
-            BatchView::new(&self.batches).ok().filter(|it| it.next_offset() <= offset)
-        {
-            self.batches.drain(..first.size());
-        }
-    }
-
     fn add(&mut self, batch: &[u8], end: Offset) {
         self.batches.extend_from_slice(batch);
         self.end = Some(end);
@@ -203,6 +221,7 @@ fn marker_at_end_of(batch: &BatchView<'_>) -> BatchBuilder {
 #[cfg(test)]
 mod tests {
     use kalda_records::{BATCH_OVERHEAD, NewHeader, RecordView, crc32c};
+    use kalda_schemas::NoCatalog;
     use proptest::prelude::*;
     use proptest::test_runner::{Config, RngSeed};
 
@@ -221,12 +240,8 @@ mod tests {
     }
 
     fn ended(batches: &[Vec<u8>], ending: Ending) -> Result<Vec<(i64, i64, i32)>, Undecodable> {
-        let shown = Filter::parse("key=a").unwrap().apply(
-            &batches.concat(),
-            Tombstones::Tested,
-            99,
-            ending,
-        )?;
+        let shown =
+            Filter::parse("key=a").unwrap().apply(&batches.concat(), &NoCatalog, 99, ending)?;
         let shown = BatchIter::new(&shown.batches)
             .map(Result::unwrap)
             .inspect(|it| assert!(it.is_intact()));
@@ -255,7 +270,7 @@ mod tests {
         let filter = Filter::parse("-key=hidden $.region=eu else=tombstone").unwrap();
         for keys in [&["a"][..], &["a", "hidden"]] {
             let batch = batch(0, Compression::None, keys);
-            let shown = filter.apply(&batch, Tombstones::Passed, 99, Ending::Header).unwrap();
+            let shown = filter.apply(&batch, &NoCatalog, 99, Ending::Header).unwrap();
             let records = BatchView::new(&shown.batches).unwrap().records().map(Result::unwrap);
             assert_eq!(Vec::from_iter(records), [RecordView::tombstone(Offset(0), 1, Some(b"a"))]);
         }
@@ -266,7 +281,7 @@ mod tests {
         let batch = batch(0, Compression::None, &["a", "b", "a"]);
         for (start, offsets) in [(0, vec![0, 2]), (1, vec![2]), (3, vec![])] {
             let filter = Filter::parse("key=a").unwrap().starting_at(Offset(start));
-            let shown = filter.apply(&batch, Tombstones::Tested, 99, Ending::Header).unwrap();
+            let shown = filter.apply(&batch, &NoCatalog, 99, Ending::Header).unwrap();
             let records = BatchView::new(&shown.batches).unwrap().records();
             assert_eq!(Vec::from_iter(records.map(|it| it.unwrap().offset.0)), offsets);
         }
@@ -277,8 +292,8 @@ mod tests {
         let (filter, batch) =
             (Filter::parse("key=a").unwrap(), batch(0, Compression::None, &["a", "b"]));
         for (offset, bases) in [(0, vec![0, 1]), (1, vec![1])] {
-            let mut shown = filter.apply(&batch, Tombstones::Tested, 99, Ending::Marker).unwrap();
-            shown.begin_at(Offset(offset));
+            let filter = filter.clone().starting_at(Offset(offset));
+            let shown = filter.apply(&batch, &NoCatalog, 99, Ending::Marker).unwrap();
             let sent = BatchIter::new(&shown.batches).map(|it| it.unwrap().base_offset().0);
             assert_eq!(Vec::from_iter(sent), bases);
         }
@@ -291,7 +306,7 @@ mod tests {
         let all =
             [batch(0, Compression::Lz4, &["b", "a"]), damaged, batch(3, Compression::None, &["a"])];
         let (filter, mut shown) = (Filter::parse("key=a").unwrap(), Shown::default());
-        let result = filter.apply_to_all(&all.concat(), Tombstones::Tested, 99, &mut shown);
+        let result = filter.apply_to_all(&all.concat(), &NoCatalog, 99, &mut shown);
         assert_eq!((result, shown.offsets), (Err(Undecodable), vec![Offset(1), Offset(3)]));
     }
 
@@ -325,12 +340,16 @@ mod tests {
             let crc = crc32c(&batch[21..]);
             batch[17..21].copy_from_slice(&crc.to_be_bytes());
             let filter = Filter::parse(&text).unwrap();
-            let Ok(shown) = filter.apply(&batch, Tombstones::Tested, 99, Ending::Header) else {
+            let Ok(shown) = filter.apply(&batch, &NoCatalog, 99, Ending::Header) else {
                 prop_assert!(!changes.is_empty());
                 return Ok(());
             };
+            if shown.wait.is_some() {
+                prop_assert!(!changes.is_empty() && shown.batches.is_empty());
+                return Ok(());
+            }
             let records = |bytes| BatchView::new(bytes).unwrap().records().map(Result::unwrap);
-            let matching = records(&batch).filter(|it| filter.matches(it, Tombstones::Tested));
+            let matching = records(&batch).filter(|it| filter.matches(it, &NoCatalog) == Ok(true));
             prop_assert_eq!(Vec::from_iter(records(&shown.batches)), Vec::from_iter(matching));
         }
     }

@@ -45,6 +45,10 @@ impl JsonPath {
         Ok(Self(steps))
     }
 
+    pub(crate) fn is_root(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Whether a value at this path satisfies `test`.
     pub(crate) fn any(&self, value: &Value, test: &dyn Fn(&Value) -> bool) -> bool {
         any(&self.0, value, test)

@@ -9,7 +9,7 @@ use crate::json_path::JsonPath;
 
 /// A path, and what a value there must be.
 #[derive(Clone, Debug)]
-pub struct JsonTerm {
+pub(crate) struct JsonTerm {
     path: JsonPath,
     comparison: Comparison,
     wanted: Wanted,
@@ -50,12 +50,11 @@ const COMPARISONS: &[(&str, Comparison)] = &[
 ];
 
 impl JsonTerm {
-    /// Parses what follows the first `$` of the word.
+    /// Parses `text`, which is the end of the word from the path on.
     ///
     /// # Errors
     /// The path or the operator is invalid.
-    pub fn parse(word: &Word) -> Result<Self, String> {
-        let text = word.text.split_once('$').map_or("", |it| it.1);
+    pub(crate) fn parse(word: &Word, text: &str) -> Result<Self, String> {
         let operator = text.find(['=', '!', '~', '<', '>']).unwrap_or(text.len());
         let (path, rest) = text.split_at(operator);
         let path = JsonPath::parse(path)?;
@@ -78,9 +77,13 @@ impl JsonTerm {
         Ok(Self { path, comparison, wanted })
     }
 
+    /// Whether it compares the whole key or value with a number.
+    pub(crate) fn is_of_number(&self) -> bool {
+        self.path.is_root() && matches!(self.wanted, Wanted::Number(_))
+    }
+
     /// Whether a value at the path passes the test.
-    #[must_use]
-    pub fn matches(&self, json: &Value) -> bool {
+    pub(crate) fn matches(&self, json: &Value) -> bool {
         self.path.any(json, &|found| self.comparison.applies(found, &self.wanted))
     }
 }

@@ -1,15 +1,24 @@
-//! Terms that select records: the filters of views, and the JSON paths of the console's search.
+//! The terms that select records, in a search and in the filter of a view, and what they see of a record.
 //!
-//! The controller checks a filter, and brokers apply it. Pure: no disk, no clock.
+//! The controller checks a filter, brokers apply it, and clients search. Pure: no disk, no clock.
 
 mod json_path;
 mod json_term;
 mod words;
 
+mod data;
+mod mistakes;
+mod query;
+mod term;
+
 mod batches;
 mod filter;
 
-pub use batches::{Ending, Shown, Undecodable};
-pub use filter::{Filter, Tombstones};
-pub use json_term::JsonTerm;
+#[cfg(test)]
+mod tests;
+
+pub use batches::{Ending, Shown, Undecodable, Wait};
+pub use data::{NoSchema, Record};
+pub use filter::Filter;
+pub use query::Query;
 pub use words::{Word, words};

@@ -6,6 +6,7 @@
 //!
 //! <https://docs.confluent.io/platform/current/schema-registry/develop/api.html>
 
+mod catalog;
 mod config;
 mod content;
 mod contract;
@@ -18,6 +19,7 @@ mod state;
 mod subject;
 mod validation;
 
+pub use catalog::{Age, TopicSchemas};
 pub use error::{Code, Error};
 pub use record::{Record, Update};
 pub use request::{Certainty, Decision, Request, Response};

@@ -1,5 +1,7 @@
 //! Who may do what. Kafka's ACLs have no subjects, so a subject counts as its topic.
 
+use std::collections::BTreeSet;
+
 use crate::subject;
 
 /// An operation of Kafka's ACLs.
@@ -41,6 +43,11 @@ pub trait Rights {
     /// Whether a list may contain the resource. A refusal is nothing for an audit log.
     fn shows(&self, resource: Resource<'_>) -> bool {
         self.allows(Action::Describe, resource)
+    }
+
+    /// The sources of the views that it may describe.
+    fn view_sources(&self) -> BTreeSet<String> {
+        BTreeSet::new()
     }
 }
 

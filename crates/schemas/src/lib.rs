@@ -6,6 +6,7 @@
 //! file or a URL that a schema names.
 
 mod avro;
+mod catalog;
 pub mod columns;
 mod comparison;
 mod frame;
@@ -19,6 +20,7 @@ pub mod varint;
 
 use std::collections::BTreeMap;
 
+pub use catalog::{Absence, Catalog, NoCatalog};
 pub use comparison::{Change, Incompatibility, Policy};
 pub use frame::{Framed, Guid, SchemaId, Side};
 pub use json_schema::Sample;
@@ -243,6 +245,18 @@ impl Schema {
             Parsed::Protobuf(schema) => schema.to_json(position, data, style),
         };
         json.ok_or_else(limits::undecodable)
+    }
+
+    /// The data as users see and search it: [`Style::Readable`], with the zeros that Protobuf leaves out. So a later
+    /// version of a schema can show the same data with more fields.
+    ///
+    /// # Errors
+    /// The data does not fit the schema, or exceeds a limit.
+    pub fn show(&self, position: Option<&[u8]>, data: &[u8]) -> Result<String, String> {
+        match &self.0 {
+            Parsed::Protobuf(schema) => schema.show(position, data).ok_or_else(limits::undecodable),
+            Parsed::Avro(_) | Parsed::Json(_) => self.decode(position, data, Style::Readable),
+        }
     }
 
     /// Appends the data that follows the id of the schema. For Protobuf, the value is the first

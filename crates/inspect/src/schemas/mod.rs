@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_client::{Client, ConsumedRecord};
-use kalda_schemas::{Framed, SchemaId};
+use kalda_schemas::{Absence, Catalog, Framed, SchemaId};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
@@ -200,7 +200,7 @@ impl Schemas {
     #[must_use]
     pub fn obstacle(&self, encoded: Encoded<'_>) -> Option<String> {
         let (_, error) = self.cache.lock().readers.get(&encoded.framed()?.0)?.clone().err()?;
-        (error.status() != 404 && !error.is_off()).then_some(error.message)
+        (!error.is_absence()).then_some(error.message)
     }
 
     /// The data as JSON. Loads its schema if that is needed.
@@ -225,6 +225,11 @@ impl Schemas {
         side: Side,
     ) -> Result<Arc<Schema>, SchemaError> {
         self.reader(&(id, topic.to_owned(), side)).await
+    }
+
+    /// The schemas that [`load`](Self::load) has found for the records of a topic.
+    pub(crate) fn catalog<'a>(&'a self, topic: &'a str) -> impl Catalog {
+        Loaded { schemas: self, topic }
     }
 
     fn known(&self, used: &Use) -> Option<Arc<Schema>> {
@@ -259,6 +264,21 @@ impl Schemas {
     }
 }
 
+struct Loaded<'a> {
+    schemas: &'a Schemas,
+    topic: &'a str,
+}
+
+impl Catalog for Loaded<'_> {
+    fn find(&self, id: SchemaId, side: Side) -> Result<Arc<Schema>, Absence> {
+        match self.schemas.cache.lock().readers.get(&(id, self.topic.to_owned(), side)) {
+            Some(Ok(schema)) => Ok(Arc::clone(schema)),
+            Some(Err((_, error))) if error.is_absence() => Err(Absence::Unregistered),
+            Some(Err(_)) | None => Err(Absence::Unavailable),
+        }
+    }
+}
+
 fn decode(
     schema: &Schema,
     Framed { id, position, data }: Framed<'_>,
@@ -269,8 +289,9 @@ fn decode(
         Format::Protobuf => "Protobuf",
         Format::Json => "JSON",
     };
-    Ok(Decoded {
-        json: schema.decode(position, data, style)?,
-        schema: format!("{format}, schema {id}"),
-    })
+    let json = match style {
+        Style::Readable => schema.show(position, data)?,
+        Style::Standard => schema.decode(position, data, style)?,
+    };
+    Ok(Decoded { json, schema: format!("{format}, schema {id}") })
 }

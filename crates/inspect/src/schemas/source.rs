@@ -43,6 +43,11 @@ impl SchemaError {
         self.message == OFF
     }
 
+    /// Whether there is no such schema.
+    pub(super) fn is_absence(&self) -> bool {
+        self.status() == 404 || self.is_off()
+    }
+
     /// The status of HTTP.
     #[must_use]
     pub fn status(&self) -> u16 {

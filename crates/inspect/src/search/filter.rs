@@ -1,8 +1,10 @@
 //! Search terms applied to a consumer, for the console and for the HTTP API.
 
 use kalda_client::ConsumedRecord;
+use kalda_filter::{NoSchema, Query, Record};
+use kalda_schemas::Side;
 
-use super::query::{Parts, Query};
+use super::LeaderSearch;
 use crate::schemas::{Encoded, Schemas};
 
 const CONSUMER: &[(&str, &str)] = &[
@@ -17,7 +19,7 @@ const CONSUMER: &[(&str, &str)] = &[
 #[derive(Debug, Default)]
 pub struct RecordFilter {
     query: Query,
-    /// The same as text, for the leaders.
+    /// The same for the leaders.
     text: String,
 }
 
@@ -27,7 +29,7 @@ impl RecordFilter {
     /// # Errors
     /// A term is invalid. The text says why.
     pub fn parse(text: &str) -> Result<Self, String> {
-        Ok(Self { query: Query::parse(text)?, text: text.to_owned() })
+        Ok(Self { query: Query::parse(text)?, text: LeaderSearch::request(text) })
     }
 
     /// Whether every record matches.
@@ -38,16 +40,71 @@ impl RecordFilter {
 
     /// Calls `build` with the settings of a consumer that gets only batches in which a record may match.
     pub fn with_settings<T>(&self, build: impl FnOnce(&[(&str, &str)]) -> T) -> T {
-        let own = [("kalda.search", &*self.text)];
+        let own = [("kalda.search", if self.is_empty() { "" } else { &*self.text })];
         build(&[CONSUMER, &own].concat())
     }
 
-    /// Loads the schemas of the records, and removes the records that do not match.
+    /// Loads the schemas of the records, and removes the records that do not match or
+    /// [lack their schema](Self::lacking_schema).
     pub async fn retain(&self, records: &mut Vec<ConsumedRecord>, schemas: &Schemas) {
         let data = records.iter().flat_map(|record| [Encoded::key(record), Encoded::value(record)]);
         schemas.load(data.flatten()).await;
         if !self.is_empty() {
-            records.retain(|record| self.query.matches(Parts::of(record, schemas)));
+            records.retain(|record| self.judge(record, schemas) == Ok(true));
         }
+    }
+
+    /// Why the filter cannot say whether the record matches, after [`Schemas::load`].
+    #[must_use]
+    pub fn lacking_schema(&self, record: &ConsumedRecord, schemas: &Schemas) -> Option<String> {
+        let NoSchema { id, .. } = self.judge(record, schemas).err()?;
+        let mut data = [Encoded::key(record), Encoded::value(record)].into_iter().flatten();
+        let obstacle = data.find_map(|it| schemas.obstacle(it));
+        Some(obstacle.unwrap_or_else(|| format!("no registry has returned the schema {id}")))
+    }
+
+    fn judge(&self, record: &ConsumedRecord, schemas: &Schemas) -> Result<bool, NoSchema> {
+        self.query.matches(&Consumed(record), &schemas.catalog(&record.partition.topic))
+    }
+}
+
+struct Consumed<'a>(&'a ConsumedRecord);
+
+impl Record for Consumed<'_> {
+    fn timestamp(&self) -> i64 {
+        self.0.timestamp
+    }
+
+    fn data(&self, side: Side) -> Option<&[u8]> {
+        if side == Side::Key { self.0.key.as_deref() } else { self.0.value.as_deref() }
+    }
+
+    fn header_pairs(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.0.headers.iter().map(|(name, value)| (&name[..], value.as_deref().unwrap_or_default()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kalda_model::{LeaderEpoch, Offset, TopicPartition};
+
+    use super::*;
+
+    #[test]
+    fn a_search_names_the_schema_that_it_lacks() {
+        let record = ConsumedRecord {
+            partition: TopicPartition::new("orders", 0),
+            offset: Offset(7),
+            timestamp: 5,
+            timestamp_type: kalda_records::TimestampType::CreateTime,
+            leader_epoch: LeaderEpoch(0),
+            key: Some("anna".into()),
+            value: Some("\0\0\0\0\x07\x02".into()),
+            headers: vec![("empty".into(), None)],
+        };
+        let (filter, schemas) = (|terms| RecordFilter::parse(terms).unwrap(), Schemas::default());
+        assert_eq!(filter("key=anna header:empty time>=5").judge(&record, &schemas), Ok(true));
+        assert!(filter("-$.a=1").lacking_schema(&record, &schemas).unwrap().ends_with("schema 7"));
+        assert_eq!(filter("-$.a=1 key=bob").lacking_schema(&record, &schemas), None);
     }
 }

@@ -1,22 +1,30 @@
 //! The part of a search that the leader of a partition runs: it leaves out batches without a match, so
 //! that they do not travel to the console. The console looks at each record of the others.
 
-use std::borrow::Cow;
-
+use kalda_filter::Query;
 use kalda_records::{BatchView, HEADERS_MAX, RecordStream, RecordView, emptied};
-use kalda_schemas::Side;
+use kalda_schemas::NoCatalog;
 
-use super::query::{Parts, Query};
+/// Precedes the terms in a fetch, and names their language. Nodes of 0.1.1 mean something else by some terms. Their
+/// leaders refuse this as a path and send all batches, and their clients do not send it.
+const LANGUAGE: &str = "$..2 ";
 
 /// A search on a leader.
 #[derive(Debug)]
 pub struct LeaderSearch(Query);
 
 impl LeaderSearch {
-    /// `None` if every record matches, or if a newer console sent the search.
+    /// What a client sends for these terms.
     #[must_use]
-    pub fn parse(search: &str) -> Option<Self> {
-        Query::parse(search).ok().filter(|query| !query.is_empty()).map(Self)
+    pub fn request(terms: &str) -> String {
+        format!("{LANGUAGE}{terms}")
+    }
+
+    /// Reads a [`request`](Self::request). `None` if every record matches, or if the client has another language.
+    #[must_use]
+    pub fn parse(request: &str) -> Option<Self> {
+        let query = Query::parse(request.strip_prefix(LANGUAGE)?).ok();
+        query.filter(|query| !query.is_empty()).map(Self)
     }
 
     /// The batches in which a record may match, and the headers of the others, from which consumers
@@ -50,23 +58,8 @@ impl LeaderSearch {
     }
 
     fn may_match_record(&self, record: &RecordView<'_>) -> bool {
-        if record.header_count() > HEADERS_MAX {
-            return true;
-        }
-        // Only the console has the schemas.
-        let may_have_schema = |data: Option<&[u8]>| data.is_some_and(|data| data.starts_with(&[0]));
-        let headers = record.headers().filter_map(Result::ok);
-        let headers: Vec<_> = headers.map(|it| (it.key, it.value.unwrap_or_default())).collect();
-        let names_schema =
-            headers.iter().any(|(key, _)| [Side::Key.header(), Side::Value.header()].contains(key));
-        if names_schema || may_have_schema(record.key) || may_have_schema(record.value) {
-            return true;
-        }
-        self.0.matches(Parts {
-            key: record.key.map(Cow::Borrowed),
-            value: record.value.map(Cow::Borrowed),
-            headers,
-        })
+        // Only the client knows its registry.
+        record.header_count() > HEADERS_MAX || self.0.matches(record, &NoCatalog) != Ok(false)
     }
 }
 
@@ -74,6 +67,10 @@ impl LeaderSearch {
 mod tests {
     use super::*;
     use kalda_records::{BatchBuilder, BatchOptions, Compression};
+
+    fn search(terms: &str) -> Option<LeaderSearch> {
+        LeaderSearch::parse(&LeaderSearch::request(terms))
+    }
 
     fn batch(base_offset: i64, compression: Compression, values: [&[u8]; 2]) -> Vec<u8> {
         let mut builder = BatchBuilder::new(BatchOptions {
@@ -91,7 +88,7 @@ mod tests {
         let header = kalda_records::NewHeader { key: "__value_schema_id", value: Some(&[1; 17]) };
         builder.append(1, None, Some(b"\x02"), &[header]);
         let batch = builder.build().unwrap().to_vec();
-        assert_eq!(LeaderSearch::parse("paid").unwrap().reduce(&batch, usize::MAX), batch);
+        assert_eq!(search("paid").unwrap().reduce(&batch, usize::MAX), batch);
     }
 
     #[test]
@@ -99,7 +96,7 @@ mod tests {
         let mut damaged = batch(0, Compression::None, [b"open", b"paid"]);
         let last_letter = damaged.len() - 2;
         damaged[last_letter] ^= 1;
-        assert_eq!(LeaderSearch::parse("paid").unwrap().reduce(&damaged, usize::MAX), damaged);
+        assert_eq!(search("paid").unwrap().reduce(&damaged, usize::MAX), damaged);
     }
 
     #[test]
@@ -108,11 +105,12 @@ mod tests {
         let with_schema = batch(4, Compression::None, [b"open", b"\0\0\0\0\x01"]);
         let all =
             [batch(0, Compression::None, [b"open", b"open"]), found.clone(), with_schema.clone()];
-        let reduced = LeaderSearch::parse("paid").unwrap().reduce(&all.concat(), usize::MAX);
+        let reduced = search("paid").unwrap().reduce(&all.concat(), usize::MAX);
         let first = BatchView::new(&reduced).unwrap();
         assert!(first.is_intact());
         assert_eq!((first.count(), first.next_offset().0), (0, 2));
         assert_eq!(&reduced[first.size()..], [found, with_schema].concat());
-        assert!(LeaderSearch::parse(" ").is_none() && LeaderSearch::parse("$.[").is_none());
+        assert!(search(" ").is_none() && search("$.[").is_none());
+        assert!(LeaderSearch::parse("header:trace=ABC").is_none(), "a client of 0.1.1");
     }
 }

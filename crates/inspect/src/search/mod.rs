@@ -2,7 +2,6 @@
 
 mod filter;
 mod leader;
-mod query;
 
 pub use filter::RecordFilter;
 pub use leader::LeaderSearch;

@@ -1,6 +1,7 @@
 //! A request during its decision, and the steps that many paths share.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 
 use kalda_schemas::{Form, Schema};
 use serde_json::{Value, json};
@@ -48,6 +49,26 @@ impl<'a> Call<'a> {
 
     pub(super) fn shows(&self, version: &Version) -> bool {
         self.rights.shows(Resource::of(&version.key.subject))
+    }
+
+    /// The first of the versions that the client needs to read a view: one of the source's subjects, or one that
+    /// those refer to.
+    pub(super) fn of_view(
+        &self,
+        mut all: impl Iterator<Item = &'a Version>,
+    ) -> Option<&'a Version> {
+        let (sources, mut seen) = (self.rights.view_sources(), BTreeSet::new());
+        let is_source = |it: &Version| matches!(Resource::of(&it.key.subject), Resource::Topic(name) if sources.contains(name));
+        all.find(|&version| {
+            let mut open = vec![version];
+            while let Some(user) = open.pop().filter(|_| !sources.is_empty()) {
+                if is_source(user) {
+                    return true;
+                }
+                open.extend(self.registry.referrers(&user.key).filter(|&it| seen.insert(&it.key)));
+            }
+            false
+        })
     }
 
     pub(super) fn require_writable(&self, scope: &str) -> Result<()> {

@@ -11,10 +11,12 @@ mod schemas;
 mod settings;
 mod subjects;
 
+use kalda_schemas::{SchemaId, percent};
 use serde_json::json;
 
 use crate::error::{Error, Result};
-use crate::{Action, Decision, Registry, Request, Response, Rights, subject};
+use crate::state::Version;
+use crate::{Action, AllRights, Certainty, Decision, Registry, Request, Response, Rights, subject};
 use call::Call;
 
 impl Registry {
@@ -33,6 +35,18 @@ impl Registry {
         let decision =
             route(&call, path, cluster_id).unwrap_or_else(|error| Response::from(error).into());
         Decision { certainty: call.certainty.get(), ..decision }
+    }
+
+    /// The schema that a deserializer gets for an id in a record of this subject.
+    pub(crate) fn named_by(&self, id: SchemaId, subject: &str) -> Option<(&Version, Certainty)> {
+        let target = format!("/schemas/ids/{id}?subject={}", percent::encode(subject));
+        let request = Request { method: "GET".to_owned(), target, body: String::new() };
+        let call = Call::new(self, &request, &AllRights, None);
+        let found = match id {
+            SchemaId::Number(_) => schemas::by_id(&call, &id.to_string()),
+            SchemaId::Guid(_) => schemas::by_guid(&call, &id.to_string()),
+        };
+        Some((self.version(&found.ok()?.key)?, call.certainty.get()))
     }
 }
 

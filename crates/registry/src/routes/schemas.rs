@@ -57,22 +57,23 @@ pub(super) fn by_id<'a>(call: &Call<'a>, id: &str) -> Result<&'a Version> {
         }
     }
     let context = own.map_or(subject::context(&wanted), Version::context);
-    visible(call, id, &mut own.into_iter().chain(all.filter(|it| it.context() == context)))
+    visible(call, id, own.into_iter().chain(all.filter(|it| it.context() == context)))
 }
 
 pub(super) fn by_guid<'a>(call: &Call<'a>, guid: &str) -> Result<&'a Version> {
     let id = Guid::parse(guid).map(SchemaId::Guid);
-    visible(call, guid, &mut id.into_iter().flat_map(|id| call.registry.with_id(id)))
+    visible(call, guid, id.into_iter().flat_map(|id| call.registry.with_id(id)))
 }
 
 fn visible<'a>(
-    call: &Call<'_>,
+    call: &Call<'a>,
     id: &str,
-    all: &mut dyn Iterator<Item = &'a Version>,
+    all: impl Iterator<Item = &'a Version> + Clone,
 ) -> Result<&'a Version> {
-    let mut all = all.peekable();
-    all.peek().ok_or_else(|| Code::SchemaNotFound.with(format!("Schema {id} not found")))?;
-    all.find(|it| call.shows(it)).ok_or_else(|| {
+    all.clone()
+        .next()
+        .ok_or_else(|| Code::SchemaNotFound.with(format!("Schema {id} not found")))?;
+    all.clone().find(|it| call.shows(it)).or_else(|| call.of_view(all)).ok_or_else(|| {
         Code::Forbidden.with(format!("User is denied: this needs an ACL with the operation Describe on a topic that has the schema {id}."))
     })
 }

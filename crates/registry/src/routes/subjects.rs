@@ -34,7 +34,9 @@ pub(super) fn versions(call: &Call<'_>, subject: &str) -> Result<Value> {
 
 /// Deserializers request the references of a schema without its context.
 pub(super) fn version<'a>(call: &Call<'a>, name: &str, at: &str) -> Result<&'a Version> {
-    call.search(name, |subject| call.version(subject, at))
+    let own = call.version(&call.aliased(call.qualified(name)), at).ok();
+    let of_view = own.filter(|it| !call.shows(it)).and_then(|it| call.of_view([it].into_iter()));
+    of_view.map_or_else(|| call.search(name, |subject| call.version(subject, at)), Ok)
 }
 
 pub(super) fn look_up(call: &Call<'_>, name: &str) -> Result<Value> {

@@ -8,6 +8,7 @@ mod contexts;
 mod karapace;
 mod numbers;
 mod rights;
+mod views;
 
 use kalda_registry::{AllRights, Record, Registry, Request, Rights};
 use serde_json::{Value, json};

@@ -23,20 +23,27 @@ impl Protobuf {
         style: Style,
     ) -> Option<String> {
         let index = self.message_of(position, &mut data)?;
-        Reader { schema: &self.types, style: Some(style), left: VALUES_MAX }.message(index, data, 0)
+        Reader::new(&self.types, Some(style)).message(index, data, 0)
+    }
+
+    /// Like [`Style::Readable`], with the zeros that the data leaves out.
+    pub(crate) fn show(&self, position: Option<&[u8]>, mut data: &[u8]) -> Option<String> {
+        let index = self.message_of(position, &mut data)?;
+        let readable = Reader::new(&self.types, Some(Style::Readable));
+        Reader { has_zeros: true, ..readable }.message(index, data, 0)
     }
 }
 
 /// Like [`Style::Readable`], but all messages are objects, and maps are lists of them.
 pub(super) fn plain(schema: &Types, index: usize, data: &[u8]) -> Option<String> {
-    Reader { schema, style: None, left: VALUES_MAX }.message(index, data, 0)
+    Reader::new(schema, None).message(index, data, 0)
 }
 
 /// A message as the text of a column. Only the standard style prints a `Struct` or an `Any` as its content.
 pub(super) fn json_of(schema: &Types, index: usize, data: &[u8]) -> Option<String> {
     let is_google = schema.messages[index].name.starts_with("google.protobuf.");
     let style = Some(if is_google { Style::Standard } else { Style::Readable });
-    Reader { schema, style, left: VALUES_MAX }.message(index, data, 0)
+    Reader::new(schema, style).message(index, data, 0)
 }
 
 /// Reads the number and the value of a field.
@@ -88,17 +95,23 @@ pub(super) enum Raw<'a> {
 struct Reader<'a> {
     schema: &'a Types,
     style: Option<Style>,
+    /// Whether it prints the zeros that the data leaves out.
+    has_zeros: bool,
     /// How many values may follow.
     left: usize,
 }
 
 impl<'a> Reader<'a> {
+    fn new(schema: &'a Types, style: Option<Style>) -> Self {
+        // The REST proxy prints the zeros.
+        Self { schema, style, has_zeros: style == Some(Style::Standard), left: VALUES_MAX }
+    }
+
     fn message(&mut self, index: usize, data: &[u8], depth: usize) -> Option<String> {
         let message = &self.schema.messages[index];
         let mut values = self.fields(message, data, depth)?;
         let is_standard = self.style == Some(Style::Standard);
-        if is_standard {
-            // The REST proxy prints the zeros that the data leaves out.
+        if self.has_zeros {
             self.left = self.left.checked_sub(message.fields.len())?;
             for (at, field) in message.fields.iter().enumerate() {
                 if field.is_implicit || field.label == Label::Repeated {

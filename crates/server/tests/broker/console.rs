@@ -16,9 +16,11 @@ fn the_leader_leaves_out_batches_without_a_match() {
     for values in [["open", "open"], ["open", "paid"], ["open", "open"]] {
         client.produce_ok("t", 0, batch(values));
     }
-    let mut search = |kalda_search: &str| {
-        let request =
-            FetchRequest { kalda_search: kalda_search.to_owned(), ..fetch_request("t", 0, 0) };
+    let mut search = |terms: &str| {
+        let request = FetchRequest {
+            kalda_search: kalda_inspect::LeaderSearch::request(terms),
+            ..fetch_request("t", 0, 0)
+        };
         only(client.call(12, &request)).records.unwrap()
     };
     let all = search("");

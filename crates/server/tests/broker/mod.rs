@@ -41,4 +41,5 @@ mod tools;
 mod topics;
 pub(crate) mod transaction_probes;
 mod transactions;
+mod view_schemas;
 mod views;

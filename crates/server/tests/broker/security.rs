@@ -40,9 +40,11 @@ const LISTENERS: [(&str, &str); 6] = [
 ];
 
 pub(crate) fn secured() -> Rig {
-    let mut settings = vec![AUTHORIZER];
-    settings.extend(LISTENERS);
-    Rig::start(&settings)
+    secured_with(&[])
+}
+
+pub(crate) fn secured_with(more: &[(&str, &str)]) -> Rig {
+    Rig::start(&[&[AUTHORIZER], &LISTENERS[..], more].concat())
 }
 
 fn authenticate(client: &mut Client, password: &str) -> (i16, Option<String>) {

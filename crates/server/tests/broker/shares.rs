@@ -19,6 +19,7 @@ use kalda_protocol::messages::update_features::{FeatureUpdateKey, UpdateFeatures
 
 use crate::broker::quotas::{OF_TEST, SHORT_WINDOW, set_quota};
 use crate::broker::rig::Rig;
+use crate::broker::view_schemas::{PUBLIC, REGISTRY, framed, register_avro};
 use crate::broker::views::{EU, keyed};
 use crate::client::{Client, batch, fetch_request, only, records};
 
@@ -194,6 +195,35 @@ fn a_group_gets_only_the_matching_records_of_a_view() {
 }
 
 #[test]
+fn a_group_waits_for_the_schema_of_a_view_and_loses_no_attempt() {
+    let (rig, _) = start_with(&[REGISTRY]);
+    let mut client = rig.client();
+    let view = client.create("public", -1, &PUBLIC);
+    allow_dead_letters(&mut client);
+    client.create("dlq.g", 1, &[("errors.deadletterqueue.group.enable", "true")]);
+    let letters = [
+        ("errors.deadletterqueue.topic.name", "dlq.g"),
+        ("errors.deadletterqueue.copy.record.enable", "true"),
+    ];
+    assert_eq!(client.alter_resource(GROUP_CONFIG, GROUP, &letters).0, 0);
+    client.produce_ok("t", 0, batch(["a", "{}"]));
+    client.produce_ok("t", 0, batch([framed(1, &[1]), framed(1, &[0])]));
+    let mut anna = Member::subscribe(&rig, GROUP, "anna", ("public", view));
+    assert_eq!(anna.fetch(&[]), "7-7*1");
+    for _ in 0..7 {
+        let request = anna.request(&[], 0);
+        assert_eq!(words(&anna.client.call(2, &request)), "");
+    }
+    register_avro(&mut client);
+    assert_eq!(anna.fetch(&[]), "9-9*1");
+    assert_eq!(anna.acknowledge(anna.epoch, (9, 9, REJECT)), ErrorCode::None);
+    let request =
+        FetchRequest { max_wait_ms: 20_000, min_bytes: 1, ..fetch_request("dlq.g", 0, 0) };
+    let letters = records(&only(client.call(12, &request)).records.unwrap());
+    assert_eq!(letters[0].value, framed(1, &[0]));
+}
+
+#[test]
 fn a_group_continues_after_a_batch_with_a_damaged_header() {
     let (rig, topic_id) = start();
     let log = rig.path("a").join("t-0/00000000000000000000.log");
@@ -236,10 +266,7 @@ fn a_lost_connection_and_a_release_wake_other_members() {
     assert_eq!(words(&anna.client.receive::<ShareFetchRequest>(2).unwrap()), "2-3*2");
 }
 
-/// Rejects eight records, one of them large, and returns the values of their dead letters.
-fn dead_letters(letters_config: (&str, &str)) -> Vec<String> {
-    let (rig, topic_id) = start();
-    let mut client = rig.client();
+fn allow_dead_letters(client: &mut Client) {
     let level = FeatureUpdateKey {
         feature: "share.version".to_owned(),
         max_version_level: 2,
@@ -249,6 +276,13 @@ fn dead_letters(letters_config: (&str, &str)) -> Vec<String> {
     let upgrade =
         UpdateFeaturesRequest { feature_updates: vec![level], ..UpdateFeaturesRequest::default() };
     assert_eq!(client.call(1, &upgrade).error_code, 0);
+}
+
+/// Rejects eight records, one of them large, and returns the values of their dead letters.
+fn dead_letters(letters_config: (&str, &str)) -> Vec<String> {
+    let (rig, topic_id) = start();
+    let mut client = rig.client();
+    allow_dead_letters(&mut client);
     client.create("dlq.t", 1, &[("errors.deadletterqueue.group.enable", "true"), letters_config]);
     let settings = [
         ("errors.deadletterqueue.topic.name", "dlq.t"),

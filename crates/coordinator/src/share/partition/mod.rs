@@ -178,6 +178,16 @@ impl SharePartition {
                 self.give_up(first, last, settings);
                 continue;
             }
+            self.take_back(member, first, last);
+        }
+        self.advance_start();
+    }
+
+    /// Releases records that a member has locked and never got. They lose no attempt.
+    pub fn take_back(&mut self, member: Member, first: Offset, last: Offset) {
+        let is_held = |(_, run): &(Offset, Run)| matches!(run.state, State::Acquired { member: of, .. } if of == member);
+        let held: Vec<_> = self.runs.within(first, last).filter(is_held).collect();
+        for (first, Run { last, .. }) in held {
             // The stored state still has the number from before this delivery.
             self.runs.update(first, last, |_, run| {
                 run.state = State::Available;
@@ -185,7 +195,6 @@ impl SharePartition {
             });
             self.available_from = self.available_from.min(first);
         }
-        self.advance_start();
     }
 
     /// Called when the log starts later than before: the records before `log_start` are gone.

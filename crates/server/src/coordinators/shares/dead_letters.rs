@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kalda_coordinator::share::partition::DeadLetters;
-use kalda_filter::{Filter, Tombstones};
+use kalda_filter::Filter;
 use kalda_metadata::config::broker_key;
 use kalda_metadata::{ConfigResource, Image, TopicImage};
 use kalda_model::{BrokerId, Offset};
@@ -21,6 +21,8 @@ use kalda_protocol::messages::create_topics::{
 };
 use kalda_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use kalda_records::{BatchBuilder, BatchIter, BatchOptions, NewHeader, RecordStream};
+use kalda_registry::{Age, TopicSchemas};
+use kalda_schemas::{Catalog, NoCatalog};
 
 use super::partition::LivePartition;
 use super::rules::{GroupRules, dead_letter_topic};
@@ -241,10 +243,20 @@ async fn originals(
         // Letters without a copy are better than none.
         let record_bytes_max = partition.hosted().log_config().record_bytes_max();
         let Ok(mut records) = RecordStream::new(&batch, record_bytes_max) else { continue };
+        let (registry, source) = (partition.registry(), &partition.hosted().topic);
+        let schemas = registry.as_ref().map(|it| TopicSchemas::new(it, Age::Current, source));
+        let catalog: &dyn Catalog = schemas.as_ref().map_or(&NoCatalog, |it| it);
         while let Ok(Some(record)) = records.read() {
-            let is_shown = filter.as_ref().is_none_or(|it| it.matches(&record, Tombstones::Tested));
-            if !is_shown || !(first..=last).contains(&record.offset) {
+            if !(first..=last).contains(&record.offset) {
                 continue;
+            }
+            match filter.as_ref().map(|it| it.matches(&record, catalog)) {
+                None | Some(Ok(true)) => {}
+                Some(Ok(false)) => continue,
+                Some(Err(lack)) => {
+                    partition.on_lack_of_schema();
+                    return Err(format!("the filter of the view waits for the schema {}", lack.id));
+                }
             }
             let copy = Bytes::copy_from_slice;
             let headers = record.headers().map_while(Result::ok);

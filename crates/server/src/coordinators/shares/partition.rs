@@ -22,6 +22,7 @@ use kalda_partitions::hosted::{
     Wanted, Who,
 };
 use kalda_protocol::ErrorCode;
+use kalda_registry::Registry;
 use kalda_storage::Uncached;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, oneshot};
@@ -42,6 +43,10 @@ pub(crate) struct LivePartition {
     leader_epoch: LeaderEpoch,
     state: OnceCell<Mutex<State>>,
     is_closed: AtomicBool,
+    /// For the dead letters of a view. Fetches provide it.
+    registry: Mutex<Option<Arc<Registry>>>,
+    /// Whether a dead letter waits for a newer state of it.
+    lacks_schema: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -90,7 +95,8 @@ impl LivePartition {
         leader_epoch: LeaderEpoch,
     ) -> Arc<Self> {
         let is_closed = AtomicBool::new(false);
-        Arc::new(Self { key, hosted, leader_epoch, state: OnceCell::new(), is_closed })
+        let (state, registry, lacks_schema) = Default::default();
+        Arc::new(Self { key, hosted, leader_epoch, state, is_closed, registry, lacks_schema })
     }
 
     /// Whether this is the state for that leader epoch of the partition.
@@ -345,6 +351,30 @@ impl LivePartition {
         state.acknowledging.push((write, stored));
         self.write_changes(coordinators, &mut state);
         Ok(Some(pending))
+    }
+
+    /// Releases records that a member has locked and does not get. Other fetches would not get them either, so
+    /// none is woken.
+    pub(crate) fn take_back(&self, member: Member, first: Offset, last: Offset) {
+        if let Ok(mut state) = self.lock() {
+            state.partition.take_back(member, first, last);
+        }
+    }
+
+    pub(super) fn registry(&self) -> Option<Arc<Registry>> {
+        self.registry.lock().clone()
+    }
+
+    pub(crate) fn set_registry(&self, registry: Arc<Registry>) {
+        *self.registry.lock() = Some(registry);
+    }
+
+    pub(super) fn on_lack_of_schema(&self) {
+        self.lacks_schema.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn take_lack_of_schema(&self) -> bool {
+        self.lacks_schema.swap(false, Ordering::AcqRel)
     }
 
     /// Releases the records of a member whose session has ended.

@@ -16,7 +16,7 @@ families! { ALL;
     DELAYED: Counter "kalda_view_delayed_seconds_total" ["topic"] "seconds",
         "Time that fetches have waited because of view.scan.max.bytes.per.second.";
     ERRORS: Counter "kalda_view_errors_total" ["topic"] "errors",
-        "Fetches that have failed because the filter could not read a batch.";
+        "Fetches in which the filter could not read a batch, or lacked a schema.";
 }
 
 type Named = (Family, fn(&Served) -> f64);

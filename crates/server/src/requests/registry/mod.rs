@@ -15,7 +15,7 @@ mod work;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_registry::{Certainty, Code, Decision, Error, Request, Response};
+use kalda_registry::{Certainty, Code, Decision, Error, Registry, Request, Response};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -64,6 +64,19 @@ impl Default for SchemaRegistry {
 struct Decided {
     at: copy::Position,
     decision: Decision,
+}
+
+/// The state that this node has. It is empty until something has needed the registry.
+pub(crate) fn known(broker: &Broker) -> Arc<Registry> {
+    broker.registry.copy.snapshot().map(|it| it.registry).unwrap_or_default()
+}
+
+/// A state with all changes that were acknowledged before the call.
+///
+/// # Errors
+/// The leader of the topic does not return it.
+pub(crate) async fn current(broker: &Arc<Broker>) -> Result<Arc<Registry>, Error> {
+    Ok(copy::update(broker).await?.registry)
 }
 
 async fn serve(broker: &Arc<Broker>, caller: &Caller, request: Request) -> Result<Response, Error> {

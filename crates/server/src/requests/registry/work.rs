@@ -1,13 +1,16 @@
 //! Runs decisions with the ACLs of their client, and keeps long work off the event loops.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kalda_metadata::VIEW_SOURCE;
 use kalda_protocol::ApiKey;
 use kalda_registry::{Action, AllRights, Code, Error, Request, Resource, Rights};
 use kalda_security::{CLUSTER_NAME, Operation, ResourceKind};
 
 use super::Decided;
 use super::copy::Snapshot;
+use crate::cluster::Cluster;
 use crate::cluster::security::{Access, Caller, ListenerKind};
 use crate::requests::broker::Broker;
 
@@ -24,7 +27,8 @@ pub(super) async fn decide(
         let access = caller
             .as_ref()
             .map(|it| cluster.access_control.of(it, ApiKey::DescribeCluster, ListenerKind::Clients))
-            .map(|it| it.in_call(kalda_extensions::calls::REGISTRY));
+            .map(|it| it.in_call(kalda_extensions::calls::REGISTRY))
+            .map(|access| ClientRights { access, cluster: &cluster });
         let rights: &dyn Rights = access.as_ref().map_or(&AllRights, |it| it);
         let decision = snapshot.registry.decide(&own, rights, &cluster.node.cluster_id);
         Decided { at: snapshot.at, decision }
@@ -46,7 +50,12 @@ pub(super) async fn aside<T: Send + 'static>(
     outcome.map_err(|error| Code::Store.with(format!("The request has failed: {error}.")))
 }
 
-impl Rights for Access<'_> {
+struct ClientRights<'a> {
+    access: Access<'a>,
+    cluster: &'a Cluster,
+}
+
+impl Rights for ClientRights<'_> {
     fn allows(&self, action: Action, resource: Resource<'_>) -> bool {
         let operation = match action {
             Action::Describe => Operation::Describe,
@@ -55,12 +64,19 @@ impl Rights for Access<'_> {
             Action::AlterConfigs => Operation::AlterConfigs,
         };
         let (kind, name) = named(resource);
-        Access::allows(self, operation, kind, name)
+        self.access.allows(operation, kind, name)
     }
 
     fn shows(&self, resource: Resource<'_>) -> bool {
         let (kind, name) = named(resource);
-        Access::shows(self, Operation::Describe, kind, name)
+        self.access.shows(Operation::Describe, kind, name)
+    }
+
+    fn view_sources(&self) -> BTreeSet<String> {
+        let (image, rules) = (self.cluster.node.image(), &self.cluster.access_control);
+        let views = image.topics_with(VIEW_SOURCE);
+        let shown = views.filter(|(view, _)| rules.shows_topic(self.access.caller, &view.name));
+        shown.map(|(_, source)| source.to_owned()).collect()
     }
 }
 

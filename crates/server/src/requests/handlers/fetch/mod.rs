@@ -32,6 +32,7 @@ use crate::requests::connection::EncodedResponse;
 use crate::requests::dispatch::{Refusal, RequestContext, decode};
 use crate::requests::gate::Admitted;
 use crate::requests::handlers::consumer_quota::ConsumerQuota;
+use crate::requests::views::SCHEMA_PAUSE;
 use plan::{Outcome, Read};
 use session::{Opening, SessionHandle};
 
@@ -131,6 +132,10 @@ pub(crate) async fn serve(
         thread_us += filtering.thread_us;
         let is_empty =
             fetched.iter().all(|one| one.error == ErrorCode::None && one.records.is_empty());
+        if filtering.lacks_schema && is_empty && !filtering.has_skipped {
+            // The client would ask again at once.
+            tokio::time::sleep(wait.saturating_sub(begun_at.elapsed()).min(SCHEMA_PAUSE)).await;
+        }
         if !(filtering.has_skipped && is_empty) || begun_at.elapsed() >= wait {
             cx.peer.gaps.lock().before_response(&mut fetched);
             break fetched;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use kalda_filter::Ending;
 use kalda_metadata::TopicImage;
+use kalda_model::Offset;
 use kalda_partitions::hosted::{FetchedRecords, TopicRef, Wanted};
 use kalda_protocol::ErrorCode;
 
@@ -37,6 +38,8 @@ pub(super) struct Filtering {
     pub(super) thread_us: i64,
     /// Whether it has moved a fetch offset past a gap.
     pub(super) has_skipped: bool,
+    /// Whether it has stopped at a record whose schema it lacks.
+    pub(super) lacks_schema: bool,
 }
 
 /// Filters on another thread. `fetched` has a result for each of `wanted`.
@@ -51,24 +54,24 @@ pub(super) async fn filter(
     for (at, view) in views {
         let Fetched { records, hosted: Some(hosted), .. } = &fetched[at] else { continue };
         if !records.is_empty() {
-            let reader = Reader::Consumer { ending, log_start: records.log_start_offset };
+            let (partition, reader) = (wanted[at].partition, Reader::Consumer { ending });
+            let start = records.log_start_offset.max(Offset(wanted[at].fetch_offset));
             let (source, records) = (hosted.log_config(), vec![records.records().clone()]);
             places.push((at, Arc::clone(&view)));
-            jobs.push(Job { view, source, records, reader });
+            jobs.push(Job { view, source, partition, records, start, reader });
         }
     }
     if jobs.is_empty() {
         return Filtering::default();
     }
-    let (results, thread_us) = cx.broker.clients.views.filter(&cx.broker.node, jobs).await;
+    let (results, thread_us) = cx.broker.clients.views.filter(&cx.broker, jobs).await;
+    let lacks_schema = results.iter().flatten().any(|shown| shown.wait.is_some());
     let (mut results, mut has_skipped) = (results.into_iter(), false);
     for (at, view) in places {
         let (want, Fetched { records, error, .. }) = (&mut wanted[at], &mut fetched[at]);
         match results.next().unwrap_or(Err(ErrorCode::UnknownServerError)) {
-            Ok(mut shown) => {
-                shown.begin_at(kalda_model::Offset(want.fetch_offset));
-                let has_match =
-                    shown.offsets.last().is_some_and(|last| last.0 >= want.fetch_offset);
+            Ok(shown) => {
+                let has_match = !shown.offsets.is_empty();
                 match shown.read_end.filter(|_| ending == Ending::Nothing && !has_match) {
                     None => records.set_part(shown.batches),
                     Some(end) => {
@@ -81,7 +84,7 @@ pub(super) async fn filter(
             Err(failure) => (*error, *records) = (failure, FetchedRecords::default()),
         }
     }
-    Filtering { thread_us, has_skipped }
+    Filtering { thread_us, has_skipped, lacks_schema }
 }
 
 fn ending(cx: &RequestContext, session: &SessionHandle) -> Ending {

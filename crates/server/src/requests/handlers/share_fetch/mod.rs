@@ -33,7 +33,7 @@ use crate::node::uncached::swap_errors;
 use crate::requests::connection::EncodedResponse;
 use crate::requests::dispatch::{Refusal, RequestContext, decode};
 use crate::requests::gate::{self, Admitted};
-use crate::requests::views::filter_of;
+use crate::requests::views::{SCHEMA_PAUSE, filter_of};
 
 /// `share.acquire.mode=record_limit`.
 const RECORD_LIMIT: i8 = 1;
@@ -116,8 +116,16 @@ async fn respond(
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
         let max_bytes = max_bytes.min(cx.broker.clients.limits.fetch_max_bytes);
         let max_bytes = max_bytes.min(quota.bytes_max);
-        let number = opened.number;
-        let fetch = Fetch { cx, member: &member, number, request: &request, max_bytes, filter_us };
+        let (number, lacks_schema) = (opened.number, Cell::new(false));
+        let fetch = Fetch {
+            cx,
+            member: &member,
+            number,
+            request: &request,
+            max_bytes,
+            filter_us,
+            lacks_schema,
+        };
         loop {
             let found = fetch.once(&opened.partitions, &rules, &image, deadline).await;
             let is_ready = found.has_results
@@ -137,7 +145,9 @@ async fn respond(
                 }
                 break;
             }
-            if !found.has_more {
+            if fetch.lacks_schema.take() {
+                tokio::time::sleep_until(deadline.min(Instant::now() + SCHEMA_PAUSE)).await;
+            } else if !found.has_more {
                 fetch.wait(&found.waits, &rules, deadline).await;
             }
         }
@@ -214,6 +224,8 @@ struct Fetch<'a> {
     max_bytes: usize,
     /// The time that filters took on other threads, for the quota of the client.
     filter_us: &'a Cell<i64>,
+    /// Whether a filter has stopped at a record whose schema it lacks.
+    lacks_schema: Cell<bool>,
 }
 
 /// The result of a look at all partitions.
@@ -292,6 +304,11 @@ impl Fetch<'_> {
                 }
                 (fetched, _) => fetched,
             };
+            if let (Ok((live, _)), Ok(Some(_))) = (&fetched, view)
+                && rules.copies_dead_letters
+            {
+                Box::pin(self.provide_registry(live)).await;
+            }
             let result = match fetched {
                 Ok((live, fetched)) if fetched.acquired.is_empty() => {
                     found.empty.push(*partition);

@@ -1,9 +1,11 @@
 //! Share fetches from views with a filter. The member has locked all records of the source. The broker
-//! acknowledges those that do not match in its name, as gaps, and sends the others.
+//! acknowledges those that do not match in its name, as gaps, and sends the others. It takes back those whose
+//! schema it lacks.
 
 use std::sync::Arc;
 
 use kalda_coordinator::share::partition::{Acknowledgement, Acquired};
+use kalda_filter::Wait;
 use kalda_metadata::TopicImage;
 use kalda_model::Offset;
 use kalda_partitions::hosted::Records;
@@ -12,6 +14,7 @@ use kalda_protocol::ErrorCode;
 use super::Fetch;
 use crate::coordinators::shares::GroupRules;
 use crate::coordinators::shares::partition::{Fetched, LivePartition};
+use crate::requests::registry;
 use crate::requests::views::{Job, Reader};
 
 /// The type of acknowledgement for offsets without a record.
@@ -28,14 +31,35 @@ impl Fetch<'_> {
     ) -> Result<Fetched, ErrorCode> {
         let broker = &self.cx.broker;
         let (view, source) = (Arc::clone(view), live.hosted().log_config());
-        let job = Job { view, source, records: fetched.records, reader: Reader::ShareGroup };
-        let (mut results, thread_us) = broker.clients.views.filter(&broker.node, vec![job]).await;
+        let Fetched { records, acquired: mut tested, .. } = fetched;
+        let (partition, start) =
+            (live.hosted().index, tested.first().map_or(Offset::ZERO, |it| it.first));
+        let job = Job { view, source, partition, records, start, reader: Reader::ShareGroup };
+        let (mut results, thread_us) = broker.clients.views.filter(broker, vec![job]).await;
         self.filter_us.set(self.filter_us.get() + thread_us);
         let shown = results.pop().unwrap_or(Err(ErrorCode::UnknownServerError))?;
-        let (acquired, gaps) = split(&fetched.acquired, &shown.offsets);
+        if let Some(Wait { batch: first, .. }) = shown.wait {
+            self.lacks_schema.set(true);
+            for range in tested.iter_mut().filter(|range| range.last >= first) {
+                live.take_back(self.number, range.first.max(first), range.last);
+                range.last = first.plus(-1);
+            }
+            tested.retain(|range| range.first <= range.last);
+        }
+        let (acquired, gaps) = split(&tested, &shown.offsets);
         // If the gaps are not stored, the next leader filters their records again.
         let _stored = live.acknowledge(&broker.coordinators, rules, self.number, &gaps)?;
         Ok(Fetched { records: vec![Records::Bytes(shown.batches.into())], acquired, seen: None })
+    }
+
+    /// Gives the partition the schemas with which it decides whether a dead letter may have a copy of its record.
+    pub(super) async fn provide_registry(&self, live: &LivePartition) {
+        let broker = &self.cx.broker;
+        // The filter has brought the state up to date for the records that this leader has delivered.
+        if live.take_lack_of_schema() && registry::current(broker).await.is_err() {
+            return;
+        }
+        live.set_registry(registry::known(broker));
     }
 }
 

@@ -1,0 +1,178 @@
+//! What a term sees of a key or a value: plain bytes, data with a schema as JSON, or a number of Java's serializers.
+
+use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::ops::Range;
+
+use kalda_json::Value;
+use kalda_records::RecordView;
+use kalda_schemas::{Absence, Catalog, Framed, SchemaId, Side};
+
+/// The ids that registries give out. Other binary data that begins with a zero rarely looks like one of them.
+const USUAL_IDS: Range<i32> = 1..1 << 24;
+/// Eight bytes of this magnitude are a `Double`. As a `Long`, they would be above 4·10¹⁸.
+const USUAL_DOUBLES: Range<f64> = 1e-15..1e15;
+
+/// A record, wherever it was read.
+pub trait Record {
+    /// In milliseconds.
+    fn timestamp(&self) -> i64;
+    /// The key or the value, unless it is null.
+    fn data(&self, side: Side) -> Option<&[u8]>;
+    /// Names and values. A null value is empty.
+    fn header_pairs(&self) -> impl Iterator<Item = (&[u8], &[u8])>;
+}
+
+impl Record for RecordView<'_> {
+    fn timestamp(&self) -> i64 {
+        self.timestamp
+    }
+
+    fn data(&self, side: Side) -> Option<&[u8]> {
+        if side == Side::Key { self.key } else { self.value }
+    }
+
+    fn header_pairs(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.headers().map_while(Result::ok).map(|it| (it.key, it.value.unwrap_or_default()))
+    }
+}
+
+/// Whether a record matches depends on a schema that the catalog lacks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct NoSchema {
+    /// The id in the record.
+    pub id: SchemaId,
+    /// Why it is lacking.
+    pub absence: Absence,
+}
+
+/// Whether a test applies. `None` if it cannot be evaluated with any schema.
+pub(crate) type Applies = Result<Option<bool>, NoSchema>;
+
+/// A key or a value that is not null.
+pub(crate) struct Data<'a> {
+    pub(crate) bytes: &'a [u8],
+    form: Form<'a>,
+    /// A larger text is not parsed.
+    json_bytes_max: usize,
+    /// Parsed once, and only if a term needs it.
+    json: OnceCell<Option<Value>>,
+}
+
+enum Form<'a> {
+    /// Without a schema.
+    Plain,
+    /// With a schema, as JSON.
+    Decoded(Cow<'a, str>),
+    /// It begins like data with a schema, but fits none.
+    Unfit,
+    Lacking(NoSchema),
+}
+
+impl<'a> Data<'a> {
+    pub(crate) fn of(
+        record: &'a impl Record,
+        side: Side,
+        catalog: &dyn Catalog,
+        json_bytes_max: usize,
+    ) -> Option<Self> {
+        let bytes = record.data(side)?;
+        let mut data = Self { bytes, form: Form::Plain, json_bytes_max, json: OnceCell::new() };
+        let header = record.header_pairs().filter(|(name, _)| *name == side.header()).last();
+        let Some(framed) = Framed::read(bytes, header.map(|(_, value)| value)) else {
+            return Some(data);
+        };
+        // An object or an array of JSON Schema needs no registry. Avro and Protobuf read `{` and `[` as negative.
+        if let [b'{' | b'[', ..] = framed.data
+            && let Ok(text) = str::from_utf8(framed.data)
+            && let Some(json) = data.parse(text)
+        {
+            return Some(Self {
+                form: Form::Decoded(text.into()),
+                json: Some(json).into(),
+                ..data
+            });
+        }
+        data.form = match (catalog.find(framed.id, side), framed.id) {
+            (Ok(schema), _) => schema
+                .show(framed.position, framed.data)
+                .map_or(Form::Unfit, |json| Form::Decoded(json.into())),
+            (Err(Absence::Unregistered), SchemaId::Number(id)) if !USUAL_IDS.contains(&id) => {
+                Form::Unfit
+            }
+            (Err(absence), id) => Form::Lacking(NoSchema { id, absence }),
+        };
+        Some(data)
+    }
+
+    /// Tests the text that a user sees. `is_of_number` says that the test looks for a number.
+    pub(crate) fn test_text(&self, is_of_number: bool, test: impl Fn(&[u8]) -> bool) -> Applies {
+        if let Form::Decoded(json) = &self.form {
+            // A string has no quotation marks.
+            let string = json.starts_with('"').then(|| self.json()?.as_str()).flatten();
+            return Ok(Some(test(string.unwrap_or(json).as_bytes())));
+        }
+        // Avro and Protobuf store their strings as they are.
+        if test(self.bytes) {
+            return Ok(Some(true));
+        }
+        match (&self.form, self.number()) {
+            (Form::Lacking(lack), _) if !is_of_number => Err(*lack),
+            (_, Some(number)) => Ok(Some(test(number.as_bytes()))),
+            (Form::Plain, None) => Ok(Some(false)),
+            (Form::Lacking(lack), None) => Err(*lack),
+            (Form::Decoded(_) | Form::Unfit, None) => Ok(None),
+        }
+    }
+
+    /// Tests the JSON that a user sees. `is_of_number` says that the test compares all of it with a number.
+    pub(crate) fn test_json(&self, is_of_number: bool, test: impl Fn(&Value) -> bool) -> Applies {
+        let number = is_of_number.then(|| kalda_json::parse(&self.number()?).ok()).flatten();
+        match (&self.form, number) {
+            (_, Some(number)) => Ok(Some(test(&number))),
+            (Form::Lacking(lack), None) => Err(*lack),
+            (Form::Plain | Form::Decoded(_) | Form::Unfit, None) => Ok(self.json().map(test)),
+        }
+    }
+
+    /// Whether `LongSerializer` writes these bytes for the number. They can fit a schema or be a `Double` by chance.
+    pub(crate) fn is_long(&self, number: i64) -> bool {
+        self.bytes == number.to_be_bytes() && !is_text(self.bytes)
+    }
+
+    fn json(&self) -> Option<&Value> {
+        let parse = || match &self.form {
+            Form::Plain => self.parse(str::from_utf8(self.bytes).ok()?),
+            Form::Decoded(json) => self.parse(json),
+            Form::Unfit | Form::Lacking(_) => None,
+        };
+        self.json.get_or_init(parse).as_ref()
+    }
+
+    fn parse(&self, text: &str) -> Option<Value> {
+        (text.len() <= self.json_bytes_max).then(|| kalda_json::parse(text).ok())?
+    }
+
+    /// The digits of an `Integer`, a `Long` or a `Double`, if the bytes cannot be anything else.
+    fn number(&self) -> Option<String> {
+        let may_have_schema = matches!(
+            self.form,
+            Form::Decoded(_) | Form::Lacking(NoSchema { absence: Absence::Unavailable, .. })
+        );
+        if may_have_schema || !matches!(self.bytes.len(), 4 | 8) || is_text(self.bytes) {
+            return None;
+        }
+        let Ok(eight) = self.bytes.try_into() else {
+            return Some(i32::from_be_bytes(self.bytes.try_into().ok()?).to_string());
+        };
+        Some(match f64::from_be_bytes(eight) {
+            double if USUAL_DOUBLES.contains(&double.abs()) => double.to_string(),
+            _ => i64::from_be_bytes(eight).to_string(),
+        })
+    }
+}
+
+fn is_text(bytes: &[u8]) -> bool {
+    let is_binary = |it: char| it.is_control() && !it.is_whitespace();
+    str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_binary))
+}
