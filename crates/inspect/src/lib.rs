@@ -5,10 +5,12 @@
 pub mod builds;
 pub mod find;
 pub mod health;
+pub mod keys;
 pub mod lag;
 pub mod remote;
 pub mod resend;
 pub mod reset;
+pub mod schema_ids;
 pub mod schemas;
 pub mod search;
 pub mod users;

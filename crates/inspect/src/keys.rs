@@ -1,0 +1,369 @@
+//! The bytes that mean one key in a topic, for searches and erasures.
+//!
+//! A user names a key as it is shown. Producers write it as text, as one of Java's numbers, or with any
+//! version of a schema. An erasure cannot be undone, so it takes bytes that may also be another key only
+//! if the records of the topic speak for them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use kalda_client::ConsumedRecord;
+use kalda_json::Value;
+use kalda_schemas::{Format, Framed, Schema, SchemaId, Side, Style};
+
+use crate::schema_ids::{ids_of, likely_id};
+use crate::schemas::{SchemaError, Schemas};
+
+/// A key as a user names it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Key<'a> {
+    /// As it is shown: text, a number or JSON.
+    Text(&'a str),
+    /// As a producer has written it.
+    Bytes(&'a [u8]),
+}
+
+/// What is known about a key in one topic.
+#[derive(Debug)]
+pub struct Meaning {
+    topic: String,
+    given: Vec<u8>,
+    is_text: bool,
+    /// The JSON that it may stand for. `42` is a number or a string.
+    values: Vec<Value>,
+    /// The schemas of the topic's keys.
+    versions: BTreeMap<i32, Arc<Schema>>,
+    spellings: BTreeMap<Vec<u8>, Chance>,
+    /// The forms of the keys in the records so far.
+    forms: BTreeSet<Form>,
+    /// The schemas that these keys name, or why they cannot be used.
+    named: BTreeMap<SchemaId, Result<Arc<Schema>, SchemaError>>,
+    /// Why a version of the subject cannot be used.
+    unusable: Option<SchemaError>,
+    /// Why no version takes the key.
+    misfit: Option<String>,
+    /// The first record whose key cannot be decoded.
+    undecoded: Option<String>,
+}
+
+/// How a producer has written a key, unless it is plain text.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Form {
+    /// As a JSON string.
+    Quoted,
+    /// As a number with so many bytes.
+    Number(usize),
+    /// Behind this schema id.
+    Framed(i32),
+    /// With the schema id in a header.
+    Bare,
+}
+
+/// How sure it is that a spelling is the key, the surest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Chance {
+    /// It is the key as it was given, or that of a record which has decoded to it.
+    Certain,
+    Usual,
+    /// Only topics with keys of this form have it.
+    With(Form),
+    /// The same, and it reads as another key in a topic with text.
+    Ambiguous(Form),
+    /// It belongs to a Protobuf message other than the first.
+    Rare,
+}
+
+/// All bytes that a search for the key must find, in ascending order.
+///
+/// # Errors
+/// The registry does not say which schemas the keys of the topic have, or one of them cannot be used.
+pub async fn spellings(
+    schemas: &Schemas,
+    topic: &str,
+    key: Key<'_>,
+) -> Result<Vec<Vec<u8>>, SchemaError> {
+    let Meaning { spellings, unusable, .. } = Meaning::of(schemas, topic, key).await?;
+    let all = spellings.into_iter().filter(|(_, chance)| !matches!(chance, Chance::Ambiguous(_)));
+    unusable.map_or(Ok(all.map(|(bytes, _)| bytes).collect()), Err)
+}
+
+impl<'a> Key<'a> {
+    /// The key as it was given.
+    #[must_use]
+    pub fn bytes(self) -> &'a [u8] {
+        match self {
+            Self::Text(text) => text.as_bytes(),
+            Self::Bytes(bytes) => bytes,
+        }
+    }
+}
+
+impl Meaning {
+    /// Asks the registry for the schemas of the topic's keys.
+    ///
+    /// # Errors
+    /// The registry does not respond, or hides the subject. It may be off.
+    pub async fn of(schemas: &Schemas, topic: &str, key: Key<'_>) -> Result<Self, SchemaError> {
+        let framed = Framed::read(key.bytes(), None);
+        let (mut versions, mut unusable) = (BTreeMap::new(), None);
+        if matches!(key, Key::Text(_)) || framed.is_some() {
+            let mut ids = ids_of(schemas, topic, Side::Key).await?;
+            ids.extend(likely_id(key.bytes()));
+            for id in ids {
+                match schemas.with_id(SchemaId::Number(id), topic, Side::Key).await {
+                    Ok(schema) => _ = versions.insert(id, schema),
+                    Err(error) if error.is_off() || error.status() == 404 => {}
+                    Err(error) if error.status() >= 500 => return Err(error),
+                    Err(error) => unusable = Some(error),
+                }
+            }
+        }
+        Ok(Self { unusable, ..Self::with(topic, key, versions) })
+    }
+
+    fn with(topic: &str, key: Key<'_>, versions: BTreeMap<i32, Arc<Schema>>) -> Self {
+        let mut meaning = Self {
+            topic: topic.to_owned(),
+            given: key.bytes().to_vec(),
+            is_text: matches!(key, Key::Text(_)),
+            values: Vec::new(),
+            versions,
+            spellings: [(key.bytes().to_vec(), Chance::Certain)].into(),
+            forms: BTreeSet::new(),
+            named: BTreeMap::new(),
+            unusable: None,
+            misfit: None,
+            undecoded: None,
+        };
+        match key {
+            Key::Text(text) => meaning.add_text(text),
+            Key::Bytes(bytes) => meaning.values.extend(meaning.decode_with_version(bytes)),
+        }
+        meaning.add_encodings();
+        meaning
+    }
+
+    /// Whether keys of the topic have schemas. Then only [`Meaning::examine`] finds every spelling, because
+    /// producers can use other subjects, and order fields as they like.
+    #[must_use]
+    pub fn has_schemas(&self) -> bool {
+        let has_id = |form: &Form| matches!(form, Form::Framed(_) | Form::Bare);
+        likely_id(&self.given).is_some()
+            || !self.values.is_empty()
+                && (!self.versions.is_empty() || self.forms.iter().any(has_id))
+    }
+
+    /// Whether the key is JSON with several parts, which has many spellings even without a schema.
+    #[must_use]
+    pub fn is_structured(&self) -> bool {
+        self.values.iter().any(|it| it.is_object() || it.is_array())
+    }
+
+    /// Learns in which form a record of the topic has its key.
+    pub fn note(&mut self, record: &ConsumedRecord) {
+        let Some(key) = record.key.as_deref() else { return };
+        self.forms.extend(match (framed_key(record).map(|it| it.id), likely_id(key)) {
+            (Some(SchemaId::Guid(_)), _) => Some(Form::Bare),
+            (_, Some(id)) => Some(Form::Framed(id)),
+            _ if reads_as_text(key) => key.starts_with(b"\"").then_some(Form::Quoted),
+            _ => matches!(key.len(), 4 | 8).then_some(Form::Number(key.len())),
+        });
+    }
+
+    /// Also decodes the key of the record, and keeps its bytes if it is this key.
+    pub async fn examine(&mut self, schemas: &Schemas, record: &ConsumedRecord) {
+        self.note(record);
+        let Some(key) = record.key.as_deref() else { return };
+        let is_same = match framed_key(record).filter(|it| self.has_id(key, it.id)) {
+            _ if self.spellings.get(key) == Some(&Chance::Certain) => return,
+            Some(framed) => {
+                if !self.named.contains_key(&framed.id) {
+                    let schema = schemas.with_id(framed.id, &self.topic, Side::Key).await;
+                    self.named.insert(framed.id, schema);
+                }
+                let compared = self.compare(framed);
+                // Other bytes behind the id of the given ones are another key.
+                let is_other = Framed::read(&self.given, None).is_some_and(|it| it.id == framed.id);
+                if let (Err(why), None, false) = (&compared, &self.undecoded, is_other) {
+                    let (offset, partition) = (record.offset, record.partition.partition);
+                    self.undecoded = Some(format!(
+                        "keys with schema {}, as at offset {offset} of partition {partition}: {why}",
+                        framed.id
+                    ));
+                }
+                compared == Ok(true)
+            }
+            None => self.is_text && self.is_structured() && self.is_plain_json(key),
+        };
+        if is_same {
+            self.spellings.insert(key.to_vec(), Chance::Certain);
+        }
+    }
+
+    /// The bytes to erase in a topic with the records so far. The given ones come first.
+    #[must_use]
+    pub fn erasable(&self) -> Vec<Vec<u8>> {
+        let is_wanted = |bytes: &[u8], chance: Chance| match chance {
+            Chance::Certain => true,
+            // A long can begin like a schema id that the topic uses. Then only a decoded record counts.
+            Chance::Usual => id_of(bytes).is_none_or(|id| {
+                self.versions.contains_key(&id) || !self.forms.contains(&Form::Framed(id))
+            }),
+            Chance::With(form) | Chance::Ambiguous(form) => self.forms.contains(&form),
+            Chance::Rare => false,
+        };
+        let others =
+            self.spellings.iter().filter(|it| *it.0 != self.given && is_wanted(it.0, *it.1));
+        [&self.given].into_iter().chain(others.map(|it| it.0)).cloned().collect()
+    }
+
+    /// The bytes of the key as one of Java's numbers, if they also read as text. Only records can tell which it is.
+    #[must_use]
+    pub fn ambiguous_number(&self) -> Option<&[u8]> {
+        let is_it = |chance: &Chance| matches!(chance, Chance::Ambiguous(Form::Number(_)));
+        self.spellings.iter().find(|it| is_it(it.1)).map(|it| &**it.0)
+    }
+
+    /// Why no schema of the topic's keys takes this key.
+    #[must_use]
+    pub fn misfit(&self) -> Option<&str> {
+        self.misfit.as_deref()
+    }
+
+    /// The keys that could not be compared with this one.
+    #[must_use]
+    pub fn uncompared(&self) -> Option<String> {
+        let of_subject = |error| format!("keys with a schema of {}-key: {error}", self.topic);
+        self.undecoded.clone().or(self.unusable.as_ref().map(of_subject))
+    }
+
+    fn add(&mut self, bytes: Vec<u8>, chance: Chance) {
+        let known = self.spellings.entry(bytes).or_insert(chance);
+        *known = chance.min(*known);
+    }
+
+    fn add_text(&mut self, text: &str) {
+        self.values.extend(kalda_json::parse(text).ok());
+        if !self.values.iter().any(Value::is_string) {
+            self.values.push(text.into());
+            self.add(Value::from(text).to_string().into(), Chance::With(Form::Quoted));
+        }
+        let Some(long) = text.parse::<i64>().ok().filter(|it| it.to_string() == text) else {
+            return;
+        };
+        let int = i32::try_from(long).ok().map(|it| it.to_be_bytes().to_vec());
+        for bytes in int.into_iter().chain([long.to_be_bytes().to_vec()]) {
+            if reads_as_text(&bytes) {
+                let form = Form::Number(bytes.len());
+                self.add(bytes, Chance::Ambiguous(form));
+            } else if self.decode_with_version(&bytes).is_none() {
+                self.add(bytes, Chance::Usual);
+            }
+        }
+    }
+
+    fn add_encodings(&mut self) {
+        let (mut all, mut misfit) = (Vec::new(), None);
+        for value in &self.values {
+            let shorter =
+                Vec::from_iter(self.versions.values().filter_map(|it| without_defaults(it, value)));
+            for (id, schema) in &self.versions {
+                let names = schema.record_names();
+                let others = names.iter().filter_map(|name| schema.position(name).ok());
+                for position in others.filter(|it| *it != [0]) {
+                    let data = encode(schema, &position, value).ok();
+                    all.extend(data.map(|it| ([Framed::begin(*id), it].concat(), Chance::Rare)));
+                }
+                // An older version lacks the fields that a later one has added with a default.
+                let older = || shorter.iter().find_map(|it| encode(schema, &[0], it).ok());
+                match encode(schema, &[0], value).or_else(|why| older().ok_or(why)) {
+                    Ok(data) => all.extend(both_forms(*id, schema.format(), &data)),
+                    Err(why) => _ = misfit.get_or_insert(why),
+                }
+            }
+        }
+        self.misfit = misfit.filter(|_| all.is_empty());
+        all.into_iter().for_each(|(bytes, chance)| self.add(bytes, chance));
+    }
+
+    fn decode_with_version(&self, key: &[u8]) -> Option<Value> {
+        decode(self.versions.get(&id_of(key)?)?, Framed::read(key, None)?).ok()
+    }
+
+    /// Whether a key that begins like a schema id has one.
+    fn has_id(&self, key: &[u8], id: SchemaId) -> bool {
+        let SchemaId::Number(id) = id else { return true };
+        likely_id(key).is_some()
+            || self.versions.contains_key(&id)
+            || self.forms.contains(&Form::Framed(id))
+    }
+
+    /// Keys are the same if a schema writes them alike, which fills in defaults.
+    fn compare(&self, framed: Framed<'_>) -> Result<bool, String> {
+        let own = self.named[&framed.id].as_ref().map_err(ToString::to_string)?;
+        let found = decode(own, framed)?;
+        if self.values.is_empty() {
+            return Err("the given key has no known schema".to_owned());
+        }
+        let is_alike = |value: &Value, schema: &Schema| {
+            encode(schema, &[0], value).is_ok_and(|it| encode(schema, &[0], &found) == Ok(it))
+        };
+        let mut schemas = self.versions.values().chain([own]);
+        Ok(self.values.contains(&found)
+            || schemas.any(|schema| self.values.iter().any(|value| is_alike(value, schema))))
+    }
+
+    fn is_plain_json(&self, key: &[u8]) -> bool {
+        let json = str::from_utf8(key).ok().and_then(|it| kalda_json::parse(it).ok());
+        json.is_some_and(|it| !it.is_string() && self.values.contains(&it))
+    }
+}
+
+fn framed_key(record: &ConsumedRecord) -> Option<Framed<'_>> {
+    let header = record.headers.iter().rfind(|(name, _)| name == Side::Key.header());
+    Framed::read(record.key.as_deref()?, header.and_then(|(_, value)| value.as_deref()))
+}
+
+fn id_of(key: &[u8]) -> Option<i32> {
+    match Framed::read(key, None)?.id {
+        SchemaId::Number(id) => Some(id),
+        SchemaId::Guid(_) => None,
+    }
+}
+
+fn reads_as_text(bytes: &[u8]) -> bool {
+    str::from_utf8(bytes).is_ok_and(|it| !it.contains(char::is_control))
+}
+
+/// The data behind its schema id, and as it is when a header has the id.
+fn both_forms(id: i32, format: Format, data: &[u8]) -> [(Vec<u8>, Chance); 2] {
+    // The position of a Protobuf message is in the header too.
+    let bare = &data[usize::from(format == Format::Protobuf)..];
+    let chance = if reads_as_text(bare) { Chance::Ambiguous } else { Chance::With };
+    [([&Framed::begin(id), data].concat(), Chance::Usual), (bare.to_vec(), chance(Form::Bare))]
+}
+
+fn encode(schema: &Schema, position: &[usize], value: &Value) -> Result<Vec<u8>, String> {
+    let mut data = Vec::new();
+    schema.encode_at(position, &value.to_string(), Style::Readable, &mut data).map(|()| data)
+}
+
+fn decode(schema: &Schema, Framed { position, data, .. }: Framed<'_>) -> Result<Value, String> {
+    let json = schema.decode(position, data, Style::Readable)?;
+    kalda_json::parse(&json).map_err(|error| error.to_string())
+}
+
+/// An object without the fields that the schema would write alike if they were left out.
+fn without_defaults(schema: &Schema, value: &Value) -> Option<Value> {
+    let (fields, whole) = (value.as_object()?, encode(schema, &[0], value).ok()?);
+    let mut needed = fields.clone();
+    needed.retain(|name, _| {
+        let mut others = fields.clone();
+        others.shift_remove(name);
+        encode(schema, &[0], &others.into()).as_ref() != Ok(&whole)
+    });
+    Some(needed.into())
+}
+
+#[cfg(test)]
+mod tests;
