@@ -11,6 +11,7 @@ use std::path::Path;
 use clap::Arg;
 use kalda_client::{Client, OffsetSpec, Properties};
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
+use kalda_inspect::schema_ids::Origin;
 use kalda_moves::placement::KeySample;
 
 use crate::commands::args::{flag, operand, option};
@@ -28,7 +29,7 @@ use super::journaled::Part;
 use super::line::{Count, Entry, Shape};
 use super::replica::Replica;
 use super::settings;
-use super::target::{Destination, Placement};
+use super::target::{self, Destination, Placement};
 
 pub(super) fn copy_command() -> Command {
     Command::of_cluster("copy", "Copies the records to another topic or cluster.", run_copy)
@@ -82,7 +83,7 @@ pub(super) fn import_command() -> Command {
     .args(target_options())
 }
 
-fn target_options() -> [Arg; 4] {
+fn target_options() -> [Arg; 5] {
     [
         option("to-topic", "TOPIC", "The name of the new topic. (default: the same name)"),
         flag("by-key", "Choose partitions by key, not as in the source.")
@@ -92,6 +93,10 @@ fn target_options() -> [Arg; 4] {
             "Keep the partitions of the source, also if the topic has more, or another hash.",
         ),
         flag("keep-offsets", "Records have the same offsets in the new topic."),
+        flag(
+            "trust-schema-ids",
+            "Write schema ids also if the target lacks their schemas, or has others.",
+        ),
     ]
 }
 
@@ -176,7 +181,7 @@ async fn refuse_view_of_same(client: &Client, parsed: &Parsed) -> Outcome {
 async fn copy(from: &Client, to: &Client, parsed: &Parsed) -> Outcome {
     let (mut range, shape) = open(from, parsed).await?;
     let keys = KeySample::read(&from.admin(), from.consumer()?, &shape.topic).await?;
-    let mut target = open_target(to, shape, keys, parsed).await?;
+    let mut target = open_target(Some(from), to, shape, keys, parsed).await?;
     let progress = progress::bar("records");
     progress.set_length(range.total);
     while let Some(records) = range.next().await? {
@@ -270,7 +275,7 @@ async fn import(to: &Client, parsed: &Parsed) -> Outcome {
     }
     // Earlier releases exported the settings of a view as they were.
     shape.configs = settings::of_copy(&admin, &shape.topic, shape.configs).await?;
-    let mut target = open_target(to, shape, keys, parsed).await?;
+    let mut target = open_target(None, to, shape, keys, parsed).await?;
     let progress = progress::bar("records");
     progress.set_length(records);
     while let Some(entry) = source.next()? {
@@ -294,11 +299,14 @@ async fn open(client: &Client, parsed: &Parsed) -> Outcome<(OffsetRange, Shape)>
         return Err(Failure::Message(format!("{topic}: {HALF_RESTORED}")));
     }
     let configs = settings::of_copy(&admin, &topic, own).await?;
-    let shape = Shape { topic, partitions: range.partition_count, configs, is_counted: true };
+    let origin = Origin::of(client, &topic).await;
+    let shape =
+        Shape { topic, partitions: range.partition_count, configs, is_counted: true, origin };
     Ok((range, shape))
 }
 
 async fn open_target(
+    from: Option<&Client>,
     client: &Client,
     mut shape: Shape,
     keys: KeySample,
@@ -311,10 +319,11 @@ async fn open_target(
         _ if parsed.has("keep-partitions") || parsed.has("log-dir") => Placement::Partition,
         _ => Placement::Usual,
     };
+    let guard = target::guard(from, client, &shape, parsed).await?;
     if let Some(name) = parsed.value("to-topic")? {
         shape.topic = name.to_owned();
     }
-    Destination::open(client, shape, placement, keys).await
+    Destination::open(client, shape, placement, keys, guard).await
 }
 
 fn finish(progress: &indicatif::ProgressBar, what: &str) {

@@ -78,7 +78,7 @@ impl Export {
         };
         let first = lines.next().map_err(failed)?;
         let first = first.ok_or_else(|| Failure::Message(format!("{name} is empty")))?;
-        let shape = Shape::from_line(first).map_err(|why| invalid(1, &why))?;
+        let mut shape = Shape::from_line(first).map_err(|why| invalid(1, &why))?;
         let (mut records, mut count, mut keys) = (0, None, KeySample::new(shape.partitions));
         while let Some(line) = lines.next().map_err(failed)? {
             if let Some(Count(records)) = Count::from_line(line) {
@@ -87,6 +87,7 @@ impl Export {
             }
             let checked = Entry::from_line(line);
             let Entry { record, .. } = checked.map_err(|why| invalid(lines.number, &why))?;
+            shape.origin.note(&record);
             if let Some((key, partition)) = record
                 .key
                 .zip(record.partition)

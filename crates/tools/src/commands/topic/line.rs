@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use kalda_client::{ConsumedRecord, Record};
+use kalda_inspect::schema_ids::Origin;
 use serde_json::{Map, Value, json};
 
 /// What a new copy of a topic needs.
@@ -19,6 +20,8 @@ pub(super) struct Shape {
     pub(super) configs: BTreeMap<String, String>,
     /// Whether a [`Count`] ends the file. There is none in a pipe, and earlier releases wrote none.
     pub(super) is_counted: bool,
+    /// What the schema ids of the records mean.
+    pub(super) origin: Origin,
 }
 
 /// The last line: the number of records.
@@ -34,11 +37,12 @@ pub(super) struct Entry {
 
 impl Shape {
     pub(super) fn to_line(&self) -> String {
-        let Self { topic, partitions, configs, is_counted } = self;
+        let Self { topic, partitions, configs, is_counted, origin } = self;
         let mut line = json!({ "topic": topic, "partitions": partitions, "configs": configs });
         if *is_counted {
             line["counted"] = true.into();
         }
+        line["origin"] = origin.to_json();
         line.to_string()
     }
 
@@ -61,6 +65,7 @@ impl Shape {
             partitions: field(&line, "partitions", partitions).map_err(plain)?,
             configs: configs.ok_or_else(|| plain("`configs` is invalid".to_owned()))?,
             is_counted: line.get("counted") == Some(&Value::Bool(true)),
+            origin: line.get("origin").map(Origin::from_json).unwrap_or_default(),
         })
     }
 }
@@ -200,6 +205,7 @@ mod tests {
             partitions: 3,
             configs: [("retention.ms".to_owned(), "1".to_owned())].into(),
             is_counted: true,
+            origin: Origin::from_json(&json!({"cluster": "c", "schemas": [["key", 1, "hash"]]})),
         };
         assert_eq!(Shape::from_line(shape.to_line().as_bytes()), Ok(shape));
         assert_eq!(Count::from_line(Count(7).to_line().as_bytes()), Some(Count(7)));

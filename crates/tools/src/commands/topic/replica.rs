@@ -9,11 +9,13 @@ use std::vec::IntoIter;
 
 use bytes::Bytes;
 use kalda_client::Record;
+use kalda_inspect::schema_ids::Origin;
 use kalda_model::TopicPartition;
 use kalda_records::{BatchView, ControlType, RecordIter};
 
 use super::journaled::{Journaled, Part};
 use super::line::{Entry, Shape};
+use crate::connect::properties_file;
 use crate::failure::{Failure, Outcome};
 use crate::kafka::dump_log::segment::{Reader, payload};
 use crate::set_aside::partition_of;
@@ -24,6 +26,8 @@ type Aborted = Vec<(i64, i64, i64)>;
 /// A replica that is being read.
 pub(super) struct Replica {
     partition: TopicPartition,
+    /// The id of the cluster of its log directory.
+    cluster: Option<String>,
     segments: IntoIter<PathBuf>,
     current: Option<Reader<BufReader<File>>>,
     /// The number of batches to read from the segments, and those that follow them.
@@ -78,8 +82,10 @@ impl Replica {
             }
             scan.add(&batch, &partition)?;
         }
+        let meta = properties_file(&format!("{dir}/../meta.properties")).unwrap_or_default();
         Ok(Self {
             partition,
+            cluster: meta.get("cluster.id").map(str::to_owned),
             segments: segments.into_iter(),
             current: None,
             stored_left,
@@ -94,7 +100,8 @@ impl Replica {
     pub(super) fn shape(&self) -> Shape {
         let TopicPartition { topic, partition } = &self.partition;
         let (topic, partitions) = (topic.to_string(), partition + 1);
-        Shape { topic, partitions, configs: BTreeMap::new(), is_counted: false }
+        let origin = Origin::of_cluster(self.cluster.clone());
+        Shape { topic, partitions, configs: BTreeMap::new(), is_counted: false, origin }
     }
 
     /// The next record.

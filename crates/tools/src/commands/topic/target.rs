@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
 use kalda_client::{Admin, Client, Error, OffsetSpec, Record};
+use kalda_inspect::schema_ids::Guard;
 use kalda_model::TopicPartition;
 use kalda_moves::placement::{KeyPlacement, KeySample};
 
 use crate::failure::{Failure, Outcome};
+use crate::options::Parsed;
 use crate::outbox::Outbox;
 use crate::output::complain;
 
@@ -41,6 +43,30 @@ pub(super) struct Destination {
     ends: BTreeMap<i32, i64>,
     /// The timestamp type of a new topic, to be set at the end.
     timestamp_type: Option<String>,
+    guard: Option<Guard>,
+    /// The number of records so far.
+    sent: u64,
+}
+
+/// Refuses a target in which the schema ids of the source's subjects mean something else. An import has no `from`.
+pub(super) async fn guard(
+    from: Option<&Client>,
+    to: &Client,
+    source: &Shape,
+    parsed: &Parsed,
+) -> Outcome<Option<Guard>> {
+    if parsed.has("trust-schema-ids") {
+        return Ok(None);
+    }
+    let topic = parsed.value("to-topic")?.unwrap_or(&source.topic);
+    let guard = Guard::open(&source.origin, from.map(|it| (it, &*source.topic)), (to, topic)).await;
+    guard.map(Some).map_err(|why| foreign_id(&why, "Nothing was written"))
+}
+
+fn foreign_id(why: &str, written: &str) -> Failure {
+    Failure::Message(format!(
+        "{why}. {written}. Copy the schemas first with `kalda schema copy`, or encode the records again with `kalda consume --schema` and `kalda produce --schema`. If their consumers use the registry of the source, add --trust-schema-ids"
+    ))
 }
 
 impl Destination {
@@ -50,6 +76,7 @@ impl Destination {
         shape: Shape,
         placement: Placement,
         source: KeySample,
+        guard: Option<Guard>,
     ) -> Outcome<Self> {
         let Shape { topic, partitions, mut configs, .. } = shape;
         let admin = client.admin();
@@ -97,12 +124,24 @@ impl Destination {
             _ => None,
         };
         let outbox = Outbox::new(client)?;
-        Ok(Self { admin, outbox, topic, placement, keys, ends, timestamp_type })
+        Ok(Self { admin, outbox, topic, placement, keys, ends, timestamp_type, guard, sent: 0 })
     }
 
     /// Sends a record.
     pub(super) async fn send(&mut self, entry: Entry) -> Outcome {
         let Entry { offset, mut record } = entry;
+        if let Some(guard) = &mut self.guard
+            && let Err(why) = guard.check(&record).await
+        {
+            self.outbox.flush().await?;
+            let (partition, sent) = (record.partition.unwrap_or_default(), self.sent);
+            let written = format!(
+                "Offset {offset} of partition {partition} has it, and {sent} records were written to {} before",
+                self.topic
+            );
+            return Err(foreign_id(&why, &written));
+        }
+        self.sent += 1;
         record.topic.clone_from(&self.topic);
         match self.placement {
             Placement::Partition | Placement::Usual => {}
