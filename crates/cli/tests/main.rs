@@ -14,6 +14,7 @@ mod cluster;
 mod cluster_tools;
 mod console;
 mod dry_runs;
+mod erasures;
 mod faults;
 mod files;
 mod full_disk;

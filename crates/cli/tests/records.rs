@@ -422,42 +422,6 @@ async fn a_copy_goes_where_the_producers_of_the_target_put_its_key() {
 }
 
 #[tokio::test]
-async fn an_erasure_names_the_dead_letters_with_its_records() {
-    let broker = Broker::start().await;
-    run(&broker, "produce -t t -K:", "anna:1\nbob:2\n").unwrap();
-    run(
-        &broker,
-        "topics --create --topic dlq.t --config errors.deadletterqueue.group.enable=true",
-        "",
-    )
-    .unwrap();
-    for (topic, offset, letter) in [("other", 0, "anna:1"), ("t", 0, "anna:1"), ("t", 1, "bob:2")] {
-        let about = format!(
-            "-H __dlq.errors.topic={topic} -H __dlq.errors.partition=0 -H __dlq.errors.offset={offset}"
-        );
-        run(&broker, &format!("produce -t dlq.t -K: {about}"), letter).unwrap();
-    }
-    let erase = |line: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kalda"));
-        let output = command
-            .args(line.split(' '))
-            .args(["-b", &broker.bootstrap_servers()])
-            .output()
-            .unwrap();
-        assert_eq!(output.status.code(), Some(4));
-        String::from_utf8(output.stdout).unwrap()
-    };
-    let report = erase("topic erase t --key anna");
-    assert!(
-        report.ends_with("too:\n            kalda topic erase dlq.t --partition 0 --offset 1\n"),
-        "{report}"
-    );
-    let report = erase("topic erase t --partition 0 --offset 1 --json");
-    let named = serde_json::json!([{"topic": "dlq.t", "partition": 0, "offset": 2}]);
-    assert_eq!(serde_json::from_str::<Value>(&report).unwrap()["deadLetters"], named);
-}
-
-#[tokio::test]
 async fn a_missing_right_and_a_refused_connection_are_named() {
     let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let settings =

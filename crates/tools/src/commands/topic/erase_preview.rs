@@ -10,6 +10,9 @@ use kalda_moves::erase::{Order, Wanted};
 use kalda_moves::kinds;
 use serde_json::json;
 
+use super::dead_letters::Pursuit;
+use super::erasure::Erasure;
+use crate::commands::restore::INCOMPLETE;
 use crate::failure::{Blame, Failure, Outcome};
 use crate::offset_range::{OffsetRange, Selection, Start};
 use crate::options::Parsed;
@@ -81,42 +84,75 @@ async fn revived(
     Ok((newest.offset.0 == offset && changes).then_some(older.offset.0))
 }
 
-/// Whether to place the order. A script without `--dry-run` reads nothing here, so it needs no right to read.
+/// Whether to place the orders. Each erasure comes with the spellings of its key.
 pub(super) async fn goes_on(
     client: &Client,
     parsed: &Parsed,
-    (topic, key): (&str, Option<&[u8]>),
-    order: &Order,
+    planned: &[(Erasure, Vec<Vec<u8>>)],
 ) -> Outcome<bool> {
     let is_dry = parsed.has("dry-run");
     if !is_dry && (parsed.has("yes") || !std::io::stdin().is_terminal()) {
         return Ok(true);
     }
-    let counts = match key {
-        Some(key) => count(client, topic, key, order).await,
-        None => Ok(order.bounds.keys().map(|partition| (*partition, 1)).collect()),
-    };
-    if is_dry {
-        let counts = counts?;
-        print_line(&match parsed.has("json") {
-            true => json!({"topic": topic, "records": counts.values().sum::<u64>(), "partitions": counts}).to_string(),
-            false => format!("{}\nNothing was erased.", text(topic, &counts)),
-        })?;
-        return Ok(false);
+    let (pursuit, mut has_doubts) = (Pursuit::new(&client.admin()).await?, false);
+    for (erasure, keys) in planned {
+        let counts = match count_all(client, erasure, keys).await {
+            // The right to erase does not include the right to read.
+            Err(Failure::Client(error)) if !is_dry => {
+                complain!("The records of {} cannot be counted: {error}", erasure.topic);
+                continue;
+            }
+            counts => counts?,
+        };
+        let (topic, letters) = (&erasure.topic, pursuit.find(client, erasure).await);
+        let unread = letters.iter().filter_map(|it| {
+            Some(format!("the dead letters in {}: {}", it.topic, it.obstacle.as_ref()?))
+        });
+        let doubts = Vec::from_iter(erasure.doubts.iter().cloned().chain(unread));
+        let letters: usize = letters.iter().map(|it| it.found.len()).sum();
+        let mut lines = vec![text(topic, &counts)];
+        lines.extend((letters > 0).then(|| format!("  dead letters: {letters}")));
+        lines.extend(doubts.iter().map(|it| format!("Unchecked: {it}")));
+        has_doubts |= !doubts.is_empty();
+        if is_dry && parsed.has("json") {
+            let records: u64 = counts.values().sum();
+            print_line(&json!({"topic": topic, "records": records, "partitions": counts, "deadLetters": letters, "unchecked": doubts}).to_string())?;
+        } else if is_dry {
+            print_line(&lines.join("\n"))?;
+        } else {
+            complain!("{}", lines.join("\n"));
+        }
     }
-    match counts {
-        Ok(counts) => complain!("{}", text(topic, &counts)),
-        // The right to erase does not include the right to read.
-        Err(Failure::Client(error)) => complain!("The records cannot be counted: {error}"),
-        Err(other) => return Err(other),
+    if is_dry {
+        if !parsed.has("json") {
+            print_line("Nothing was erased.")?;
+        }
+        return if has_doubts { Err(Failure::Code(INCOMPLETE)) } else { Ok(false) };
     }
     if is_agreed(
-        "Erase them from all replicas, tiered objects, tables and scheduled backups? It cannot be undone.",
+        "Erase them from all replicas, tiered objects, tables, scheduled backups and dead letters? It cannot be undone.",
     )? {
         return Ok(true);
     }
     complain!("Nothing was erased.");
     Err(Failure::Reported(Blame::Refused))
+}
+
+async fn count_all(
+    client: &Client,
+    erasure: &Erasure,
+    keys: &[Vec<u8>],
+) -> Outcome<BTreeMap<i32, u64>> {
+    let (order, mut sums) = (&erasure.orders[0], BTreeMap::new());
+    if keys.is_empty() {
+        return Ok(order.bounds.keys().map(|partition| (*partition, 1)).collect());
+    }
+    for key in keys {
+        for (partition, count) in count(client, &erasure.topic, key, order).await? {
+            *sums.entry(partition).or_default() += count;
+        }
+    }
+    Ok(sums)
 }
 
 /// The committed records with the key, by partition.

@@ -3,7 +3,11 @@
 mod copy;
 mod dead_letters;
 mod erase;
+mod erase_keys;
 mod erase_preview;
+mod erase_read;
+mod erase_report;
+mod erasure;
 mod file;
 mod journaled;
 mod line;
