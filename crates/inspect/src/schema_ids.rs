@@ -87,9 +87,12 @@ fn hash(schema: &Schema) -> String {
 }
 
 impl Origin {
-    /// What a cluster tells about a topic. A [`Guard`] trusts no id that is missing here.
+    /// What a cluster with a registry tells about a topic. A [`Guard`] trusts no id that is missing here.
     pub async fn of(client: &Client, topic: &str) -> Self {
         let (registry, mut schemas) = (Schemas::of_cluster(client.clone()), BTreeMap::new());
+        if registry.call("/schemas/types", None).await.is_err_and(|it| it.is_off()) {
+            return Self::default();
+        }
         for side in SIDES {
             for id in ids_of(&registry, topic, side).await.unwrap_or_default() {
                 let schema = registry.with_id(SchemaId::Number(id), topic, side).await;

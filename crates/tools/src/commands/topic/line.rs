@@ -42,7 +42,9 @@ impl Shape {
         if *is_counted {
             line["counted"] = true.into();
         }
-        line["origin"] = origin.to_json();
+        if *origin != Origin::default() {
+            line["origin"] = origin.to_json();
+        }
         line.to_string()
     }
 
