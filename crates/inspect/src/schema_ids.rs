@@ -87,10 +87,11 @@ fn hash(schema: &Schema) -> String {
 }
 
 impl Origin {
-    /// What a cluster with a registry tells about a topic. A [`Guard`] trusts no id that is missing here.
+    /// What a cluster with schemas tells about a topic. A [`Guard`] trusts no id that is missing here.
     pub async fn of(client: &Client, topic: &str) -> Self {
         let (registry, mut schemas) = (Schemas::of_cluster(client.clone()), BTreeMap::new());
-        if registry.call("/schemas/types", None).await.is_err_and(|it| it.is_off()) {
+        let any = registry.call("/subjects?deleted=true&subjectPrefix=:*:&limit=1", None).await;
+        if any.map_or_else(|error| error.is_off(), |subjects| subjects == json!([])) {
             return Self::default();
         }
         for side in SIDES {
