@@ -37,6 +37,35 @@ pub fn usual_name(name: &str) -> &str {
     SYNONYMS.iter().find(|(other, _)| *other == name).map_or(name, |(_, usual)| usual)
 }
 
+/// Reads a file of settings. One with librdkafka's password is in UTF-8 and has no escapes, as kcat reads it.
+#[must_use]
+pub fn read_file(bytes: &[u8]) -> Properties {
+    let of_java = Properties::from_bytes(bytes);
+    let is_of_kcat = of_java.get(PASSWORD).is_some() && of_java.get(ACCOUNT).is_none();
+    let text = str::from_utf8(bytes).ok().filter(|it| is_of_kcat && !is_profile(it));
+    let of_kcat = |text: &str| {
+        let mut settings = Properties::default();
+        let lines = text.trim_start_matches('\u{feff}').split(['\n', '\r']).map(str::trim);
+        for line in lines.filter(|it| !it.is_empty() && !it.starts_with('#')) {
+            let (name, value) = line.split_once('=')?;
+            settings.set(name.trim_end(), value.trim_start());
+        }
+        Some(settings)
+    };
+    text.and_then(of_kcat).unwrap_or(of_java)
+}
+
+/// A profile keeps the names that the user has typed, and writes each special character as `\uXXXX`.
+fn is_profile(text: &str) -> bool {
+    let is_escape = |rest: &str| match rest.as_bytes() {
+        [b'u', digits @ ..] => {
+            digits.first_chunk::<4>().is_some_and(|it| it.iter().all(u8::is_ascii_hexdigit))
+        }
+        _ => false,
+    };
+    text.contains('\\') && text.is_ascii() && text.split('\\').skip(1).all(is_escape)
+}
+
 /// Adds the settings of a command line to those of a file. They replace what the file says in other words.
 pub fn overlay(file: &mut Properties, typed: Properties) {
     for (name, _) in typed.iter() {
@@ -137,7 +166,20 @@ fn translate_tls(settings: &mut Properties) -> Result<(), String> {
     // librdkafka takes `probe` for the authorities of the system.
     if let Some(path) = settings.remove(AUTHORITY).filter(|it| lacks_trust && it != "probe") {
         settings.set("ssl.truststore.type", "PEM");
-        settings.set("ssl.truststore.location", path);
+        match std::fs::read_dir(&path) {
+            Ok(directory) => {
+                let texts =
+                    directory.filter_map(|it| std::fs::read_to_string(it.ok()?.path()).ok());
+                let all = Vec::from_iter(texts.filter(|it| it.contains("BEGIN CERTIFICATE")));
+                if all.is_empty() {
+                    return Err(format!(
+                        "{AUTHORITY}: {path} has no file with a certificate in PEM"
+                    ));
+                }
+                settings.set("ssl.truststore.certificates", all.join("\n"));
+            }
+            Err(_) => settings.set("ssl.truststore.location", path),
+        }
     }
     for (name, inline) in
         [(CERTIFICATE, "ssl.keystore.certificate.chain"), (KEY, "ssl.keystore.key")]
@@ -179,6 +221,29 @@ mod tests {
         ] {
             assert_eq!(translated(file, typed).unwrap().get(PROTOCOL), protocol, "{typed}");
         }
+    }
+
+    #[test]
+    fn a_password_of_librdkafka_is_read_as_kcat_reads_it() {
+        for (file, password) in [
+            ("# a\r\nsasl.password=grüße\r\n", "grüße"),
+            ("sasl.password=a\\bc\\\nsasl.username=b", "a\\bc\\"),
+            ("sasl.password=gr\\u00fc\\u005c\n", "grü\\"),
+            ("sasl.password: a\\\\b", "a\\b"),
+        ] {
+            assert_eq!(read_file(file.as_bytes()).get(PASSWORD), Some(password));
+        }
+    }
+
+    #[test]
+    fn the_authorities_can_be_in_a_directory() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = format!("security.protocol=SSL ssl.ca.location={}", directory.path().display());
+        std::fs::write(directory.path().join("README"), "other").unwrap();
+        assert!(translated(&file, "").unwrap_err().contains("no file with a certificate"));
+        let pem = "-----BEGIN CERTIFICATE-----";
+        std::fs::write(directory.path().join("5ed36f99.0"), pem).unwrap();
+        assert_eq!(translated(&file, "").unwrap().get("ssl.truststore.certificates"), Some(pem));
     }
 
     #[test]

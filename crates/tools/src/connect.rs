@@ -37,7 +37,7 @@ fn run_to_end(work: std::pin::Pin<Box<dyn Future<Output = ()> + '_>>) -> Outcome
 pub fn properties_file(path: &str) -> Outcome<Properties> {
     let bytes = std::fs::read(path)
         .map_err(|error| Failure::Message(format!("{path} cannot be read: {error}")))?;
-    Ok(Properties::from_bytes(&bytes))
+    Ok(dialects::read_file(&bytes))
 }
 
 /// Reads settings from files, then from `key=value` arguments, which take precedence. `files` and
