@@ -34,6 +34,18 @@ pub fn plain(setting: &str, value: &str) -> String {
     converted.unwrap_or_else(|| value.to_owned())
 }
 
+/// The units that a setting takes, if what [`plain`] has returned still ends with one.
+#[must_use]
+pub fn missed_units(setting: &str, plain: &str) -> Option<&'static str> {
+    let has_unit =
+        plain.starts_with(|it: char| it.is_ascii_digit()) && plain.ends_with(char::is_alphabetic);
+    match setting.rsplit('.').next().filter(|_| has_unit)? {
+        "ms" => Some("a positive duration in ms, s, m, h, d, w, M or y, such as 7d"),
+        "bytes" => Some("a size in kB, MB, GB or TB, or in KiB, MiB, GiB or TiB, such as 1GB"),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -45,6 +57,8 @@ mod tests {
             ("retention.bytes", "1.5GB", "1500000000"),
             ("segment.bytes", "1 MiB", "1048576"),
             ("segment.bytes", "1Gi", "1073741824"),
+            ("retention.ms", "7 days", "604800000"),
+            ("retention.ms", "1.5d", "129600000"),
             ("retention.ms", "1w", "604800000"),
             ("retention.ms", "1y", "31557600000"),
             ("retention.ms", "1h30m", "5400000"),

@@ -301,7 +301,13 @@ pub(super) fn starred(name: &str) -> (PatternKind, &str) {
 fn settings(entries: &[(String, Node)]) -> Outcome<Vec<Setting>> {
     let setting = |(key, node): &(String, Node)| match key.as_str() {
         PARTITIONS | REPLICAS => Err(node.error(format!("{key} belongs directly below a topic"))),
-        _ => Ok((key.clone(), units::plain(key, &node.setting()?), node.place.clone())),
+        _ => {
+            let value = units::plain(key, &node.setting()?);
+            match units::missed_units(key, &value) {
+                Some(units) => Err(node.error(format!("{key} takes {units}, not {value}"))),
+                None => Ok((key.clone(), value, node.place.clone())),
+            }
+        }
     };
     entries.iter().map(setting).collect()
 }

@@ -35,6 +35,10 @@ fn an_error_names_its_line() {
         ("topics:\n a:\n---\ntopics:\n a:", "f:5: topic a is also at f:2"),
         ("topics:\n a:\n\0 b:", "f:3: the file contains a zero byte"),
         ("topics:\n a:\n  configs:\n   retention.ms:", "f:4: a value is missing"),
+        (
+            "topics:\n a:\n  configs:\n   retention.bytes: 1G",
+            "f:4: retention.bytes takes a size in",
+        ),
         ("users:\n a:\n  password: x", "f:3: a password does not belong"),
         ("quotas:\n- user: a\n  producer_byte_rate: fast", "f:3: fast is not a number"),
         ("acls:\n- principal: a\n  topic: t\n  allow: Reed", "f:4: unknown operation Reed"),
