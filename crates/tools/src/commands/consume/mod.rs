@@ -2,6 +2,7 @@
 
 mod csv;
 mod key;
+mod serdes;
 mod template;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -24,6 +25,7 @@ use crate::options::Parsed;
 use crate::output::{Output, stdout};
 
 pub(crate) use key::{key_hex, key_of, last_of};
+use serdes::Serdes;
 pub(crate) use template::unescape;
 use template::{Style, Template};
 
@@ -57,6 +59,7 @@ pub(super) fn command() -> Command {
             flag("quiet", "Accepted and ignored.").short('q').hide(true),
             flag("schema", "Print keys and values that have a schema as JSON."),
             option("schema-registry", "URL", "Another schema registry than that of the cluster.").short('r'),
+            option("serdes", "SIDE=TYPE", "How to print binary keys or values, such as value='>q' for Java's long: b, h, i and q are integers of 1, 2, 4 and 8 bytes, in capitals without a sign. avro is like --schema.").short('s'),
             option("template", "FORMAT", "How to print a record: %t topic, %p partition, %o offset, %T timestamp, %h headers, %k key, %K its length, %s value, %S its length, %R its length as four bytes; \\n \\t \\xNN.").short('f'),
             option("topic", "TOPIC", "The topic.").short('t'),
             flag("unbuffered", "Write each record at once.").short('u'),
@@ -220,6 +223,7 @@ struct Printer {
     left: Option<usize>,
     output: Output,
     decodes: bool,
+    serdes: Serdes,
     schemas: Schemas,
 }
 
@@ -232,6 +236,7 @@ impl Printer {
             Some(text) => Template::parse(text).map_err(Failure::usage)?,
             None => Template::delimited(parsed.value("key-delimiter")?, delimiter),
         };
+        let serdes = Serdes::parse(parsed.values("serdes"))?;
         let mut output = stdout();
         if template == Template::Csv {
             output.write_all(csv::HEADER.as_bytes())?;
@@ -247,7 +252,8 @@ impl Printer {
             is_unbuffered: parsed.has("unbuffered"),
             left: parsed.number("count")?.filter(|count| *count > 0),
             output,
-            decodes: parsed.has("schema") || parsed.has("schema-registry"),
+            decodes: parsed.has("schema") || parsed.has("schema-registry") || serdes.has_schema,
+            serdes,
             schemas: Schemas::default(),
         })
     }
@@ -271,6 +277,7 @@ impl Printer {
                 true => Some(with_schema::decoded(&self.schemas, record).await?),
                 false => None,
             };
+            let decoded = self.serdes.unpack(record, decoded)?;
             self.template.write(decoded.as_ref().unwrap_or(record), self.style, &mut line);
             self.output.write_all(&line)?;
             if self.is_unbuffered {
