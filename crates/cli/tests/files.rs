@@ -52,6 +52,13 @@ async fn a_spreadsheet_is_read_in_each_encoding() {
 }
 
 #[tokio::test]
+async fn the_lines_of_a_text_have_the_ends_of_any_system() {
+    let broker = Broker::start().await;
+    run(&broker, "produce t --encoding utf-8", "a\rb\r\nc\nd\r").unwrap();
+    assert_eq!(run(&broker, "consume t -e", "").unwrap(), "a\nb\nc\nd\n");
+}
+
+#[tokio::test]
 async fn an_error_names_its_line_and_what_was_stored() {
     let broker = Broker::start().await;
     for (options, third) in

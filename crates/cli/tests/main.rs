@@ -27,6 +27,7 @@ mod records;
 mod refusals;
 mod released;
 mod schema_copies;
+mod schema_files;
 mod secured_cluster;
 mod security;
 mod single_node;

@@ -12,8 +12,10 @@ mod frame;
 mod json;
 mod json_schema;
 mod limits;
+mod outline;
 pub mod percent;
 mod protobuf;
+mod slot;
 mod time;
 pub mod varint;
 
@@ -23,6 +25,7 @@ pub use comparison::{Change, Incompatibility, Policy};
 pub use frame::{Framed, Guid, SchemaId, Side};
 pub use json_schema::Sample;
 pub use limits::{IMPORTS_MAX, SCHEMA_BYTES_MAX};
+pub use slot::{Slot, Takes};
 
 use avro::Avro;
 use json_schema::JsonSchema;
@@ -163,15 +166,6 @@ impl Schema {
         match &self.0 {
             Parsed::Protobuf(schema) => schema.field_numbers().collect(),
             Parsed::Avro(_) | Parsed::Json(_) => BTreeMap::new(),
-        }
-    }
-
-    /// The paths of the files that a Protobuf schema imports, without those that registries know.
-    #[must_use]
-    pub fn imports(&self) -> Vec<String> {
-        match &self.0 {
-            Parsed::Protobuf(schema) => schema.imports().cloned().collect(),
-            Parsed::Avro(_) | Parsed::Json(_) => Vec::new(),
         }
     }
 

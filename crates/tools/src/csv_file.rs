@@ -1,54 +1,67 @@
-//! Reads CSV as spreadsheets save it, with the separator that the first row has.
+//! Reads CSV as spreadsheets save it. The caller chooses among the separators that the first row has.
 
 use std::io::{self, BufRead, Read as _};
 
 use csv::{ByteRecord, ReaderBuilder};
 
-/// Of two separators that give as many columns, the later one counts.
-const SEPARATORS: [u8; 4] = *b"|,;\t";
+pub(crate) const SEPARATORS: [u8; 4] = *b",;\t|";
 /// A last row that no text has. The parser accepts a quote that is never closed, and this row then ends up in that cell.
 const END: &[u8] = b"\n\xff\xff";
 /// The most that is read to find the separator.
 const HEAD_BYTES_MAX: u64 = 1 << 20;
 
-/// Passes the line and the cells of each row that is not blank, for as long as `sink` returns true.
-pub(crate) fn read(
-    mut input: impl BufRead,
-    mut sink: impl FnMut(u64, Result<Vec<&str>, String>) -> bool,
-) -> io::Result<()> {
-    let separated_by = |separator| {
+/// A file whose first row is known.
+pub(crate) struct CsvFile<R> {
+    /// What was read of `rest`.
+    head: Vec<u8>,
+    rest: R,
+    /// Those outside of quotes in the first row, in the order of their last use.
+    pub(crate) separators: Vec<u8>,
+}
+
+impl<R: BufRead> CsvFile<R> {
+    /// Leaves out all that comes before the line `first_line`.
+    pub(crate) fn open(mut rest: R, first_line: u64) -> io::Result<Self> {
+        let mut head = Vec::new();
+        // Empty lines take their place, so that the others keep their numbers.
+        while (head.len() as u64) + 1 < first_line && rest.skip_until(b'\n')? > 0 {
+            head.push(b'\n');
+        }
+        let mut separators = read_first_row(&mut rest, &mut head)?;
+        // Excel takes its separator from such a line.
+        if let Some(&[named, ref end @ ..]) = head.trim_ascii_start().strip_prefix(b"sep=")
+            && end.trim_ascii().is_empty()
+        {
+            separators = vec![named];
+            head.retain(|byte| b"\r\n".contains(byte));
+        }
+        Ok(Self { head, rest, separators })
+    }
+
+    /// Passes the line and the cells of each row that is not blank, for as long as `sink` returns true.
+    pub(crate) fn read(
+        self,
+        separator: u8,
+        mut sink: impl FnMut(u64, Result<Vec<&str>, String>) -> bool,
+    ) -> io::Result<()> {
+        let strict =
+            StrictQuotes { input: self.head.chain(self.rest), separator, at: At::CellStart };
         let mut builder = ReaderBuilder::new();
         builder.delimiter(separator).has_headers(false).flexible(true);
-        builder
-    };
-    let mut head = read_head(&mut input)?;
-    let columns = |separator: &u8| {
-        let first = separated_by(*separator).from_reader(&head[..]).byte_records().next();
-        first.and_then(Result::ok).map(|it| it.len()).filter(|count| *count > 1)
-    };
-    let mut separator = SEPARATORS
-        .into_iter()
-        .max_by_key(columns)
-        .filter(|it| columns(it).is_some())
-        .unwrap_or(b',');
-    // Excel takes its separator from such a line.
-    if let Some(&[named]) = head.trim_ascii().strip_prefix(b"sep=") {
-        separator = named;
-        head.retain(|byte| b"\r\n".contains(byte));
-    }
-    let strict = StrictQuotes { input: head.chain(input), separator, at: At::CellStart };
-    let mut reader = separated_by(separator).from_reader(strict.chain(END));
-    // The parser counts the line of a row with CR LF only when it reads the next row.
-    let ending = u64::from(!head.ends_with(b"\r\n"));
-    let mut row = ByteRecord::new();
-    while reader.read_byte_record(&mut row)? && row.as_slice() != &END[1..] {
-        let ending = if row.as_slice().ends_with(END) { 0 } else { ending };
-        let line = reader.position().line().saturating_sub(line_breaks(row.as_slice()) + ending);
-        if !row.as_slice().trim_ascii().is_empty() && !sink(line, cells(&row)) {
-            break;
+        let mut reader = builder.from_reader(strict.chain(END));
+        // The parser counts the line of a row with CR LF only when it reads the next row.
+        let ending = u64::from(!self.head.ends_with(b"\r\n"));
+        let mut row = ByteRecord::new();
+        while reader.read_byte_record(&mut row)? && row.as_slice() != &END[1..] {
+            let ending = if row.as_slice().ends_with(END) { 0 } else { ending };
+            let line =
+                reader.position().line().saturating_sub(line_breaks(row.as_slice()) + ending);
+            if !row.as_slice().trim_ascii().is_empty() && !sink(line, cells(&row)) {
+                break;
+            }
         }
+        Ok(())
     }
-    Ok(())
 }
 
 pub(crate) fn line_breaks(text: &[u8]) -> u64 {
@@ -72,36 +85,52 @@ enum At {
     End,
 }
 
+impl At {
+    fn after(self, byte: u8, separators: &[u8]) -> Self {
+        match (self, byte) {
+            (Self::Quoted, b'"') => Self::AfterQuote,
+            (Self::Quoted, _) | (Self::CellStart | Self::AfterQuote, b'"') => Self::Quoted,
+            _ if matches!(byte, b'\r' | b'\n') || separators.contains(&byte) => Self::CellStart,
+            (Self::AfterQuote, _) => Self::End,
+            _ => Self::Unquoted,
+        }
+    }
+}
+
 impl<R: io::Read> io::Read for StrictQuotes<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = if self.at == At::End { 0 } else { self.input.read(buffer)? };
         for (index, byte) in buffer[..count].iter_mut().enumerate() {
-            self.at = match (self.at, *byte) {
-                (At::Quoted, b'"') => At::AfterQuote,
-                (At::Quoted, _) | (At::CellStart | At::AfterQuote, b'"') => At::Quoted,
-                (_, end) if matches!(end, b'\r' | b'\n') || end == self.separator => At::CellStart,
-                (At::AfterQuote, _) => {
-                    (*byte, self.at) = (b'"', At::End);
-                    return Ok(index + 1);
-                }
-                _ => At::Unquoted,
-            };
+            self.at = self.at.after(*byte, &[self.separator]);
+            if self.at == At::End {
+                *byte = b'"';
+                return Ok(index + 1);
+            }
         }
         Ok(count)
     }
 }
 
-/// Reads up to the end of the first row.
-fn read_head(input: &mut impl BufRead) -> io::Result<Vec<u8>> {
-    let (mut input, mut head, mut is_quoted) = (input.take(HEAD_BYTES_MAX), Vec::new(), false);
-    loop {
-        let start = head.len();
-        let count = input.read_until(b'\n', &mut head)?;
-        is_quoted = head[start..].iter().fold(is_quoted, |is, byte| is != (*byte == b'"'));
-        if count == 0 || !is_quoted && !head[start..].trim_ascii().is_empty() {
-            return Ok(head);
+/// Appends the lines up to the end of the first row to `head`, and returns the separators in that row.
+fn read_first_row(input: &mut impl BufRead, head: &mut Vec<u8>) -> io::Result<Vec<u8>> {
+    let (mut input, mut separators) = (input.take(HEAD_BYTES_MAX), Vec::new());
+    let (mut at, mut is_blank, mut start) = (At::CellStart, true, head.len());
+    while input.read_until(b'\n', head)? > 0 {
+        for byte in &head[start..] {
+            at = at.after(*byte, &SEPARATORS);
+            is_blank &= byte.is_ascii_whitespace();
+            if at == At::CellStart && SEPARATORS.contains(byte) {
+                separators.retain(|it| it != byte);
+                separators.push(*byte);
+            } else if at == At::CellStart && is_blank {
+                separators.clear();
+            } else if at == At::CellStart {
+                return Ok(separators);
+            }
         }
+        start = head.len();
     }
+    Ok(separators)
 }
 
 fn cells(row: &ByteRecord) -> Result<Vec<&str>, String> {
@@ -115,6 +144,17 @@ pub(crate) fn text(bytes: &[u8]) -> Result<&str, String> {
     // UTF-16 without a byte order mark is valid UTF-8 with zeros.
     let text = str::from_utf8(bytes).ok().filter(|it| !it.contains('\0'));
     text.ok_or_else(|| {
-        "it is not UTF-8. Name its encoding, such as --encoding windows-1252".to_owned()
+        "it is not UTF-8, or has a zero byte. Name its encoding, such as --encoding windows-1252"
+            .to_owned()
     })
+}
+
+/// A number such as `1.50E+02`, if it has all digits of the original.
+pub(crate) fn unshortened(text: &str) -> Option<i64> {
+    let (digits, exponent) = text.split_once(['E', 'e'])?;
+    let (whole, decimals) = digits.split_once('.').unwrap_or((digits, ""));
+    let exponent: usize = exponent.trim_start_matches('+').parse().ok()?;
+    let (kept, dropped) = decimals.split_at_checked(exponent)?;
+    let is_whole = dropped.bytes().all(|digit| digit == b'0');
+    is_whole.then(|| format!("{whole}{kept}").parse().ok())?
 }

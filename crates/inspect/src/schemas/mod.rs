@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use crate::remote::Remote;
-pub use kalda_schemas::{Format, Import, Sample, Schema, Side, Style, percent};
+pub use kalda_schemas::{Format, Import, Sample, Schema, Side, Slot, Style, Takes, percent};
 pub use source::SchemaError;
 use source::Source;
 pub use writer::{Wanted, Writer, record_name};

@@ -1,9 +1,10 @@
 //! Finds or registers the schema with which JSON becomes the data of a record.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_schemas::{Format, Framed, Schema, Style, percent};
+use kalda_schemas::{Format, Framed, Schema, Slot, Style, percent};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -52,6 +53,18 @@ impl Writer {
     /// The schema has no such message.
     pub fn choose_message(&mut self, name: &str) -> Result<(), String> {
         self.schema.position(name).map(|position| self.position = position)
+    }
+
+    /// The names of the fields that the schema declares.
+    #[must_use]
+    pub fn fields(&self) -> BTreeSet<&str> {
+        self.schema.fields(&self.position)
+    }
+
+    /// What the data takes as a whole, or in one of its fields. `None` if it cannot have that field.
+    #[must_use]
+    pub fn slot(&self, field: Option<&str>) -> Option<Slot> {
+        self.schema.slot(&self.position, field)
     }
 
     /// A key or a value, with the id of the schema in front.

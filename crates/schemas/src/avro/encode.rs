@@ -7,7 +7,7 @@ use kalda_json::{Decimal, Map, Number, Value};
 
 use super::{Avro, Field, Kind, Type};
 use crate::limits::{self, OUTPUT_BYTES_MAX, Steps};
-use crate::{Style, json, time, varint};
+use crate::{Style, Takes, json, time, varint};
 
 impl Avro {
     pub(crate) fn encode(
@@ -60,7 +60,11 @@ impl Writer<'_> {
         limits::check_depth(depth)?;
         limits::within(self.out.len(), OUTPUT_BYTES_MAX, "bytes")?;
         let it = &self.types[index];
-        let wrong = || json::expected(it.name(), value);
+        let is_lenient = self.is_lenient;
+        let wrong = || match is_lenient.then(|| time_example(it)).flatten() {
+            Some(example) => json::expected(&example, value),
+            None => json::expected(it.name(), value),
+        };
         match (&it.kind, value) {
             (Kind::Null, Value::Null) => {}
             (Kind::Boolean, Value::Bool(flag)) => self.out.push((*flag).into()),
@@ -222,7 +226,9 @@ impl Writer<'_> {
         if plain.is_some() || !self.is_lenient {
             return plain;
         }
-        let number = json::to_exact(value).and_then(|it| it.scaled(0));
+        // A text with digits, such as "20260301", rarely counts the days since 1970.
+        let is_day = value.is_string() && matches!(it.time_unit(), Some((Takes::Date, _)));
+        let number = json::to_exact(value).filter(|_| !is_day).and_then(|it| it.scaled(0));
         number.or_else(|| in_units(it, value.as_str()?))?.try_into().ok()
     }
 
@@ -233,6 +239,17 @@ impl Writer<'_> {
 
     fn binary(&self, it: &Type, value: &Value) -> Result<Vec<u8>, String> {
         let bytes = match (value.as_str(), it.scale()) {
+            (Some(text), Some(scale))
+                if self.style == Style::Standard
+                    && !self.is_default
+                    && Decimal::parse(&text.replace(',', ".")).is_some() =>
+            {
+                return Err(format!(
+                    "the string {:?} is ambiguous, because as the bytes of a decimal it means {}. Write the amount as a number",
+                    json::shortened(text),
+                    json::shortened(&json::decimal(text.as_bytes(), scale))
+                ));
+            }
             (Some(text), _) if self.style == Style::Standard => {
                 text.chars().map(|it| u8::try_from(it).ok()).collect()
             }
@@ -298,16 +315,28 @@ fn fit(kind: &Kind, value: &Value) -> Fit {
 
 /// A date or a time of RFC 3339 in the unit of its type. Never rounds.
 fn in_units(it: &Type, text: &str) -> Option<i128> {
-    let (unit_nanos, rest) = match it.notes.properties.get("logicalType")?.as_str()? {
-        "date" => (86_400_000_000_000, "T00:00:00Z"),
-        "timestamp-millis" => (1_000_000, ""),
-        "timestamp-micros" => (1_000, ""),
-        "timestamp-nanos" => (1, ""),
-        _ => return None,
+    let (takes, unit_nanos) = it.time_unit()?;
+    let (before, after) = match takes {
+        Takes::Date => ("", "T00:00:00Z"),
+        Takes::TimeOfDay => ("1970-01-01T", "Z"),
+        Takes::LocalTimestamp => ("", "Z"),
+        _ => ("", ""),
     };
-    let [seconds, nanos] = time::parse_timestamp(&format!("{text}{rest}"))?.map(i128::from);
+    let [seconds, nanos] =
+        time::parse_timestamp(&format!("{before}{text}{after}"))?.map(i128::from);
     let nanos = seconds * 1_000_000_000 + nanos;
     (nanos % unit_nanos == 0).then(|| nanos / unit_nanos)
+}
+
+/// The logical type of a date or a time, with a text that it takes.
+fn time_example(it: &Type) -> Option<String> {
+    let example = match it.time_unit()?.0 {
+        Takes::Date => "2026-03-01",
+        Takes::TimeOfDay => "12:00:00",
+        Takes::LocalTimestamp => "2026-03-01T12:00:00",
+        _ => "2026-03-01T12:00:00Z",
+    };
+    Some(format!("a {} like {example}", it.notes.properties.get("logicalType")?.as_str()?))
 }
 
 /// Never rounds.

@@ -9,10 +9,12 @@ mod defaults;
 mod encode;
 mod parse;
 mod print;
+mod slot;
 
 use kalda_json::{Map, Value};
 
 pub(crate) use compatibility::compare;
+pub(crate) use parse::read;
 
 #[derive(Debug)]
 pub(crate) struct Avro {

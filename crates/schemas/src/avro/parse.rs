@@ -35,9 +35,23 @@ impl Avro {
         let flaw = flaw.or_else(|| defaults::first_flaw(&types, first_own));
         Ok(Self { types, root, first_own, flaw })
     }
+
+    /// The full names of the types that a schema uses and does not define.
+    pub(crate) fn needs(text: &str) -> Result<Vec<String>, String> {
+        let own = read(text)?;
+        let mut parser = Parser { unknown: Some(BTreeSet::new()), ..Parser::default() };
+        parser.file(&own)?;
+        Ok(parser.unknown.into_iter().flatten().collect())
+    }
+
+    pub(crate) fn top_names(text: &str) -> Vec<String> {
+        let own = read(text).unwrap_or_default();
+        let top = own.as_array().map_or(std::slice::from_ref(&own), Vec::as_slice);
+        top.iter().filter_map(|it| definition(it, "")).collect()
+    }
 }
 
-fn read(text: &str) -> Result<Value, String> {
+pub(crate) fn read(text: &str) -> Result<Value, String> {
     json::parse(text).or_else(|error| json::parse(&without_comments(text).ok_or(error)?))
 }
 
@@ -79,6 +93,8 @@ struct Parser<'a> {
     first_own: usize,
     /// The number of types, their uses and their aliases.
     parts: usize,
+    /// If it is set, it collects the names of unknown types, which are no error then.
+    unknown: Option<BTreeSet<String>>,
     flaw: Option<String>,
 }
 
@@ -91,10 +107,7 @@ impl<'a> Parser<'a> {
     }
 
     fn find_definitions(&mut self, schema: &'a Value, outer: &str) -> Result<(), String> {
-        let name = match schema["type"].as_str() {
-            Some("record" | "error" | "enum" | "fixed") => defined_name(schema, outer).ok(),
-            _ => None,
-        };
+        let name = definition(schema, outer);
         if let Some(name) = &name {
             limits::check_parts(self.definitions.len())?;
             self.definitions.entry(name.clone()).or_insert_with(|| (schema, outer.to_owned()));
@@ -169,7 +182,11 @@ impl<'a> Parser<'a> {
                 Err("the type object is unknown; a JSON Schema needs the schemaType JSON"
                     .to_owned())
             }
-            None => Err(format!("the type {} is unknown", json::shortened(name))),
+            None => {
+                let unknown = || format!("the type {} is unknown", json::shortened(name));
+                self.unknown.as_mut().ok_or_else(unknown)?.insert(meanings[0].to_owned());
+                Ok(self.push(Kind::Null, Notes::default()))
+            }
         }
     }
 
@@ -268,6 +285,14 @@ impl<'a> Parser<'a> {
             }
         }
         Ok(())
+    }
+}
+
+/// The full name of the type that a schema defines, if it does.
+fn definition(schema: &Value, outer: &str) -> Option<String> {
+    match schema["type"].as_str() {
+        Some("record" | "error" | "enum" | "fixed") => defined_name(schema, outer).ok(),
+        _ => None,
     }
 }
 

@@ -8,13 +8,13 @@ use crate::columns::{Field, NESTING_MAX, Room, Type};
 
 /// A set of the types beside null.
 type Types = u8;
-const BOOLEAN: Types = 1;
-const INTEGER: Types = 2;
-const NUMBER: Types = 4 | INTEGER;
-const STRING: Types = 8;
-const ARRAY: Types = 16;
-const OBJECT: Types = 32;
-const ANY: Types = Types::MAX;
+pub(super) const BOOLEAN: Types = 1;
+pub(super) const INTEGER: Types = 2;
+pub(super) const NUMBER: Types = 4 | INTEGER;
+pub(super) const STRING: Types = 8;
+pub(super) const ARRAY: Types = 16;
+pub(super) const OBJECT: Types = 32;
+pub(super) const ANY: Types = Types::MAX;
 
 impl JsonSchema {
     /// The column for the values of any of these subschemas.
@@ -75,7 +75,12 @@ impl JsonSchema {
     }
 
     /// The types that a subschema allows. `visited` gets it, and all that it combines.
-    fn types(&self, index: usize, depth: usize, visited: &mut BTreeMap<usize, Types>) -> Types {
+    pub(super) fn types(
+        &self,
+        index: usize,
+        depth: usize,
+        visited: &mut BTreeMap<usize, Types>,
+    ) -> Types {
         if visited.contains_key(&index) || depth > NESTING_MAX {
             return visited.get(&index).copied().unwrap_or(ANY);
         }
@@ -94,7 +99,7 @@ impl JsonSchema {
 }
 
 impl Node {
-    fn own_types(&self) -> Types {
+    pub(super) fn own_types(&self) -> Types {
         let named = self.types().map(|name| match name {
             "boolean" => BOOLEAN,
             "integer" => INTEGER,

@@ -10,6 +10,7 @@ mod merged;
 mod parse;
 mod patterns;
 mod shape;
+mod slot;
 mod twins;
 mod validate;
 
@@ -22,6 +23,7 @@ use crate::{Form, json};
 pub(crate) use columns::read_cells;
 pub(crate) use compatibility::compare;
 pub use infer::Sample;
+pub(crate) use parse::is_keyword;
 use patterns::Patterns;
 
 /// The indexes of the schemas `true` and `false`.
@@ -37,6 +39,8 @@ pub(crate) struct JsonSchema {
     root: usize,
     /// Compiled when they are first needed.
     patterns: OnceLock<Result<Patterns, String>>,
+    /// The other documents that a `$ref` names, and that no import supplies.
+    missing: BTreeSet<String>,
     flaw: Option<String>,
 }
 
@@ -60,6 +64,10 @@ struct Node {
 impl JsonSchema {
     pub(crate) fn title(&self) -> Option<&str> {
         self.document["title"].as_str()
+    }
+
+    pub(crate) fn needs(self) -> Vec<String> {
+        self.missing.into_iter().collect()
     }
 
     pub(crate) fn flaw(&self) -> Option<String> {

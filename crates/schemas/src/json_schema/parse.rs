@@ -41,8 +41,8 @@ impl JsonSchema {
             let target = parser.resolve(reference, &base)?;
             parser.nodes[index].listed.push(("$ref", vec![target]));
         }
-        let Parser { nodes, flaw, .. } = parser;
-        Ok(Self { document, nodes, root, patterns: OnceLock::new(), flaw })
+        let Parser { nodes, missing, flaw, .. } = parser;
+        Ok(Self { document, nodes, root, patterns: OnceLock::new(), missing, flaw })
     }
 }
 
@@ -57,6 +57,7 @@ struct Parser<'a> {
     open: Vec<(usize, &'a str, String)>,
     /// Whether the draft is older than 2019-09, and so ignores keywords beside `$ref`.
     is_old: bool,
+    missing: BTreeSet<String>,
     flaw: Option<String>,
 }
 
@@ -202,6 +203,9 @@ impl<'a> Parser<'a> {
             }
         }
         if !name.contains("://json-schema.org/") {
+            if !self.resources.contains_key(&joined(base, name)) {
+                self.missing.insert(name.to_owned());
+            }
             let reference = json::shortened(reference);
             self.flaw.get_or_insert_with(|| {
                 format!("the $ref {reference} is neither in the schema nor in its references")
@@ -209,6 +213,11 @@ impl<'a> Parser<'a> {
         }
         Ok(ANYTHING)
     }
+}
+
+/// Whether a member of an object says something about data.
+pub(crate) fn is_keyword(name: &str, value: &Value) -> bool {
+    ["$ref", "const"].contains(&name) || SINGLE.contains(&name) || is_valid(name, value).is_some()
 }
 
 /// Checks a keyword without subschemas. `None` if it asserts nothing.

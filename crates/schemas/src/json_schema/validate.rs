@@ -13,7 +13,11 @@ use crate::limits::{self, Steps};
 
 impl JsonSchema {
     pub(crate) fn validate(&self, value: &Value) -> Result<(), String> {
-        match (Validator { schema: self, steps: Steps::default() }).check(self.root, value, 0) {
+        self.validate_at(self.root, value)
+    }
+
+    pub(super) fn validate_at(&self, index: usize, value: &Value) -> Result<(), String> {
+        match (Validator { schema: self, steps: Steps::default() }).check(index, value, 0) {
             Ok(_) => Ok(()),
             Err(Failure::Mismatch(why) | Failure::Limit(why)) => Err(why),
         }

@@ -14,6 +14,7 @@ mod normalize;
 mod options;
 mod parse;
 mod print;
+mod slot;
 mod special;
 mod syntax;
 mod to_descriptor;

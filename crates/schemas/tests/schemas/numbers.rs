@@ -5,7 +5,7 @@ use kalda_schemas::Format::{Avro, Json, Protobuf};
 use kalda_schemas::Style::{Readable, Standard};
 use proptest::proptest;
 
-use crate::{checked, encode, seeded};
+use crate::{assert_refused, checked, encode, seeded};
 
 const DECIMAL: &str = r#"{"type":"bytes","logicalType":"decimal","precision":38,"scale":18}"#;
 
@@ -56,6 +56,18 @@ proptest! {
             let almost = form.replace('@', &format!("{}.00000000000000000001", number % 1000));
             assert!(encode(&schema, &almost, Readable).is_err());
         }
+    }
+}
+
+#[test]
+fn a_string_with_an_amount_is_never_the_bytes_of_a_decimal() {
+    let cents = r#"{"type":"bytes","logicalType":"decimal","precision":18,"scale":2}"#;
+    let schema = checked(Avro, &format!(r#"["null",{cents}]"#)).unwrap();
+    for json in [r#""12.34""#, r#"{"bytes":"12.34"}"#] {
+        assert_refused(encode(&schema, json, Standard), "it means 2112952860.68");
+    }
+    for json in ["12.34", r#"{"bytes":"\u0004\u00d2"}"#] {
+        assert_eq!(encode(&schema, json, Standard).unwrap(), [2, 4, 4, 0xd2]);
     }
 }
 

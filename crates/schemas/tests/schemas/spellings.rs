@@ -60,8 +60,29 @@ fn people_may_spell_integers_and_times() {
     assert_eq!(read(typed).unwrap(), r#"{"a":9007199254740993,"b":1500,"c":-2,"d":"7"}"#);
     assert_eq!(read(r#"{"a":1.0,"b":0,"c":0,"d":7}"#).unwrap(), r#"{"a":1,"b":0,"c":0,"d":7}"#);
     assert_refused(read(r#"{"a":1.5,"b":0,"c":0,"d":7}"#), "a: expected long");
-    assert_refused(read(&typed.replace(".5", ".0005")), "b: expected long");
+    assert_refused(read(&typed.replace(".5", ".0005")), "b: expected a timestamp-millis like");
+    for day in ["46082", "20260301", "01.03.2026"] {
+        assert_refused(
+            read(&typed.replace("1969-12-30", day)),
+            "c: expected a date like 2026-03-01",
+        );
+    }
     assert_refused(encode(&schema, typed, Standard), "a: expected long");
+}
+
+#[test]
+fn a_time_without_a_zone_may_be_its_text() {
+    for (name, text, number) in [
+        ("time-micros", r#""00:01:00.5""#, "60500000"),
+        ("local-timestamp-millis", r#""1970-01-02T00:00:00""#, "86400000"),
+    ] {
+        let schema =
+            checked(Avro, &format!(r#"{{"type":"long","logicalType":"{name}"}}"#)).unwrap();
+        assert_eq!(
+            encode(&schema, text, Readable).unwrap(),
+            encode(&schema, number, Standard).unwrap()
+        );
+    }
 }
 
 fn well_known() -> Schema {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::args::{dry_run, flag, json, number, operand, option, yes};
 use super::{Command, Request};
-use crate::commands::schema_file::SchemaFile;
+use crate::commands::schema_file::{Hints, SchemaFile};
 use crate::commands::with_schema::other_registry;
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Blame, Failure, Outcome};
@@ -29,7 +29,14 @@ pub(super) fn command() -> Command {
     Command::noun("schema", "Manages the schemas of the built-in registry.").verbs([
         Command::of_cluster("register", "Adds an .avsc, .proto or .json file as the next version of a subject.", register)
             .example("schema register orders-value order.avsc")
-            .args([operand("SUBJECT"), operand("FILE"), dry_run(), json()]),
+            .args([
+                operand("SUBJECT"),
+                operand("FILE"),
+                option("reference", "NAME=SUBJECT[@VERSION]", "Use a registered schema for this import, type or $ref, and not a file. Can be repeated."),
+                option("type", "avro|json|protobuf", "The format. (default: what the file shows)"),
+                dry_run(),
+                json(),
+            ]),
         Command::of_cluster("infer", "Proposes a JSON Schema for the plain JSON in a topic.", infer)
             .example("schema infer clicks --register")
             .args([
@@ -126,7 +133,7 @@ fn lines(list: &Value) -> String {
 }
 
 fn register(request: &Request) -> Outcome {
-    let (file, name) = (SchemaFile::read(&request.words[1])?, request.name());
+    let file = SchemaFile::read_with(&request.words[1], Hints::of(&request.parsed)?)?;
     let body = request.connected(async |client| {
         let schemas = Schemas::of_cluster(client.clone());
         match request.is_dry_run() {
@@ -134,7 +141,7 @@ fn register(request: &Request) -> Outcome {
             false => file.register_imports(&schemas).await,
         }
     })?;
-    add_version(request, name, body)
+    add_version(request, request.name(), body)
 }
 
 fn add_version(request: &Request, name: &str, body: Value) -> Outcome {

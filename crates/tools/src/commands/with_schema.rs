@@ -11,7 +11,7 @@ use crate::failure::{Failure, Outcome};
 use crate::options::Parsed;
 
 /// Encodes the keys and values for which the options name a schema.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Encoder {
     writers: Vec<(Side, Writer)>,
     /// The number of records so far.
@@ -58,6 +58,10 @@ impl Encoder {
 
     pub(crate) fn is_on(&self) -> bool {
         !self.writers.is_empty()
+    }
+
+    pub(crate) fn writer(&self, side: Side) -> Option<&Writer> {
+        self.writers.iter().find(|it| it.0 == side).map(|it| &it.1)
     }
 
     pub(crate) fn encode(&mut self, record: &mut Record) -> Result<(), String> {

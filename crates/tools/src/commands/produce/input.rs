@@ -59,8 +59,11 @@ impl Layout {
         let (sender, pieces) = mpsc::channel(WAITING_MAX);
         std::thread::spawn(move || {
             let sink = &mut |piece| sender.blocking_send(Ok(piece)).is_ok();
-            let read = match &self.csv {
+            let read = match self.csv {
                 Some(csv) => csv.read(input, sink),
+                None if self.is_text && self.delimiter == b"\n" => {
+                    split(input, &self.delimiter, &mut |piece| split_at_returns(piece, sink))
+                }
                 None => split(input, &self.delimiter, sink),
             };
             if let Err(error) = read {
@@ -87,6 +90,17 @@ fn split(mut input: impl BufRead, delimiter: &[u8], sink: Sink<'_>) -> io::Resul
             return Ok(());
         }
         line += lines;
+    }
+}
+
+/// Some programs end the lines of a text with CR alone.
+fn split_at_returns(piece: Piece, sink: Sink<'_>) -> bool {
+    match &piece.content {
+        Ok(text) if text.trim_ascii_end().contains(&b'\r') => {
+            let mut lines = text.split(|byte| *byte == b'\r').zip(piece.line..);
+            lines.all(|(text, line)| sink(Piece { line, content: Ok(text.to_vec()) }))
+        }
+        _ => sink(piece),
     }
 }
 

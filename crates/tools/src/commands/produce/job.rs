@@ -5,13 +5,16 @@ use std::io::{IsTerminal as _, Write as _};
 use bytes::Bytes;
 use encoding_rs::Encoding;
 use kalda_client::Record;
+use kalda_inspect::schemas::Side;
 use kalda_moves::placement::KeyPlacement;
 
+use super::cells::Notation;
 use super::csv::Csv;
 use super::input::{Layout, Piece};
-use super::json;
+use super::{json, key};
 use crate::commands::consume::unescape;
 use crate::commands::with_schema::Encoder;
+use crate::csv_file::text;
 use crate::failure::{Failure, Outcome};
 use crate::input::unreadable;
 use crate::options::Parsed;
@@ -30,7 +33,8 @@ pub(super) struct Job {
     key_delimiter: Option<Vec<u8>>,
     sends_nulls: bool,
     prints: bool,
-    pub(super) encoder: Encoder,
+    notation: Notation,
+    encoder: Encoder,
     pub(super) keys: KeyPlacement,
     pub(super) progress: indicatif::ProgressBar,
     /// How many more to send, if there is a limit.
@@ -57,16 +61,11 @@ impl Job {
             Encoding::for_label(name.as_bytes())
                 .ok_or_else(|| Failure::usage(format!("--encoding {name} is unknown")))
         });
-        let numbers = parsed
-            .values("numbers")
-            .flat_map(|it| it.split(','))
-            .map(|it| it.trim().to_owned())
-            .collect();
         Ok(Self {
             template,
             layout: Layout {
                 delimiter,
-                csv: parsed.has("csv").then_some(Csv { numbers }),
+                csv: parsed.has("csv").then(|| Csv::of(parsed)).transpose()?,
                 is_text: super::OF_TEXT.iter().any(|it| parsed.has(it)),
                 encoding: encoding.transpose()?,
             },
@@ -76,6 +75,7 @@ impl Job {
             progress: progress::counter("records"),
             key_delimiter,
             sends_nulls: parsed.has("null"),
+            notation: Notation::of(parsed)?,
             encoder: Encoder::default(),
             keys: KeyPlacement::default(),
             prints: parsed.has("tee"),
@@ -92,7 +92,26 @@ impl Job {
         has_keys && self.template.partition.is_none()
     }
 
+    pub(super) fn encode_with(&mut self, encoder: Encoder) {
+        if let Some(csv) = &mut self.layout.csv {
+            csv.schema = encoder.writer(Side::Value).cloned();
+        }
+        self.encoder = encoder;
+    }
+
     pub(super) async fn send_lines(&mut self, outbox: &Outbox, file: Option<&str>) -> Outcome {
+        // Half of a file in the topic would be there twice after its repair. A pipe can be read only once.
+        let can_be_invalid = self.layout.is_text || self.encoder.is_on();
+        if can_be_invalid && file.is_some_and(|it| std::path::Path::new(it).is_file()) {
+            let (left, encoder) = (self.left, self.encoder.clone());
+            self.read_lines(None, file).await?;
+            (self.left, self.encoder) = (left, encoder);
+        }
+        self.read_lines(Some(outbox), file).await
+    }
+
+    /// Without an outbox, it only checks the lines.
+    async fn read_lines(&mut self, outbox: Option<&Outbox>, file: Option<&str>) -> Outcome {
         let (name, mut pieces) =
             (file.unwrap_or("the standard input"), self.layout.clone().open(file)?);
         // The bar would overwrite what a person types, or what the tool prints.
@@ -115,6 +134,10 @@ impl Job {
                 );
             }
             let record = self.read(&content).map_err(invalid)?;
+            let Some(outbox) = outbox else {
+                self.complete(record).map_err(invalid)?;
+                continue;
+            };
             self.print(&record)?;
             outbox.send_line(self.complete(record).map_err(invalid)?, line).await?;
             if has_bar {
@@ -151,6 +174,11 @@ impl Job {
 
     /// Encodes a record, chooses its partition, and counts it.
     fn complete(&mut self, mut record: Record) -> Result<Record, String> {
+        if let Some((key, writer)) = record.key.as_mut().zip(self.encoder.writer(Side::Key))
+            && self.key_field.is_none()
+        {
+            *key = key::of_text(text(key)?, writer, &self.notation)?.into();
+        }
         self.encoder.encode(&mut record)?;
         self.keys.place(&mut record);
         self.left = self.left.map(|left| left.saturating_sub(1));
@@ -164,7 +192,11 @@ impl Job {
             record.partition = self.template.partition;
         }
         if let Some(path) = &self.key_field {
-            record.key = Some(json::field(record.value.as_deref().unwrap_or(b"{}"), path)?);
+            let (text, json) = json::field(record.value.as_deref().unwrap_or(b"{}"), path)?;
+            record.key = Some(match self.encoder.writer(Side::Key) {
+                Some(writer) => key::of_field((path, json), writer, &self.notation)?.into(),
+                None => text,
+            });
         }
         Ok(record)
     }

@@ -22,14 +22,18 @@ const WHOLE_LINES: &str = "Without -J, each line is a value, and --key-field nam
 pub(super) fn record(line: &[u8], template: &Record) -> Result<Record, String> {
     let (mut fields, mut record) = (object(text(line)?)?, template.clone());
     check_unedited(&fields)?;
+    // rpk prints a tombstone without `value`.
+    let is_consumed = ["topic", "partition", "offset"].iter().all(|it| fields.contains_key(*it));
     // `consume` adds the exact bytes of what is not text.
     let mut take = |name: &str| {
         let shown = fields.remove(name).map(|it| (it, plain as Decode));
         fields.remove(&format!("{name}_base64")).map(|it| (it, base64 as Decode)).or(shown)
     };
-    let lacks = || format!("it has neither `payload` nor `value`. {WHOLE_LINES}");
-    let (value, decode) = take("payload").or_else(|| take("value")).ok_or_else(lacks)?;
-    record.value = decode(value)?;
+    record.value = match take("payload").or_else(|| take("value")) {
+        Some((value, decode)) => decode(value)?,
+        None if is_consumed => None,
+        None => return Err(format!("it has neither `payload` nor `value`. {WHOLE_LINES}")),
+    };
     if let Some((key, decode)) = take("key") {
         record.key = decode(key)?.or(record.key);
     }
@@ -77,13 +81,13 @@ fn as_shown(exact: &RawValue) -> Result<Option<Bytes>, String> {
     Ok(base64(exact)?.map(|it| String::from_utf8_lossy(&it).into_owned().into()))
 }
 
-/// The field of a value with this name, or at a path such as `customer.id`.
-pub(super) fn field(value: &[u8], path: &str) -> Result<Bytes, String> {
+/// The field of a value with this name, or at a path such as `customer.id`: its text, and its JSON.
+pub(super) fn field<'a>(value: &'a [u8], path: &str) -> Result<(Bytes, &'a str), String> {
     let (mut fields, mut rest) = (object(text(value)?)?, path.strip_prefix("$.").unwrap_or(path));
     let lacks = || format!("it has no value in the field {path:?}");
     loop {
-        if let Some(found) = fields.get(rest) {
-            return plain(found)?.filter(|it| !it.is_empty()).ok_or_else(lacks);
+        if let Some(&found) = fields.get(rest) {
+            return Ok((plain(found)?.filter(|it| !it.is_empty()).ok_or_else(lacks)?, found.get()));
         }
         let (outer, inner) = rest.split_once('.').ok_or_else(lacks)?;
         (fields, rest) =
@@ -92,11 +96,12 @@ pub(super) fn field(value: &[u8], path: &str) -> Result<Bytes, String> {
 }
 
 fn object(text: &str) -> Result<Object<'_>, String> {
-    serde_json::from_str(text).map_err(|error| {
-        format!(
+    serde_json::from_str(text).map_err(|error| match text.trim_start().starts_with('[') {
+        true => "it is an array. `jq -c '.[]'` puts each of its objects on one line".to_owned(),
+        false => format!(
             "it is not one JSON object (column {}). `jq -c` puts each object on one line",
             error.column()
-        )
+        ),
     })
 }
 
@@ -158,6 +163,18 @@ mod tests {
     }
 
     #[test]
+    fn a_line_of_rpk_without_a_value_is_a_tombstone() {
+        let record =
+            read(r#"{"topic":"a","key":"k","timestamp":5,"partition":0,"offset":3}"#).unwrap();
+        assert_eq!((record.key, record.value), (Some("k".into()), None));
+    }
+
+    #[test]
+    fn the_advice_for_an_array_takes_it_apart() {
+        assert!(read(r#"[{"value": 1}]"#).unwrap_err().contains("jq -c '.[]'"));
+    }
+
+    #[test]
     fn an_edit_beside_the_exact_bytes_is_refused() {
         let line = |shown| read(&format!(r#"{{"payload": {shown}, "payload_base64": "/w=="}}"#));
         assert_eq!(line(r#""\ufffd""#).unwrap().value.unwrap(), b"\xff"[..]);
@@ -166,7 +183,8 @@ mod tests {
 
     #[test]
     fn a_field_is_found_by_its_name_or_its_path() {
-        let found = |path| field(br#"{"a.b": "x", "c": {"d": 5, "e": null}}"#, path).ok();
+        let found =
+            |path| field(br#"{"a.b": "x", "c": {"d": 5, "e": null}}"#, path).ok().map(|it| it.0);
         assert_eq!(
             ["a.b", "$.c.d", "c.e", "f"].map(found),
             [Some("x".into()), Some("5".into()), None, None]

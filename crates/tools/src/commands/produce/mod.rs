@@ -1,9 +1,11 @@
 //! `produce`: sends records from the standard input or from files, with kcat's options.
 
+mod cells;
 mod csv;
 mod input;
 mod job;
 mod json;
+mod key;
 
 use kalda_moves::placement::KeySample;
 
@@ -24,9 +26,12 @@ pub(super) fn command() -> Command {
         .needs("Write on the topic")
         .example("produce orders -K: -l orders.txt")
         .args([
+            option("columns", "NAME,...", "With --csv: the names for a file without any. With --names-line, they replace those of the file. - leaves a column out.").requires("csv"),
             option("compression", "CODEC", "gzip, snappy, lz4 or zstd.").short('z'),
             number("count", "COUNT", "End after this many records.").short('c'),
             flag("csv", "Send each row as a JSON object. The first row names the columns.").conflicts_with_all(["delimiter", "key-delimiter", "null"]),
+            option("dates", "dmy|mdy", "The order in cells and keys such as 01/02/2026."),
+            option("decimal", "point|comma", "The decimal sign in cells and keys. The other one then separates thousands."),
             option("delimiter", "TEXT", "What ends a record. (default: \\n)").short('D'),
             option("encoding", "NAME", "Convert lines from this encoding, such as windows-1252, and remove carriage returns."),
             option("header", "NAME=VALUE", "A header; may be repeated.").short('H'),
@@ -48,18 +53,22 @@ pub(super) fn command() -> Command {
             option("key-schema-file", "FILE", "Like --schema-file, for the keys."),
             flag("lines", "Read records from the file as from the input.").short('l'),
             option("message", "NAME", "The Protobuf message of the values. (default: the first)"),
+            number("names-line", "LINE", "With --csv: the line with the names of the columns. Earlier lines are skipped.").requires("csv"),
             flag("null", "Send empty keys and values as null.").short('Z'),
-            option("numbers", "NAME,...", "With --csv: the columns with numbers. The others are text.").requires("csv"),
+            option("null-cell", "TEXT", "With --csv: the cell that means no value, such as NULL.").requires("csv"),
+            option("numbers", "NAME,...", "With --csv: the columns with numbers. The others are text, or what the schema says.").requires("csv"),
             number("partition", "PARTITION", "The partition of all records.")
                 .short('p')
                 .conflicts_with("keep-partitions"),
             flag("producer", "Accepted and ignored.").short('P').hide(true),
             flag("quiet", "Accepted and ignored.").short('q').hide(true),
             flag("schema", "Encode JSON with the latest schema of TOPIC-value."),
-            option("schema-file", "FILE", "Register this .avsc, .proto or .json schema with its imports, and encode JSON with it."),
+            option("schema-file", "FILE", "Register this .avsc, .proto or .json schema with its references, and encode JSON with it."),
             option("schema-registry", "URL", "Another schema registry than that of the cluster.").short('r'),
+            option("separator", "CHARACTER", "With --csv: what separates the columns, such as ; or tab. (default: the one in the first row)").requires("csv"),
             flag("tee", "Print the values too.").short('T'),
             option("topic", "TOPIC", "The topic.").short('t'),
+            option("zone", "OFFSET", "The zone of times without one in cells and keys: UTC, or an offset such as +01:00."),
             operand("TOPIC").required(false).required_unless_present("topic"),
             operands("FILE").required(false),
         ])
@@ -96,7 +105,7 @@ fn run(request: &Request) -> Outcome {
     properties.set("fetch.max.wait.ms", "20");
     let client = client(parsed, properties, "produce")?;
     block_on(async {
-        job.encoder = Encoder::open(parsed, &client).await?;
+        job.encode_with(Encoder::open(parsed, &client).await?);
         if follows_keys {
             job.keys = KeySample::read(&client.admin(), client.consumer()?, &job.template.topic)
                 .await?

@@ -4,7 +4,10 @@
 use kalda_model::TopicPartition;
 
 use super::Plans;
-use crate::csv_file;
+use crate::csv_file::{CsvFile, unshortened};
+
+/// The columns, in Kafka's order.
+const NAMES: [&str; 4] = ["group", "topic", "partition", "offset"];
 
 /// The columns of a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,7 +25,10 @@ impl Shape {
 /// Parses a file. Lines without a group belong to the only group of the call.
 pub(super) fn parse(text: &str, groups: &[String]) -> Result<Plans, String> {
     let mut rows = Vec::new();
-    let read = csv_file::read(text.as_bytes(), |number, cells| {
+    let file = CsvFile::open(text.as_bytes(), 1).map_err(|error| error.to_string())?;
+    // A row ends with two numbers, and only the name of a group can contain another separator.
+    let separator = file.separators.last().copied().unwrap_or(b',');
+    let read = file.read(separator, |number, cells| {
         rows.push((
             number,
             cells.map(|it| Vec::from_iter(it.iter().map(|it| it.trim().to_owned()))),
@@ -30,16 +36,21 @@ pub(super) fn parse(text: &str, groups: &[String]) -> Result<Plans, String> {
         true
     });
     read.map_err(|error| error.to_string())?;
-    let mut plans = Plans::new();
+    let (mut plans, mut order) = (Plans::new(), None);
     for (index, (number, cells)) in rows.into_iter().enumerate() {
         let mut cells = cells.map_err(|why| format!("line {number}: {why}"))?;
         // Spreadsheets add empty columns at the end.
         while cells.len() > 3 && cells.pop_if(|cell| cell.is_empty()).is_some() {}
         let is_header = index == 0
-            && cells.iter().any(|cell| cell.eq_ignore_ascii_case("partition"))
-            && cells.iter().all(|cell| cell.parse::<i64>().is_err());
+            && cells.iter().all(|cell| cell.parse::<i64>().is_err())
+            && cells.iter().any(|cell| NAMES[2..].iter().any(|it| cell.eq_ignore_ascii_case(it)));
         if is_header {
+            order = Some(positions(&cells).map_err(|why| format!("line {number}: {why}"))?);
             continue;
+        }
+        if let Some(order) = &order {
+            let named = order.iter().map(|at| cells.get(*at).cloned()).collect::<Option<_>>();
+            cells = named.ok_or_else(|| format!("line {number} lacks one of the named columns"))?;
         }
         let (group, topic, partition, offset) = match (cells.as_slice(), groups) {
             ([topic, partition, offset], [group]) => (group, topic, partition, offset),
@@ -70,9 +81,30 @@ pub(super) fn parse(text: &str, groups: &[String]) -> Result<Plans, String> {
     Ok(plans)
 }
 
+/// Where a row of names has the columns of [`NAMES`].
+fn positions(names: &[String]) -> Result<Vec<usize>, String> {
+    let mut order = Vec::new();
+    for wanted in NAMES {
+        // `NEW-OFFSET` and `group_id` count too.
+        let has_name = |at: &usize| names[*at].to_lowercase().contains(wanted);
+        match Vec::from_iter((0..names.len()).filter(has_name))[..] {
+            [at] if !order.contains(&at) => order.push(at),
+            // A further column could be the group under another name.
+            [] if wanted == "group" && names.len() == 3 => {}
+            _ => {
+                return Err(format!(
+                    "one column each must be group, topic, partition and offset, not {}. A file for one group can have only the last three",
+                    names.join(", ")
+                ));
+            }
+        }
+    }
+    Ok(order)
+}
+
 /// A whole number, also as `5.0`. With three decimals, the point may separate thousands.
 fn whole(text: &str) -> Result<i64, &'static str> {
-    if let Some(number) = text.parse().ok().or_else(|| exponential(text)) {
+    if let Some(number) = text.parse().ok().or_else(|| unshortened(text)) {
         return Ok(number);
     }
     let (number, decimals) = text.split_once('.').unwrap_or((text, "x"));
@@ -86,16 +118,6 @@ fn whole(text: &str) -> Result<i64, &'static str> {
         }
         _ => Err("is not a number"),
     }
-}
-
-/// A number such as `1.50E+02`, if it has all digits of the original.
-fn exponential(text: &str) -> Option<i64> {
-    let (digits, exponent) = text.split_once(['E', 'e'])?;
-    let (whole, decimals) = digits.split_once('.').unwrap_or((digits, ""));
-    let exponent: usize = exponent.trim_start_matches('+').parse().ok()?;
-    let (kept, dropped) = decimals.split_at_checked(exponent)?;
-    let is_whole = dropped.bytes().all(|digit| digit == b'0');
-    is_whole.then(|| format!("{whole}{kept}").parse().ok())?
 }
 
 /// Formats a file.
@@ -140,12 +162,15 @@ mod tests {
             "foo\t0\t5\nfoo\t1\t2\n",
             "\"foo\",\"0\",\"5\"\n\"foo\",\"1\",\"2\"\n",
             "topic;partition;offset\nfoo;0;5\nfoo;1;2\n",
+            "Topic,NEW-OFFSET,partition\nfoo,5,0\nfoo,2,1\n",
+            "offset,partition,topic,group,note\n5,0,foo,g,a\n2,1,foo,g,\n",
             "sep=;\nfoo;0;5\nfoo;1;2\n",
             "foo,0,5.0,,\nfoo,1,2.0,,\n,,,,\n",
             "foo,0E+00,5.00E+00\nfoo,1E+00,2.00E+00\n",
         ] {
             assert_eq!(parse(text, &group).as_ref(), Ok(&clean), "{text}");
         }
+        assert!(parse("a;b;c;d;e,foo,0,1\n", &group).unwrap().contains_key("a;b;c;d;e"));
         let group = "a;b,c";
         let quoted = parse("\"a;b,c\",foo,0,1\n", &names(&["x", "y"])).unwrap();
         assert!(quoted.contains_key(group), "{quoted:?}");
@@ -157,6 +182,7 @@ mod tests {
         let group = names(&["g"]);
         assert_eq!(parse("foo,x,1", &group), Err("line 1: partition x is not a number".to_owned()));
         assert_eq!(parse("\nfoo,0,y", &group), Err("line 2: offset y is not a number".to_owned()));
+        assert!(parse("topic,partition,lag\nfoo,0,1", &group).unwrap_err().contains("not topic,"));
         assert!(parse("foo,0", &group).unwrap_err().starts_with("line 1 is neither"));
         assert!(parse("foo,0,1", &names(&["a", "b"])).unwrap_err().contains("has no group"));
         for shortened in ["1.23457E+11", "1.000", "1.5"] {
