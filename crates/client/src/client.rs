@@ -213,6 +213,14 @@ impl Client {
         Ok(Consumer::new(config, Arc::clone(&self.cluster)))
     }
 
+    /// A consumer with some other settings. For Kalda's own readers.
+    #[doc(hidden)]
+    pub fn consumer_with(&self, settings: &[(&str, &str)]) -> Result<Consumer> {
+        let mut properties = self.properties.clone();
+        settings.iter().for_each(|(name, value)| properties.set(*name, *value));
+        Self { properties, cluster: Arc::clone(&self.cluster) }.consumer()
+    }
+
     /// A consumer in the group `group.id`. It reads topics by name (`"orders"`, `["a", "b"]`) or by
     /// [pattern](Subscription::pattern). Must be called within a tokio runtime.
     ///

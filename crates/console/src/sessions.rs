@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_client::{Client, ClientBuilder, Consumer, Error, Producer, Token};
+use kalda_client::{Client, ClientBuilder, Error, Producer, Token};
 use kalda_env::{OsRng, Rng};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -37,10 +37,10 @@ impl Account {
         Ok(Self { user: user.map(str::to_owned), client: builder.clone().build()?, builder })
     }
 
-    /// A consumer with connections of its own, so that short requests never wait for its fetches.
-    pub(crate) fn consumer(&self, settings: &[(&str, &str)]) -> Result<Consumer, Error> {
-        let add = |builder: ClientBuilder, (key, value): &(&str, &str)| builder.set(key, value);
-        settings.iter().fold(self.builder.clone(), add).build()?.consumer()
+    /// A client for reading, with connections of its own, so that short requests never wait for its fetches.
+    pub(crate) fn reading(&self) -> Result<Client, Error> {
+        let builder = self.builder.clone().set("isolation.level", "read_committed");
+        builder.set("fetch.max.bytes", "4194304").set("max.poll.records", "1000").build()
     }
 
     pub(crate) fn producer(&self) -> Result<Producer, Error> {

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_client::{Client, ClientBuilder, Error};
@@ -27,7 +28,7 @@ const CLIENT: &[(&str, &str)] = &[
 pub(crate) struct Account {
     /// For short requests.
     pub(crate) client: Client,
-    pub(crate) schemas: Schemas,
+    pub(crate) schemas: Arc<Schemas>,
     pub(crate) producers: Producers,
     builder: ClientBuilder,
     used: Cell<Instant>,
@@ -56,7 +57,7 @@ impl Accounts {
         let builder = with(node.client(user), CLIENT);
         let client = builder.clone().build()?;
         let account = Rc::new(Account {
-            schemas: Schemas::of_cluster(client.clone()),
+            schemas: Schemas::of_cluster(client.clone()).into(),
             producers: Producers::default(),
             used: Cell::new(Instant::now()),
             client,

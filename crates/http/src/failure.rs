@@ -29,6 +29,7 @@ pub(crate) mod code {
     pub(crate) const TOO_SLOW: u32 = 408;
     pub(crate) const SESSION_EXISTS: u32 = 40902;
     pub(crate) const WRONG_STATE: u32 = 40903;
+    pub(crate) const INCOMPLETE: u32 = 40904;
     pub(crate) const TOO_LARGE: u32 = 413;
     pub(crate) const WRONG_TYPE: u32 = 415;
     pub(crate) const INVALID: u32 = 422;

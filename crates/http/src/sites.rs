@@ -72,7 +72,7 @@ impl Sites {
         if origin != "*" {
             set(out, header::ACCESS_CONTROL_ALLOW_CREDENTIALS, "true");
         }
-        set(out, header::ACCESS_CONTROL_EXPOSE_HEADERS, "kalda-position, kalda-end");
+        set(out, header::ACCESS_CONTROL_EXPOSE_HEADERS, "kalda-position, kalda-end, kalda-missing");
         out.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     }
 }

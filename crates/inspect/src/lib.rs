@@ -3,12 +3,14 @@
 //! It is a client of the cluster, with the rights of its user, and never reads the state of a node.
 
 pub mod builds;
-pub mod find;
 pub mod health;
+pub mod keys;
 pub mod lag;
+pub mod reader;
 pub mod remote;
 pub mod resend;
 pub mod reset;
+pub mod schema_ids;
 pub mod schemas;
 pub mod search;
 pub mod users;

@@ -93,7 +93,7 @@ impl KeySample {
                 .any(|(at, range)| consumer.position(at).is_none_or(|it| it.0 < range.end))
         {
             for record in consumer.poll(POLL_WAIT).await? {
-                bytes += kalda_inspect::find::size(&record);
+                bytes += kalda_inspect::reader::size(&record);
                 if let Some(key) = record.key {
                     self.add(&key, record.partition.partition);
                 }

@@ -6,23 +6,28 @@
 //! file or a URL that a schema names.
 
 mod avro;
+mod catalog;
 pub mod columns;
 mod comparison;
 mod frame;
 mod json;
 mod json_schema;
 mod limits;
+mod outline;
 pub mod percent;
 mod protobuf;
+mod slot;
 mod time;
 pub mod varint;
 
 use std::collections::BTreeMap;
 
+pub use catalog::{Absence, Catalog, NoCatalog};
 pub use comparison::{Change, Incompatibility, Policy};
 pub use frame::{Framed, Guid, SchemaId, Side};
 pub use json_schema::Sample;
 pub use limits::{IMPORTS_MAX, SCHEMA_BYTES_MAX};
+pub use slot::{Slot, Takes};
 
 use avro::Avro;
 use json_schema::JsonSchema;
@@ -166,15 +171,6 @@ impl Schema {
         }
     }
 
-    /// The paths of the files that a Protobuf schema imports, without those that registries know.
-    #[must_use]
-    pub fn imports(&self) -> Vec<String> {
-        match &self.0 {
-            Parsed::Protobuf(schema) => schema.imports().cloned().collect(),
-            Parsed::Avro(_) | Parsed::Json(_) => Vec::new(),
-        }
-    }
-
     /// The position of a Protobuf message, for [`encode_at`](Self::encode_at). `name` may lack the package.
     ///
     /// # Errors
@@ -243,6 +239,18 @@ impl Schema {
             Parsed::Protobuf(schema) => schema.to_json(position, data, style),
         };
         json.ok_or_else(limits::undecodable)
+    }
+
+    /// The data as users see and search it: [`Style::Readable`], with the zeros that Protobuf leaves out. So a later
+    /// version of a schema can show the same data with more fields.
+    ///
+    /// # Errors
+    /// The data does not fit the schema, or exceeds a limit.
+    pub fn show(&self, position: Option<&[u8]>, data: &[u8]) -> Result<String, String> {
+        match &self.0 {
+            Parsed::Protobuf(schema) => schema.show(position, data).ok_or_else(limits::undecodable),
+            Parsed::Avro(_) | Parsed::Json(_) => self.decode(position, data, Style::Readable),
+        }
     }
 
     /// Appends the data that follows the id of the schema. For Protobuf, the value is the first

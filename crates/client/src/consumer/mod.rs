@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_model::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+use kalda_model::{BrokerId, LeaderEpoch, Offset, TopicPartition, Uuid};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -58,6 +58,13 @@ pub enum Seek {
     Offset(i64),
     /// At the first record with this timestamp or a later one; at the end if there is none.
     Timestamp(i64),
+}
+
+/// What ends a poll before its time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Awaited {
+    Records,
+    Response,
 }
 
 /// Reads records from assigned partitions.
@@ -239,6 +246,12 @@ impl Consumer {
         self.assigned.get(partition)?.epoch
     }
 
+    /// The id of the topic from which the last Fetch response came. It is zero with brokers before Kafka 2.8.
+    #[must_use]
+    pub fn topic_id(&self, partition: &TopicPartition) -> Option<Uuid> {
+        Some(self.assigned.get(partition)?.valid_in?.0)
+    }
+
     /// The high watermark in the last Fetch response.
     #[must_use]
     pub fn high_watermark(&self, partition: &TopicPartition) -> Option<Offset> {
@@ -262,6 +275,15 @@ impl Consumer {
         self.poll_up_to(self.config.max_poll_records, wait).await
     }
 
+    /// Like [`poll`](Self::poll), but also returns after a Fetch response without records. Transaction markers
+    /// and aborted records still move the positions, so a reader with an end learns at once that it is there.
+    ///
+    /// # Errors
+    /// As [`poll`](Self::poll).
+    pub async fn advance(&mut self, wait: Duration) -> Result<Vec<ConsumedRecord>> {
+        self.poll_until(self.config.max_poll_records, wait, Awaited::Response).await
+    }
+
     /// The next record. Waits until there is one.
     ///
     /// # Errors
@@ -275,6 +297,15 @@ impl Consumer {
     }
 
     async fn poll_up_to(&mut self, max: usize, wait: Duration) -> Result<Vec<ConsumedRecord>> {
+        self.poll_until(max, wait, Awaited::Records).await
+    }
+
+    async fn poll_until(
+        &mut self,
+        max: usize,
+        wait: Duration,
+        awaited: Awaited,
+    ) -> Result<Vec<ConsumedRecord>> {
         let deadline = Instant::now() + wait;
         loop {
             let fetched = self.buffered.len();
@@ -289,6 +320,9 @@ impl Consumer {
             }
             if let Some(error) = self.failure.take() {
                 return Err(error);
+            }
+            if awaited == Awaited::Response && self.buffered.len() != fetched {
+                return Ok(records);
             }
             tokio::select! {
                 biased;

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use kalda_client::Record;
-use kalda_inspect::find::CONSUMER;
 use kalda_inspect::schemas::Side;
 use kalda_moves::placement::{KeyPlacement, KeySample};
 use serde::Deserialize;
@@ -10,6 +9,13 @@ use serde_json::{Value, json};
 
 use super::encoding::{Choice, encode};
 use super::{Call, Failure};
+
+/// A sample of keys needs few records.
+const SAMPLING: &[(&str, &str)] = &[
+    ("max.partition.fetch.bytes", "262144"),
+    ("fetch.max.wait.ms", "20"),
+    ("auto.offset.reset", "earliest"),
+];
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -50,8 +56,12 @@ pub(super) async fn place(call: &Call<'_>, records: &mut [Record]) -> Result<(),
     let Some(first) = records.iter().find(|it| it.key.is_some() && it.partition.is_none()) else {
         return Ok(());
     };
-    let sample =
-        KeySample::read(&call.admin(), call.account.consumer(&CONSUMER)?, &first.topic).await?;
+    let sample = KeySample::read(
+        &call.admin(),
+        call.account.reading()?.consumer_with(SAMPLING)?,
+        &first.topic,
+    )
+    .await?;
     let keys = KeyPlacement::from(sample);
     records.iter_mut().for_each(|record| keys.place(record));
     Ok(())

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kalda_client::{ConsumedRecord, Consumer, OffsetSpec, Seek, TopicPartition};
-use kalda_inspect::find::CONSUMER;
+use kalda_client::ConsumedRecord;
+use kalda_inspect::reader::{self, End, ReadError, Reader, Selection, Start};
 use kalda_inspect::resend::Edits;
 use kalda_inspect::schemas::{Encoded, Side};
 use serde::Deserialize;
@@ -12,13 +12,15 @@ use serde_json::{Value, json};
 
 use super::encoding::{Choice, encode};
 use super::{Call, Failure};
+use crate::records::PATIENCE;
 
 /// As many as a search shows.
 const RECORDS_MAX: usize = 1_000;
 /// The size of all originals, which are read before the first copy is sent.
 const BYTES_MAX: usize = 64 << 20;
 const READ_TIME_MAX: Duration = Duration::from_secs(30);
-const POLL_WAIT: Duration = Duration::from_millis(20);
+/// Records that are at most so many offsets apart are read together.
+const NEAR: i64 = 1_000;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
@@ -118,45 +120,40 @@ async fn read(
     topic: &str,
     wanted: &BTreeSet<(i32, i64)>,
 ) -> Result<Vec<ConsumedRecord>, Failure> {
-    // A record of an aborted transaction must not become a committed one.
-    let own = [("isolation.level", "read_committed"), ("max.poll.records", "1")];
-    let mut consumer = call.account.consumer(&[&CONSUMER[..], &own].concat())?;
-    let (mut originals, mut bytes, mut end) = (Vec::<ConsumedRecord>::new(), 0, 0);
-    for (index, offset) in wanted.iter().copied() {
-        let at = TopicPartition::new(topic, index);
-        if consumer.position(&at).is_none() {
-            consumer.assign([at.clone()]);
-            let listed =
-                consumer.list_offsets(std::slice::from_ref(&at), OffsetSpec::Latest).await?;
-            end = listed.get(&at).and_then(|it| it.offset).map_or(0, |it| it.0);
-        }
-        let found = match (0..end).contains(&offset) {
-            true => record_at(&mut consumer, &at, offset).await?,
-            false => None,
+    // It reads only committed records, so one of an aborted transaction does not become a committed one.
+    let (client, wanted) = (call.account.reading()?, Vec::from_iter(wanted.iter().copied()));
+    let (mut originals, mut bytes) = (Vec::new(), 0);
+    let failed = |error| match error {
+        ReadError::Client(error) => Failure::from(error),
+        other => Failure::missing(&format!("{other}; nothing was sent")),
+    };
+    for run in wanted.chunk_by(|a, b| a.0 == b.0 && b.1.saturating_sub(a.1) <= NEAR) {
+        let ((partition, first), (_, last)) = (run[0], run[run.len() - 1]);
+        let (start, end) = (Start::Offset(first), End::Offset(last.saturating_add(1)));
+        let selection = Selection {
+            partition: Some(partition),
+            start,
+            end,
+            patience: PATIENCE,
+            ..Selection::of(topic)
         };
-        let gone = format!("{index}:{offset} is not a committed record; nothing was sent");
-        let record = kalda_inspect::find::detached(found.ok_or_else(|| Failure::missing(&gone))?);
-        bytes += kalda_inspect::find::size(&record);
-        if bytes > BYTES_MAX {
-            return Err(Failure::input("the records are too large; use kalda topic resend".into()));
+        let mut reader = Reader::open(&client, selection).await.map_err(failed)?;
+        let mut rest = run.iter().map(|(_, offset)| *offset).peekable();
+        while let Some(records) = reader.next_of_all().await.map_err(failed)? {
+            for record in records.into_iter().filter(|it| rest.next_if_eq(&it.offset.0).is_some()) {
+                bytes += reader::size(&record);
+                originals.push(reader::detached(record));
+            }
+            if bytes > BYTES_MAX {
+                return Err(Failure::input(
+                    "the records are too large; use kalda topic resend".into(),
+                ));
+            }
         }
-        originals.push(record);
+        if let Some(offset) = rest.next() {
+            let gone = format!("{partition}:{offset} is not a committed record; nothing was sent");
+            return Err(Failure::missing(&gone));
+        }
     }
     Ok(originals)
-}
-
-async fn record_at(
-    consumer: &mut Consumer,
-    at: &TopicPartition,
-    offset: i64,
-) -> Result<Option<ConsumedRecord>, Failure> {
-    if consumer.position(at).is_none_or(|position| position.0 != offset) {
-        consumer.seek(at, Seek::Offset(offset))?;
-    }
-    while consumer.position(at).is_none_or(|position| position.0 <= offset) {
-        if let Some(record) = consumer.poll(POLL_WAIT).await?.pop() {
-            return Ok(Some(record).filter(|record| record.offset.0 == offset));
-        }
-    }
-    Ok(None)
 }

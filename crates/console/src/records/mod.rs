@@ -6,12 +6,14 @@ mod tail;
 mod view;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Response;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
-use kalda_client::{ConsumedRecord, Consumer, Error};
+use kalda_client::ConsumedRecord;
 use kalda_inspect::RecordFilter;
+use kalda_inspect::reader::{End, Gap, Order, ReadError, Reader, Selection, Start};
 use kalda_inspect::schemas::Schemas;
 use kalda_net::task::spawn_local;
 use kalda_web::Body;
@@ -19,53 +21,24 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use crate::api::{Call, Failure};
-use crate::sessions::Account;
 use view::Part;
 
 /// The maximum number of lines that wait for a slow browser.
 const LINES_MAX: usize = 8;
 
-/// Where a search starts.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Start {
-    /// At the end, backward.
-    Newest,
-    /// At the first record.
-    Oldest,
-    /// At this time, in milliseconds since 1970.
-    Time(i64),
-    /// At this offset of each partition.
-    Offset(i64),
-}
+/// How long a page waits for a leader or a transaction.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What a user looks for.
+/// How a page gets a record.
 #[derive(Debug)]
-struct Search {
-    topic: String,
-    partition: Option<i32>,
-    start: Start,
-    query: RecordFilter,
-    /// The whole key, which the indexes of the leaders know.
-    key: Option<String>,
-    /// The maximum number of records to show.
-    limit: usize,
+struct Shown {
     part: Part,
     schemas: Arc<Schemas>,
 }
 
-impl Search {
-    /// A consumer that gets only batches in which a record may match.
-    fn consumer(&self, account: &Account) -> Result<Consumer, Error> {
-        let own = if self.key.is_some() { &kalda_inspect::find::CONSUMER[..2] } else { &[] };
-        self.query.with_settings(|settings| account.consumer(&[settings, own].concat()))
-    }
-
-    /// Removes the records that do not match.
-    async fn retain(&self, records: &mut Vec<ConsumedRecord>) {
-        if let Some(key) = &self.key {
-            records.retain(|record| record.key.as_deref() == Some(key.as_bytes()));
-        }
-        self.query.retain(records, &self.schemas).await;
+impl Shown {
+    fn line(&self, record: &ConsumedRecord) -> Bytes {
+        line(&view::record(record, &self.schemas, self.part))
     }
 }
 
@@ -81,6 +54,10 @@ impl Lines {
         self.send_line(line(value)).await
     }
 
+    async fn send_gap(&self, gap: &Gap) -> Result<(), Closed> {
+        self.send(&json!({ "missing": gap.to_string() })).await
+    }
+
     async fn send_line(&self, line: Bytes) -> Result<(), Closed> {
         self.0.send(line).await.map_err(|_| Closed)
     }
@@ -90,41 +67,57 @@ fn line(value: &Value) -> Bytes {
     format!("{value}\n").into()
 }
 
-/// `GET /api/topics/{topic}/records`: a line of JSON for each record, and one at the end.
+/// `GET /api/topics/{topic}/records`: a line of JSON for each record and each gap, and one at the end.
 pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Body>, Failure> {
     let parameters = &call.parameters;
-    let start = match parameters.text("from").unwrap_or("newest") {
-        "newest" => Start::Newest,
-        "oldest" => Start::Oldest,
-        "time" => Start::Time(parameters.parsed("at")?.unwrap_or(0)),
-        "offset" => Start::Offset(parameters.parsed("at")?.unwrap_or(0)),
+    let (from, at) = (parameters.text("from").unwrap_or("newest"), parameters.parsed("at")?);
+    let [is_tail, is_download, is_whole] =
+        ["live", "all", "whole"].map(|it| parameters.text(it).is_some());
+    let start = match from {
+        _ if is_tail => Start::BeforeEnd(0),
+        "newest" | "oldest" | "time" => Start::Beginning,
+        "offset" => Start::Offset(at.unwrap_or(0)),
         other => return Err(Failure::input(format!("from: {other:?} is unknown"))),
     };
-    let query = parameters.text("q").unwrap_or_default();
+    let end = match at {
+        _ if is_tail => End::Never,
+        // For a record that was cut off in the list.
+        Some(offset) if is_whole => End::Offset(offset.saturating_add(1)),
+        _ => End::Now,
+    };
+    let order = if from == "newest" { Order::Newest } else { Order::Oldest };
     let limit = parameters.parsed("limit")?.unwrap_or(50).clamp(1, scan::RECORDS_MAX);
-    // For a record that was cut off in the list.
-    let is_whole = parameters.text("whole").is_some();
-    let search = Search {
+    let shown = Shown {
+        part: if is_whole || is_download { Part::Whole } else { Part::Beginning },
+        schemas: call.console.schemas.or_of_cluster(&call.account.client),
+    };
+    let selection = Selection {
         topic: topic.to_owned(),
         partition: parameters.parsed("partition")?,
         start,
-        query: RecordFilter::parse(query).map_err(Failure::input)?,
-        key: parameters.text("key").map(str::to_owned),
-        limit: if is_whole { 1 } else { limit },
-        part: if is_whole { Part::Whole } else { Part::Beginning },
-        schemas: call.console.schemas.or_of_cluster(&call.account.client),
+        end,
+        since_ms: at.filter(|_| from == "time" && !is_tail),
+        until_ms: None,
+        keys: parameters.text("key").into(),
+        filter: RecordFilter::parse(parameters.text("q").unwrap_or_default())
+            .map_err(Failure::input)?,
+        schemas: Arc::clone(&shown.schemas),
+        loads_schemas: true,
+        patience: PATIENCE,
     };
-    let is_tail = parameters.text("live").is_some();
     let busy = "too many searches and live views are open; close one and try again";
     let place = call.console.scans.clone().try_acquire_owned().map_err(|_| Failure::busy(busy))?;
     let (lines, parts) = mpsc::channel(LINES_MAX);
-    let (lines, account) = (Lines(lines), call.account.clone());
+    let (lines, client) = (Lines(lines), call.account.reading()?);
     spawn_local(async move {
-        let outcome = match is_tail {
-            true => tail::run(&account, &search, &lines).await,
-            false => scan::run(&account, &search, &lines).await,
+        let read = async {
+            match Reader::open(&client, selection).await? {
+                reader if is_tail => tail::run(reader, &shown, &lines).await,
+                reader if is_download => scan::download(reader, &shown, &lines).await,
+                reader => scan::search(reader, (order, limit), &shown, &lines).await,
+            }
         };
-        if let Err(Stopped::Failed(why)) = outcome {
+        if let Err(Stopped::Failed(why)) = Box::pin(read).await {
             let _closed = lines.send(&json!({ "error": why })).await;
         }
         drop(place);
@@ -151,6 +144,12 @@ impl From<Closed> for Stopped {
 
 impl From<kalda_client::Error> for Stopped {
     fn from(error: kalda_client::Error) -> Self {
+        Self::Failed(error.to_string())
+    }
+}
+
+impl From<ReadError> for Stopped {
+    fn from(error: ReadError) -> Self {
         Self::Failed(error.to_string())
     }
 }

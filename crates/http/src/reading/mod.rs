@@ -1,7 +1,6 @@
 //! `GET /topics/{topic}/records`: reads without a session or a group. The node keeps nothing between
 //! two requests.
 
-mod position;
 mod reader;
 mod stream;
 
@@ -12,17 +11,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::header::HeaderValue;
 use kalda_client::ConsumedRecord;
-use kalda_inspect::RecordFilter;
+use kalda_inspect::reader::{Gap, Step};
 use kalda_net::memory::Budget;
 use tokio::time::Instant;
 
-pub use position::Position;
+pub use kalda_inspect::reader::Position;
 
 use crate::call::{self, Call, Reply, invalid};
 use crate::failure::{Failure, code};
 use crate::formats::{Decoder, Format};
 use crate::{json, lines};
-use reader::{Reader, Start};
+use reader::Reading;
 use stream::{Framing, Stream};
 
 /// The largest array of records, unless its first record is larger.
@@ -32,6 +31,8 @@ const PAGE_BYTES_MIN: usize = 64 << 10;
 /// How long a request for an array may search or wait.
 pub(crate) const PAGE_TIME_MAX: Duration = Duration::from_secs(30);
 const PAGE_RECORDS_DEFAULT: usize = 100;
+/// Proxies limit the size of headers.
+const GAPS_NAMED_MAX: usize = 10;
 
 pub(crate) const PARAMETERS: &[&str] = &[
     "partition",
@@ -66,35 +67,39 @@ pub(crate) async fn respond(call: Call<'_>) -> Reply {
         return Ok(json::typed(kind, Box::pin(last(&call, count.get(), format)).await?.into()));
     }
     let limit = call.parsed("limit")?.map(NonZeroUsize::get);
-    let start =
-        Start::of(&call)?.unwrap_or(if follows { Start::BeforeEnd(0) } else { Start::Offset(0) });
-    let open = async || {
-        let mut reader = Reader::open(&call, start, format).await?;
-        if follows {
-            reader.follow()?;
-        }
-        Ok::<_, Failure>(reader)
-    };
+    let open = Box::pin(Reading::open(&call, follows, format));
     if let Some(framing) = framing.or(follows.then_some(Framing::Lines)) {
         let (left, login_ends) = (limit.unwrap_or(usize::MAX), call.sender.login_ends);
-        let stream = open().await.map(|reader| Stream { reader, framing, left, login_ends });
+        let stream =
+            open.await.map(|reading| Stream { reading, framing, left, login_ends, lacks: None });
         return match framing == Framing::Events && call.header("last-event-id").is_some() {
             true => Stream::resume(stream).await,
             false => stream?.respond().await,
         };
     }
-    let mut reader = open().await?;
+    let mut reading = open.await?;
     let mut page = Page::of(&call)?;
     page.left = limit.unwrap_or(PAGE_RECORDS_DEFAULT);
     let wait = Duration::from_millis(call.parsed("timeout")?.unwrap_or(0)).min(PAGE_TIME_MAX);
-    let end = fill(&mut page, &mut reader, wait).await?;
+    let mut gaps = Vec::new();
+    let end = fill(&mut page, &mut reading, wait, &mut gaps).await?;
     let mut response =
         json::typed(accepted.map_or(json::TYPE, Format::content_type), page.finish().into());
-    let position = HeaderValue::try_from(reader.position.to_string());
+    let position = HeaderValue::try_from(reading.position.to_string());
     response
         .headers_mut()
-        .insert("kalda-position", position.expect("it has digits and punctuation"));
+        .insert("kalda-position", position.expect("it has letters, digits and punctuation"));
+    // The position is behind the gaps that the reader has not returned yet, too.
+    gaps.extend(
+        reading.reader.stop().into_iter().filter(|gap| !matches!(gap, Gap::Stopped { .. })),
+    );
+    let end = if gaps.is_empty() { end } else { "incomplete" };
     response.headers_mut().insert("kalda-end", HeaderValue::from_static(end));
+    for gap in gaps.iter().take(GAPS_NAMED_MAX) {
+        // The text can quote a registry.
+        let text = HeaderValue::try_from(gap.to_string().escape_default().to_string());
+        response.headers_mut().append("kalda-missing", text.expect("it is escaped"));
+    }
     Ok(response)
 }
 
@@ -105,11 +110,10 @@ async fn last(call: &Call<'_>, count: usize, format: Option<Format>) -> Result<V
         let text = format!("last needs key, and takes none of {}.", other.join(", "));
         return Err(Failure::new(code::MALFORMED, text));
     }
-    let reader = Reader::open(call, Start::of(call)?.unwrap_or(Start::Offset(0)), format).await?;
-    let (mut records, schemas) = (reader.last(count).await?, &call.account.schemas);
-    if format.is_none() {
-        RecordFilter::default().retain(&mut records, schemas).await;
-    }
+    let reading = Reading::open(call, false, format).await?;
+    let late = |_| Failure::new(code::TRY_AGAIN, "The search took too long.");
+    let last = tokio::time::timeout(PAGE_TIME_MAX, reading.reader.last(count, PAGE_BYTES_MAX));
+    let (records, schemas) = (last.await.map_err(late)??, &call.account.schemas);
     let mut text = vec![b'['];
     for (index, record) in records.iter().enumerate() {
         text.extend((index > 0).then_some(b','));
@@ -122,31 +126,37 @@ async fn last(call: &Call<'_>, count: usize, format: Option<Format>) -> Result<V
 /// Reads to the end of the topic. Only if nothing is found, it waits for new records. Returns why it ended.
 async fn fill(
     page: &mut Page,
-    reader: &mut Reader,
+    reading: &mut Reading,
     wait: Duration,
+    gaps: &mut Vec<Gap>,
 ) -> Result<&'static str, Failure> {
     let begun = Instant::now();
     let mut is_waiting = false;
     loop {
-        if is_waiting || reader.is_complete() {
-            if !page.is_empty() || begun.elapsed() >= wait {
+        if is_waiting || reading.reader.is_at_end() {
+            if !page.is_empty() || !gaps.is_empty() || begun.elapsed() >= wait {
                 return Ok("complete");
             }
             if !std::mem::replace(&mut is_waiting, true) {
-                reader.follow()?;
+                reading.reader.follow()?;
             }
         } else if begun.elapsed() >= PAGE_TIME_MAX {
             return Ok("budget");
         }
         let time = if is_waiting { wait } else { PAGE_TIME_MAX };
-        let records = reader.poll(time.saturating_sub(begun.elapsed())).await?;
-        let taken = page.add(&records, reader.decoder()).await?;
-        if taken < records.len() {
-            records[..taken].iter().for_each(|record| reader.pass(record));
-            return Ok("limit");
+        match reading.reader.next(time.saturating_sub(begun.elapsed())).await? {
+            Step::Records(records) => {
+                let taken = page.add(&records, reading.decoder()).await?;
+                if taken < records.len() {
+                    records[..taken].iter().for_each(|record| reading.pass(record));
+                    return Ok("limit");
+                }
+            }
+            Step::Missing(gap) => gaps.push(gap),
+            Step::End => {}
         }
-        reader.pass_all();
-        if page.left == 0 && !reader.is_complete() {
+        reading.pass_all();
+        if page.left == 0 && !reading.reader.is_at_end() {
             return Ok("limit");
         }
     }

@@ -1,17 +1,16 @@
 //! `kalda schema`: the built-in registry, through Kafka's port and with its login.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kalda_client::consumer::Seek;
-use kalda_client::{Client, OffsetSpec, TopicPartition};
+use kalda_client::Client;
+use kalda_inspect::reader::{Selection, Start, Step};
 use kalda_inspect::schemas::copy::Plan;
 use kalda_inspect::schemas::{Sample, SchemaError, Schemas, percent};
 use serde_json::{Value, json};
 
 use super::args::{dry_run, flag, json, number, operand, option, yes};
 use super::{Command, Request};
-use crate::commands::schema_file::SchemaFile;
+use crate::commands::schema_file::{Hints, SchemaFile};
 use crate::commands::with_schema::other_registry;
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Blame, Failure, Outcome};
@@ -21,15 +20,19 @@ use crate::report::{counted, print};
 use crate::table;
 
 const SAMPLE_DEFAULT: u32 = 10_000;
-const POLL_WAIT: Duration = Duration::from_millis(100);
-/// So many polls in a row may return nothing.
-const IDLE_POLLS_MAX: u32 = 300;
 
 pub(super) fn command() -> Command {
     Command::noun("schema", "Manages the schemas of the built-in registry.").verbs([
         Command::of_cluster("register", "Adds an .avsc, .proto or .json file as the next version of a subject.", register)
             .example("schema register orders-value order.avsc")
-            .args([operand("SUBJECT"), operand("FILE"), dry_run(), json()]),
+            .args([
+                operand("SUBJECT"),
+                operand("FILE"),
+                option("reference", "NAME=SUBJECT[@VERSION]", "Use a registered schema for this import, type or $ref, and not a file. Can be repeated."),
+                option("type", "avro|json|protobuf", "The format. (default: what the file shows)"),
+                dry_run(),
+                json(),
+            ]),
         Command::of_cluster("infer", "Proposes a JSON Schema for the plain JSON in a topic.", infer)
             .example("schema infer clicks --register")
             .args([
@@ -126,7 +129,7 @@ fn lines(list: &Value) -> String {
 }
 
 fn register(request: &Request) -> Outcome {
-    let (file, name) = (SchemaFile::read(&request.words[1])?, request.name());
+    let file = SchemaFile::read_with(&request.words[1], Hints::of(&request.parsed)?)?;
     let body = request.connected(async |client| {
         let schemas = Schemas::of_cluster(client.clone());
         match request.is_dry_run() {
@@ -134,7 +137,7 @@ fn register(request: &Request) -> Outcome {
             false => file.register_imports(&schemas).await,
         }
     })?;
-    add_version(request, name, body)
+    add_version(request, request.name(), body)
 }
 
 fn add_version(request: &Request, name: &str, body: Value) -> Outcome {
@@ -221,36 +224,19 @@ async fn newest_values(
     count: u32,
     mut visit: impl FnMut(&[u8]),
 ) -> Outcome {
-    let partitions = client.admin().describe_topic(&topic.into(), i32::MAX).await?.partitions;
-    let all = Vec::from_iter(partitions.iter().map(|it| TopicPartition::new(topic, it.index)));
-    let share = i64::from(count.div_ceil(all.len().max(1) as u32));
-    let (mut consumer, mut ends) = (client.consumer()?, BTreeMap::new());
-    consumer.assign(all.iter().cloned());
-    let starts = consumer.list_offsets(&all, OffsetSpec::Earliest).await?;
-    for (at, listed) in consumer.list_offsets(&all, OffsetSpec::Latest).await? {
-        let [start, end] = [starts.get(&at).and_then(|it| it.offset), listed.offset]
-            .map(|it| it.map_or(0, |it| it.0));
-        consumer.seek(&at, Seek::Offset(start.max(end - share)))?;
-        ends.insert(at, end);
-    }
-    let mut idle_polls = 0;
-    while let Some((at, _)) =
-        ends.iter().find(|(at, end)| consumer.position(at).is_none_or(|it| it.0 < **end))
-    {
-        idle_polls += 1;
-        if idle_polls > IDLE_POLLS_MAX {
-            return Err(Failure::Message(format!("The records of {at} cannot be read.")));
-        }
-        for record in consumer.poll(POLL_WAIT).await? {
-            if record.offset.0 < ends[&record.partition] {
-                record.value.as_deref().into_iter().for_each(&mut visit);
-                idle_polls = 0;
-            } else {
-                consumer.pause(&[record.partition])?;
+    let partitions = client.admin().describe_topic(&topic.into(), i32::MAX).await?.partitions.len();
+    let start = Start::BeforeEnd(count.div_ceil(partitions.max(1) as u32).into());
+    let mut reader =
+        crate::reading::open(client, Selection { start, ..Selection::of(topic) }).await?;
+    loop {
+        match reader.next(Duration::MAX).await? {
+            Step::Records(records) => {
+                records.iter().filter_map(|it| it.value.as_deref()).for_each(&mut visit)
             }
+            Step::Missing(gap) => complain!("The sample lacks records: {gap}."),
+            Step::End => return Ok(()),
         }
     }
-    Ok(())
 }
 
 fn list(request: &Request) -> Outcome {

@@ -32,7 +32,7 @@ const CALLS: [(&str, &str); 13] = [
     ("consumer/group/commits.rs", "commit commit_offsets committed"),
     ("consumer/group/concurrent.rs", "for_each_concurrent"),
     ("consumer/group/mod.rs", "close list_offsets next poll"),
-    ("consumer/mod.rs", "next partitions_of poll"),
+    ("consumer/mod.rs", "advance next partitions_of poll"),
     ("consumer/pauses.rs", "list_offsets"),
     ("consumer/share/mod.rs", "close commit poll"),
     (
@@ -184,6 +184,7 @@ async fn a_consumer() {
     assert_eq!(at_each_wait(listed).await.unwrap()[&partition()].offset.unwrap().0, 10);
     consumer.assign(partitions);
     let mut read = at_each_wait(async || consumer.poll(LONG).await).await.unwrap();
+    read.extend(at_each_wait(async || consumer.advance(LONG).await).await.unwrap());
     while read.len() < 10 {
         read.push(at_each_wait(async || consumer.next().await).await.unwrap());
     }

@@ -19,7 +19,7 @@ const DEPTH_MAX = 100;
 const COLOURED_MAX = 200_000;
 
 /** A log line without a terminal's codes, such as those for colours. */
-function withoutCodes(text: string): string {
+export function withoutCodes(text: string): string {
   return text.replace(/\x1b\[[\d;?]*[A-Za-z]/g, "");
 }
 

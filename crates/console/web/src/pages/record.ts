@@ -25,6 +25,19 @@ export async function loadWhole(topic: string, { partition, offset }: Record): P
   return found;
 }
 
+/** All records of a search, in the order of their time. Fails unless the node has found them all. */
+export async function allOf(topic: string, search: URLSearchParams): Promise<Record[]> {
+  const all: Record[] = [];
+  let problem: string | undefined = "Nothing was saved: the connection has ended early.";
+  await lines(`${path("topics", topic, "records")}?${search}&all=1`, new AbortController().signal, (line) => {
+    if (line.offset !== undefined) all.push(line);
+    else if (line.error || line.end) problem = line.error;
+  });
+  if (problem) throw new Error(problem);
+  all.sort((a, b) => a.timestamp - b.timestamp || a.offset - b.offset);
+  return search.get("from") === "newest" ? all.reverse() : all;
+}
+
 /** Whole records for a download. */
 export async function rowsOf(topic: string, records: Record[]): Promise<Row[]> {
   const plain = (data: Data | null) => data && (data.text ?? { hex: data.hex });

@@ -6,19 +6,22 @@ import { count, many, time } from "../format";
 import { parameter, setQuery } from "../router";
 import { Badge, Card, Command, Empty, Problem, quoted, useCommand } from "../ui";
 import { fromField, toField } from "../zone";
-import { DataView, formatOf, preview } from "./data";
-import { type Record, isCut, loadWhole, rowsOf } from "./record";
+import { DataView, formatOf, preview, withoutCodes } from "./data";
+import { type Record, allOf, isCut, loadWhole, rowsOf } from "./record";
 import { Resend } from "./resend";
 import type { Partition } from "./topic";
 
 interface Progress {
   records: number;
-  end?: "complete" | "limit" | "budget";
+  /** None if the user or a lost connection has stopped the search. */
+  end?: "complete" | "incomplete" | "limit" | "budget";
   skipped: number;
+  missing: string[];
 }
 
 const LIVE_MAX = 500;
-const HELP = "paid key:customer-17 header:trace=abc $.total>100";
+const MISSING_MAX = 5;
+const HELP = "paid key:customer-17 header:trace~abc $.total>100";
 
 export function Records({ topic, partitions, query }: { topic: string; partitions: Partition[]; query: URLSearchParams }) {
   const search = {
@@ -44,6 +47,11 @@ export function Records({ topic, partitions, query }: { topic: string; partition
     change({}, "push");
     setTurn(turn + 1);
   };
+  const isComplete = progress.end === "complete";
+  const { q, from, at, partition } = search;
+  // A live view saves what it shows.
+  const rows = async () =>
+    rowsOf(topic, isComplete || search.live ? records : await allOf(topic, new URLSearchParams({ q, key: search.key, from, at, partition })));
   return (
     <>
       <form class="toolbar" onSubmit={submit}>
@@ -81,14 +89,17 @@ export function Records({ topic, partitions, query }: { topic: string; partition
         </button>
       </form>
       {error && <Problem>{error}</Problem>}
+      {progress.missing.slice(0, MISSING_MAX).map((why) => (
+        <Problem>Records are missing: {why}.</Problem>
+      ))}
       <Card>
         <div class="found">
           <Status search={search} progress={progress} shown={records.length} isBusy={isBusy} onStop={stop} />
-          {records.length > 1 && !isBusy && <Resend topic={topic} records={records} label="Send all again" />}
-          {records.length > 0 && <Download name={topic} rows={() => rowsOf(topic, records)} />}
+          {records.length > 1 && !isBusy && <Resend topic={topic} records={records} label={isComplete ? "Send all again" : `Send these ${count(records.length)} again`} />}
+          {records.length > 0 && <Download name={topic} rows={rows} />}
         </div>
         {records.length > 0 && <List topic={topic} records={records} isLive={!!search.live} />}
-        {!records.length && !isBusy && !error && <Empty title={search.q || search.key ? "No record matches" : "There are no records here"}>{search.q && <Syntax />}</Empty>}
+        {!records.length && isComplete && <Empty title={search.q || search.key ? "No record matches" : "There are no records here"}>{search.q && <Syntax />}</Empty>}
       </Card>
       <CommandLine topic={topic} search={search} hasSchema={records.some((it) => it.key?.schema || it.value?.schema)} />
     </>
@@ -100,7 +111,7 @@ type Search = { q: string; key: string; from: string; at: string; partition: str
 /** Reads records while the page is open. Live records are drawn a few times a second. */
 function useRecords(topic: string, search: Search, turn: number) {
   const [records, setRecords] = useState<Record[]>([]);
-  const [progress, setProgress] = useState<Progress>({ records: 0, skipped: 0 });
+  const [progress, setProgress] = useState<Progress>({ records: 0, skipped: 0, missing: [] });
   const [error, setError] = useState<string>();
   const [isBusy, setBusy] = useState(true);
   const abort = useRef<AbortController>(undefined);
@@ -110,7 +121,7 @@ function useRecords(topic: string, search: Search, turn: number) {
     abort.current = own;
     const parameters = new URLSearchParams({ q, key, from, at, partition, limit, live });
     let found: Record[] = [];
-    let latest: Progress = { records: 0, skipped: 0 };
+    let latest: Progress = { records: 0, skipped: 0, missing: [] };
     let frame = 0;
     const draw = () => {
       frame = 0;
@@ -124,13 +135,18 @@ function useRecords(topic: string, search: Search, turn: number) {
     const each = (line: any) => {
       if (line.error) setError(line.error);
       else if (line.skipped) latest = { ...latest, skipped: latest.skipped + line.skipped };
+      else if (line.missing) latest = { ...latest, missing: [...latest.missing, line.missing] };
       else if (line.offset === undefined) latest = { ...latest, ...line };
       else found = live ? [line, ...found].slice(0, LIVE_MAX) : [...found, line];
       frame ||= requestAnimationFrame(draw);
     };
     lines(`${path("topics", topic, "records")}?${parameters}`, own.signal, each)
       .catch((failure: Error) => own.signal.aborted || setError(failure.message))
-      .finally(() => abort.current === own && setBusy(false));
+      .finally(() => {
+        if (abort.current !== own) return;
+        draw();
+        setBusy(false);
+      });
     return () => {
       own.abort();
       cancelAnimationFrame(frame);
@@ -157,7 +173,10 @@ function From({ search, change }: { search: Search; change: typeof setQuery }) {
           type="datetime-local"
           aria-label="Since"
           value={toField(Number(search.at))}
-          onChange={(event) => change({ at: String(fromField(event.currentTarget.value) || 0) })}
+          onChange={({ currentTarget: { value } }) => {
+            // While a date is typed, the field is empty or has a year such as 0002.
+            if (fromField(value) >= 0) change({ at: String(fromField(value)) });
+          }}
         />
       )}
       {search.from === "offset" && (
@@ -173,7 +192,7 @@ function Status({ search, progress, shown, isBusy, onStop }: { search: Search; p
     <div class="status" role="status">
       {search.live ? (
         <>
-          <span class={isBusy ? "pulse" : ""}>{!isBusy ? "Stopped" : shown ? "Live" : "Waiting for new records"}</span>
+          <span class={isBusy ? "pulse" : ""}>{!isBusy ? (progress.end === "budget" ? "Stopped after nine minutes" : "Stopped") : shown ? "Live" : "Waiting for new records"}</span>
           {progress.skipped > 0 && <Badge>{count(progress.skipped)} skipped, too fast to show</Badge>}
         </>
       ) : isBusy ? (
@@ -182,6 +201,7 @@ function Status({ search, progress, shown, isBusy, onStop }: { search: Search; p
         <>
           <span>{many(shown, "record")}</span>
           {(search.q || search.key) && <span class="dim">{read}</span>}
+          {!progress.end && <Badge tone="warn">The search has not finished.</Badge>}
           {progress.end === "budget" && <Badge tone="warn">Stopped at the limit for one search. Start later, or pick a partition.</Badge>}
           {progress.end === "limit" && shown < 1000 && (
             <button type="button" class="plain" onClick={() => setQuery({ limit: String(Math.min(1000, Number(search.limit) * 4)) })}>
@@ -271,7 +291,7 @@ function Detail({ topic, record: listed }: { topic: string; record: Record }) {
             {record.headers.map(([name, value]) => (
               <div>
                 <dt>{name}</dt>
-                <dd>{preview(value)}</dd>
+                <dd class="lines">{value?.text ? withoutCodes(value.text) : preview(value)}</dd>
               </div>
             ))}
           </dl>
@@ -288,7 +308,7 @@ function Syntax() {
   const all = [
     ["paid", "in the value"],
     ["key:customer-17", "in the key"],
-    ["header:trace=abc", "in a header"],
+    ["header:trace~abc", "in a header; with = the whole header"],
     ["$.items[*].id=7", "a number within JSON; also != > < ~"],
     ['$.zip="7"', "a text within JSON"],
     ["-test", "not in the value"],
@@ -311,7 +331,7 @@ function CommandLine({ topic, search, hasSchema }: { topic: string; search: Sear
   const command = useCommand();
   const consume = `consume ${quoted(topic)}${hasSchema ? " --schema" : ""}${search.partition && ` -p ${quoted(search.partition)}`}`;
   // `--key` finds only the records that exist now.
-  const terms = search.live && search.key ? `${search.q} key:${JSON.stringify(search.key)}`.trim() : search.q;
+  const terms = search.live && search.key ? `${search.q} key=${JSON.stringify(search.key)}`.trim() : search.q;
   return <Command of={command(`${consume}${terms && ` --match=${quoted(terms)}`} ${range(search)}`)} />;
 }
 

@@ -1,13 +1,10 @@
-//! `--key`: prints the records of one key, without reading the whole topic.
+//! The options that select the records of one key.
 
 use clap::Arg;
-use kalda_client::Client;
-use kalda_inspect::find::KeyReader;
+use kalda_inspect::reader::Keys;
 
-use super::Printer;
 use crate::commands::args::option;
 use crate::failure::{Failure, Outcome};
-use crate::offset_range::{OffsetRange, Selection};
 use crate::options::Parsed;
 
 /// For keys that are not text.
@@ -27,6 +24,14 @@ pub(crate) fn key_of(parsed: &Parsed) -> Outcome<Option<Vec<u8>>> {
     hex::decode(digits).map(Some).map_err(invalid)
 }
 
+/// The same for a reader.
+pub(crate) fn keys_of(parsed: &Parsed) -> Outcome<Keys> {
+    Ok(match key_of(parsed)? {
+        Some(bytes) if parsed.has("key-hex") => Keys::Exactly(vec![bytes]),
+        _ => parsed.value("key")?.into(),
+    })
+}
+
 /// The number of `--last`.
 pub(crate) fn last_of(parsed: &Parsed) -> Outcome<Option<usize>> {
     match parsed.number::<usize>("last")? {
@@ -34,24 +39,4 @@ pub(crate) fn last_of(parsed: &Parsed) -> Outcome<Option<usize>> {
         Some(0) => Err(Failure::usage("--last needs a number of at least 1")),
         count => Ok(count),
     }
-}
-
-pub(super) async fn read(
-    client: &Client,
-    selection: &Selection,
-    (key, last): (&[u8], Option<usize>),
-    printer: &mut Printer,
-) -> Outcome {
-    let (consumer, ranges) = OffsetRange::open(client, selection).await?.into_parts();
-    let mut reader = KeyReader::new(&client.admin(), consumer, &selection.topic, key).await?;
-    if let Some(count) = last {
-        return printer.print(&reader.last(ranges, count, usize::MAX).await?).await;
-    }
-    reader.assign(ranges)?;
-    while printer.left != Some(0)
-        && let Some(records) = reader.next().await?
-    {
-        printer.print(&records).await?;
-    }
-    Ok(())
 }

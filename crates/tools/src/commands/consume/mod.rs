@@ -2,34 +2,41 @@
 
 mod csv;
 mod key;
+mod serdes;
 mod template;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{IsTerminal as _, Write};
-use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
-use kalda_client::{Client, ConsumedRecord, OffsetSpec, Properties, Seek};
+use kalda_client::{
+    Client, ConsumedRecord, ListedOffset, OffsetSpec, Properties, Seek, TopicPartition,
+};
 use kalda_inspect::RecordFilter;
+use kalda_inspect::reader::{End, Keys, Reader, Selection, Start, Step};
 use kalda_inspect::schemas::Schemas;
 
 use super::args::{flag, number, operand, option};
 use super::{Command, Request};
+use crate::commands::restore::INCOMPLETE;
 use crate::commands::with_schema;
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome};
 use crate::kafka::console_consumer::{SIGNAL_CODE, Signals};
-use crate::offset_range::{OffsetRange, Selection, Start};
 use crate::options::Parsed;
-use crate::output::{Output, stdout};
+use crate::output::{Output, complain, stdout};
+use crate::reading;
 
-pub(crate) use key::{key_hex, key_of, last_of};
+pub(crate) use key::{key_hex, key_of, keys_of, last_of};
+use serdes::Serdes;
 pub(crate) use template::unescape;
 use template::{Style, Template};
 
 pub(super) fn command() -> Command {
     Command::of_cluster("consume", "Prints records. The short options are those of kcat.", run)
         .needs("Read on the topic, and with -G on the group")
+        .notes("The exit code is 4 if records are missing, for example behind an open transaction or in a partition without a leader.")
         .example("consume orders -o 1h-ago -e")
         .args([
             flag("consumer", "Accepted and ignored.").short('C').hide(true),
@@ -57,6 +64,7 @@ pub(super) fn command() -> Command {
             flag("quiet", "Accepted and ignored.").short('q').hide(true),
             flag("schema", "Print keys and values that have a schema as JSON."),
             option("schema-registry", "URL", "Another schema registry than that of the cluster.").short('r'),
+            option("serdes", "SIDE=TYPE", "How to print binary keys or values, such as value='>q' for Java's long: b, h, i and q are integers of 1, 2, 4 and 8 bytes, in capitals without a sign. avro is like --schema.").short('s'),
             option("template", "FORMAT", "How to print a record: %t topic, %p partition, %o offset, %T timestamp, %h headers, %k key, %K its length, %s value, %S its length, %R its length as four bytes; \\n \\t \\xNN.").short('f'),
             option("topic", "TOPIC", "The topic.").short('t'),
             flag("unbuffered", "Write each record at once.").short('u'),
@@ -66,7 +74,7 @@ pub(super) fn command() -> Command {
 
 fn run(request: &Request) -> Outcome {
     let parsed = &request.parsed;
-    let (key, last) = (key_of(parsed)?, last_of(parsed)?);
+    let (keys, last) = (keys_of(parsed)?, last_of(parsed)?);
     let topics: Vec<String> =
         parsed.values("topic").map(str::to_owned).chain(request.words.clone()).collect();
     let [topic] = &topics[..] else {
@@ -77,37 +85,36 @@ fn run(request: &Request) -> Outcome {
     properties.set("auto.offset.reset", "earliest");
     // As in kcat.
     properties.set("isolation.level", "read_committed");
-    for (name, value) in kalda_inspect::find::CONSUMER.iter().filter(|_| key.is_some()) {
-        properties.set(*name, *value);
-    }
     properties.extend(gather(parsed, &["command-config"], &[])?);
     if let Some(group) = parsed.value("group")? {
         properties.set("group.id", group);
         let client = client(parsed, properties, "consume")?;
         printer.find_schemas(parsed, &client)?;
-        return block_on(read_in_group(
-            &client,
-            topic,
-            parsed.has("exit").then_some(OffsetSpec::Latest),
-            &mut printer,
-        ));
+        return block_on(read_in_group(&client, topic, parsed.has("exit"), &mut printer));
     }
-    let (start, end) = range(parsed)?;
-    let end = end.or(key.is_some().then_some(OffsetSpec::Latest));
-    let partition = parsed.number("partition")?;
-    let selection = Selection { topic: topic.clone(), partition, start, end };
+    let mut selection = Selection {
+        partition: parsed.number("partition")?,
+        end: if parsed.has("exit") || keys != Keys::All { End::Now } else { End::Never },
+        keys,
+        filter: RecordFilter::parse(parsed.value("match")?.unwrap_or_default())
+            .map_err(Failure::usage)?,
+        ..Selection::of(topic)
+    };
+    select_offsets(parsed, &mut selection)?;
     let client = client(parsed, properties, "consume")?;
     printer.find_schemas(parsed, &client)?;
-    match key {
-        Some(key) => block_on(key::read(&client, &selection, (&key, last), &mut printer)),
-        None => block_on(read(&client, &selection, &mut printer)),
-    }
+    selection.schemas = Arc::clone(&printer.schemas);
+    block_on(async {
+        let reader = reading::open(&client, selection).await?;
+        match last {
+            Some(count) => printer.print(&reader.last(count, usize::MAX).await?).await,
+            None => read(reader, &mut printer).await,
+        }
+    })
 }
 
-/// Where to start and to end.
-fn range(parsed: &Parsed) -> Outcome<(Start, Option<OffsetSpec>)> {
-    let mut start = Start::At(OffsetSpec::Earliest);
-    let mut end = parsed.has("exit").then_some(OffsetSpec::Latest);
+/// Applies `-o`.
+fn select_offsets(parsed: &Parsed, selection: &mut Selection) -> Outcome {
     for text in parsed.values("offset") {
         let invalid = |_| {
             Failure::usage(format!(
@@ -117,59 +124,55 @@ fn range(parsed: &Parsed) -> Outcome<(Start, Option<OffsetSpec>)> {
         let ms = |time: &str| {
             crate::moment::moment_ms(time).map_or_else(|| time.parse().map_err(invalid), Ok)
         };
-        match text.split_once('@') {
-            Some(("s", time)) => {
-                start = Start::At(OffsetSpec::Timestamp(ms(time)?));
+        (selection.start, selection.since_ms) = match (text.split_once('@'), text) {
+            (Some(("e", time)), _) => {
+                (selection.end, selection.until_ms) = (End::Now, Some(ms(time)?));
+                continue;
             }
-            Some(("e", time)) => end = Some(OffsetSpec::Timestamp(ms(time)?)),
-            _ => {
-                if let Some(ms) = crate::moment::moment_ms(text) {
-                    start = Start::At(OffsetSpec::Timestamp(ms));
-                    continue;
-                }
-                start = match text {
-                    "beginning" => Start::At(OffsetSpec::Earliest),
-                    "end" => Start::At(OffsetSpec::Latest),
-                    number => match number.strip_prefix('-') {
-                        Some(count) => Start::BeforeEnd(count.parse().map_err(invalid)?),
-                        None => Start::Offset(number.parse().map_err(invalid)?),
-                    },
-                }
-            }
-        }
-    }
-    Ok((start, end))
-}
-
-async fn read(client: &Client, selection: &Selection, printer: &mut Printer) -> Outcome {
-    let mut range = OffsetRange::open(client, selection).await?;
-    while let Some(records) = range.next().await? {
-        printer.print(&records).await?;
-        if printer.left == Some(0) {
-            break;
-        }
+            (Some(("s", time)), _) => (Start::Beginning, Some(ms(time)?)),
+            (_, "beginning") => (Start::Beginning, None),
+            (_, "end") => (Start::BeforeEnd(0), None),
+            _ => match (crate::moment::moment_ms(text), text.strip_prefix('-')) {
+                (Some(ms), _) => (Start::Beginning, Some(ms)),
+                (_, Some(count)) => (Start::BeforeEnd(count.parse().map_err(invalid)?), None),
+                _ => (Start::Offset(text.parse().map_err(invalid)?), None),
+            },
+        };
     }
     Ok(())
+}
+
+/// Prints what there is, and names the rest.
+async fn read(mut reader: Reader, printer: &mut Printer) -> Outcome {
+    let mut outcome = Ok(());
+    while printer.left != Some(0) {
+        match reader.next(Duration::MAX).await? {
+            Step::Records(records) => printer.print(&records).await?,
+            Step::Missing(gap) => {
+                complain!("Records are missing: {gap}.");
+                outcome = Err(Failure::Code(INCOMPLETE));
+            }
+            Step::End => break,
+        }
+    }
+    outcome
 }
 
 /// Commits only what is printed, and leaves the group at the end and after Ctrl-C.
 async fn read_in_group(
     client: &Client,
     topic: &str,
-    end: Option<OffsetSpec>,
+    has_end: bool,
     printer: &mut Printer,
 ) -> Outcome {
     /// How often a quiet member looks whether it has reached its ends.
     const LOOK_EVERY: Duration = Duration::from_millis(200);
     let mut ends = None;
-    if end.is_some() {
-        let all = Selection {
-            topic: topic.to_owned(),
-            partition: None,
-            start: Start::At(OffsetSpec::Earliest),
-            end,
-        };
-        ends = Some(OffsetRange::open(client, &all).await?.into_parts().1);
+    if has_end {
+        // The group's next read continues behind an open transaction.
+        let count = reading::open(client, Selection::of(topic)).await?.partition_count();
+        let all = Vec::from_iter((0..count).map(|index| TopicPartition::new(topic, index)));
+        ends = Some(client.consumer()?.list_offsets(&all, OffsetSpec::Latest).await?);
     }
     let mut consumer = client.group_consumer(topic)?;
     let mut unprinted = VecDeque::new();
@@ -180,12 +183,9 @@ async fn read_in_group(
                 unprinted.pop_front();
                 continue;
             }
-            let is_read = |ends: &BTreeMap<_, Range<i64>>| {
-                let is_at_end = |at| {
-                    ends.get(at).is_none_or(|range| {
-                        consumer.position(at).is_some_and(|it| it.0 >= range.end)
-                    })
-                };
+            let is_read = |ends: &BTreeMap<_, ListedOffset>| {
+                let is_at_end =
+                    |at| ends.get(at).is_none_or(|end| consumer.position(at) >= end.offset);
                 !consumer.assignment().is_empty() && consumer.assignment().iter().all(is_at_end)
             };
             if ends.as_ref().is_some_and(is_read) {
@@ -214,13 +214,13 @@ async fn read_in_group(
 struct Printer {
     template: Template,
     style: Style,
-    filter: RecordFilter,
     is_unbuffered: bool,
     /// How many more to print, if there is a limit.
     left: Option<usize>,
     output: Output,
     decodes: bool,
-    schemas: Schemas,
+    serdes: Serdes,
+    schemas: Arc<Schemas>,
 }
 
 impl Printer {
@@ -232,6 +232,7 @@ impl Printer {
             Some(text) => Template::parse(text).map_err(Failure::usage)?,
             None => Template::delimited(parsed.value("key-delimiter")?, delimiter),
         };
+        let serdes = Serdes::parse(parsed.values("serdes"))?;
         let mut output = stdout();
         if template == Template::Csv {
             output.write_all(csv::HEADER.as_bytes())?;
@@ -242,27 +243,22 @@ impl Printer {
                 null: if parsed.has("null") { "NULL" } else { "" },
                 is_terminal: std::io::stdout().is_terminal(),
             },
-            filter: RecordFilter::parse(parsed.value("match")?.unwrap_or_default())
-                .map_err(Failure::usage)?,
             is_unbuffered: parsed.has("unbuffered"),
             left: parsed.number("count")?.filter(|count| *count > 0),
             output,
-            decodes: parsed.has("schema") || parsed.has("schema-registry"),
-            schemas: Schemas::default(),
+            decodes: parsed.has("schema") || parsed.has("schema-registry") || serdes.has_schema,
+            serdes,
+            schemas: Arc::default(),
         })
     }
 
     fn find_schemas(&mut self, parsed: &Parsed, client: &Client) -> Outcome {
-        self.schemas = with_schema::registry(parsed, client)?;
+        self.schemas = with_schema::registry(parsed, client)?.into();
         Ok(())
     }
 
     /// Prints the records, up to the limit.
     async fn print(&mut self, records: &[ConsumedRecord]) -> Outcome {
-        let mut records = std::borrow::Cow::from(records);
-        if !self.filter.is_empty() {
-            self.filter.retain(records.to_mut(), &self.schemas).await;
-        }
         let count = self.left.map_or(records.len(), |left| left.min(records.len()));
         let mut line = Vec::new();
         for record in &records[..count] {
@@ -271,6 +267,7 @@ impl Printer {
                 true => Some(with_schema::decoded(&self.schemas, record).await?),
                 false => None,
             };
+            let decoded = self.serdes.unpack(record, decoded)?;
             self.template.write(decoded.as_ref().unwrap_or(record), self.style, &mut line);
             self.output.write_all(&line)?;
             if self.is_unbuffered {

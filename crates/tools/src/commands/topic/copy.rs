@@ -9,26 +9,27 @@ use std::os::fd::AsFd as _;
 use std::path::Path;
 
 use clap::Arg;
-use kalda_client::{Client, OffsetSpec, Properties};
+use kalda_client::{Client, Properties};
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
+use kalda_inspect::reader::{Reader, Selection};
+use kalda_inspect::schema_ids::Origin;
 use kalda_moves::placement::KeySample;
 
 use crate::commands::args::{flag, operand, option};
 use crate::commands::{Command, Request};
 use crate::connect::{block_on, client, client_of, gather};
 use crate::failure::{Failure, Outcome};
-use crate::offset_range::{OffsetRange, Selection, Start};
 use crate::options::Parsed;
 use crate::output::{complain, stdout};
-use crate::progress;
 use crate::whole_file::{Readers, WholeFile};
+use crate::{progress, reading};
 
 use super::file::Export;
 use super::journaled::Part;
-use super::line::{Count, Entry, Shape};
+use super::line::{Abort, Count, Entry, Shape};
 use super::replica::Replica;
 use super::settings;
-use super::target::{Destination, Placement};
+use super::target::{self, Destination, Placement};
 
 pub(super) fn copy_command() -> Command {
     Command::of_cluster("copy", "Copies the records to another topic or cluster.", run_copy)
@@ -82,7 +83,7 @@ pub(super) fn import_command() -> Command {
     .args(target_options())
 }
 
-fn target_options() -> [Arg; 4] {
+fn target_options() -> [Arg; 5] {
     [
         option("to-topic", "TOPIC", "The name of the new topic. (default: the same name)"),
         flag("by-key", "Choose partitions by key, not as in the source.")
@@ -92,6 +93,10 @@ fn target_options() -> [Arg; 4] {
             "Keep the partitions of the source, also if the topic has more, or another hash.",
         ),
         flag("keep-offsets", "Records have the same offsets in the new topic."),
+        flag(
+            "trust-schema-ids",
+            "Write schema ids also if the target lacks their schemas, or has others.",
+        ),
     ]
 }
 
@@ -106,8 +111,6 @@ fn client_settings(parsed: &Parsed, option: &str) -> Outcome<Properties> {
     properties.set("max.request.size", REQUEST_BYTES_MAX);
     properties.set("batch.size", BATCH_BYTES);
     properties.extend(gather(parsed, &[option], &[])?);
-    // A reset would skip records in silence when retention overtakes the copy.
-    properties.set("auto.offset.reset", "none");
     Ok(properties)
 }
 
@@ -174,12 +177,12 @@ async fn refuse_view_of_same(client: &Client, parsed: &Parsed) -> Outcome {
 }
 
 async fn copy(from: &Client, to: &Client, parsed: &Parsed) -> Outcome {
-    let (mut range, shape) = open(from, parsed).await?;
+    let (mut reader, shape) = open(from, parsed).await?;
     let keys = KeySample::read(&from.admin(), from.consumer()?, &shape.topic).await?;
-    let mut target = open_target(to, shape, keys, parsed).await?;
+    let mut target = open_target(Some(from), to, shape, keys, parsed).await?;
     let progress = progress::bar("records");
-    progress.set_length(range.total);
-    while let Some(records) = range.next().await? {
+    progress.set_length(reader.offsets_left());
+    while let Some(records) = reader.next_of_all().await? {
         progress.inc(records.len() as u64);
         for record in records {
             target.send(record.into()).await?;
@@ -191,24 +194,34 @@ async fn copy(from: &Client, to: &Client, parsed: &Parsed) -> Outcome {
 }
 
 async fn export(from: &Client, parsed: &Parsed) -> Outcome {
-    let (range, mut shape) = open(from, parsed).await?;
+    let (reader, mut shape) = open(from, parsed).await?;
     let Some(path) = parsed.value("file")? else {
         // Programs that read a pipe see its end, and expect nothing but records.
         let output = std::io::stdout().as_fd().try_clone_to_owned().map(File::from);
         shape.is_counted = output.and_then(|it| it.metadata()).is_ok_and(|it| it.is_file());
-        return write(range, &shape, &mut stdout()).await;
+        return write(reader, &shape, &mut stdout()).await;
     };
     let failed = |error: std::io::Error| Failure::Message(format!("{path}: {error}"));
     let mut file = WholeFile::begin(Path::new(path), Readers::All).map_err(failed)?;
-    write(range, &shape, &mut BufWriter::new(&mut file)).await?;
+    write(reader, &shape, &mut BufWriter::new(&mut file)).await?;
     file.finish().map_err(failed)
 }
 
-async fn write(mut range: OffsetRange, shape: &Shape, output: &mut impl Write) -> Outcome {
+async fn write(mut reader: Reader, shape: &Shape, output: &mut impl Write) -> Outcome {
     let progress = progress::bar("records");
-    progress.set_length(range.total);
+    progress.set_length(reader.offsets_left());
     writeln!(output, "{}", shape.to_line())?;
-    while let Some(records) = range.next().await? {
+    loop {
+        let records = match reader.next_of_all().await {
+            Ok(Some(records)) => records,
+            Ok(None) => break,
+            Err(error) => {
+                // The program behind a pipe does not see the exit code.
+                writeln!(output, "{}", Abort(error.to_string()).to_line())?;
+                output.flush()?;
+                return Err(error.into());
+            }
+        };
         progress.inc(records.len() as u64);
         for record in records {
             writeln!(output, "{}", Entry::from(record).to_line())?;
@@ -270,7 +283,7 @@ async fn import(to: &Client, parsed: &Parsed) -> Outcome {
     }
     // Earlier releases exported the settings of a view as they were.
     shape.configs = settings::of_copy(&admin, &shape.topic, shape.configs).await?;
-    let mut target = open_target(to, shape, keys, parsed).await?;
+    let mut target = open_target(None, to, shape, keys, parsed).await?;
     let progress = progress::bar("records");
     progress.set_length(records);
     while let Some(entry) = source.next()? {
@@ -283,22 +296,21 @@ async fn import(to: &Client, parsed: &Parsed) -> Outcome {
 }
 
 /// All records that the topic has now, and what a copy of it needs.
-async fn open(client: &Client, parsed: &Parsed) -> Outcome<(OffsetRange, Shape)> {
+async fn open(client: &Client, parsed: &Parsed) -> Outcome<(Reader, Shape)> {
     let topic = parsed.value("topic")?.unwrap_or_default().to_owned();
-    let (start, end) = (Start::At(OffsetSpec::Earliest), Some(OffsetSpec::Latest));
-    let selection = Selection { topic: topic.clone(), partition: None, start, end };
-    let range = OffsetRange::open(client, &selection).await?;
+    let reader = reading::open(client, Selection::of(&topic)).await?;
     let admin = client.admin();
     let own = settings::own(&admin, &topic).await?.unwrap_or_default();
     if own.contains_key(RESTORING) {
         return Err(Failure::Message(format!("{topic}: {HALF_RESTORED}")));
     }
     let configs = settings::of_copy(&admin, &topic, own).await?;
-    let shape = Shape { topic, partitions: range.partition_count, configs, is_counted: true };
-    Ok((range, shape))
+    let (partitions, origin) = (reader.partition_count(), Origin::of(client, &topic).await);
+    Ok((reader, Shape { topic, partitions, configs, is_counted: true, origin }))
 }
 
 async fn open_target(
+    from: Option<&Client>,
     client: &Client,
     mut shape: Shape,
     keys: KeySample,
@@ -311,10 +323,11 @@ async fn open_target(
         _ if parsed.has("keep-partitions") || parsed.has("log-dir") => Placement::Partition,
         _ => Placement::Usual,
     };
+    let guard = target::guard(from, client, &shape, parsed).await?;
     if let Some(name) = parsed.value("to-topic")? {
         shape.topic = name.to_owned();
     }
-    Destination::open(client, shape, placement, keys).await
+    Destination::open(client, shape, placement, keys, guard).await
 }
 
 fn finish(progress: &indicatif::ProgressBar, what: &str) {

@@ -2,18 +2,22 @@
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
+use std::time::Duration;
 
-use kalda_client::{Client, ErrorCode, OffsetSpec, TopicPartition};
+use kalda_client::{Client, ConsumedRecord, ErrorCode};
 use kalda_extensions::conflicts::{Feature, Verdict, verdict};
-use kalda_inspect::find::{KeyReader, Ranges};
-use kalda_moves::erase::{Order, Wanted};
+use kalda_inspect::reader::{End, Gap, Keys, ReadError, Selection, Start, Step};
+use kalda_moves::erase::Wanted;
 use kalda_moves::kinds;
 use serde_json::json;
 
+use super::dead_letters::Pursuit;
+use super::erasure::Erasure;
+use crate::commands::restore::INCOMPLETE;
 use crate::failure::{Blame, Failure, Outcome};
-use crate::offset_range::{OffsetRange, Selection, Start};
 use crate::options::Parsed;
 use crate::output::{complain, is_agreed, print_line};
+use crate::reading;
 
 /// Refuses what the controller would refuse, and an erasure that would make an older value current.
 pub(super) async fn check(client: &Client, topic: &str, wanted: Wanted<'_>) -> Outcome {
@@ -58,60 +62,82 @@ async fn revived(
     partition: i32,
     offset: i64,
 ) -> Outcome<Option<i64>> {
-    let from = |start| Selection {
-        topic: topic.to_owned(),
-        partition: Some(partition),
-        start,
-        end: Some(OffsetSpec::Latest),
-    };
-    let (mut range, mut key) =
-        (OffsetRange::open(client, &from(Start::Offset(offset))).await?, None);
-    range.end_before(offset + 1);
-    while let Some(records) = range.next().await? {
-        key = key.or(records.into_iter().find(|it| it.offset.0 == offset).and_then(|it| it.key));
-    }
+    let all = || Selection { partition: Some(partition), ..Selection::of(topic) };
+    let one = Selection { start: Start::Offset(offset), end: End::Offset(offset + 1), ..all() };
+    let mut key = None;
+    visit(client, one, |record| key.clone_from(&record.key)).await?;
     let Some(key) = key else { return Ok(None) };
-    let (consumer, ranges) =
-        OffsetRange::open(client, &from(Start::At(OffsetSpec::Earliest))).await?.into_parts();
-    let mut reader = KeyReader::new(&client.admin(), consumer, topic, &key).await?;
-    let mut last = reader.last(ranges, 2, usize::MAX).await?;
-    last.sort_by_key(|it| it.offset);
+    let of_key = Selection { keys: Keys::Exactly(vec![key.into()]), ..all() };
+    let last = reading::open(client, of_key).await?.last(2, usize::MAX).await?;
     let [older, newest] = &last[..] else { return Ok(None) };
     let changes = older.value.is_some() && older.value != newest.value;
     Ok((newest.offset.0 == offset && changes).then_some(older.offset.0))
 }
 
-/// Whether to place the order. A script without `--dry-run` reads nothing here, so it needs no right to read.
+/// Reads the records that still exist.
+async fn visit(
+    client: &Client,
+    selection: Selection,
+    mut each: impl FnMut(&ConsumedRecord),
+) -> Outcome {
+    let mut reader = reading::open(client, selection).await?;
+    loop {
+        match reader.next(Duration::MAX).await? {
+            Step::Records(records) => records.iter().for_each(&mut each),
+            Step::Missing(Gap::Deleted { .. }) => {}
+            Step::Missing(gap) => return Err(ReadError::from(gap).into()),
+            Step::End => return Ok(()),
+        }
+    }
+}
+
+/// Whether to place the orders. Each erasure comes with the spellings of its key.
 pub(super) async fn goes_on(
     client: &Client,
     parsed: &Parsed,
-    (topic, key): (&str, Option<&[u8]>),
-    order: &Order,
+    planned: &[(Erasure, Vec<Vec<u8>>)],
 ) -> Outcome<bool> {
     let is_dry = parsed.has("dry-run");
     if !is_dry && (parsed.has("yes") || !std::io::stdin().is_terminal()) {
         return Ok(true);
     }
-    let counts = match key {
-        Some(key) => count(client, topic, key, order).await,
-        None => Ok(order.bounds.keys().map(|partition| (*partition, 1)).collect()),
-    };
-    if is_dry {
-        let counts = counts?;
-        print_line(&match parsed.has("json") {
-            true => json!({"topic": topic, "records": counts.values().sum::<u64>(), "partitions": counts}).to_string(),
-            false => format!("{}\nNothing was erased.", text(topic, &counts)),
-        })?;
-        return Ok(false);
+    let (pursuit, mut has_doubts) = (Pursuit::new(&client.admin()).await?, false);
+    for (erasure, keys) in planned {
+        let counts = match count(client, erasure, keys).await {
+            // The right to erase does not include the right to read.
+            Err(Failure::Client(error)) if !is_dry => {
+                complain!("The records of {} cannot be counted: {error}", erasure.topic);
+                continue;
+            }
+            counts => counts?,
+        };
+        let (topic, letters) = (&erasure.topic, pursuit.find(client, erasure).await);
+        let unread = letters.iter().filter_map(|it| {
+            Some(format!("the dead letters in {}: {}", it.topic, it.obstacle.as_ref()?))
+        });
+        let doubts = Vec::from_iter(erasure.doubts.iter().cloned().chain(unread));
+        let letters: usize = letters.iter().map(|it| it.found.len()).sum();
+        let mut lines = vec![text(topic, &counts)];
+        lines.extend((letters > 0).then(|| format!("  dead letters: {letters}")));
+        lines.extend(doubts.iter().map(|it| format!("Unchecked: {it}")));
+        has_doubts |= !doubts.is_empty();
+        if is_dry && parsed.has("json") {
+            let records: u64 = counts.values().sum();
+            print_line(&json!({"topic": topic, "records": records, "partitions": counts, "deadLetters": letters, "unchecked": doubts}).to_string())?;
+        } else if is_dry {
+            print_line(&lines.join("\n"))?;
+        } else {
+            complain!("{}", lines.join("\n"));
+        }
     }
-    match counts {
-        Ok(counts) => complain!("{}", text(topic, &counts)),
-        // The right to erase does not include the right to read.
-        Err(Failure::Client(error)) => complain!("The records cannot be counted: {error}"),
-        Err(other) => return Err(other),
+    if is_dry {
+        if !parsed.has("json") {
+            print_line("Nothing was erased.")?;
+        }
+        return if has_doubts { Err(Failure::Code(INCOMPLETE)) } else { Ok(false) };
     }
     if is_agreed(
-        "Erase them from all replicas, tiered objects, tables and scheduled backups? It cannot be undone.",
+        "Erase them from all replicas, tiered objects, tables, scheduled backups and dead letters? It cannot be undone.",
     )? {
         return Ok(true);
     }
@@ -119,43 +145,36 @@ pub(super) async fn goes_on(
     Err(Failure::Reported(Blame::Refused))
 }
 
-/// The committed records with the key, by partition.
+/// The records of the erasure, by partition.
 async fn count(
     client: &Client,
-    topic: &str,
-    key: &[u8],
-    order: &Order,
+    erasure: &Erasure,
+    keys: &[Vec<u8>],
 ) -> Outcome<BTreeMap<i32, u64>> {
-    let (admin, mut ranges, mut counts) = (client.admin(), Ranges::new(), BTreeMap::new());
-    if order.bounds.is_empty() {
-        return Ok(counts);
+    let (bounds, mut counts) = (&erasure.orders[0].bounds, BTreeMap::new());
+    if keys.is_empty() || bounds.is_empty() {
+        return Ok(bounds.keys().map(|partition| (*partition, 1)).collect());
     }
-    let starts =
-        order.bounds.keys().map(|index| (TopicPartition::new(topic, *index), OffsetSpec::Earliest));
-    for (at, start) in admin.list_offsets(&starts.collect()).await? {
-        let end = order.bounds[&at.partition].end;
-        ranges.insert(at, start?.offset.map_or(0, |it| it.0)..end);
-    }
-    // A reader of committed records would wait for an open transaction.
-    let ends = ranges.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
-    for (at, stable) in
-        admin.list_offsets_as(&ends, kalda_client::config::IsolationLevel::ReadCommitted).await?
-    {
-        let stable = stable?.offset.map_or(0, |it| it.0);
-        ranges.entry(at).and_modify(|range| range.end = range.end.min(stable));
-    }
-    let mut reader = KeyReader::new(&admin, client.consumer()?, topic, key).await?;
-    reader.assign(ranges)?;
-    while let Some(records) = reader.next().await? {
-        records.iter().for_each(|it| *counts.entry(it.partition.partition).or_default() += 1);
-    }
+    let partition = bounds.keys().next().copied().filter(|_| bounds.len() == 1);
+    let selection = Selection {
+        partition,
+        keys: Keys::Exactly(keys.to_vec()),
+        ..Selection::of(&erasure.topic)
+    };
+    let add = |record: &ConsumedRecord| {
+        let partition = record.partition.partition;
+        if bounds.get(&partition).is_some_and(|bound| record.offset.0 < bound.end) {
+            *counts.entry(partition).or_default() += 1;
+        }
+    };
+    visit(client, selection, add).await?;
     Ok(counts)
 }
 
 fn text(topic: &str, counts: &BTreeMap<i32, u64>) -> String {
     let total: u64 = counts.values().sum();
     let mut lines = vec![format!(
-        "{total} committed record(s) of {topic} match. Backups, tables and transactions that were not committed may have more."
+        "{total} record(s) of {topic} match, committed or not. Backups and tables may have more."
     )];
     lines.extend(
         counts.iter().map(|(partition, count)| format!("  partition {partition}: {count}")),

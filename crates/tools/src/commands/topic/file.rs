@@ -7,7 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 
 use kalda_moves::placement::KeySample;
 
-use super::line::{Count, Entry, Shape};
+use super::line::{Abort, Count, Entry, Shape};
 use crate::failure::{Failure, Outcome};
 use crate::input::unreadable;
 use crate::random_id::random_uuid;
@@ -78,15 +78,19 @@ impl Export {
         };
         let first = lines.next().map_err(failed)?;
         let first = first.ok_or_else(|| Failure::Message(format!("{name} is empty")))?;
-        let shape = Shape::from_line(first).map_err(|why| invalid(1, &why))?;
+        let mut shape = Shape::from_line(first).map_err(|why| invalid(1, &why))?;
         let (mut records, mut count, mut keys) = (0, None, KeySample::new(shape.partitions));
         while let Some(line) = lines.next().map_err(failed)? {
             if let Some(Count(records)) = Count::from_line(line) {
                 count = Some(records);
                 break;
             }
-            let checked = Entry::from_line(line);
+            let checked = Entry::from_line(line).map_err(|why| match Abort::from_line(line) {
+                Some(Abort(cause)) => format!("the export has failed here: {cause}"),
+                None => why,
+            });
             let Entry { record, .. } = checked.map_err(|why| invalid(lines.number, &why))?;
+            shape.origin.note(&record);
             if let Some((key, partition)) = record
                 .key
                 .zip(record.partition)

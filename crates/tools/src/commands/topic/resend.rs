@@ -1,12 +1,10 @@
 //! `topic resend`: copies selected records to the same or another topic, edited if wanted.
 
-use std::ops::Range;
-
 use bytes::Bytes;
 use kalda_client::admin::{Operation, ResourceKind};
-use kalda_client::{Client, ConsumedRecord, OffsetSpec, Properties, Record};
+use kalda_client::{Client, ConsumedRecord, Properties, Record};
 use kalda_inspect::RecordFilter;
-use kalda_inspect::find::{CONSUMER, KeyReader};
+use kalda_inspect::reader::{End, Selection, Start, Step};
 use kalda_inspect::resend::Edits;
 use kalda_inspect::schemas::{Schemas, Side, Style, Wanted};
 use kalda_moves::shrink::Partitioner;
@@ -15,14 +13,15 @@ use serde_json::json;
 use super::placement::usual_hash;
 use super::resent::Resent;
 use crate::commands::args::{dry_run, flag, number, operand, option};
-use crate::commands::consume::{key_hex, key_of, last_of};
+use crate::commands::consume::{key_hex, keys_of, last_of};
+use crate::commands::restore::INCOMPLETE;
 use crate::commands::{Command, Request};
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome};
-use crate::offset_range::{OffsetRange, Selection, Start, refusal};
 use crate::options::Parsed;
 use crate::outbox::Outbox;
 use crate::output::{complain, print_line};
+use crate::reading::{self, refusal};
 
 pub(super) fn command() -> Command {
     Command::of_cluster("resend", "Sends records again, with their headers and a header kalda.origin.", run)
@@ -48,11 +47,9 @@ pub(super) fn command() -> Command {
         ])
 }
 
-/// Filters, edits and sends records.
+/// Edits and sends records.
 struct Sender<'a> {
     to: &'a str,
-    offsets: Range<i64>,
-    filter: RecordFilter,
     schemas: std::sync::Arc<Schemas>,
     edits: Edits,
     /// The hash for keys, and the number of partitions of the target.
@@ -73,21 +70,27 @@ fn run(request: &Request) -> Outcome {
     let mut properties = Properties::default();
     properties.set("isolation.level", "read_committed");
     properties.set("max.request.size", super::copy::REQUEST_BYTES_MAX);
-    CONSUMER.iter().for_each(|(name, value)| properties.set(*name, *value));
     properties.extend(gather(parsed, &["command-config"], &[])?);
     block_on(resend(&client(parsed, properties, "topic")?, parsed))
 }
 
 async fn resend(client: &Client, parsed: &Parsed) -> Outcome {
     let topic = parsed.value("topic")?.unwrap_or_default();
-    let (key, last) = (key_of(parsed)?, last_of(parsed)?);
+    let (keys, last) = (keys_of(parsed)?, last_of(parsed)?);
     let mut sender = Sender::new(client, parsed, topic)?;
     // The end is fixed first, so copies in the same topic are not read again.
-    let (start, end) = (Start::Offset(sender.offsets.start), Some(OffsetSpec::Latest));
-    let partition = parsed.number("partition")?;
-    let selection = Selection { topic: topic.to_owned(), partition, start, end };
-    let mut range = OffsetRange::open(client, &selection).await?;
-    range.end_before(sender.offsets.end);
+    let (start, end) = parsed.value("offset")?.map_or(Ok((Start::Beginning, End::Now)), offsets)?;
+    let selection = Selection {
+        partition: parsed.number("partition")?,
+        start,
+        end,
+        keys,
+        filter: RecordFilter::parse(parsed.value("match")?.unwrap_or_default())
+            .map_err(Failure::usage)?,
+        schemas: std::sync::Arc::clone(&sender.schemas),
+        ..Selection::of(topic)
+    };
+    let mut reader = reading::open(client, selection).await?;
     sender.placement = placement(client, parsed, [sender.to, topic]).await?;
     sender.encode_edits(parsed).await?;
     if parsed.has("dry-run")
@@ -103,25 +106,21 @@ async fn resend(client: &Client, parsed: &Parsed) -> Outcome {
         )));
     }
     sender.resent = Resent::find(client, parsed, sender.to).await?;
-    match key {
-        None => {
-            while let Some(records) = range.next().await? {
-                sender.send(records).await?;
+    if let Some(count) = last {
+        sender.send(reader.last(count, usize::MAX).await?).await?;
+        return sender.finish().await;
+    }
+    let mut outcome = Ok(());
+    loop {
+        match reader.next(std::time::Duration::MAX).await? {
+            Step::Records(records) => sender.send(records).await?,
+            Step::Missing(gap) => {
+                complain!("Records are missing: {gap}.");
+                outcome = Err(Failure::Code(INCOMPLETE));
             }
-        }
-        Some(key) => {
-            let (consumer, ranges) = range.into_parts();
-            let mut reader = KeyReader::new(&client.admin(), consumer, topic, &key).await?;
-            match last {
-                Some(count) => sender.send(reader.last(ranges, count, usize::MAX).await?).await?,
-                None => reader.assign(ranges)?,
-            }
-            while let Some(records) = reader.next().await? {
-                sender.send(records).await?;
-            }
+            Step::End => return sender.finish().await.and(outcome),
         }
     }
-    sender.finish().await
 }
 
 /// `None` if every copy stays in the partition of its original, or there is only one.
@@ -158,11 +157,8 @@ impl<'a> Sender<'a> {
             Ok((name.to_owned(), Some(bytes(value))))
         };
         let value = parsed.value("set-value")?.map(bytes);
-        let terms = parsed.value("match")?.unwrap_or_default();
         Ok(Self {
             to: parsed.value("to-topic")?.unwrap_or(topic),
-            offsets: parsed.value("offset")?.map_or(Ok(0..i64::MAX), offsets)?,
-            filter: RecordFilter::parse(terms).map_err(Failure::usage)?,
             schemas: std::sync::Arc::new(Schemas::default()).or_of_cluster(client),
             edits: Edits {
                 key: parsed.value("set-key")?.map(bytes),
@@ -202,10 +198,7 @@ impl<'a> Sender<'a> {
         Ok(())
     }
 
-    async fn send(&mut self, mut records: Vec<ConsumedRecord>) -> Outcome {
-        if !self.filter.is_empty() {
-            self.filter.retain(&mut records, &self.schemas).await;
-        }
+    async fn send(&mut self, records: Vec<ConsumedRecord>) -> Outcome {
         for original in records {
             if self.resent.is_skipped_copy(&original) {
                 continue;
@@ -247,10 +240,12 @@ impl<'a> Sender<'a> {
     }
 }
 
-fn offsets(text: &str) -> Outcome<Range<i64>> {
+fn offsets(text: &str) -> Outcome<(Start, End)> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     match (first.parse::<i64>(), last.parse::<i64>()) {
-        (Ok(first), Ok(last)) if first <= last => Ok(first..last.saturating_add(1)),
+        (Ok(first), Ok(last)) if first <= last => {
+            Ok((Start::Offset(first), End::Offset(last.saturating_add(1))))
+        }
         _ => Err(Failure::usage(format!("--offset {text} is neither an offset nor FIRST-LAST"))),
     }
 }

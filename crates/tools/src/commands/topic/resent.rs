@@ -3,14 +3,16 @@
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::time::Duration;
 
 use bytes::Bytes;
-use kalda_client::{Client, ConsumedRecord, ErrorCode, OffsetSpec, Record};
+use kalda_client::{Client, ConsumedRecord, ErrorCode, Record};
+use kalda_inspect::reader::{ReadError, Selection, Start, Step};
 use kalda_inspect::resend::ORIGIN;
 
 use crate::failure::{Failure, Outcome};
-use crate::offset_range::{OffsetRange, Selection, Start};
 use crate::options::Parsed;
+use crate::reading;
 
 /// Without `--resume`, so many of the last offsets of each partition are searched first.
 const RECENT_OFFSETS: i64 = 1000;
@@ -30,7 +32,7 @@ impl Resent {
     pub(super) async fn find(client: &Client, parsed: &Parsed, topic: &str) -> Outcome<Self> {
         let resumes = parsed.has("resume");
         let present = if resumes {
-            search(client, topic, Start::At(OffsetSpec::Earliest)).await?
+            search(client, topic, Start::Beginning).await?
         } else {
             match recent(client, topic).await {
                 Err(Failure::Client(it))
@@ -74,17 +76,20 @@ async fn recent(client: &Client, topic: &str) -> Outcome<BTreeSet<u64>> {
 }
 
 async fn search(client: &Client, topic: &str, start: Start) -> Outcome<BTreeSet<u64>> {
-    let selection = Selection {
-        topic: topic.to_owned(),
-        partition: None,
-        start,
-        end: Some(OffsetSpec::Latest),
-    };
-    let (mut range, mut found) = (OffsetRange::open(client, &selection).await?, BTreeSet::new());
-    while let Some(records) = range.next().await? {
-        found.extend(records.iter().filter_map(digest_of_copy));
+    // Only `--resume` depends on the result. It must not send a copy twice.
+    let needs_all = start == Start::Beginning;
+    let patience = Duration::from_secs(if needs_all { 30 } else { 0 });
+    let mut reader =
+        reading::open(client, Selection { start, patience, ..Selection::of(topic) }).await?;
+    let mut found = BTreeSet::new();
+    loop {
+        match reader.next(Duration::MAX).await? {
+            Step::Records(records) => found.extend(records.iter().filter_map(digest_of_copy)),
+            Step::Missing(gap) if needs_all => return Err(ReadError::from(gap).into()),
+            Step::Missing(_) => {}
+            Step::End => return Ok(found),
+        }
     }
-    Ok(found)
 }
 
 fn digest_of_copy(record: &ConsumedRecord) -> Option<u64> {
