@@ -83,7 +83,7 @@ async fn a_key_is_erased_under_every_schema_id() {
 
     assert_has(
         &erase(&broker, r#"t --key {"name":"anna"} --dry-run"#, 0),
-        &["3 record(s) of t match"],
+        &["3 committed record(s)"],
     );
     assert_has(
         &erase(&broker, r#"t --key {"name":"anna"}"#, 0),

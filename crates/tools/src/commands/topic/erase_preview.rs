@@ -17,7 +17,7 @@ use crate::commands::restore::INCOMPLETE;
 use crate::failure::{Blame, Failure, Outcome};
 use crate::options::Parsed;
 use crate::output::{complain, is_agreed, print_line};
-use crate::reading;
+use crate::{connect, reading};
 
 /// Refuses what the controller would refuse, and an erasure that would make an older value current.
 pub(super) async fn check(client: &Client, topic: &str, wanted: Wanted<'_>) -> Outcome {
@@ -74,7 +74,7 @@ async fn revived(
     Ok((newest.offset.0 == offset && changes).then_some(older.offset.0))
 }
 
-/// Reads the records that still exist.
+/// Reads the records that still exist. A client for committed ones ends at an open transaction.
 async fn visit(
     client: &Client,
     selection: Selection,
@@ -84,7 +84,7 @@ async fn visit(
     loop {
         match reader.next(Duration::MAX).await? {
             Step::Records(records) => records.iter().for_each(&mut each),
-            Step::Missing(Gap::Deleted { .. }) => {}
+            Step::Missing(Gap::Deleted { .. } | Gap::OpenTransaction { .. }) => {}
             Step::Missing(gap) => return Err(ReadError::from(gap).into()),
             Step::End => return Ok(()),
         }
@@ -101,9 +101,12 @@ pub(super) async fn goes_on(
     if !is_dry && (parsed.has("yes") || !std::io::stdin().is_terminal()) {
         return Ok(true);
     }
+    let mut properties = connect::gather(parsed, &["command-config"], &[])?;
+    properties.set("isolation.level", "read_committed");
+    let of_committed = connect::client(parsed, properties, "topic")?;
     let (pursuit, mut has_doubts) = (Pursuit::new(&client.admin()).await?, false);
     for (erasure, keys) in planned {
-        let counts = match count(client, erasure, keys).await {
+        let counts = match count(&of_committed, erasure, keys).await {
             // The right to erase does not include the right to read.
             Err(Failure::Client(error)) if !is_dry => {
                 complain!("The records of {} cannot be counted: {error}", erasure.topic);
@@ -145,7 +148,7 @@ pub(super) async fn goes_on(
     Err(Failure::Reported(Blame::Refused))
 }
 
-/// The records of the erasure, by partition.
+/// The committed records of the erasure, by partition.
 async fn count(
     client: &Client,
     erasure: &Erasure,
@@ -174,7 +177,7 @@ async fn count(
 fn text(topic: &str, counts: &BTreeMap<i32, u64>) -> String {
     let total: u64 = counts.values().sum();
     let mut lines = vec![format!(
-        "{total} record(s) of {topic} match, committed or not. Backups and tables may have more."
+        "{total} committed record(s) of {topic} match. Backups, tables and transactions that were not committed may have more."
     )];
     lines.extend(
         counts.iter().map(|(partition, count)| format!("  partition {partition}: {count}")),
