@@ -38,7 +38,7 @@ pub enum Gap {
     )]
     JoinedLate { partition: i32, from: i64 },
     #[error(
-        "the leader of partition {partition} sends nothing from offset {from} on. If the topic is a view, its log may name a missing schema"
+        "the leader of partition {partition} sends nothing from offset {from} on. If the topic is a view, the broker's log may name a missing schema"
     )]
     Stalled { partition: i32, from: i64 },
     #[error("{offsets} offsets were not read, because the search was stopped")]
