@@ -1,17 +1,11 @@
 //! What a term sees of a key or a value: plain bytes, data with a schema as JSON, or a number of Java's serializers.
 
 use std::borrow::Cow;
-use std::cell::OnceCell;
-use std::ops::Range;
 
-use kalda_json::Value;
 use kalda_records::RecordView;
-use kalda_schemas::{Absence, Catalog, Framed, SchemaId, Side};
+use kalda_schemas::{Absence, Catalog, Framed, LIKELY_IDS, SchemaId, Side};
 
-/// The ids that registries give out. Other binary data that begins with a zero rarely looks like one of them.
-const USUAL_IDS: Range<i32> = 1..1 << 24;
-/// Eight bytes of this magnitude are a `Double`. As a `Long`, they would be above 4·10¹⁸.
-const USUAL_DOUBLES: Range<f64> = 1e-15..1e15;
+use crate::java;
 
 /// A record, wherever it was read.
 pub trait Record {
@@ -55,8 +49,6 @@ pub(crate) struct Data<'a> {
     form: Form<'a>,
     /// A larger text is not parsed.
     json_bytes_max: usize,
-    /// Parsed once, and only if a term needs it.
-    json: OnceCell<Option<Value>>,
 }
 
 enum Form<'a> {
@@ -77,7 +69,7 @@ impl<'a> Data<'a> {
         json_bytes_max: usize,
     ) -> Option<Self> {
         let bytes = record.data(side)?;
-        let mut data = Self { bytes, form: Form::Plain, json_bytes_max, json: OnceCell::new() };
+        let mut data = Self { bytes, form: Form::Plain, json_bytes_max };
         let header = record.header_pairs().filter(|(name, _)| *name == side.header()).last();
         let Some(framed) = Framed::read(bytes, header.map(|(_, value)| value)) else {
             return Some(data);
@@ -85,19 +77,16 @@ impl<'a> Data<'a> {
         // An object or an array of JSON Schema needs no registry. Avro and Protobuf read `{` and `[` as negative.
         if let [b'{' | b'[', ..] = framed.data
             && let Ok(text) = str::from_utf8(framed.data)
-            && let Some(json) = data.parse(text)
+            && text.len() <= json_bytes_max
+            && kalda_json::is_valid(text)
         {
-            return Some(Self {
-                form: Form::Decoded(text.into()),
-                json: Some(json).into(),
-                ..data
-            });
+            return Some(Self { form: Form::Decoded(text.into()), ..data });
         }
         data.form = match (catalog.find(framed.id, side), framed.id) {
             (Ok(schema), _) => schema
                 .show(framed.position, framed.data)
                 .map_or(Form::Unfit, |json| Form::Decoded(json.into())),
-            (Err(Absence::Unregistered), SchemaId::Number(id)) if !USUAL_IDS.contains(&id) => {
+            (Err(Absence::Unregistered), SchemaId::Number(id)) if !LIKELY_IDS.contains(&id) => {
                 Form::Unfit
             }
             (Err(absence), id) => Form::Lacking(NoSchema { id, absence }),
@@ -109,8 +98,11 @@ impl<'a> Data<'a> {
     pub(crate) fn test_text(&self, is_of_number: bool, test: impl Fn(&[u8]) -> bool) -> Applies {
         if let Form::Decoded(json) = &self.form {
             // A string has no quotation marks.
-            let string = json.starts_with('"').then(|| self.json()?.as_str()).flatten();
-            return Ok(Some(test(string.unwrap_or(json).as_bytes())));
+            let string =
+                json.starts_with('"').then(|| kalda_json::parse(self.json()?).ok()).flatten();
+            return Ok(Some(test(
+                string.as_ref().and_then(|value| value.as_str()).unwrap_or(json).as_bytes(),
+            )));
         }
         // Avro and Protobuf store their strings as they are.
         if test(self.bytes) {
@@ -126,53 +118,40 @@ impl<'a> Data<'a> {
     }
 
     /// Tests the JSON that a user sees. `is_of_number` says that the test compares all of it with a number.
-    pub(crate) fn test_json(&self, is_of_number: bool, test: impl Fn(&Value) -> bool) -> Applies {
-        let number = is_of_number.then(|| kalda_json::parse(&self.number()?).ok()).flatten();
+    pub(crate) fn test_json(
+        &self,
+        is_of_number: bool,
+        test: impl Fn(&str) -> Option<bool>,
+    ) -> Applies {
+        let number = is_of_number.then(|| self.number()).flatten();
         match (&self.form, number) {
-            (_, Some(number)) => Ok(Some(test(&number))),
+            (_, Some(number)) => Ok(test(&number)),
             (Form::Lacking(lack), None) => Err(*lack),
-            (Form::Plain | Form::Decoded(_) | Form::Unfit, None) => Ok(self.json().map(test)),
+            (Form::Plain | Form::Decoded(_) | Form::Unfit, None) => Ok(self.json().and_then(test)),
         }
     }
 
     /// Whether `LongSerializer` writes these bytes for the number. They can fit a schema or be a `Double` by chance.
     pub(crate) fn is_long(&self, number: i64) -> bool {
-        self.bytes == number.to_be_bytes() && !is_text(self.bytes)
+        self.bytes == number.to_be_bytes() && !java::reads_as_text(self.bytes)
     }
 
-    fn json(&self) -> Option<&Value> {
-        let parse = || match &self.form {
-            Form::Plain => self.parse(str::from_utf8(self.bytes).ok()?),
-            Form::Decoded(json) => self.parse(json),
-            Form::Unfit | Form::Lacking(_) => None,
+    /// The text that may be JSON.
+    fn json(&self) -> Option<&str> {
+        let text = match &self.form {
+            Form::Plain => str::from_utf8(self.bytes).ok()?,
+            Form::Decoded(json) => json,
+            Form::Unfit | Form::Lacking(_) => return None,
         };
-        self.json.get_or_init(parse).as_ref()
+        (text.len() <= self.json_bytes_max).then_some(text)
     }
 
-    fn parse(&self, text: &str) -> Option<Value> {
-        (text.len() <= self.json_bytes_max).then(|| kalda_json::parse(text).ok())?
-    }
-
-    /// The digits of an `Integer`, a `Long` or a `Double`, if the bytes cannot be anything else.
+    /// The digits of one of Java's numbers, if the bytes cannot be anything else.
     fn number(&self) -> Option<String> {
         let may_have_schema = matches!(
             self.form,
             Form::Decoded(_) | Form::Lacking(NoSchema { absence: Absence::Unavailable, .. })
         );
-        if may_have_schema || !matches!(self.bytes.len(), 4 | 8) || is_text(self.bytes) {
-            return None;
-        }
-        let Ok(eight) = self.bytes.try_into() else {
-            return Some(i32::from_be_bytes(self.bytes.try_into().ok()?).to_string());
-        };
-        Some(match f64::from_be_bytes(eight) {
-            double if USUAL_DOUBLES.contains(&double.abs()) => double.to_string(),
-            _ => i64::from_be_bytes(eight).to_string(),
-        })
+        java::number(self.bytes).filter(|_| !may_have_schema)
     }
-}
-
-fn is_text(bytes: &[u8]) -> bool {
-    let is_binary = |it: char| it.is_control() && !it.is_whitespace();
-    str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_binary))
 }

@@ -1,17 +1,10 @@
 //! Paths into JSON values, such as `$.customer.tags[0]`. `[*]` is any element.
 
-use kalda_json::Value;
+use kalda_json::{Step, Value};
 
 /// A parsed path.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct JsonPath(Vec<Step>);
-
-#[derive(Clone, PartialEq, Eq, Debug)]
-enum Step {
-    Field(String),
-    Index(usize),
-    Any,
-}
 
 impl JsonPath {
     /// Parses what follows the `$`.
@@ -49,22 +42,9 @@ impl JsonPath {
         self.0.is_empty()
     }
 
-    /// Whether a value at this path satisfies `test`.
-    pub(crate) fn any(&self, value: &Value, test: &dyn Fn(&Value) -> bool) -> bool {
-        any(&self.0, value, test)
-    }
-}
-
-fn any(steps: &[Step], value: &Value, test: &dyn Fn(&Value) -> bool) -> bool {
-    let Some((step, rest)) = steps.split_first() else { return test(value) };
-    match (step, value) {
-        (Step::Field(name), _) => value.get(name).is_some_and(|value| any(rest, value, test)),
-        (Step::Index(index), Value::Array(all)) => {
-            all.get(*index).is_some_and(|value| any(rest, value, test))
-        }
-        (Step::Any, Value::Array(all)) => all.iter().any(|value| any(rest, value, test)),
-        (Step::Any, Value::Object(all)) => all.values().any(|value| any(rest, value, test)),
-        (Step::Index(_) | Step::Any, _) => false,
+    /// Whether a value at this path satisfies `test`. `None` if the text is no JSON.
+    pub(crate) fn any(&self, json: &str, test: &dyn Fn(&Value) -> bool) -> Option<bool> {
+        kalda_json::any_at(json, &self.0, test).ok()
     }
 }
 
@@ -74,9 +54,9 @@ mod tests {
 
     #[test]
     fn paths_lead_to_values() {
-        let value = kalda_json::parse(r#"{ "a": { "b c": [1, { "d": 2 }] } }"#).unwrap();
+        let value = r#"{ "a": { "b c": [1, { "d": 2 }] } }"#;
         let finds = |path: &str, wanted: i64| {
-            JsonPath::parse(path).unwrap().any(&value, &|found| found.to() == Some(wanted))
+            JsonPath::parse(path).unwrap().any(value, &|found| found.to() == Some(wanted)).unwrap()
         };
         assert!(finds(".a['b c'][0]", 1) && finds(".a.*[*].d", 2) && finds(".a[\"b c\"][1].d", 2));
         assert!(!finds(".a.b", 1) && !finds(".a['b c'][7]", 1) && !finds("", 1));

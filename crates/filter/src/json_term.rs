@@ -82,8 +82,8 @@ impl JsonTerm {
         self.path.is_root() && matches!(self.wanted, Wanted::Number(_))
     }
 
-    /// Whether a value at the path passes the test.
-    pub(crate) fn matches(&self, json: &Value) -> bool {
+    /// Whether a value at the path passes the test. `None` if the text is no JSON.
+    pub(crate) fn matches(&self, json: &str) -> Option<bool> {
         self.path.any(json, &|found| self.comparison.applies(found, &self.wanted))
     }
 }

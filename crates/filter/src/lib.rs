@@ -7,6 +7,7 @@ mod json_term;
 mod words;
 
 mod data;
+pub mod java;
 mod mistakes;
 mod query;
 mod term;

@@ -11,7 +11,7 @@ use crate::{Word, mistakes, words};
 
 /// The longest search, in bytes.
 const SEARCH_LEN_MAX: usize = 1_000;
-/// A view does not parse a larger value, because its tree would need many times its size.
+/// A view does not parse a larger value, because a term for all of it builds a tree of many times its size.
 const VIEW_JSON_BYTES_MAX: usize = 8 << 20;
 
 /// Parsed terms. Without any, every record matches.
@@ -90,7 +90,7 @@ impl Query {
                 }
                 (Test::Text(_, text), Some(data)) => text.applies_to(data),
                 (Test::Json(_, json), Some(data)) => {
-                    data.test_json(json.is_of_number(), |value| json.matches(value))
+                    data.test_json(json.is_of_number(), |text| json.matches(text))
                 }
                 (Test::Text(Side::Key, _), None) => Ok(Some(false)),
                 // A tombstone does not say what it deletes, so its key may be that of a hidden record.

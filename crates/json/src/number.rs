@@ -10,10 +10,16 @@ use crate::Decimal;
 pub struct Number(Box<str>);
 
 impl Number {
-    /// `text` has the syntax of JSON. `None` if its exponent exceeds 32 bits.
-    pub(crate) fn new(text: &str) -> Option<Self> {
-        let exponent = text.split_once(['e', 'E']).map(|it| it.1);
-        exponent.is_none_or(|it| it.parse::<i32>().is_ok()).then(|| Self(text.into()))
+    /// `digits` have the syntax of JSON, and a [valid exponent](Self::has_valid_exponent).
+    pub(crate) fn of_checked(digits: &[u8]) -> Self {
+        Self(String::from_utf8_lossy(digits).into())
+    }
+
+    /// Whether the exponent, if there is one, fits into 32 bits.
+    pub(crate) fn has_valid_exponent(digits: &[u8]) -> bool {
+        let exponent =
+            digits.iter().position(|byte| matches!(byte, b'e' | b'E')).map(|at| &digits[at + 1..]);
+        exponent.is_none_or(|exponent| String::from_utf8_lossy(exponent).parse::<i32>().is_ok())
     }
 
     pub(crate) fn of_integer(number: i128) -> Self {

@@ -1,122 +1,226 @@
-//! Builds a [`Value`]. `serde_json` checks the text and limits its nesting. Each time it reports a
-//! number, the next one of the text is taken instead.
+//! Reads JSON text: as a whole [`Value`], or only at one path. `jiter` checks the syntax, and lends the text.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use jiter::{Jiter, JiterError, JiterErrorType, JsonErrorType, Peek};
 
-use crate::number::{positions, replace};
 use crate::{Map, Number, Value};
+
+/// Arrays and objects can be nested less deep than this.
+const DEPTH_END: usize = 128;
+
+/// Why a text is no JSON, with its line and column.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Error {
+    text: String,
+    is_too_deep: bool,
+}
+
+/// A step of a path.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Step {
+    /// The last property with this name.
+    Field(String),
+    /// An element of an array.
+    Index(usize),
+    /// Any element or property.
+    Any,
+}
 
 /// Reads one value.
 ///
 /// # Errors
-/// The text is no JSON, or has more than 128 levels.
-pub fn parse(text: &str) -> Result<Value, serde_json::Error> {
-    let read = |checked: &str| {
-        let mut numbers = positions(text).map(|at| &text[at]);
-        let mut reader = serde_json::Deserializer::from_str(checked);
-        let value = Builder(&mut numbers).deserialize(&mut reader)?;
-        reader.end().map(|()| value)
-    };
-    read(text).or_else(|error| match error.to_string().starts_with("number out of range") {
-        // No double can hold `1e400`.
-        true => serde_json::from_str::<IgnoredAny>(text)
-            .and_then(|_| read(&replace(text, |_| Some("0".to_owned())))),
-        false => Err(error),
+/// The text is no JSON, or has 128 levels.
+pub fn parse(text: &str) -> Result<Value, Error> {
+    read(text, |parser, first| parser.value(first, 0))
+}
+
+/// Whether [`parse`] accepts the text. It builds nothing.
+#[must_use]
+pub fn is_valid(text: &str) -> bool {
+    read(text, |parser, first| parser.skip(first, 0)).is_ok()
+}
+
+/// Whether a value at the path passes the `test`. It checks the whole text, and builds only those values.
+///
+/// # Errors
+/// As [`parse`].
+pub fn any_at(text: &str, path: &[Step], test: &dyn Fn(&Value) -> bool) -> Result<bool, Error> {
+    read(text, |parser, first| parser.any(first, 0, path, test))
+}
+
+fn read<T>(text: &str, whole: impl FnOnce(&mut Parser<'_>, Peek) -> Parsed<T>) -> Result<T, Error> {
+    let mut parser = Parser(Jiter::new(text.as_bytes()));
+    let read = parser.0.peek().and_then(|first| whole(&mut parser, first));
+    read.and_then(|value| parser.0.finish().map(|()| value)).map_err(|error| Error {
+        text: error.description(&parser.0),
+        is_too_deep: error.error_type
+            == JiterErrorType::JsonError(JsonErrorType::RecursionLimitExceeded),
     })
 }
 
-/// Has the numbers that are left.
-struct Builder<'a, 'text>(&'a mut dyn Iterator<Item = &'text str>);
+type Parsed<T> = Result<T, JiterError>;
 
-impl Builder<'_, '_> {
-    fn number<E: de::Error>(self) -> Result<Value, E> {
-        let number = self.0.next().and_then(Number::new);
-        number.map(Value::Number).ok_or_else(|| E::custom("number out of range"))
-    }
-}
+/// Each method reads the value that begins with `first`, inside of `depth` others.
+struct Parser<'a>(Jiter<'a>);
 
-impl<'de> DeserializeSeed<'de> for Builder<'_, '_> {
-    type Value = Value;
-
-    fn deserialize<D: de::Deserializer<'de>>(self, reader: D) -> Result<Value, D::Error> {
-        reader.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Builder<'_, '_> {
-    type Value = Value;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("JSON")
-    }
-
-    fn visit_unit<E>(self) -> Result<Value, E> {
-        Ok(Value::Null)
-    }
-
-    fn visit_bool<E>(self, flag: bool) -> Result<Value, E> {
-        Ok(flag.into())
+impl Parser<'_> {
+    fn value(&mut self, first: Peek, depth: usize) -> Parsed<Value> {
+        Ok(match first {
+            Peek::Null => self.0.known_null().map(|()| Value::Null)?,
+            Peek::True | Peek::False => self.0.known_bool(first)?.into(),
+            Peek::String => self.0.known_str()?.into(),
+            Peek::Array => {
+                let mut all = Vec::new();
+                self.elements(depth, |parser, first| {
+                    parser.value(first, depth + 1).map(|one| all.push(one))
+                })?;
+                Value::Array(all)
+            }
+            Peek::Object => {
+                let mut all = Map::default();
+                self.properties(depth, str::to_owned, |parser, name, first| {
+                    parser.value(first, depth + 1).map(|one| _ = all.insert(name, one))
+                })?;
+                all.into()
+            }
+            _ => Value::Number(Number::of_checked(self.number(first)?)),
+        })
     }
 
-    fn visit_i64<E: de::Error>(self, _: i64) -> Result<Value, E> {
-        self.number()
-    }
-
-    fn visit_u64<E: de::Error>(self, _: u64) -> Result<Value, E> {
-        self.number()
-    }
-
-    fn visit_f64<E: de::Error>(self, _: f64) -> Result<Value, E> {
-        self.number()
-    }
-
-    fn visit_str<E>(self, text: &str) -> Result<Value, E> {
-        Ok(text.into())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Value, A::Error> {
-        let mut all = Vec::new();
-        while let Some(value) = array.next_element_seed(Builder(&mut *self.0))? {
-            all.push(value);
-        }
-        Ok(Value::Array(all))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Value, A::Error> {
-        let mut all = Map::new();
-        while let Some(name) = object.next_key()? {
-            all.insert(name, object.next_value_seed(Builder(&mut *self.0))?);
-        }
-        Ok(all.into())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{Spelling, respell};
-
-    #[test]
-    fn numbers_keep_their_text_and_their_place() {
-        let text =
-            r#"{"1\"2":[true,"\\",-0,1.50,1E+400],"b":{"-3":false,"c":12345678901234567890123}}"#;
-        assert_eq!(parse(text).unwrap().to_string(), text);
-        assert_eq!(parse(r#"{"a": 1, "b": 2, "a": 3}"#).unwrap().to_string(), r#"{"a":3,"b":2}"#);
-        for invalid in ["", "1-2", "[1e400,01]", "[1.]", "1 2", "1e-99999999999", "[1e]"] {
-            assert!(parse(invalid).is_err(), "{invalid}");
+    fn skip(&mut self, first: Peek, depth: usize) -> Parsed<()> {
+        match first {
+            Peek::Null => self.0.known_null(),
+            Peek::True | Peek::False => self.0.known_bool(first).map(drop),
+            Peek::String => self.0.known_bytes().map(drop),
+            Peek::Array => self.elements(depth, |parser, first| parser.skip(first, depth + 1)),
+            Peek::Object => {
+                self.properties(depth, |_| (), |parser, (), first| parser.skip(first, depth + 1))
+            }
+            _ => self.number(first).map(drop),
         }
     }
 
-    proptest::proptest! {
-        #[test]
-        fn the_rounded_spelling_is_that_of_serde_json(
-            text in r#"\[("[0-9e.ä-]{0,3}",)?-?(0|[1-9][0-9]{0,24})(\.[0-9]{1,24})?([eE][+-]?[0-9]{1,2})?\]"#
-        ) {
-            let rounded = serde_json::from_str::<serde_json::Value>(&text).unwrap().to_string();
-            assert_eq!(respell(&text, Spelling::Rounded), rounded);
-            assert_eq!(parse(&respell(&text, Spelling::Exact)).unwrap(), parse(&text).unwrap());
+    fn any(
+        &mut self,
+        first: Peek,
+        depth: usize,
+        path: &[Step],
+        test: &dyn Fn(&Value) -> bool,
+    ) -> Parsed<bool> {
+        let Some((step, rest)) = path.split_first() else {
+            return self.value(first, depth).map(|value| test(&value));
+        };
+        let (inner, mut is_found) = (depth + 1, false);
+        match (step, first) {
+            (Step::Field(wanted), Peek::Object) => {
+                self.properties(
+                    depth,
+                    |name| name == wanted,
+                    |parser, is_wanted, first| match is_wanted {
+                        true => {
+                            parser.any(first, inner, rest, test).map(|passes| is_found = passes)
+                        }
+                        false => parser.skip(first, inner),
+                    },
+                )?;
+            }
+            (Step::Any, Peek::Object) => {
+                // The last property with a name counts.
+                let mut verdicts = BTreeMap::new();
+                self.properties(depth, str::to_owned, |parser, name, first| {
+                    parser
+                        .any(first, inner, rest, test)
+                        .map(|passes| _ = verdicts.insert(name, passes))
+                })?;
+                is_found = verdicts.into_values().any(|passes| passes);
+            }
+            (Step::Index(_) | Step::Any, Peek::Array) => {
+                let mut indexes = 0..;
+                self.elements(depth, |parser, first| {
+                    match !is_found
+                        && (*step == Step::Any
+                            || indexes.next().map(Step::Index).as_ref() == Some(step))
+                    {
+                        true => {
+                            parser.any(first, inner, rest, test).map(|passes| is_found = passes)
+                        }
+                        false => parser.skip(first, inner),
+                    }
+                })?;
+            }
+            _ => self.skip(first, depth)?,
+        }
+        Ok(is_found)
+    }
+
+    fn elements(
+        &mut self,
+        depth: usize,
+        mut each: impl FnMut(&mut Self, Peek) -> Parsed<()>,
+    ) -> Parsed<()> {
+        self.enter(depth)?;
+        let mut next = self.0.known_array()?;
+        while let Some(first) = next {
+            each(self, first)?;
+            next = self.0.array_step()?;
+        }
+        Ok(())
+    }
+
+    /// `of_name` takes what `each` needs of a name, which is only lent.
+    fn properties<N>(
+        &mut self,
+        depth: usize,
+        of_name: impl Fn(&str) -> N,
+        mut each: impl FnMut(&mut Self, N, Peek) -> Parsed<()>,
+    ) -> Parsed<()> {
+        self.enter(depth)?;
+        let mut next = self.0.known_object()?.map(&of_name);
+        while let Some(name) = next {
+            let first = self.0.peek()?;
+            each(self, name, first)?;
+            next = self.0.next_key()?.map(&of_name);
+        }
+        Ok(())
+    }
+
+    fn enter(&self, depth: usize) -> Parsed<()> {
+        if depth + 1 < DEPTH_END {
+            Ok(())
+        } else {
+            Err(failure(JsonErrorType::RecursionLimitExceeded, self.0.current_index()))
+        }
+    }
+
+    fn number(&mut self, first: Peek) -> Parsed<&[u8]> {
+        let at = self.0.current_index();
+        let digits = self.0.known_number_bytes(first)?;
+        if Number::has_valid_exponent(digits) {
+            Ok(digits)
+        } else {
+            Err(failure(JsonErrorType::NumberOutOfRange, at))
         }
     }
 }
+
+fn failure(kind: JsonErrorType, index: usize) -> JiterError {
+    JiterError { error_type: JiterErrorType::JsonError(kind), index }
+}
+
+impl Error {
+    /// Whether the text has too many levels.
+    #[must_use]
+    pub fn is_too_deep(&self) -> bool {
+        self.is_too_deep
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl std::error::Error for Error {}

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use crate::Number;
 
 /// The properties of an object, in their order. The order does not count for equality.
-pub type Map = indexmap::IndexMap<String, Value>;
+pub type Map = indexmap::IndexMap<String, Value, ahash::RandomState>;
 
 /// Any JSON.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -172,7 +172,7 @@ impl<K: AsRef<str>> Index<K> for Value {
 impl<K: AsRef<str>> IndexMut<K> for Value {
     fn index_mut(&mut self, name: K) -> &mut Self {
         if !self.is_object() {
-            *self = Map::new().into();
+            *self = Map::default().into();
         }
         let Self::Object(all) = self else { unreachable!("it has just become an object") };
         all.entry(name.as_ref().to_owned()).or_default()

@@ -4,6 +4,10 @@
 //! <https://docs.confluent.io/platform/current/schema-registry/fundamentals/serdes-develop/index.html#wire-format>
 
 use std::fmt;
+use std::ops::Range;
+
+/// Registries count from 1 or from 100,001. Other binary data rarely begins with so small a number.
+pub const LIKELY_IDS: Range<i32> = 1..1 << 24;
 
 /// The key or the value of a record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -11,16 +11,10 @@ use crate::limits;
 const QUOTED_CHARS_MAX: usize = 80;
 
 pub(crate) fn parse(text: &str) -> Result<Value, String> {
-    kalda_json::parse(text).map_err(unreadable)
-}
-
-pub(crate) fn unreadable(error: serde_json::Error) -> String {
-    match error.to_string() {
-        text if text.starts_with("recursion limit") => {
-            limits::exceeded(limits::DEPTH_MAX, "levels of nesting")
-        }
-        text => format!("invalid JSON: {text}"),
-    }
+    kalda_json::parse(text).map_err(|error| match error.is_too_deep() {
+        true => limits::exceeded(limits::DEPTH_MAX, "levels of nesting"),
+        false => format!("invalid JSON: {error}"),
+    })
 }
 
 pub(crate) fn shortened(text: &str) -> &str {

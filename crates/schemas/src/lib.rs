@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 
 pub use catalog::{Absence, Catalog, NoCatalog};
 pub use comparison::{Change, Incompatibility, Policy};
-pub use frame::{Framed, Guid, SchemaId, Side};
+pub use frame::{Framed, Guid, LIKELY_IDS, SchemaId, Side};
 pub use json_schema::Sample;
 pub use limits::{IMPORTS_MAX, SCHEMA_BYTES_MAX};
 pub use slot::{Slot, Takes};
@@ -234,7 +234,7 @@ impl Schema {
             // Callers put the text into JSON of their own, or print one record on each line.
             Parsed::Json(_) => std::str::from_utf8(data)
                 .ok()
-                .filter(|it| json::parse(it).is_ok())
+                .filter(|it| kalda_json::is_valid(it))
                 .map(|it| it.replace(['\n', '\r'], " ")),
             Parsed::Protobuf(schema) => schema.to_json(position, data, style),
         };

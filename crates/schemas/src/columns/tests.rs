@@ -199,6 +199,21 @@ fn a_later_sample_keeps_what_the_earlier_one_had() {
 }
 
 #[test]
+fn names_that_are_data_become_no_columns() {
+    let mut sample = crate::Sample::default();
+    sample.add(br#"{"anna@example.com":1,"@type":"a","votes":{"anna@example.com":1}}"#);
+    for user in 0..8 {
+        sample.add(format!(r#"{{"seen":{{"user-{user}":1}},"fixed":{{"a":1}}}}"#).as_bytes());
+    }
+    let schema = sample.schema().to_string();
+    assert!(!schema.contains("anna") && !schema.contains("user-"), "{schema}");
+    assert!(
+        ["@type", "votes", "seen", r#""a":"#].iter().all(|name| schema.contains(name)),
+        "{schema}"
+    );
+}
+
+#[test]
 fn an_inferred_schema_fits_into_a_table() {
     let mut sample = crate::Sample::default();
     for key in 0..450 {

@@ -10,6 +10,8 @@ use crate::{Format, Schema, json, time};
 
 /// An object with more names is taken for a map, whose keys are data.
 const PROPERTIES_MAX: usize = 500;
+/// So many names that only one object has show that they are data, unless most names are repeated.
+const SINGLE_NAMES_MIN: usize = 8;
 
 /// What some JSON values have in common.
 #[derive(Debug, Default)]
@@ -19,6 +21,8 @@ pub struct Sample {
     formats: BTreeSet<Option<&'static str>>,
     items: Option<Box<Self>>,
     properties: BTreeMap<String, Self>,
+    /// The number of its values. Those of an earlier sample do not count.
+    count: usize,
 }
 
 impl Sample {
@@ -65,10 +69,19 @@ impl Sample {
             properties: properties
                 .map(|(name, it)| (name.clone(), Self::of_nullable(it)))
                 .collect(),
+            count: 0,
         }
     }
 
+    /// Whether the names of its objects are data, such as the ids of users. No erasure reaches the name of a column.
+    fn is_map(&self) -> bool {
+        let singles = self.properties.values().filter(|property| property.count == 1).count();
+        self.properties.keys().any(|name| is_address(name))
+            || singles.min(self.count) >= SINGLE_NAMES_MIN && 2 * singles > self.properties.len()
+    }
+
     fn add_value(&mut self, value: &Value, depth: usize) {
+        self.count += 1;
         let kind = match value {
             _ if depth > NESTING_MAX => return,
             Value::Null => return,
@@ -90,7 +103,7 @@ impl Sample {
                 "array"
             }
             Value::Object(all) => {
-                for (name, value) in all {
+                for (name, value) in all.iter().filter(|(name, _)| depth > 0 || !is_address(name)) {
                     if self.properties.len() <= PROPERTIES_MAX {
                         self.properties
                             .entry(name.clone())
@@ -102,6 +115,10 @@ impl Sample {
             }
         };
         self.types.insert(kind);
+    }
+
+    fn inner(&self, properties_max: usize) -> serde_json::Value {
+        self.nullable(if self.is_map() { 0 } else { properties_max }, properties_max)
     }
 
     /// The arguments limit the properties of this object, and those of each object within it.
@@ -116,15 +133,19 @@ impl Sample {
             schema["format"] = (*format).into();
         }
         if let Some(items) = &self.items {
-            schema["items"] = items.nullable(inner_max, inner_max);
+            schema["items"] = items.inner(inner_max);
         }
         if (1..=own_max).contains(&self.properties.len()) {
             schema["properties"] = self
                 .properties
                 .iter()
-                .map(|(name, it)| (name.clone(), it.nullable(inner_max, inner_max)))
+                .map(|(name, it)| (name.clone(), it.inner(inner_max)))
                 .collect();
         }
         schema
     }
+}
+
+fn is_address(name: &str) -> bool {
+    name.split_once('@').is_some_and(|(user, domain)| !user.is_empty() && domain.contains('.'))
 }

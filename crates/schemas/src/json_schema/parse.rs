@@ -88,7 +88,7 @@ impl<'a> Parser<'a> {
         self.nodes.push(Node::default());
         let base = &self.identify(schema, base)?;
         let format = schema["format"].as_str().map(str::to_owned);
-        let mut node = Node { plain: Map::new().into(), format, ..Node::default() };
+        let mut node = Node { plain: Map::default().into(), format, ..Node::default() };
         for (keyword, value) in keywords {
             let keyword = match (keyword.as_str(), schema["items"].is_array()) {
                 ("items", true) => "prefixItems",
@@ -153,7 +153,7 @@ impl<'a> Parser<'a> {
         } else if let (Some(keyword), Value::Object(all)) =
             (among(NAMED).or(among(&["dependencies"])), value)
         {
-            let mut named = BTreeMap::new();
+            let mut named = BTreeMap::default();
             for (name, value) in all {
                 node.weight += usize::from(keyword.starts_with("depend")) + name.len() / 64;
                 if keyword == "dependencies" && value.is_array() {

@@ -11,7 +11,6 @@ use super::syntax::{
 };
 use super::types::Types;
 use super::{decode, options, tokens};
-use crate::json;
 
 pub(super) fn file(descriptor: &[u8], imported: &Types) -> Result<File, String> {
     let file = read(descriptor, imported)?;
@@ -31,7 +30,8 @@ fn extends(message: &Message) -> bool {
 fn read(descriptor: &[u8], types: &Types) -> Result<File, String> {
     let it = decode::plain(types, Types::descriptor("FileDescriptorProto"), descriptor);
     let it = it.ok_or("the schema is neither a .proto file nor a descriptor")?;
-    let it: Value = serde_json::from_str(&it).map_err(json::unreadable)?;
+    let it: Value = serde_json::from_str(&it)
+        .map_err(|error| format!("the descriptor cannot be read: {error}"))?;
     let edition = it["edition"].as_str().map(|it| it.replace("EDITION_", "").to_lowercase());
     let syntax = edition.unwrap_or_else(|| text(&it["syntax"]));
     let reader = Reader { types, is_proto2: matches!(syntax.as_str(), "" | "proto2") };

@@ -15,7 +15,7 @@ pub(super) fn to_json(
     index: usize,
     options: &Options,
 ) -> (Value, Options) {
-    let (mut known, mut others) = (Map::new(), Options::new());
+    let (mut known, mut others) = (Map::default(), Options::new());
     for (name, value) in options {
         match (Resolver { types, scope }).field(index, name, value) {
             Some(one) => merge(&mut known, one),
@@ -110,7 +110,7 @@ impl Resolver<'_> {
     fn value(&self, field: &Field, value: &Constant) -> Option<Value> {
         let json = match (field.kind, value) {
             (Kind::Message(index) | Kind::Entry(index), Constant::Message(all)) => {
-                let mut object = Map::new();
+                let mut object = Map::default();
                 for (name, value) in all {
                     merge(&mut object, self.field(index, name, value)?);
                 }
