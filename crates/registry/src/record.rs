@@ -186,5 +186,6 @@ fn version(key: Key, value: &Value, timestamp_ms: i64) -> Result<Version, String
         content: content.into(),
         is_deleted: value["deleted"] == true,
         timestamp_ms: Some(timestamp_ms),
+        fingerprint: Default::default(),
     })
 }

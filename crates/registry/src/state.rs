@@ -51,6 +51,8 @@ pub(crate) struct Version {
     pub(crate) is_deleted: bool,
     /// That of its record, once there is one.
     pub(crate) timestamp_ms: Option<i64>,
+    /// A hash of its printed schema, from the first search in its subject on. With it, later searches need not parse it.
+    pub(crate) fingerprint: std::sync::OnceLock<u64>,
 }
 
 impl Registry {

@@ -71,6 +71,7 @@ fn read(call: &Call<'_>, subject: &str, at: &str) -> Result<Version> {
         content: content.into(),
         is_deleted: body["deleted"] == true,
         timestamp_ms: None,
+        fingerprint: Default::default(),
     })
 }
 

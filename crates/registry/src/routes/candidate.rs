@@ -1,5 +1,8 @@
 //! The schema in the body of a request, and the search for it in a subject.
 
+use std::cell::LazyCell;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
 use kalda_json::{Spelling, respell};
 use kalda_schemas::{Form, Format, Schema, SchemaId};
 use serde_json::{Value, json};
@@ -121,37 +124,58 @@ impl<'a> Candidate<'a> {
 
     /// The last of the versions that has this schema.
     pub(super) fn find<'v>(&self, versions: &[&'v Version]) -> Option<&'v Version> {
-        let mut similar =
-            versions.iter().rev().copied().filter(|it| self.has_contract_of(&it.content));
-        let own = &self.content;
-        let exact = similar
-            .clone()
-            .find(|it| it.content.text == own.text && self.has_references_of(&it.content));
-        exact.or_else(|| {
-            let normal = similar
-                .clone()
-                .any(|it| !it.has_hash)
-                .then(|| self.schema.print(Form::Normal).ok())
-                .flatten();
-            similar.find(|it| {
-                let (form, text) = match &normal {
-                    // Java's serializer sends Avro with the types of its references.
-                    _ if own.references.is_empty()
-                        && !it.content.references.is_empty()
-                        && self.schema.format() == Format::Avro =>
-                    {
-                        (Form::Resolved, &own.text)
-                    }
-                    _ if !self.has_references_of(&it.content) => return false,
-                    // Karapace sorts attributes.
-                    Some(normal) if !it.has_hash => (Form::Normal, normal),
-                    _ => (Form::Canonical, &own.text),
-                };
-                self.call.parse(self.subject, &it.content).is_ok_and(|stored| {
-                    stored.print(form).is_ok_and(|stored| self.is_same(text, &stored, it))
-                })
-            })
-        })
+        let (newest_first, own) = (|| versions.iter().rev().copied(), &self.content);
+        let exact = newest_first().find(|it| {
+            it.content.text == own.text
+                && self.has_references_of(&it.content)
+                && self.has_contract_of(&it.content)
+        });
+        let canonical = LazyCell::new(|| (own.text.clone(), self.fingerprint(&own.text)));
+        let normal = LazyCell::new(|| {
+            let text = self.schema.print(Form::Normal).ok()?;
+            let hash = self.fingerprint(&text);
+            Some((text, hash))
+        });
+        let is_alike = |version: &&Version| {
+            let stored = &version.content;
+            let print = |form| self.call.parse(self.subject, stored).ok()?.print(form).ok();
+            // Java's serializer sends Avro with the types of its references.
+            if own.references.is_empty()
+                && !stored.references.is_empty()
+                && self.schema.format() == Format::Avro
+            {
+                return self.has_contract_of(stored)
+                    && print(Form::Resolved)
+                        .is_some_and(|printed| self.is_same(&own.text, &printed, version));
+            }
+            if own.kind != stored.kind || !self.has_references_of(stored) {
+                return false;
+            }
+            // Karapace sorts attributes.
+            let (form, (text, hash)) = match (!version.has_hash).then(|| normal.as_ref()) {
+                None => (Form::Canonical, &*canonical),
+                Some(Some(normal)) => (Form::Normal, normal),
+                Some(None) => return false,
+            };
+            if version.fingerprint.get().is_some_and(|known| known != hash) {
+                return false;
+            }
+            let Some(printed) = print(form) else { return false };
+            version.fingerprint.get_or_init(|| self.fingerprint(&printed)) == hash
+                && self.has_contract_of(stored)
+                && self.is_same(text, &printed, version)
+        };
+        exact.or_else(|| newest_first().find(is_alike))
+    }
+
+    /// Equal for all printed schemas that [`Candidate::is_same`] accepts.
+    fn fingerprint(&self, printed: &str) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        match self.schema.format() {
+            Format::Protobuf => printed.hash(&mut hasher),
+            Format::Avro | Format::Json => respell(printed, Spelling::Rounded).hash(&mut hasher),
+        }
+        hasher.finish()
     }
 
     /// Compares two printed schemas. `10.50` is `10.5`.

@@ -153,6 +153,7 @@ fn store(call: &Call<'_>, key: Key, id: i32, content: Content) -> Result<Decisio
         content: content.into(),
         is_deleted: false,
         timestamp_ms: None,
+        fingerprint: Default::default(),
     };
     let replaced = registry
         .versions(&new.key.subject)
