@@ -3,9 +3,9 @@
 //! The map contains whole keys instead of hashes, so two keys are never confused. It has room for
 //! fewer keys, so a log with many keys needs several rounds.
 
-use std::collections::HashMap;
 use std::io;
 
+use hashbrown::HashTable;
 use kalda_env::OpenMode;
 use kalda_model::Offset;
 use kalda_records::{BatchView, RecordStream, RecordView, UnreadableBatch};
@@ -19,40 +19,86 @@ use super::rewrite::Rewriting;
 use super::transactions::Transactions;
 use super::{CompactError, Pace, keep_pace};
 
-/// The largest size of an entry without its key: its slots in a table that has just grown, the old
-/// table during the growth, and the allocator's overhead.
-const ENTRY_BYTES: usize = 96;
+/// An entry of the arena has the offset, then the length of the key, then the key.
+const OFFSET_BYTES: usize = 6;
+/// A length from this on follows in four more bytes.
+const LONG_KEY: u8 = u8::MAX;
+/// The table has positions of 32 bits.
+const ARENA_BYTES_MAX: usize = 1 << 31;
 
 /// Maps each key to its last offset.
 #[derive(Debug)]
 pub(super) struct KeyMap {
-    latest: HashMap<Box<[u8]>, i64>,
-    bytes: usize,
+    /// The entries, one after the other. An allocation for each key would cost more than the key.
+    arena: Vec<u8>,
+    /// The position of each entry.
+    table: HashTable<u32>,
+    /// Keyed, because producers choose the keys.
+    hasher: ahash::RandomState,
+    /// The offsets in the arena count from this one.
+    first_offset: i64,
     bytes_max: usize,
 }
 
 impl KeyMap {
     fn new(bytes_max: usize) -> Self {
-        Self { latest: HashMap::new(), bytes: 0, bytes_max }
+        let (arena, table, hasher) = Default::default();
+        Self { arena, table, hasher, first_offset: 0, bytes_max }
     }
 
-    fn note(&mut self, key: &[u8], offset: i64) {
-        if let Some(latest) = self.latest.get_mut(key) {
-            *latest = offset;
-        } else {
-            self.bytes += key.len() + ENTRY_BYTES;
-            self.latest.insert(key.into(), offset);
+    /// Returns false if there is no room. The first key has room, so that the next round begins later.
+    fn note(&mut self, key: &[u8], offset: i64) -> bool {
+        if self.table.is_empty() {
+            self.first_offset = offset;
         }
+        let distance = (offset - self.first_offset).to_le_bytes();
+        let (stored, overflow) = distance.split_at(OFFSET_BYTES);
+        if overflow != [0, 0] {
+            return false;
+        }
+        let hash = self.hasher.hash_one(key);
+        if let Some(at) = self.find(hash, key) {
+            self.arena[at..at + OFFSET_BYTES].copy_from_slice(stored);
+            return true;
+        }
+        if !self.has_room() {
+            return false;
+        }
+        let position = self.arena.len() as u32;
+        self.arena.extend_from_slice(stored);
+        match u8::try_from(key.len()) {
+            Ok(len) if len < LONG_KEY => self.arena.push(len),
+            _ => self.arena.extend([LONG_KEY].into_iter().chain((key.len() as u32).to_le_bytes())),
+        }
+        self.arena.extend_from_slice(key);
+        let rehash = |at: &u32| self.hasher.hash_one(key_at(&self.arena, *at));
+        self.table.insert_unique(hash, position, rehash);
+        true
     }
 
-    fn is_full(&self) -> bool {
-        // Each round maps a key, so that the next one begins later.
-        self.bytes >= self.bytes_max.max(1)
+    fn has_room(&self) -> bool {
+        // While the table grows, it exists beside one of twice its size.
+        let tables = if self.table.len() == self.table.capacity() { 3 } else { 1 };
+        let bytes = self.arena.len() + tables * self.table.allocation_size();
+        self.table.is_empty() || bytes < self.bytes_max && self.arena.len() < ARENA_BYTES_MAX
+    }
+
+    fn find(&self, hash: u64, key: &[u8]) -> Option<usize> {
+        self.table.find(hash, |at| key_at(&self.arena, *at) == key).map(|at| *at as usize)
     }
 
     /// The last offset of `key` in the dirty part, if it occurs there.
     pub(super) fn latest(&self, key: &[u8]) -> Option<i64> {
-        self.latest.get(key).copied()
+        let (at, mut distance) = (self.find(self.hasher.hash_one(key), key)?, [0; 8]);
+        distance[..OFFSET_BYTES].copy_from_slice(&self.arena[at..at + OFFSET_BYTES]);
+        Some(self.first_offset + i64::from_le_bytes(distance))
+    }
+}
+
+fn key_at(arena: &[u8], position: u32) -> &[u8] {
+    match &arena[position as usize + OFFSET_BYTES..] {
+        [LONG_KEY, a, b, c, d, rest @ ..] => &rest[..u32::from_le_bytes([*a, *b, *c, *d]) as usize],
+        entry => &entry[1..][..usize::from(entry[0])],
     }
 }
 
@@ -108,17 +154,18 @@ fn map_segment(
         } else if !transactions.on_batch(&view) && next > compaction.start {
             compaction.each_record(&view, source, |record| {
                 match record.key.filter(|_| record.offset.0 >= compaction.start) {
-                    Some(_) if map.is_full() => _ = unmapped.get_or_insert(record.offset.0),
-                    Some(key) => map.note(key, record.offset.0),
-                    None => {}
+                    Some(key) if unmapped.is_none() && !map.note(key, record.offset.0) => {
+                        unmapped = Some(record.offset.0);
+                    }
+                    _ => {}
                 }
                 Ok(())
             })?;
         }
         scan.advance(size as u64);
         keep_pace(pace, size)?;
-        if map.is_full() {
-            return Ok(Some(unmapped.unwrap_or(next)));
+        if unmapped.is_some() {
+            return Ok(unmapped);
         }
     }
     Ok(None)
@@ -182,14 +229,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_map_counts_its_bytes() {
-        let mut map = KeyMap::new(2 * (ENTRY_BYTES + 3));
-        map.note(b"one", 1);
-        map.note(b"one", 5);
-        assert!(!map.is_full());
-        map.note(b"two", 2);
-        assert!(map.is_full());
-        assert_eq!((map.latest(b"one"), map.latest(b"two")), (Some(5), Some(2)));
-        assert_eq!(map.latest(b"three"), None);
+    fn the_map_stays_within_its_bytes_and_updates_known_keys_when_it_is_full() {
+        let (mut map, key) =
+            (KeyMap::new(1 << 20), |number: i64| format!("customer-{number}").into_bytes());
+        let count = (0..).take_while(|number| map.note(&key(*number), 7 + number)).count() as i64;
+        assert!(
+            count > 25_000 && map.arena.len() + map.table.allocation_size() < (1 << 20) + 32,
+            "{count}"
+        );
+        assert!(map.note(&key(0), 1 << 40) && !map.note(&key(1), 1 << 50));
+        let found = [0, 1, count - 1, count].map(|number| map.latest(&key(number)));
+        assert_eq!(found, [Some(1 << 40), Some(8), Some(6 + count), None]);
+    }
+
+    #[test]
+    fn keys_of_any_length_are_kept_whole() {
+        let (mut map, keys) =
+            (KeyMap::new(1 << 20), [0, 1, 254, 255, 256, 70_000].map(|len| vec![u8::MAX; len]));
+        assert!((0..).zip(&keys).all(|(offset, key)| map.note(key, offset)));
+        assert!((0..).zip(&keys).all(|(offset, key)| map.latest(key) == Some(offset)));
     }
 }

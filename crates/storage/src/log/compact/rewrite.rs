@@ -6,6 +6,7 @@ use kalda_records::{BatchHeader, BatchView};
 use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::index::AbortedTxn;
+use crate::names::Home;
 
 use super::group::groups;
 use super::key_map::{KeyMap, next_batch, open_scan};
@@ -120,7 +121,6 @@ impl Rewriting {
         let mut changes = Changes::None;
         // Only a single segment can be larger than the room. Most of it may be replaced records.
         let may_overflow = sources[0].size > self.bytes_max;
-        let mut has_overflown = false;
         let home = self.compaction.home.clone();
         for (index, source) in sources.iter().enumerate() {
             let mut scan = open_scan(&home, source)?;
@@ -137,21 +137,26 @@ impl Rewriting {
                     Rest::Whole => view.bytes(),
                     Rest::Part(bytes) => bytes,
                 };
-                if !matches!(rest, Rest::Whole) {
+                // A single segment without changes is skipped, so nothing is written before its first change.
+                if changes == Changes::None && (sources.len() > 1 || !matches!(rest, Rest::Whole)) {
                     changes = Changes::Some;
+                    if position > self.bytes_max {
+                        return Err(CompactError::TooLarge(Offset(source.base)));
+                    }
+                    copy(&home, &Source { size: position, ..*source }, out, pace)?;
                 }
-                has_overflown |= may_overflow && out.size() + stays.len() as u64 > self.bytes_max;
-                if has_overflown && changes == Changes::Some {
-                    return Err(CompactError::TooLarge(Offset(source.base)));
-                }
-                // A segment without changes is skipped, so it needs no room.
-                if let (false, Ok(header)) = (has_overflown, BatchHeader::peek(stays)) {
+                if changes == Changes::Some
+                    && let Ok(header) = BatchHeader::peek(stays)
+                {
+                    if may_overflow && out.size() + stays.len() as u64 > self.bytes_max {
+                        return Err(CompactError::TooLarge(Offset(source.base)));
+                    }
                     out.push(stays, &header).map_err(CompactError::of_writing)?;
                 }
                 if let Some(txn) = aborted {
                     out.push_aborted(txn);
                 }
-                let moved = size + stays.len();
+                let moved = size + if changes == Changes::Some { stays.len() } else { 0 };
                 scan.advance(size as u64);
                 keep_pace(pace, moved)?;
             }
@@ -197,6 +202,24 @@ impl Rewriting {
         found.sort_by_key(|txn| txn.last_offset);
         found
     }
+}
+
+/// Copies all batches of a segment.
+fn copy(
+    home: &Home,
+    source: &Source,
+    out: &mut CleanedSegment<'_>,
+    pace: &mut Pace<'_>,
+) -> Result<(), CompactError> {
+    let (mut scan, mut next) = (open_scan(home, source)?, source.base);
+    while let Some(view) = next_batch(&mut scan, home, source, next)? {
+        let size = view.size();
+        next = view.next_offset().0;
+        out.push(view.bytes(), &view.header()).map_err(CompactError::of_writing)?;
+        scan.advance(size as u64);
+        keep_pace(pace, 2 * size)?;
+    }
+    Ok(())
 }
 
 /// Whether the new segment differs from the old ones.

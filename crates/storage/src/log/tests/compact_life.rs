@@ -67,7 +67,7 @@ impl Model {
             Step::Roll if rig.log.active().size > 0 => rig.log.roll_at(end, WallMs(0)).unwrap(),
             Step::Roll => {}
             Step::Compact { is_map_small } => {
-                let map_bytes = if *is_map_small { 150 } else { UNBOUNDED };
+                let map_bytes = if *is_map_small { 40 } else { UNBOUNDED };
                 compact(&mut rig.log, map_bytes, self.now_ms).unwrap();
             }
             Step::CrashWhileCompacting { at, cut } => {
