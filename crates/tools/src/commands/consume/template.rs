@@ -1,10 +1,12 @@
 //! kcat's format strings: how `consume` prints a record. Pure.
 
+use std::borrow::Cow;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use kalda_client::ConsumedRecord;
 use kalda_records::TimestampType;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 /// How a record is printed.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -98,7 +100,11 @@ impl Template {
                 }
                 return;
             }
-            Self::Json => out.extend(format!("{}\n", to_json(record)).into_bytes()),
+            Self::Json => {
+                serde_json::to_writer(&mut *out, &Envelope::of(record))
+                    .expect("a vector takes any text");
+                out.push(b'\n');
+            }
             Self::Csv => {
                 let mut headers = Vec::new();
                 Part::Headers.write(record, style.null, &mut headers);
@@ -159,45 +165,66 @@ fn shown<'a>(bytes: Option<&'a [u8]>, null: &'a str) -> &'a [u8] {
 }
 
 /// kcat's JSON, without the id of the broker. As there, headers are names and values in turn.
-fn to_json(record: &ConsumedRecord) -> Value {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let kind = match record.timestamp_type {
-        TimestampType::CreateTime => "create",
-        TimestampType::LogAppendTime => "logappend",
-    };
-    let mut object = json!({
-        "topic": &*record.partition.topic,
-        "partition": record.partition.partition,
-        "offset": record.offset.0,
-        "tstype": kind,
-        "ts": record.timestamp,
-    });
-    if !record.headers.is_empty() {
-        let pair = |(name, value): &(bytes::Bytes, Option<bytes::Bytes>)| {
-            [json!(text(name)), json!(value.as_deref().map(text))]
+#[derive(Serialize)]
+struct Envelope<'a> {
+    topic: &'a str,
+    partition: i32,
+    offset: i64,
+    tstype: &'static str,
+    ts: i64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    headers: Vec<Option<Cow<'a, str>>>,
+    key: Option<Cow<'a, str>>,
+    payload: Option<Cow<'a, str>>,
+    /// The texts lack the bytes that are not UTF-8. `produce -J` prefers these fields.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_base64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    payload_base64: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    headers_base64: Vec<Option<Cow<'a, str>>>,
+}
+
+impl<'a> Envelope<'a> {
+    fn of(record: &'a ConsumedRecord) -> Self {
+        // The lossy conversion checks valid text more slowly.
+        let text = |bytes: &'a [u8]| {
+            str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::from)
         };
-        object["headers"] = record.headers.iter().flat_map(pair).collect();
-    }
-    object["key"] = json!(record.key.as_deref().map(text));
-    object["payload"] = json!(record.value.as_deref().map(text));
-    // The texts lack the bytes that are not UTF-8. `produce -J` prefers these fields.
-    let is_binary =
-        |data: &Option<bytes::Bytes>| data.as_ref().is_some_and(|it| str::from_utf8(it).is_err());
-    let exact =
-        |data: &Option<bytes::Bytes>| json!(data.as_ref().map(|it| BASE64_STANDARD.encode(it)));
-    for (name, data) in [("key_base64", &record.key), ("payload_base64", &record.value)] {
-        if is_binary(data) {
-            object[name] = exact(data);
+        let exact = |data: Option<&[u8]>, shown: &Option<Cow<'_, str>>| {
+            data.filter(|_| matches!(shown, Some(Cow::Owned(_))))
+                .map(|bytes| BASE64_STANDARD.encode(bytes))
+        };
+        let headers = |show: &dyn Fn(&'a [u8]) -> Cow<'a, str>| {
+            let pairs = record
+                .headers
+                .iter()
+                .map(|(name, value)| [Some(text(name)), value.as_deref().map(show)]);
+            Vec::from_iter(pairs.flatten())
+        };
+        let mut header_values = record.headers.iter().filter_map(|(_, value)| value.as_deref());
+        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let (key_text, value_text) = (key.map(text), value.map(text));
+        Self {
+            topic: &record.partition.topic,
+            partition: record.partition.partition,
+            offset: record.offset.0,
+            tstype: match record.timestamp_type {
+                TimestampType::CreateTime => "create",
+                TimestampType::LogAppendTime => "logappend",
+            },
+            ts: record.timestamp,
+            headers: headers(&text),
+            key_base64: exact(key, &key_text),
+            payload_base64: exact(value, &value_text),
+            headers_base64: match header_values.any(|value| str::from_utf8(value).is_err()) {
+                true => headers(&|value| BASE64_STANDARD.encode(value).into()),
+                false => Vec::new(),
+            },
+            key: key_text,
+            payload: value_text,
         }
     }
-    if record.headers.iter().any(|(_, value)| is_binary(value)) {
-        object["headers_base64"] = record
-            .headers
-            .iter()
-            .flat_map(|(name, value)| [json!(text(name)), exact(value)])
-            .collect();
-    }
-    object
 }
 
 /// Replaces `\n`, `\r`, `\t`, `\xNN` and the decimal `\NNN`. Other characters after a backslash stay.

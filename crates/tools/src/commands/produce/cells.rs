@@ -20,6 +20,11 @@ static DAY: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"^(?:(\d{4})(\d\d)(\d\d)|(\d{1,4})[-/.](\d\d?)[-/.](\d{1,4}))(?:(?:T|,? +)(.+))?$")
         .expect("the pattern is valid")
 });
+/// `8 Jan 2026`, `08-JAN-2026` and `Thursday, January 8th, 2026`.
+static NAMED_DAY: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(?i)^(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? +)?(?:(\d\d?)\.?[- ]([a-z]{3,})\.?|([a-z]{3,})\.? (\d\d?)(?:st|nd|rd|th)?),?[- ](\d{4})(.*)$")
+        .expect("the pattern is valid")
+});
 static CLOCK: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?i)^(\d\d?):([0-5]\d)(?::([0-5]\d)(?:[.,](\d{1,9}))?)? ?([ap]m)? ?(.*)$")
         .expect("the pattern is valid")
@@ -204,7 +209,8 @@ impl Notation {
 
     fn moment(&self, text: &str, wanted: &str) -> Result<Moment, String> {
         let wrong = || not_a(wanted, text);
-        let found = DAY.captures(text).ok_or_else(wrong)?;
+        let numbered = with_month_number(text);
+        let found = DAY.captures(numbered.as_deref().unwrap_or(text)).ok_or_else(wrong)?;
         let part =
             |at: usize| found.get(at).or_else(|| found.get(at + 3)).map_or("", |it| it.as_str());
         let [year, month, day] = match ([1, 2, 3].map(part), self.order) {
@@ -227,6 +233,16 @@ impl Notation {
             clock(found.get(7).map_or("0:00", |it| it.as_str())).ok_or_else(wrong)?;
         Ok(Moment { day: date().ok_or_else(wrong)?.to_string(), clock, zone })
     }
+}
+
+/// A date with the English name of a month, as year, month and day. The time stays behind it.
+fn with_month_number(text: &str) -> Option<String> {
+    let found = NAMED_DAY.captures(text)?;
+    let either = |one, other| Some(found.get(one).or(found.get(other))?.as_str());
+    let (day, name) = (either(1, 4)?, either(2, 3)?.to_lowercase());
+    let is_named = |month: &time::Month| month.to_string().to_lowercase().starts_with(&name);
+    let month = (1..=12).filter_map(|number| time::Month::try_from(number).ok()).find(is_named)?;
+    Some(format!("{}-{}-{day}{}", &found[5], u8::from(month), &found[6]))
 }
 
 pub(super) fn is_json(text: &str) -> bool {
@@ -342,6 +358,20 @@ mod tests {
             let error = read(&notation, cell, takes);
             assert!(error.contains(words), "{cell}: {error}");
         }
+    }
+
+    #[test]
+    fn the_name_of_a_month_needs_no_option() {
+        for cell in [
+            "8 Jan 2026",
+            "08-JAN-2026",
+            "8. January 2026",
+            "Thursday, January 8th, 2026",
+            "Jan. 8 2026",
+        ] {
+            assert_eq!(read(&Notation::default(), cell, Date), r#""2026-01-08""#, "{cell}");
+        }
+        assert!(read(&Notation::default(), "8 Foo 2026", Date).starts_with("is not"));
     }
 
     #[test]

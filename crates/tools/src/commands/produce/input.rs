@@ -1,6 +1,7 @@
 //! Reads the standard input or a file in pieces, on a thread of its own, so that the producer can send
 //! while the reader waits.
 
+use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 
@@ -13,9 +14,9 @@ use crate::csv_file::line_breaks;
 use crate::failure::Outcome;
 use crate::input::unreadable;
 
-/// How many pieces may wait.
-const WAITING_MAX: usize = 256;
-const BUFFER_BYTES: usize = 64 * 1024;
+/// How many blocks may wait.
+const WAITING_MAX: usize = 2;
+const BUFFER_BYTES: usize = 256 * 1024;
 
 /// How the input is divided.
 #[derive(Clone)]
@@ -39,9 +40,37 @@ pub(super) struct Piece {
 /// Takes a piece, and returns whether more are wanted.
 pub(super) type Sink<'a> = &'a mut dyn FnMut(Piece) -> bool;
 
+/// The pieces of one read, or why it has failed.
+pub(super) type Block = io::Result<Vec<Piece>>;
+
+/// Collects pieces, because waking another thread costs more than a line.
+struct Outlet {
+    pieces: RefCell<Vec<Piece>>,
+    sender: mpsc::Sender<Block>,
+}
+
+/// An input that passes the pieces on before each read. So no piece waits for the next line of a slow writer.
+struct Passing<'a>(Box<dyn Read + Send>, &'a Outlet);
+
+impl Outlet {
+    fn pass(&self) -> io::Result<()> {
+        let pieces = self.pieces.take();
+        match pieces.is_empty() || self.sender.blocking_send(Ok(pieces)).is_ok() {
+            true => Ok(()),
+            false => Err(io::ErrorKind::BrokenPipe.into()),
+        }
+    }
+}
+
+impl Read for Passing<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.1.pass().and_then(|()| self.0.read(buffer))
+    }
+}
+
 impl Layout {
     /// Opens a file, or the standard input without one.
-    pub(super) fn open(self, path: Option<&str>) -> Outcome<mpsc::Receiver<io::Result<Piece>>> {
+    pub(super) fn open(self, path: Option<&str>) -> Outcome<mpsc::Receiver<Block>> {
         let mut input: Box<dyn Read + Send> = match path {
             Some(path) => Box::new(File::open(path).map_err(|error| unreadable(path, &error))?),
             None => Box::new(io::stdin()),
@@ -55,10 +84,14 @@ impl Layout {
                 .strip_bom(true);
             input = Box::new(decoder.build(input));
         }
-        let input = BufReader::with_capacity(BUFFER_BYTES, input);
-        let (sender, pieces) = mpsc::channel(WAITING_MAX);
+        let (sender, blocks) = mpsc::channel(WAITING_MAX);
         std::thread::spawn(move || {
-            let sink = &mut |piece| sender.blocking_send(Ok(piece)).is_ok();
+            let outlet = Outlet { pieces: RefCell::default(), sender };
+            let input = BufReader::with_capacity(BUFFER_BYTES, Passing(input, &outlet));
+            let sink = &mut |piece| {
+                outlet.pieces.borrow_mut().push(piece);
+                true
+            };
             let read = match self.csv {
                 Some(csv) => csv.read(input, sink),
                 None if self.is_text && self.delimiter == b"\n" => {
@@ -66,12 +99,12 @@ impl Layout {
                 }
                 None => split(input, &self.delimiter, sink),
             };
-            if let Err(error) = read {
+            if let Err(error) = outlet.pass().and(read) {
                 // The tool may have ended already.
-                let _ = sender.blocking_send(Err(error));
+                let _ = outlet.sender.blocking_send(Err(error));
             }
         });
-        Ok(pieces)
+        Ok(blocks)
     }
 }
 

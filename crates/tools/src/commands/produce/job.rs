@@ -112,14 +112,17 @@ impl Job {
 
     /// Without an outbox, it only checks the lines.
     async fn read_lines(&mut self, outbox: Option<&Outbox>, file: Option<&str>) -> Outcome {
-        let (name, mut pieces) =
+        let (name, mut blocks) =
             (file.unwrap_or("the standard input"), self.layout.clone().open(file)?);
         // The bar would overwrite what a person types, or what the tool prints.
         let has_bar = !self.prints && (file.is_some() || !std::io::stdin().is_terminal());
-        while self.left != Some(0)
-            && let Some(piece) = pieces.recv().await
-        {
-            let Piece { line, content } = piece.map_err(|error| unreadable(name, &error))?;
+        let (mut pieces, mut uncounted) = (Vec::new().into_iter(), 0);
+        while self.left != Some(0) {
+            let Some(Piece { line, content }) = pieces.next() else {
+                let Some(block) = blocks.recv().await else { break };
+                pieces = block.map_err(|error| unreadable(name, &error))?.into_iter();
+                continue;
+            };
             let invalid = |why| Failure::Message(format!("line {line} of {name}: {why}"));
             let mut content = content.map_err(invalid)?;
             let is_text = self.layout.is_text || self.encoder.is_on();
@@ -133,15 +136,16 @@ impl Job {
                     "Warning: the records keep the byte order mark or the carriage returns of {name}. --encoding utf-8 removes them."
                 );
             }
-            let record = self.read(&content).map_err(invalid)?;
+            let record = self.read(&content.into()).map_err(invalid)?;
             let Some(outbox) = outbox else {
                 self.complete(record).map_err(invalid)?;
                 continue;
             };
             self.print(&record)?;
             outbox.send_line(self.complete(record).map_err(invalid)?, line).await?;
-            if has_bar {
-                self.progress.inc(1);
+            uncounted += 1;
+            if has_bar && pieces.len() == 0 {
+                self.progress.inc(std::mem::take(&mut uncounted));
             }
         }
         Ok(())
@@ -185,7 +189,7 @@ impl Job {
         Ok(record)
     }
 
-    fn read(&self, line: &[u8]) -> Result<Record, String> {
+    fn read(&self, line: &Bytes) -> Result<Record, String> {
         let mut record =
             if self.is_json { json::record(line, &self.template)? } else { self.record(line) };
         if !self.keeps_partitions {
@@ -202,17 +206,17 @@ impl Job {
     }
 
     /// The record of a line, as in kcat.
-    fn record(&self, line: &[u8]) -> Record {
+    fn record(&self, line: &Bytes) -> Record {
         let split = self.key_delimiter.as_ref().and_then(|delimiter| {
             let at = line.windows(delimiter.len()).position(|window| window == delimiter)?;
             Some((&line[..at], &line[at + delimiter.len()..]))
         });
-        let (key, value) = split.map_or((None, line), |(key, value)| (Some(key), value));
+        let (key, value) = split.map_or((None, &line[..]), |(key, value)| (Some(key), value));
         let is_sent = |bytes: &&[u8]| !(self.sends_nulls && bytes.is_empty());
-        let key = key.filter(is_sent).map(Bytes::copy_from_slice);
+        let key = key.filter(is_sent).map(|key| line.slice_ref(key));
         Record {
             key: key.or_else(|| self.template.key.clone()),
-            value: Some(value).filter(is_sent).map(Bytes::copy_from_slice),
+            value: Some(value).filter(is_sent).map(|value| line.slice_ref(value)),
             ..self.template.clone()
         }
     }
@@ -231,7 +235,7 @@ mod tests {
         let args = Vec::from_iter(format!("t {options}").split(' ').map(str::to_owned));
         let command = find("produce").unwrap();
         let (parsed, _) = command.read(&parse(command, &args).unwrap());
-        let record = Job::new(&parsed).unwrap().record(line.as_bytes());
+        let record = Job::new(&parsed).unwrap().record(&line.to_owned().into());
         (record.key, record.value)
     }
 

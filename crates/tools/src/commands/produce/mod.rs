@@ -94,6 +94,15 @@ fn run(request: &Request) -> Outcome {
     if let Some(codec) = parsed.value("compression")? {
         properties.set("compression.type", codec);
     }
+    // The client's defaults suit an application. Nobody waits for a single line of a file.
+    let input = files.first().map_or("/dev/stdin", String::as_str);
+    if std::path::Path::new(input).is_file() {
+        for (name, value) in [("batch.size", "262144"), ("linger.ms", "100")] {
+            if properties.get(name).is_none() {
+                properties.set(name, value);
+            }
+        }
+    }
     let named =
         properties.remove("partitioner").map(|name| NamedPartitioner::parse(&name)).transpose()?;
     let follows_keys = job.places_keys()
