@@ -41,14 +41,21 @@ pub struct HttpError {
     /// Without the URL, which can contain a secret.
     pub problem: String,
     /// Whether the server refused this client (status 400 to 499), so that a retry cannot help. It can
-    /// after 407 (from a proxy), 408 and 429.
+    /// after 407 (from a proxy), 408 and 429, and if AWS throttles the client.
     pub is_refusal: bool,
     /// The status of the response, if there is one.
     pub status: Option<u16>,
     retry_after: Option<Duration>,
+    error_code: Option<u32>,
 }
 
 impl HttpError {
+    /// The `error_code` in the body. A schema registry sends one, and a gateway in front of it does not.
+    #[must_use]
+    pub fn error_code(&self) -> Option<u32> {
+        self.error_code
+    }
+
     /// How long the server asks the client to wait before it tries again.
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
@@ -215,6 +222,7 @@ async fn send(
         is_refusal: false,
         status: None,
         retry_after: None,
+        error_code: None,
     };
     let response = exchange(net, url, tls.cloned(), head, body.into()).await.map_err(failed)?;
     // The responses of OpenTelemetry collectors are not text, and nothing reads them.
@@ -225,8 +233,15 @@ async fn send(
     let problem = format!("the server responds with {status} {}", reason(&text, url));
     // Some servers send a date instead, which only the caller's own interval replaces.
     let seconds = response.headers().get(RETRY_AFTER).and_then(|it| it.to_str().ok()?.parse().ok());
+    // AWS Glue throttles with the status 400.
+    let kind = response.headers().get("x-amzn-errortype").map(|kind| kind.as_bytes());
+    let is_throttled = kind.is_some_and(|kind| kind.starts_with(b"ThrottlingException"));
+    let body = serde_json::from_str::<Value>(&text).unwrap_or_default();
     Err(HttpError {
-        is_refusal: status.is_client_error() && ![407, 408, 429].contains(&status.as_u16()),
+        error_code: body["error_code"].as_u64().and_then(|code| code.try_into().ok()),
+        is_refusal: status.is_client_error()
+            && ![407, 408, 429].contains(&status.as_u16())
+            && !is_throttled,
         status: Some(status.as_u16()),
         retry_after: seconds.map(Duration::from_secs),
         ..failed(problem.trim_end().to_owned())
@@ -375,6 +390,14 @@ mod tests {
             assert_eq!(error.is_refusal, is_refusal, "{error}");
             assert_eq!(error.retry_after(), Some(Duration::from_secs(7)));
         }
+    }
+
+    #[tokio::test]
+    async fn a_throttled_request_is_not_refused() {
+        let head =
+            "HTTP/1.1 400 X\r\nx-amzn-ErrorType: ThrottlingException:\r\nContent-Length: 0\r\n\r\n";
+        let (url, _served) = server(head.to_owned()).await;
+        assert!(!get(&SystemNet, &url, None).await.unwrap_err().is_refusal);
     }
 
     #[tokio::test]

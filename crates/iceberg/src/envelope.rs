@@ -10,6 +10,8 @@ use kalda_schemas::columns::{Cell, Cells, Columns, Field, Type};
 const UNAVAILABLE: &[u8] = b"__debezium_unavailable_value";
 /// The same for binary data in JSON.
 const UNAVAILABLE_BASE64: &[u8] = b"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==";
+/// The only member of an array of UUIDs.
+const UNAVAILABLE_UUID: &[u8] = b"b68a35a7-17ad-35b3-af2a-ae46edb4545a";
 
 /// The cells of one value.
 #[derive(Clone, Copy, Default)]
@@ -93,7 +95,8 @@ impl Part<'_> {
         });
         // A column can also have it within JSON.
         let has_it = |text: &[u8]| {
-            text.split(|it| *it == b'"').any(|it| it == UNAVAILABLE || it == UNAVAILABLE_BASE64)
+            text.split(|it| *it == b'"')
+                .any(|it| [UNAVAILABLE, UNAVAILABLE_BASE64, UNAVAILABLE_UUID].contains(&it))
         };
         let numbers = UNAVAILABLE.iter().map(|it| Cell::Integer((*it).into()));
         texts.any(has_it)

@@ -12,6 +12,8 @@ use crate::{Result, damaged, pause};
 
 /// The branch that readers see.
 const MAIN: &str = "main";
+/// Iceberg's default for `history.expire.max-snapshot-age-ms`.
+const BRANCH_AGE_MS: i64 = 5 * 86_400_000;
 
 /// The property with the [`Origins`](crate::schema::Origins).
 pub(crate) const ORIGINS: &str = "kalda.columns";
@@ -149,10 +151,14 @@ impl Metadata {
 
     /// The current snapshot, its parent, and so on, as far as they have not expired.
     pub(crate) fn ancestors(&self) -> impl Iterator<Item = &Snapshot> {
+        self.line_from(self.current())
+    }
+
+    fn line_from<'a>(&'a self, head: Option<&'a Snapshot>) -> impl Iterator<Item = &'a Snapshot> {
         let parent = |of: &&Snapshot| {
             self.snapshots.iter().find(|it| Some(it.snapshot_id) == of.parent_snapshot_id)
         };
-        std::iter::successors(self.current(), parent).take(self.snapshots.len())
+        std::iter::successors(head, parent).take(self.snapshots.len())
     }
 
     /// Whether the snapshots form one line to the current one, along which no row was removed.
@@ -169,6 +175,27 @@ impl Metadata {
     pub(crate) fn other_refs(&self) -> impl Iterator<Item = (&str, i64)> {
         let others = self.refs.iter().filter(|(name, _)| *name != MAIN);
         others.filter_map(|(name, it)| Some((name.as_str(), it["snapshot-id"].as_i64()?)))
+    }
+
+    /// The snapshots that the branches of other programs retain at the time of the last commit:
+    /// <https://iceberg.apache.org/spec/#snapshot-retention-policy>.
+    pub(crate) fn retained_by_branches(&self) -> impl Iterator<Item = i64> {
+        let branches =
+            self.refs.iter().filter(|(name, of)| *name != MAIN && of["type"] == "branch");
+        branches.flat_map(move |(_, branch)| {
+            let policy = |name: &str, default: i64| {
+                let of_table =
+                    || self.properties.get(&format!("history.expire.{name}"))?.parse().ok();
+                branch[name].as_i64().or_else(of_table).unwrap_or(default)
+            };
+            let count = policy("min-snapshots-to-keep", 1);
+            let since_ms =
+                self.last_updated_ms.saturating_sub(policy("max-snapshot-age-ms", BRANCH_AGE_MS));
+            let head = self.snapshots.iter().find(|one| branch["snapshot-id"] == one.snapshot_id);
+            let line = self.line_from(head).zip(0..);
+            line.take_while(move |(one, index)| *index < count || one.timestamp_ms >= since_ms)
+                .map(|(one, _)| one.snapshot_id)
+        })
     }
 
     /// The next version, for a table without another catalog.
@@ -263,4 +290,26 @@ impl Metadata {
 
 pub(crate) fn schema_json(schema: &Schema, id: i64) -> Value {
     json!({"type": "struct", "schema-id": id, "fields": schema.columns})
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_branch_retains_its_ancestors_by_number_and_by_age() {
+        let snapshot = |id: i64| json!({"snapshot-id": id, "parent-snapshot-id": id - 1, "timestamp-ms": id, "manifest-list": ""});
+        let retained = |policy: Value| {
+            let metadata = json!({"last-updated-ms": 9, "snapshots": Vec::from_iter((1..=9).map(snapshot)), "refs": {"audit": policy}});
+            Vec::from_iter(
+                serde_json::from_value::<Metadata>(metadata).unwrap().retained_by_branches(),
+            )
+        };
+        let branch = |count, age_ms| json!({"type": "branch", "snapshot-id": 5, "min-snapshots-to-keep": count, "max-snapshot-age-ms": age_ms});
+        assert_eq!((retained(branch(3, 1)), retained(branch(1, 5))), (vec![5, 4, 3], vec![5, 4]));
+        assert_eq!(retained(json!({"type": "branch", "snapshot-id": 2})), [2, 1]);
+        assert_eq!(retained(json!({"type": "tag", "snapshot-id": 5})), [0; 0]);
+    }
 }

@@ -220,7 +220,8 @@ impl Table<'_> {
         let (metadata, mut all) = (&self.version.metadata, self.version.metadata.snapshots.clone());
         all.sort_by_key(|it| it.sequence_number);
         let current = metadata.current().map(|it| it.snapshot_id);
-        let held = BTreeSet::from_iter(metadata.other_refs().map(|it| it.1).chain(current));
+        let heads = metadata.other_refs().map(|it| it.1).chain(current);
+        let held = BTreeSet::from_iter(heads.chain(metadata.retained_by_branches()));
         let old = all.iter().skip(1).take_while(|it| it.timestamp_ms <= before_ms).count();
         let mut kept = all.split_off(old.max(all.len().saturating_sub(SNAPSHOTS_MAX)));
         kept.extend(all.extract_if(.., |it| held.contains(&it.snapshot_id)));

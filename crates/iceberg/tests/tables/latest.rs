@@ -276,6 +276,7 @@ async fn no_placeholder_of_debezium_replaces_a_value() {
         json!({"text": "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="}),
         json!({"text": word}),
         json!({"added": word}),
+        json!({"added": ["b68a35a7-17ad-35b3-af2a-ae46edb4545a"]}),
         json!({"numbers": word.as_bytes()}),
     ];
     for (round, row) in (0..).zip(lacking) {

@@ -92,7 +92,8 @@ impl Source {
                 };
                 text.map_err(|error| SchemaError {
                     code: match error.status {
-                        Some(404) => 404,
+                        // A gateway responds with 404 while the registry behind it is down.
+                        Some(404) => error.error_code().map_or(503, |_| 404),
                         _ if error.is_refusal => 422,
                         _ => 503,
                     },
