@@ -3,6 +3,7 @@
 //! Run it as `kalda <tool> …`, or through a link with the name of a Kafka tool, such as
 //! `kafka-topics` or `kafka-topics.sh`. This file only selects the tool and the exit code.
 
+mod allocator;
 mod completions;
 mod container;
 mod controller_file;
@@ -25,6 +26,7 @@ use kalda_tools::output::{self, complain};
 use tool::Tool;
 
 fn main() -> ExitCode {
+    allocator::return_large_blocks();
     builds::set_commit(env!("KALDA_BUILD_COMMIT"));
     let mut args: Vec<String> =
         std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();

@@ -23,6 +23,7 @@ use kalda_protocol::stored::metadata::MetadataRecord;
 
 use crate::partition_change::Election;
 use crate::partition_updates::TopicRules;
+use crate::replica_limit::ReplicaCounts;
 use crate::topic_rules::Policy;
 use crate::{Controller, Decision, Refusal};
 
@@ -47,7 +48,7 @@ impl Controller<'_> {
             FactorChange::Refused
         };
         let (rules, mut policy) = (TopicRules::new(self), Policy::of(self));
-        let mut records = Vec::new();
+        let (mut records, mut counts) = (Vec::new(), ReplicaCounts::of(self.image));
         let mut seen = BTreeSet::new();
         let mut responses = Vec::new();
         for asked in &request.topics {
@@ -58,7 +59,8 @@ impl Controller<'_> {
                 let decided = match topic {
                     Some(topic) if is_first => {
                         self.reassign(topic, wanted, factor_change, &rules).and_then(|record| {
-                            check_factor(topic, wanted, &mut policy).map(|()| record)
+                            check_factor(topic, wanted, &mut policy)?;
+                            counts.add(new_replicas(topic, wanted)).map(|()| record)
                         })
                     }
                     Some(_) => {
@@ -220,6 +222,16 @@ fn originals(partition: &PartitionRegistration) -> Vec<BrokerId> {
 /// The number of replicas after the current reassignment.
 fn target_factor(partition: &PartitionRegistration) -> usize {
     partition.replicas.iter().filter(|id| !partition.removing_replicas.contains(id)).count()
+}
+
+/// The brokers that get a replica.
+fn new_replicas(
+    topic: &TopicImage,
+    wanted: &ReassignablePartition,
+) -> impl Iterator<Item = BrokerId> {
+    let known = topic.partitions.get(&wanted.partition_index);
+    let brokers = wanted.replicas.iter().flatten().map(|id| BrokerId(*id));
+    brokers.filter(move |id| known.is_some_and(|known| !known.replicas.contains(id)))
 }
 
 fn changes_factor(topic: &TopicImage, record: &MetadataRecord) -> bool {

@@ -14,6 +14,9 @@ use crate::shrink;
 use crate::topics::{PartitionRegistration, TopicImage};
 use crate::views::{VIEW_FILTER, VIEW_SOURCE, View};
 
+/// How many earlier partitions of its topic a partition is compared with.
+const NEIGHBOURS_MAX: usize = 24;
+
 /// A record that contradicts the image. The log or this code is wrong, so the process must stop.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ReplayError {
@@ -244,7 +247,12 @@ impl Delta {
     ) -> Result<(), ReplayError> {
         let topics = Arc::make_mut(&mut self.image.topics);
         let topic = topics.by_id_mut(topic_id).ok_or(ReplayError::UnknownTopic(topic_id))?;
-        topic.partitions.insert(index, Arc::new(registration));
+        // The partitions of a large topic repeat a few assignments. Shared, they take a tenth of the memory.
+        let mut neighbours = topic.partitions.range(..index).rev().take(NEIGHBOURS_MAX);
+        let same = neighbours
+            .find(|(_, other)| ***other == registration)
+            .map(|(_, other)| Arc::clone(other));
+        topic.partitions.insert(index, same.unwrap_or_else(|| Arc::new(registration)));
         let change = self.topics.entry(topic_id);
         match change.or_insert_with(|| TopicChange::Changed(BTreeSet::new())) {
             TopicChange::Changed(indexes) => {

@@ -2,6 +2,9 @@
 
 use kalda_metadata::KALDA_REPLICAS_MAX;
 use kalda_protocol::ErrorCode;
+use kalda_protocol::messages::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
+};
 use kalda_protocol::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use kalda_protocol::messages::create_topics::CreateTopicsRequest;
 
@@ -25,4 +28,15 @@ fn no_request_gives_a_broker_more_replicas_than_its_memory_allows() {
         let grown = cluster.decide(|controller, _, _| controller.create_partitions(&request));
         assert_eq!(grown.results[0].error_code, error);
     }
+
+    let partitions = vec![ReassignablePartition { partition_index: 0, replicas: Some(vec![1, 2]) }];
+    let topics = vec![ReassignableTopic { name: "a".to_owned(), partitions }];
+    let request = AlterPartitionReassignmentsRequest {
+        topics,
+        allow_replication_factor_change: true,
+        ..Default::default()
+    };
+    let moved =
+        cluster.decide(|controller, _, _| controller.alter_partition_reassignments(&request));
+    assert_eq!(moved.responses[0].partitions[0].error_code, refused);
 }
