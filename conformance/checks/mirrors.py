@@ -107,7 +107,7 @@ def move(scene, source, target, disturb=lambda: None):
         expect_contains(refused.stderr, "Policy violation")
         disturb()
         expect(all(copier.poll() is None for copier in copiers), "the applications ended too early")
-        busy = scene.kalda("mirror", target, "switch", "--all", "--timeout", "1s", check=False)
+        busy = scene.kalda("mirror", target, "switch", "--all", "--no-fence", "--timeout", "1s", check=False)
         expect_contains(busy.stderr, "nothing was switched")
     # The applications were killed. Their coordinator aborts what they left open.
     for name in COPIERS:
@@ -232,7 +232,7 @@ def with_logins(scene):
         expect(begun.returncode == 0, begun.stdout + begun.stderr)
         expect_contains(begun.stderr, "These users need a new password: alice.")
         described = scene.kalda("configs", target, *admin, "--describe", "--broker-defaults").stdout
-        scene.kalda("mirror", target, "switch", *admin, "--all", "--source-config", reader, "--quiet-time", "1s", "--timeout", "1m")
+        scene.kalda("mirror", target, "switch", *admin, "--all", "--no-fence", "--source-config", reader, "--quiet-time", "1s", "--timeout", "1m")
         read = scene.kalda("console-consumer", target, "--command-config", reader, "--topic", "orders", "--partition", 0, "--offset", 0, "--max-messages", 1)
         expect(read.stdout == "one\n", "the ACLs of the source do not apply")
     expect(secret not in described + target[0].output().read_text(), "the password is shown")
@@ -259,7 +259,7 @@ def move_running(scene, source, target, types, switch):
 
 
 def fenced(scene, target):
-    return [scene.binary, "mirror", "switch", "--bootstrap-server", servers(target), "--all", "--fence", "--quiet-time", "3s", "--timeout", "1m"]
+    return [scene.binary, "mirror", "switch", "--bootstrap-server", servers(target), "--all", "--quiet-time", "3s", "--timeout", "1m"]
 
 
 def running_from_apache(version, scene):

@@ -107,14 +107,14 @@ def switch_with_acks_1(version: str, scene: Scene) -> None:
         until("the topic", lambda: scene.kalda("topics", source, *create, check=False).returncode == 0)
         scene.kalda("mirror", target, "start", "--source", servers(source))
         with producing(scene, source, acknowledged):
-            fenced = scene.kalda("mirror", target, *SWITCH, "--fence", check=False)
+            fenced = scene.kalda("mirror", target, *SWITCH, check=False)
         if fenced.returncode != 0:
             expect(version == OLD, fenced.stderr)
-            expect_contains(fenced.stderr, "before 2.6", "without --fence")
+            expect_contains(fenced.stderr, "before 2.6", "--no-fence")
             described = scene.kalda("topics", source, "--describe", "--topic", TOPIC).stdout
             expect("max.message.bytes" not in described and len(re.findall(r"Isr: \d,\d", described)) == 4, described)
             acknowledged.update(write(scene, source))
-            scene.kalda("mirror", target, *SWITCH)
+            scene.kalda("mirror", target, *SWITCH, "--no-fence")
         lost = acknowledged - set(scene.read(servers(target), TOPIC, "%p %o\n"))
         expect(not lost, f"the target lacks {len(lost)} of {len(acknowledged)} acknowledged records")
 

@@ -26,7 +26,7 @@ def test_old_messages_keep_their_offsets_and_times(scene: Scene) -> None:
         scene.kalda("restore", restored, "--from", url)
         scene.kalda("mirror", mirrored, "start", "--source", servers(source))
         until("equal mirror", lambda: scene.kalda("mirror", mirrored, "verify", check=False).returncode == 0)
-        scene.kalda("mirror", mirrored, "switch", "--all")
+        scene.kalda("mirror", mirrored, "switch", "--all", "--quiet-time", "3s")
         for topic in TOPICS:
             # librdkafka shows no timestamp in different ways.
             shape = "%o %k %s\n" if topic == "v0" else "%o %T %k %s\n"

@@ -44,9 +44,9 @@ def test_copied_acls_name_the_accounts(site: Site, production: Production) -> No
 def test_dry_run_knows_that_the_source_cannot_be_fenced(site: Site, production: Production) -> None:
     production.kalda(f"mirror start --source {source(site, managed.ALTER_CONFIGS, managed.INCREMENTAL_ALTER_CONFIGS)}", "mirror")
     until("the copy", lambda: production.attempt("mirror verify", "mirror").returncode == 0)
-    refused = production.attempt("mirror switch --all --fence --dry-run", "mirror")
-    assert refused.returncode == 1 and "AlterConfigs" in refused.stderr
-    production.kalda("mirror switch --all --quiet-time 1s", "mirror")
+    refused = production.attempt("mirror switch --all --dry-run", "mirror")
+    assert refused.returncode == 1 and "AlterConfigs" in refused.stderr and "--no-fence" in refused.stderr
+    production.kalda("mirror switch --all --no-fence --quiet-time 1s", "mirror")
     expect_orders(production)
 
 

@@ -197,7 +197,7 @@ def test_tombstone_that_apache_kafka_has_removed_pauses_the_mirror(production: P
         assert "tombstone" in production.attempt("mirror switch --all --timeout 5s", "mirror").stderr
         assert production.attempt("mirror verify", "mirror").stdout.startswith("The clusters differ.")
         production.kalda("topic delete state")
-        production.kalda("mirror switch --all", "mirror")
+        production.kalda("mirror switch --all --quiet-time 3s", "mirror")
     assert {it.key() for it in committed(production.client("admin"), "state")} == {b"bob"}
 
 

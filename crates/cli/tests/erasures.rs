@@ -148,9 +148,11 @@ async fn without_the_right_to_read_only_a_plain_key_is_complete() {
     let line = format!("produce avro -K| --key-schema-file {}", file.path().display());
     run(&broker, &line, r#""anna"|secret"#).unwrap();
     write(&broker, "plain", &[b"anna"]).await;
-    ["avro", "plain"].iter().for_each(|topic| deny(&broker, "Read", topic));
+    write(&broker, "other-subject", &[b"\0\0\0\0\x01\x08anna"]).await;
+    ["avro", "plain", "other-subject"].iter().for_each(|topic| deny(&broker, "Read", topic));
     assert_has(&erase(&broker, "plain --key anna", 0), &["Complete:", "(offsets 0)"]);
     assert_has(&erase(&broker, "avro --key anna", 4), &["needs Read on avro", "(offsets 0)"]);
+    assert_has(&erase(&broker, "other-subject --key anna", 4), &["needs Read on other-subject"]);
 }
 
 #[tokio::test]
@@ -224,4 +226,35 @@ async fn a_key_of_eight_bytes_is_found_and_erased_without_a_subject_of_its_topic
     assert_eq!(run(&broker, "consume t --key FR", "").unwrap(), "1\n");
     assert_has(&erase(&broker, "t --key DE", 0), &["Complete:", "(offsets 0)"]);
     assert_eq!(values(&broker, "t"), "1");
+}
+
+#[tokio::test]
+async fn one_key_with_a_schema_is_found_and_erased_among_plain_ones() {
+    let (broker, url, _) = with_registry().await;
+    register(&url, "other-key", json!("string")).await;
+    let plain = String::from_iter((0..300).map(|number| format!("key-{number}:plain\n")));
+    run(&broker, "produce t -K:", &plain).unwrap();
+    write(&broker, "t", &[b"\0\0\0\0\x01\x08anna"]).await;
+    run(&broker, "produce t -K:", &plain).unwrap();
+    assert_eq!(run(&broker, "consume t --key anna", "").unwrap(), "0\n");
+    assert_has(&erase(&broker, "t --key anna", 0), &["Complete:", "(offsets 300)"]);
+}
+
+#[tokio::test]
+async fn an_erasure_is_complete_only_when_the_mirror_has_followed() {
+    let (source, mut target) = (Broker::start().await, Broker::start().await);
+    write(&source, "t", &[b"anna", b"bob", b"cleo"]).await;
+    run(&target, &format!("mirror start --source {}", source.bootstrap_servers()), "").unwrap();
+    let admin = source.client().build().unwrap().admin();
+    while kalda_moves::erase::mirrors(&admin, "t").await.unwrap().unwrap().followers.is_empty() {
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
+    assert_has(&erase(&source, "t --key anna", 0), &["Complete:", "has erased its copies"]);
+    assert_eq!(values(&target, "t"), "12");
+
+    target.stop().await;
+    let waiting = erase(&source, "t --key bob --timeout 3", 1);
+    let (_, release) = waiting.split_once("run `kalda ").expect(&waiting);
+    run(&source, release.split_once('`').unwrap().0, "").unwrap();
+    assert_has(&erase(&source, "t --resume", 4), &["Incomplete:", "has not confirmed"]);
 }

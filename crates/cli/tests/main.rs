@@ -13,6 +13,7 @@ mod process;
 mod cluster;
 mod cluster_tools;
 mod console;
+mod copies;
 mod dry_runs;
 mod erasures;
 mod faults;

@@ -480,7 +480,10 @@ async fn brokers_finish_an_erasure_in_the_backups_and_list_what_fails() {
     assert_eq!(Vec::from_iter(values), ["public"]);
     let report = run(&broker, "topic erase t --resume", "").unwrap();
     assert!(report.contains("1 from the scheduled backups"), "{report}");
-    assert!(report.contains("other backups and mirrors are unchanged"), "{report}");
+    assert!(
+        report.contains("other backups are unchanged, but a restore into this cluster"),
+        "{report}"
+    );
     assert!(!run(&broker, "jobs", "").unwrap().contains("erasure"));
 
     std::fs::rename(&store, dir.path().join("moved")).unwrap();

@@ -142,7 +142,7 @@ async fn the_mirror_follows_a_registry_until_the_switch() {
     target.add("own", avro("float")).await;
     source.add("clash", avro("double")).await;
     target.refuses("mirror verify", "");
-    target.refuses("mirror switch --all", "The id 4 belongs to another schema");
+    target.refuses("mirror switch --all --quiet-time 1s", "The id 4 belongs to another schema");
 }
 
 #[tokio::test]
@@ -184,7 +184,7 @@ fn as_confluent(target: &str) -> (u16, Value) {
         ["config", scope] if query == "defaultToGlobal=true" => {
             level(if scope == "a" { "NONE" } else { "FULL_TRANSITIVE" })
         }
-        _ => return (404, Value::Null),
+        _ => return (404, json!({"error_code": 404})),
     };
     (200, body)
 }
@@ -218,4 +218,20 @@ async fn a_copy_has_all_pages_and_the_levels_in_force() {
     assert_eq!(target.ok("schema compatibility a"), "NONE\n");
     target.ok("schema compatibility :.team:x NONE");
     target.refuses(&format!("{copy} --verify"), "");
+}
+
+#[tokio::test]
+async fn the_404_of_a_gateway_does_not_say_that_a_key_has_no_schema() {
+    let (broker, gateway) = (Broker::start().await, TcpListener::bind("127.0.0.1:0").unwrap());
+    let url = format!("http://{}", gateway.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for mut stream in gateway.incoming().flatten() {
+            BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
+            write!(stream, "HTTP/1.1 404 X\r\nConnection: close\r\n\r\n404 page not found")
+                .unwrap();
+        }
+    });
+    run(&broker, "produce t -K:", "anna:1").unwrap();
+    let refusal = run(&broker, &format!("topic erase t --key anna -r {url}"), "").unwrap_err();
+    assert!(refusal.contains("Nothing was erased, because the registry"), "{refusal}");
 }

@@ -58,6 +58,7 @@ impl Controller<'_> {
                 Ok((self.incremental_changes(&resource, &asked.configs)?, resource))
             };
             let note = self.store_note(asked).or_else(|| self.hold_note(asked));
+            let note = note.or_else(|| self.withdrawal_note(asked));
             let decided = note.map_or_else(decide, Ok);
             let (code, message) = match decided {
                 Ok((changes, resource)) => {
@@ -345,6 +346,10 @@ impl Controller<'_> {
         }
         if let Some(orders) = changes.get(ERASE_ORDERS) {
             records.extend(self.remember_closed_erasures(resource, orders.as_deref()));
+            let before = self.image.configs.value(resource, ERASE_ORDERS);
+            let both = [before, orders.as_deref()].map(Option::unwrap_or_default);
+            let remembered = self.ledger_changes(&resource.name, both);
+            records.extend(self.records_of(&ConfigResource::ledger(), remembered));
         }
         records.extend(changes.into_iter().map(|(name, value)| {
             MetadataRecord::Config(ConfigRecord {

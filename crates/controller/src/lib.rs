@@ -25,6 +25,7 @@ mod heartbeat;
 mod holds;
 mod internal_topics;
 mod leases;
+mod ledger;
 mod life;
 mod longest_log;
 mod mirror_switch;

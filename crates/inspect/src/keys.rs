@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kalda_client::ConsumedRecord;
+use kalda_filter::java::{self, reads_as_text};
 use kalda_json::Value;
-use kalda_schemas::{Format, Framed, Schema, SchemaId, Side, Style};
+use kalda_schemas::{Format, Framed, LIKELY_IDS, Schema, SchemaId, Side, Style};
 
-use crate::schema_ids::{LIKELY_IDS, ids_of, likely_id};
+use crate::schema_ids::{ids_of, likely_id};
 use crate::schemas::{SchemaError, Schemas};
 
 /// After so many ids, keys of eight bytes are longs, and the registry is not asked about more.
@@ -27,7 +28,7 @@ pub enum Key<'a> {
 }
 
 /// What is known about a key in one topic.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Meaning {
     topic: String,
     given: Vec<u8>,
@@ -72,7 +73,7 @@ enum Chance {
     With(Form),
     /// The same, and it reads as another key in a topic with text.
     Ambiguous(Form),
-    /// It belongs to a Protobuf message other than the first.
+    /// Only a record speaks for it: a `Short`, a `Double`, or a Protobuf message other than the first.
     Rare,
 }
 
@@ -132,24 +133,37 @@ impl Meaning {
         meaning
     }
 
-    /// Whether keys of the topic have schemas. Then only [`Meaning::examine`] finds every spelling, because
-    /// producers can use other subjects, and order fields as they like.
-    #[must_use]
-    pub fn has_schemas(&self) -> bool {
-        let has_id = |form: &Form| matches!(form, Form::Framed(_) | Form::Bare);
-        likely_id(&self.given).is_some()
-            || !self.values.is_empty()
-                && (!self.versions.is_empty() || self.forms.iter().any(has_id))
+    pub(crate) fn given(&self) -> &[u8] {
+        &self.given
     }
 
-    /// Whether the key is JSON with several parts, which has many spellings even without a schema.
+    /// Whether the topic can have the key in other bytes than the given ones.
     #[must_use]
-    pub fn is_structured(&self) -> bool {
+    pub fn has_spellings(&self) -> bool {
+        self.is_text || likely_id(&self.given).is_some() || !self.values.is_empty()
+    }
+
+    /// Whether only records can show all spellings, whatever other keys the topic has.
+    #[must_use]
+    pub fn needs_records(&self) -> bool {
+        likely_id(&self.given).is_some()
+            || !self.values.is_empty() && !self.versions.is_empty()
+            || self.needs_all_keys()
+    }
+
+    /// Whether no index can rule a key out, because only the other keys say what some bytes are, or because JSON
+    /// with several parts has endless spellings.
+    pub(crate) fn needs_all_keys(&self) -> bool {
+        let is_ambiguous = |chance: &Chance| matches!(chance, Chance::Ambiguous(Form::Number(_)));
+        self.is_text && self.is_structured() || self.spellings.values().any(is_ambiguous)
+    }
+
+    fn is_structured(&self) -> bool {
         self.values.iter().any(|it| it.is_object() || it.is_array())
     }
 
     /// Learns in which form a record of the topic has its key.
-    pub async fn sample(&mut self, schemas: &Schemas, record: &ConsumedRecord) {
+    async fn sample(&mut self, schemas: &Schemas, record: &ConsumedRecord) {
         self.note(record);
         // Eight bytes are a long, unless the schema that they name decodes them, as `consume --schema` would.
         let Some(framed) =
@@ -206,6 +220,7 @@ impl Meaning {
                 }
                 compared == Ok(true)
             }
+            None if self.spellings.get(key) == Some(&Chance::Rare) => true,
             None => self.is_text && self.is_structured() && self.is_plain_json(key),
         };
         if is_same {
@@ -242,13 +257,6 @@ impl Meaning {
         [&self.given].into_iter().chain(others.map(|it| it.0)).cloned().collect()
     }
 
-    /// The bytes of the key as one of Java's numbers, if they also read as text. Only records can tell which it is.
-    #[must_use]
-    pub fn ambiguous_number(&self) -> Option<&[u8]> {
-        let is_it = |chance: &Chance| matches!(chance, Chance::Ambiguous(Form::Number(_)));
-        self.spellings.iter().find(|it| is_it(it.1)).map(|it| &**it.0)
-    }
-
     /// Why no schema of the topic's keys takes this key.
     #[must_use]
     pub fn misfit(&self) -> Option<&str> {
@@ -273,11 +281,8 @@ impl Meaning {
             self.values.push(text.into());
             self.add(Value::from(text).to_string().into(), Chance::With(Form::Quoted));
         }
-        let Some(long) = text.parse::<i64>().ok().filter(|it| it.to_string() == text) else {
-            return;
-        };
-        let int = i32::try_from(long).ok().map(|it| it.to_be_bytes().to_vec());
-        for bytes in int.into_iter().chain([long.to_be_bytes().to_vec()]) {
+        java::rare_numbers(text).into_iter().for_each(|bytes| self.add(bytes, Chance::Rare));
+        for bytes in java::integers(text) {
             if reads_as_text(&bytes) {
                 let form = Form::Number(bytes.len());
                 self.add(bytes, Chance::Ambiguous(form));
@@ -354,10 +359,6 @@ fn id_of(key: &[u8]) -> Option<i32> {
         SchemaId::Number(id) => Some(id),
         SchemaId::Guid(_) => None,
     }
-}
-
-fn reads_as_text(bytes: &[u8]) -> bool {
-    str::from_utf8(bytes).is_ok_and(|it| !it.contains(char::is_control))
 }
 
 /// The data behind its schema id, and as it is when a header has the id.

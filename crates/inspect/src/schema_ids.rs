@@ -8,15 +8,13 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kalda_client::{Client, Record};
-use kalda_schemas::{Form, Framed, Schema, SchemaId, Side, Style, percent};
+use kalda_schemas::{Form, Framed, LIKELY_IDS, Schema, SchemaId, Side, Style, percent};
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
 use crate::schemas::{SchemaError, Schemas};
 
 const SIDES: [Side; 2] = [Side::Key, Side::Value];
-/// Registries count from 1 or from 100,001. Other binary data rarely begins with so small a number.
-pub(crate) const LIKELY_IDS: std::ops::Range<i32> = 1..1 << 24;
 /// After so many ids, the data is probably numbers, and a [`Guard`] asks only about likely ids.
 const IDS_MAX: usize = 1_000;
 
@@ -90,8 +88,7 @@ impl Origin {
     /// What a cluster with schemas tells about a topic. A [`Guard`] trusts no id that is missing here.
     pub async fn of(client: &Client, topic: &str) -> Self {
         let (registry, mut schemas) = (Schemas::of_cluster(client.clone()), BTreeMap::new());
-        let any = registry.call("/subjects?deleted=true&subjectPrefix=:*:&limit=1", None).await;
-        if any.map_or_else(|error| error.is_off(), |subjects| subjects == json!([])) {
+        if registry.is_empty().await {
             return Self::default();
         }
         for side in SIDES {

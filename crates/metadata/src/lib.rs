@@ -14,6 +14,7 @@ mod controllers;
 mod delta;
 mod holds;
 mod image;
+mod ledger;
 mod life;
 pub mod liveness;
 mod loader;

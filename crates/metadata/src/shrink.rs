@@ -1,5 +1,6 @@
 //! Finds the state of shrinks in the metadata.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use kalda_extensions::state::shrink::{LEASE, Lease, OFFSETS, PAUSED, STAGING_PREFIX, Shrunk};
@@ -41,6 +42,15 @@ pub fn topic_of_staging<'a>(image: &'a Image, staging: &str) -> Option<&'a Arc<T
         topic.shrunk.as_ref().is_some_and(|it| original_of(&it.staging) == Some(original))
     };
     image.topics.by_id(original).or_else(|| image.topics.iter().find(has_replaced))
+}
+
+/// The name of the original for each staging topic.
+#[must_use]
+pub fn originals(image: &Image) -> BTreeMap<String, String> {
+    let named = leases(image).filter_map(|(staging, lease)| {
+        Some((staging.name.to_string(), image.topics.by_id(lease.original)?.name.to_string()))
+    });
+    named.collect()
 }
 
 /// The id in the name of a staging topic, which ends with the number of the attempt.

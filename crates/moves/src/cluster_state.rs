@@ -26,7 +26,7 @@ use crate::{Error, Notes, Result};
 
 const QUOTA_PARTS: [QuotaPart; 3] = [QuotaPart::User, QuotaPart::ClientId, QuotaPart::Ip];
 /// The most ACLs or credentials in one request. A controller limits the records of a decision.
-const CHANGES_MAX: usize = 5000;
+pub(crate) const CHANGES_MAX: usize = 5000;
 /// A partition without a leader must not stop a backup, which reports it anyway.
 const ENDS_WAIT: Duration = Duration::from_secs(10);
 /// The brokers create it with all settings that decide which records stay.
@@ -259,9 +259,12 @@ impl ClusterState {
         Ok(())
     }
 
+    pub(crate) fn saved_acls(&self) -> Result<Vec<Acl>> {
+        self.acls.iter().map(SavedAcl::acl).collect()
+    }
+
     pub(crate) async fn restore_acls(&self, admin: &Admin) -> Result<()> {
-        let acls: Vec<Acl> = self.acls.iter().map(SavedAcl::acl).collect::<Result<_>>()?;
-        for some in acls.chunks(CHANGES_MAX) {
+        for some in self.saved_acls()?.chunks(CHANGES_MAX) {
             admin.create_acls(some).await.map_err(Error::about("ACLs"))?;
         }
         Ok(())

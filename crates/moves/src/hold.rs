@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kalda_client::{Admin, Uuid};
 use kalda_extensions::calls::copies::Query;
-use kalda_extensions::state::hold::{self, DURATION_MS_MAX, PARTITIONS_MAX};
+use kalda_extensions::state::hold::{self, DURATION_MS_MAX, ERASURES, PARTITIONS_MAX};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{Result, query};
@@ -82,8 +82,12 @@ impl Hold {
 
     /// Replaces the needs. It sends them only if that is due, so it can be called at any rate.
     pub async fn update(&mut self, needs: &Needs) {
-        let needs_more =
-            needs.iter().any(|(key, offset)| self.sent.get(key).is_none_or(|sent| offset < sent));
+        // An erasure waits until it sees that the mirror has followed.
+        let is_urgent =
+            |index: i32, offset, sent| offset < sent || index == ERASURES && offset > sent;
+        let needs_more = needs.iter().any(|(key, offset)| {
+            self.sent.get(key).is_none_or(|sent| is_urgent(key.1, offset, sent))
+        });
         let pause = match self.is_accepted {
             None => ATTEMPT,
             Some(_) if needs_more || needs.is_empty() => Duration::ZERO,

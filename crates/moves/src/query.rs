@@ -23,6 +23,9 @@ pub struct Facts {
     /// The topics that have or have had an erasure, each with a number that changes with the next one.
     #[serde(default)]
     pub erasures: BTreeMap<String, i64>,
+    /// Whether a topic without any ACL is open to all users: `allow.everyone.if.no.acl.found`.
+    #[serde(default)]
+    pub is_open_by_default: bool,
     /// Its scheduled backups.
     pub schedule: Schedule,
     /// No producer of the cluster has this id or a higher one. Earlier releases do not tell it.
@@ -124,9 +127,14 @@ pub(crate) async fn call<T: DeserializeOwned>(
 
 /// Sends the query to one broker after the other, until one knows it.
 pub(crate) async fn ask_any<T: DeserializeOwned>(admin: &Admin, query: Query) -> Result<Option<T>> {
+    call_any(admin, &query.text()).await
+}
+
+/// The same with the text of any call.
+pub(crate) async fn call_any<T: DeserializeOwned>(admin: &Admin, text: &str) -> Result<Option<T>> {
     let mut unknown = Ok(());
     for node in admin.nodes().await? {
-        match ask(admin, node.id, query).await {
+        match call(admin, node.id, text).await {
             Ok(None) => {}
             Err(error) if error.is_retriable() => unknown = Err(error),
             known => return known,

@@ -27,6 +27,11 @@ pub trait Selection: Debug + Send + Sync {
 
     /// Whether a record within [`Selection::offsets`] is selected. `epoch` is that of its batch.
     fn has(&self, epoch: LeaderEpoch, record: &RecordView<'_>) -> bool;
+
+    /// Whether [`Selection::has`] was asked about a key with a [`KeyMark`]. That may be the selected key in other bytes.
+    fn has_met_mark(&self) -> bool {
+        false
+    }
 }
 
 /// The records that an erasure has removed from one log.
@@ -64,6 +69,41 @@ pub fn key_hash(key: &[u8]) -> u32 {
     hash = (hash ^ hash >> 16).wrapping_mul(0x85eb_ca6b);
     hash = (hash ^ hash >> 13).wrapping_mul(0xc2b2_ae35);
     hash ^ hash >> 16
+}
+
+/// What a key index notes beside the hash of a key, because the bytes alone do not say which key it is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum KeyMark {
+    /// The key begins like a schema id, or a header has one.
+    Schema,
+    /// The same with eight bytes, which are more often a long.
+    SchemaOrLong,
+}
+
+impl KeyMark {
+    /// Both.
+    pub const ALL: [Self; 2] = [Self::Schema, Self::SchemaOrLong];
+
+    /// The mark of a record, if it needs one.
+    #[must_use]
+    pub fn of(record: &RecordView<'_>) -> Option<Self> {
+        let key = record.key?;
+        // Confluent's wire format, with an id that registries give out.
+        let has_id = matches!(key, [0, 0, a, b, c, ..] if a | b | c != 0);
+        if record.headers().map_while(Result::ok).any(|header| header.key == b"__key_schema_id") {
+            return Some(Self::Schema);
+        }
+        has_id.then_some(if key.len() == 8 { Self::SchemaOrLong } else { Self::Schema })
+    }
+
+    /// The hash under which an index has it. It is stored, so it must never change.
+    #[must_use]
+    pub fn hash(self) -> u32 {
+        match self {
+            Self::Schema => u32::MAX,
+            Self::SchemaOrLong => u32::MAX - 1,
+        }
+    }
 }
 
 /// The batch without the selected records; `None` if it has none of them, or is a placeholder.

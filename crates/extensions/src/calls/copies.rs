@@ -18,6 +18,10 @@ pub enum Query {
     Compacted(String),
     /// Returns what this broker knows of the consumers of a topic.
     Consumers(String),
+    /// Returns the [`Ledger`](crate::state::ledger::Ledger) with the entries after this sequence.
+    Erasures(i64),
+    /// Returns a [`Follower`](crate::state::ledger::Follower) for each topic in the holds of the copier with this name.
+    Followed(String),
 }
 
 impl Query {

@@ -25,6 +25,10 @@ pub enum Query {
     },
     /// Removes the order with this id. Returns [`Reply::Orders`].
     Close(u64),
+    /// The same, and mirrors and restores will not apply the order.
+    Withdraw(u64),
+    /// Returns [`Reply::Mirrors`].
+    Mirrors,
 }
 
 /// The response of a broker.
@@ -34,6 +38,8 @@ pub enum Reply {
     Orders(Vec<String>),
     /// The places for which this broker is responsible.
     Places(Vec<ErasurePlace>),
+    /// The mirrors of the topic.
+    Mirrors(crate::state::ledger::Mirrors),
     /// Why the query cannot be done.
     Refused(String),
 }
@@ -76,6 +82,9 @@ pub struct ErasurePlace {
     /// Copies that may exist there, and that the erasure cannot find.
     #[serde(default)]
     pub unreached: String,
+    /// Whether a replica has a key that may have a schema, in its log or in its tier.
+    #[serde(default)]
+    pub has_schema_keys: bool,
 }
 
 impl Kind {

@@ -10,11 +10,14 @@ pub mod losses;
 pub mod node;
 pub mod store;
 
+use kalda_records::erase::KeyMark;
 use node::{CONTROLLERS_QUERY, NodeQuery};
 
 /// A call has one name of Kafka's protocol at most, unless it is for the registry.
 const BYTES_MAX: usize = 64 * 1024;
 const FIND_PREFIX: &str = "keys ";
+/// A broker whose indexes have no marks must not say that a mark is absent. It does not know this prefix.
+const MARK_PREFIX: &str = "marks ";
 
 /// The name of [`Call::Registry`]. The registry's HTTP port makes the same decisions.
 pub const REGISTRY: &str = "SchemaRegistry";
@@ -79,6 +82,12 @@ pub fn find(hash: u32, topic: &str) -> String {
     format!("{FIND_PREFIX}{hash} {topic}")
 }
 
+/// The text of [`Call::Find`] for a [`KeyMark`].
+#[must_use]
+pub fn find_mark(mark: KeyMark, topic: &str) -> String {
+    format!("{MARK_PREFIX}{} {topic}", mark.hash())
+}
+
 impl<'a> Call<'a> {
     /// `None` if the text is too long, or a call of a later release.
     #[must_use]
@@ -91,7 +100,8 @@ impl<'a> Call<'a> {
             backup::Query::parse(rest).map(Self::Backup)
         } else if let Some(rest) = text.strip_prefix(copies::PREFIX) {
             copies::Query::parse(rest).map(Self::Copies)
-        } else if let Some(rest) = text.strip_prefix(FIND_PREFIX) {
+        } else if let Some(rest) = text.strip_prefix(FIND_PREFIX).or(text.strip_prefix(MARK_PREFIX))
+        {
             let (hash, topic) = rest.split_once(' ')?;
             Some(Self::Find(hash.parse().ok()?, topic))
         } else if let Some(rest) = text.strip_prefix(erase::PREFIX) {
@@ -163,11 +173,18 @@ impl<'a> Call<'a> {
             Self::Copies(copies::Query::Consumers(_) | copies::Query::Release(_)) => {
                 Right::AlterCluster
             }
+            Self::Copies(copies::Query::Erasures(_) | copies::Query::Followed(_)) => {
+                Right::OfEachItem
+            }
             // The handler returns nothing without `Read`.
             Self::Table(topic) => Right::DescribeTopic(topic),
             Self::Find(_, topic) => Right::ReadTopic(topic),
-            Self::Erase(topic, Erase::Place(_) | Erase::Close(_)) => Right::Erase(topic),
-            Self::Erase(topic, Erase::List | Erase::Status { .. }) => Right::WatchErasure(topic),
+            Self::Erase(topic, Erase::Place(_) | Erase::Close(_) | Erase::Withdraw(_)) => {
+                Right::Erase(topic)
+            }
+            Self::Erase(topic, Erase::List | Erase::Status { .. } | Erase::Mirrors) => {
+                Right::WatchErasure(topic)
+            }
             Self::Backup(Backup::Facts | Backup::Creations)
             | Self::Controllers
             | Self::Builds

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use kalda_model::{LeaderEpoch, Offset};
 use kalda_records::RecordView;
-use kalda_records::erase::{Selection, key_hash};
+use kalda_records::erase::{KeyMark, Selection, key_hash};
 use ring::digest::{Context, SHA256};
 
 /// The first field of the text. A broker ignores an order of another version.
@@ -67,7 +68,11 @@ pub enum SetAside {
 }
 
 #[derive(Debug)]
-struct Selected(ErasureTarget, Bound);
+struct Selected {
+    target: ErasureTarget,
+    bound: Bound,
+    has_met_mark: AtomicBool,
+}
 
 impl ErasureTarget {
     /// The records with `key`.
@@ -136,7 +141,7 @@ impl Order {
     /// The records of one partition, unless the order has none there.
     #[must_use]
     pub fn selection(&self, partition: i32) -> Option<Arc<dyn Selection>> {
-        Some(Arc::new(Selected(self.target, *self.bounds.get(&partition)?)))
+        Some(Arc::new(Selected::new(self.target, *self.bounds.get(&partition)?)))
     }
 
     /// The records in an earlier topic of the same name, whose partitions and offsets were others. Only a key can be
@@ -145,7 +150,7 @@ impl Order {
     pub fn selection_of_earlier_topic(&self) -> Option<Arc<dyn Selection>> {
         let everything = Bound { end: i64::MAX, epoch: i32::MAX };
         (self.target != ErasureTarget::Offset)
-            .then(|| Arc::new(Selected(self.target, everything)) as _)
+            .then(|| Arc::new(Selected::new(self.target, everything)) as _)
     }
 
     /// Whether the order is about the records with this key.
@@ -157,7 +162,7 @@ impl Order {
     /// Whether the order is about the record that had this place and this key.
     #[must_use]
     pub fn covers(&self, partition: i32, offset: i64, key: Option<&[u8]>) -> bool {
-        let selected = self.bounds.get(&partition).map(|bound| Selected(self.target, *bound));
+        let selected = self.bounds.get(&partition).map(|bound| Selected::new(self.target, *bound));
         selected.is_some_and(|it| it.offsets().contains(&Offset(offset))) && self.target.has(key)
     }
 }
@@ -178,21 +183,34 @@ impl fmt::Display for Order {
     }
 }
 
+impl Selected {
+    fn new(target: ErasureTarget, bound: Bound) -> Self {
+        Self { target, bound, has_met_mark: AtomicBool::new(false) }
+    }
+}
+
 impl Selection for Selected {
     fn offsets(&self) -> Range<Offset> {
-        let Self(target, Bound { end, .. }) = self;
+        let Self { target, bound: Bound { end, .. }, .. } = self;
         Offset(if *target == ErasureTarget::Offset { end - 1 } else { 0 })..Offset(*end)
     }
 
     fn key_hash(&self) -> Option<u32> {
-        match self.0 {
+        match self.target {
             ErasureTarget::Key { hash, .. } => Some(hash),
             ErasureTarget::Offset => None,
         }
     }
 
     fn has(&self, epoch: LeaderEpoch, record: &RecordView<'_>) -> bool {
-        self.0.has(record.key) && epoch.0 <= self.1.epoch
+        if KeyMark::of(record).is_some() {
+            self.has_met_mark.store(true, Relaxed);
+        }
+        self.target.has(record.key) && epoch.0 <= self.bound.epoch
+    }
+
+    fn has_met_mark(&self) -> bool {
+        self.has_met_mark.load(Relaxed)
     }
 }
 

@@ -15,6 +15,9 @@ pub const DURATION_MS_MAX: i64 = 86_400_000;
 /// The offset in a hold that an operator has released.
 pub const RELEASED: i64 = i64::MAX;
 
+/// No partition has this index. In its place a mirror notes how far it has followed the [erasures](super::ledger) in a topic.
+pub const ERASURES: i32 = -1;
+
 /// What a copier needs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Hold {

@@ -2,6 +2,7 @@
 
 pub mod erasure;
 pub mod hold;
+pub mod ledger;
 pub mod life;
 pub mod mirror;
 pub mod shrink;

@@ -45,10 +45,18 @@ fn a_number_is_also_an_int_and_a_long() {
     }
 }
 
+#[tokio::test]
+async fn a_short_and_a_double_are_erased_where_a_record_has_them() {
+    let (mut key, rare) = (plain("42"), [&42_i16.to_be_bytes()[..], &42_f64.to_be_bytes()]);
+    assert!(rare.iter().all(|bytes| key.covers(bytes)) && key.erasable().len() == 3);
+    examine(&mut key, &rare).await;
+    assert_eq!(key.erasable().len(), 5);
+}
+
 #[test]
 fn a_number_that_reads_as_text_is_erased_only_among_numbers() {
     let mut key = plain(&i32::from_be_bytes(*b"1234").to_string());
-    assert_eq!(key.ambiguous_number(), Some(&b"1234"[..]));
+    assert!(key.needs_all_keys() && !plain("42").needs_all_keys());
     key.note(&record(b"1234"));
     assert!(!key.erasable().contains(&b"1234".to_vec()));
     key.note(&record(&7_i32.to_be_bytes()));
@@ -108,9 +116,9 @@ async fn records_show_the_spellings_that_no_encoder_writes() {
 async fn a_key_with_an_unknown_schema_is_named_and_a_long_is_not() {
     let mut key = plain("anna");
     examine(&mut key, &[&20_000_000_i64.to_be_bytes()]).await;
-    assert!(!key.has_schemas() && key.uncompared().is_none());
+    assert!(key.uncompared().is_none());
     examine(&mut key, &[&framed(7, b"\x08anna")]).await;
-    assert!(key.has_schemas() && key.uncompared().unwrap().contains("schema 7"));
+    assert!(key.uncompared().unwrap().contains("schema 7"));
 }
 
 #[test]

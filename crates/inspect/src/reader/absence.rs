@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use kalda_client::admin::TopicDescription;
 use kalda_client::{Admin, BrokerId, Error};
-use kalda_records::erase::key_hash;
+use kalda_extensions::calls;
+use kalda_records::erase::{KeyMark, key_hash};
 
 /// After this time, the partitions of a leader are read without its index.
 const QUERY_WAIT: Duration = Duration::from_secs(20);
@@ -19,19 +20,21 @@ const QUERY_WAIT: Duration = Duration::from_secs(20);
 pub(super) struct Absence(BTreeMap<i32, Vec<(i64, i64)>>);
 
 impl Absence {
-    /// The offsets without any of the keys. A leader that fails says nothing.
+    /// The offsets without any of the keys and marks. A leader that fails says nothing.
     pub(super) async fn of(
         admin: &Admin,
         topic: &TopicDescription,
         keys: &[Vec<u8>],
+        marks: &[KeyMark],
     ) -> Result<Self, Error> {
         // The client learns the addresses of the leaders.
         admin.nodes().await?;
         let mut leaders: BTreeSet<i32> =
             topic.partitions.iter().filter_map(|it| it.leader).collect();
         let mut common = None::<Self>;
-        for key in keys {
-            let query = kalda_extensions::calls::find(key_hash(key), &topic.name);
+        let of_keys = keys.iter().map(|key| calls::find(key_hash(key), &topic.name));
+        let of_marks = marks.iter().map(|mark| calls::find_mark(*mark, &topic.name));
+        for query in Vec::from_iter(of_keys.chain(of_marks)) {
             let mut own = Self::default();
             for leader in leaders.clone() {
                 let asked =

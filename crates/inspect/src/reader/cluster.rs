@@ -8,7 +8,7 @@ use kalda_client::config::IsolationLevel;
 use kalda_client::{Error, OffsetSpec, TopicPartition, Uuid};
 use tokio::time::{Instant, sleep};
 
-use super::{Absence, End, Gap, Keys, Position, Ranges, ReadError, Reader, STALLED_LOOK, Start};
+use super::{End, Gap, Position, Ranges, ReadError, Reader, STALLED_LOOK, Start};
 
 /// Most transactions end within this time.
 const TRANSACTION_WAIT: Duration = Duration::from_secs(3);
@@ -33,10 +33,7 @@ impl Reader {
             self.selection.start = Start::Beginning;
             self.gaps.push_back(Gap::Replaced);
         }
-        self.spell_key().await?;
-        if let Keys::Exactly(keys) = &self.selection.keys {
-            self.absence = Absence::of(&self.admin, &topic, keys).await?;
-        }
+        self.absence = self.look_up_key(&topic).await?;
         self.unplaced = self.selected(&topic).map(|(index, _)| index).collect();
         let mut attempts = 1..STARTS_MAX;
         loop {

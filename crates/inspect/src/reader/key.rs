@@ -1,52 +1,45 @@
 //! How a reader finds a key as a user sees it.
 //!
-//! The indexes of the leaders know only bytes. They serve if the newest keys have no schema. Otherwise the reader decodes
-//! every key, because no subject says for certain which ids a topic has: it may be a view or a copy, and a node of the
-//! registry may lag.
+//! The indexes of the leaders know the bytes of keys, and where keys may have a schema. The reader decodes all of those,
+//! because no subject says for certain which ids a topic has: it may be a view or a copy, and a node of the registry may lag.
 
-use std::time::Duration;
+use kalda_client::admin::TopicDescription;
+use kalda_client::{ConsumedRecord, Error};
+use kalda_records::erase::KeyMark;
 
-use kalda_client::ConsumedRecord;
-
-use super::{Gap, Keys, ReadError, Reader, Selection, Start, Step};
+use super::{Absence, Gap, Keys, Reader, Selection};
 use crate::keys::{Key, Meaning};
 
-/// So many records show how the keys of a topic are written.
-const SAMPLED: usize = 20;
-/// Markers, compaction and filters leave offsets without a record.
-const SAMPLED_OFFSETS: i64 = 200;
-
 impl Reader {
-    /// Turns [`Keys::Shown`] into bytes, or prepares to decode the keys.
-    pub(super) async fn spell_key(&mut self) -> Result<(), ReadError> {
-        let Selection { topic, partition, keys: Keys::Shown(text), schemas, .. } = &self.selection
-        else {
-            return Ok(());
-        };
-        let mut meaning = match Meaning::of(schemas, topic, Key::Text(text)).await {
-            Ok(meaning) => meaning,
-            Err(error) => {
-                self.gaps.push_back(Gap::NoKeySchemas { why: error.to_string() });
-                self.selection.keys = Keys::Exactly(vec![text.clone().into()]);
-                return Ok(());
-            }
-        };
-        let (start, patience) = (Start::BeforeEnd(SAMPLED_OFFSETS), Duration::ZERO);
-        let newest = Selection { partition: *partition, start, patience, ..Selection::of(topic) };
-        let (mut newest, mut count) = (Box::pin(Self::open(&self.client, newest)).await?, 0);
-        while count < SAMPLED && !meaning.has_schemas() {
-            // The read itself names the gaps.
-            let Step::Records(records) = newest.next(Duration::MAX).await? else { break };
-            for record in records.iter().filter(|it| it.key.is_some()) {
-                meaning.sample(schemas, record).await;
-                count += 1;
+    /// What the records so far have shown about the key of [`Keys::Shown`].
+    #[must_use]
+    pub fn meaning(&self) -> Option<&Meaning> {
+        self.meaning.as_ref()
+    }
+
+    /// The offsets that need not be read for the selected keys.
+    pub(super) async fn look_up_key(&mut self, topic: &TopicDescription) -> Result<Absence, Error> {
+        let Selection { keys, schemas, .. } = &mut self.selection;
+        if let (Keys::Shown(text), None) = (&*keys, &self.meaning) {
+            match Meaning::of(schemas, &topic.name, Key::Text(text)).await {
+                Ok(meaning) => self.meaning = Some(meaning),
+                Err(error) => {
+                    self.gaps.push_back(Gap::NoKeySchemas { why: error.to_string() });
+                    *keys = Keys::Exactly(vec![text.clone().into()]);
+                }
             }
         }
-        match meaning.has_schemas() || count < SAMPLED {
-            true => self.meaning = Some(meaning),
-            false => self.selection.keys = Keys::Exactly(meaning.spellings()),
+        match (&self.meaning, &*keys) {
+            (Some(meaning), _) if !meaning.needs_all_keys() => {
+                let marks = match schemas.is_empty().await {
+                    true => &[KeyMark::Schema][..],
+                    false => &KeyMark::ALL,
+                };
+                Absence::of(&self.admin, topic, &meaning.spellings(), marks).await
+            }
+            (None, Keys::Exactly(keys)) => Absence::of(&self.admin, topic, keys, &[]).await,
+            _ => Ok(Absence::default()),
         }
-        Ok(())
     }
 
     /// Removes the records whose key decodes to another one.

@@ -81,6 +81,21 @@ impl Reader {
     /// # Errors
     /// The topic or the partition does not exist, or the cluster refuses the read.
     pub async fn open(client: &Client, selection: Selection) -> Result<Self, ReadError> {
+        Self::open_with(client, selection, None).await
+    }
+
+    /// As [`Reader::open`]. With a `meaning`, the reader returns the records that have this key.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn open_with(
+        client: &Client,
+        mut selection: Selection,
+        meaning: Option<Meaning>,
+    ) -> Result<Self, ReadError> {
+        if let Some(meaning) = &meaning {
+            selection.keys = Keys::Shown(String::from_utf8_lossy(meaning.given()).into_owned());
+        }
         let mut reader = Self {
             consumer: consumer(client, &selection)?,
             client: client.clone(),
@@ -91,7 +106,7 @@ impl Reader {
             left: Ranges::new(),
             unplaced: BTreeSet::new(),
             absence: Absence::default(),
-            meaning: None,
+            meaning,
             gaps: VecDeque::new(),
             has_lacked_schema: false,
             still_since: None,

@@ -163,6 +163,12 @@ impl Schemas {
         }
     }
 
+    /// Whether the registry is off, or shows no subject.
+    pub async fn is_empty(&self) -> bool {
+        let any = self.call("/subjects?deleted=true&subjectPrefix=:*:&limit=1", None).await;
+        any.map_or_else(|error| error.is_off(), |subjects| subjects == serde_json::json!([]))
+    }
+
     /// Loads the schemas of these keys and values, so that [`decode`](Self::decode) finds them.
     pub async fn load<'a>(&self, data: impl Iterator<Item = Encoded<'a>>) {
         let mut missing: Vec<Use> = {

@@ -7,8 +7,9 @@ use kalda_client::{Admin, BrokerId, OffsetSpec, TopicPartition};
 use kalda_env::Rng;
 use tokio::time::Instant;
 
-use super::{Bound, ErasurePlace, ErasureTarget, Kind, Order, Query, Reply, SetAside};
+use super::{Bound, ErasurePlace, ErasureTarget, Kind, Mirrors, Order, Query, Reply, SetAside};
 use crate::error::{refuse, waiting_for};
+use crate::retries::Retries;
 use crate::{Error, Result};
 
 /// The longest wait for the response of one broker.
@@ -20,6 +21,10 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Brokers are asked one after the other. The second round sees all that has happened before the end of
 /// the first, such as an upload of a deposed leader.
 const CLEAN_ROUNDS: u32 = 2;
+/// After the clean rounds, one asks for the backups, and one finds them done.
+const ROUNDS_MAX: u32 = CLEAN_ROUNDS + 2;
+/// Longer than the controller needs to replace a frozen leader.
+const LEADER_WAIT: Duration = Duration::from_secs(30);
 
 /// The records that a user wants to erase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -98,9 +103,14 @@ pub async fn prepare(
     }
     let partitions = only.map_or(0..count, |only| only..only + 1);
     let latest = partitions.map(|index| (TopicPartition::new(topic, index), OffsetSpec::Latest));
+    let latest = latest.collect();
+    let list = || async {
+        let all = admin.list_offsets(&latest).await?.into_iter();
+        all.map(|(at, listed)| Ok((listed.map_err(Error::about(&at))?, at))).collect::<Result<_>>()
+    };
+    let ends: Vec<_> = Retries::new(LEADER_WAIT).repeat(list).await?;
     let mut bounds = BTreeMap::new();
-    for (at, listed) in admin.list_offsets(&latest.collect()).await? {
-        let listed = listed.map_err(Error::about(&at))?;
+    for (listed, at) in ends {
         let mut end = listed.offset.map_or(0, |offset| offset.0);
         if let Wanted::Record { offset, .. } = wanted {
             if !(0..end).contains(&offset) {
@@ -149,27 +159,62 @@ pub async fn close(admin: &Admin, topic: &str, id: u64) -> Result<()> {
     ask_any(admin, topic, &Query::Close(id)).await.map(drop)
 }
 
+/// As [`close`]. Mirrors that have not begun, and restores, will not apply the order.
+///
+/// # Errors
+/// The cluster refuses, or does not respond.
+pub async fn withdraw(admin: &Admin, topic: &str, id: u64) -> Result<()> {
+    ask_any(admin, topic, &Query::Withdraw(id)).await.map(drop)
+}
+
+/// The mirrors that follow a topic. `None` if no broker can tell.
+///
+/// # Errors
+/// The cluster refuses, or does not respond.
+pub async fn mirrors(admin: &Admin, topic: &str) -> Result<Option<Mirrors>> {
+    match crate::query::call_any(admin, &Query::Mirrors.text(topic)).await? {
+        Some(Reply::Mirrors(mirrors)) => Ok(Some(mirrors)),
+        Some(Reply::Refused(why)) => refuse(why),
+        _ => Ok(None),
+    }
+}
+
 async fn ask(admin: &Admin, broker: BrokerId, topic: &str, query: &Query) -> Result<Reply> {
+    try_ask(admin, broker, topic, query).await?.map_or_else(|| unable(broker), Ok)
+}
+
+/// `None` if the broker does not know the query.
+async fn try_ask(
+    admin: &Admin,
+    broker: BrokerId,
+    topic: &str,
+    query: &Query,
+) -> Result<Option<Reply>> {
     let query = query.text(topic);
     let asked = tokio::time::timeout(RESPONSE_MAX, crate::query::call(admin, broker, &query)).await;
     match asked.map_err(|_| waiting_for(format!("broker {broker}")))?? {
         Some(Reply::Refused(why)) => refuse(why),
-        Some(reply) => Ok(reply),
-        None => refuse(format!(
-            "broker {broker} cannot erase records: it runs Apache Kafka or an earlier release of Kalda"
-        )),
+        reply => Ok(reply),
     }
 }
 
+fn unable(broker: BrokerId) -> Result<Reply> {
+    refuse(format!(
+        "broker {broker} cannot erase records: it runs Apache Kafka or an earlier release of Kalda"
+    ))
+}
+
 async fn ask_any(admin: &Admin, topic: &str, query: &Query) -> Result<Reply> {
-    let mut reply = Err(waiting_for("a broker"));
+    let mut failure = Err(waiting_for("a broker"));
     for broker in admin.nodes().await? {
-        reply = ask(admin, broker.id, topic, query).await;
-        if !reply.as_ref().is_err_and(Error::is_retriable) {
-            break;
-        }
+        failure = match try_ask(admin, broker.id, topic, query).await {
+            Ok(Some(reply)) => return Ok(reply),
+            Ok(None) => unable(broker.id),
+            Err(error) if error.is_retriable() => Err(error),
+            Err(error) => return Err(error),
+        };
     }
-    reply
+    failure
 }
 
 impl ErasureReport {
@@ -189,6 +234,32 @@ impl ErasureReport {
     /// The places that are not done.
     pub fn open(&self) -> impl Iterator<Item = &(i32, ErasurePlace)> {
         self.places.iter().filter(|(_, place)| place.done_ms.is_none())
+    }
+
+    /// What keeps the erasure from its end.
+    #[must_use]
+    pub fn waits_for(&self) -> String {
+        // Backups and tables wait for every other place, so they are the cause only if nothing else is open.
+        let open = self.open().min_by_key(|(_, place)| place.kind.comes_last());
+        open.map(|(at, place)| format!("waits for {}: {}", place.name(*at), place.waits_for))
+            .unwrap_or_default()
+    }
+
+    /// Asks until the erasure is complete, or has to wait for a place.
+    ///
+    /// # Errors
+    /// As [`ErasureReport::ask_all`].
+    pub async fn advance(&mut self, admin: &Admin) -> Result<()> {
+        for _ in 0..ROUNDS_MAX {
+            if self.is_complete() {
+                break;
+            }
+            self.ask_all(admin).await?;
+            if self.open().any(|(_, place)| !place.kind.comes_last()) {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Asks every registered broker once, also those without a replica.

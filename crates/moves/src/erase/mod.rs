@@ -5,6 +5,7 @@ mod backups;
 mod follow;
 
 pub use backups::{ErasedInBackups, ErasedTopic};
-pub use follow::{ErasureReport, Wanted, close, open_orders, place, prepare};
+pub use follow::{ErasureReport, Wanted, close, mirrors, open_orders, place, prepare, withdraw};
 pub use kalda_extensions::calls::erase::{ErasurePlace, Kind, Query, Reply};
 pub use kalda_extensions::state::erasure::{Bound, ErasureTarget, Order, SetAside};
+pub use kalda_extensions::state::ledger::{Follower, Mirrors};

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::epochs::{self, Above};
+use super::erasures::Erasures;
 use super::findings::Kind;
 use super::groups::Seen;
 use super::holds::Copied;
@@ -36,6 +37,7 @@ struct Memory {
     planner: Planner,
     rights: Rights,
     groups: Seen,
+    erasures: Erasures,
     rare: Option<Rare>,
 }
 
@@ -82,7 +84,7 @@ pub(super) async fn run(
         sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await;
         if is_refused {
             // What another source lacks has not been deleted.
-            memory.groups = Seen::default();
+            (memory.groups, memory.erasures) = Default::default();
         }
         if has_failed {
             // The operator may have corrected the file, or recovered the source with lower leader epochs.
@@ -101,19 +103,22 @@ async fn round(
     let source = topics::selected(clusters, plan, filter).await?;
     let mut target = TargetTopics::read(clusters.target).await?;
     let mut changes = memory.planner.changes(clusters, plan, &source, &target).await?;
+    memory.erasures.read(clusters, changes.new.iter().map(|new| &source[&new.name])).await?;
     if !changes.pending().is_empty() {
         changes.apply(clusters.target).await;
         target = TargetTopics::read(clusters.target).await?;
     }
+    copied.lock().erasures = memory.erasures.sequences(plan, &source, &target);
     let views = Views::in_both(clusters.source, &target).await?;
     let has_new = !(changes.new.is_empty() && changes.partitions.is_empty());
     if has_new || memory.rare.as_ref().is_none_or(|it| it.at.elapsed() >= RARELY) {
-        memory.rare =
-            Some(compare_rarely(clusters, (plan, filter), &target, &mut memory.rights).await);
+        memory.rare = Some(compare_rarely(clusters, (plan, filter), &target, memory).await);
     }
     let mut survey = Survey { time_ms: host.environment().clock.wall_ms().0, ..Survey::default() };
     let ends = measure(clusters, plan, &source, &target, &mut survey).await?;
     copied.lock().on_round(&source, &target, &changes, &ends);
+    survey.problems.extend(memory.erasures.follow(clusters.target, &target).await);
+    copied.lock().erasures = memory.erasures.sequences(plan, &source, &target);
     survey.problems.extend(changes.problems);
     survey.notes.extend(changes.notes);
     survey.problems.extend(memory.rare.iter().flat_map(|it| it.problems.clone()));
@@ -140,7 +145,7 @@ async fn compare_rarely(
     clusters: Clusters<'_>,
     (plan, filter): (&MirrorPlan, &Filter),
     target: &TargetTopics,
-    rights: &mut Rights,
+    Memory { rights, erasures, .. }: &mut Memory,
 ) -> Rare {
     let following = target.topics.keys().map(String::as_str).filter(|it| target.is_following(it));
     let following = Vec::from_iter(following);
@@ -157,7 +162,8 @@ async fn compare_rarely(
     notes.extend(
         hidden.map(|count| format!("the source hides {count} of its topics from the mirror")),
     );
-    let erased = facts.erasures.keys().filter(|name| target.is_following(name));
+    let erased =
+        facts.erasures.keys().filter(|name| !erasures.are_known() && target.is_following(name));
     notes.extend(erased.map(|name| {
         format!(
             "{name}: the source has erased records; erase them here too, which only a switch without --force checks"

@@ -70,7 +70,7 @@ pub(super) async fn check_followers<'t>(
             && versions.offered().iter().any(|(key, ..)| *key == LEADER_AND_ISR)
         {
             return refuse(format!(
-                "nothing was switched, because broker {} of the source runs Apache Kafka before 2.6, where a fence stops the replication of {}; stop the clients of the source, and switch without --fence",
+                "nothing was switched, because broker {} of the source runs Apache Kafka before 2.6, where a fence stops the replication of {}; stop the clients of the source, and switch with --no-fence",
                 broker.node.id,
                 names.join(", ")
             ));
@@ -100,7 +100,14 @@ impl<'a> Fence<'a> {
         };
         if let Some(refusal) = refusal {
             fence.setting = BATCH_BYTES;
-            fence.check().await?;
+            match fence.check().await {
+                Err(error) if !error.is_retriable() => {
+                    return refuse(format!(
+                        "nothing was switched, because the source refuses the fence ({error}). Allow that, or stop its clients and switch with --no-fence"
+                    ));
+                }
+                checked => checked?,
+            }
             notes(format!(
                 "The source cannot let its producers wait ({refusal}), so the fence makes them fail with MESSAGE_TOO_LARGE."
             ));

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kalda_client::{Admin, TopicPartition, Uuid};
+use kalda_extensions::state::hold::ERASURES;
 use kalda_extensions::state::mirror::is_copy;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
@@ -24,9 +25,14 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// How long the end of a mirror waits for the release. Otherwise the holds expire.
 const RELEASE_MAX: Duration = Duration::from_secs(3);
 
-/// How far the compacted partitions are copied.
+/// How far the mirror has got.
 #[derive(Default)]
-pub(super) struct Copied(BTreeMap<TopicPartition, Position>);
+pub(super) struct Copied {
+    /// Of the compacted partitions.
+    positions: BTreeMap<TopicPartition, Position>,
+    /// See [`Erasures::sequences`](super::erasures::Erasures::sequences).
+    pub(super) erasures: BTreeMap<String, (Uuid, i64)>,
+}
 
 struct Position {
     source_id: Uuid,
@@ -45,7 +51,7 @@ impl Copied {
         changes: &Changes,
         ends: &Offsets,
     ) {
-        let before = std::mem::take(&mut self.0);
+        let before = std::mem::take(&mut self.positions);
         for copy in target.unswitched().filter(|it| target.settings[&it.name].is_compacted()) {
             let Some(original) = source.get(&copy.name) else { continue };
             let is_same = changes.same.contains(&copy.name);
@@ -53,7 +59,7 @@ impl Copied {
                 let last = before.get(&name).filter(|it| it.target_id == copy.id);
                 let end = ends.get(&name).copied().or(last.map(|it| it.end)).unwrap_or(0);
                 let settled = last.map_or(0, |it| if is_same { it.end } else { it.settled });
-                self.0.insert(
+                self.positions.insert(
                     name,
                     Position { source_id: original.id, target_id: copy.id, end, settled },
                 );
@@ -64,12 +70,16 @@ impl Copied {
     /// For the source, and for the target.
     fn needs(&self, host: &dyn Host) -> (Needs, Needs) {
         let is_copied = |topic: &str| host.setting(topic, STATE).is_some_and(|it| is_copy(&it));
-        let needs = self.0.iter().filter(|(name, _)| is_copied(&name.topic)).map(|(name, it)| {
-            // A cursor compares the last copied batch.
-            let in_source = ((it.source_id, name.partition), (it.end - 1).max(0));
-            (in_source, ((it.target_id, name.partition), it.settled))
-        });
-        needs.unzip()
+        let needs =
+            self.positions.iter().filter(|(name, _)| is_copied(&name.topic)).map(|(name, it)| {
+                // A cursor compares the last copied batch.
+                let in_source = ((it.source_id, name.partition), (it.end - 1).max(0));
+                (in_source, ((it.target_id, name.partition), it.settled))
+            });
+        let (mut there, here): (Needs, Needs) = needs.unzip();
+        let erasures = self.erasures.iter().filter(|(topic, _)| is_copied(topic));
+        there.extend(erasures.map(|(_, (id, sequence))| ((*id, ERASURES), *sequence)));
+        (there, here)
     }
 }
 
@@ -77,20 +87,19 @@ pub(super) async fn run(host: &dyn Host, plan: &MirrorPlan, copied: &Mutex<Copie
     let target = host.client()?;
     loop {
         sleep(PAUSE).await;
-        if copied.lock().0.is_empty() || !host.has_duty() {
+        if !host.has_duty() || copied.lock().needs(host).0.is_empty() {
             continue;
         }
-        let Ok(mut id) = cluster_id(&target).await else { continue };
-        id.retain(|it| it.is_ascii_alphanumeric());
+        let Ok(copier) = copier(&target).await else { continue };
         // The next broker with the duty replaces both, because it uses the same names.
         let login = plan.login()?;
-        let mut in_source = Hold::new(&plan.connect(host)?, format!("mirror-{id}"), Hold::LONG);
+        let mut in_source = Hold::new(&plan.connect(host)?, copier, Hold::LONG);
         let mut in_target = Hold::new(&target, "mirror".to_owned(), Hold::SHORT);
         while host.has_duty() {
             let (there, here) = copied.lock().needs(host);
-            host.report().lock().is_holding |= !here.is_empty();
+            host.report().lock().is_holding |= !there.is_empty();
             tokio::join!(in_source.update(&there), in_target.update(&here));
-            host.report().lock().is_holding = !here.is_empty();
+            host.report().lock().is_holding = !there.is_empty();
             sleep(PAUSE).await;
             // The operator may have corrected the file.
             if !in_source.is_accepted() && plan.login()? != login {
@@ -99,6 +108,13 @@ pub(super) async fn run(host: &dyn Host, plan: &MirrorPlan, copied: &Mutex<Copie
         }
         host.report().lock().is_holding = false;
     }
+}
+
+/// The name of the mirror's hold in the source.
+pub(super) async fn copier(target: &Admin) -> Result<String> {
+    let mut id = cluster_id(target).await?;
+    id.retain(|it| it.is_ascii_alphanumeric());
+    Ok(format!("mirror-{id}"))
 }
 
 /// The brokers release the holds of switched topics, but only while they have the plan.

@@ -12,6 +12,7 @@ mod copier;
 mod cursor;
 mod duty;
 mod epochs;
+mod erasures;
 mod fence;
 mod findings;
 mod groups;

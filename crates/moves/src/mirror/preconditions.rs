@@ -1,14 +1,14 @@
 //! What a switch needs, and no waiting brings about. The switch and its preview make the same checks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use kalda_client::Admin;
 use kalda_client::admin::{
     AlterOp, ConfigChange, ConfigResource, Operation, ResourceKind, TopicDescription,
 };
+use kalda_client::{Admin, OffsetSpec, TopicPartition};
 
 use super::plan::{ORIGIN, STATE, SWITCHING};
-use super::requests::partitions;
+use super::requests::{self, partitions};
 use super::topics::{self, TargetTopics};
 use super::verify::Pair;
 use super::{Clusters, MirrorPlan, Scope, source};
@@ -37,6 +37,30 @@ pub(super) async fn check_rights(target: &Admin, topics: &[&TopicDescription]) -
     Ok(())
 }
 
+/// Once the source has deleted records, a replica may be the only one that knows an open transaction. If the switch
+/// did not abort that, the replica would hold back its consumers when it leads again.
+pub(super) async fn check_replicas(target: &Admin, topics: &[&TopicDescription]) -> Result<()> {
+    let brokers = target.endpoints(true).await?.nodes;
+    let down = BTreeSet::from_iter(brokers.iter().filter(|it| it.is_fenced).map(|it| it.node.id.0));
+    let mut affected = BTreeMap::new();
+    for topic in topics {
+        for partition in &topic.partitions {
+            let broker = partition.replicas.iter().find(|id| down.contains(id));
+            affected.extend(
+                broker.map(|id| (TopicPartition::new(topic.name.as_str(), partition.index), id)),
+            );
+        }
+    }
+    let starts = requests::offsets(target, affected.keys().cloned(), OffsetSpec::Earliest).await?;
+    match starts.iter().find(|(_, start)| **start > 0) {
+        Some((name, _)) => refuse(format!(
+            "nothing was switched, because broker {} is down, and only its replica of {name} may know an open transaction. Start that broker, or move its partitions",
+            affected[name]
+        )),
+        None => Ok(()),
+    }
+}
+
 pub(super) async fn check_source(
     clusters: Clusters<'_>,
     plan: &MirrorPlan,
@@ -55,7 +79,7 @@ pub(super) async fn check_source(
 }
 
 impl Erasures {
-    /// Compares the topics with an erasure since the last call. A closed erasure leaves no trace of its key.
+    /// Compares the topics with an erasure since the last call. The source may have forgotten its order.
     pub(super) async fn check(
         &mut self,
         clusters: Clusters<'_>,
@@ -80,7 +104,7 @@ impl Erasures {
                 let pair = Pair { clusters, name: &name, original, copy, compaction_lag_ms };
                 if let Some(difference) = pair.lasting_difference(plan.producer_ids).await? {
                     return refuse(format!(
-                        "nothing was switched, because the source has erased records in {topic}. Erase them here too, or delete the topic here to copy it again.\n  {name}: {difference}"
+                        "nothing was switched, because the source has erased records in {topic}. Wait until the mirror has erased them too, or delete the topic here to copy it again.\n  {name}: {difference}"
                     ));
                 }
             }

@@ -82,7 +82,7 @@ pub(super) async fn hidden_topics(
 }
 
 /// Sends one of Kalda's calls. Unlike [`crate::query::ask_any`], it does not wait for a broker that has just failed.
-async fn ask<T: DeserializeOwned>(source: &Admin, text: &str) -> Result<Option<T>> {
+pub(super) async fn ask<T: DeserializeOwned>(source: &Admin, text: &str) -> Result<Option<T>> {
     let request = DescribeClusterRequest { kalda_query: text.to_owned(), ..Default::default() };
     let response = match any_broker(source).await?.call(&request).await {
         Err(kalda_client::Error::UnsupportedApi { .. }) => return Ok(None),

@@ -248,6 +248,7 @@ async fn check_source(
 ) -> Result<Access> {
     let (source, scope) = (clusters.source, &options.scope);
     preconditions::check_source(clusters, plan, here, scope, notes).await?;
+    preconditions::check_replicas(clusters.target, &chosen(here, scope)).await?;
     if options.is_fenced {
         fence::check_followers(source, fenced(clusters, plan, scope).await?.iter()).await?;
     }

@@ -8,6 +8,7 @@ use tokio::task::JoinSet;
 
 use super::RestorePlan;
 use super::cut::Cut;
+use super::erasures::Erasures;
 use super::marks::{Mark, Marks};
 use super::point::{History, Times};
 use super::producers::ProducerIds;
@@ -26,6 +27,7 @@ pub(super) struct Filling {
     pub(super) repository: Repository,
     pub(super) times: Times,
     pub(super) producers: ProducerIds,
+    pub(super) erasures: Arc<Erasures>,
     is_resumed: bool,
     backup: Option<u64>,
 }
@@ -40,7 +42,7 @@ impl Filling {
 pub(super) async fn fill_topics(
     leaders: &Arc<Leaders>,
     repository: &Repository,
-    RestorePlan { snapshot, names, views, marks }: &mut RestorePlan,
+    RestorePlan { snapshot, names, views, marks, erasures }: &mut RestorePlan,
     planned: &[Planned],
     recovered: &mut Recovered,
     notes: Notes<'_>,
@@ -68,6 +70,7 @@ pub(super) async fn fill_topics(
         repository: repository.clone(),
         times: snapshot.times,
         producers,
+        erasures: Arc::clone(erasures),
         is_resumed: marks.any().is_some(),
         backup: snapshot.numbers.first().copied(),
     });
@@ -140,6 +143,7 @@ async fn fill(filling: &Filling, name: TopicPartition, id: Uuid, history: Histor
         }
         let damaged = |problem| Error::damaged(&piece.place(), problem);
         for batch in cut.apply(piece, &filling.repository.piece(piece).await?).map_err(damaged)? {
+            let batch = filling.erasures.apply(&name, batch).map_err(damaged)?;
             import.push(filling.producers.apply(batch).map_err(damaged)?).await?;
         }
     }

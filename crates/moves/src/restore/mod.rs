@@ -5,6 +5,7 @@
 
 mod closed;
 mod cut;
+mod erasures;
 mod fill;
 mod groups;
 pub(crate) mod marks;
@@ -31,6 +32,7 @@ use crate::leaders::Leaders;
 use crate::manifest::{OFFSETS_TOPIC, Topic};
 use crate::{Notes, Repository, Result, coordinators};
 pub(crate) use cut::each_record;
+use erasures::{Erasures, Restoring};
 use groups::Groups;
 use marks::Marks;
 pub use point::Point;
@@ -52,6 +54,8 @@ pub enum Part {
     Users,
     /// ACLs.
     Acls,
+    /// The erasures that the cluster remembers. Without them, erased records return.
+    Erasures,
 }
 
 /// What is restored, and under which names.
@@ -71,6 +75,8 @@ pub struct RestoreOptions<'a> {
     pub skipped: BTreeSet<Part>,
     /// Whether it claims the object store, and takes from there what that has of tiered and diskless topics.
     pub recovers: bool,
+    /// Whether topics keep their retention even if it deletes the restored records at once.
+    pub keeps_retention: bool,
     /// Whether it only checks, and changes nothing.
     pub is_dry_run: bool,
 }
@@ -100,6 +106,7 @@ struct RestorePlan {
     /// The source of each view.
     views: BTreeMap<String, String>,
     marks: Marks,
+    erasures: Arc<Erasures>,
 }
 
 /// Restores topics with their offsets, and what else the backup has.
@@ -129,10 +136,17 @@ pub async fn restore(
         false => Groups::default(),
     };
     shortfalls.append(&mut groups.shortfalls);
+    if options.has(Part::Erasures) {
+        let (erasures, unapplied) =
+            Erasures::read(admin, &plan.restoring(&recovered), time_ms).await?;
+        plan.erasures = Arc::new(erasures);
+        shortfalls.extend(unapplied);
+    }
     let leaders = Arc::new(Leaders::new(admin));
     // A broker that restarts gets its replicas too.
     let target = (admin.endpoints(true).await?.nodes.len(), admin.environment().clock.wall_ms().0);
-    let mut planned = plan_topics(&plan.snapshot, &plan.names, &plan.views, options, target, notes);
+    let mut planned =
+        plan_topics(&plan.snapshot, &plan.names, &plan.views, options, target, notes)?;
     topics::check(&leaders, &mut planned, &plan.marks).await?;
     plan.check_rights(admin, &recovered, &groups, options).await?;
     room::check_disks(admin, repository, &plan.snapshot, &planned, notes).await?;
@@ -147,13 +161,20 @@ pub async fn restore(
         .extend(recovered.names().into_iter().filter(|it| !plan.names.contains_key(*it)).cloned());
     let (group_count, state) = (groups.len(), std::mem::take(&mut plan.snapshot.state));
     check_state(admin, &state, &topics, options).await?;
+    let denials = rights::denials(admin, &state, &plan.names, options).await?;
     if options.is_dry_run {
         let here = leaders.refresh().await?;
         recovered.survey(&leaders, repository, &plan.marks, &here).await?;
     } else {
+        denials.create(admin, notes).await?;
         let filling =
             fill::fill_topics(&leaders, repository, &mut plan, &planned, &mut recovered, notes);
         groups.commit(admin, &Box::pin(filling).await?).await?;
+        if let count @ 1.. = plan.erasures.removed() {
+            notes(format!(
+                "{count} record(s) of the backup are left out, because this cluster has erased them."
+            ));
+        }
     }
     // Only now, because a client may have created a topic in the meantime.
     let others = match options.has(Part::Settings) {
@@ -191,7 +212,7 @@ impl RestorePlan {
             let views = views(&snapshot, &admin.describe_all_topics().await?, &mut names, notes);
             let identity = (source, &snapshot.numbers, snapshot.times.at_ms, &names);
             let marks = Marks::read(admin, &identity).await?;
-            Ok(Self { snapshot, names, views, marks })
+            Ok(Self { snapshot, names, views, marks, erasures: Arc::default() })
         };
         if options.point == Point::Newest {
             let unfinished = Marks::all(admin, &coordinators::groups(admin).await?).await?;
@@ -204,6 +225,14 @@ impl RestorePlan {
             }
         }
         of(options.point, notes).await
+    }
+
+    fn restoring<'a>(&'a self, recovered: &'a Recovered) -> Vec<Restoring<'a>> {
+        let restoring = self.snapshot.topics.iter().filter_map(|(old, (saved, histories))| {
+            let name = self.names.get(old).or(recovered.topics.contains_key(old).then_some(old))?;
+            Some(Restoring { saved, name, partitions: histories.len() })
+        });
+        restoring.collect()
     }
 
     async fn groups(
@@ -294,7 +323,8 @@ fn title(resource: &ConfigResource) -> String {
 
 impl RestoreOptions<'_> {
     fn has(&self, part: Part) -> bool {
-        !self.skipped.contains(&part) && (part == Part::Groups || self.filter.is_none())
+        !self.skipped.contains(&part)
+            && (matches!(part, Part::Groups | Part::Erasures) || self.filter.is_none())
     }
 
     fn selects(&self, topic: &str) -> bool {
@@ -369,26 +399,32 @@ fn plan_topics(
     options: &RestoreOptions<'_>,
     (brokers, now_ms): (usize, i64),
     notes: Notes<'_>,
-) -> Vec<Planned> {
+) -> Result<Vec<Planned>> {
     let plan = |(saved, histories): &(Topic, Vec<History>), name: &String| {
         let new = NewTopic::new(name, histories.len() as i32);
         if let Some(source) = views.get(name) {
-            return Planned::view(saved, new, source, brokers);
+            return Ok(Planned::view(saved, new, source, brokers));
         }
         let new = NewTopic { configs: options.settings.clone(), ..new };
         let planned = Planned::new(saved, new, brokers, notes);
         let pieces = histories.iter().flat_map(|it| &it.pieces);
         let oldest_ms = pieces.map(|it| it.first_ms).filter(|ms| *ms >= 0).min();
-        let is_due = |retention_ms: i64| {
-            now_ms.saturating_sub(snapshot.times.decided_ms) > retention_ms / 2
-                || oldest_ms.is_some_and(|ms| now_ms - ms > retention_ms)
-        };
-        if planned.retention_ms().is_some_and(is_due) {
+        let Some(retention_ms) = planned.retention_ms() else { return Ok(planned) };
+        let is_old = now_ms.saturating_sub(snapshot.times.decided_ms) > retention_ms / 2;
+        let age_ms = oldest_ms.map_or(0, |ms| now_ms - ms);
+        // The oldest segment of any topic has records of up to twice that age, which the source was about to delete.
+        let is_lost = age_ms > retention_ms && (is_old || age_ms / 2 > retention_ms);
+        if is_lost && !options.keeps_retention && !options.settings.contains_key("retention.ms") {
+            return refuse(format!(
+                "nothing was restored, because retention.ms={retention_ms} would delete restored records of {name} at once. Add --config retention.ms=-1 to keep them, or --keep-retention"
+            ));
+        }
+        if is_old || age_ms > retention_ms {
             notes(format!(
                 "Retention will soon delete records of {name}; --config retention.ms=-1 keeps them."
             ));
         }
-        planned
+        Ok(planned)
     };
     let (views, topics): (Vec<_>, Vec<_>) = names.iter().partition(|it| views.contains_key(it.1));
     topics

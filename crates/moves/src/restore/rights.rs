@@ -7,6 +7,9 @@ use kalda_client::{Admin, ErrorCode};
 use kalda_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 use super::point::History;
+use super::{Part, RestoreOptions};
+use crate::cluster_state::ClusterState;
+use crate::denials::{self, Denials, Names};
 use crate::error::refuse;
 use crate::leaders::any_broker;
 use crate::retries::Retries;
@@ -19,6 +22,23 @@ pub(super) fn to_fill(histories: &[History]) -> Vec<Operation> {
         .into_iter()
         .chain(moves_start)
         .collect()
+}
+
+/// What protects the originals, in this cluster or in the backup, and would not protect the restored topics.
+pub(super) async fn denials(
+    admin: &Admin,
+    state: &ClusterState,
+    names: &BTreeMap<String, String>,
+    options: &RestoreOptions<'_>,
+) -> Result<Denials> {
+    let mut acls = denials::visible_acls(admin).await?.unwrap_or_default();
+    if !options.skipped.contains(&Part::Acls) {
+        acls.extend(state.saved_acls()?);
+    }
+    let names = names.iter().map(|(original, copy)| Names { original, copy });
+    // A whole restore brings the ACLs of the old names back by itself.
+    let names = names.filter(|names| names.original != names.copy || !options.has(Part::Acls));
+    Denials::plan(admin, &acls, &Vec::from_iter(names)).await
 }
 
 /// The topics need not exist.

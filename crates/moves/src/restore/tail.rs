@@ -102,7 +102,7 @@ impl Tail {
                     open.insert(id, saved.producer_epoch);
                 }
                 end = saved.last_offset().0 + 1;
-                import.push(batch).await?;
+                import.push(filling.erasures.apply(&self.name, batch).map_err(damaged)?).await?;
             }
         }
         for (offset, (id, epoch)) in (end..).zip(open) {

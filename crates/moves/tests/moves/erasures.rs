@@ -11,6 +11,22 @@ async fn order(cluster: &Cluster, key: &str) -> Order {
     erase::prepare(&cluster.admin, "t", wanted, &kalda_env::OsRng).await.unwrap()
 }
 
+/// Returns the id of the order, which stays open.
+pub(super) async fn sweep_key(cluster: &Cluster, key: &[u8]) -> u64 {
+    let admin = &cluster.admin;
+    let order =
+        erase::prepare(admin, "t", Wanted::Key(key, None), &kalda_env::OsRng).await.unwrap();
+    let mut report = ErasureReport::new("t", erase::place(admin, "t", &order).await.unwrap());
+    while !report.is_complete() {
+        report.ask_all(admin).await.unwrap();
+    }
+    order.id
+}
+
+pub(super) async fn erase_key(cluster: &Cluster, key: &[u8]) {
+    erase::close(&cluster.admin, "t", sweep_key(cluster, key).await).await.unwrap();
+}
+
 fn topic_of((cluster_id, id): &(String, String)) -> erase::ErasedTopic<'_> {
     erase::ErasedTopic { cluster_id, name: "t", id }
 }
@@ -258,4 +274,35 @@ async fn an_erasure_removes_only_its_own_copies_of_abandoned_shrinks_and_waits_f
     }
     complete(&cluster, &order).await;
     assert_eq!([before, current, other].map(|it| it.exists()), [false, false, true]);
+}
+
+#[tokio::test]
+async fn a_restore_leaves_out_what_the_cluster_has_erased_since_the_backup() {
+    let (cluster, bucket) = (Cluster::start(&[]).await, MemoryBucket::new());
+    cluster.create("t", 1, &[]).await;
+    write(&cluster.producer(), "t", "a secret withdrawn").await;
+    cluster.save(&bucket).await.unwrap();
+    erase_key(&cluster, b"secret").await;
+    erase::withdraw(&cluster.admin, "t", sweep_key(&cluster, b"withdrawn").await).await.unwrap();
+    write(&cluster.producer(), "t", "secret").await;
+    let later = MemoryBucket::new();
+    cluster.save(&later).await.unwrap();
+
+    for (bucket, name, expected) in [(&bucket, "old", "a withdrawn"), (&later, "new", "a secret")] {
+        assert_eq!(cluster.restore_as(bucket, Point::Newest, name).await.unwrap().shortfalls, []);
+        assert_eq!(cluster.values(name).await, expected);
+    }
+
+    // A restored topic has another id.
+    cluster.admin.delete_topic("t").await.unwrap();
+    cluster.restore_as(&bucket, Point::Newest, "t").await.unwrap();
+    erase_key(&cluster, b"a").await;
+    cluster.restore_as(&bucket, Point::Newest, "again").await.unwrap();
+    assert_eq!(cluster.values("again").await, "withdrawn");
+
+    let renames = [("t".to_owned(), "all".to_owned())].into();
+    let (filter, skipped) = (|name: &str| name == "t", [kalda_moves::Part::Erasures].into());
+    let options = RestoreOptions { filter: Some(&filter), renames, skipped, ..Default::default() };
+    cluster.restore(&bucket, &options).await.unwrap();
+    assert_eq!(cluster.values("all").await, "a secret withdrawn");
 }

@@ -61,13 +61,16 @@ async fn a_dry_run_finds_too_little_room_lost_packs_and_expired_records() {
     source.create("old", 1, &[("retention.ms", "604800000")]).await;
     source.producer().send(record("old", "a").timestamp(1)).await.unwrap().await.unwrap();
     source.save(&bucket).await.unwrap();
+    let expiring = RestoreOptions { keeps_retention: true, ..DRY() };
     for limit in [("log.retention.total.bytes", "1500000"), ("log.dir.free.bytes.min", "1000TB")] {
-        let error = Cluster::start(&[limit]).await.restore(&bucket, &DRY()).await.unwrap_err();
+        let error = Cluster::start(&[limit]).await.restore(&bucket, &expiring).await.unwrap_err();
         assert!(error.to_string().contains("the restore needs 180"), "{error}");
     }
     let (target, notes) = (Cluster::start(&[]).await, Mutex::new(Vec::new()));
     let note = |note| notes.lock().push(note);
-    kalda_moves::restore(&target.admin, &repository(&bucket), &DRY(), &note).await.unwrap();
+    let error = target.restore(&bucket, &DRY()).await.unwrap_err();
+    assert!(error.to_string().contains("would delete restored records of old at once"), "{error}");
+    kalda_moves::restore(&target.admin, &repository(&bucket), &expiring, &note).await.unwrap();
     assert_eq!(
         *notes.lock(),
         ["Retention will soon delete records of old; --config retention.ms=-1 keeps them."]

@@ -40,6 +40,7 @@ pub(crate) async fn select(cx: &RequestContext, query: Query) -> Result<String, 
                 hidden_topics: hidden.len(),
                 hidden_user_topics: Some(hidden.iter().filter(|it| is_of_user(&it.name)).count()),
                 erasures: erasures.collect(),
+                is_open_by_default: broker.cluster.access_control.is_open_by_default(),
                 schedule: broker.backups.state(),
                 next_producer_id: image.next_producer_id,
                 coordinators: [InternalTopic::OFFSETS.name, InternalTopic::TRANSACTIONS.name]

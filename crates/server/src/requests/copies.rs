@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kalda_extensions::calls::copies::Query;
 use kalda_extensions::state::hold::{Hold, NOTE, StoredHold};
+use kalda_extensions::state::ledger::{Entry, FORGOTTEN, Follower, Ledger};
 use kalda_metadata::ConfigResource;
 use kalda_model::BrokerId;
 use kalda_moves::query::Consumers;
@@ -25,6 +26,8 @@ pub(super) async fn serve(cx: &RequestContext, query: Query) -> String {
         Query::Release(copier) => json!(release(cx, &copier).await),
         Query::Compacted(topic) => json!(compacted(cx, &topic).await),
         Query::Consumers(topic) => json!(consumers(cx, &topic)),
+        Query::Erasures(sequence) => json!(erasures(cx, sequence)),
+        Query::Followed(copier) => json!(followed(cx, &copier)),
     };
     result.to_string()
 }
@@ -57,6 +60,33 @@ async fn release(cx: &RequestContext, copier: &str) -> Option<usize> {
         store(cx, hold).await.then_some(())?;
     }
     Some(count)
+}
+
+/// A client that may read a topic could have seen its keys. A restore needs the entries for names that it may not read.
+fn erasures(cx: &RequestContext, sequence: i64) -> Ledger {
+    let (image, access) = (cx.broker.node.image(), cx.access());
+    let shows_all = access.shows(Operation::Alter, ResourceKind::Cluster, CLUSTER_NAME);
+    let is_shown = |entry: &Entry| {
+        shows_all || access.shows(Operation::Read, ResourceKind::Topic, &entry.topic)
+    };
+    Ledger {
+        entries: image.erasures_after(sequence).filter(is_shown).collect(),
+        last_sequence: image.last_erasure_sequence(),
+        forgotten_ms: image.ledger().get(FORGOTTEN).and_then(|text| text.parse().ok()),
+    }
+}
+
+fn followed(cx: &RequestContext, copier: &str) -> Vec<Follower> {
+    let (image, access) = (cx.broker.node.image(), cx.access());
+    let mut followers = image.erasure_followers(cx.broker.node.clock.wall_ms());
+    followers.retain(|follower| {
+        let topic = follower.topic_id.parse().ok().and_then(|id| image.topics.by_id(id));
+        follower.copier == copier
+            && topic.is_some_and(|topic| {
+                access.shows(Operation::Read, ResourceKind::Topic, &topic.name)
+            })
+    });
+    followers
 }
 
 async fn compacted(cx: &RequestContext, topic: &str) -> BTreeMap<i32, i64> {

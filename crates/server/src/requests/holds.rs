@@ -15,7 +15,7 @@ pub(crate) fn jobs(node: &Node, image: &Image) -> Vec<JobStatus> {
     for StoredHold { renewed_ms, hold, .. } in image.holds_at(node.clock.wall_ms()) {
         for (id, offsets) in &hold.offsets {
             let topic = id.parse().ok().and_then(|id| image.topics.by_id(id));
-            let count = offsets.values().filter(|offset| **offset != RELEASED).count();
+            let count = offsets.range(0..).filter(|(_, offset)| **offset != RELEASED).count();
             if let Some(topic) = topic.filter(|it| count > 0 && is_compacted(node, image, it)) {
                 let key = (hold.copier.clone(), topic.name.to_string());
                 held.entry(key).or_insert((0, renewed_ms)).0 += count;

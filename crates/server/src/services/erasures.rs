@@ -20,8 +20,6 @@ use crate::requests::keys::erase::close;
 
 /// The pause between two looks at the orders.
 const PAUSE: Duration = Duration::from_secs(5);
-/// Two clean rounds, one that asks for the backups, and one that finds them done.
-const ROUNDS_MAX: usize = 4;
 /// An erasure that takes longer needs an operator.
 const LATE_MS: i64 = 3_600_000;
 /// How long a complete order stays, so that `--resume` can print its report.
@@ -88,15 +86,7 @@ impl Followed {
             // A broker may have returned with an old disk, or the backups may have moved.
             *report = ErasureReport::new(&report.topic, report.order.clone());
         }
-        for _ in 0..ROUNDS_MAX {
-            if report.is_complete() {
-                break;
-            }
-            report.ask_all(admin).await?;
-            if report.open().any(|(_, place)| !place.kind.comes_last()) {
-                break;
-            }
-        }
+        report.advance(admin).await?;
         let (topic, id) = (&report.topic, report.order.id);
         if !report.is_complete() {
             self.done_ms = None;
@@ -105,11 +95,7 @@ impl Followed {
             } else {
                 State::Running
             };
-            // Backups and tables wait for every other place, so they are the cause only if nothing else is open.
-            let open = report.open().min_by_key(|(_, place)| place.kind.comes_last());
-            let detail = open
-                .map(|(at, place)| format!("waits for {}: {}", place.name(*at), place.waits_for));
-            return Ok((state, detail.unwrap_or_default()));
+            return Ok((state, report.waits_for()));
         }
         if self.done_ms.is_none() {
             tracing::info!("the erasure {id:016x} in {topic} is complete");

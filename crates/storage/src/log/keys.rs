@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use kalda_env::{DiskFile, OpenMode};
 use kalda_model::{LeaderEpoch, Offset};
-use kalda_records::erase::key_hash;
+use kalda_records::erase::{KeyMark, key_hash};
 use kalda_records::{BATCH_OVERHEAD, crc32c};
 
 use super::Log;
@@ -105,6 +105,7 @@ impl KeyIndexes {
         let Some(source) = self.source_at(base.0) else { return Ok(()) };
         let (home, path) = (&self.home, self.home.path(base.0, KEYS));
         let mut last = self.zones(base.0).ok().and_then(|(_, mut zones)| zones.pop());
+        last = last.filter(|zone| zone.head.has_marks);
         if last.map_or(0, |zone| zone.head.end_position) >= source.size {
             return Ok(());
         }
@@ -127,6 +128,7 @@ impl KeyIndexes {
             if !batch.is_control() {
                 each_record(&batch, home, source, self.record_bytes_max, |record| {
                     record.key.into_iter().for_each(|key| draft.add_key(key_hash(key)));
+                    KeyMark::of(&record).into_iter().for_each(|mark| draft.add_key(mark.hash()));
                     Ok(())
                 })?;
             }

@@ -48,13 +48,14 @@ pub(super) fn command() -> Command {
         Command::of_cluster("verify", "Reads both clusters, and compares them.", |it| run(it, verify))
             .args([source_config()]),
         Command::of_cluster("switch", "Waits for the last records and offsets, and lets clients continue here.", |it| run(it, switch))
-            .example("mirror switch --all --fence")
+            .example("mirror switch --all")
             .args([
                 flag("all", "Switch all topics and groups, and end the mirror."),
                 option("topic", "TOPIC", "Switch this topic. Can be repeated."),
                 option("group", "GROUP", "Switch this group. Can be repeated."),
-                flag("fence", "Make the topics of the source refuse records, so that its clients need not be stopped."),
-                option("quiet-time", "TIME", "How long the source must have no new record or commit (default: 3s, or 10s with --fence)."),
+                flag("fence", "Make the topics of the source refuse records, so that its clients need not be stopped. This is the default."),
+                flag("no-fence", "Leave the source open. Records that it gets after the switch are lost.").conflicts_with("fence"),
+                option("quiet-time", "TIME", "How long the source must have no new record or commit (default: 10s, or 3s without a fence)."),
                 option("timeout", "TIME", "How long to wait for that (default: 5m)."),
                 flag("force", "Do not ask the source. What is not copied is lost, and open transactions are aborted."),
                 source_config(),
@@ -270,8 +271,8 @@ async fn switch(target: &Admin, parsed: &Parsed, format: Format) -> Outcome {
         let invalid = || Failure::usage(format!("--{option} takes a time such as 10s or 5m."));
         ms.map(|ms| Duration::from_millis(ms.unsigned_abs())).ok_or_else(invalid)
     };
-    let is_fenced = parsed.has("fence");
-    if is_fenced && (parsed.has("group") || parsed.has("force")) {
+    let is_fenced = !["no-fence", "group", "force"].into_iter().any(|name| parsed.has(name));
+    if parsed.has("fence") && !is_fenced {
         return Err(Failure::usage(
             "--fence needs --topic or --all, and cannot be used with --force.",
         ));

@@ -31,13 +31,21 @@ pub(super) fn command() -> Command {
             option("topic", "PATTERN", "Restore only these topics and the offsets of groups in them. Can be repeated."),
             option("rename", "OLD=NEW", "Restore a topic under another name. Can be repeated."),
             option("config", "NAME=VALUE", "A setting for all restored topics. Can be repeated."),
-            option("skip", "PARTS", "Do not restore these: groups, settings, quotas, users, acls. A cluster without an authorizer needs --skip acls if the backup has some."),
+            option("skip", "PARTS", "Do not restore these: groups, settings, quotas, users, acls, erasures. A cluster without an authorizer needs --skip acls if the backup has some. With --skip erasures, records that were erased since the backup return."),
+            keep_retention(),
             flag("recover", "After the loss of all disks: claim the object store, and take the best of it and the backup for each tiered or diskless partition.").conflicts_with_all(["at", "rename"]),
             yes().help("Do not ask before the cluster takes the store."),
             dry_run().help("Check and print what would be restored, without doing it."),
             exclude(),
         ])
         .args(formats())
+}
+
+pub(crate) fn keep_retention() -> clap::Arg {
+    flag(
+        "keep-retention",
+        "Write the records even if the retention of their topic deletes them at once.",
+    )
 }
 
 fn run(request: &Request) -> Outcome {
@@ -57,6 +65,7 @@ fn run(request: &Request) -> Outcome {
         renames: pairs(parsed, "rename")?,
         settings: settings(parsed)?,
         skipped: skipped.collect::<Outcome<_>>()?,
+        keeps_retention: parsed.has("keep-retention"),
         recovers: parsed.has("recover"),
         is_dry_run: parsed.has("dry-run"),
     };
@@ -166,9 +175,10 @@ fn part(name: &str) -> Outcome<Part> {
         "quotas" => Part::Quotas,
         "users" => Part::Users,
         "acls" => Part::Acls,
+        "erasures" => Part::Erasures,
         _ => {
             return Err(Failure::usage(format!(
-                "--skip takes groups, settings, quotas, users and acls: {name}"
+                "--skip takes groups, settings, quotas, users, acls and erasures: {name}"
             )));
         }
     })

@@ -5,9 +5,10 @@ use std::pin::pin;
 use std::task::Poll;
 
 use kalda_client::admin::ResourceType;
-use kalda_moves::erase::{self, ErasureReport, Wanted};
+use kalda_moves::erase;
 
 use super::*;
+use crate::erasures::{erase_key, sweep_key};
 
 const COMPACTED: &[(&str, &str)] =
     &[("cleanup.policy", "compact"), ("delete.retention.ms", "0"), SMALL_SEGMENTS, ALWAYS_DIRTY];
@@ -24,17 +25,6 @@ async fn compact(cluster: &Cluster, topic: &str) {
             .all(|it| it.0 == 0 || it.0 > 2 && it.2.as_deref() == Some(b"z"))
     })
     .await;
-}
-
-async fn erase_key(cluster: &Cluster, key: &[u8]) {
-    let admin = &cluster.admin;
-    let order =
-        erase::prepare(admin, "t", Wanted::Key(key, None), &kalda_env::OsRng).await.unwrap();
-    let mut report = ErasureReport::new("t", erase::place(admin, "t", &order).await.unwrap());
-    while !report.is_complete() {
-        report.ask_all(admin).await.unwrap();
-    }
-    erase::close(admin, "t", order.id).await.unwrap();
 }
 
 #[tokio::test]
@@ -181,11 +171,35 @@ async fn a_forced_switch_names_a_split_transaction() {
 }
 
 #[tokio::test]
-async fn a_topic_is_not_switched_with_records_that_the_source_has_erased() {
-    let pair = Pair::new("anna bob").await;
+async fn a_mirror_erases_what_the_source_has_erased_while_it_was_down() {
+    let mut pair = Pair::new("cleo anna bob").await;
+    erase_key(&pair.source, b"cleo").await;
+    pair.start().await.unwrap();
+    pair.reaches("t", 3).await;
+    let followers =
+        async |source: &Admin| erase::mirrors(source, "t").await.unwrap().unwrap().followers;
+    until(async || followers(&pair.source.admin).await.len() == 1).await;
+    let before = followers(&pair.source.admin).await[0].sequence;
+
+    pair.target.broker.stop().await;
+    erase_key(&pair.source, b"anna").await;
+    write(&pair.source.producer(), "t", "anna").await;
+    pair.target.broker.restart().await;
+    until(async || followers(&pair.source.admin).await[0].sequence > before).await;
+    pair.reaches("t", 4).await;
+    assert_eq!(pair.target.values("t").await, "bob anna");
+    pair.switch(Scope::All, 60).await.unwrap();
+    assert_eq!(followers(&pair.source.admin).await, []);
+}
+
+#[tokio::test]
+async fn a_topic_is_not_switched_with_records_that_only_the_source_has_erased() {
+    let mut pair = Pair::new("anna bob").await;
     pair.start().await.unwrap();
     pair.reaches("t", 2).await;
-    erase_key(&pair.source, b"anna").await;
+    pair.target.broker.stop().await;
+    erase::withdraw(&pair.source.admin, "t", sweep_key(&pair.source, b"anna").await).await.unwrap();
+    pair.target.broker.restart().await;
     let refused = pair.switch(Scope::All, 60).await.unwrap_err().to_string();
     assert!(refused.contains("has erased records in t"), "{refused}");
     erase_key(&pair.target, b"anna").await;

@@ -1,9 +1,10 @@
 //! What clients may do: the authorizer of this node, and the audit log.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kalda_env::Clock;
-use kalda_metadata::Image;
+use kalda_metadata::{Image, shrink};
 use kalda_protocol::{ApiKey, ErrorCode};
 use kalda_security::{
     Acl, AclFilter, Authorizer, CLUSTER_NAME, Operation, Principal, ResourceKind, Rule, Verdict,
@@ -31,6 +32,27 @@ struct Rules {
     authorizer: Arc<Authorizer>,
     /// Whether an entry applies only to some addresses.
     name_hosts: bool,
+    /// The topic that each staging topic of a shrink is a copy of.
+    originals: Arc<BTreeMap<String, String>>,
+}
+
+impl Rules {
+    /// Nobody sees the copy of a shrink who may not see its original.
+    fn authorize(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        kind: ResourceKind,
+        name: &str,
+    ) -> Verdict<'_> {
+        let of = |name| {
+            self.authorizer.authorize(caller.identity(), caller.address, operation, kind, name)
+        };
+        let shows = kind == ResourceKind::Topic
+            && matches!(operation, Operation::Read | Operation::Describe);
+        let original = self.originals.get(name).filter(|_| shows).map(|original| of(original));
+        original.filter(|verdict| !verdict.is_allowed).unwrap_or_else(|| of(name))
+    }
 }
 
 /// The last operation that the authorizer allowed a client. Most clients repeat it, and finding the
@@ -93,17 +115,23 @@ impl AccessControl {
                 .is_some_and(|value| value.eq_ignore_ascii_case("true")),
             ..Authorizer::default()
         };
-        let rules = Rules { version: 0, authorizer: Arc::new(authorizer), name_hosts: false };
+        let rules = Rules {
+            version: 0,
+            authorizer: Arc::new(authorizer),
+            name_hosts: false,
+            originals: Arc::default(),
+        };
         Ok(Self { authorizer: Some(RwLock::new(rules)), audit })
     }
 
     /// Takes over the entries of new metadata.
     pub(crate) fn update(&self, before: &Image, after: &Image) {
         let Some(rules) = &self.authorizer else { return };
-        if before.shares_security_with(after) {
+        let originals = Arc::new(shrink::originals(after));
+        let Rules { version, authorizer, originals: known, .. } = rules.read().clone();
+        if before.shares_security_with(after) && known == originals {
             return;
         }
-        let Rules { version, authorizer, .. } = rules.read().clone();
         let mut new = Authorizer::clone(&authorizer);
         for removed in before.acls().filter(|acl| !after.has_acl(acl.id)) {
             new.acls.remove(removed.id);
@@ -118,7 +146,8 @@ impl AccessControl {
             }
         }
         let name_hosts = after.acls().any(|acl| acl.host != "*");
-        *rules.write() = Rules { version: version + 1, authorizer: Arc::new(new), name_hosts };
+        *rules.write() =
+            Rules { version: version + 1, authorizer: Arc::new(new), name_hosts, originals };
     }
 
     /// The entries that a filter finds.
@@ -150,6 +179,13 @@ impl AccessControl {
         self.authorizer.is_some()
     }
 
+    /// Whether a resource without any entry is open to all.
+    pub(crate) fn is_open_by_default(&self) -> bool {
+        self.authorizer
+            .as_ref()
+            .is_none_or(|rules| rules.read().authorizer.allow_everyone_if_no_acl_found)
+    }
+
     /// Whether the rights of a principal depend on its address.
     pub(crate) fn depends_on_address(&self) -> bool {
         self.authorizer.as_ref().is_some_and(|rules| rules.read().name_hosts)
@@ -159,9 +195,8 @@ impl AccessControl {
     /// request.
     pub(crate) fn shows_topic(&self, caller: &Caller, topic: &str) -> bool {
         let Some(rules) = &self.authorizer else { return true };
-        let authorizer = Arc::clone(&rules.read().authorizer);
-        let (operation, kind) = (Operation::Describe, ResourceKind::Topic);
-        authorizer.authorize(caller.identity(), caller.address, operation, kind, topic).is_allowed
+        let rules = rules.read().clone();
+        rules.authorize(caller, Operation::Describe, ResourceKind::Topic, topic).is_allowed
     }
 
     /// Whether this principal may do everything without an ACL.
@@ -313,7 +348,7 @@ impl Access<'_> {
 
     fn decide(&self, operation: Operation, kind: ResourceKind, name: &str, audit: Audit) -> bool {
         let caller = self.caller;
-        let Some(Rules { version, authorizer, .. }) = &self.rules else {
+        let Some(rules @ Rules { version, .. }) = &self.rules else {
             if audit == Audit::All && self.audit.has_change(operation) {
                 let verdict = Rule::DefaultAllow.into();
                 self.record(operation, kind, name, verdict);
@@ -327,8 +362,7 @@ impl Access<'_> {
         if !has_successes && caller.allowed.is(*version, operation, kind, name) {
             return true;
         }
-        let verdict =
-            authorizer.authorize(caller.identity(), caller.address, operation, kind, name);
+        let verdict = rules.authorize(caller, operation, kind, name);
         if has_successes || (!verdict.is_allowed && audit == Audit::All) {
             self.record(operation, kind, name, verdict);
         }

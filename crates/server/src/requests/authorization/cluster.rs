@@ -323,9 +323,10 @@ impl Authorize for DescribeConfigsRequest {
 }
 
 /// A broker writes an order when it has checked the client's right to erase, and notes its store, tables and holds.
-const NOTES: [&str; 4] = [
+const NOTES: [&str; 5] = [
     kalda_extensions::settings::ERASE_ORDERS,
     kalda_extensions::state::hold::NOTE,
+    kalda_extensions::state::ledger::WITHDRAWAL,
     kalda_extensions::state::store::NOTE,
     kalda_extensions::tables::LOCATIONS,
 ];

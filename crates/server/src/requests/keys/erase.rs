@@ -4,6 +4,7 @@
 use kalda_extensions::calls::erase::{Query, Reply};
 use kalda_extensions::settings::ERASE_ORDERS;
 use kalda_extensions::state::erasure::Order;
+use kalda_extensions::state::ledger::{Mirrors, WITHDRAWAL};
 use kalda_metadata::{ConfigResource, Image};
 use kalda_protocol::ErrorCode;
 use serde_json::json;
@@ -59,7 +60,19 @@ async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply
             }
             refusal
         }
-        Query::Close(id) => close(broker, topic, id, &cx.caller.principal.to_string()).await?,
+        Query::Close(id) | Query::Withdraw(id) => {
+            if matches!(query, Query::Withdraw(_)) && has(&image, topic, id) {
+                forget(broker, id).await?;
+            }
+            close(broker, topic, id, &cx.caller.principal.to_string()).await?
+        }
+        Query::Mirrors => {
+            let mut followers = image.erasure_followers(broker.node.clock.wall_ms());
+            followers.retain(|follower| follower.topic_id == known.id.to_string());
+            let sequence = |order: &Order| Some((order.id, image.remembered_erasure(order.id)?.0));
+            let sequences = orders_of(&image, topic).iter().filter_map(sequence).collect();
+            return Ok(Reply::Mirrors(Mirrors { followers, sequences }));
+        }
     };
     let orders = orders_of(&broker.node.image(), topic);
     Ok(refusal.map_or(Reply::Orders(orders.iter().map(Order::to_string).collect()), Reply::Refused))
@@ -67,6 +80,16 @@ async fn respond(cx: &RequestContext, topic: &str, query: Query) -> Result<Reply
 
 fn has(image: &Image, topic: &str, id: u64) -> bool {
     orders_of(image, topic).iter().any(|order| order.id == id)
+}
+
+/// Removes a withdrawn order from the ledger.
+async fn forget(broker: &Broker, id: u64) -> Result<(), ErrorCode> {
+    if broker.node.image().remembered_erasure(id).is_none() {
+        return Ok(());
+    }
+    let ledger = ConfigResource::ledger();
+    let noted = broker.cluster.note(&ledger, WITHDRAWAL, Change::Set, id.to_string()).await;
+    noted.map_err(|_| ErrorCode::RequestTimedOut)
 }
 
 /// Removes an order. Returns why the controller refuses, if it does.

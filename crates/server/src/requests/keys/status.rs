@@ -97,6 +97,7 @@ async fn of_partition(
         done_ms: erasure.done_ms.map(|ms| ms.0),
         waits_for: erasure.problem.clone().unwrap_or(progress),
         unreached: String::new(),
+        has_schema_keys: erasure.selection.has_met_mark(),
     }];
     match &replicas.tier {
         _ if !is_tiered => {}

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use kalda_model::{Offset, WallMs};
-use kalda_records::erase::{self, Erased, Selection};
+use kalda_records::erase::{self, Erased, KeyMark, Selection};
 use kalda_records::{BatchHeader, BatchView};
 
 use super::super::{KeyIndexes, Log};
@@ -111,7 +111,12 @@ impl Sweep {
         selection: &dyn Selection,
         pace: &mut Pace<'_>,
     ) -> Result<bool, CompactError> {
-        if selection.key_hash().is_some_and(|hash| self.indexes.rules_out(&self.source, hash)) {
+        let rules_out = |hash| self.indexes.rules_out(&self.source, hash);
+        // The report of an erasure says whether a key may have a schema. One such key is enough for that.
+        if selection.key_hash().is_some_and(rules_out)
+            && (selection.has_met_mark()
+                || KeyMark::ALL.map(KeyMark::hash).into_iter().all(rules_out))
+        {
             return Ok(false);
         }
         let mut found = Erased::default();

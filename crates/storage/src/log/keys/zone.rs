@@ -16,9 +16,12 @@ use std::ops::Range;
 
 use bytes::{Buf as _, BufMut as _};
 use kalda_env::DiskFile;
+use kalda_records::erase::KeyMark;
 use kalda_records::{BATCH_OVERHEAD, BatchView, crc32c};
 
-const MAGIC: u32 = u32::from_be_bytes(*b"KEY1");
+const MAGIC: &[u8] = b"KEY2";
+/// Such zones stay valid, because the index of a tiered segment cannot be built again.
+const MAGIC_WITHOUT_MARKS: &[u8] = b"KEY1";
 const HEAD_BYTES: usize = 56;
 const LINE_BYTES: u64 = 12;
 const CHUNK_BITS: u32 = 12;
@@ -31,6 +34,8 @@ const ENTRIES_PER_BUCKET: u32 = 256;
 /// What a zone describes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Head {
+    /// Whether it has an entry for each [`KeyMark`] of a chunk.
+    pub(super) has_marks: bool,
     entries: u32,
     chunks: u32,
     /// The first offset, and the offset after the last batch.
@@ -74,8 +79,8 @@ impl Head {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
-        [MAGIC, self.entries, self.chunks].into_iter().for_each(|it| out.put_u32(it));
+        let mut out = if self.has_marks { MAGIC } else { MAGIC_WITHOUT_MARKS }.to_vec();
+        [self.entries, self.chunks].into_iter().for_each(|it| out.put_u32(it));
         [self.start, self.end].into_iter().for_each(|it| out.put_i64(it));
         [self.last_position, self.end_position].into_iter().for_each(|it| out.put_u64(it));
         out.put_u32(self.witness);
@@ -87,6 +92,7 @@ impl Head {
     fn decode(bytes: &[u8]) -> Option<Self> {
         let mut rest = &bytes[4..];
         let head = Self {
+            has_marks: bytes.starts_with(MAGIC),
             entries: rest.get_u32(),
             chunks: rest.get_u32(),
             start: rest.get_i64(),
@@ -107,7 +113,7 @@ impl Head {
 
 impl Draft {
     pub(super) fn new(start: i64) -> Self {
-        let head = Head { start, end: start, ..Head::default() };
+        let head = Head { has_marks: true, start, end: start, ..Head::default() };
         Self { head, entries: vec![], chunk_ends: vec![], hashes: vec![], chunk_bytes: 0 }
     }
 
@@ -202,6 +208,9 @@ impl Zone {
     /// The disk failed, or the zone is damaged (`InvalidData`).
     pub(super) fn without(&self, file: &dyn DiskFile, hash: u32) -> io::Result<Vec<Range<i64>>> {
         let (head, damaged) = (&self.head, || io::Error::from(io::ErrorKind::InvalidData));
+        if !head.has_marks && KeyMark::ALL.iter().any(|mark| mark.hash() == hash) {
+            return Ok(Vec::new());
+        }
         let number = head.bucket_of(hash);
         let line = read(file, self.directory_at() + LINE_BYTES * u64::from(number), LINE_BYTES)?;
         let mut line = &line[..];
@@ -247,4 +256,16 @@ impl Zone {
 pub(super) fn read(file: &dyn DiskFile, position: u64, len: u64) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; len as usize];
     file.read_exact_at(&mut bytes, position).map(|()| bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_head_without_marks_keeps_its_format() {
+        let old = Head { has_marks: false, end: 7, ..Head::default() };
+        assert!(old.encode().starts_with(b"KEY1"));
+        assert_eq!(Head::decode(&old.encode()), Some(old));
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use kalda_records::erase::{Erased, Selection, key_hash};
+use kalda_records::erase::{Erased, KeyMark, Selection, key_hash};
 use kalda_records::{Compression, RecordView};
 
 use super::compact::{UNBOUNDED, compact, compacted, keyed, proceed, seen};
@@ -254,4 +254,13 @@ fn a_damaged_batch_stops_an_erasure() {
     rig.disk.damage(&rig.path(0, LOG), 70, |byte| byte ^ 1);
     let error = erase(&mut rig.log, &OfKey("secret")).unwrap_err();
     assert!(matches!(error, CompactError::Storage(StorageError::Records { .. })), "{error}");
+}
+
+#[test]
+fn an_index_marks_the_chunks_whose_keys_may_have_a_schema() {
+    let mut rig = Rig::new(LogConfig::default());
+    put(&mut rig, "a b c d \0\0\0\0\x01anna f");
+    index(&rig.log, Keyless::Index);
+    let absent = |mark: KeyMark| rig.log.key_indexes().look_up(mark.hash()).offsets;
+    assert_eq!(KeyMark::ALL.map(absent), [3, 6].map(|end| [Range { start: 0, end }]));
 }

@@ -13,9 +13,11 @@ use kalda_client::{Client, Properties};
 use kalda_extensions::state::store::{HALF_RESTORED, RESTORING};
 use kalda_inspect::reader::{Reader, Selection};
 use kalda_inspect::schema_ids::Origin;
+use kalda_moves::denials::{self, Denials, Names};
 use kalda_moves::placement::KeySample;
 
 use crate::commands::args::{flag, operand, option};
+use crate::commands::restore::keep_retention;
 use crate::commands::{Command, Request};
 use crate::connect::{block_on, client, client_of, gather};
 use crate::failure::{Failure, Outcome};
@@ -28,8 +30,8 @@ use super::file::Export;
 use super::journaled::Part;
 use super::line::{Abort, Count, Entry, Shape};
 use super::replica::Replica;
-use super::settings;
 use super::target::{self, Destination, Placement};
+use super::{expiry, settings};
 
 pub(super) fn copy_command() -> Command {
     Command::of_cluster("copy", "Copies the records to another topic or cluster.", run_copy)
@@ -83,8 +85,9 @@ pub(super) fn import_command() -> Command {
     .args(target_options())
 }
 
-fn target_options() -> [Arg; 5] {
+fn target_options() -> [Arg; 6] {
     [
+        keep_retention(),
         option("to-topic", "TOPIC", "The name of the new topic. (default: the same name)"),
         flag("by-key", "Choose partitions by key, not as in the source.")
             .conflicts_with_all(["keep-offsets", "keep-partitions"]),
@@ -179,7 +182,11 @@ async fn refuse_view_of_same(client: &Client, parsed: &Parsed) -> Outcome {
 async fn copy(from: &Client, to: &Client, parsed: &Parsed) -> Outcome {
     let (mut reader, shape) = open(from, parsed).await?;
     let keys = KeySample::read(&from.admin(), from.consumer()?, &shape.topic).await?;
+    let source_ms = expiry::retention_ms(&from.admin(), &shape.topic).await?;
     let mut target = open_target(Some(from), to, shape, keys, parsed).await?;
+    if !parsed.has("keep-retention") {
+        target.watch_retention(source_ms, None).await?;
+    }
     let progress = progress::bar("records");
     progress.set_length(reader.offsets_left());
     while let Some(records) = reader.next_of_all().await? {
@@ -256,11 +263,16 @@ async fn import(to: &Client, parsed: &Parsed) -> Outcome {
         Some(dir) => Source::Replica(Replica::open(dir, part)?),
         None => Source::Export(Export::open(parsed.value("file")?)?),
     };
-    let (mut shape, records, keys) = match &mut source {
-        Source::Export(export) => {
-            (export.shape.clone(), export.records, std::mem::take(&mut export.keys))
+    let (mut shape, records, oldest_ms, keys) = match &mut source {
+        Source::Export(export) => (
+            export.shape.clone(),
+            export.records,
+            export.oldest_ms,
+            std::mem::take(&mut export.keys),
+        ),
+        Source::Replica(replica) => {
+            (replica.shape(), replica.records, replica.oldest_ms, KeySample::default())
         }
-        Source::Replica(replica) => (replica.shape(), replica.records, KeySample::default()),
     };
     // A user who names another topic does not want the records in the one that they came from.
     if let Some(name) = parsed.value("topic")?
@@ -284,6 +296,9 @@ async fn import(to: &Client, parsed: &Parsed) -> Outcome {
     // Earlier releases exported the settings of a view as they were.
     shape.configs = settings::of_copy(&admin, &shape.topic, shape.configs).await?;
     let mut target = open_target(None, to, shape, keys, parsed).await?;
+    if !parsed.has("keep-retention") {
+        target.watch_retention(None, oldest_ms).await?;
+    }
     let progress = progress::bar("records");
     progress.set_length(records);
     while let Some(entry) = source.next()? {
@@ -324,9 +339,14 @@ async fn open_target(
         _ => Placement::Usual,
     };
     let guard = target::guard(from, client, &shape, parsed).await?;
-    if let Some(name) = parsed.value("to-topic")? {
-        shape.topic = name.to_owned();
-    }
+    let (admin, copy) =
+        (client.admin(), parsed.value("to-topic")?.unwrap_or(&shape.topic).to_owned());
+    // A file has no ACLs, but its topic may still have some in this cluster.
+    let acls = denials::visible_acls(&from.unwrap_or(client).admin()).await?.unwrap_or_default();
+    let names = Names { original: &shape.topic, copy: &copy };
+    let denials = Denials::plan(&admin, &acls, &[names]).await?;
+    denials.create(&admin, &|note| complain!("{note}")).await?;
+    shape.topic = copy;
     Destination::open(client, shape, placement, keys, guard).await
 }
 

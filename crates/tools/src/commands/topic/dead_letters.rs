@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 
 use kalda_client::{Admin, Client, ConsumedRecord};
 use kalda_env::{OsRng, Rng as _};
+use kalda_inspect::reader::Selection;
 use kalda_moves::erase::{self, Order, Wanted};
 
-use super::erase_read::{Part, read};
+use super::erase_read::read;
 use super::erasure::Erasure;
 use crate::failure::Outcome;
 use crate::kafka::share_groups::redrive::Origin;
@@ -51,11 +52,11 @@ impl Pursuit {
         let mut all = Vec::new();
         for topic in &self.topics {
             let mut found = Vec::new();
-            let visit = async |letter: &ConsumedRecord| {
+            let visit = |letter: &ConsumedRecord| {
                 let place = (letter.partition.partition, letter.offset.0);
                 found.extend(is_copy(letter, erasure).then_some(place));
             };
-            let obstacle = read(client, (topic, None), Part::All, visit).await.err();
+            let obstacle = read(client, Selection::of(topic), None, visit).await.err();
             found.sort_unstable();
             if obstacle.is_some() || !found.is_empty() {
                 all.push(Letters { topic: topic.clone(), found, obstacle });

@@ -1,5 +1,6 @@
-//! `topic erase`: removes records from every replica, tiered object, scheduled backup and dead letter topic.
+//! `topic erase`: removes records from every replica, tiered object, scheduled backup, mirror and dead letter topic.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_client::{Admin, Client};
@@ -11,9 +12,9 @@ use tokio::time::Instant;
 
 use super::dead_letters::Pursuit;
 use super::erase_keys::{self, Spelled};
-use super::erase_preview as preview;
 use super::erase_report::Report;
 use super::erasure::Erasure;
+use super::{erase_mirrors, erase_preview as preview};
 use crate::commands::args::{dry_run, flag, number, operand, option, yes};
 use crate::commands::consume::{key_hex, key_of};
 use crate::commands::restore::INCOMPLETE;
@@ -25,7 +26,7 @@ use crate::options::Parsed;
 use crate::output::{complain, print_line};
 
 pub(super) fn command() -> Command {
-    Command::of_cluster("erase", "Removes records from every replica, tiered object and scheduled backup.", run)
+    Command::of_cluster("erase", "Removes records from every replica, tiered object, scheduled backup and mirror.", run)
         .notes("TOPIC can be a list, such as orders,clicks. Dead letters of the records are erased too. All other records keep their offsets. An erasure cannot be undone.")
         .example("topic erase orders --key customer-17 --dry-run")
         .args([
@@ -64,10 +65,43 @@ const NOTE_LINES: usize = 10;
 
 /// How long the tool waits.
 #[derive(Clone, Copy)]
-struct Limit<'a> {
+pub(super) struct Limit<'a> {
     deadline: Option<Instant>,
     /// As `--resume` needs them afterwards.
     topics: &'a str,
+}
+
+/// The wait for one order.
+pub(super) struct Waiting<'a> {
+    limit: Limit<'a>,
+    id: u64,
+    note_at: Instant,
+}
+
+impl<'a> Limit<'a> {
+    pub(super) fn wait_for(self, id: u64) -> Waiting<'a> {
+        Waiting { limit: self, id, note_at: Instant::now() + NOTE_EVERY }
+    }
+}
+
+impl Waiting<'_> {
+    /// Names the `obstacles` from time to time. Fails after the deadline.
+    pub(super) fn go_on(&mut self, obstacles: impl Iterator<Item = String>) -> Outcome {
+        let (id, Limit { deadline, topics }) = (self.id, self.limit);
+        let is_late = deadline.is_some_and(|deadline| Instant::now() >= deadline);
+        if is_late || Instant::now() >= self.note_at {
+            self.note_at = Instant::now() + NOTE_EVERY;
+            for obstacle in obstacles.take(NOTE_LINES) {
+                complain!("The erasure {id:016x} waits for {obstacle}");
+            }
+        }
+        if is_late {
+            return Err(Failure::Message(format!(
+                "The erasure {id:016x} is not complete, and stays open. Finish it with: kalda topic erase {topics} --resume"
+            )));
+        }
+        Ok(())
+    }
 }
 
 fn run(request: &Request) -> Outcome {
@@ -145,10 +179,12 @@ async fn withdraw(admin: &Admin, topic: &str, id: &str) -> Outcome {
     let found =
         all.iter().find(|it| it.orders.iter().any(|order| format!("{:016x}", order.id) == id));
     let erasure = found.ok_or_else(|| Failure::Message(format!("{id} is not an open erasure")))?;
-    for of_letters in Pursuit::new(admin).await?.open(admin, erasure).await? {
-        close(admin, &of_letters).await?;
+    let of_letters = Pursuit::new(admin).await?.open(admin, erasure).await?;
+    for Erasure { topic, orders, .. } in of_letters.iter().chain([erasure]) {
+        for order in orders {
+            erase::withdraw(admin, topic, order.id).await?;
+        }
     }
-    close(admin, erasure).await?;
     Ok(print_line(&format!("The erasure {id} is withdrawn. Copies may remain."))?)
 }
 
@@ -166,7 +202,8 @@ async fn resume(admin: &Admin, topics: &[String]) -> Outcome<Vec<Erasure>> {
 
 /// Checks all topics, and then places their orders. A dry run places none.
 async fn order(client: &Client, parsed: &Parsed, topics: &[String]) -> Outcome<Vec<Erasure>> {
-    let (admin, schemas, bytes) = (&client.admin(), registry(parsed, client)?, key_of(parsed)?);
+    let (admin, schemas, bytes) =
+        (&client.admin(), Arc::new(registry(parsed, client)?), key_of(parsed)?);
     let key = parsed.value("key")?.map(Key::Text).or(bytes.as_deref().map(Key::Bytes));
     let partition = parsed.number("partition")?;
     let wanted = match (key, partition, parsed.number("offset")?) {
@@ -221,6 +258,13 @@ async fn finish(
         let completed_ms = follow(admin, &mut progress, limit).await?;
         report.add(progress.places, completed_ms);
     }
+    if report.has_schema_keys() && !erase_keys::may_read(client, &erasure.topic).await? {
+        report.doubt(erase_keys::unread(&erasure.topic));
+    }
+    report.add_mirrors(
+        erase_mirrors::follow(admin, &erasure, limit).await?,
+        SystemClock::new().wall_ms().0,
+    );
     // A share group may have written a letter until its record was gone.
     let mut open = pursuit.open(admin, &erasure).await?;
     loop {
@@ -254,7 +298,7 @@ async fn follow(
 ) -> Result<i64, Failure> {
     let mut waited_until_ms = report.order.time_ms;
     let mut was_waiting = false;
-    let (id, mut note_at) = (report.order.id, Instant::now() + NOTE_EVERY);
+    let mut waiting = limit.wait_for(report.order.id);
     loop {
         report.ask_all(admin).await?;
         // Brokers report no time for the end of an obstacle, such as a journal or a broker that was down.
@@ -266,22 +310,8 @@ async fn follow(
             let done = report.places.iter().filter_map(|(_, place)| place.done_ms);
             return Ok(done.fold(waited_until_ms, i64::max));
         }
-        let is_late = limit.deadline.is_some_and(|deadline| Instant::now() >= deadline);
-        if is_late || Instant::now() >= note_at {
-            note_at = Instant::now() + NOTE_EVERY;
-            for (broker, place) in report.open().take(NOTE_LINES) {
-                complain!(
-                    "The erasure {id:016x} waits for {}: {}",
-                    place.name(*broker),
-                    place.waits_for
-                );
-            }
-        }
-        if is_late {
-            return Err(Failure::Message(format!(
-                "The erasure {id:016x} is not complete, and stays open. Finish it with: kalda topic erase {} --resume",
-                limit.topics
-            )));
-        }
+        let open = report.open();
+        waiting
+            .go_on(open.map(|(at, place)| format!("{}: {}", place.name(*at), place.waits_for)))?;
     }
 }

@@ -1,14 +1,16 @@
 //! Finds the bytes with which a topic has the key of an erasure. Brokers compare only bytes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kalda_client::Client;
 use kalda_client::admin::{Operation, ResourceKind};
 use kalda_inspect::keys::{Key, Meaning};
+use kalda_inspect::reader::Selection;
 use kalda_inspect::schemas::Schemas;
 use tokio::time::{Instant, sleep};
 
-use super::erase_read::{Part, read};
+use super::erase_read::read;
 use crate::failure::{Failure, Outcome};
 
 /// The registry may need a new leader, or a broker that is down may not be fenced yet.
@@ -24,27 +26,21 @@ pub(super) struct Spelled {
     pub(super) doubts: Vec<String>,
 }
 
-/// Reads a few records to see how keys are written, and all of them if only that finds every spelling.
+/// Reads the records whose keys the indexes cannot rule out.
 pub(super) async fn of(
     client: &Client,
-    schemas: &Schemas,
-    place @ (topic, _): (&str, Option<i32>),
+    schemas: &Arc<Schemas>,
+    (topic, partition): (&str, Option<i32>),
     key: Key<'_>,
 ) -> Outcome<Spelled> {
     let (mut meaning, mut doubts) = (meaning(schemas, topic, key).await?, Vec::new());
-    // A refused fetch would be a line in the audit log.
-    let allowed = client.admin().allowed_operations(ResourceKind::Topic, topic).await?;
-    if allowed.contains(&Operation::Read) {
-        let failure = examine(client, schemas, place, key, &mut meaning).await.err();
+    if meaning.has_spellings() && may_read(client, topic).await? {
+        let selection =
+            Selection { partition, schemas: Arc::clone(schemas), ..Selection::of(topic) };
+        let failure = read(client, selection, Some(&mut meaning), |_| {}).await.err();
         doubts.extend(failure.map(|why| format!("other spellings of the key: {why}")));
-    } else if meaning.has_schemas() {
-        doubts.push(format!(
-            "other spellings of the key, which has a schema: that needs Read on {topic}"
-        ));
-    } else if meaning.ambiguous_number().is_some() {
-        doubts.push(format!(
-            "the key as one of Java's numbers, whose bytes also read as text. Give the bytes with --key-hex, or get Read on {topic}"
-        ));
+    } else if meaning.needs_records() {
+        doubts.push(unread(topic));
     }
     doubts.extend(
         meaning.uncompared().map(|it| format!("{it}. --schema-registry names another registry")),
@@ -72,21 +68,13 @@ async fn meaning(schemas: &Schemas, topic: &str, key: Key<'_>) -> Outcome<Meanin
     }
 }
 
-async fn examine(
-    client: &Client,
-    schemas: &Schemas,
-    place: (&str, Option<i32>),
-    key: Key<'_>,
-    meaning: &mut Meaning,
-) -> Result<(), String> {
-    if matches!(key, Key::Text(_)) && !meaning.has_schemas() {
-        // A slow or damaged tier must not hold up the erasure of a plain key.
-        let _unread =
-            read(client, place, Part::Oldest, async |it| meaning.sample(schemas, it).await).await;
-        read(client, place, Part::Newest, async |it| meaning.sample(schemas, it).await).await?;
-    }
-    if meaning.has_schemas() || meaning.is_structured() {
-        read(client, place, Part::All, async |it| meaning.examine(schemas, it).await).await?;
-    }
-    Ok(())
+/// A refused fetch would be a line in the audit log.
+pub(super) async fn may_read(client: &Client, topic: &str) -> Outcome<bool> {
+    let allowed = client.admin().allowed_operations(ResourceKind::Topic, topic).await?;
+    Ok(allowed.contains(&Operation::Read))
+}
+
+/// The doubt of a user who may not read a topic in which only records show all spellings.
+pub(super) fn unread(topic: &str) -> String {
+    format!("other spellings of the key, such as those with a schema: that needs Read on {topic}")
 }

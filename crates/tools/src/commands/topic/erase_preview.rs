@@ -140,7 +140,7 @@ pub(super) async fn goes_on(
         return if has_doubts { Err(Failure::Code(INCOMPLETE)) } else { Ok(false) };
     }
     if is_agreed(
-        "Erase them from all replicas, tiered objects, tables, scheduled backups and dead letters? It cannot be undone.",
+        "Erase them from all replicas, tiered objects, tables, scheduled backups, mirrors and dead letters? It cannot be undone.",
     )? {
         return Ok(true);
     }

@@ -3,57 +3,55 @@
 use std::time::Duration;
 
 use kalda_client::{Client, ConsumedRecord};
-use kalda_inspect::reader::{Gap, Reader, Selection, Start, Step};
+use kalda_inspect::keys::Meaning;
+use kalda_inspect::reader::{Gap, Reader, Selection, Step};
 use tokio::time::{Instant, timeout_at};
 
-/// The number of offsets of each partition in [`Part::Newest`].
-const NEWEST: i64 = 20;
+/// The longest time without a record.
+const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Records of a topic.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Part {
-    /// Those of the first fetch.
-    Oldest,
-    Newest,
-    All,
-}
-
-/// Returns why it has not read all of the part. That does not stop an erasure, which may be what a stalled
-/// partition waits for.
+/// With a `key`, it reads the records that may have it, and learns their spellings.
+///
+/// Returns why it has not read them all. That does not stop an erasure, which may be what a stalled partition waits for.
 pub(super) async fn read(
     client: &Client,
-    (topic, partition): (&str, Option<i32>),
-    part: Part,
-    mut visit: impl AsyncFnMut(&ConsumedRecord),
+    selection: Selection,
+    key: Option<&mut Meaning>,
+    visit: impl FnMut(&ConsumedRecord),
 ) -> Result<(), String> {
-    let (start, patience) = match part {
-        Part::Oldest => (Start::Beginning, Duration::from_secs(3)),
-        Part::Newest => (Start::BeforeEnd(NEWEST), Duration::from_secs(30)),
-        Part::All => (Start::Beginning, Duration::from_secs(60)),
-    };
-    let late = |_| format!("no record has arrived for {} seconds", patience.as_secs());
-    let mut deadline = Instant::now() + patience;
-    let open = Reader::open(client, Selection { partition, start, ..Selection::of(topic) });
-    let mut reader =
-        timeout_at(deadline, open).await.map_err(late)?.map_err(|it| it.to_string())?;
+    let open = Reader::open_with(client, selection, key.as_deref().cloned());
+    let mut reader = in_time(Instant::now() + PATIENCE, open).await?;
+    let outcome = read_all(&mut reader, visit).await;
+    if let Some((key, learned)) = key.zip(reader.meaning()) {
+        key.clone_from(learned);
+    }
+    outcome
+}
+
+async fn read_all(
+    reader: &mut Reader,
+    mut visit: impl FnMut(&ConsumedRecord),
+) -> Result<(), String> {
+    let mut deadline = Instant::now() + PATIENCE;
     loop {
-        let (before, step) = (reader.progress(), timeout_at(deadline, reader.next(patience)).await);
-        match step.map_err(late)?.map_err(|it| it.to_string())? {
-            Step::Records(records) => {
-                for record in &records {
-                    visit(record).await;
-                }
-                if part == Part::Oldest && !records.is_empty() {
-                    return Ok(());
-                }
-            }
-            // Those records need no erasure.
-            Step::Missing(Gap::Deleted { .. }) => {}
+        let before = reader.progress();
+        match in_time(deadline, reader.next(PATIENCE)).await? {
+            Step::Records(records) => records.iter().for_each(&mut visit),
+            // Deleted records need no erasure, and the meaning names the keys that it could not compare.
+            Step::Missing(Gap::Deleted { .. } | Gap::UndecodedKeys { .. }) => {}
             Step::Missing(gap) => return Err(gap.to_string()),
             Step::End => return Ok(()),
         }
         if reader.progress() != before {
-            deadline = Instant::now() + patience;
+            deadline = Instant::now() + PATIENCE;
         }
     }
+}
+
+async fn in_time<T>(
+    deadline: Instant,
+    step: impl Future<Output = Result<T, impl ToString>>,
+) -> Result<T, String> {
+    let late = |_| format!("no record has arrived for {} seconds", PATIENCE.as_secs());
+    timeout_at(deadline, step).await.map_err(late)?.map_err(|error| error.to_string())
 }

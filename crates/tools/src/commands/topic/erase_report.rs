@@ -9,6 +9,7 @@ use kalda_records::erase::Erased;
 use serde_json::{Value, json};
 
 use super::dead_letters::Letters;
+use super::erase_mirrors::Followed;
 use super::erasure::Erasure;
 use crate::report::time;
 
@@ -20,6 +21,7 @@ pub(super) struct Report {
     /// What may still have the records, and what no broker can change.
     unreached: Vec<String>,
     completed_ms: i64,
+    mirrors: Followed,
     /// The erasures of its dead letters.
     of_letters: Vec<Self>,
     /// The dead letters that it could not erase.
@@ -28,8 +30,8 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) fn new(erasure: Erasure) -> Self {
-        let (places, unreached, of_letters, remaining) = Default::default();
-        Self { erasure, places, unreached, completed_ms: 0, of_letters, remaining }
+        let (places, unreached, mirrors, of_letters, remaining) = Default::default();
+        Self { erasure, places, unreached, completed_ms: 0, mirrors, of_letters, remaining }
     }
 
     /// Adds the places of an order that is complete.
@@ -50,6 +52,29 @@ impl Report {
         self.places.sort_by_key(name);
         self.unreached.sort();
         self.unreached.dedup();
+    }
+
+    /// Whether it erases a key in a topic where keys may have a schema.
+    pub(super) fn has_schema_keys(&self) -> bool {
+        self.erasure.orders[0].target != ErasureTarget::Offset
+            && self.places.iter().any(|(_, place)| place.has_schema_keys)
+    }
+
+    pub(super) fn doubt(&mut self, what: String) {
+        if !self.erasure.doubts.contains(&what) {
+            self.erasure.doubts.push(what);
+        }
+    }
+
+    pub(super) fn add_mirrors(&mut self, mirrors: Followed, now_ms: i64) {
+        if !mirrors.erased.is_empty() {
+            self.completed_ms = self.completed_ms.max(now_ms);
+        }
+        let unconfirmed = mirrors.unconfirmed.iter();
+        self.unreached.extend(
+            unconfirmed.map(|copier| format!("{copier}, which has not confirmed the erasure")),
+        );
+        self.mirrors = mirrors;
     }
 
     pub(super) fn add_letters(&mut self, report: Self) {
@@ -159,7 +184,13 @@ impl Report {
         }));
         let is_scheduled = self.places.iter().any(|(_, place)| place.kind == Kind::Backups);
         let scheduled = if is_scheduled { "" } else { "none are scheduled; " };
-        lines.push(format!("Backups:    {scheduled}other backups and mirrors are unchanged"));
+        let restore = match self.mirrors.is_remembered {
+            true => ", but a restore into this cluster leaves the records out",
+            false => ", and a restore brings the records back",
+        };
+        lines.push(format!("Backups:    {scheduled}other backups are unchanged{restore}"));
+        let mirrors = self.mirrors.erased.iter();
+        lines.extend(mirrors.map(|copier| format!("Mirror:     {copier} has erased its copies")));
         if is_scheduled || self.places.iter().any(|(_, place)| place.kind == Kind::Tier) {
             lines.push("Counts:     for the store and the backups, exact unless a broker has restarted or a leader has changed".to_owned());
         }
@@ -196,6 +227,7 @@ impl Report {
             "found": self.has_found(),
             "copiesRemain": self.copies_remain(),
             "places": self.places.iter().map(place).collect::<Vec<_>>(),
+            "mirrors": self.mirrors.erased,
             "unchecked": self.unchecked(),
             "deadLetters": self.remaining.iter().flat_map(of_topic).collect::<Vec<_>>(),
             "erasedDeadLetters": self.of_letters.iter().map(Self::to_json).collect::<Vec<_>>(),

@@ -20,6 +20,7 @@ pub(super) struct Export {
     name: String,
     pub(super) shape: Shape,
     pub(super) records: u64,
+    pub(super) oldest_ms: Option<i64>,
     pub(super) keys: KeySample,
     lines: Lines,
 }
@@ -80,6 +81,7 @@ impl Export {
         let first = first.ok_or_else(|| Failure::Message(format!("{name} is empty")))?;
         let mut shape = Shape::from_line(first).map_err(|why| invalid(1, &why))?;
         let (mut records, mut count, mut keys) = (0, None, KeySample::new(shape.partitions));
+        let mut oldest_ms = None;
         while let Some(line) = lines.next().map_err(failed)? {
             if let Some(Count(records)) = Count::from_line(line) {
                 count = Some(records);
@@ -91,6 +93,7 @@ impl Export {
             });
             let Entry { record, .. } = checked.map_err(|why| invalid(lines.number, &why))?;
             shape.origin.note(&record);
+            oldest_ms = record.timestamp.into_iter().filter(|ms| *ms >= 0).chain(oldest_ms).min();
             if let Some((key, partition)) = record
                 .key
                 .zip(record.partition)
@@ -117,7 +120,7 @@ impl Export {
         file.seek(io::SeekFrom::Start(start)).map_err(failed)?;
         let mut lines = Lines::new(file);
         lines.next().map_err(failed)?;
-        Ok(Self { name, shape, records, keys, lines })
+        Ok(Self { name, shape, records, oldest_ms, keys, lines })
     }
 
     /// The next record.

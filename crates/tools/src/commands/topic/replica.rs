@@ -36,6 +36,7 @@ pub(super) struct Replica {
     aborted: Aborted,
     batch: IntoIter<Entry>,
     pub(super) records: u64,
+    pub(super) oldest_ms: Option<i64>,
 }
 
 impl Replica {
@@ -91,6 +92,7 @@ impl Replica {
             stored_left,
             journaled: journaled.into_iter(),
             records: scan.records,
+            oldest_ms: scan.oldest_ms,
             aborted: scan.finish(),
             batch: Vec::new().into_iter(),
         })
@@ -167,6 +169,8 @@ struct Scan {
     /// The offset behind the last batch.
     end: i64,
     records: u64,
+    /// The lowest of the batches' latest timestamps.
+    oldest_ms: Option<i64>,
     open: BTreeMap<i64, i64>,
     aborted: Aborted,
 }
@@ -180,6 +184,8 @@ impl Scan {
         let (producer, at) = (batch.producer_id().0, batch.base_offset().0);
         if !batch.is_control() {
             self.records += u64::try_from(batch.count()).unwrap_or_default();
+            let latest_ms = Some(batch.max_timestamp()).filter(|ms| *ms >= 0 && batch.count() > 0);
+            self.oldest_ms = latest_ms.into_iter().chain(self.oldest_ms).min();
             if batch.is_transactional() {
                 self.open.entry(producer).or_insert(at);
             }

@@ -13,6 +13,7 @@ use crate::options::Parsed;
 use crate::outbox::Outbox;
 use crate::output::complain;
 
+use super::expiry::Expiry;
 use super::line::{Entry, Shape};
 
 /// If a new topic had this config from the start, the broker would replace the timestamps.
@@ -44,6 +45,7 @@ pub(super) struct Destination {
     /// The timestamp type of a new topic, to be set at the end.
     timestamp_type: Option<String>,
     guard: Option<Guard>,
+    expiry: Option<Expiry>,
     /// The number of records so far.
     sent: u64,
 }
@@ -125,7 +127,28 @@ impl Destination {
             _ => None,
         };
         let outbox = Outbox::new(client)?;
-        Ok(Self { admin, outbox, topic, placement, keys, ends, timestamp_type, guard, sent: 0 })
+        Ok(Self {
+            admin,
+            outbox,
+            topic,
+            placement,
+            keys,
+            ends,
+            timestamp_type,
+            guard,
+            expiry: None,
+            sent: 0,
+        })
+    }
+
+    /// From now on, refuses records that the topic would delete at once. `source_ms` is the retention of a topic that is copied.
+    pub(super) async fn watch_retention(
+        &mut self,
+        source_ms: Option<i64>,
+        oldest_ms: Option<i64>,
+    ) -> Outcome {
+        self.expiry = Expiry::of(&self.admin, &self.topic, source_ms).await?;
+        self.expiry.iter().zip(oldest_ms).try_for_each(|(expiry, ms)| expiry.check(ms, 0))
     }
 
     /// Sends a record.
@@ -141,6 +164,11 @@ impl Destination {
                 self.topic
             );
             return Err(foreign_id(&why, &written));
+        }
+        if let Some((expiry, timestamp)) = self.expiry.as_ref().zip(record.timestamp)
+            && let Err(refusal) = expiry.check(timestamp, self.sent)
+        {
+            return self.outbox.flush().await.and(Err(refusal));
         }
         self.sent += 1;
         record.topic.clone_from(&self.topic);

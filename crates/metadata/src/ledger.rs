@@ -1,0 +1,61 @@
+//! Finds the remembered erasures in the metadata, and the mirrors that follow them.
+
+use kalda_extensions::state::hold::{ERASURES, RELEASED};
+use kalda_extensions::state::ledger::{self, Entry, Follower};
+use kalda_model::{BrokerId, WallMs};
+
+use crate::{ConfigMap, ConfigResource, Image};
+
+impl ConfigResource {
+    /// The owner of the notes about erasures.
+    #[must_use]
+    pub fn ledger() -> Self {
+        Self::broker(BrokerId(ledger::BROKER))
+    }
+}
+
+impl Image {
+    /// The notes about erasures, the oldest first.
+    #[must_use]
+    pub fn ledger(&self) -> &ConfigMap {
+        static EMPTY: ConfigMap = ConfigMap::new();
+        self.configs.of(&ConfigResource::ledger()).map_or(&EMPTY, |notes| notes)
+    }
+
+    /// The remembered erasures after a sequence, the oldest first.
+    pub fn erasures_after(&self, sequence: i64) -> impl Iterator<Item = Entry> {
+        let later = self.ledger().range(ledger::name_prefix(sequence.saturating_add(1).max(0))..);
+        later.filter_map(|(name, value)| Entry::parse(name, value))
+    }
+
+    /// The sequence and the name of the note for the order with this id.
+    #[must_use]
+    pub fn remembered_erasure(&self, order_id: u64) -> Option<(i64, &str)> {
+        self.ledger().keys().rev().find_map(|name| {
+            let (sequence, id) = ledger::note_ids(name)?;
+            (id == order_id).then_some((sequence, name.as_str()))
+        })
+    }
+
+    /// The sequence of the newest remembered erasure, or 0.
+    #[must_use]
+    pub fn last_erasure_sequence(&self) -> i64 {
+        self.ledger().keys().rev().find_map(|name| ledger::note_ids(name)).map_or(0, |ids| ids.0)
+    }
+
+    /// One for each mirror and topic.
+    #[must_use]
+    pub fn erasure_followers(&self, now_ms: WallMs) -> Vec<Follower> {
+        let mut all = Vec::new();
+        for stored in self.holds().filter(|stored| now_ms.0 < stored.until_ms()) {
+            for (topic_id, offsets) in stored.hold.offsets {
+                all.extend(offsets.get(&ERASURES).map(|&sequence| Follower {
+                    copier: stored.hold.copier.clone(),
+                    topic_id,
+                    sequence: (sequence != RELEASED).then_some(sequence),
+                }));
+            }
+        }
+        all
+    }
+}

@@ -1,0 +1,96 @@
+//! Gives a copy of a topic the protection of its original. ACLs follow the name, and a copy has another.
+
+use std::collections::BTreeSet;
+
+use kalda_client::admin::{Acl, Operation, PatternKind, Permission, ResourceKind};
+use kalda_client::{Admin, ErrorCode};
+
+use crate::error::refuse;
+use crate::query::{self, Facts, Query};
+use crate::{Error, Notes, Result, cluster_state};
+
+/// A topic and its copy.
+#[derive(Clone, Copy, Debug)]
+pub struct Names<'a> {
+    /// The name that the ACLs of the source know.
+    pub original: &'a str,
+    /// The name in the target.
+    pub copy: &'a str,
+}
+
+/// The ACLs that the copies lack.
+#[derive(Debug, Default)]
+pub struct Denials(Vec<Acl>);
+
+/// The ACLs of a cluster. `None` if it has no authorizer, or hides them from this user.
+///
+/// # Errors
+/// The cluster fails.
+pub async fn visible_acls(admin: &Admin) -> Result<Option<Vec<Acl>>> {
+    // A refused request would be a line in the audit log.
+    if !admin.allowed_operations(ResourceKind::Cluster, "").await?.contains(&Operation::Describe) {
+        return Ok(None);
+    }
+    match cluster_state::acls(admin).await {
+        Err(error) if !error.is_retriable() => Ok(None),
+        acls => acls,
+    }
+}
+
+impl Denials {
+    /// Compares the ACLs of the `source` with those of the target. Changes nothing.
+    ///
+    /// # Errors
+    /// The cluster fails.
+    pub async fn plan(target: &Admin, source: &[Acl], names: &[Names<'_>]) -> Result<Self> {
+        if names.iter().all(|names| of_topic(source, names.original).next().is_none()) {
+            return Ok(Self::default());
+        }
+        let Some(here) = visible_acls(target).await? else { return Ok(Self::default()) };
+        let facts = query::ask_any::<Facts>(target, Query::Facts).await?;
+        let is_open = facts.is_some_and(|facts| facts.is_open_by_default);
+        Ok(Self(names.iter().flat_map(|names| lacking(source, &here, *names, is_open)).collect()))
+    }
+
+    /// Creates them. This comes before the first record.
+    ///
+    /// # Errors
+    /// The user may not create ACLs, or the cluster fails.
+    pub async fn create(&self, target: &Admin, notes: Notes<'_>) -> Result<()> {
+        let copies = BTreeSet::from_iter(self.0.iter().map(|acl| &*acl.name));
+        let copies = Vec::from_iter(copies).join(", ");
+        for some in self.0.chunks(cluster_state::CHANGES_MAX) {
+            match target.create_acls(some).await {
+                Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
+                    return refuse(format!(
+                        "nothing was copied, because ACLs protect the original, and this user lacks Alter on the cluster to give them to {copies}"
+                    ));
+                }
+                created => created.map_err(Error::about("ACLs"))?,
+            }
+        }
+        if !self.0.is_empty() {
+            notes(format!("Added {} ACL(s) that protect the original to: {copies}.", self.0.len()));
+        }
+        Ok(())
+    }
+}
+
+fn of_topic<'a>(acls: &'a [Acl], topic: &'a str) -> impl Iterator<Item = &'a Acl> {
+    acls.iter().filter(move |acl| acl.resource == ResourceKind::Topic && acl.matches_name(topic))
+}
+
+/// A copy gets the denials. If it would be open to all, it gets the grants too, because its first ACL closes it.
+fn lacking(source: &[Acl], here: &[Acl], names: Names<'_>, is_open_by_default: bool) -> Vec<Acl> {
+    let for_copy =
+        |acl: &Acl| Acl { pattern: PatternKind::Literal, name: names.copy.into(), ..acl.clone() };
+    let mut known = Vec::from_iter(of_topic(here, names.copy).map(for_copy));
+    let (count, needs_grants) = (known.len(), is_open_by_default && known.is_empty());
+    for acl in of_topic(source, names.original).map(for_copy) {
+        let hides = matches!(acl.operation, Operation::Read | Operation::Describe | Operation::All);
+        if (needs_grants || acl.permission == Permission::Deny && hides) && !known.contains(&acl) {
+            known.push(acl);
+        }
+    }
+    known.split_off(count)
+}

@@ -1,0 +1,197 @@
+//! Erases in the target what the source has erased.
+//!
+//! The source remembers its erasures in a ledger. For each topic, the hold of the mirror has the last entry that is applied
+//! here. So an erasure in the source can wait for the mirror, and another broker can take over the duty.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kalda_client::OffsetSpec::Latest;
+use kalda_client::admin::TopicDescription;
+use kalda_client::{Admin, TopicPartition, Uuid};
+use kalda_extensions::calls::copies::Query;
+use kalda_extensions::state::ledger::{Entry, Follower, Ledger};
+use tokio::time::Instant;
+
+use super::plan::ORIGIN;
+use super::requests::{self, Topics};
+use super::topics::TargetTopics;
+use super::{Clusters, MirrorPlan, Problem, holds, source};
+use crate::Result;
+use crate::erase::{self, Bound, ErasureReport, ErasureTarget, Order};
+use crate::error::{refuse, waiting_for};
+
+/// Longer than a fetch from before an erasure can be on its way. Later fetches lack the records.
+const FETCH_MAX: Duration = Duration::from_secs(45);
+/// After this time the round goes on with the offsets of groups.
+const ROUND_MAX: Duration = Duration::from_secs(3);
+/// An erasure that takes longer is a problem.
+const LATE: Duration = Duration::from_secs(600);
+
+/// The erasures of the source, and how far each topic has followed them.
+#[derive(Default)]
+pub(super) struct Erasures {
+    /// The last sequence of the ledger that was read. `None` until the source has shown one.
+    read: Option<i64>,
+    /// By the id in the source.
+    topics: BTreeMap<String, Followed>,
+}
+
+#[derive(Default)]
+struct Followed {
+    sequence: i64,
+    /// The later entries, each with the time at which it was read.
+    due: Vec<(Entry, Instant)>,
+    /// For the first of them.
+    report: Option<ErasureReport>,
+}
+
+impl Erasures {
+    /// Reads the new entries. The `new` topics are created afterwards, so they never get the records of earlier ones.
+    pub(super) async fn read(
+        &mut self,
+        Clusters { source, target }: Clusters<'_>,
+        new: impl Iterator<Item = &TopicDescription>,
+    ) -> Result<()> {
+        let query = Query::Erasures(self.read.unwrap_or(0)).text();
+        let Some(ledger) = source::ask::<Ledger>(source, &query).await? else { return Ok(()) };
+        if self.read.is_none() {
+            let query = Query::Followed(holds::copier(target).await?).text();
+            for follower in source::ask::<Vec<Follower>>(source, &query).await?.unwrap_or_default()
+            {
+                let followed =
+                    Followed { sequence: follower.sequence.unwrap_or(0), ..Followed::default() };
+                self.topics.insert(follower.topic_id, followed);
+            }
+        }
+        for entry in ledger.entries {
+            let followed = self.topics.entry(entry.topic_id.clone()).or_default();
+            if entry.sequence > followed.sequence {
+                followed.due.push((entry, Instant::now()));
+            }
+        }
+        for topic in new {
+            let followed = Followed { sequence: ledger.last_sequence, ..Followed::default() };
+            self.topics.insert(topic.id.to_string(), followed);
+        }
+        self.read = self.read.max(Some(ledger.last_sequence));
+        Ok(())
+    }
+
+    /// Whether the source tells what it erases.
+    pub(super) fn are_known(&self) -> bool {
+        self.read.is_some()
+    }
+
+    /// Works on the due erasures in the topics that follow the source.
+    pub(super) async fn follow(&mut self, target: &Admin, here: &TargetTopics) -> Vec<Problem> {
+        let (began, mut problems) = (Instant::now(), Vec::new());
+        for copy in here.unswitched() {
+            // A copy that outlives its topic in the source still has the records.
+            let origin = here.own(&copy.name, ORIGIN).and_then(|origin| origin.rsplit_once('/'));
+            let Some(followed) = origin.and_then(|(_, id)| self.topics.get_mut(id)) else {
+                continue;
+            };
+            while began.elapsed() < ROUND_MAX {
+                match followed.step(target, copy).await {
+                    Ok(true) => continue,
+                    Ok(false) => problems.extend(followed.lateness().map(|why| problem(copy, why))),
+                    Err(error) => problems.push(problem(copy, error)),
+                }
+                break;
+            }
+        }
+        problems
+    }
+
+    /// The last applied entry of each topic that follows the source, by its name, with its id there.
+    pub(super) fn sequences(
+        &self,
+        plan: &MirrorPlan,
+        source: &Topics,
+        here: &TargetTopics,
+    ) -> BTreeMap<String, (Uuid, i64)> {
+        let followed = here.unswitched().filter(|_| self.are_known()).filter_map(|copy| {
+            let origin = here.own(&copy.name, ORIGIN)?;
+            let id = plan.check_origin(origin, source.get(&copy.name)).ok()?.id;
+            let sequence = self.topics.get(&id.to_string()).map_or(0, |followed| followed.sequence);
+            Some((copy.name.clone(), (id, sequence)))
+        });
+        followed.collect()
+    }
+}
+
+impl Followed {
+    /// Returns whether it has completed an erasure.
+    async fn step(&mut self, target: &Admin, copy: &TopicDescription) -> Result<bool> {
+        let topic = copy.name.as_str();
+        let Some((entry, since)) = self.due.first() else { return Ok(false) };
+        let report = match &mut self.report {
+            Some(report) => report,
+            None => {
+                let Some(order) = entry.order() else {
+                    return refuse("its order needs a later release of Kalda");
+                };
+                let ends = requests::offsets(target, requests::partitions(copy), Latest).await?;
+                if ends.len() < copy.partitions.len() {
+                    return Err(waiting_for("a leader of each partition"));
+                }
+                let end =
+                    |index| ends.get(&TopicPartition::new(topic, index)).copied().unwrap_or(0);
+                let is_copied = order.bounds.iter().all(|(index, bound)| bound.end <= end(*index));
+                if !is_copied && since.elapsed() < FETCH_MAX {
+                    return Ok(false);
+                }
+                self.report.insert(ErasureReport::new(topic, within(order, end)))
+            }
+        };
+        if !report.order.bounds.is_empty() {
+            // Each time, because a user of the target can close the order.
+            erase::place(target, topic, &report.order).await?;
+            report.advance(target).await?;
+            if !report.is_complete() {
+                return Ok(false);
+            }
+            erase::close(target, topic, report.order.id).await?;
+        }
+        (self.sequence, self.report) = (self.due.remove(0).0.sequence, None);
+        Ok(true)
+    }
+
+    fn lateness(&self) -> Option<String> {
+        self.due.first().filter(|(_, since)| since.elapsed() > LATE)?;
+        Some(format!("it {}", self.report.as_ref()?.waits_for()))
+    }
+}
+
+/// The order for the records that the target has. After a switch, producers of the target use the later offsets.
+fn within(mut order: Order, end: impl Fn(i32) -> i64) -> Order {
+    order.bounds.retain(|index, bound| {
+        let is_there = order.target != ErasureTarget::Offset || bound.end <= end(*index);
+        // The copies have leader epochs of their own.
+        *bound = Bound { end: bound.end.min(end(*index)), epoch: i32::MAX };
+        is_there && bound.end > 0
+    });
+    order
+}
+
+fn problem(topic: &TopicDescription, why: impl std::fmt::Display) -> Problem {
+    Problem::of(&topic.name, format!("records that the source has erased are still here: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_order_never_reaches_beyond_the_copy() {
+        let one_record = Order::parse("1:7:0::await:offset:0/9/3;1/5/3;2/1/3;").unwrap();
+        let of_key = Order { target: ErasureTarget::key(b"a", [0; 16]), ..one_record.clone() };
+        let ends = |order| {
+            let bounds = within(order, |index| [8, 8, 0][index as usize]).bounds;
+            Vec::from_iter(bounds.into_iter().map(|(index, bound)| (index, bound.end)))
+        };
+        assert_eq!(ends(of_key), [(0, 8), (1, 5)]);
+        assert_eq!(ends(one_record), [(1, 5)]);
+    }
+}
