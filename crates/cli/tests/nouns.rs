@@ -98,8 +98,12 @@ async fn topics_are_created_changed_emptied_and_deleted() {
     shell.refuses("topic delete copy a.*", "There is no topic a.*");
     shell.ok("topic delete axb --dry-run");
     shell.ok("topic delete a.b");
-    let row = |name| format!(r#"{{"topic":"{name}","partitions":2,"replicas":1}}"#);
-    assert_eq!(shell.ok("topic list --json"), format!("[{},{}]", row("axb"), row("copy")));
+    let listed: Vec<serde_json::Value> =
+        serde_json::from_str(&shell.ok("topic list --json")).unwrap();
+    let rows = listed
+        .iter()
+        .map(|row| format!("{} {} {}", row["topic"], row["partitions"], row["replicas"]));
+    assert_eq!(Vec::from_iter(rows), [r#""axb" 2 1"#, r#""copy" 2 1"#]);
     shell.refuses("topic alter axb --unset retention.mss", "is not a setting");
     shell.ok("topic alter axb -c cleanup.policy=compact");
     shell.refuses("topic empty axb --dry-run", "it is only compacted");

@@ -79,7 +79,8 @@ async fn names_stay_strings_in_json() {
     shell.ok("topic create None");
     shell.ok("group seek None --new -t None --to start");
     shell.ok("profile create 007 -b localhost:1");
-    assert_eq!(shell.ok("topic list --json"), r#"[{"topic":"None","partitions":1,"replicas":1}]"#);
+    let listed = r#"[{"topic":"None","partitions":1,"replicas":1,"size":0,"lastWrite":null}]"#;
+    assert_eq!(shell.ok("topic list --json"), listed);
     shell.shows("group describe None --json", r#"{"group":"None","topic":"None","partition":0,"#);
     shell.shows("group list --json", r#""group":"None""#);
     shell.shows("profile list --json", r#""profile":"007""#);

@@ -3,9 +3,12 @@
 //! It is a client of the cluster, with the rights of its user, and never reads the state of a node.
 
 pub mod builds;
+pub mod dead_letter;
 pub mod health;
+pub mod hot_keys;
 pub mod keys;
 pub mod lag;
+pub mod offsets;
 pub mod reader;
 pub mod remote;
 pub mod resend;
@@ -13,6 +16,7 @@ pub mod reset;
 pub mod schema_ids;
 pub mod schemas;
 pub mod search;
+pub mod usage;
 pub mod users;
 
 pub use search::{LeaderSearch, RecordFilter};

@@ -97,6 +97,8 @@ pub struct HostedPartition {
     pub topic_id: TopicId,
     /// Counts the requests.
     pub traffic: Traffic,
+    /// Since when this broker hosts it.
+    pub since_ms: MonotonicMs,
     directory: RwLock<Arc<DataDirectory>>,
     /// The log opens its files through this.
     files: Arc<PartitionFiles>,
@@ -260,6 +262,7 @@ impl HostedPartition {
         let hosted = Arc::new_cyclic(|me| Self {
             topic,
             index,
+            since_ms: hosting.now_ms,
             topic_id,
             traffic: Traffic::default(),
             directory: RwLock::new(directory),

@@ -9,6 +9,7 @@ pub mod erase;
 pub mod losses;
 pub mod node;
 pub mod store;
+pub mod usage;
 
 use node::{CONTROLLERS_QUERY, NodeQuery};
 
@@ -46,6 +47,8 @@ pub enum Call<'a> {
     Table(&'a str),
     /// Returns the life of the cluster.
     Life,
+    /// Returns the size and the use of one topic, or of all.
+    Usage(Option<&'a str>),
     /// Returns alerts or history.
     Node(NodeQuery),
 }
@@ -104,6 +107,10 @@ impl<'a> Call<'a> {
             Some(Self::Jobs)
         } else if let Some(topic) = text.strip_prefix(crate::jobs::TABLE_QUERY) {
             Some(Self::Table(topic))
+        } else if text == usage::ALL_QUERY {
+            Some(Self::Usage(None))
+        } else if let Some(topic) = text.strip_prefix(usage::TOPIC_QUERY) {
+            Some(Self::Usage(Some(topic)))
         } else if text == crate::state::life::QUERY {
             Some(Self::Life)
         } else if text == crate::builds::QUERY {
@@ -132,6 +139,7 @@ impl<'a> Call<'a> {
             Self::Builds => "ListBuilds",
             Self::Jobs => "ListJobs",
             Self::Table(_) => "DescribeTable",
+            Self::Usage(_) => "DescribeUsage",
             Self::Node(_) => "DescribeNode",
         }
     }
@@ -165,6 +173,8 @@ impl<'a> Call<'a> {
             }
             // The handler returns nothing without `Read`.
             Self::Table(topic) => Right::DescribeTopic(topic),
+            Self::Usage(Some(topic)) => Right::DescribeTopic(topic),
+            Self::Usage(None) => Right::OfEachItem,
             Self::Find(_, topic) => Right::ReadTopic(topic),
             Self::Erase(topic, Erase::Place(_) | Erase::Close(_)) => Right::Erase(topic),
             Self::Erase(topic, Erase::List | Erase::Status { .. }) => Right::WatchErasure(topic),

@@ -188,6 +188,12 @@ impl Schemas {
         }
     }
 
+    /// Lets the next [`load`](Self::load) ask again for the schemas that the registry has failed to return.
+    pub fn forget_failures(&self) {
+        let is_final = |(_, error): &(Instant, SchemaError)| error.is_absence();
+        self.cache.lock().readers.retain(|_, loaded| loaded.as_ref().err().is_none_or(is_final));
+    }
+
     /// The data as JSON, if it has a schema that is loaded and fits.
     #[must_use]
     pub fn decode(&self, encoded: Encoded<'_>) -> Option<Decoded> {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use kalda_console::Watch;
 use kalda_metadata::{BrokerRegistration, ConfigResource, Image};
@@ -28,6 +28,7 @@ use crate::requests::metrics::{ConnectionMetrics, RequestMetrics, Traces};
 use crate::requests::registry::SchemaRegistry;
 use crate::requests::reported::Reported;
 use crate::requests::schema_checks::SchemaChecks;
+use crate::requests::usage::TopicUsage;
 use crate::requests::views::Views;
 
 /// The maximum number of fetches that search for consoles at the same time.
@@ -73,6 +74,8 @@ pub(crate) struct Clients {
     pub(crate) reported: Reported,
     /// Changes when the metadata loses a SCRAM password.
     pub(crate) removed_passwords: Watched<()>,
+    /// Counts the changes of the metadata in which a SCRAM password stops being valid.
+    pub(crate) password_changes: Arc<AtomicU64>,
     pub(crate) fetch_sessions: FetchSessions,
     pub(crate) schema_checks: SchemaChecks,
     /// The places for searches of consoles.
@@ -80,6 +83,7 @@ pub(crate) struct Clients {
     pub(crate) views: Views,
     pub(crate) metrics: Arc<RequestMetrics>,
     pub(crate) connections: ConnectionMetrics,
+    pub(crate) usage: TopicUsage,
     /// The metrics of the clients themselves.
     pub(crate) telemetry: ClientTelemetry,
     /// Whether consumers are sent to replicas in their own rack (`replica.selector.class`).
@@ -127,12 +131,14 @@ impl Broker {
             },
             reported: Reported::default(),
             removed_passwords: Watched::default(),
+            password_changes: Arc::default(),
             fetch_sessions: sessions,
             schema_checks: SchemaChecks::default(),
             searches: Semaphore::new(SEARCHES_MAX),
             views: Views::new(&node),
             metrics: RequestMetrics::new(clock, traces, event_loops(config)),
             connections: ConnectionMetrics::default(),
+            usage: TopicUsage::new(event_loops(config)),
             telemetry: ClientTelemetry::new(
                 settings.telemetry_bytes_max,
                 config.settings.metrics.series_max,
@@ -169,7 +175,14 @@ impl Broker {
             && before
                 .scram_credentials()
                 .any(|it| image.scram_credential(&it.name, it.mechanism).is_none());
+        let has_changed_password = !image.shares_security_with(&before)
+            && before
+                .scram_credentials()
+                .any(|old| image.scram_credential(&old.name, old.mechanism) != Some(old));
         self.node.publish(image, end);
+        if has_changed_password {
+            self.clients.password_changes.fetch_add(1, Ordering::Release);
+        }
         if has_lost_password {
             self.clients.removed_passwords.replace(());
         }

@@ -24,4 +24,5 @@ pub(crate) mod registry;
 pub(crate) mod reported;
 pub(crate) mod schema_checks;
 pub(crate) mod tables;
+mod usage;
 pub(crate) mod views;

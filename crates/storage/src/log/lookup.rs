@@ -49,11 +49,19 @@ impl Log {
     /// # Errors
     /// The disk failed, or a batch is damaged.
     pub fn max_timestamp(&self) -> Result<Option<FoundTimestamp>, StorageError> {
+        self.newest_timestamp()?.map_or(Ok(None), |newest| self.offset_for_timestamp(newest))
+    }
+
+    /// The largest timestamp in the log.
+    ///
+    /// # Errors
+    /// The disk failed, or a batch is damaged.
+    pub fn newest_timestamp(&self) -> Result<Option<i64>, StorageError> {
         let mut newest = NO_TIMESTAMP;
         for segment in &self.segments {
             newest = newest.max(segment.newest(&self.home)?.timestamp);
         }
-        if newest == NO_TIMESTAMP { Ok(None) } else { self.offset_for_timestamp(newest) }
+        Ok((newest != NO_TIMESTAMP).then_some(newest))
     }
 
     fn find_in(

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use kalda_extensions::calls::usage::Client;
 use kalda_metrics::{Counter, PerThread};
 use parking_lot::Mutex;
 
@@ -65,7 +66,11 @@ pub(crate) struct Done {
 
 /// The row of a connection, from its first request until the client has another id or is gone.
 #[derive(Debug, Default)]
-pub(crate) struct OwnRow(OnceLock<Arc<Activity>>);
+pub(crate) struct OwnRow {
+    activity: OnceLock<Arc<Activity>>,
+    /// The client in the usage of topics, with a hash of its names.
+    pub(crate) in_topics: OnceLock<(u64, Arc<Client>)>,
+}
 
 impl Clone for OwnRow {
     /// A client with another id has another row.
@@ -76,7 +81,7 @@ impl Clone for OwnRow {
 
 impl Drop for OwnRow {
     fn drop(&mut self) {
-        if let Some(activity) = self.0.get() {
+        if let Some(activity) = self.activity.get() {
             activity.connections.fetch_sub(1, Ordering::Relaxed);
         }
     }
@@ -90,7 +95,7 @@ impl Activities {
 
     /// Counts the connection of a client, also before its first request.
     pub(crate) fn of<'a>(&self, caller: &'a Caller) -> &'a Activity {
-        caller.row.0.get_or_init(|| self.enter(caller))
+        caller.row.activity.get_or_init(|| self.enter(caller))
     }
 
     /// Counts a request of `bytes` that has ended.

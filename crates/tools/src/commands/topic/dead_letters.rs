@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use kalda_client::{Admin, Client, ConsumedRecord};
 use kalda_env::{OsRng, Rng as _};
+use kalda_inspect::dead_letter::Origin;
 use kalda_moves::erase::{self, Order, Wanted};
 
 use super::erase_read::{Part, read};
 use super::erasure::Erasure;
 use crate::failure::Outcome;
-use crate::kafka::share_groups::redrive::Origin;
 
 const ENABLE: &str = "errors.deadletterqueue.group.enable";
 /// So many orders fit into the setting of a topic.

@@ -11,6 +11,7 @@ mod erasure;
 mod file;
 mod journaled;
 mod line;
+mod list;
 mod placement;
 mod replica;
 mod resend;
@@ -19,6 +20,7 @@ mod settings;
 mod shrink;
 mod target;
 mod trim;
+mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,9 +60,7 @@ pub(super) fn command() -> Command {
                 dry_run(),
                 json(),
             ]),
-        Command::of_cluster("list", "Lists the topics with their partitions and replicas.", list)
-            .example("topic list --json")
-            .args([flag("internal", "Also list internal topics."), json()]),
+        list::command(),
         Command::of_cluster("describe", "Shows the partitions of a topic, and the settings that are not the default.", describe)
             .example("topic describe orders --offsets")
             .args([operand("TOPIC"), flag("offsets", "Show where each partition begins and ends instead."), json()]),
@@ -96,6 +96,7 @@ pub(super) fn command() -> Command {
         resend::command(),
         shrink::command(),
         trim::command(),
+        usage::command(),
     ])
 }
 
@@ -159,22 +160,6 @@ fn create(request: &Request) -> Outcome {
         }
         Ok(())
     })
-}
-
-fn list(request: &Request) -> Outcome {
-    let mut topics =
-        request.connected(async |client| Ok(client.admin().describe_all_topics().await?))?;
-    topics.retain(|it| !is_internal(&it.name) || request.parsed.has("internal"));
-    topics.sort_by(|a, b| a.name.cmp(&b.name));
-    let rows = topics.into_iter().map(|it| {
-        let replicas = it.partitions.first().map_or(0, |first| first.replicas.len());
-        cells![it.name, it.partitions.len(), replicas]
-    });
-    print_table(
-        Format::of(&request.parsed)?,
-        &["TOPIC", "PARTITIONS", "REPLICAS"],
-        &Vec::from_iter(rows),
-    )
 }
 
 fn describe(request: &Request) -> Outcome {

@@ -11,6 +11,7 @@ use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use kalda_client::{
     Acknowledge, Client, ConsumedRecord, Producer, Properties, Record, Seek, SharedRecord,
 };
+use kalda_inspect::dead_letter::{ABOUT, Origin};
 use kalda_model::TopicPartition;
 
 use crate::connect::client;
@@ -18,37 +19,8 @@ use crate::failure::{Blame, Failure, Outcome};
 use crate::options::Parsed;
 use crate::output::stdout;
 
-/// The headers that tell where a dead letter comes from.
-const ABOUT: &str = "__dlq.errors.";
 /// Without a letter for so long, there are no more.
 const IDLE: Duration = Duration::from_secs(3);
-
-/// The record for which a dead letter stands.
-pub(crate) struct Origin {
-    pub(crate) topic: String,
-    pub(crate) partition: i32,
-    pub(crate) offset: i64,
-    /// Whether the letter has its key and its value.
-    pub(crate) has_copy: bool,
-}
-
-impl Origin {
-    /// `None` if the record is no dead letter.
-    pub(crate) fn of(letter: &ConsumedRecord) -> Option<Self> {
-        let about = |name: &str| {
-            let header = letter.headers.iter().rfind(|(key, _)| *key == format!("{ABOUT}{name}"));
-            header.and_then(|(_, value)| String::from_utf8(value.as_ref()?.to_vec()).ok())
-        };
-        let number = |name: &str| about(name).and_then(|text| text.parse::<i64>().ok());
-        let (topic, offset) = (about("topic")?, number("offset")?);
-        let partition = i32::try_from(number("partition")?).unwrap_or_default();
-        // The broker writes this key if the dead letter topic refuses a copy, for example a large one.
-        let refused = format!("{topic}-{partition}-{offset}");
-        let has_copy = letter.key.as_deref() != Some(refused.as_bytes())
-            && (letter.key.is_some() || letter.value.is_some());
-        Some(Self { topic, partition, offset, has_copy })
-    }
-}
 
 /// Sends all dead letters of a topic back.
 pub(crate) async fn run(parsed: &Parsed, mut settings: Properties, topic: &str) -> Outcome {

@@ -32,6 +32,7 @@ use crate::requests::connection::EncodedResponse;
 use crate::requests::dispatch::{Refusal, RequestContext, decode};
 use crate::requests::gate::Admitted;
 use crate::requests::handlers::consumer_quota::ConsumerQuota;
+use crate::requests::usage::Counting;
 use crate::requests::views::SCHEMA_PAUSE;
 use plan::{Outcome, Read};
 use session::{Opening, SessionHandle};
@@ -155,8 +156,28 @@ pub(crate) async fn serve(
         (changed, thread_us) = (reduced, thread_us + search_us);
     }
     changed.iter().for_each(|one| one.count(admitted, is_replica));
+    if !is_replica {
+        count_usage(&cx, &changed, session.take_due_topics(now_ms));
+    }
     let throttle = |len| quota.charge(&cx, admitted, len, thread_us);
     Ok(encode::response(cx.version, session.id(), &changed, out, throttle)?)
+}
+
+/// Counts the records of a consumer's response. It also uses the topics in `awaited`, which may have no news.
+fn count_usage(cx: &RequestContext, fetched: &[Fetched], awaited: Vec<TopicRef>) {
+    let (counting, image) = (Counting::of_reader(cx), cx.broker.node.image());
+    let count = |topic: &TopicRef, bytes| match topic {
+        TopicRef::Id(id) => counting.add(*id, bytes),
+        TopicRef::Name(name) => {
+            image.topics.by_name(name).iter().for_each(|named| counting.add(named.id, bytes))
+        }
+    };
+    for partitions in fetched.chunk_by(|one, next| one.topic == next.topic) {
+        if partitions.iter().any(|one| one.error == ErrorCode::None) {
+            count(&partitions[0].topic, partitions.iter().map(|one| one.records.len()).sum());
+        }
+    }
+    awaited.iter().for_each(|topic| count(topic, 0));
 }
 
 /// Frees the sessions of departed clients, until the broker stops.

@@ -377,6 +377,12 @@ impl SessionHandle {
         self.taken_marks.append(&mut added);
     }
 
+    /// The topics that the session reads without an error, once in ten seconds. An idle one is in no response.
+    pub(super) fn take_due_topics(&self, now_ms: MonotonicMs) -> Vec<TopicRef> {
+        let Some(session) = &self.session else { return Vec::new() };
+        session.lock().partitions.take_due_topics(now_ms)
+    }
+
     /// The session id for the response; 0 without a session.
     pub(super) fn id(&self) -> i32 {
         self.id

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use kalda_extensions::calls::usage::Role;
 use kalda_metadata::{Image, TopicImage};
 use kalda_model::{BrokerId, Uuid};
 use kalda_partitions::hosted::{
@@ -42,6 +43,7 @@ use crate::requests::broker::Broker;
 use crate::requests::connection::{EncodedResponse, Frame, Peer};
 use crate::requests::dispatch::{InPlace, LaterResponse, Refusal, RequestContext, Served};
 use crate::requests::gate::{self, Admitted, Spent, Usage};
+use crate::requests::usage::Counting;
 use schema_ids::Refusals;
 use verified::Verified;
 
@@ -253,7 +255,7 @@ impl Producing<'_> {
         let together = kalda_storage::Together::begin();
         for (topic_at, topic) in request.topics().enumerate() {
             writer.topic(out, &topic)?;
-            let first_slot = slot;
+            let (first_slot, mut written) = (slot, 0);
             for partition in topic.partitions() {
                 let guard = self.verified.guard(topic_at, slot - first_slot);
                 let waiting_before = waits.count();
@@ -270,8 +272,9 @@ impl Producing<'_> {
                         self.append_one(&image, &topic, &partition, &appending)
                     }
                 };
-                if let Err(refused) = &appended {
-                    self.on_refused(&image, &topic, &partition, refused.error);
+                match &appended {
+                    Ok(_) => written += partition.records.map_or(0, <[u8]>::len),
+                    Err(refused) => self.on_refused(&image, &topic, &partition, refused.error),
                 }
                 let response = match appended {
                     Ok(response) => response,
@@ -297,6 +300,10 @@ impl Producing<'_> {
                 slot += 1;
             }
             writer.end_topic(out)?;
+            if let (1.., Ok(named)) = (written, known(self.admitted.version, &image, &topic)) {
+                let (broker, peer, role) = (self.broker, self.peer, Role::Writer);
+                Counting { broker, peer, caller, role, now: now_ms }.add(named.id, written);
+            }
         }
         drop(together);
         let thread_us = self.admitted.elapsed_us() - self.waited_us;

@@ -33,6 +33,7 @@ use crate::node::uncached::swap_errors;
 use crate::requests::connection::EncodedResponse;
 use crate::requests::dispatch::{Refusal, RequestContext, decode};
 use crate::requests::gate::{self, Admitted};
+use crate::requests::usage::Counting;
 use crate::requests::views::{SCHEMA_PAUSE, filter_of};
 
 /// `share.acquire.mode=record_limit`.
@@ -134,6 +135,7 @@ async fn respond(
                 || cx.peer.is_closing()
                 || cx.broker.node.is_stopping();
             if is_ready {
+                found.count_usage(cx);
                 // The first response of a session has an entry for each partition.
                 if epoch == INITIAL {
                     for partition in &found.empty {
@@ -239,6 +241,16 @@ struct Found {
     empty: Vec<Partition>,
     /// The same partitions, with what was there to read.
     waits: Vec<(Arc<LivePartition>, Option<FetchedRecords>)>,
+}
+
+impl Found {
+    fn count_usage(&self, cx: &RequestContext) {
+        let counting = Counting::of_reader(cx);
+        self.empty.iter().for_each(|(topic, _)| counting.add(*topic, 0));
+        for ((topic, _), result) in &self.results {
+            result.iter().for_each(|fetched| counting.add(*topic, fetched.len()));
+        }
+    }
 }
 
 impl Fetch<'_> {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use hashbrown::HashTable;
 use indexmap::IndexSet;
+use kalda_model::MonotonicMs;
 use kalda_partitions::hosted::{FetchSignals, TopicRef, Wanted};
 
 /// The topic of a slot without a partition.
@@ -50,6 +51,8 @@ pub(super) struct Slots {
     topics: Vec<TopicRef>,
     topics_max: usize,
     names_bytes: usize,
+    /// When the topics are next counted as being in use.
+    due_ms: MonotonicMs,
     pub(super) signals: Arc<FetchSignals>,
 }
 
@@ -72,6 +75,7 @@ impl Slots {
             topics: Vec::new(),
             topics_max: 0,
             names_bytes: 0,
+            due_ms: MonotonicMs(0),
             signals,
         }
     }
@@ -112,6 +116,18 @@ impl Slots {
             max_bytes: slot.max_bytes as usize,
             watch: Some(self.signals.watch(at)),
         })
+    }
+
+    pub(super) fn take_due_topics(&mut self, now_ms: MonotonicMs) -> Vec<TopicRef> {
+        if now_ms < self.due_ms {
+            return Vec::new();
+        }
+        self.due_ms = MonotonicMs(now_ms.0 + 10_000);
+        let read = self.slots.iter().filter(|slot| { slot.sent } != Sent::ERROR);
+        let mut topics =
+            Vec::from_iter(read.filter_map(|slot| self.topics.get(slot.topic as usize)));
+        topics.dedup();
+        topics.into_iter().cloned().collect()
     }
 
     /// Adds a partition, or replaces its fetch parameters, and marks it for the next read.
