@@ -32,7 +32,7 @@ async function inBrowser(executablePath, baseURL, work) {
     assert.deepEqual(errors, []);
   } catch (error) {
     console.error(error.stack, errors);
-    for (const [number, page] of pages.entries()) await picture(page, `failed-${number}`);
+    for (const [number, page] of pages.entries()) if (!page.isClosed()) await picture(page, `failed-${number}`);
     process.exitCode = 1;
   }
   await browser.close();

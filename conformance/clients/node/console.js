@@ -25,7 +25,7 @@ async function main() {
     page.on("pageerror", (error) => problems.push(String(error)));
     page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
     await firstPage(page);
-    for (const step of [topics, records, schemas, live, produce, resend, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone]) {
+    for (const step of [topics, records, schemas, live, produce, lineEnds, resend, since, usage, partitions, groups, reset, moves, settings, transactions, clients, keyboard, history, phone]) {
       try {
         await step(page);
       } catch (error) {
@@ -171,8 +171,6 @@ async function schemas(page) {
     await open(page, "/topics/clicks.eu?q=" + encodeURIComponent(search));
     await page.locator(".records .value", { hasText: found }).waitFor();
   }
-  registry.closeAllConnections();
-  registry.close();
 }
 
 async function live(page) {
@@ -183,6 +181,17 @@ async function live(page) {
   const sent = await page.request.post(url + "/api/topics/payments/records", { data: { key: "k", value: "arrived live" } });
   assert.equal(sent.status(), 200, await sent.text());
   await text(page, "arrived live");
+  // A hidden tab gives its connection back, and misses nothing.
+  const hide = (hidden) =>
+    page.evaluate((value) => {
+      Object.defineProperty(document, "hidden", { value, configurable: true });
+      document.dispatchEvent(new Event("visibilitychange"));
+    }, hidden);
+  await Promise.all([page.waitForEvent("requestfailed", (request) => request.url().includes("live=1")), hide(true)]);
+  await page.request.post(url + "/api/topics/payments/records", { data: { value: "while hidden" } });
+  await hide(false);
+  await text(page, "while hidden");
+  assert.equal(await page.locator(".records li").count(), 2);
   await page.getByRole("button", { name: "Stop" }).click();
   await text(page, "Stopped");
 }
@@ -193,12 +202,54 @@ async function produce(page) {
   const dialog = page.getByRole("dialog");
   await dialog.getByLabel("Key", { exact: true }).fill("customer-1");
   await dialog.getByLabel("Value", { exact: true }).fill('{"amount": 12.50}');
-  await dialog.getByLabel("Headers").fill("trace: abc\nempty");
-  await dialog.getByRole("button", { name: "Produce" }).click();
-  await dialog.getByText("Written to partition 0 at offset 1.").waitFor();
+  await dialog.getByLabel("Headers").fill("trace=abc\nspan: a=b\nempty");
+  // Neither a drag out of the dialog, nor a click beside it, nor one Escape loses the text.
+  await dialog.getByLabel("Value", { exact: true }).hover();
+  await page.mouse.down();
+  await page.mouse.move(5, 5);
+  await page.mouse.up();
+  await page.mouse.click(5, 5);
+  await dialog.getByText("discards your text").waitFor();
+  await dialog.getByLabel("Key", { exact: true }).pressSequentially("0");
   await page.keyboard.press("Escape");
-  await open(page, "/topics/payments?q=header:trace=abc");
-  await text(page, "12.50");
+  await dialog.getByRole("button", { name: "Produce" }).dblclick({ delay: 100 });
+  await dialog.getByText("Written to partition 0 at offset 2.").waitFor();
+  await page.keyboard.press("Escape");
+  await dialog.waitFor({ state: "detached" });
+  await page.getByText(/^3 records$/).waitFor();
+  await open(page, `/topics/payments?q=${encodeURIComponent('header:trace=abc header:span="a=b"')}`);
+  await page.getByText(/^1 record$/).waitFor();
+}
+
+/** An edit keeps the line ends of the original. */
+async function lineEnds(page) {
+  await page.request.post(url + "/api/topics/payments/records", { data: { key: "crlf", value: "a\r\nb\nc\r\n" } });
+  await open(page, "/topics/payments?key=crlf&open=1");
+  await page.getByRole("button", { name: "Send again" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Value").press("Control+End");
+  await page.keyboard.type("d\ne");
+  await dialog.getByRole("button", { name: "Send" }).click();
+  await dialog.getByText("Written to partition").waitFor();
+  const copy = execFileSync(kalda, ["consume", "payments", "-b", bootstrap, "-e", "-o", "-1", "-f", "%s"]);
+  assert.equal(String(copy), "a\r\nb\nc\r\nd\r\ne");
+}
+
+async function since(page) {
+  await open(page, `/topics/orders?from=time&at=${Date.UTC(2020, 5, 15, 12)}`);
+  await page.locator(".records li").first().waitFor();
+  await page.getByLabel("Since", { exact: true }).pressSequentially("0102");
+  await page.keyboard.type("2999", { delay: 30 });
+  await text(page, "There are no records here");
+  assert.match(await page.getByLabel("Since", { exact: true }).inputValue(), /^2999-01-02T/);
+}
+
+async function usage(page) {
+  execFileSync(kalda, ["produce", "clicks.eu", "-b", bootstrap, "-k", "robot", "-X", "client.id=crawler"], { input: "{}\n".repeat(50) });
+  await open(page, "/topics/clicks.eu?tab=usage");
+  await page.getByRole("row", { name: /crawler writer User:ANONYMOUS kalda/ }).waitFor();
+  await page.getByRole("row", { name: /robot .*\d+ %/ }).waitFor();
+  await picture(page, "usage");
 }
 
 async function resend(page) {
@@ -306,7 +357,7 @@ async function keyboard(page) {
 async function phone(page) {
   await page.setViewportSize({ width: 390, height: 800 });
   const places = ["/", "/topics", "/topics/orders?from=oldest", "/topics/orders?from=offset&at=7", "/topics/orders?from=time&at=1"];
-  places.push("/topics/orders?key=customer-3", "/topics/orders?tab=partitions", "/topics/orders?tab=settings", "/groups", "/groups/billing", "/settings", "/transactions", "/moves", "/clients");
+  places.push("/topics/orders?key=customer-3", "/topics/orders?tab=partitions", "/topics/orders?tab=settings", "/topics/orders?tab=usage", "/groups", "/groups/billing", "/settings", "/transactions", "/moves", "/clients");
   for (const place of places) {
     await open(page, place);
     // The command is what it claims to be.
@@ -326,7 +377,10 @@ async function phone(page) {
   await picture(page, "dark");
 }
 
-main().catch((error) => {
-  console.error(error.message);
-  process.exit(1);
-});
+main().then(
+  () => process.exit(),
+  (error) => {
+    console.error(error.message);
+    process.exit(1);
+  },
+);

@@ -37,9 +37,15 @@ async function submit(page, error) {
   await page.keyboard.press("Enter");
   if (error) {
     await page.getByRole("alert").getByText(error).waitFor();
-    await page.keyboard.press("Escape");
+    await discard(page);
   }
   await page.locator("dialog").waitFor({ state: "detached" });
+}
+
+async function discard(page) {
+  await page.keyboard.press("Escape");
+  await text(page, "discards your text");
+  await page.keyboard.press("Escape");
 }
 
 async function topics(page, admin) {
@@ -65,7 +71,8 @@ async function topics(page, admin) {
 
 async function access(page) {
   await page.keyboard.type("ga");
-  await fill(page, "Add a user", "bob", "first", "reader", "shop.");
+  await fill(page, "Add a user", "bob", "first", "reader", "shop.*");
+  await text(page, "1 topic that you can see: shop.orders.");
   await submit(page);
   await fill(page, "Password of bob", "second");
   await submit(page);
@@ -88,6 +95,29 @@ async function access(page) {
   return bob;
 }
 
+/** A role for one topic opens no other. A new password ends the user's sessions, but keeps what the user has typed. */
+async function exactRole(page, admin, logIn) {
+  await admin.createTopics({ topics: [{ topic: "secret-too" }] });
+  await page.goto("/access");
+  await fill(page, "Add a user", "carol", "first", "writer", "secret");
+  await text(page, "1 topic that you can see: secret.");
+  await submit(page);
+  const carolsPage = await logIn("carol", "first");
+  await text(carolsPage, /^1 row$/);
+  await carolsPage.getByRole("link", { name: "secret" }).click();
+  await fill(carolsPage, "Produce a record", "kept");
+  await fill(page, "Password of carol", "second");
+  await submit(page);
+  assert.equal((await carolsPage.request.get("/api/topics")).status(), 401);
+  await carolsPage.getByLabel("User").fill("carol");
+  await carolsPage.getByLabel("Password").fill("second");
+  await carolsPage.keyboard.press("Enter");
+  await carolsPage.getByRole("dialog").waitFor();
+  assert.equal(await carolsPage.getByLabel("Key", { exact: true }).inputValue(), "kept");
+  await carolsPage.close();
+  await admin.deleteTopics({ topics: ["secret-too"] });
+}
+
 async function fewRights(page) {
   await text(page, /^1 row$/);
   await page.goto("/topics/shop.orders?tab=settings");
@@ -100,7 +130,7 @@ async function fewRights(page) {
   for (const [place, data] of Object.entries({
     topics: { name: "other" },
     "topics/shop.orders/delete": { id },
-    "topics/shop.orders/settings": { "retention.ms": "1" },
+    "topics/shop.orders/settings": { values: { "retention.ms": "1" } },
     "users/grant": { name: "bob", role: "cluster-admin" },
     "users/remove": { name: "root" },
   })) {
@@ -114,13 +144,14 @@ async function runCommand(page) {
   const settings = `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=${login}\n`;
   const command = (await page.locator("dialog code").innerText()).replace("kalda", kalda).replace("client.properties", '"$file"');
   execFileSync("sh", ["-c", `file=$(mktemp); trap 'rm "$file"' EXIT; cat >"$file"; ${command}`], { input: settings });
-  await page.keyboard.press("Escape");
+  await discard(page);
 }
 
 async function removal(page, bob, bobsPage) {
   await page.goto("/access");
-  await fill(page, "Add role for bob", "writer", "shop.");
+  await fill(page, "Add role for bob", "writer", "shop.*");
   await runCommand(page);
+  await page.getByRole("row", { name: /^bob .* 8 / }).waitFor();
   await fill(page, "Remove bob");
   await submit(page);
   await text(page, "Removed user bob (ACLs: 8,");
@@ -140,6 +171,7 @@ inBrowser(executablePath, url, async (logIn) => {
   const bob = await access(page);
   const bobsPage = await logIn("bob", "second");
   await fewRights(bobsPage);
+  await exactRole(page, admin, logIn);
   await removal(page, bob, bobsPage);
   assert.deepEqual((await admin.listTopics()).filter((name) => !name.startsWith("_")), ["secret"]);
 });

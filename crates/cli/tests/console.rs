@@ -186,6 +186,107 @@ async fn a_topic_is_emptied_wholly_or_not_at_all() {
 }
 
 #[tokio::test]
+async fn a_change_is_refused_if_what_its_page_showed_has_changed() {
+    let console = Console::start(&[]).await;
+    console.tool("topic create t");
+    let id = console.get("topics/t").await["id"].clone();
+    console.tool("topic delete t --yes");
+    assert_refused(
+        console.post("topics/t/records", json!({ "value": "v" })).await,
+        404,
+        "no topic t",
+    );
+    console.tool("topic create t");
+    console.fill("t", 0);
+    for (change, body) in [
+        ("records", json!({ "id": id, "value": "v" })),
+        ("resend", json!({ "id": id, "records": [[0, 0]] })),
+        ("settings", json!({ "id": id, "values": { "retention.ms": "1" } })),
+        ("partitions", json!({ "id": id, "partitions": 2 })),
+        ("delete", json!({ "id": id })),
+    ] {
+        assert_refused(console.post(&format!("topics/t/{change}"), body).await, 404, "another one");
+    }
+    assert_eq!(console.records("t"), 2);
+
+    console.tool("group seek g -t t --to end --new --yes");
+    let seek = async |current: i64| {
+        let offsets = json!([{ "topic": "t", "partition": 0, "current": current, "offset": 1 }]);
+        console.post("groups/g/offsets", offsets).await
+    };
+    assert_refused(seek(0).await, 409, "since the preview");
+    seek(2).await.unwrap();
+    assert_refused(seek(2).await, 409, "since the preview");
+}
+
+#[tokio::test]
+async fn a_dead_letter_is_sent_again_as_the_record_that_has_failed() {
+    let console = Console::start(&[]).await;
+    console.fill("t", 0);
+    let about = |offset| {
+        let headers = [("topic", "t"), ("partition", "0"), ("offset", offset)];
+        headers.map(|(name, value)| (format!("__dlq.errors.{name}"), value))
+    };
+    console.tool("topic create dlq");
+    for (value, offset) in [(None, "1"), (Some("copy"), "7"), (None, "8")] {
+        console
+            .post("topics/dlq/records", json!({ "value": value, "headers": about(offset) }))
+            .await
+            .unwrap();
+    }
+    let resend = async |records| {
+        console.post("topics/dlq/resend", json!({ "records": records, "to": "t" })).await
+    };
+    assert_refused(
+        resend(json!([[0, 1], [0, 2]])).await,
+        404,
+        "0:8 is not a committed record of t",
+    );
+    resend(json!([[0, 0], [0, 1]])).await.unwrap();
+    let copies = console.tool("consume t -e -o 2 -f %k,%s,%h;");
+    assert_eq!(copies, "k,b,kalda.origin=t:0:1;,copy,kalda.origin=t:0:7;");
+}
+
+#[tokio::test]
+async fn without_its_registry_a_record_names_the_reason_and_text_needs_a_choice() {
+    // It accepts connections, and closes them at once.
+    let registry = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", registry.local_addr().unwrap());
+    std::thread::spawn(move || registry.incoming().for_each(drop));
+    let console = Console::start(&[("console.schema.registry.url", &url)]).await;
+    run(&console.broker, "produce t", "\0\0\0\0\x07\x02\n").unwrap();
+    let download = format!("{}/topics/t/records?all=1", console.url);
+    let lines = http::get(&*Environment::default().net, &download, None).await.unwrap();
+    assert!(lines.contains(r#""undecoded":"its schema is not available: "#), "{lines}");
+    assert_refused(
+        console.post("topics/t/records", json!({ "value": "v" })).await,
+        400,
+        "choose plain text",
+    );
+    console.post("topics/t/records", json!({ "value": "v", "valueFormat": "text" })).await.unwrap();
+}
+
+#[tokio::test]
+async fn refusals_and_defaults_are_in_the_words_of_the_form() {
+    let console = Console::start(&[]).await;
+    for (topic, text) in [
+        (json!({ "name": "t", "replicas": 70_000 }), "70000 is not a valid value"),
+        (
+            json!({ "name": "t", "settings": { "retention.ms": "soon" } }),
+            "takes a whole number, or a positive duration",
+        ),
+        (json!({ "name": "__mine" }), "state of the cluster"),
+    ] {
+        let refusal = console.post("topics", topic).await.unwrap_err().1;
+        assert!(refusal.contains(text), "{refusal}");
+    }
+    console.tool("topic create t -c retention.ms=1d");
+    let settings = console.get("topics/t").await["settings"].clone();
+    let retention = settings.as_array().unwrap().iter().find(|row| row["name"] == "retention.ms");
+    assert_eq!(retention.unwrap()["default"], "604800000");
+}
+
+#[tokio::test]
 async fn the_mirror_and_the_backups_show_how_they_are_going() {
     let (source, console) = (Broker::start().await, Console::start(&[]).await);
     assert_eq!(console.get("jobs").await["jobs"], json!([]));
@@ -223,7 +324,13 @@ async fn schemas_are_registered_and_only_those_on_the_page_are_deleted() {
     let register =
         async |name: &str| post("register", json!({ "schema": format!("\"{name}\"") })).await;
     assert_eq!(register("int").await.unwrap()["version"], 1);
-    assert_refused(register("string").await, 400, "incompatible");
+    let refusal = register("string").await.unwrap_err();
+    assert!(
+        refusal.1.contains("int cannot be read as string") && !refusal.1.contains("oldSchema"),
+        "{refusal:?}"
+    );
+    let stale = json!({ "compatibility": "NONE", "current": "FULL" });
+    assert_refused(post("compatibility", stale).await, 409, "has changed");
     assert_refused(post("compatibility", json!({ "compatibility": "SOME" })).await, 400, "Invalid");
     post("compatibility", json!({ "compatibility": "NONE" })).await.unwrap();
     assert_eq!(register("string").await.unwrap()["version"], 2);

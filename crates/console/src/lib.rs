@@ -16,6 +16,7 @@ mod watch;
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use hyper::header::{ACCEPT_ENCODING, CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response, StatusCode};
@@ -75,6 +76,8 @@ pub struct ClusterLogin {
     pub bootstrap: String,
     /// The memory for the batches of searches.
     pub memory: Arc<Budget>,
+    /// Rises when a password stops being valid. Open connections outlast that, so the sessions then log in again.
+    pub password_changes: Arc<AtomicU64>,
 }
 
 /// The maximum number of concurrent searches and live tails.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kalda_client::{Client, ClientBuilder, Error, Producer, Token};
@@ -54,6 +55,8 @@ struct Session {
     account: Account,
     /// After a single sign-on.
     grant: Option<Arc<Grant>>,
+    /// [`ClusterLogin::password_changes`] before the latest login.
+    password_changes: u64,
     used: Instant,
 }
 
@@ -108,10 +111,11 @@ impl Sessions {
             return Err(Error::InvalidArgument("the name or the password is too long".to_owned()));
         }
         let mut failure = Error::InvalidArgument("this cluster has no passwords".to_owned());
+        let changes = self.password_changes();
         for mechanism in &self.target.mechanisms {
             let account = Account::new(Some(user), self.builder_for(mechanism, user, password))?;
             match account.client.admin().nodes().await {
-                Ok(_) => return Ok(self.add(account, None)),
+                Ok(_) => return Ok(self.add(account, None, changes)),
                 Err(error) => failure = error,
             }
             if !failure.is_authentication() {
@@ -134,7 +138,7 @@ impl Sessions {
         });
         let account = Account::new(Some(user), builder)?;
         account.client.admin().nodes().await?;
-        Ok(self.add(account, Some(grant)))
+        Ok(self.add(account, Some(grant), 0))
     }
 
     /// The tokens of a session that began with a single sign-on.
@@ -151,7 +155,36 @@ impl Sessions {
         }
     }
 
-    fn add(&self, account: Account, grant: Option<Arc<Grant>>) -> String {
+    /// Logs in again if any password has changed, and ends the session if that fails.
+    ///
+    /// # Errors
+    /// The node cannot be reached, so the session must not be used yet.
+    pub(crate) async fn confirm(&self, token: &str) -> Result<(), Error> {
+        let changes = self.password_changes();
+        let builder = match self.by_token.lock().get(token) {
+            Some(session) if session.grant.is_none() && session.password_changes != changes => {
+                session.account.builder.clone()
+            }
+            _ => return Ok(()),
+        };
+        match builder.build()?.admin().nodes().await {
+            Err(error) if error.is_authentication() => self.log_out(token),
+            Err(error) => return Err(error),
+            Ok(_) => {
+                self.by_token
+                    .lock()
+                    .entry(token.to_owned())
+                    .and_modify(|session| session.password_changes = changes);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn password_changes(&self) -> u64 {
+        self.target.password_changes.load(Ordering::Acquire)
+    }
+
+    fn add(&self, account: Account, grant: Option<Arc<Grant>>, password_changes: u64) -> String {
         let token = secret();
         let mut sessions = self.by_token.lock();
         if sessions.len() >= SESSIONS_MAX {
@@ -160,7 +193,10 @@ impl Sessions {
                 sessions.remove(&oldest);
             }
         }
-        sessions.insert(token.clone(), Session { account, grant, used: Instant::now() });
+        sessions.insert(
+            token.clone(),
+            Session { account, grant, password_changes, used: Instant::now() },
+        );
         token
     }
 

@@ -1,7 +1,7 @@
 //! Users and ACLs. The brokers decide who may see and change them.
 
 use kalda_inspect::users::{self, Role};
-use kalda_security::{Acl, Host, Operation, ResourceKind, UnknownName};
+use kalda_security::{Acl, Host, Operation, PatternKind, Principal, ResourceKind, UnknownName};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -55,12 +55,25 @@ struct UserForm {
     #[serde(default)]
     role: String,
     prefix: Option<String>,
+    /// In place of a prefix: the only topic, and the only group.
+    topic: Option<String>,
+    group: Option<String>,
+    /// The number of the user's ACLs on the page that asks about its removal.
+    acls: Option<usize>,
 }
 
 impl UserForm {
     fn acls(&self) -> Result<Vec<Acl>, Failure> {
         let role = self.role.parse::<Role>().map_err(Failure::input)?;
-        role.acls(&self.name, self.prefix.as_deref(), None).map_err(Failure::input)
+        let Some(topic) = &self.topic else {
+            return role.acls(&self.name, self.prefix.as_deref(), None).map_err(Failure::input);
+        };
+        let mut acls =
+            role.acls(&self.name, Some(topic), self.group.as_deref()).map_err(Failure::input)?;
+        acls.retain(|acl| {
+            acl.resource == ResourceKind::Topic || acl.pattern == PatternKind::Literal
+        });
+        Ok(acls.into_iter().map(|acl| Acl { pattern: PatternKind::Literal, ..acl }).collect())
     }
 }
 
@@ -94,6 +107,14 @@ pub(super) async fn change_user(call: &Call<'_>, action: &str) -> Result<Value, 
         "password" => users::set_password(&admin, name, password).await?,
         "grant" => admin.create_acls(&form.acls()?).await?,
         "remove" => {
+            let all = users::acls(&admin).await?.unwrap_or_default();
+            let count = all.iter().filter(|acl| acl.principal == Principal::user(name)).count();
+            if form.acls.is_some_and(|seen| seen != count) {
+                let why = format!(
+                    "nothing was removed, because the ACLs of {name} have changed; look at them again"
+                );
+                return Err(Failure::conflict(why));
+            }
             let report = users::remove(&admin, name, call.account.user.as_deref()).await?;
             return Ok(json!({ "report": report.join(" ") }));
         }

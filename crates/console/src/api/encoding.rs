@@ -22,29 +22,15 @@ pub(super) struct Data {
     pub(super) has_schema: bool,
 }
 
-/// What the registry has for the keys or the values of a topic.
-enum Subject {
-    /// With its latest version.
-    Found(String, Writer),
-    None,
-    /// A registry outside of the cluster does not respond. That must not close all topics to the
-    /// console, so the form warns instead.
-    Unknown(String),
-}
+/// The name of a subject, and its latest version.
+type Subject = (String, Writer);
 
 /// `GET /api/topics/{topic}/subjects`
 pub(super) async fn subjects(call: &Call<'_>, topic: &str) -> Result<Value, Failure> {
     let mut out = json!({ "key": null, "value": null });
     for side in [Side::Key, Side::Value] {
-        match subject(call, topic, side).await? {
-            Subject::Found(subject, it) => {
-                out[side.name()] = json!({ "subject": subject, "version": it.version, "format": it.format().name() });
-            }
-            Subject::None => {}
-            Subject::Unknown(why) => {
-                let name = side.name();
-                out["warning"] = format!("The {name} will be stored without a schema, because the registry does not respond: {why}").into();
-            }
+        if let Some((subject, writer)) = subject(call, topic, side).await? {
+            out[side.name()] = json!({ "subject": subject, "version": writer.version, "format": writer.format().name() });
         }
     }
     Ok(out)
@@ -58,15 +44,11 @@ pub(super) async fn encode(
     choice: Option<Choice>,
 ) -> Result<Option<Data>, Failure> {
     let (Some(text), name) = (text, side.name()) else { return Ok(None) };
-    let found = if choice == Some(Choice::Text) {
-        Subject::None
-    } else {
-        subject(call, topic, side).await?
-    };
+    let found =
+        if choice == Some(Choice::Text) { None } else { subject(call, topic, side).await? };
     let (subject, writer) = match (found, choice) {
-        (Subject::Found(subject, writer), _) => (subject, writer),
-        (Subject::Unknown(why), Some(Choice::Schema)) => return Err(Failure::input(why)),
-        (Subject::None, Some(Choice::Schema)) => {
+        (Some(found), _) => found,
+        (None, Some(Choice::Schema)) => {
             return Err(Failure::input(format!("there is no subject {topic}-{name}")));
         }
         _ => return Ok(Some(Data { bytes: text.into(), has_schema: false })),
@@ -81,15 +63,12 @@ pub(super) async fn encode(
 }
 
 /// A view without a subject of its own has that of its source.
-async fn subject(call: &Call<'_>, topic: &str, side: Side) -> Result<Subject, Failure> {
-    let schemas = call.console.schemas.or_of_cluster(&call.account.client);
+async fn subject(call: &Call<'_>, topic: &str, side: Side) -> Result<Option<Subject>, Failure> {
+    let schemas = call.schemas();
     let of = async |topic: &str| {
         let subject = format!("{topic}-{}", side.name());
         match schemas.latest(&subject).await {
-            Ok(writer) => Ok(writer.map_or(Subject::None, |it| Subject::Found(subject, it))),
-            Err(error) if error.status() >= 500 && schemas.is_remote() => {
-                Ok(Subject::Unknown(error.message))
-            }
+            Ok(writer) => Ok(writer.map(|writer| (subject, writer))),
             Err(error) => {
                 let why = format!(
                     "the schema of {subject} is unknown; try again, or choose plain text: {error}"
@@ -102,12 +81,13 @@ async fn subject(call: &Call<'_>, topic: &str, side: Side) -> Result<Subject, Fa
             }
         }
     };
-    let own = of(topic).await?;
-    let Subject::None = own else { return Ok(own) };
+    if let Some(own) = of(topic).await? {
+        return Ok(Some(own));
+    }
     // A user who may only write cannot read settings.
     let sources = call.admin().topic_config(&[topic.to_owned()], "view.source").await;
     match sources.unwrap_or_default().get(topic).filter(|it| !it.is_empty()) {
         Some(source) => of(source).await,
-        None => Ok(own),
+        None => Ok(None),
     }
 }

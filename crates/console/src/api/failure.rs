@@ -2,6 +2,7 @@
 
 use hyper::{Response, StatusCode};
 use kalda_client::Error;
+use kalda_inspect::reader::ReadError;
 use kalda_protocol::ErrorCode;
 use kalda_web::Body;
 use serde_json::json;
@@ -45,6 +46,11 @@ impl Failure {
         Self { status: StatusCode::CONFLICT, text }
     }
 
+    /// Something that the request needs does not work now.
+    pub(super) fn unavailable(text: String) -> Self {
+        Self { status: StatusCode::SERVICE_UNAVAILABLE, text }
+    }
+
     /// Too many others do the same.
     pub(crate) fn busy(text: &str) -> Self {
         Self { status: StatusCode::TOO_MANY_REQUESTS, text: text.to_owned() }
@@ -58,6 +64,26 @@ impl Failure {
         let mut response = super::json(&json!({ "error": self.text }));
         *response.status_mut() = self.status;
         response
+    }
+}
+
+impl From<serde_json::Error> for Failure {
+    /// The parser's text names types of Rust and a column of the request. Only the value in it means something to a user.
+    fn from(error: serde_json::Error) -> Self {
+        let text = error.to_string();
+        Self::input(match text.split('`').nth(1).filter(|_| text.starts_with("invalid ")) {
+            Some(value) => format!("{value} is not a valid value for its field"),
+            None => "the node does not understand the request; reload the page".to_owned(),
+        })
+    }
+}
+
+impl From<ReadError> for Failure {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Client(error) => error.into(),
+            other => Self::missing(&other.to_string()),
+        }
     }
 }
 
@@ -88,6 +114,22 @@ impl From<Error> for Failure {
             Error::Timeout(_) => StatusCode::GATEWAY_TIMEOUT,
             _ => StatusCode::BAD_GATEWAY,
         };
-        Self { status, text: error.to_string() }
+        let text = error.to_string();
+        Self { status, text: refused_number(&text).unwrap_or(text) }
     }
+}
+
+/// Rewords Kafka's "Invalid value soon for configuration retention.ms: Not a number of type LONG".
+fn refused_number(text: &str) -> Option<String> {
+    let (refused, kind) =
+        text.split_once("Invalid value ")?.1.rsplit_once(": Not a number of type ")?;
+    let (value, setting) = refused.rsplit_once(" for configuration ")?;
+    let number = match kind.get(..3) {
+        Some("DOU") => "a number",
+        Some("INT") => "a whole number up to 2,147,483,647",
+        _ => "a whole number",
+    };
+    let units =
+        kalda_moves::units::missed_units(setting, "1x").map(|units| format!(", or {units}"));
+    Some(format!("{setting} cannot be {value}. It takes {number}{}.", units.unwrap_or_default()))
 }

@@ -18,18 +18,22 @@ mod settings;
 mod topic_changes;
 mod topics;
 mod transactions;
+mod usage;
 mod watch;
 
 use std::pin::Pin;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::body::Body as HttpBody;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use kalda_client::Admin;
+use kalda_inspect::schemas::Schemas;
 use kalda_web::Body;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::sync::OwnedSemaphorePermit;
 
 use crate::sessions::Account;
 use crate::{Console, records};
@@ -57,7 +61,19 @@ impl Call<'_> {
 
     /// The body of a request.
     fn input<T: DeserializeOwned>(&self) -> Result<T, Failure> {
-        serde_json::from_slice(&self.body).map_err(|error| Failure::input(error.to_string()))
+        Ok(serde_json::from_slice(&self.body)?)
+    }
+
+    /// The schemas for one request. It asks the registry again for those that have failed before.
+    pub(crate) fn schemas(&self) -> Arc<Schemas> {
+        self.console.schemas.forget_failures();
+        self.console.schemas.or_of_cluster(&self.account.client)
+    }
+
+    /// One of the places for reading records.
+    pub(crate) fn take_scan(&self) -> Result<OwnedSemaphorePermit, Failure> {
+        let busy = "too many searches and live views are open; close one and try again";
+        Arc::clone(&self.console.scans).try_acquire_owned().map_err(|_| Failure::busy(busy))
     }
 
     /// Fails unless the console may change the cluster.
@@ -87,14 +103,17 @@ where
     B: HttpBody<Data = Bytes> + Unpin,
 {
     let (head, body) = request.into_parts();
-    let account = console.sessions.account(session::token(&head.headers).as_deref());
+    let token = session::token(&head.headers);
+    let confirmed = console.sessions.confirm(token.as_deref().unwrap_or_default()).await;
+    let account = console.sessions.account(token.as_deref());
     let body = read(body, if account.is_some() { BODY_BYTES_MAX } else { LOGIN_BYTES_MAX }).await?;
     let path = parameters::segments(head.uri.path());
     let path: Vec<&str> = path.iter().skip(1).map(String::as_str).collect();
     if let Some(response) = session::respond(console, &head, &path, &body).await? {
         return Ok(response);
     }
-    let account = account.ok_or_else(|| match session::token(&head.headers) {
+    confirmed?;
+    let account = account.ok_or_else(|| match token {
         Some(_) => Failure::unknown_session(),
         None => Failure::login(),
     })?;
@@ -116,6 +135,8 @@ where
         (Method::GET, ["topics"]) => topics::list(&call).await,
         (Method::GET, ["topics", topic]) => topics::describe(&call, topic).await,
         (Method::GET, ["topics", topic, "kind"]) => kinds::describe(&call, topic).await,
+        (Method::GET, ["topics", topic, "usage"]) => usage::describe(&call, topic).await,
+        (Method::GET, ["topics", topic, "keys"]) => usage::keys(&call, topic).await,
         (Method::GET, ["topics", topic, "records"]) => return records::respond(&call, topic).await,
         (Method::GET, ["topics", topic, "subjects"]) => encoding::subjects(&call, topic).await,
         (Method::POST, ["topics", topic, "records"]) => produce::send(&call, topic).await,
@@ -146,7 +167,7 @@ where
     };
     // The brokers no longer accept the password of this session.
     if value.as_ref().is_err_and(Failure::needs_login)
-        && let Some(token) = session::token(&head.headers)
+        && let Some(token) = token
     {
         console.sessions.log_out(&token);
     }

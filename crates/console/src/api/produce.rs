@@ -43,6 +43,8 @@ pub(super) async fn send(call: &Call<'_>, topic: &str) -> Result<Value, Failure>
         headers: new.headers.into_iter().map(|(name, value)| (name, value.map(text))).collect(),
         ..Record::to(topic)
     };
+    // Late, because the registry can be slow, and a producer would create a missing topic.
+    super::topics::to_change(call, topic).await?;
     place(call, std::slice::from_mut(&mut record)).await?;
     let producer = call.account.producer()?;
     let sent = producer.send(record).await?.await;

@@ -1,12 +1,14 @@
 //! Sends records again. The node reads the originals, so a page needs neither their bytes nor all of them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kalda_client::ConsumedRecord;
+use kalda_client::{ConsumedRecord, TopicPartition};
+use kalda_inspect::dead_letter::{ABOUT, Origin};
 use kalda_inspect::reader::{self, End, ReadError, Reader, Selection, Start};
 use kalda_inspect::resend::Edits;
 use kalda_inspect::schemas::{Encoded, Side};
+use kalda_model::Offset;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -27,6 +29,9 @@ const NEAR: i64 = 1_000;
 struct Again {
     /// Partitions and offsets.
     records: BTreeSet<(i32, i64)>,
+    /// See [`super::topics::to_change`].
+    #[serde(rename = "id")]
+    _id: Option<String>,
     to: Option<String>,
     key: Option<String>,
     value: Option<String>,
@@ -36,13 +41,12 @@ struct Again {
 
 /// `POST /api/topics/{topic}/resend`
 pub(super) async fn send(call: &Call<'_>, topic: &str) -> Result<Value, Failure> {
-    call.check_changes()?;
+    super::topics::to_change(call, topic).await?;
     let again: Again = call.input()?;
     if !(1..=RECORDS_MAX).contains(&again.records.len()) {
         return Err(Failure::input(format!("select 1 to {RECORDS_MAX} records")));
     }
-    let busy = "too many searches and live views are open; close one and try again";
-    let _place = call.console.scans.try_acquire().map_err(|_| Failure::busy(busy))?;
+    let _place = call.take_scan()?;
     let to = again.to.as_deref().unwrap_or(topic);
     let names = [topic.to_owned(), to.to_owned()];
     let counts = call.admin().partition_counts(&names[usize::from(topic == to)..]).await?;
@@ -52,7 +56,8 @@ pub(super) async fn send(call: &Call<'_>, topic: &str) -> Result<Value, Failure>
     if let Some((index, _)) = again.records.iter().find(|it| !(0..counts[topic]).contains(&it.0)) {
         return Err(Failure::missing(&format!("there is no partition {index}")));
     }
-    let originals = tokio::time::timeout(READ_TIME_MAX, read(call, topic, &again.records)).await;
+    let reading = async { revive(call, read(call, topic, &again.records).await?, to).await };
+    let originals = tokio::time::timeout(READ_TIME_MAX, reading).await;
     let originals = originals.map_err(|_| Failure::busy("the records were not read in time"))??;
     let edits = edits(call, &again, to, &originals).await?;
     let mut copies = Vec::from_iter(originals.into_iter().map(|it| edits.copy(it, to)));
@@ -76,6 +81,35 @@ pub(super) async fn send(call: &Call<'_>, topic: &str) -> Result<Value, Failure>
         Some(error) if sent.is_empty() => Err(error.into()),
         failure => Ok(json!({ "sent": sent, "problem": failure.map(|error| error.to_string()) })),
     }
+}
+
+/// Replaces each dead letter with the record for which it stands, unless the copy stays in the letter's topic.
+async fn revive(
+    call: &Call<'_>,
+    mut records: Vec<ConsumedRecord>,
+    to: &str,
+) -> Result<Vec<ConsumedRecord>, Failure> {
+    let origin =
+        |record: &ConsumedRecord| Origin::of(record).filter(|_| *record.partition.topic != *to);
+    let mut lacking: BTreeMap<String, BTreeSet<(i32, i64)>> = BTreeMap::new();
+    for origin in records.iter().filter_map(origin).filter(|origin| !origin.has_copy) {
+        lacking.entry(origin.topic).or_default().insert((origin.partition, origin.offset));
+    }
+    let mut originals = BTreeMap::new();
+    for (topic, wanted) in &lacking {
+        let found = read(call, topic, wanted).await?.into_iter();
+        originals.extend(found.map(|record| ((record.partition.clone(), record.offset), record)));
+    }
+    for record in &mut records {
+        let Some(origin) = origin(record) else { continue };
+        let place = (TopicPartition::new(origin.topic, origin.partition), Offset(origin.offset));
+        if let Some(original) = originals.get(&place) {
+            original.clone_into(record);
+        }
+        record.headers.retain(|(name, _)| !name.starts_with(ABOUT.as_bytes()));
+        (record.partition, record.offset) = place;
+    }
+    Ok(records)
 }
 
 /// The new key and the new value, encoded for the topic `to`.
@@ -107,7 +141,7 @@ async fn edits(
 }
 
 async fn has_schema(call: &Call<'_>, records: &[ConsumedRecord], side: Side) -> bool {
-    let schemas = call.console.schemas.or_of_cluster(&call.account.client);
+    let schemas = call.schemas();
     let of = if side == Side::Key { Encoded::key } else { Encoded::value };
     let all: Vec<_> = records.iter().filter_map(of).collect();
     schemas.load(all.iter().copied()).await;
@@ -151,7 +185,9 @@ async fn read(
             }
         }
         if let Some(offset) = rest.next() {
-            let gone = format!("{partition}:{offset} is not a committed record; nothing was sent");
+            let gone = format!(
+                "{partition}:{offset} is not a committed record of {topic}; nothing was sent"
+            );
             return Err(Failure::missing(&gone));
         }
     }

@@ -24,6 +24,8 @@ struct Wanted {
 struct NewOffset {
     topic: String,
     partition: i32,
+    /// The committed offset in the preview.
+    current: Option<i64>,
     offset: i64,
 }
 
@@ -46,11 +48,21 @@ pub(super) async fn preview(call: &Call<'_>, group: &str) -> Result<Value, Failu
     Ok(json!({ "offsets": reset::preview(&admin, &partitions, &committed, wanted.to).await? }))
 }
 
-/// `POST /api/groups/{group}/offsets`: commits these offsets. The coordinator refuses it while the
-/// group has members.
+/// `POST /api/groups/{group}/offsets`: commits these offsets, unless the group has moved since the preview. The
+/// coordinator refuses it while the group has members.
 pub(super) async fn commit(call: &Call<'_>, group: &str) -> Result<Value, Failure> {
     call.check_changes()?;
     let wanted: Vec<NewOffset> = call.input()?;
+    let now = call.admin().list_group_offsets(group).await?;
+    for new in &wanted {
+        let at = TopicPartition::new(new.topic.as_str(), new.partition);
+        if now.get(&at).map(|committed| committed.offset) != new.current {
+            let why = format!(
+                "Nothing has changed, because the group has moved in {at} since the preview. Check the new one."
+            );
+            return Err(Failure::conflict(why));
+        }
+    }
     let committed = |it: NewOffset| {
         (TopicPartition::new(it.topic, it.partition), CommittedOffset::at(it.offset))
     };

@@ -20,6 +20,8 @@ struct Deletion {
 #[derive(Deserialize)]
 struct Level {
     compatibility: String,
+    /// The level on the page of the user.
+    current: Option<String>,
 }
 
 /// The subjects, and the latest version of each without its text.
@@ -51,11 +53,22 @@ pub(super) async fn version(call: &Call<'_>) -> Result<Value, Failure> {
 pub(super) async fn check(call: &Call<'_>) -> Result<Value, Failure> {
     let path = format!("/compatibility/subjects/{}/versions?verbose=true", subject(call)?);
     let verdict = send(call, "POST", &path, Some(&call.input()?)).await?;
+    let messages = verdict["messages"].as_array().into_iter().flatten().filter_map(Value::as_str);
     // Each incompatibility stands in braces. Plain text says why the schema is invalid.
     match verdict["messages"][0].as_str().filter(|it| !it.starts_with('{')) {
         Some(why) => Err(Failure::input(why.to_owned())),
-        None => Ok(verdict),
+        None => Ok(
+            json!({ "isCompatible": verdict["is_compatible"], "reasons": Vec::from_iter(messages.flat_map(reasons)) }),
+        ),
     }
+}
+
+/// The sentences in the registry's list of incompatibilities, which also has codes and the whole earlier schema.
+fn reasons(details: &str) -> impl Iterator<Item = &str> {
+    let listed =
+        details.split("{oldSchemaVersion: ").next().filter(|text| !text.starts_with("{oldSchema"));
+    let parts = listed.unwrap_or_default().split(", description:'").skip(1);
+    parts.filter_map(|part| Some(part.split_once("', additionalInfo:")?.0))
 }
 
 /// Adds a version, or returns the one that has this schema already.
@@ -67,8 +80,15 @@ pub(super) async fn register(call: &Call<'_>) -> Result<Value, Failure> {
 
 pub(super) async fn set_compatibility(call: &Call<'_>) -> Result<Value, Failure> {
     call.check_changes()?;
-    let Level { compatibility } = call.input()?;
+    let Level { compatibility, current } = call.input()?;
     let path = format!("/config/{}", subject(call)?);
+    if let Some(seen) = current
+        && get(call, &format!("{path}?defaultToGlobal=true")).await?["compatibilityLevel"] != seen
+    {
+        return Err(Failure::conflict(
+            "the level has changed meanwhile; look at it again".to_owned(),
+        ));
+    }
     send(call, "PUT", &path, Some(&json!({ "compatibility": compatibility }))).await
 }
 
@@ -109,7 +129,14 @@ async fn send(
     let response = Schemas::send(&call.account.client, method, path, body).await;
     response.map_err(|error| match error.status() {
         403 => Failure::refused(&error.message),
-        404 | 503 => Failure::missing(&error.message),
+        404 => Failure::missing(&error.message),
+        503 => Failure::unavailable(error.message),
+        409 if reasons(&error.message).next().is_some() => {
+            let reasons = Vec::from_iter(reasons(&error.message)).join(". ");
+            Failure::input(format!(
+                "The schema is incompatible with an earlier version. {reasons}."
+            ))
+        }
         _ => Failure::input(error.message),
     })
 }

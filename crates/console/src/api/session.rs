@@ -30,8 +30,7 @@ pub(super) async fn respond(
             return Ok(Some(super::json(&describe(console, current.as_deref()).await)));
         }
         (&Method::POST, ["login"]) => {
-            let login: Login =
-                serde_json::from_slice(body).map_err(|error| Failure::input(error.to_string()))?;
+            let login: Login = serde_json::from_slice(body)?;
             Some(console.sessions.log_in(&login.user, &login.password).await?)
         }
         (&Method::POST, ["logout"]) => {

@@ -42,13 +42,22 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
 /// A setting with its source, and the value that applies without it.
 pub(super) fn entry_json(entry: &ConfigEntry) -> Value {
     let default = entry.synonyms.iter().find(|(source, _, _)| *source == ConfigSource::Default);
+    let default = default.and_then(|(_, name, value)| {
+        // The default of `retention.ms` is that of `log.retention.hours`.
+        let unit_ms = match name.rsplit('.').next().filter(|_| entry.name.ends_with(".ms")) {
+            Some("hours") => 3_600_000,
+            Some("minutes") => 60_000,
+            _ => return value.clone(),
+        };
+        Some((value.as_ref()?.parse::<i64>().ok()? * unit_ms).to_string())
+    });
     json!({
         "name": entry.name,
         "value": entry.value,
         "source": entry.source.name(),
         "isSecret": entry.is_sensitive,
         "isReadOnly": entry.is_read_only,
-        "default": default.and_then(|(_, _, value)| value.as_deref()),
+        "default": default,
         "from": entry.synonyms.first().map(|(_, name, _)| name),
     })
 }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, TopicRef};
+use kalda_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic};
 use kalda_moves::empty::Emptying;
+use kalda_moves::kinds::is_internal;
 use kalda_moves::units::plain;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::topics::to_change;
 use super::{Call, Failure};
 
 #[derive(Deserialize)]
@@ -24,10 +26,10 @@ struct Growth {
     partitions: i32,
 }
 
-/// The topic on the page of the user.
 #[derive(Deserialize)]
-struct Seen {
-    id: String,
+struct Settings {
+    /// By name. Null restores the default.
+    values: BTreeMap<String, Option<String>>,
 }
 
 /// `POST /api/topics`
@@ -35,16 +37,21 @@ pub(super) async fn create(call: &Call<'_>) -> Result<Value, Failure> {
     call.check_changes()?;
     let Creation { name, partitions, replicas: replication_factor, settings: mut configs } =
         call.input()?;
+    if is_internal(&name) {
+        return Err(Failure::input(
+            "_schemas and the names that begin with __ are for the state of the cluster".to_owned(),
+        ));
+    }
     configs.iter_mut().for_each(|(name, value)| *value = plain(name, value));
     let topic = NewTopic { name, partitions, replication_factor, configs, assignments: Vec::new() };
     call.admin().create_topic(&topic, false).await?;
     Ok(json!({}))
 }
 
-/// `POST /api/topics/{topic}/settings`: new values by name. Null restores the default.
+/// `POST /api/topics/{topic}/settings`
 pub(super) async fn set(call: &Call<'_>, topic: &str) -> Result<Value, Failure> {
-    call.check_changes()?;
-    let values: BTreeMap<String, Option<String>> = call.input()?;
+    to_change(call, topic).await?;
+    let Settings { values } = call.input()?;
     let changes = values.into_iter().map(|(name, value)| {
         let op = if value.is_some() { AlterOp::Set } else { AlterOp::Delete };
         ConfigChange { value: value.map(|it| plain(&name, &it)), name, op }
@@ -55,7 +62,7 @@ pub(super) async fn set(call: &Call<'_>, topic: &str) -> Result<Value, Failure> 
 
 /// `POST /api/topics/{topic}/partitions`
 pub(super) async fn grow(call: &Call<'_>, topic: &str) -> Result<Value, Failure> {
-    call.check_changes()?;
+    to_change(call, topic).await?;
     let Growth { partitions } = call.input()?;
     call.admin().create_partitions(topic, partitions, &[]).await?;
     Ok(json!({}))
@@ -63,26 +70,17 @@ pub(super) async fn grow(call: &Call<'_>, topic: &str) -> Result<Value, Failure>
 
 /// `POST /api/topics/{topic}/delete`
 pub(super) async fn delete(call: &Call<'_>, topic: &str) -> Result<Value, Failure> {
-    call.check_changes()?;
-    let seen: Seen = call.input()?;
-    let admin = call.admin();
-    let found =
-        admin.describe_topic(&TopicRef::from(topic), super::topics::PARTITIONS_AT_ONCE).await?;
-    if found.is_internal || kalda_moves::kinds::is_internal(topic) {
+    let found = to_change(call, topic).await?;
+    if found.is_internal || is_internal(topic) {
         return Err(Failure::refused("the brokers need this topic"));
     }
-    if found.id.to_string() != seen.id {
-        return Err(Failure::missing("this topic was deleted; another one has its name now"));
-    }
-    admin.delete_topic(found.id).await?;
+    call.admin().delete_topic(found.id).await?;
     Ok(json!({}))
 }
 
 /// `POST /api/topics/{topic}/empty`
 pub(super) async fn empty(call: &Call<'_>, topic: &str) -> Result<Value, Failure> {
-    call.check_changes()?;
-    let (Seen { id }, admin) = (call.input()?, call.admin());
-    let id = id.parse().map_err(|_| Failure::input(format!("{id} is not the id of a topic")))?;
-    Emptying::prepare(&admin, topic, id).await?.perform(&admin).await?;
+    let (found, admin) = (to_change(call, topic).await?, call.admin());
+    Emptying::prepare(&admin, topic, found.id).await?.perform(&admin).await?;
     Ok(json!({}))
 }

@@ -1,34 +1,65 @@
 //! Topics: the list, and one with its partitions, offsets, sizes and settings.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use kalda_client::admin::{ConfigResource, ConfigSource, ResourceKind, TopicDescription, TopicRef};
-use kalda_client::{Admin, OffsetSpec};
+use kalda_client::admin::{ConfigResource, ConfigSource, ResourceKind, TopicDescription};
+use kalda_client::{Admin, Error, ListedOffset, OffsetSpec};
 use kalda_extensions::conflicts::Feature;
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_inspect::offsets::available;
+use kalda_inspect::usage::Survey;
+use kalda_model::BrokerId;
 use kalda_moves::kinds::{self, Kind};
+use serde::Deserialize;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use super::kinds::summary;
 use super::settings::entry_json;
 use super::{Call, Failure};
 
 /// The maximum number of partitions in one response of a broker.
-pub(super) const PARTITIONS_AT_ONCE: i32 = 2_000;
+const PARTITIONS_AT_ONCE: i32 = 2_000;
+/// How long a page waits for one of several brokers.
+pub(super) const PATIENCE: Duration = Duration::from_secs(3);
+
+/// The part of a change that names the topic on the user's page.
+#[derive(Deserialize)]
+struct Seen {
+    id: Option<String>,
+}
+
+/// The topic with this name.
+pub(super) async fn find(call: &Call<'_>, topic: &str) -> Result<TopicDescription, Failure> {
+    match call.admin().describe_topic(&topic.into(), PARTITIONS_AT_ONCE).await {
+        Err(Error::InvalidArgument(_)) => {
+            Err(Failure::missing(&format!("There is no topic {topic}.")))
+        }
+        found => Ok(found?),
+    }
+}
+
+/// The topic that a request changes. Fails if the request has the `id` of an earlier topic with this name.
+pub(super) async fn to_change(call: &Call<'_>, topic: &str) -> Result<TopicDescription, Failure> {
+    call.check_changes()?;
+    let (Seen { id }, found) = (call.input()?, find(call, topic).await?);
+    match id.is_none_or(|id| id == found.id.to_string()) {
+        true => Ok(found),
+        false => Err(Failure::missing("this topic was deleted; another one has its name now")),
+    }
+}
 
 /// `GET /api/topics`
 pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
     let admin = call.admin();
     let topics = admin.describe_all_topics().await?;
-    let (sizes, kinds) = tokio::join!(sizes(&admin, &topics), kinds::all(&admin));
+    let (survey, kinds) = tokio::join!(Survey::take(&admin, None, PATIENCE), kinds::all(&admin));
     // The list matters most while a broker fails.
-    let kinds = kinds.unwrap_or_default();
+    let (survey, kinds) = (survey.unwrap_or_default(), kinds.unwrap_or_default());
+    let mut unknown = BTreeSet::new();
     let rows = topics.iter().map(|topic| {
-        let kind = kinds.get(&topic.name);
-        let has_size = sizes.is_some() && !kind.is_some_and(|it| it.has(Feature::View));
-        let partitions = &topic.partitions;
-        let size = |index| sizes.as_ref()?.get(&TopicPartition::new(topic.name.as_str(), index));
-        let known: Vec<i64> = partitions.iter().filter_map(|it| size(it.index)).copied().collect();
+        let (kind, usage, partitions) = (kinds.get(&topic.name), survey.of(topic), &topic.partitions);
+        unknown.extend(usage.unknown);
         json!({
             "name": topic.name,
             "isInternal": topic.is_internal || kinds::is_internal(&topic.name),
@@ -37,35 +68,14 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
             "replicas": partitions.iter().map(|it| it.replicas.len()).max(),
             "leaderless": partitions.iter().filter(|it| it.leader.is_none()).count(),
             "underReplicated": partitions.iter().filter(|it| it.isr.len() < it.replicas.len()).count(),
-            "size": has_size.then(|| known.iter().sum::<i64>()),
+            "size": usage.size,
+            "lastWrite": usage.last_write,
+            "unusedMs": usage.unused_ms,
+            "idleMs": usage.idle_ms,
         })
     });
-    Ok(json!({ "topics": rows.collect::<Vec<_>>() }))
-}
-
-/// The size of each partition on its leader. `None` if the user may not see it.
-async fn sizes(
-    admin: &Admin,
-    topics: &[TopicDescription],
-) -> Option<BTreeMap<TopicPartition, i64>> {
-    let mut leaders: BTreeMap<TopicPartition, i32> = BTreeMap::new();
-    for topic in topics {
-        let led = topic.partitions.iter().filter_map(|it| Some((it.index, it.leader?)));
-        leaders.extend(led.map(|(at, by)| (TopicPartition::new(topic.name.as_str(), at), by)));
-    }
-    let mut brokers: Vec<BrokerId> = leaders.values().copied().map(BrokerId).collect();
-    brokers.sort();
-    brokers.dedup();
-    let directories = admin.describe_log_dirs(&brokers).await.ok()?;
-    let mut sizes = BTreeMap::new();
-    for (broker, directories) in directories {
-        for replica in directories.into_iter().flat_map(|directory| directory.replicas) {
-            if !replica.is_future && leaders.get(&replica.partition) == Some(&broker.0) {
-                sizes.insert(replica.partition, replica.size);
-            }
-        }
-    }
-    Some(sizes)
+    let rows = Vec::from_iter(rows);
+    Ok(json!({ "topics": rows, "unknown": unknown }))
 }
 
 /// What the leaders of a tiered topic report, by partition. Empty if the user may not see it.
@@ -74,7 +84,11 @@ async fn tiered(admin: &Admin, topic: &TopicDescription) -> BTreeMap<i32, Value>
         topic.partitions.iter().filter_map(|it| Some((it.leader?, it.index))).collect();
     let mut leaders: Vec<_> = led.iter().map(|(leader, _)| BrokerId(*leader)).collect();
     leaders.dedup();
-    let replicas = admin.describe_tiered_replicas(&leaders).await.unwrap_or_default().into_iter();
+    let replicas = timeout(PATIENCE, admin.describe_tiered_replicas(&leaders))
+        .await
+        .into_iter()
+        .flatten()
+        .flatten();
     let own = replicas.filter(|it| {
         *it.partition.topic == *topic.name && led.contains(&(it.broker.0, it.partition.partition))
     });
@@ -88,39 +102,25 @@ async fn tiered(admin: &Admin, topic: &TopicDescription) -> BTreeMap<i32, Value>
 
 /// `GET /api/topics/{topic}`
 pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Failure> {
-    let admin = call.admin();
-    let name = TopicRef::Name(topic.to_owned());
-    let described = admin.describe_topic(&name, PARTITIONS_AT_ONCE).await?;
-    let all = |spec: OffsetSpec| {
-        let led = described.partitions.iter().filter(|it| it.leader.is_some());
-        led.map(|it| (TopicPartition::new(topic, it.index), spec)).collect::<BTreeMap<_, _>>()
-    };
-    let (earliest, latest) = (all(OffsetSpec::Earliest), all(OffsetSpec::Latest));
+    let (admin, described) = (call.admin(), find(call, topic).await?);
     let resource = ConfigResource::topic(topic);
-    let topics = [described.clone()];
-    let (starts, ends, settings, sizes, allowed) = tokio::join!(
-        admin.list_offsets(&earliest),
-        admin.list_offsets(&latest),
+    let (starts, ends, settings, survey, allowed) = tokio::join!(
+        available(&admin, &described, OffsetSpec::Earliest, PATIENCE),
+        available(&admin, &described, OffsetSpec::Latest, PATIENCE),
         admin.describe_configs(&resource),
-        sizes(&admin, &topics),
+        Survey::take(&admin, Some(topic), PATIENCE),
         admin.allowed_operations(ResourceKind::Topic, topic),
     );
-    let (starts, ends) = (starts?, ends?);
+    let sizes = survey.unwrap_or_default().of(&described).sizes;
     let values =
         settings.iter().flatten().filter_map(|it| Some((it.name.clone(), it.value.clone()?)));
     let kind = Kind::with(values.collect());
-    // The logs of a view are empty.
-    let sizes = sizes.filter(|_| !kind.has(Feature::View));
     let tiered = match kind.has(Feature::Tier) && !kind.has(Feature::View) {
         true => tiered(&admin, &described).await,
         false => BTreeMap::new(),
     };
     let partitions = described.partitions.iter().map(|it| {
-        let name = TopicPartition::new(topic, it.index);
-        let offset = |listed: &BTreeMap<TopicPartition, kalda_client::Result<_>>| {
-            let listed: &kalda_client::ListedOffset = listed.get(&name)?.as_ref().ok()?;
-            listed.offset.map(|offset| offset.0)
-        };
+        let offset = |listed: &BTreeMap<i32, ListedOffset>| Some(listed.get(&it.index)?.offset?.0);
         json!({
             "partition": it.index,
             "leader": it.leader,
@@ -128,7 +128,7 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
             "isr": it.isr,
             "start": offset(&starts),
             "end": offset(&ends),
-            "size": sizes.as_ref().and_then(|sizes| sizes.get(&name)),
+            "size": sizes.get(&it.index),
             "tier": tiered.get(&it.index),
         })
     });

@@ -6,6 +6,7 @@ mod tail;
 mod view;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -74,7 +75,7 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
     let [is_tail, is_download, is_whole] =
         ["live", "all", "whole"].map(|it| parameters.text(it).is_some());
     let start = match from {
-        _ if is_tail => Start::BeforeEnd(0),
+        _ if is_tail => parameters.parsed("position")?.map_or(Start::BeforeEnd(0), Start::Position),
         "newest" | "oldest" | "time" => Start::Beginning,
         "offset" => Start::Offset(at.unwrap_or(0)),
         other => return Err(Failure::input(format!("from: {other:?} is unknown"))),
@@ -89,7 +90,7 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
     let limit = parameters.parsed("limit")?.unwrap_or(50).clamp(1, scan::RECORDS_MAX);
     let shown = Shown {
         part: if is_whole || is_download { Part::Whole } else { Part::Beginning },
-        schemas: call.console.schemas.or_of_cluster(&call.account.client),
+        schemas: call.schemas(),
     };
     let selection = Selection {
         topic: topic.to_owned(),
@@ -105,14 +106,17 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
         loads_schemas: true,
         patience: PATIENCE,
     };
-    let busy = "too many searches and live views are open; close one and try again";
-    let place = call.console.scans.clone().try_acquire_owned().map_err(|_| Failure::busy(busy))?;
+    let place = call.take_scan()?;
+    let sessions = &call.console.sessions;
+    let (changes, seen) =
+        (Arc::clone(&sessions.target.password_changes), sessions.password_changes());
+    let is_allowed = move || changes.load(Ordering::Acquire) == seen;
     let (lines, parts) = mpsc::channel(LINES_MAX);
     let (lines, client) = (Lines(lines), call.account.reading()?);
     spawn_local(async move {
         let read = async {
             match Reader::open(&client, selection).await? {
-                reader if is_tail => tail::run(reader, &shown, &lines).await,
+                reader if is_tail => tail::run(reader, &shown, &lines, is_allowed).await,
                 reader if is_download => scan::download(reader, &shown, &lines).await,
                 reader => scan::search(reader, (order, limit), &shown, &lines).await,
             }

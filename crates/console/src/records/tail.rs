@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kalda_inspect::reader::{Reader, Step};
+use kalda_inspect::reader::{Position, Reader, Step};
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
@@ -19,17 +19,30 @@ const BEHIND_MAX: i64 = 5_000;
 const BEHIND_MAX_IN_SEARCH: i64 = 500_000;
 /// How often the page gets a sign of life. The server ends silent connections.
 const SIGN: Duration = Duration::from_secs(20);
-/// How long a view lasts. The server closes connections soon afterwards.
+/// How often it learns a new position.
+const POSITION: Duration = Duration::from_secs(1);
+/// How long a request lasts. The server closes connections soon afterwards.
 const TIME_MAX: Duration = Duration::from_secs(540);
 
-/// Sends new records until the page is closed.
-pub(super) async fn run(mut reader: Reader, shown: &Shown, lines: &Lines) -> Result<(), Stopped> {
+/// Sends new records until the page is closed. When the time is up, or the session must be checked again, the page
+/// continues with a new request at the last position.
+pub(super) async fn run(
+    mut reader: Reader,
+    shown: &Shown,
+    lines: &Lines,
+    is_allowed: impl Fn() -> bool,
+) -> Result<(), Stopped> {
     let is_search = reader.selection().is_search();
-    let (end, mut sign, mut allowed) = (Instant::now() + TIME_MAX, Instant::now(), BURST_MAX);
-    while Instant::now() < end && !lines.0.is_closed() {
-        if Instant::now() >= sign {
-            lines.send(&json!({ "live": reader.position().offsets.len() })).await?;
-            sign = Instant::now() + SIGN;
+    let (end, mut allowed) = (Instant::now() + TIME_MAX, BURST_MAX);
+    let mut sent: Option<(Instant, Position)> = None;
+    while Instant::now() < end && !lines.0.is_closed() && is_allowed() {
+        let now = reader.position();
+        if sent
+            .as_ref()
+            .is_none_or(|(at, old)| at.elapsed() >= if old == now { SIGN } else { POSITION })
+        {
+            lines.send(&json!({ "live": now.offsets.len(), "position": now.to_string() })).await?;
+            sent = Some((Instant::now(), now.clone()));
         }
         let (next, mut skipped) = (Instant::now() + TICK, 0);
         while Instant::now() < next && (allowed > 0 || is_search) {
@@ -52,5 +65,5 @@ pub(super) async fn run(mut reader: Reader, shown: &Shown, lines: &Lines) -> Res
         sleep_until(next).await;
         allowed = BURST_MAX.min(allowed + RECORDS_PER_TICK);
     }
-    Ok(lines.send(&json!({ "end": "budget" })).await?)
+    Ok(lines.send(&json!({ "end": "budget", "position": reader.position().to_string() })).await?)
 }

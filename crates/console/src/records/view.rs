@@ -1,6 +1,7 @@
 //! A record as JSON for a page. Large values are cut off.
 
 use kalda_client::ConsumedRecord;
+use kalda_inspect::dead_letter::Origin;
 use kalda_inspect::schemas::{Encoded, Schemas};
 use serde_json::{Value, json};
 
@@ -32,7 +33,13 @@ pub(super) fn record(record: &ConsumedRecord, schemas: &Schemas, part: Part) -> 
             shown["schema"] = decoded.schema.into();
             Some(shown)
         }
-        None => Some(data(Some(encoded?.data), part)),
+        None => {
+            let mut shown = data(Some(encoded?.data), part);
+            if let Some(why) = schemas.obstacle(encoded?) {
+                shown["undecoded"] = format!("its schema is not available: {why}").into();
+            }
+            Some(shown)
+        }
     };
     let header = |(name, value): &(bytes::Bytes, Option<bytes::Bytes>)| {
         json!([String::from_utf8_lossy(name), data(value.as_deref(), part)])
@@ -43,6 +50,7 @@ pub(super) fn record(record: &ConsumedRecord, schemas: &Schemas, part: Part) -> 
         "timestamp": record.timestamp,
         "key": with_schema(Encoded::key(record)),
         "value": with_schema(Encoded::value(record)),
+        "origin": Origin::of(record),
         "headers": record.headers.iter().map(header).collect::<Vec<_>>(),
     })
 }

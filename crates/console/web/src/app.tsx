@@ -1,6 +1,8 @@
 // The frame around every page: login, navigation and shortcuts.
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 import { type Session, get, post, useOutdated } from "./api";
+import { Dialogs } from "./dialog";
+import { duration } from "./format";
 import { Access } from "./pages/access";
 import { Clients } from "./pages/clients";
 import { Cluster } from "./pages/cluster";
@@ -49,18 +51,37 @@ function page({ parts, query }: Place) {
 }
 
 export function App() {
-  const place = usePlace();
   const [session, setSession] = useState<Session>();
   const [error, setError] = useState<string>();
-  const [showsKeys, setShowsKeys] = useState(false);
   const load = useCallback(() => {
-    get<Session>("/api/session").then(setSession, (failure: Error) => setError(failure.message));
+    get<Session>("/api/session").then(setSession, (failure: Error) => {
+      setError(failure.message);
+      setTimeout(load, 2000);
+    });
   }, []);
   useEffect(() => {
     load();
     addEventListener("kalda-login", load);
     return () => removeEventListener("kalda-login", load);
   }, []);
+  if (!session) return error ? <Problem>{error}</Problem> : null;
+  return (
+    <SessionContext.Provider value={session}>
+      {session.isReady ? (
+        <Frame session={session} onChange={setSession} />
+      ) : (
+        <main class="alone">
+          <Login session={session} onLogin={setSession} />
+        </main>
+      )}
+      <Dialogs user={session.user} isSuspended={!session.isReady} />
+    </SessionContext.Provider>
+  );
+}
+
+function Frame({ session, onChange }: { session: Session; onChange: (session: Session) => void }) {
+  const place = usePlace();
+  const [showsKeys, setShowsKeys] = useState(false);
   useShortcuts(() => setShowsKeys(true));
   // Screen readers and the keyboard go on at the new page.
   const shown = place.parts.join("/");
@@ -69,17 +90,8 @@ export function App() {
     if (last.current !== shown) document.getElementById("main")?.focus({ preventScroll: true });
     last.current = shown;
   }, [shown]);
-  if (error) return <Problem>{error}</Problem>;
-  if (!session) return null;
-  if (!session.isReady) {
-    return (
-      <main class="alone">
-        <Login session={session} onLogin={setSession} />
-      </main>
-    );
-  }
   return (
-    <SessionContext.Provider value={session}>
+    <>
       <a class="skip" href="#main">
         Skip to the page
       </a>
@@ -100,20 +112,26 @@ export function App() {
             </a>
           ))}
         </nav>
-        <Account session={session} onChange={setSession} onKeys={() => setShowsKeys(true)} />
+        <Account session={session} onChange={onChange} onKeys={() => setShowsKeys(true)} />
       </aside>
       <main id="main" tabIndex={-1}>
         <Outdated />
         {page(place)}
       </main>
       {showsKeys && <Keys onClose={() => setShowsKeys(false)} />}
-    </SessionContext.Provider>
+    </>
   );
 }
 
 function Outdated() {
-  const why = useOutdated();
-  return why ? <Problem>This page shows old data: {why}</Problem> : null;
+  const part = useOutdated();
+  if (!part) return null;
+  return (
+    <p class="problem outdated">
+      {part.at && `This page shows old data, from ${duration(Date.now() - part.at)} ago. `}
+      <span role="alert">{part.why}</span>
+    </p>
+  );
 }
 
 function Account({ session, onChange, onKeys }: { session: Session; onChange: (session: Session) => void; onKeys: () => void }) {

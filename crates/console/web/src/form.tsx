@@ -1,6 +1,8 @@
 // A button that opens a dialog with a form for one change of the cluster.
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
+import { openDialog } from "./dialog";
+import { useChange } from "./once";
 import { Command, Dialog, Problem, useCommand } from "./ui";
 
 /** The text of a field, by its name. */
@@ -12,8 +14,8 @@ interface Change {
   verb: string;
   isDangerous?: boolean;
   isReady?: (value: Values) => boolean;
-  /** The same as a command line. */
-  command: (value: Values) => string;
+  /** The same as command lines. */
+  command: (value: Values) => string | string[];
   send: (value: Values) => Promise<unknown>;
   start?: Record<string, string>;
   children: (value: Values) => ComponentChildren;
@@ -21,41 +23,27 @@ interface Change {
 
 export function Action({ label, kind, ...change }: Change & { label?: string; kind?: "main" | "plain" }) {
   // The dialog keeps the data of the moment when it was opened.
-  const [open, setOpen] = useState<Change>();
+  const open = () => openDialog((close) => <Form change={change} onClose={close} />);
   return (
-    <>
-      <button type="button" class={kind} aria-label={change.title} onClick={() => setOpen(change)}>
-        {label ?? change.title}
-      </button>
-      {open && <Form change={open} onClose={() => setOpen(undefined)} />}
-    </>
+    <button type="button" class={kind} aria-label={change.title} onClick={open}>
+      {label ?? change.title}
+    </button>
   );
 }
 
 function Form({ change, onClose }: { change: Change; onClose: () => void }) {
   const [values, setValues] = useState(change.start ?? {});
-  const [error, setError] = useState<string>();
-  const [isBusy, setBusy] = useState(false);
   const command = useCommand();
   const value: Values = (name) => (name === "password" ? values[name] : values[name]?.trim()) ?? "";
-  const submit = async (event: Event) => {
-    event.preventDefault();
-    if (isBusy) return;
-    setBusy(true);
-    try {
-      await change.send(value);
-      onClose();
-    } catch (failure) {
-      setError((failure as Error).message);
-      setBusy(false);
-    }
-  };
+  const { submit, isBusy, error } = useChange(() => change.send(value).then(onClose));
   return (
     <Dialog title={change.title} onClose={onClose}>
       <form class="fields" onSubmit={submit} onInput={(event) => setValues(Object.fromEntries(new FormData(event.currentTarget)) as typeof values)}>
         {change.children(value)}
         {error && <Problem>{error}</Problem>}
-        <Command of={command(change.command(value))} />
+        {[change.command(value)].flat().map((line) => (
+          <Command of={command(line)} />
+        ))}
         <div class="buttons">
           <button class={change.isDangerous ? "main danger" : "main"} aria-busy={isBusy} disabled={change.isReady?.(value) === false}>
             {change.verb}

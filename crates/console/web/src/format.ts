@@ -39,6 +39,16 @@ export function time(ms: number): string {
   return text.startsWith(wallClock(Date.now()).slice(0, 11)) ? text.slice(11) : text;
 }
 
+/** A time to the second. */
+export function moment(ms: number): string {
+  return time(ms).replace(/\.\d+$/, "");
+}
+
+export function ago(ms: number): string {
+  const age = Date.now() - ms;
+  return age < 10_000 ? "just now" : `${duration(age)} ago`;
+}
+
 /** "1 topic", "2 topics" */
 export function many(value: number, one: string, more = one + "s"): string {
   return `${count(value)} ${value === 1 ? one : more}`;

@@ -1,10 +1,11 @@
 // The parts that pages are made of.
 import type { ComponentChildren } from "preact";
-import { useContext, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useState } from "preact/hooks";
 import { createContext } from "preact";
 import type { Session } from "./api";
 import { parameter } from "./router";
 
+export { Dialog } from "./dialog";
 export { type Column, Table } from "./table";
 
 export const SessionContext = createContext<Session>(null!);
@@ -171,30 +172,6 @@ export function useCommand(): (command: string) => string {
     const [tool] = command.match(/^(?:topic|partition|group|user|acl|schema|backup|mirror) \w+|^\S*/)!;
     return `kalda ${tool} --bootstrap-server ${session.bootstrap}${account}${command.slice(tool.length)}`;
   };
-}
-
-export function Dialog({ title, onClose, children }: { title: string; onClose: () => void; children: ComponentChildren }) {
-  const dialog = useRef<HTMLDialogElement>(null);
-  useLayoutEffect(() => {
-    const opened = dialog.current!;
-    opened.showModal();
-    opened.querySelector<HTMLElement>("input, select")?.focus();
-    // Closing gives the focus back to the button that opened the dialog.
-    return () => opened.close();
-  }, []);
-  return (
-    <dialog ref={dialog} aria-label={title} onClose={onClose} onClick={(event) => event.target === dialog.current && dialog.current!.close()}>
-      <div class="inside">
-        <div class="title">
-          <h2>{title}</h2>
-          <button type="button" class="plain" aria-label="Close" onClick={() => dialog.current!.close()}>
-            ✕
-          </button>
-        </div>
-        {children}
-      </div>
-    </dialog>
-  );
 }
 
 export function Tabs({ all, current, onPick }: { all: [string, string][]; current: string; onPick: (id: string) => void }) {

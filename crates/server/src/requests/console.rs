@@ -105,6 +105,7 @@ fn target(broker: &Broker, bound: &BoundListener) -> ClusterLogin {
         sign_on: None,
         bootstrap: address(bound),
         memory,
+        password_changes: Arc::clone(&broker.clients.password_changes),
     }
 }
 

@@ -1,5 +1,5 @@
 // The forms that change users and ACLs.
-import { path, post } from "../api";
+import { path, post, useData } from "../api";
 import { Action, Choice, Field, type Values } from "../form";
 import { many } from "../format";
 import { option, quoted, useSession } from "../ui";
@@ -26,20 +26,51 @@ export function words(constant: string): string {
 }
 
 const choices = (constants: string) => constants.split(" ").map((it) => [it, words(it)]);
-const hasPrefix = (value: Values) => !["", "cluster-admin"].includes(value("role"));
-const prefix = (value: Values) => (hasPrefix(value) ? value("prefix") : "");
-const roleOptions = (value: Values) => option("role", value("role")) + option("prefix", prefix(value));
+const hasNames = (value: Values) => !["", "cluster-admin"].includes(value("role"));
+const names = (value: Values) => (hasNames(value) ? value("names") : "");
+/** As in an ACL, only a name with a star is a prefix. */
+const prefix = (value: Values) => (names(value).endsWith("*") ? names(value).slice(0, -1) || "*" : "");
+const topic = (value: Values) => (prefix(value) ? "" : names(value));
+const group = (value: Values) => (topic(value) && value("role") !== "writer" ? value("group") : "");
 
-function changeUser(action: string, name: string, value: Values) {
-  return post<{ report?: string }>(path("users", action), { name, password: value("password"), role: value("role"), prefix: prefix(value) || null });
+const RIGHTS: Record<string, string> = { reader: "read describe", writer: "write describe create", admin: "all" };
+
+/** The commands that give a user the role of the form. Only one for a prefix can also create the user. */
+function roleCommands(verb: "create" | "alter", name: string, value: Values): string[] {
+  const user = `user ${verb} ${quoted(name)}`;
+  if (!topic(value)) return [user + option("role", value("role")) + option("prefix", prefix(value))];
+  const allow = `acl allow ${quoted(name)} ${RIGHTS[value("role")]}${option("topic", topic(value))}${option("group", group(value))}`;
+  return verb === "create" ? [user, allow] : [allow];
+}
+
+function changeUser(action: string, name: string, value: Values, acls?: number) {
+  const role = { role: value("role"), prefix: prefix(value) || null, topic: topic(value) || null, group: group(value) || null };
+  return post<{ report?: string }>(path("users", action), { name, password: value("password"), acls, ...role });
 }
 
 function Role({ value, all }: { value: Values; all: string[][] }) {
   return (
-    <div class="row">
-      <Choice name="role" label="Role" all={all} />
-      {hasPrefix(value) && <Field name="prefix" label="Prefix of topics and groups, or *" />}
-    </div>
+    <>
+      <div class="row">
+        <Choice name="role" label="Role" all={all} />
+        {hasNames(value) && <Field name="names" label="Topic, prefix*, or *" />}
+        {topic(value) && value("role") !== "writer" && <Field name="group" label="Group" hint="none" />}
+      </div>
+      {names(value) && <Matches prefix={prefix(value)} topic={topic(value)} />}
+    </>
+  );
+}
+
+/** The topics that a role would open now. */
+function Matches({ prefix, topic }: { prefix: string; topic: string }) {
+  const { data, error } = useData<{ topics: { name: string }[] }>("/api/topics", 0);
+  const all = data?.topics.map(({ name }) => name).filter((name) => (prefix ? prefix === "*" || name.startsWith(prefix) : name === topic));
+  if (!all) return <p class="dim">{error}</p>;
+  const listed = all.length ? `: ${all.slice(0, 10).join(", ")}${all.length > 10 ? ", …" : ""}` : "";
+  return (
+    <p class="dim" role="status">
+      This matches {many(all.length, "topic")} that you can see{listed}. {prefix && "It also covers later topics, and groups and transactional ids with this prefix."}
+    </p>
   );
 }
 
@@ -50,7 +81,7 @@ export function AddUser({ onDone }: { onDone: Done }) {
       verb="Add"
       kind="main"
       send={(value) => changeUser("add", value("name"), value).then(onDone)}
-      command={(value) => `user create ${quoted(value("name"))}${roleOptions(value)}`}
+      command={(value) => roleCommands("create", value("name"), value)}
     >
       {(value) => (
         <>
@@ -68,8 +99,8 @@ export function AddUser({ onDone }: { onDone: Done }) {
 export function UserActions({ user, onDone }: { user: User; onDone: Done }) {
   const { name, mechanisms } = user;
   const isOwn = useSession().user === name;
-  const send = (action: string) => (value: Values) => changeUser(action, name, value).then(onDone);
-  const grant = (value: Values) => `user alter ${quoted(name)}${roleOptions(value)}`;
+  const send = (action: string) => (value: Values) => changeUser(action, name, value, user.acls).then(onDone);
+  const grant = (value: Values) => roleCommands("alter", name, value);
   const password = () => `user alter ${quoted(name)} --password-file password.txt`;
   const remove = () => `user delete ${quoted(name)}`;
   return (

@@ -27,7 +27,7 @@ function Metric({ name }: { name: string }) {
 }
 
 export function Clients() {
-  const { data, error } = useData<{ nodes: Node[] }>("/api/clients", 10);
+  const { data, error } = useData<{ nodes: Node[] }>("/api/clients");
   const [search, setSearch] = parameter("search");
   const command = useCommand();
   const software = new Map<string, number>();

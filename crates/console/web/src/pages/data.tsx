@@ -12,6 +12,8 @@ export interface Data {
   isCut: boolean;
   /** The format and the id of the schema, if the data has one. */
   schema?: string;
+  /** Why data that names a schema is shown without it. */
+  undecoded?: string;
 }
 
 /** Beyond these limits, indentation and colours would freeze the page. */
@@ -34,6 +36,7 @@ export function preview(data: Data | null): ComponentChildren {
 export function formatOf(data: Data | null): string {
   if (!data) return "";
   if (data.schema) return data.schema.replace(/^JSON,/, "JSON Schema,").split(",")[0]!;
+  if (data.undecoded) return "not decoded";
   if (data.text === undefined) return "binary";
   return /^\s*[[{]/.test(data.text) ? "plain JSON" : "text";
 }

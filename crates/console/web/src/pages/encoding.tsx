@@ -5,7 +5,7 @@ import { Problem } from "../ui";
 
 export type Side = "key" | "value";
 type Format = "schema" | "text";
-type Subjects = { [side in Side]: { subject: string; version: number; format: string } | null } & { warning?: string };
+type Subjects = { [side in Side]: { subject: string; version: number; format: string } | null };
 
 const NAMES: { [format: string]: string } = { AVRO: "Avro", JSON: "JSON Schema", PROTOBUF: "Protobuf" };
 
@@ -31,7 +31,7 @@ export function useEncoding(topic: string) {
   return {
     hasSchema,
     field,
-    problem: (error ?? data?.warning) && <Problem>{error ?? data?.warning}</Problem>,
+    problem: error && <Problem>{error}</Problem>,
     // What the form shows is what the node does, also if the registry fails in between.
     body: { keyFormat: hasSchema("key") ? "schema" : own.key, valueFormat: hasSchema("value") ? "schema" : own.value },
     /** The options of the tools for these sides. */

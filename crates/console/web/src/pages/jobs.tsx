@@ -1,7 +1,7 @@
 // Long work: the open jobs, the scheduled backups and the mirror.
 import type { ComponentChildren } from "preact";
 import { type Loaded, useData } from "../api";
-import { bytes, count, duration, many, time } from "../format";
+import { bytes, count, duration, many, moment } from "../format";
 import { Badge, Card, Command, Header, Problem, Table, Waiting, useCommand } from "../ui";
 import { TopicLink } from "./kind";
 
@@ -32,10 +32,8 @@ interface Mirrored {
   problems: string[];
 }
 
-const SECONDS = 15;
+const SECONDS = 5;
 const TONES = { running: "info", done: "good", failed: "bad" } as const;
-
-const moment = (ms: number) => time(ms).replace(/\.\d+$/, "");
 
 export function Jobs() {
   return (
@@ -79,8 +77,8 @@ function Open() {
               columns={[
                 { name: "Job", sort: (it) => it.kind, cell: (it) => [<strong>{it.kind}</strong>, it.id && ` ${it.id}`, it.topic && [" in ", <TopicLink name={it.topic} />]] },
                 { name: "State", sort: (it) => it.state, cell: (it) => <Badge tone={TONES[it.state]}>{it.state}</Badge> },
-                { name: "Since", wide: true, sort: (it) => it.since ?? 0, cell: (it) => (it.since == null ? "–" : moment(it.since)) },
-                { name: "Detail", cell: (it) => <span class="sentence">{it.detail || "–"}</span> },
+                // Backups, the mirror and tables go on without a beginning.
+                { name: "Detail", cell: (it) => <span class="sentence">{[it.since && `since ${moment(it.since)}`, it.detail].filter(Boolean).join(": ") || "–"}</span> },
               ]}
             />
           )}

@@ -1,49 +1,47 @@
 import { useState } from "preact/hooks";
 import { path, post } from "../api";
 import { count } from "../format";
+import { useChange } from "../once";
 import { Command, Dialog, Problem, quoted, useCommand } from "../ui";
 import { useEncoding } from "./encoding";
+import type { Described } from "./topic";
 
-export function Produce({ topic, partitions, onClose }: { topic: string; partitions: number; onClose: () => void }) {
+/** `name: value`, `name=value`, or a name without a value. */
+function header(line: string): [string, string | null] {
+  const at = line.search(/[:=]/);
+  return at < 0 ? [line.trim(), null] : [line.slice(0, at).trim(), line.slice(at + 1).trim()];
+}
+
+export function Produce({ to, onSent, onClose }: { to: Described; onSent: () => void; onClose: () => void }) {
+  const [topic, partitions] = [to.name, to.partitions.length];
   const [key, setKey] = useState("");
   const [value, setValue] = useState("");
   const [headers, setHeaders] = useState("");
   const [partition, setPartition] = useState("");
   const [isTombstone, setTombstone] = useState(false);
-  const [sent, setSent] = useState<{ partition: number; offset: number }>();
-  const [error, setError] = useState<string>();
   const command = useCommand();
   const encoding = useEncoding(topic);
-  const submit = async (event: Event) => {
-    event.preventDefault();
-    setError(undefined);
-    setSent(undefined);
-    try {
-      const record = {
-        key: key || null,
-        value: isTombstone ? null : value,
-        headers: pairs.map((line) => {
-          const at = line.indexOf(":");
-          return at < 0 ? [line.trim(), null] : [line.slice(0, at).trim(), line.slice(at + 1).trim()];
-        }),
-        partition: partition === "" ? null : Number(partition),
-        ...encoding.body,
-      };
-      setSent(await post(path("topics", topic, "records"), record));
-    } catch (failure) {
-      setError((failure as Error).message);
-    }
-  };
-  const pairs = headers.split("\n").filter((line) => line.trim());
+  const pairs = headers.split("\n").filter((line) => line.trim()).map(header);
+  const { submit, reset, isBusy, done: sent, error } = useChange(async () => {
+    const record = { key: key || null, value: isTombstone ? null : value, headers: pairs, partition: partition === "" ? null : Number(partition) };
+    const sent = await post<{ partition: number; offset: number }>(path("topics", topic, "records"), { id: to.id, ...record, ...encoding.body });
+    onSent();
+    return sent;
+  });
   const withSchema = encoding.options(key ? ["key", "value"] : ["value"]);
-  // `produce` reads one record from each line, and skips empty ones.
-  const isEmpty = isTombstone || !value;
-  const oneLine = isEmpty ? JSON.stringify({ payload: isTombstone ? null : "" }) : value.replace(/\s*\n\s*/g, " ");
-  const options = (key ? ` -k ${quoted(encoding.typed("key", key))}` : "") + pairs.map((line) => ` -H ${quoted(line.replace(/:\s*/, "="))}`).join("");
-  const same = `printf '%s\\n' ${quoted(oneLine)} | ${command(`produce ${quoted(topic)}${options}${isEmpty ? " -J" : ""}${withSchema}`)}`;
+  // `produce` reads one record from each line, and skips empty ones. With a schema, line breaks mean nothing.
+  const isWrapped = isTombstone || !value || (value.includes("\n") && !encoding.hasSchema("value"));
+  const oneLine = isWrapped ? JSON.stringify({ payload: isTombstone ? null : value }) : value.replace(/\s*\n\s*/g, " ");
+  const options = [
+    key && ` -k ${quoted(encoding.typed("key", key))}`,
+    partition && ` -p ${partition}`,
+    ...pairs.map(([name, text]) => ` -H ${quoted(text === null ? name : `${name}=${text}`)}`),
+    isWrapped ? " -J" : "",
+  ];
+  const same = `printf '%s\\n' ${quoted(oneLine)} | ${command(`produce ${quoted(topic)}${options.join("")}${withSchema}`)}`;
   return (
-    <Dialog title={`Produce to ${topic}`} onClose={onClose}>
-      <form class="fields" onSubmit={submit}>
+    <Dialog title={`Produce to ${topic}`} isDone={!!sent} onClose={onClose}>
+      <form class="fields" onSubmit={submit} onInput={reset}>
         <div class="row">
           <label>
             Key
@@ -81,7 +79,14 @@ export function Produce({ topic, partitions, onClose }: { topic: string; partiti
         )}
         <Command of={same} />
         <div class="buttons">
-          <button class="main">Produce</button>
+          {sent && (
+            <button type="button" onClick={() => (reset(), submit())}>
+              Send another copy
+            </button>
+          )}
+          <button class="main" aria-busy={isBusy} aria-disabled={!!sent}>
+            Produce
+          </button>
         </div>
       </form>
     </Dialog>

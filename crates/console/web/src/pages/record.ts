@@ -10,6 +10,12 @@ export interface Record {
   key: Data | null;
   value: Data | null;
   headers: [string, Data | null][];
+  /** In a dead letter: the record for which it stands. */
+  origin: { topic: string; partition: number; offset: number; hasCopy: boolean } | null;
+}
+
+export function whyUndecoded(record: Record): string | undefined {
+  return record.value?.undecoded ?? record.key?.undecoded;
 }
 
 export function isCut(record: Record): boolean {
@@ -40,7 +46,7 @@ export async function allOf(topic: string, search: URLSearchParams): Promise<Rec
 
 /** Whole records for a download. */
 export async function rowsOf(topic: string, records: Record[]): Promise<Row[]> {
-  const plain = (data: Data | null) => data && (data.text ?? { hex: data.hex });
+  const plain = (data: Data | null) => data && (data.undecoded ? { text: data.text, hex: data.hex, reason: data.undecoded } : (data.text ?? { hex: data.hex }));
   const rows = [];
   for (const listed of records) {
     const { partition, offset, timestamp, key, value, headers } = isCut(listed) ? await loadWhole(topic, listed) : listed;

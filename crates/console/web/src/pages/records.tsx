@@ -1,29 +1,22 @@
 // Search and live view of the records of a topic. The address contains the whole search.
-import { useEffect, useRef, useState } from "preact/hooks";
-import { lines, path } from "../api";
+import { useEffect, useState } from "preact/hooks";
 import { Download } from "../download";
 import { count, many, time } from "../format";
 import { parameter, setQuery } from "../router";
 import { Badge, Card, Command, Empty, Problem, quoted, useCommand } from "../ui";
 import { fromField, toField } from "../zone";
 import { DataView, formatOf, preview, withoutCodes } from "./data";
-import { type Record, allOf, isCut, loadWhole, rowsOf } from "./record";
-import { Resend } from "./resend";
-import type { Partition } from "./topic";
+import { type Found, type Search, useRecords } from "./reading";
+import { type Record, allOf, isCut, loadWhole, rowsOf, whyUndecoded } from "./record";
+import { Resend, type Source } from "./resend";
+import type { Described } from "./topic";
 
-interface Progress {
-  records: number;
-  /** None if the user or a lost connection has stopped the search. */
-  end?: "complete" | "incomplete" | "limit" | "budget";
-  skipped: number;
-  missing: string[];
-}
-
-const LIVE_MAX = 500;
 const MISSING_MAX = 5;
 const HELP = "paid key:customer-17 header:trace~abc $.total>100";
 
-export function Records({ topic, partitions, query }: { topic: string; partitions: Partition[]; query: URLSearchParams }) {
+/** `changes` counts what the user has written or deleted on this page. */
+export function Records({ of, changes, query }: { of: Described; changes: number; query: URLSearchParams }) {
+  const { name: topic, partitions } = of;
   const search = {
     q: query.get("q") ?? "",
     key: query.get("key") ?? "",
@@ -41,7 +34,9 @@ export function Records({ topic, partitions, query }: { topic: string; partition
   const [turn, setTurn] = useState(0);
   /** Every control starts a search, so none may forget the typed text. */
   const change: typeof setQuery = (changes, how) => setQuery({ q: text, key, open: "", ...changes }, how);
-  const { records, progress, error, isBusy, stop } = useRecords(topic, search, turn);
+  const progress = useRecords(topic, search, turn + (search.live ? 0 : changes));
+  const { records, error, isBusy, stop } = progress;
+  const undecoded = records.map(whyUndecoded).find(Boolean);
   const submit = (event: Event) => {
     event.preventDefault();
     change({}, "push");
@@ -92,67 +87,19 @@ export function Records({ topic, partitions, query }: { topic: string; partition
       {progress.missing.slice(0, MISSING_MAX).map((why) => (
         <Problem>Records are missing: {why}.</Problem>
       ))}
+      {undecoded && <Problem>A record is not decoded, because {undecoded}.</Problem>}
       <Card>
         <div class="found">
           <Status search={search} progress={progress} shown={records.length} isBusy={isBusy} onStop={stop} />
-          {records.length > 1 && !isBusy && <Resend topic={topic} records={records} label={isComplete ? "Send all again" : `Send these ${count(records.length)} again`} />}
+          {records.length > 1 && !isBusy && <Resend topic={of} records={records} label={isComplete ? "Send all again" : `Send these ${count(records.length)} again`} />}
           {records.length > 0 && <Download name={topic} rows={rows} />}
         </div>
-        {records.length > 0 && <List topic={topic} records={records} isLive={!!search.live} />}
+        {records.length > 0 && <List topic={of} records={records} isLive={!!search.live} />}
         {!records.length && isComplete && <Empty title={search.q || search.key ? "No record matches" : "There are no records here"}>{search.q && <Syntax />}</Empty>}
       </Card>
       <CommandLine topic={topic} search={search} hasSchema={records.some((it) => it.key?.schema || it.value?.schema)} />
     </>
   );
-}
-
-type Search = { q: string; key: string; from: string; at: string; partition: string; limit: string; live: string };
-
-/** Reads records while the page is open. Live records are drawn a few times a second. */
-function useRecords(topic: string, search: Search, turn: number) {
-  const [records, setRecords] = useState<Record[]>([]);
-  const [progress, setProgress] = useState<Progress>({ records: 0, skipped: 0, missing: [] });
-  const [error, setError] = useState<string>();
-  const [isBusy, setBusy] = useState(true);
-  const abort = useRef<AbortController>(undefined);
-  const { q, key, from, at, partition, limit, live } = search;
-  useEffect(() => {
-    const own = new AbortController();
-    abort.current = own;
-    const parameters = new URLSearchParams({ q, key, from, at, partition, limit, live });
-    let found: Record[] = [];
-    let latest: Progress = { records: 0, skipped: 0, missing: [] };
-    let frame = 0;
-    const draw = () => {
-      frame = 0;
-      setRecords(found);
-      setProgress(latest);
-    };
-    setRecords([]);
-    setProgress(latest);
-    setError(undefined);
-    setBusy(true);
-    const each = (line: any) => {
-      if (line.error) setError(line.error);
-      else if (line.skipped) latest = { ...latest, skipped: latest.skipped + line.skipped };
-      else if (line.missing) latest = { ...latest, missing: [...latest.missing, line.missing] };
-      else if (line.offset === undefined) latest = { ...latest, ...line };
-      else found = live ? [line, ...found].slice(0, LIVE_MAX) : [...found, line];
-      frame ||= requestAnimationFrame(draw);
-    };
-    lines(`${path("topics", topic, "records")}?${parameters}`, own.signal, each)
-      .catch((failure: Error) => own.signal.aborted || setError(failure.message))
-      .finally(() => {
-        if (abort.current !== own) return;
-        draw();
-        setBusy(false);
-      });
-    return () => {
-      own.abort();
-      cancelAnimationFrame(frame);
-    };
-  }, [topic, q, key, from, at, partition, limit, live, turn]);
-  return { records, progress, error, isBusy, stop: () => abort.current?.abort() };
 }
 
 function From({ search, change }: { search: Search; change: typeof setQuery }) {
@@ -168,17 +115,7 @@ function From({ search, change }: { search: Search; change: typeof setQuery }) {
         <option value="time">Since a time</option>
         <option value="offset">From an offset</option>
       </select>
-      {search.from === "time" && (
-        <input
-          type="datetime-local"
-          aria-label="Since"
-          value={toField(Number(search.at))}
-          onChange={({ currentTarget: { value } }) => {
-            // While a date is typed, the field is empty or has a year such as 0002.
-            if (fromField(value) >= 0) change({ at: String(fromField(value)) });
-          }}
-        />
-      )}
+      {search.from === "time" && <Since at={Number(search.at)} onChange={(at) => change({ at: String(at) })} />}
       {search.from === "offset" && (
         <input type="number" min="0" class="narrow" aria-label="Offset" value={search.at} onChange={(event) => change({ at: event.currentTarget.value })} />
       )}
@@ -186,17 +123,29 @@ function From({ search, change }: { search: Search; change: typeof setQuery }) {
   );
 }
 
-function Status({ search, progress, shown, isBusy, onStop }: { search: Search; progress: Progress; shown: number; isBusy: boolean; onStop: () => void }) {
-  const read = `${many(progress.records, "record")} searched`;
+/** While a date is typed, the field is empty or has a year such as 0002. The search waits for a whole one. */
+function Since({ at, onChange }: { at: number; onChange: (at: number) => void }) {
+  const [draft, setDraft] = useState<string>();
+  const type = (text: string) => {
+    setDraft(text);
+    if (fromField(text) >= 0) onChange(fromField(text));
+  };
+  return (
+    <input type="datetime-local" aria-label="Since" value={draft ?? toField(at)} onInput={(event) => type(event.currentTarget.value)} onBlur={() => setDraft(undefined)} />
+  );
+}
+
+function Status({ search, progress, shown, isBusy, onStop }: { search: Search; progress: Found; shown: number; isBusy: boolean; onStop: () => void }) {
+  const read = `${many(progress.searched, "record")} searched`;
   return (
     <div class="status" role="status">
       {search.live ? (
         <>
-          <span class={isBusy ? "pulse" : ""}>{!isBusy ? (progress.end === "budget" ? "Stopped after nine minutes" : "Stopped") : shown ? "Live" : "Waiting for new records"}</span>
+          <span class={isBusy ? "pulse" : ""}>{!isBusy ? "Stopped" : progress.error ? "Interrupted, trying again" : shown ? "Live" : "Waiting for new records"}</span>
           {progress.skipped > 0 && <Badge>{count(progress.skipped)} skipped, too fast to show</Badge>}
         </>
       ) : isBusy ? (
-        <span class="pulse">Searching… {progress.records > 0 && read}</span>
+        <span class="pulse">Searching… {progress.searched > 0 && read}</span>
       ) : (
         <>
           <span>{many(shown, "record")}</span>
@@ -219,7 +168,7 @@ function Status({ search, progress, shown, isBusy, onStop }: { search: Search; p
   );
 }
 
-function List({ topic, records, isLive }: { topic: string; records: Record[]; isLive: boolean }) {
+function List({ topic, records, isLive }: { topic: Source; records: Record[]; isLive: boolean }) {
   const [open, setOpen] = useState(parameter("open")[0] ? `${records[0]!.partition}:${records[0]!.offset}` : undefined);
   // New records would push an open one off the screen.
   const [held, setHeld] = useState<Record[]>();
@@ -265,12 +214,12 @@ function List({ topic, records, isLive }: { topic: string; records: Record[]; is
   );
 }
 
-function Detail({ topic, record: listed }: { topic: string; record: Record }) {
+function Detail({ topic, record: listed }: { topic: Source; record: Record }) {
   const [whole, setWhole] = useState<Record>();
   const [error, setError] = useState<string>();
   const record = whole ?? listed;
-  const load = () => loadWhole(topic, listed).then(setWhole, (failure: Error) => setError(failure.message));
-  const file = `${topic}-${record.partition}-${record.offset}`;
+  const load = () => loadWhole(topic.name, listed).then(setWhole, (failure: Error) => setError(failure.message));
+  const file = `${topic.name}-${record.partition}-${record.offset}`;
   return (
     <div class="detail">
       {isCut(record) && (

@@ -1,7 +1,9 @@
 // Sends records again. The node copies the originals, so binary data and headers stay as they are.
 import { useContext, useState } from "preact/hooks";
 import { path, post } from "../api";
+import { openDialog } from "../dialog";
 import { many } from "../format";
+import { useChange } from "../once";
 import { Command, Dialog, Problem, quoted, useCommand, useSession } from "../ui";
 import type { Data } from "./data";
 import { type Side, useEncoding } from "./encoding";
@@ -13,18 +15,25 @@ interface Sent {
   problem: string | null;
 }
 
+/** The topic whose page is open. */
+export interface Source {
+  name: string;
+  id: string;
+}
+
 /** A button, unless the console is read-only. */
-export function Resend({ topic, records, label }: { topic: string; records: Record[]; label: string }) {
-  // The dialog keeps the records of the moment when it was opened.
-  const [open, setOpen] = useState<Record[]>();
+export function Resend({ topic, records, label }: { topic: Source; records: Record[]; label: string }) {
+  const kind = useContext(KindContext);
   if (!useSession().allowsChanges) return null;
+  // A dead letter goes back to the topic of its record.
+  const targets = new Set(records.map((record) => record.origin?.topic ?? (kind?.obstacles.produce ? "" : topic.name)));
+  const target = targets.size === 1 ? [...targets][0]! : "";
+  // The dialog keeps the records of the moment when it was opened.
+  const open = () => openDialog((close) => <Form topic={topic} target={target} records={records} onClose={close} />);
   return (
-    <>
-      <button type="button" onClick={() => setOpen(records)}>
-        {label}
-      </button>
-      {open && <Form topic={topic} records={open} onClose={() => setOpen(undefined)} />}
-    </>
+    <button type="button" onClick={open}>
+      {label}
+    </button>
   );
 }
 
@@ -34,52 +43,47 @@ function editable(data: Data | null | undefined): string | undefined {
   return data && !data.isCut && !data.schema ? data.text : undefined;
 }
 
-function Form({ topic, records, onClose }: { topic: string; records: Record[]; onClose: () => void }) {
+/** A text area has only LF. The parts that an edit leaves alone keep their line ends, and new lines get the usual one. */
+function withLineEnds(before: string, edited: string): string {
+  if (!before.includes("\r")) return edited;
+  const [old, now] = [before.match(/\r\n|[^]/g)!, edited.split("")];
+  const isSame = (was?: string, is?: string) => was !== undefined && was.replace(/\r\n?/, "\n") === is;
+  let [head, tail] = [0, 0];
+  while (isSame(old[head], now[head])) head++;
+  while (head + tail < Math.min(old.length, now.length) && isSame(old.at(-1 - tail), now.at(-1 - tail))) tail++;
+  const typed = edited.slice(head, now.length - tail).replaceAll("\n", before.includes("\r\n") ? "\r\n" : "\n");
+  return old.slice(0, head).join("") + typed + old.slice(old.length - tail).join("");
+}
+
+function Form({ topic, target, records, onClose }: { topic: Source; target: string; records: Record[]; onClose: () => void }) {
   const only = records.length === 1 ? records[0] : undefined;
-  const [to, setTo] = useState(useContext(KindContext)?.obstacles.produce ? "" : topic);
+  const [to, setTo] = useState(target);
   // Only what the user has changed.
   const [edits, setEdits] = useState<{ key?: string; value?: string }>({});
-  const [done, setDone] = useState<Sent>();
-  const [error, setError] = useState<string>();
-  const [isBusy, setBusy] = useState(false);
   const command = useCommand();
   const edited = Object.keys(edits) as Side[];
   const encoding = useEncoding(edited.length ? to.trim() : "");
-  const [key, value] = [editable(only?.key), editable(only?.value)];
+  const lacksCopy = only?.origin?.hasCopy === false;
+  // A field of one line would drop the line breaks of a key.
+  const key = lacksCopy || /[\r\n]/.test(only?.key?.text ?? "") ? undefined : editable(only?.key);
+  const value = lacksCopy ? undefined : editable(only?.value);
   const edit = (name: "key" | "value", text: string, original: string) => {
     const { [name]: _, ...others } = edits;
     setEdits(text === original ? others : { ...others, [name]: text });
-    setDone(undefined);
   };
-  const submit = async (event: Event) => {
-    event.preventDefault();
-    if (isBusy || done) return;
-    setBusy(true);
-    setError(undefined);
-    try {
-      const body = { records: records.map((it) => [it.partition, it.offset]), to: to.trim(), ...edits, ...encoding.body };
-      setDone(await post<Sent>(path("topics", topic, "resend"), body));
-    } catch (failure) {
-      setError((failure as Error).message);
-    }
-    setBusy(false);
-  };
+  const { submit, reset, isBusy, done, error } = useChange(() => {
+    const body = { id: topic.id, records: records.map((it) => [it.partition, it.offset]), to: to.trim(), ...edits, ...encoding.body };
+    return post<Sent>(path("topics", topic.name, "resend"), body);
+  });
+  const place = only && (only.origin ?? { ...only, topic: topic.name });
   const options = edited.map((side) => ` --set-${side} ${quoted(encoding.typed(side, edits[side]!))}${encoding.options([side])}`);
   const first = done?.sent[0];
   return (
-    <Dialog title={`Send ${many(records.length, "record")} again`} onClose={onClose}>
-      <form class="fields" onSubmit={submit}>
+    <Dialog title={`Send ${many(records.length, "record")} again`} isDone={!!done} onClose={onClose}>
+      <form class="fields" onSubmit={submit} onInput={reset}>
         <label>
           To topic
-          <input
-            value={to}
-            required
-            spellcheck={false}
-            onInput={(event) => {
-              setTo(event.currentTarget.value);
-              setDone(undefined);
-            }}
-          />
+          <input value={to} required spellcheck={false} onInput={(event) => setTo(event.currentTarget.value)} />
         </label>
         {key !== undefined && (
           <label>
@@ -90,13 +94,19 @@ function Form({ topic, records, onClose }: { topic: string; records: Record[]; o
         {value !== undefined && (
           <label>
             Value
-            <textarea rows={8} value={edits.value ?? value} onInput={(event) => edit("value", event.currentTarget.value, value)} spellcheck={false} />
+            <textarea
+              rows={8}
+              value={(edits.value ?? value).replace(/\r\n?/g, "\n")}
+              onInput={(event) => edit("value", withLineEnds(edits.value ?? value, event.currentTarget.value), value)}
+              spellcheck={false}
+            />
           </label>
         )}
         {edited.map(encoding.field)}
         {!error && encoding.problem}
         <p class="dim">
           Each copy has the headers of its original, and <code>kalda.origin</code> with the topic, the partition and the offset.
+          {records.some((record) => record.origin) && " For a dead letter, the original is the record that has failed. Every group of the topic receives it."}
         </p>
         {(error ?? done?.problem) && <Problem>{error ?? done?.problem}</Problem>}
         {first && (
@@ -104,13 +114,13 @@ function Form({ topic, records, onClose }: { topic: string; records: Record[]; o
             {only ? `Written to partition ${first.partition} at offset ${first.offset}.` : `${many(done.sent.length, "record")} written.`}
           </p>
         )}
-        {only && (
+        {place && (
           <Command
-            of={command(`topic resend ${quoted(topic)} --partition ${only.partition} --offset ${only.offset} --to-topic ${quoted(to.trim())}${options.join("")}`)}
+            of={command(`topic resend ${quoted(place.topic)} --partition ${place.partition} --offset ${place.offset} --to-topic ${quoted(to.trim())}${options.join("")}`)}
           />
         )}
         <div class="buttons">
-          <button class="main" aria-busy={isBusy} disabled={!!done}>
+          <button class="main" aria-busy={isBusy} aria-disabled={!!done}>
             Send
           </button>
         </div>

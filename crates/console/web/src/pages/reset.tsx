@@ -2,6 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { path, post } from "../api";
 import { count, many } from "../format";
+import { useChange } from "../once";
 import { Command, Dialog, Problem, Table, quoted, useCommand, useSession } from "../ui";
 import { fromField } from "../zone";
 import type { Described } from "./group";
@@ -31,7 +32,15 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
   const [value, setValue] = useState("");
   const [changes, setChanges] = useState<Change[]>();
   const [error, setError] = useState<string>();
-  const [done, setDone] = useState<number>();
+  const [turn, setTurn] = useState(0);
+  const applying = useChange(() => {
+    const offsets = changes!.map((it) => ({ topic: it.topic, partition: it.partition, current: it.current, offset: it.new }));
+    return post<{ changed: number }>(path("groups", group.id, "offsets"), offsets).catch((failure: Error) => {
+      setTurn(turn + 1);
+      throw failure;
+    });
+  });
+  const done = applying.done?.changed;
   const session = useSession();
   const command = useCommand();
   const number = kind === "time" ? fromField(value) : Number(value);
@@ -40,7 +49,7 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
     let isCurrent = true;
     setChanges(undefined);
     setError(undefined);
-    setDone(undefined);
+    applying.reset();
     if (isComplete) {
       const to = kind === "earliest" || kind === "latest" ? { kind } : { kind, value: number };
       const wanted = { topic: topic || null, partition: partition ? Number(partition) : null, to };
@@ -52,14 +61,8 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
     return () => {
       isCurrent = false;
     };
-  }, [topic, partition, kind, value]);
-  const apply = () => {
-    const offsets = changes!.map((it) => ({ topic: it.topic, partition: it.partition, offset: it.new }));
-    post<{ changed: number }>(path("groups", group.id, "offsets"), offsets).then(
-      (result) => setDone(result.changed),
-      (failure: Error) => setError(failure.message),
-    );
-  };
+    // The members commit when they leave.
+  }, [topic, partition, kind, value, turn, group.state]);
   const isActive = group.state !== "Empty" && group.state !== "Dead";
   const option = {
     earliest: "start",
@@ -70,7 +73,7 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
   }[kind];
   const scope = topic && ` --topic ${quoted(partition ? `${topic}:${partition}` : topic)}`;
   return (
-    <Dialog title={`Move the offsets of ${group.id}`} onClose={onClose}>
+    <Dialog title={`Move the offsets of ${group.id}`} isDone={done !== undefined} onClose={onClose}>
       <div class="fields">
         <div class="row">
           <label>
@@ -116,7 +119,7 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
           )}
         </div>
         {changes && <Preview changes={changes} />}
-        {error && <Problem>{error}</Problem>}
+        {[error, applying.error].map((why) => why && <Problem>{why}</Problem>)}
         {done !== undefined && (
           <p class="done" role="status">
             {many(done, "partition")} changed.
@@ -126,7 +129,7 @@ export function Reset({ group, onClose }: { group: Described; onClose: () => voi
         <div class="buttons">
           {isActive && <small>Stop the members first: offsets cannot move while the group is active.</small>}
           {!session.allowsChanges && <small>The console is read-only. The command above does the same.</small>}
-          <button type="button" class="main" disabled={!changes?.length || isActive || !session.allowsChanges || done !== undefined} onClick={apply}>
+          <button type="button" class="main" disabled={!changes?.length || isActive || !session.allowsChanges || done !== undefined} onClick={applying.submit}>
             Apply
           </button>
         </div>

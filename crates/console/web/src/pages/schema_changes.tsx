@@ -52,7 +52,7 @@ export function SetCompatibility({ subject, level, onDone }: { subject: string; 
       title="Set compatibility"
       verb="Save"
       start={{ level }}
-      send={(value) => post(address("/api/schemas/compatibility", subject), { compatibility: value("level") }).then(onDone)}
+      send={(value) => post(address("/api/schemas/compatibility", subject), { compatibility: value("level"), current: level }).then(onDone)}
       command={(value) => `schema compatibility ${quoted(subject)} ${value("level")}`}
     >
       {() => (

@@ -151,9 +151,7 @@ function Trial({ subject, from, onRegistered }: { subject: string; from: Version
   const check = async (event: Event) => {
     event.preventDefault();
     try {
-      const found = await post<{ is_compatible: boolean; messages: string[] }>(address("/api/schemas/check", subject), body);
-      const reasons = found.messages.flatMap((message) => /^\{errorType:.*?description:'(.*)', additionalInfo/s.exec(message)?.[1] ?? []);
-      setResult({ schema, isCompatible: found.is_compatible, reasons });
+      setResult({ schema, ...(await post<{ isCompatible: boolean; reasons: string[] }>(address("/api/schemas/check", subject), body)) });
     } catch (error) {
       refused(error);
     }

@@ -80,7 +80,7 @@ export function SettingsTable({ settings }: { settings: Setting[] }) {
 export function Settings() {
   const [wantsAll, setWantsAll] = parameter("all");
   const [search, setSearch] = parameter("search");
-  const { data, error } = useData<{ settings: Setting[]; failed: string[] }>(`/api/settings${wantsAll ? "?all=1" : ""}`, 15);
+  const { data, error } = useData<{ settings: Setting[]; failed: string[] }>(`/api/settings${wantsAll ? "?all=1" : ""}`, 8);
   const command = useCommand();
   const rows = data?.settings.filter((it) => matches(search, `${it.name} ${it.value}`));
   return (

@@ -1,6 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { path, useData } from "../api";
 import { History } from "../chart";
+import { openDialog } from "../dialog";
 import { brief, bytes, count, many } from "../format";
 import { setQuery } from "../router";
 import { Badge, Card, type Column, Command, Header, Problem, Table, Tabs, Waiting, quoted, useCommand, useSession } from "../ui";
@@ -10,6 +11,7 @@ import { Produce } from "./produce";
 import { Records } from "./records";
 import { type Setting, SettingsTable } from "./settings";
 import { AddPartitions, ChangeSetting, DeleteTopic, EmptyTopic } from "./topic_changes";
+import { Usage } from "./usage";
 
 export interface Partition {
   partition: number;
@@ -41,8 +43,17 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
   // The node reads the settings of all topics for it.
   const loadedKind = useData<Kind>(path("topics", name, "kind"), 30);
   const [{ data, error }, kind] = [described, loadedKind.data];
-  const reload = () => [described, loadedKind].forEach((it) => it.reload());
-  const [isProducing, setProducing] = useState(false);
+  const [changes, setChanges] = useState(0);
+  const reload = () => {
+    setChanges((changes) => changes + 1);
+    [described, loadedKind].forEach((it) => it.reload());
+  };
+  // Another topic can have this name by now.
+  const [firstId, setFirstId] = useState(data?.id);
+  useEffect(() => {
+    if (firstId && data) loadedKind.reload();
+    setFirstId(firstId ?? data?.id);
+  }, [data?.id]);
   const [done, setDone] = useState<string>();
   const session = useSession();
   const tab = query.get("tab") ?? "records";
@@ -69,7 +80,7 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
         {data && tab === "settings" && takes("empty") && <EmptyTopic topic={data} kind={kind!} onDone={emptied} />}
         {data && tab === "settings" && takes("delete") && <DeleteTopic topic={data} kind={kind!} />}
         {tab !== "groups" && takes("produce") && (
-          <button type="button" class="main" onClick={() => setProducing(true)}>
+          <button type="button" class="main" onClick={() => openDialog((close) => <Produce to={data!} onSent={reload} onClose={close} />)}>
             Produce a record
           </button>
         )}
@@ -79,6 +90,7 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
       ) : (
         <>
           <Facts topic={data} kind={kind} />
+          <Trouble topic={data} />
           {kind ? <Relations kind={kind} /> : loadedKind.error && <Problem>The kind of this topic is unknown: {loadedKind.error}</Problem>}
           {done && (
             <p class="done" role="status">
@@ -89,13 +101,15 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
             all={[
               ["records", "Records"],
               ["groups", "Groups"],
+              ["usage", "Usage"],
               ["partitions", "Partitions"],
               ["settings", "Settings"],
             ]}
             current={tab}
             onPick={(tab) => setQuery({ tab: tab === "records" ? undefined : tab }, "push")}
           />
-          {tab === "records" && <Records topic={name} partitions={data.partitions} query={query} />}
+          {tab === "records" && <Records key={data.id} of={data} changes={changes} query={query} />}
+          {tab === "usage" && <Usage key={data.id} topic={name} mayRead={data.allowed.includes("READ")} />}
           {tab === "partitions" && (
             <>
               {/* The brokers count the traffic of a view for its source. */}
@@ -108,19 +122,22 @@ export function Topic({ name, query }: { name: string; query: URLSearchParams })
           )}
           {tab === "groups" && <GroupList topic={name} />}
           {tab === "settings" && [<TopicSettings topic={data} />, obstacle("empty", "empty this topic"), obstacle("delete", "delete this topic")]}
-          {isProducing && (
-            <Produce
-              topic={name}
-              partitions={data.partitions.length}
-              onClose={() => {
-                setProducing(false);
-                reload();
-              }}
-            />
-          )}
         </>
       )}
     </KindContext.Provider>
+  );
+}
+
+/** What makes every tab incomplete. */
+function Trouble({ topic }: { topic: Described }) {
+  const named = (all: Partition[]) => `${all.length === 1 ? "partition" : "partitions"} ${all.slice(0, 10).map((one) => one.partition).join(", ")}${all.length > 10 ? ", …" : ""}`;
+  const leaderless = topic.partitions.filter((one) => one.leader == null);
+  const silent = topic.partitions.filter((one) => one.leader != null && one.end == null);
+  return (
+    <>
+      {leaderless.length > 0 && <Problem>There is no leader for {named(leaderless)}.</Problem>}
+      {silent.length > 0 && <Problem>The leader of {named(silent)} does not respond.</Problem>}
+    </>
   );
 }
 
@@ -132,9 +149,9 @@ function Facts({ topic, kind }: { topic: Described; kind?: Kind }) {
   const facts = [
     many(topic.partitions.length, "partition"),
     // The offsets of a filtered view also count the records that it hides.
-    kind && !kind.filter && `${isSparse ? "up to" : "about"} ${records}`,
-    topic.partitions.some((it) => it.size != null) && bytes(sum((it) => it.size)) + (isPartlyLocal ? " local" : ""),
-    isTiered(topic) && `${bytes(sum((it) => it.tier?.size))} tiered`,
+    kind && !kind.filter && (topic.partitions.every((it) => it.start != null && it.end != null) ? `${isSparse ? "up to" : "about"} ${records}` : "number of records unknown"),
+    topic.partitions.every((it) => it.size != null) && bytes(sum((it) => it.size)) + (isPartlyLocal ? " local" : ""),
+    topic.partitions.every((it) => it.tier) && `${bytes(sum((it) => it.tier?.size))} tiered`,
   ];
   return (
     <p class="facts">

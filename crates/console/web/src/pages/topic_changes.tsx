@@ -48,7 +48,7 @@ export function ChangeSetting({ topic, onDone }: OfTopic) {
     <Action
       title="Change a setting"
       verb="Save"
-      send={(value) => post(path("topics", topic.name, "settings"), { [value("name")]: value("value") || null }).then(onDone)}
+      send={(value) => post(path("topics", topic.name, "settings"), { id: topic.id, values: { [value("name")]: value("value") || null } }).then(onDone)}
       command={(value) => `topic alter ${quoted(topic.name)}${change(value("name"), value("value"))}`}
     >
       {() => (
@@ -69,7 +69,7 @@ export function AddPartitions({ topic, onDone }: OfTopic) {
     <Action
       title="Add partitions"
       verb="Add"
-      send={(value) => post(path("topics", topic.name, "partitions"), { partitions: Number(value("count")) }).then(onDone)}
+      send={(value) => post(path("topics", topic.name, "partitions"), { id: topic.id, partitions: Number(value("count")) }).then(onDone)}
       command={(value) => `topic alter ${quoted(topic.name)}${option("partitions", value("count"))}`}
     >
       {() => (

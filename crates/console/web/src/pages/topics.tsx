@@ -1,7 +1,7 @@
 import { useData } from "../api";
-import { bytes, count, many, matches } from "../format";
+import { ago, bytes, count, many, matches } from "../format";
 import { parameter, to } from "../router";
-import { Badge, Card, Command, Filter, Header, Search, Table, Waiting, useCommand, useSession } from "../ui";
+import { Badge, Card, Command, Filter, Header, Problem, Search, Table, Waiting, useCommand, useSession } from "../ui";
 import { NoneVisible } from "./identity";
 import { Labels, type Summary, TopicLink } from "./kind";
 import { CreateTopic } from "./topic_changes";
@@ -15,17 +15,30 @@ interface Listed {
   leaderless: number;
   underReplicated: number;
   size: number | null;
+  lastWrite: number | null;
+  /** For how long it is certain to have had no reader or writer, and for how long none is known. */
+  unusedMs: number | null;
+  idleMs: number | null;
 }
+
+/** The periods for unused topics: as the command spells them, in words, and in hours. */
+const UNUSED = [
+  ["1h", "an hour", 1],
+  ["1d", "a day", 24],
+  ["7d", "a week", 7 * 24],
+  ["30d", "30 days", 30 * 24],
+] as const;
 
 const STATES: [string, string, (topic: Listed) => boolean][] = [
   ["", "Any state", () => true],
   ["leaderless", "Without a leader", (topic) => topic.leaderless > 0],
   ["under-replicated", "Under-replicated", (topic) => topic.underReplicated > 0],
   ["empty", "Without records", (topic) => topic.size === 0],
+  ...UNUSED.map(([id, words, hours]): (typeof STATES)[0] => [`unused-${id}`, `Unused for ${words}`, (topic) => (topic.unusedMs ?? 0) >= hours * 3_600_000]),
 ];
 
 export function Topics() {
-  const { data, error } = useData<{ topics: Listed[] }>("/api/topics");
+  const { data, error } = useData<{ topics: Listed[]; unknown: string[] }>("/api/topics");
   const [search, setSearch] = parameter("search");
   const [showsInternal, setShowsInternal] = parameter("internal");
   const [state] = parameter("state");
@@ -33,6 +46,8 @@ export function Topics() {
   const command = useCommand();
   const all = data?.topics.filter((topic) => showsInternal || !topic.isInternal) ?? [];
   const rows = all.filter((topic) => matches(search, topic.name) && (STATES.find(([id]) => id === state)?.[2](topic) ?? true));
+  const [period, , hours] = UNUSED.find(([id]) => state === `unused-${id}`) ?? [];
+  const doubtful = all.filter((topic) => hours && (topic.unusedMs ?? 0) < hours * 3_600_000 && (topic.idleMs ?? Infinity) >= hours * 3_600_000);
   return (
     <>
       <Header title="Topics">
@@ -51,6 +66,15 @@ export function Topics() {
         </NoneVisible>
       ) : (
         <>
+          {data.unknown.map((why) => (
+            <Problem>{why}</Problem>
+          ))}
+          {doubtful.length > 0 && (
+            <Problem>
+              {many(doubtful.length, "more topic")} may be unused: {doubtful.slice(0, 10).map((topic) => topic.name).join(", ")}
+              {doubtful.length > 10 && ", …"}. A broker knows the clients of a topic only since it started or got its replica.
+            </Problem>
+          )}
           <Card>
             <Table
               rows={rows}
@@ -92,10 +116,18 @@ export function Topics() {
                 { name: "Partitions", right: true, wide: true, sort: (topic) => topic.partitions, cell: (topic) => count(topic.partitions) },
                 { name: "Replicas", right: true, wide: true, sort: (topic) => topic.replicas ?? 0, cell: (topic) => topic.replicas },
                 { name: "Size", right: true, sort: (topic) => topic.size ?? 0, value: (topic) => topic.size, cell: (topic) => <span class="unbroken">{bytes(topic.size)}</span> },
+                {
+                  name: "Last write",
+                  right: true,
+                  wide: true,
+                  sort: (topic) => topic.lastWrite ?? 0,
+                  value: ({ lastWrite }) => (lastWrite == null ? null : new Date(lastWrite).toJSON()),
+                  cell: ({ lastWrite }) => (lastWrite == null ? "–" : ago(lastWrite)),
+                },
               ]}
             />
           </Card>
-          <Command of={command("topic list")} />
+          <Command of={command(period ? `topic list --unused ${period}` : "topic list")} />
         </>
       )}
     </>
