@@ -2,10 +2,11 @@
 import os
 import pathlib
 import re
+from collections.abc import Sequence
 
 from fixtures.broker import free_ports, started
 from fixtures.cache import ROOM
-from fixtures.check import Check, Full, expect
+from fixtures.check import Check, Full, Rig, expect
 
 PLAYWRIGHT = "1.66.1"
 # They encode the data for which the console needs a schema.
@@ -74,10 +75,15 @@ def node(rig, name, bootstrap, http, settings):
 
 
 def browse(rig, packages, script, *arguments):
-    browser = rig.cache.program("chromium")
+    command, environment = browser(rig, packages, script, *arguments)
+    return rig.call(command, env=environment)
+
+
+def browser(rig: Rig, packages: Sequence[str], script: str, *arguments: object) -> tuple[list[str], dict[str, str]]:
+    """The command and the variables that run a script with Chromium."""
     modules = rig.cache.node(packages) / "node_modules"
     environment = {"NODE_PATH": str(modules), "KAFKAJS_NO_PARTITIONER_WARNING": "1", "SCREENSHOTS": os.environ.get("SCREENSHOTS", "")}
-    return rig.call(["node", ROOM / "clients/node" / script, *arguments, browser], env=environment)
+    return [str(part) for part in ["node", ROOM / "clients/node" / script, *arguments, rig.cache.program("chromium")]], environment
 
 
 def fill(rig, kalda, bootstrap):

@@ -105,7 +105,8 @@ async function exactRole(page, admin, logIn) {
   const carolsPage = await logIn("carol", "first");
   await text(carolsPage, /^1 row$/);
   await carolsPage.getByRole("link", { name: "secret" }).click();
-  await fill(carolsPage, "Produce a record", "kept");
+  await button(carolsPage, "Produce a record").click();
+  await carolsPage.getByLabel("Key", { exact: true }).fill("kept");
   await fill(page, "Password of carol", "second");
   await submit(page);
   assert.equal((await carolsPage.request.get("/api/topics")).status(), 401);

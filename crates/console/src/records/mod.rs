@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::Response;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
-use kalda_client::ConsumedRecord;
+use kalda_client::{ConsumedRecord, ErrorCode};
 use kalda_inspect::RecordFilter;
 use kalda_inspect::reader::{End, Gap, Order, ReadError, Reader, Selection, Start};
 use kalda_inspect::schemas::Schemas;
@@ -121,9 +121,13 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
                 reader => scan::search(reader, (order, limit), &shown, &lines).await,
             }
         };
-        if let Err(Stopped::Failed(why)) = Box::pin(read).await {
-            let _closed = lines.send(&json!({ "error": why })).await;
-        }
+        let _closed = match Box::pin(read).await {
+            Err(Stopped::Failed(why)) => lines.send(&json!({ "error": why })).await,
+            Err(Stopped::Refused(why)) => {
+                lines.send(&json!({ "error": why, "isFinal": true })).await
+            }
+            Err(Stopped::Closed) | Ok(()) => Ok(()),
+        };
         drop(place);
     });
     let mut response = Response::new(Body::stream(parts));
@@ -138,6 +142,8 @@ enum Stopped {
     Closed,
     /// The cluster returned an error.
     Failed(String),
+    /// The user may not read the topic, so the page does not try again.
+    Refused(String),
 }
 
 impl From<Closed> for Stopped {
@@ -148,12 +154,18 @@ impl From<Closed> for Stopped {
 
 impl From<kalda_client::Error> for Stopped {
     fn from(error: kalda_client::Error) -> Self {
-        Self::Failed(error.to_string())
+        match error.code() {
+            Some(ErrorCode::TopicAuthorizationFailed) => Self::Refused(error.to_string()),
+            _ => Self::Failed(error.to_string()),
+        }
     }
 }
 
 impl From<ReadError> for Stopped {
     fn from(error: ReadError) -> Self {
-        Self::Failed(error.to_string())
+        match error {
+            ReadError::Client(error) => error.into(),
+            other => Self::Failed(other.to_string()),
+        }
     }
 }

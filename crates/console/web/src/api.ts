@@ -127,8 +127,8 @@ export interface Loaded<T> {
   reload: () => void;
 }
 
-/** The node waits three seconds for another one. After this time, it is the node itself that is late. */
-const LATE_MS = 5000;
+/** Longer than a node waits for another one. */
+const LATE_MS = 7000;
 /** A connection can die in silence. */
 const GIVE_UP_MS = 120_000;
 const RETRY_MS = 2000;

@@ -1,6 +1,6 @@
 // Reads the records of a search or a live view while its page is open.
 import { useEffect, useRef, useState } from "preact/hooks";
-import { Failure, lines, path } from "../api";
+import { type Failure, lines, path } from "../api";
 import { type Record, whyUndecoded } from "./record";
 
 export type Search = { q: string; key: string; from: string; at: string; partition: string; limit: string; live: string };
@@ -13,6 +13,10 @@ export interface Found {
   skipped: number;
   missing: string[];
   error?: string;
+  /** Whether another request would have the same error. */
+  isFinal?: boolean;
+  /** Where a live view continues. */
+  position?: string;
   isBusy: boolean;
 }
 
@@ -20,25 +24,26 @@ const NOTHING: Found = { records: [], searched: 0, skipped: 0, missing: [], isBu
 const LIVE_MAX = 500;
 const RETRY_MS = 3000;
 
-/** What one request has found so far. Resolves to whether another request may succeed. */
-async function request(url: string, signal: AbortSignal, update: (change: (found: Found) => Partial<Found>, line?: any) => void, isLive: boolean) {
-  const each = (line: any) =>
-    update((found) => {
-      if (line.error) return { error: line.error };
-      if (line.skipped) return { skipped: found.skipped + line.skipped };
-      if (line.missing) return { missing: [...found.missing, line.missing] };
-      if (line.offset === undefined) return { searched: line.records ?? found.searched, end: line.end, error: undefined };
-      if (!isLive) return { records: [...found.records, line] };
-      // A request continues at a position that can be a moment old.
-      const isShown = found.records.some((record) => record.offset === line.offset && record.partition === line.partition);
-      return isShown ? {} : { records: [line, ...found.records].slice(0, LIVE_MAX) };
-    }, line);
+type Update = (change: (found: Found) => Partial<Found>) => void;
+
+/** What a line of the node's response changes. */
+function apply(line: any, found: Found, isLive: boolean): Partial<Found> {
+  if (line.error) return { error: line.error, isFinal: line.isFinal };
+  if (line.skipped) return { skipped: found.skipped + line.skipped };
+  if (line.missing) return { missing: [...found.missing, line.missing] };
+  if (line.offset === undefined) return { searched: line.records ?? found.searched, end: line.end, position: line.position, error: undefined };
+  if (!isLive) return { records: [...found.records, line] };
+  // A request continues at a position that can be a moment old.
+  const isShown = found.records.some((record) => record.offset === line.offset && record.partition === line.partition);
+  return isShown ? {} : { records: [line, ...found.records].slice(0, LIVE_MAX) };
+}
+
+async function request(url: string, signal: AbortSignal, update: Update, isLive: boolean): Promise<void> {
   try {
-    await lines(url, signal, each);
-    return true;
+    await lines(url, signal, (line) => update((found) => apply(line, found, isLive)));
   } catch (failure) {
-    if (!signal.aborted) update(() => ({ error: (failure as Error).message }));
-    return !(failure instanceof Failure && failure.status === 400);
+    const { message, status } = failure as Failure;
+    if (!signal.aborted) update(() => ({ error: message, isFinal: status === 400 }));
   }
 }
 
@@ -55,14 +60,14 @@ async function search(url: string, signal: AbortSignal, show: (found: Found) => 
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     let found = NOTHING;
     const begun = Date.now();
-    const update = (change: (found: Found) => Partial<Found>) => {
+    const update: Update = (change) => {
       found = { ...found, ...change(found) };
       if (isFirst) show(found);
     };
-    const mayRetry = await request(url, signal, update, false);
-    if (isFirst || !signal.aborted) show({ ...found, isBusy: false });
+    await request(url, signal, update, false);
+    show({ ...found, isBusy: false });
     const lacks = found.error || (found.end !== "budget" && found.missing.length > 0) || found.records.some(whyUndecoded);
-    if (!mayRetry || !lacks) return;
+    if (found.isFinal || !lacks) return;
     await pause(Math.max(RETRY_MS, (Date.now() - begun) / 2));
     while (document.hidden) await visibilityChange(signal);
   }
@@ -70,19 +75,17 @@ async function search(url: string, signal: AbortSignal, show: (found: Found) => 
 
 /** Continues at its position after each request. A hidden tab has none, because a browser opens only six connections to a node. */
 async function follow(url: string, signal: AbortSignal, show: (found: Found) => void): Promise<void> {
-  let [found, position] = [NOTHING, ""];
-  const update = (change: (found: Found) => Partial<Found>, line?: any) => {
-    position = line?.position ?? position;
-    show((found = { ...found, ...change(found) }));
-  };
-  while (!signal.aborted && found.end !== "incomplete") {
-    while (document.hidden && position) await visibilityChange(signal);
+  let found = NOTHING;
+  const update: Update = (change) => show((found = { ...found, ...change(found) }));
+  while (!signal.aborted && !found.isFinal && found.end !== "incomplete") {
+    while (document.hidden && found.position) await visibilityChange(signal);
     const hidden = new AbortController();
     void visibilityChange(hidden.signal).then(() => document.hidden && hidden.abort());
-    const mayRetry = await request(`${url}&position=${encodeURIComponent(position)}`, AbortSignal.any([signal, hidden.signal]), update, true);
-    const isInterrupted = !hidden.signal.aborted && !signal.aborted && (found.error || !found.end);
+    found = { ...found, end: undefined };
+    const both = AbortSignal.any([signal, hidden.signal]);
+    await request(`${url}&position=${encodeURIComponent(found.position ?? "")}`, both, update, true);
+    const isInterrupted = !both.aborted && !found.end && !found.isFinal;
     hidden.abort();
-    if (!mayRetry) break;
     if (isInterrupted) await pause(RETRY_MS);
   }
   show({ ...found, isBusy: false });
@@ -100,12 +103,16 @@ export function useRecords(topic: string, wanted: Search, turn: number): Found &
       latest = found;
       frame ||= requestAnimationFrame(() => {
         frame = 0;
-        if (abort.current === own) setFound(latest);
+        if (!own.signal.aborted) setFound(latest);
       });
     };
     setFound(NOTHING);
     void (wanted.live ? follow : search)(url, own.signal, show);
     return () => own.abort();
   }, [url, turn]);
-  return { ...found, stop: () => abort.current?.abort() };
+  const stop = () => {
+    abort.current?.abort();
+    setFound((found) => ({ ...found, isBusy: false }));
+  };
+  return { ...found, stop };
 }
