@@ -79,9 +79,7 @@ async fn request(connection: &Connection, key_type: KeyType, key: &str) -> Resul
 
 /// A connection to a coordinator that [`find`] returned.
 pub(crate) async fn connect(cluster: &Cluster, node: &Node) -> Result<Arc<Connection>> {
-    cluster.with_metadata(|metadata| {
-        metadata.nodes.entry(node.id.0).or_insert_with(|| node.clone());
-    });
+    cluster.with_metadata(|metadata| metadata.add_node(node));
     cluster.node(node.id).await
 }
 

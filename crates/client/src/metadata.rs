@@ -4,6 +4,7 @@
 //! requests. Of two reports of one leader the one with the higher epoch is kept (KIP-320).
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use kalda_model::{BrokerId, LeaderEpoch, Uuid};
@@ -68,7 +69,7 @@ pub(crate) struct Metadata {
 impl Metadata {
     /// Applies a response. Topics that it does not contain stay unchanged.
     pub(crate) fn update(&mut self, response: MetadataResponse) {
-        self.nodes = response
+        let nodes: BTreeMap<i32, Node> = response
             .brokers
             .into_iter()
             .map(|broker| {
@@ -77,14 +78,29 @@ impl Metadata {
                 (broker.node_id, Node { id: BrokerId(broker.node_id), address, rack: broker.rack })
             })
             .collect();
+        let has_other_brokers = !nodes.keys().eq(self.nodes.keys());
+        self.nodes = nodes;
         self.cluster_id = response.cluster_id;
         self.controller_id = Some(response.controller_id).filter(|id| *id >= 0);
         for topic in response.topics {
             self.update_topic(topic);
         }
-        for topic in self.topics.values_mut() {
-            topic.find_available(&self.nodes);
+        // A response about one topic must not cost a pass over all cached topics.
+        if has_other_brokers {
+            self.find_available();
         }
+    }
+
+    /// Adds a broker that another response has named, unless it is known.
+    pub(crate) fn add_node(&mut self, node: &Node) {
+        if let Entry::Vacant(missing) = self.nodes.entry(node.id.0) {
+            missing.insert(node.clone());
+            self.find_available();
+        }
+    }
+
+    fn find_available(&mut self) {
+        self.topics.values_mut().for_each(|topic| topic.find_available(&self.nodes));
     }
 
     fn update_topic(&mut self, topic: MetadataResponseTopic) {
@@ -111,7 +127,9 @@ impl Metadata {
         let leaders: BTreeMap<i32, Leader> = leaders.collect();
         let count = i32::try_from(leaders.len()).unwrap_or(i32::MAX);
         let choice = Choice { topic: name.as_str().into(), count, available: Arc::default() };
-        self.topics.insert(name, TopicMetadata { id: topic.topic_id, leaders, choice });
+        let mut updated = TopicMetadata { id: topic.topic_id, leaders, choice };
+        updated.find_available(&self.nodes);
+        self.topics.insert(name, updated);
     }
 
     /// Applies a leader from a Produce or Fetch response (KIP-951), if its epoch is newer.
@@ -178,6 +196,20 @@ mod tests {
         assert_eq!(metadata.leader("t", 0), None);
         metadata.update(response(1, 6, 4));
         assert_eq!(metadata.leader("t", 0).unwrap().id, BrokerId(6));
+    }
+
+    #[test]
+    fn a_response_without_the_topic_changes_its_available_partitions() {
+        let mut metadata = Metadata::default();
+        metadata.update(response(1, 5, 3));
+        assert_eq!(*metadata.topic("t").unwrap().choice.available, [0]);
+        let (leader, mut others) = (metadata.nodes[&5].clone(), response(1, 5, 3));
+        others.topics.clear();
+        others.brokers.remove(0);
+        metadata.update(others);
+        assert!(metadata.topic("t").unwrap().choice.available.is_empty());
+        metadata.add_node(&leader);
+        assert_eq!(*metadata.topic("t").unwrap().choice.available, [0]);
     }
 
     #[test]

@@ -281,21 +281,36 @@ impl Admin {
         topics: &[String],
         key: &str,
     ) -> Result<BTreeMap<String, String>> {
-        if topics.is_empty() {
+        let all = self.config_values(ResourceType::Topic, topics, &[key]).await?.into_iter();
+        Ok(all.filter_map(|(topic, mut values)| Some((topic, values.remove(key)?))).collect())
+    }
+
+    /// The values of some configs for each of these topics or groups. Those that the broker refuses are left out.
+    ///
+    /// # Errors
+    /// No broker responds in time.
+    pub async fn config_values(
+        &self,
+        kind: ResourceType,
+        names: &[String],
+        keys: &[&str],
+    ) -> Result<BTreeMap<String, BTreeMap<String, String>>> {
+        if names.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let resources = topics.iter().map(|name| DescribeConfigsResource {
-            resource_type: ResourceType::Topic.wire(),
+        let resources = names.iter().map(|name| DescribeConfigsResource {
+            resource_type: kind.wire(),
             resource_name: name.clone(),
-            configuration_keys: Some(vec![key.to_owned()]),
+            configuration_keys: Some(keys.iter().map(|key| (*key).to_owned()).collect()),
         });
         let request =
             DescribeConfigsRequest { resources: resources.collect(), ..Default::default() };
         self.with_retries("describeConfigs", async || {
             let response = self.cluster.any().await?.call(&request).await?;
-            let values = response.results.into_iter().filter_map(|result| {
-                let value = result.configs.into_iter().next()?.value?;
-                Some((result.resource_name, value))
+            let described = response.results.into_iter().filter(|result| result.error_code == 0);
+            let values = described.map(|result| {
+                let values = result.configs.into_iter().filter_map(|it| Some((it.name, it.value?)));
+                (result.resource_name, values.collect())
             });
             Ok(values.collect())
         })

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kalda_model::TopicPartition;
+use kalda_model::{BrokerId, TopicPartition};
 use kalda_protocol::messages::consumer_group_describe::{self, ConsumerGroupDescribeRequest};
 use kalda_protocol::messages::delete_groups::DeleteGroupsRequest;
 use kalda_protocol::messages::describe_groups::{
@@ -107,23 +107,32 @@ impl Admin {
     pub async fn list_groups(&self) -> Result<Vec<GroupListing>> {
         let mut all = Vec::new();
         for node in self.nodes().await? {
-            let listed = self.with_retries("listGroups", async || {
-                let connection = self.cluster.node(node.id).await?;
-                let response = connection.call(&ListGroupsRequest::default()).await?;
-                Error::check(response.error_code, None)?;
-                Ok(response.groups)
-            });
-            all.extend(listed.await?.into_iter().map(|group| GroupListing {
-                group_id: group.group_id,
-                protocol_type: group.protocol_type,
-                state: group.group_state,
-                group_type: group.group_type,
-            }));
+            all.extend(self.list_groups_at(node.id).await?);
         }
         // A group whose coordinator moved in the meantime may be listed twice.
         all.sort();
         all.dedup_by(|a, b| a.group_id == b.group_id);
         Ok(all)
+    }
+
+    /// The groups that one broker coordinates.
+    ///
+    /// # Errors
+    /// The broker does not respond in time.
+    pub async fn list_groups_at(&self, broker: BrokerId) -> Result<Vec<GroupListing>> {
+        self.with_retries("listGroups", async || {
+            let connection = self.connection(broker).await?;
+            let response = connection.call(&ListGroupsRequest::default()).await?;
+            Error::check(response.error_code, None)?;
+            let listed = response.groups.into_iter().map(|group| GroupListing {
+                group_id: group.group_id,
+                protocol_type: group.protocol_type,
+                state: group.group_state,
+                group_type: group.group_type,
+            });
+            Ok(listed.collect())
+        })
+        .await
     }
 
     /// Describes a consumer group.
@@ -325,7 +334,7 @@ async fn describe_in_consumer_protocol(
     }
 }
 
-fn from_consumer_protocol(
+pub(super) fn from_consumer_protocol(
     group: consumer_group_describe::DescribedGroup,
     coordinator: Node,
 ) -> GroupDescription {
@@ -377,7 +386,10 @@ fn describe(group: DescribedGroup, coordinator: Node) -> Result<GroupDescription
 }
 
 /// A group in the classic protocol, with members of any type.
-fn describe_any(mut group: DescribedGroup, coordinator: Node) -> Result<GroupDescription> {
+pub(super) fn describe_any(
+    mut group: DescribedGroup,
+    coordinator: Node,
+) -> Result<GroupDescription> {
     Error::check(group.error_code, group.error_message)?;
     if group.protocol_type != CONSUMER_PROTOCOL {
         group.members.iter_mut().for_each(|member| member.member_assignment.clear());
@@ -423,7 +435,6 @@ fn member(member: DescribedGroupMember) -> Result<GroupMember> {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use kalda_model::BrokerId;
     use kalda_protocol::stored::consumer_protocol::assignment::TopicPartition as Assigned;
     use kalda_protocol::stored::encode_versioned;
 

@@ -1,15 +1,19 @@
-//! The committed offsets of thousands of groups in a few requests (KIP-699, KIP-709).
+//! The members and the committed offsets of thousands of groups in a few requests (KIP-699, KIP-709).
 
 use std::collections::BTreeMap;
 
 use kalda_model::{BrokerId, TopicPartition};
+use kalda_protocol::messages::consumer_group_describe::ConsumerGroupDescribeRequest;
+use kalda_protocol::messages::describe_groups::DescribeGroupsRequest;
 use kalda_protocol::messages::find_coordinator::FindCoordinatorRequest;
 use kalda_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup,
 };
+use tokio::time::timeout;
 
-use super::Admin;
-use crate::Result;
+use super::groups::{describe_any, from_consumer_protocol};
+use super::{Admin, GroupDescription, GroupListing};
+use crate::{Error, Node, Result};
 
 /// The groups in one request.
 const BATCH: usize = 500;
@@ -18,6 +22,45 @@ const BATCH: usize = 500;
 type Offsets = BTreeMap<TopicPartition, i64>;
 
 impl Admin {
+    /// Describes groups in the classic and the consumer protocol that `coordinator` has listed. Each group has
+    /// its own error.
+    ///
+    /// # Errors
+    /// The broker does not respond in time.
+    pub async fn describe_groups_at(
+        &self,
+        coordinator: &Node,
+        groups: &[GroupListing],
+    ) -> Result<BTreeMap<String, Result<GroupDescription>>> {
+        let ids = |batch: &[&GroupListing]| batch.iter().map(|it| it.group_id.clone()).collect();
+        let (consumer, classic): (Vec<_>, Vec<_>) =
+            groups.iter().partition(|group| group.group_type.eq_ignore_ascii_case("consumer"));
+        let mut all = BTreeMap::new();
+        for batch in consumer.chunks(BATCH) {
+            let request =
+                ConsumerGroupDescribeRequest { group_ids: ids(batch), ..Default::default() };
+            let call = async || self.connection(coordinator.id).await?.call(&request).await;
+            for mut group in self.with_retries("describeGroups", call).await?.groups {
+                let (id, checked) = (
+                    group.group_id.clone(),
+                    Error::check(group.error_code, group.error_message.take()),
+                );
+                all.insert(
+                    id,
+                    checked.map(|()| from_consumer_protocol(group, coordinator.clone())),
+                );
+            }
+        }
+        for batch in classic.chunks(BATCH) {
+            let request = DescribeGroupsRequest { groups: ids(batch), ..Default::default() };
+            let call = async || self.connection(coordinator.id).await?.call(&request).await;
+            for group in self.with_retries("describeGroups", call).await?.groups {
+                all.insert(group.group_id.clone(), describe_any(group, coordinator.clone()));
+            }
+        }
+        Ok(all)
+    }
+
     /// The next offset of each group in each partition, or why the offsets of a group cannot be read.
     pub async fn list_offsets_of_groups(
         &self,
@@ -26,8 +69,10 @@ impl Admin {
         let mut all = BTreeMap::new();
         let mut silence = None;
         for batch in groups.chunks(BATCH) {
-            for (broker, groups) in coordinators(self, batch).await.unwrap_or_default() {
-                let fetched = fetch(self, broker, groups).await.unwrap_or_default();
+            let found = timeout(self.timeout, coordinators(self, batch)).await;
+            for (broker, groups) in found.ok().flatten().unwrap_or_default() {
+                let fetched = timeout(self.timeout, fetch(self, broker, groups)).await;
+                let fetched = fetched.ok().and_then(Result::ok).unwrap_or_default();
                 all.extend(fetched.into_iter().filter_map(offsets).map(|(id, it)| (id, Ok(it))));
             }
         }
@@ -41,7 +86,7 @@ impl Admin {
                 Some(error) => Err(error),
                 None => self.list_group_offsets(group).await,
             };
-            let is_silence = |error: &crate::Error| error.code().is_none() || error.is_retriable();
+            let is_silence = |error: &Error| error.code().is_none() || error.is_retriable();
             silence = listed.as_ref().err().cloned().filter(is_silence);
             let listed =
                 listed.map(|all| all.into_iter().map(|(at, it)| (at, it.offset)).collect());
@@ -52,10 +97,9 @@ impl Admin {
 }
 
 async fn coordinators(admin: &Admin, groups: &[String]) -> Option<BTreeMap<BrokerId, Vec<String>>> {
-    let any = admin.nodes().await.ok()?.first()?.id;
     let request =
         FindCoordinatorRequest { coordinator_keys: groups.to_vec(), ..Default::default() };
-    let response = admin.connection(any).await.ok()?.call(&request).await.ok()?;
+    let response = admin.cluster.any().await.ok()?.call(&request).await.ok()?;
     let mut all: BTreeMap<BrokerId, Vec<String>> = BTreeMap::new();
     for found in response.coordinators.into_iter().filter(|found| found.error_code == 0) {
         all.entry(BrokerId(found.node_id)).or_default().push(found.key);

@@ -124,11 +124,27 @@ pub use transactions::{
 #[derive(Clone, Debug)]
 pub struct Admin {
     cluster: Arc<Cluster>,
+    /// The time for a call with its retries.
+    timeout: Duration,
 }
 
 impl Admin {
     pub(crate) fn new(cluster: Arc<Cluster>) -> Self {
-        Self { cluster }
+        let timeout = Duration::from_millis(cluster.config().default_api_timeout_ms);
+        Self { cluster, timeout }
+    }
+
+    /// The same calls, with this time in place of `default.api.timeout.ms`.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout, ..self.clone() }
+    }
+
+    /// The same calls on new connections. A broker serves the requests of a connection in order, so one that
+    /// waits for the controller delays all later ones.
+    #[must_use]
+    pub fn with_own_connections(&self) -> Self {
+        Self { cluster: self.cluster.another(self.cluster.config().clone()), ..self.clone() }
     }
 
     /// The clock, randomness and network of the client.
@@ -175,8 +191,7 @@ impl Admin {
         call: &str,
         attempt: impl Fn() -> F,
     ) -> Result<T> {
-        let allowed = Duration::from_millis(self.cluster.config().default_api_timeout_ms);
-        let deadline = Instant::now() + allowed;
+        let deadline = Instant::now() + self.timeout;
         let mut failures = 0;
         let mut last = None;
         loop {

@@ -7,6 +7,8 @@ use kalda_protocol::ErrorCode;
 use kalda_protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
 
 use super::Admin;
 use super::topics::incomplete;
@@ -67,6 +69,48 @@ impl Admin {
             moved.map_or(Ok(listed), Err)
         })
         .await
+    }
+
+    /// Like [`Admin::list_offsets`], from the leaders in the last description of the topics. It asks all leaders at
+    /// once, and one that does not respond fails only its own partitions.
+    pub async fn list_offsets_of_leaders(
+        &self,
+        partitions: &[TopicPartition],
+        spec: OffsetSpec,
+    ) -> BTreeMap<TopicPartition, Result<ListedOffset>> {
+        let mut by_leader = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for partition in partitions {
+            let leader = self.cluster.leader(partition).map(|leader| leader.id);
+            by_leader.entry(leader).or_default().insert(partition.clone(), spec);
+        }
+        let mut asked = JoinSet::new();
+        for specs in by_leader.into_values() {
+            let admin = self.clone();
+            asked.spawn(async move { admin.list_offsets_of_leader(specs).await });
+        }
+        asked.join_all().await.into_iter().flatten().collect()
+    }
+
+    async fn list_offsets_of_leader(
+        &self,
+        mut specs: BTreeMap<TopicPartition, OffsetSpec>,
+    ) -> Listed {
+        let deadline = Instant::now() + self.timeout;
+        let first = offsets::list(&self.cluster, &specs, IsolationLevel::ReadUncommitted);
+        let mut listed = timeout_at(deadline, first).await.unwrap_or_default();
+        specs.retain(|partition, _| match listed.get(partition) {
+            Some(Ok(_)) => false,
+            Some(Err(error)) => error.is_retriable() && self.cluster.leader(partition).is_some(),
+            None => true,
+        });
+        if !specs.is_empty() {
+            let rest = self.with_timeout(deadline.saturating_duration_since(Instant::now()));
+            match rest.list_offsets(&specs).await {
+                Ok(retried) => listed.extend(retried),
+                Err(error) => listed.extend(specs.into_keys().map(|at| (at, Err(error.clone())))),
+            }
+        }
+        listed
     }
 
     /// Deletes the records before an offset (-1: all up to the high watermark). Returns the new log

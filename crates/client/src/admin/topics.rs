@@ -351,6 +351,25 @@ impl Admin {
         .await
     }
 
+    /// Describes these topics in one request. Those that do not exist are left out, and each other has its own error.
+    ///
+    /// # Errors
+    /// No broker responds in time.
+    pub async fn describe_topics(
+        &self,
+        names: &[String],
+    ) -> Result<BTreeMap<String, Result<TopicDescription>>> {
+        let call = async || self.cluster.refresh(Some(names.to_vec()), AutoCreate::Forbidden).await;
+        let topics = self.with_retries("describeTopics", call).await?.topics.into_iter();
+        let existing =
+            topics.filter(|topic| topic.error_code != ErrorCode::UnknownTopicOrPartition.code());
+        let described = existing.filter_map(|topic| {
+            let (name, checked) = (topic.name.clone()?, Error::check(topic.error_code, None));
+            Some((name, checked.and_then(|()| from_metadata(topic))))
+        });
+        Ok(described.collect())
+    }
+
     /// The brokers, as they advertise themselves.
     ///
     /// # Errors

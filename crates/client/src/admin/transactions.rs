@@ -15,7 +15,9 @@ use kalda_protocol::messages::write_txn_markers::{
 use super::Admin;
 use super::partitions::ProducerState;
 use super::topics::incomplete;
+use crate::connection::Connection;
 use crate::coordinator;
+use crate::group_offsets::group_by_topic;
 use crate::{Error, Result};
 
 /// The first versions of ListTransactions with a filter for the running time and for a pattern.
@@ -168,32 +170,28 @@ impl Admin {
         partition: &TopicPartition,
         broker: Option<BrokerId>,
     ) -> Result<Vec<ProducerState>> {
-        let request = DescribeProducersRequest {
-            topics: vec![TopicRequest {
-                name: partition.topic.to_string(),
-                partition_indexes: vec![partition.partition],
-            }],
-        };
         self.with_retries("describeProducers", async || {
             let connection = match broker {
                 Some(broker) => self.connection(broker).await?,
                 None => self.leader_of(partition).await?,
             };
-            let response = connection.call(&request).await?;
-            let topic = response.topics.into_iter().next().ok_or_else(incomplete)?;
-            let result = topic.partitions.into_iter().next().ok_or_else(incomplete)?;
-            Error::check(result.error_code, result.error_message)?;
-            let states = result.active_producers.into_iter().map(|state| ProducerState {
-                producer_id: state.producer_id,
-                producer_epoch: state.producer_epoch,
-                last_sequence: state.last_sequence,
-                last_timestamp: state.last_timestamp,
-                coordinator_epoch: state.coordinator_epoch,
-                current_txn_start_offset: state.current_txn_start_offset,
-            });
-            Ok(states.collect())
+            let described = producers(&connection, std::slice::from_ref(partition)).await?;
+            described.into_values().next().ok_or_else(incomplete)?
         })
         .await
+    }
+
+    /// The producers in the states of these partitions on `broker`. Each partition has its own error.
+    ///
+    /// # Errors
+    /// The broker does not respond in time.
+    pub async fn describe_producers_at(
+        &self,
+        broker: BrokerId,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, Result<Vec<ProducerState>>>> {
+        let call = async || producers(&*self.connection(broker).await?, partitions).await;
+        self.with_retries("describeProducers", call).await
     }
 
     /// Aborts a transaction in one partition without its coordinator.
@@ -255,4 +253,31 @@ impl Admin {
         }
         Ok(fenced)
     }
+}
+
+async fn producers(
+    connection: &Connection,
+    partitions: &[TopicPartition],
+) -> Result<BTreeMap<TopicPartition, Result<Vec<ProducerState>>>> {
+    let topics = group_by_topic(partitions).into_iter();
+    let topics = topics.map(|(name, partition_indexes)| TopicRequest { name, partition_indexes });
+    let response = connection.call(&DescribeProducersRequest { topics: topics.collect() }).await?;
+    let mut all = BTreeMap::new();
+    for topic in response.topics {
+        for result in topic.partitions {
+            let states = result.active_producers.into_iter().map(|state| ProducerState {
+                producer_id: state.producer_id,
+                producer_epoch: state.producer_epoch,
+                last_sequence: state.last_sequence,
+                last_timestamp: state.last_timestamp,
+                coordinator_epoch: state.coordinator_epoch,
+                current_txn_start_offset: state.current_txn_start_offset,
+            });
+            all.insert(
+                TopicPartition::new(topic.name.as_str(), result.partition_index),
+                Error::check(result.error_code, result.error_message).map(|()| states.collect()),
+            );
+        }
+    }
+    Ok(all)
 }
