@@ -3,19 +3,19 @@ groups:
   - name: kalda
     rules:
       - alert: KaldaPartitionsOffline
-        expr: sum(kalda_offline_partitions) > 0
+        expr: count by (topic, missing) (kalda_unavailable_partition{state="leaderless"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions have no leader"
-          action: "`kalda partition list --unavailable` lists them. Start their brokers."
+          summary: "{{ $value }} partitions of {{ $labels.topic }} have no leader"
+          action: "Start the brokers {{ $labels.missing }}. `kalda partition list --unavailable` lists all such partitions."
       - alert: KaldaPartitionsUnderMinIsr
-        expr: sum(kalda_under_min_isr_partitions) > 0
+        expr: count by (topic, missing) (kalda_unavailable_partition{state="under_min_isr"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions refuse records with acks=all"
-          action: "`kalda partition list --under-min-isr` lists them."
+          summary: "{{ $value }} partitions of {{ $labels.topic }} refuse records with acks=all"
+          action: "Start the brokers {{ $labels.missing }}. `kalda partition list --under-min-isr` lists all such partitions."
       - alert: KaldaPartitionsUnderReplicated
         expr: sum(kalda_under_replicated_partitions) > 0
         for: 15m
@@ -31,12 +31,12 @@ groups:
           summary: "{{ $value }} controllers are active"
           action: "`kalda metadata-quorum describe --status` shows which voters are missing."
       - alert: KaldaBrokersFenced
-        expr: sum(kalda_fenced_brokers) > 0
+        expr: max by (id) (kalda_fenced_broker) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} brokers are registered but do not serve clients"
-          action: "Start them, or remove them with `kalda cluster unregister`."
+          summary: "Broker {{ $labels.id }} is registered but does not serve clients"
+          action: "Start it, or remove it with `kalda cluster unregister --id {{ $labels.id }}`."
       - alert: KaldaUncleanElection
         expr: sum(increase(kalda_unclean_elections_total[10m])) > 0
         labels: {severity: critical}
@@ -88,7 +88,9 @@ groups:
           summary: "The disk of {{ $labels.path }} at {{ $labels.instance }} hangs, or is far slower than the other disks"
           action: "Check the volume and its limits, or replace it. kalda_log_dir_sync_seconds shows the time of a sync."
       - alert: KaldaGroupLags
-        expr: max by (consumergroup, topic) (kalda_consumergroup_lag_seconds) > 300
+        expr: >-
+          max by (consumergroup, topic) (kalda_consumergroup_lag_seconds) > 300
+          unless on (consumergroup) (kalda_consumergroup_threshold_records or kalda_consumergroup_threshold_seconds)
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -96,12 +98,32 @@ groups:
           action: "`kalda group describe NAME` shows the partitions."
       - alert: KaldaGroupStalled
         expr: >-
-          sum by (consumergroup, topic) (kafka_consumergroup_lag) > 0
-          and sum by (consumergroup, topic) (changes(kafka_consumergroup_current_offset[5m])) == 0
+          max by (consumergroup, topic, partition) (kalda_consumergroup_lag_records) > 0
+          unless on (consumergroup, topic, partition)
+          (changes(kafka_consumergroup_current_offset[5m]) > 0 or changes(kalda_sharegroup_start_offset[5m]) > 0)
+          unless on (consumergroup) (kalda_consumergroup_threshold_records or kalda_consumergroup_threshold_seconds)
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Group {{ $labels.consumergroup }} has unread records in {{ $labels.topic }}, and has not committed for 10 minutes"
+          summary: "Group {{ $labels.consumergroup }} has not advanced in {{ $labels.topic }}-{{ $labels.partition }} for 10 minutes, where {{ $value }} records wait"
+          action: "Start its consumers. If a record blocks them, stop them and skip it with `kalda group seek`."
+      - alert: KaldaGroupAboveThreshold
+        expr: >-
+          sum by (consumergroup) (max by (consumergroup, topic, partition) (kalda_consumergroup_lag_records))
+          > max by (consumergroup) (kalda_consumergroup_threshold_records)
+          or max by (consumergroup) (kalda_consumergroup_lag_seconds) > max by (consumergroup) (kalda_consumergroup_threshold_seconds)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.consumergroup }} is further behind than its settings allow"
+          action: "`kalda group describe NAME` shows the partitions."
+      - alert: KaldaGroupLagUnknown
+        expr: max by (consumergroup) (kalda_consumergroup_lag_unknown_partitions) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The lag of group {{ $labels.consumergroup }} is unknown in {{ $value }} partitions"
+          action: "`kalda group describe NAME` says why."
       - alert: KaldaTransactionHangs
         expr: sum(kalda_hanging_transactions) > 0
         for: 5m

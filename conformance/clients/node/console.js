@@ -228,8 +228,8 @@ async function partitions(page) {
 }
 
 async function groups(page) {
-  await page.goto(new URL("/groups/without-commits", page.url()).href);
-  await text(page, "lag unknown");
+  await page.goto(new URL("/groups/typo", page.url()).href);
+  await text(page, "no such group");
   await page.goBack();
   await page.getByRole("link", { name: "Groups" }).click();
   await text(page, "billing");

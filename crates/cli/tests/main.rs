@@ -24,6 +24,7 @@ mod losses;
 mod memory;
 mod nouns;
 mod one_reader;
+mod one_view;
 mod printed;
 mod records;
 mod refusals;

@@ -80,7 +80,7 @@ async fn a_group_that_has_never_committed_is_not_up_to_date() {
         let totals = printed("consumer-groups --describe --group new --totals --json");
         [&listed["groups"], &top["groups"], &totals].map(|groups| groups[0].get("lag").cloned())
     };
-    assert_eq!(lags().await, [const { Some(Value::Null) }; 3]);
+    assert_eq!(lags().await, [3, 3, 3].map(|lag| Some(Value::from(lag))));
     consumer.commit().await.unwrap();
     assert_eq!(lags().await, [2, 2, 2].map(|lag| Some(Value::from(lag))));
 }

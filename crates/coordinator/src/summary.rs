@@ -1,5 +1,7 @@
 //! What the metrics show of a group. Reading it changes nothing.
 
+use std::collections::BTreeSet;
+
 use kalda_model::{Offset, TopicId};
 use kalda_protocol::stored::consumer_protocol::ConsumerProtocolAssignment;
 use kalda_protocol::stored::decode_versioned_lenient;
@@ -19,12 +21,16 @@ pub struct GroupSummary {
     pub generation: i32,
     /// The committed offsets by topic and partition.
     pub offsets: Vec<(String, Vec<(i32, Offset)>)>,
-    /// The partitions of the members, if the group has never committed an offset.
-    pub unread: Vec<(AssignedTopic, i32)>,
+    /// The topics in which the members of a consumer or streams group have partitions.
+    pub assigned: BTreeSet<AssignedTopic>,
+    /// Whether only commits have created the group, so that it may read just some partitions of a topic.
+    pub is_simple: bool,
+    /// The partitions in which a share group has a state.
+    pub shared: Vec<(TopicId, i32)>,
 }
 
 /// A topic as members of the two group protocols get it.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum AssignedTopic {
     /// By id.
     Id(TopicId),
@@ -60,32 +66,39 @@ impl GroupShard {
             let offsets = partitions.iter().map(|(index, it)| (*index, Offset(it.offset)));
             (topic.clone(), offsets.collect())
         });
-        let offsets: Vec<_> = offsets.collect();
-        let unread = if offsets.is_empty() { self.assigned(id) } else { Vec::new() };
-        Some(GroupSummary { group_type, state, members, generation, offsets, unread })
+        let shared = self.shares.get(id).into_iter().flat_map(|group| &group.state.group.topics);
+        let shared = shared.flat_map(|(id, topic)| {
+            topic.initialized.union(&topic.initializing).map(|index| (*id, *index))
+        });
+        Some(GroupSummary {
+            group_type,
+            state,
+            members,
+            generation,
+            offsets: offsets.collect(),
+            assigned: self.assigned(id),
+            is_simple: group_type == "classic"
+                && self.groups.get(id).is_some_and(|it| it.is_simple()),
+            shared: shared.collect(),
+        })
     }
 
-    /// The partitions of all members of a consumer group.
-    fn assigned(&self, id: &str) -> Vec<(AssignedTopic, i32)> {
+    fn assigned(&self, id: &str) -> BTreeSet<AssignedTopic> {
         if let Some(group) = self.consumers.get(id) {
             let members = group.state.members.values();
             let partitions = members.flat_map(|member| &member.current.assigned);
-            return partitions.map(|(topic, index)| (AssignedTopic::Id(*topic), *index)).collect();
+            return partitions.map(|(topic, _)| AssignedTopic::Id(*topic)).collect();
         }
-        let Some(group) = self.groups.get(id) else { return Vec::new() };
-        let mut partitions = Vec::new();
-        for assignment in group.assignments() {
-            // Connect and others have formats of their own.
-            let Ok(assignment) =
-                decode_versioned_lenient::<ConsumerProtocolAssignment>(assignment.clone())
-            else {
-                continue;
-            };
-            for topic in assignment.assigned_partitions {
-                let name = AssignedTopic::Name(topic.topic);
-                partitions.extend(topic.partitions.iter().map(|index| (name.clone(), *index)));
-            }
+        if let Some(group) = self.streams.get(id) {
+            return group.state.subscribed().cloned().map(AssignedTopic::Name).collect();
         }
-        partitions
+        let assignments = self.groups.get(id).into_iter().flat_map(|group| group.assignments());
+        // Connect and others have formats of their own.
+        let decoded = assignments.filter_map(|assignment| {
+            decode_versioned_lenient::<ConsumerProtocolAssignment>(assignment.clone()).ok()
+        });
+        let topics = decoded.flat_map(|assignment| assignment.assigned_partitions);
+        let assigned = topics.filter(|topic| !topic.partitions.is_empty());
+        assigned.map(|topic| AssignedTopic::Name(topic.topic)).collect()
     }
 }

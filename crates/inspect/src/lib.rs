@@ -3,9 +3,11 @@
 //! It is a client of the cluster, with the rights of its user, and never reads the state of a node.
 
 pub mod builds;
+pub mod groups;
 pub mod health;
 pub mod keys;
 pub mod lag;
+pub mod partitions;
 pub mod reader;
 pub mod remote;
 pub mod resend;
@@ -13,6 +15,7 @@ pub mod reset;
 pub mod schema_ids;
 pub mod schemas;
 pub mod search;
+pub mod transactions;
 pub mod users;
 
 pub use search::{LeaderSearch, RecordFilter};

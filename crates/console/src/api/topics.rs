@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kalda_client::admin::{ConfigResource, ConfigSource, ResourceKind, TopicDescription, TopicRef};
 use kalda_client::{Admin, OffsetSpec};
 use kalda_extensions::conflicts::Feature;
+use kalda_inspect::partitions::{Replicas, moves};
 use kalda_model::{BrokerId, TopicPartition};
 use kalda_moves::kinds::{self, Kind};
 use serde_json::{Value, json};
@@ -21,6 +22,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
     let admin = call.admin();
     let topics = admin.describe_all_topics().await?;
     let (sizes, kinds) = tokio::join!(sizes(&admin, &topics), kinds::all(&admin));
+    let moves = moves(&admin, &topics).await;
     // The list matters most while a broker fails.
     let kinds = kinds.unwrap_or_default();
     let rows = topics.iter().map(|topic| {
@@ -36,7 +38,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
             "partitions": partitions.len(),
             "replicas": partitions.iter().map(|it| it.replicas.len()).max(),
             "leaderless": partitions.iter().filter(|it| it.leader.is_none()).count(),
-            "underReplicated": partitions.iter().filter(|it| it.isr.len() < it.replicas.len()).count(),
+            "underReplicated": partitions.iter().filter(|it| Replicas::of(&topic.name, it, &moves).is_under_replicated()).count(),
             "size": has_size.then(|| known.iter().sum::<i64>()),
         })
     });

@@ -1,29 +1,37 @@
 //! Transactions: those that coordinators know, and hanging ones, which no coordinator will end.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-
 use kalda_client::admin::{AbortTransaction, TransactionFilter};
 use kalda_client::{Admin, Error, ErrorCode};
 use kalda_env::{Clock, SystemClock};
+use kalda_inspect::transactions::{has_coordinators, older_than, search};
 use kalda_model::TopicPartition;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::cluster::PATIENCE;
 use super::{Call, Failure};
 
-/// A transaction that is open for longer than the default of `transaction.max.timeout.ms` is
-/// suspicious.
-const OPEN_MS_MAX: i64 = 15 * 60 * 1000;
-/// The maximum number of partitions to look at.
-const PARTITIONS_MAX: usize = 5_000;
+/// The maximum number of open transactions that are described.
+const OPEN_MAX: usize = 100;
 
-/// `GET /api/transactions`
+/// `GET /api/transactions`: the open ones, or the `hanging` ones.
 pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
-    let admin = call.admin();
-    let known = admin.list_transactions(&TransactionFilter::default()).await?;
+    let admin = call.admin().with_timeout(PATIENCE);
+    if call.parameters.text("hanging").is_some() {
+        return hanging(&admin).await;
+    }
+    let known =
+        admin.list_transactions(&TransactionFilter::default()).await.map_err(
+            |error| match error {
+                Error::Timeout(_) => Error::Timeout(
+                    "the open transactions are unknown: a broker does not respond".to_owned(),
+                ),
+                error => error,
+            },
+        )?;
+    let open = Vec::from_iter(known.iter().filter(|it| !is_over(&it.state)));
     let mut rows = Vec::new();
-    for listed in known.iter().filter(|it| !is_over(&it.state)).take(100) {
+    for listed in open.iter().take(OPEN_MAX) {
         // The user may list a transaction and not describe it.
         let described = match admin.describe_transaction(&listed.transactional_id).await {
             Err(Error::Api { code: ErrorCode::TransactionalIdAuthorizationFailed, .. }) => {
@@ -43,70 +51,30 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
             })
         }));
     }
-    let wants_hanging = call.parameters.text("hanging").is_some();
-    let hanging = if wants_hanging { Some(hanging(&admin).await?) } else { None };
-    Ok(json!({ "open": rows, "all": known.len(), "hanging": hanging }))
+    let is_complete = has_coordinators(&admin.describe_all_topics().await?);
+    let more = open.len().saturating_sub(OPEN_MAX);
+    Ok(json!({ "open": rows, "more": more, "all": known.len(), "hasAllCoordinators": is_complete }))
 }
 
 fn is_over(state: &str) -> bool {
     matches!(state, "Empty" | "CompleteCommit" | "CompleteAbort" | "Dead")
 }
 
-/// Old open transactions whose coordinator does not know them.
-async fn hanging(admin: &Admin) -> Result<Vec<Value>, Failure> {
-    let now = SystemClock::new().wall_ms().0;
-    let mut rows = Vec::new();
-    let topics = admin.describe_all_topics().await?;
-    let partitions = topics.iter().flat_map(|topic| {
-        let led = topic.partitions.iter().filter(|it| it.leader.is_some());
-        led.map(|it| TopicPartition::new(topic.name.as_str(), it.index))
+async fn hanging(admin: &Admin) -> Result<Value, Failure> {
+    let now_ms = SystemClock::new().wall_ms().0;
+    let found = search(admin, &admin.describe_all_topics().await?, now_ms).await;
+    let rows = found.hanging.iter().map(|open| {
+        json!({
+            "topic": &*open.partition.topic,
+            "partition": open.partition.partition,
+            "producerId": open.state.producer_id,
+            "producerEpoch": open.state.producer_epoch,
+            "coordinatorEpoch": open.state.coordinator_epoch,
+            "startOffset": open.state.current_txn_start_offset,
+            "ageMs": now_ms - open.state.last_timestamp,
+        })
     });
-    // By producer: whether a coordinator knows the transaction, and its partitions.
-    let mut known: BTreeMap<i64, Option<Vec<TopicPartition>>> = BTreeMap::new();
-    for partition in partitions.take(PARTITIONS_MAX) {
-        // The user may not read every topic.
-        let Ok(states) = admin.describe_producers(&partition, None).await else { continue };
-        for state in states {
-            let age = now - state.last_timestamp;
-            if state.current_txn_start_offset < 0 || age < OPEN_MS_MAX {
-                continue;
-            }
-            let producer = state.producer_id;
-            if let Entry::Vacant(unknown) = known.entry(producer) {
-                unknown.insert(partitions_of(admin, producer).await?);
-            }
-            if known[&producer].as_ref().is_none_or(|known| known.contains(&partition)) {
-                continue;
-            }
-            rows.push(json!({
-                "topic": partition.topic.to_string(),
-                "partition": partition.partition,
-                "producerId": producer,
-                "producerEpoch": state.producer_epoch,
-                "coordinatorEpoch": state.coordinator_epoch,
-                "startOffset": state.current_txn_start_offset,
-                "ageMs": age,
-            }));
-        }
-    }
-    Ok(rows)
-}
-
-/// The partitions of the producer's current transaction, as its coordinator knows them. `None` if the user
-/// may not know them.
-async fn partitions_of(
-    admin: &Admin,
-    producer: i64,
-) -> Result<Option<Vec<TopicPartition>>, Failure> {
-    let filter = TransactionFilter { producer_ids: vec![producer], ..TransactionFilter::default() };
-    let Some(listed) = admin.list_transactions(&filter).await?.into_iter().next() else {
-        return Ok(Some(Vec::new()));
-    };
-    match admin.describe_transaction(&listed.transactional_id).await {
-        // Its coordinator knows it, so it is not hanging.
-        Err(Error::Api { code: ErrorCode::TransactionalIdAuthorizationFailed, .. }) => Ok(None),
-        described => Ok(Some(described?.map(|it| it.partitions).unwrap_or_default())),
-    }
+    Ok(json!({ "hanging": Vec::from_iter(rows), "gaps": found.gaps() }))
 }
 
 #[derive(Deserialize)]
@@ -117,6 +85,7 @@ struct Hanging {
     producer_id: i64,
     producer_epoch: i16,
     coordinator_epoch: i32,
+    start_offset: i64,
 }
 
 /// `POST /api/transactions/abort`
@@ -129,6 +98,13 @@ pub(super) async fn abort(call: &Call<'_>) -> Result<Value, Failure> {
         producer_epoch: hanging.producer_epoch,
         coordinator_epoch: hanging.coordinator_epoch.max(0),
     };
+    // A marker ends whichever transaction the producer has open, so it must still be the one that the page showed.
+    let states = call.admin().describe_producers(&abort.partition, None).await?;
+    let open = older_than(i64::MAX, &abort.partition, states).into_iter();
+    let mut starts = open.map(|open| (open.state.producer_id, open.state.current_txn_start_offset));
+    if !starts.any(|found| found == (hanging.producer_id, hanging.start_offset)) {
+        return Err(Failure::conflict("this transaction has ended already".to_owned()));
+    }
     call.admin().abort_transaction(&abort).await?;
     Ok(json!({}))
 }

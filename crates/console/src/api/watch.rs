@@ -1,51 +1,55 @@
 //! The alerts and the history of all nodes. Each node checks the rights of the user.
 
-use std::time::Duration;
-
-use kalda_client::Error;
 use kalda_extensions::calls::node::{NodeQuery, Series, join};
+use kalda_inspect::health::all_endpoints;
 use kalda_model::BrokerId;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
+use super::cluster::PATIENCE;
 use super::{Call, Failure};
 
-/// How long a page waits for one of several nodes.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// The results of the brokers, and the ids of those that have not responded.
+type Results<T> = (Vec<(BrokerId, T)>, Vec<i32>);
 
 /// `GET /api/alerts`
 pub(super) async fn alerts(call: &Call<'_>) -> Result<Value, Failure> {
     let mut all = Vec::new();
-    for (node, alerts) in query::<Vec<Value>>(call, &NodeQuery::Alerts).await? {
+    let (nodes, silent) = query::<Vec<Value>>(call, &NodeQuery::Alerts).await?;
+    for (node, alerts) in nodes {
         all.extend(alerts.into_iter().map(|mut alert| {
             alert["node"] = json!(node.0);
             alert
         }));
     }
-    Ok(json!({ "alerts": all }))
+    Ok(json!({ "alerts": all, "silent": silent }))
 }
 
 /// `GET /api/clients`: the clients of each broker.
 pub(super) async fn clients(call: &Call<'_>) -> Result<Value, Failure> {
-    let nodes = query::<Value>(call, &NodeQuery::Clients).await?;
+    let (nodes, silent) = query::<Value>(call, &NodeQuery::Clients).await?;
     let nodes =
         nodes.into_iter().map(|(node, clients)| json!({ "node": node.0, "clients": clients }));
-    Ok(json!({ "nodes": nodes.collect::<Vec<_>>() }))
+    Ok(json!({ "nodes": nodes.collect::<Vec<_>>(), "silent": silent }))
 }
 
 /// `GET /api/activity`: what each client has sent and received since the brokers started, and its
 /// connections.
 pub(super) async fn activity(call: &Call<'_>) -> Result<Value, Failure> {
-    let nodes = query::<Vec<Value>>(call, &NodeQuery::Activity).await?;
+    let (nodes, silent) = query::<Vec<Value>>(call, &NodeQuery::Activity).await?;
+    // The client id of a broker is its node id.
+    let brokers = all_endpoints(&call.admin().with_timeout(PATIENCE)).await?.nodes;
+    let brokers = Vec::from_iter(brokers.iter().map(|broker| json!(broker.node.id.to_string())));
     let clients = nodes.into_iter().flat_map(|(node, clients)| {
-        clients.into_iter().map(move |mut client| {
-            client["node"] = json!(node.0);
-            client
-        })
+        clients.into_iter().filter(|client| !brokers.contains(&client["clientId"])).map(
+            move |mut client| {
+                client["node"] = json!(node.0);
+                client
+            },
+        )
     });
-    Ok(json!({ "clients": clients.collect::<Vec<_>>() }))
+    Ok(json!({ "clients": clients.collect::<Vec<_>>(), "silent": silent }))
 }
 
 /// `GET /api/history`: series of the cluster, or of the topic or group in the parameters.
@@ -57,7 +61,7 @@ pub(super) async fn history(call: &Call<'_>) -> Result<Value, Failure> {
         (None, Some(group)) => NodeQuery::Group(group.to_owned(), hours),
         (None, None) => NodeQuery::Node(hours),
     };
-    let nodes: Vec<(BrokerId, Series)> = query(call, &wanted).await?;
+    let (nodes, _): Results<Series> = query(call, &wanted).await?;
     Ok(json!(join(nodes.into_iter().map(|(_, series)| series).collect())))
 }
 
@@ -65,27 +69,27 @@ pub(super) async fn history(call: &Call<'_>) -> Result<Value, Failure> {
 async fn query<T: DeserializeOwned + 'static>(
     call: &Call<'_>,
     wanted: &NodeQuery,
-) -> Result<Vec<(BrokerId, T)>, Failure> {
-    let admin = call.admin();
+) -> Result<Results<T>, Failure> {
+    let admin = call.admin().with_timeout(PATIENCE);
     let mut jobs = JoinSet::new();
     for node in admin.nodes().await? {
         let (admin, wanted) = (admin.clone(), wanted.to_string());
-        jobs.spawn_local(async move {
-            let response = timeout(PATIENCE, admin.query_kalda(node.id, &wanted)).await;
-            let late = || Error::Timeout(format!("node {} does not respond", node.id));
-            (node.id, response.unwrap_or_else(|_| Err(late())))
-        });
+        jobs.spawn_local(async move { (node.id, admin.query_kalda(node.id, &wanted).await) });
     }
-    let (mut results, mut failure) = (Vec::new(), None);
+    let (mut results, mut silent, mut failure) = (Vec::new(), Vec::new(), None);
     for (node, result) in jobs.join_all().await {
         match result {
             // That of Apache Kafka is empty.
             Ok(result) => results.extend(serde_json::from_str(&result).ok().map(|it| (node, it))),
-            Err(error) => failure = Some(error),
+            Err(error) => {
+                silent.push(node.0);
+                failure = Some(error);
+            }
         }
     }
+    silent.sort_unstable();
     match failure {
         Some(error) if results.is_empty() => Err(error.into()),
-        _ => Ok(results),
+        _ => Ok((results, silent)),
     }
 }

@@ -1,10 +1,11 @@
 //! Decides what needs attention. Pure: measurements and the time in, alerts out.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::measured::{Group, Measured};
+use super::groups::Remembered;
+use super::measured::{Measured, Unavailable};
 use kalda_extensions::calls::losses;
 use kalda_extensions::calls::node::{DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW};
 
@@ -13,7 +14,7 @@ use kalda_extensions::calls::node::{DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW};
 pub(crate) struct Alert {
     /// The name of the rule.
     pub(crate) rule: &'static str,
-    /// The group or directory; empty for the whole node.
+    /// The group, broker or directory; empty for the whole node.
     pub(crate) subject: String,
     /// Whether clients are affected now.
     pub(crate) is_critical: bool,
@@ -21,11 +22,19 @@ pub(crate) struct Alert {
     pub(crate) text: String,
     /// A command that shows more, without the address of the cluster.
     pub(crate) command: String,
+    /// What to do, or empty if `command` tells. It ends with a colon if there is a `fix`.
+    pub(crate) advice: String,
+    /// The command for that, or empty.
+    pub(crate) fix: String,
     /// When it began, in milliseconds since 1970.
     pub(crate) since_ms: i64,
 }
 
 impl Alert {
+    pub(super) fn advising(self, advice: &str, fix: &str) -> Self {
+        Self { advice: advice.to_owned(), fix: fix.to_owned(), ..self }
+    }
+
     pub(crate) fn json(&self) -> Value {
         json!({
             "rule": self.rule,
@@ -33,6 +42,8 @@ impl Alert {
             "isCritical": self.is_critical,
             "text": self.text,
             "command": self.command,
+            "advice": self.advice,
+            "fix": self.fix,
             "since": self.since_ms,
         })
     }
@@ -40,12 +51,6 @@ impl Alert {
 
 /// How long a state must last before it is an alert, so that a restart of a node is none.
 const PATIENCE_MS: i64 = 30_000;
-/// A group is stalled if it does not read for so long although there are records.
-const STALLED_MS: i64 = 300_000;
-/// A lag below this is not worth an alert.
-const LAG_SECONDS_MIN: f64 = 300.0;
-/// Above this time, the lag must have grown.
-const GROWTH_MS: i64 = 300_000;
 /// A disk with less free space than this part is nearly full.
 const FREE_MIN: f64 = 0.05;
 const DAY_S: f64 = 86_400.0;
@@ -62,16 +67,6 @@ pub(super) struct Rules {
     groups: BTreeMap<String, Remembered>,
     /// By log directory: the bytes that were deleted before their retention, and when that was.
     early_deleted: BTreeMap<String, (f64, Option<i64>)>,
-}
-
-/// What the rules remember about a group.
-#[derive(Debug, Default)]
-struct Remembered {
-    offsets: f64,
-    /// The last time when the group read something, or had nothing to read.
-    moved_ms: i64,
-    /// The lag in seconds of the last minutes.
-    lags: VecDeque<(i64, f64)>,
 }
 
 impl Rules {
@@ -127,13 +122,22 @@ impl Rules {
     }
 }
 
-fn alert(rule: &'static str, subject: &str, text: String, command: String) -> Alert {
+pub(super) fn alert(rule: &'static str, subject: &str, text: String, command: String) -> Alert {
     let subject = subject.to_owned();
-    Alert { rule, subject, is_critical: false, text, command, since_ms: 0 }
+    Alert {
+        rule,
+        subject,
+        is_critical: false,
+        text,
+        command,
+        advice: String::new(),
+        fix: String::new(),
+        since_ms: 0,
+    }
 }
 
 /// An argument of a command line. Clients choose the names of groups, and people copy commands.
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     let is_plain = |char: char| char.is_ascii_alphanumeric() || "_.,:=@%/+-".contains(char);
     match !text.is_empty() && text.chars().all(is_plain) {
         true => text.to_owned(),
@@ -165,7 +169,11 @@ fn lost_records(measured: &Measured) -> Option<Alert> {
         let more = (measured.losses > 1.0).then(|| format!(" and {} more", measured.losses - 1.0));
         let text =
             format!("records are lost in {}{}", measured.first_loss, more.unwrap_or_default());
-        Alert { is_critical: true, ..alert(losses::ALERT, "", text, "cluster losses".to_owned()) }
+        let lost = alert(losses::ALERT, "", text, "cluster losses".to_owned());
+        Alert {
+            is_critical: true,
+            ..lost.advising("This says where the records may still be:", "doctor")
+        }
     })
 }
 
@@ -175,33 +183,77 @@ fn failed_job((kind, topic): &(String, String)) -> Alert {
 }
 
 fn partitions(measured: &Measured, all: &mut Vec<Alert>) {
-    if measured.leaderless > 0.0 {
-        let text =
-            format!("{} without a leader: clients cannot use them", count(measured.leaderless));
-        let command = "partition list --unavailable".to_owned();
-        all.push(Alert { is_critical: true, ..alert("LeaderlessPartitions", "", text, command) });
+    for id in &measured.fenced {
+        let down =
+            alert("BrokerDown", id, format!("broker {id} is down"), "cluster health".to_owned());
+        all.push(down.advising(
+            "Start it. If it is gone for good:",
+            &format!("cluster unregister --id {id}"),
+        ));
     }
-    if measured.under_min_isr > 0.0 {
+    let Measured { leaderless, under_min_isr, .. } = measured;
+    if leaderless.count > 0.0 {
         let text = format!(
-            "{} under min.insync.replicas: producers with acks=all get errors",
-            count(measured.under_min_isr)
+            "{} without a leader, so clients cannot use {}",
+            count(leaderless),
+            names(leaderless)
         );
-        let command = "partition list --under-min-isr".to_owned();
-        all.push(Alert { is_critical: true, ..alert("UnderMinIsr", "", text, command) });
+        let found =
+            alert("LeaderlessPartitions", "", text, "partition list --unavailable".to_owned());
+        let advice = format!(
+            "{} Or let another replica lead, which can lose records:",
+            bring_back(leaderless)
+        );
+        all.push(Alert {
+            is_critical: true,
+            ..found.advising(&advice, "partition elect --all --unclean")
+        });
+    }
+    if under_min_isr.count > 0.0 {
+        let (count, names) = (count(under_min_isr), names(under_min_isr));
+        let text = format!(
+            "{count} under min.insync.replicas, so producers with acks=all get errors in {names}"
+        );
+        let found = alert("UnderMinIsr", "", text, "partition list --under-min-isr".to_owned());
+        let advice = format!("{} If that does not help:", bring_back(under_min_isr));
+        all.push(Alert { is_critical: true, ..found.advising(&advice, "doctor") });
     }
 }
 
-fn count(partitions: f64) -> String {
-    if partitions == 1.0 {
-        "1 partition is".to_owned()
-    } else {
-        format!("{partitions} partitions are")
+fn count(partitions: &Unavailable) -> String {
+    match partitions.count {
+        1.0 => "1 partition is".to_owned(),
+        count => format!("{count} partitions are"),
+    }
+}
+
+fn names(partitions: &Unavailable) -> String {
+    const NAMED_MAX: usize = 5;
+    let named = &partitions.names[..partitions.names.len().min(NAMED_MAX)];
+    match named.len() {
+        0 => "them".to_owned(),
+        len if (len as f64) < partitions.count => format!("{} and others", named.join(", ")),
+        _ => named.join(", "),
+    }
+}
+
+fn bring_back(partitions: &Unavailable) -> String {
+    match &*Vec::from_iter(partitions.missing.iter().map(ToString::to_string)) {
+        [] => "Start the missing brokers.".to_owned(),
+        [id] => format!("Start broker {id}."),
+        ids => format!("Start the brokers {}.", ids.join(", ")),
     }
 }
 
 fn disks(measured: &Measured, full_in_s: impl Fn(&str) -> Option<f64>, all: &mut Vec<Alert>) {
     for (path, disk) in &measured.disks {
-        let command = "partition sizes".to_owned();
+        let full = |text| {
+            let found = alert("DiskFull", path, text, "partition sizes".to_owned());
+            found.advising(
+                "This names the command that frees the space of each large topic:",
+                "doctor",
+            )
+        };
         if disk.is_slow {
             all.push(alert(
                 DISK_SLOW,
@@ -216,15 +268,15 @@ fn disks(measured: &Measured, full_in_s: impl Fn(&str) -> Option<f64>, all: &mut
             all.push(Alert { is_critical: true, ..alert("DiskFailed", path, text, command) });
         } else if disk.is_short {
             let text = format!("the disk of {path} {DISK_IS_SHORT}");
-            all.push(Alert { is_critical: true, ..alert("DiskFull", path, text, command) });
+            all.push(Alert { is_critical: true, ..full(text) });
         } else if disk.total > 0.0 && disk.free < disk.total * FREE_MIN {
             let free = disk.free / disk.total * 100.0;
             let text = format!("the disk of {path} has only {free:.1} % of free space");
-            all.push(Alert { is_critical: true, ..alert("DiskFull", path, text, command) });
+            all.push(Alert { is_critical: true, ..full(text) });
         } else if let Some(left_s) = full_in_s(path).filter(|left_s| *left_s < DAY_S) {
             let hours = (left_s / 3600.0).ceil();
             let text = format!("the disk of {path} will be full in {hours} h at the current rate");
-            all.push(alert("DiskFull", path, text, command));
+            all.push(full(text));
         }
     }
 }
@@ -248,43 +300,6 @@ fn certificates(now_ms: i64, measured: &Measured, all: &mut Vec<Alert>) {
         let command = "doctor".to_owned();
         let expiring = alert("CertificateExpiry", listener, text, command);
         all.push(Alert { is_critical: days < 1.0, ..expiring });
-    }
-}
-
-impl Remembered {
-    fn check(&mut self, now_ms: i64, name: &str, group: &Group) -> Option<Alert> {
-        let unread = group.lag + group.unread;
-        if self.moved_ms == 0
-            || self.offsets != group.offsets
-            || unread == 0.0
-            || group.members == 0.0
-        {
-            (self.offsets, self.moved_ms) = (group.offsets, now_ms);
-        }
-        self.lags.push_back((now_ms, group.lag_seconds));
-        while self.lags.get(1).is_some_and(|(at, _)| now_ms - at >= GROWTH_MS) {
-            self.lags.pop_front();
-        }
-        let command = format!("group describe {}", quoted(name));
-        // A group without members makes no progress.
-        if group.members > 0.0 && now_ms - self.moved_ms >= STALLED_MS {
-            let text = match group.unread > 0.0 {
-                true => format!(
-                    "group {name} has members, but has never committed an offset. Its partitions have {unread} records"
-                ),
-                false => {
-                    format!("group {name} has members, but does not read its {unread} records")
-                }
-            };
-            return Some(alert("StalledGroup", name, text, command));
-        }
-        let (at, before) = *self.lags.front()?;
-        let is_growing = now_ms - at >= GROWTH_MS && group.lag_seconds > before;
-        (group.members > 0.0 && is_growing && group.lag_seconds >= LAG_SECONDS_MIN).then(|| {
-            let minutes = (group.lag_seconds / 60.0).round();
-            let text = format!("group {name} is {minutes} min behind, and falls back further");
-            alert("GrowingLag", name, text, command)
-        })
     }
 }
 
@@ -327,14 +342,9 @@ mod tests {
         last.iter().map(|alert| alert.rule).collect()
     }
 
-    fn group(members: f64, lag: f64, lag_seconds: f64, offsets: f64) -> Measured {
-        let group = Group { members, lag, lag_seconds, offsets, ..Group::default() };
-        Measured { groups: [("g".to_owned(), group)].into(), ..Measured::default() }
-    }
-
     #[test]
     fn a_short_outage_is_no_alert() {
-        let outage = |_| Measured { leaderless: 2.0, ..Measured::default() };
+        let outage = |_| Measured::of("kalda_offline_partitions 2\n");
         assert_eq!(fires(3, outage), [""; 0]);
         assert_eq!(fires(4, outage), ["LeaderlessPartitions"]);
         let interrupted = |step| if step == 3 { Measured::default() } else { outage(step) };
@@ -382,31 +392,17 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_reads_nothing_is_stalled() {
-        assert_eq!(fires(40, |_| group(1.0, 9.0, 60.0, 5.0)), ["StalledGroup"]);
-        let stalled = Group { members: 1.0, lag: 9.0, ..Group::default() };
-        let measured =
-            Measured { groups: [("g".to_owned(), stalled)].into(), ..Measured::default() };
-        let mut rules = Rules::default();
-        rules.apply(1, &measured, |_| None);
-        rules.apply(1 + STALLED_MS, &measured, |_| None);
-        let alerts = rules.apply(1 + STALLED_MS + PATIENCE_MS, &measured, |_| None);
-        assert_eq!(alerts[0].command, "group describe g");
-        for healthy in [group(0.0, 9.0, 60.0, 5.0), group(1.0, 0.0, 0.0, 5.0)] {
-            assert_eq!(fires(40, |_| healthy.clone()), [""; 0]);
-        }
-    }
-
-    #[test]
-    fn a_group_that_never_commits_is_stalled() {
-        let reading = |members, unread| {
-            let group = Group { members, unread, ..Group::default() };
-            Measured { groups: [("g".to_owned(), group)].into(), ..Measured::default() }
-        };
-        assert_eq!(fires(40, |_| reading(1.0, 7.0)), ["StalledGroup"]);
-        assert_eq!(fires(40, |_| reading(1.0, 0.0)), [""; 0]);
-        // Its members have just come back.
-        assert_eq!(fires(40, |step| reading(if step < 35 { 0.0 } else { 1.0 }, 7.0)), [""; 0]);
+    fn an_outage_names_the_partitions_and_the_missing_broker() {
+        let page = "kalda_fenced_broker{id=\"3\"} 1\nkalda_offline_partitions 2\n\
+            kalda_unavailable_partition{topic=\"orders\",partition=\"1\",state=\"leaderless\",missing=\"3\"} 1\n";
+        let mut all = Vec::new();
+        partitions(&Measured::of(page), &mut all);
+        assert_eq!(
+            (&*all[0].text, &*all[0].fix),
+            ("broker 3 is down", "cluster unregister --id 3")
+        );
+        assert!(all[1].text.ends_with("cannot use orders-1 and others"), "{all:?}");
+        assert!(all[1].advice.starts_with("Start broker 3."), "{all:?}");
     }
 
     #[test]
@@ -446,16 +442,6 @@ mod tests {
     fn names_are_no_commands() {
         assert_eq!(quoted("billing-1.eu"), "billing-1.eu");
         assert_eq!(quoted("$(reboot)'; reboot"), r"'$(reboot)'\''; reboot'");
-    }
-
-    #[test]
-    fn a_lag_matters_while_it_grows() {
-        let moving = |seconds: fn(f64) -> f64| {
-            move |step| group(1.0, 100.0, seconds(step as f64), step as f64)
-        };
-        assert_eq!(fires(80, moving(|step| step * 9.0)), ["GrowingLag"]);
-        assert_eq!(fires(80, moving(|step| 5_000.0 - step)), [""; 0]);
-        assert_eq!(fires(80, moving(|step| step)), [""; 0]);
     }
 
     #[test]

@@ -1,10 +1,12 @@
 //! What the metrics of the node say about its load, its disks and its groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use kalda_inspect::lag::{Threshold, Total};
+use kalda_model::TopicPartition;
 use serde::Serialize;
 
-use super::metrics::lines;
+use super::metrics::{Line, lines};
 
 /// The prefix of the metrics that clients send (KIP-714).
 const OF_CLIENTS: &str = "kafka_client_";
@@ -14,10 +16,12 @@ const CLIENT_VALUES_MAX: usize = 20_000;
 /// The values of one moment.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct Measured {
+    /// The fenced brokers, if this broker reports them.
+    pub(super) fenced: Vec<String>,
     /// Partitions without a leader.
-    pub(super) leaderless: f64,
+    pub(super) leaderless: Unavailable,
     /// Partitions under `min.insync.replicas`.
-    pub(super) under_min_isr: f64,
+    pub(super) under_min_isr: Unavailable,
     /// Whether the object store of tiered topics cannot be used, or a copy to it has failed.
     pub(super) is_tier_failing: bool,
     /// The bytes that wait for their copy.
@@ -43,6 +47,16 @@ pub(super) struct Measured {
     pub(super) produce: (f64, f64),
 }
 
+/// Partitions in one bad state.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(super) struct Unavailable {
+    pub(super) count: f64,
+    /// The first of them.
+    pub(super) names: Vec<String>,
+    /// The brokers that these lack.
+    pub(super) missing: BTreeSet<i32>,
+}
+
 /// The clients of a broker.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
 pub(super) struct Clients {
@@ -66,17 +80,74 @@ pub(super) struct Disk {
 }
 
 /// A group that this broker coordinates.
-#[derive(Clone, Copy, PartialEq, Debug, Default)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct Group {
     pub(super) members: f64,
-    /// The records that it has not read.
-    pub(super) lag: f64,
-    /// The age of the oldest of them, in seconds.
-    pub(super) lag_seconds: f64,
-    /// The records in its partitions, if it has never committed an offset.
-    pub(super) unread: f64,
-    /// The sum of its committed offsets. It grows when the group reads.
-    pub(super) offsets: f64,
+    pub(super) is_shared: bool,
+    pub(super) threshold: Threshold,
+    /// The partitions in which it has records to read.
+    pub(super) behind: BTreeMap<TopicPartition, Behind>,
+    /// Whether it is up to date in some partition.
+    is_partly_done: bool,
+    /// Whether its lag is unknown in some partition.
+    is_partly_unknown: bool,
+}
+
+/// A group in a partition with unread records.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub(super) struct Behind {
+    pub(super) records: i64,
+    /// The age of the oldest of them.
+    pub(super) seconds: Option<f64>,
+    /// The committed offset, or the start offset of a share group.
+    pub(super) offset: Option<i64>,
+}
+
+impl Group {
+    pub(super) fn lag(&self) -> Total {
+        let others =
+            [self.is_partly_done.then_some(Some(0)), self.is_partly_unknown.then_some(None)];
+        self.behind
+            .values()
+            .map(|behind| Some(behind.records))
+            .chain(others.into_iter().flatten())
+            .collect()
+    }
+
+    /// The largest known age of an unread record.
+    pub(super) fn lag_seconds(&self) -> f64 {
+        self.behind.values().filter_map(|behind| behind.seconds).fold(0.0, f64::max)
+    }
+
+    fn read(&mut self, line: &Line<'_>) {
+        let partition = || {
+            Some(TopicPartition::new(line.label("topic")?, line.label("partition")?.parse().ok()?))
+        };
+        let value = line.value;
+        match line.name {
+            "kafka_consumergroup_members" => self.members = value,
+            "kalda_consumergroup_state" => {
+                self.is_shared = line.label("type").is_some_and(|it| it == "share")
+            }
+            "kalda_consumergroup_threshold_records" => self.threshold.records = Some(value as i64),
+            "kalda_consumergroup_threshold_seconds" => {
+                self.threshold.ms = Some((value * 1e3).round() as i64)
+            }
+            "kalda_consumergroup_lag_unknown_partitions" => self.is_partly_unknown = value > 0.0,
+            "kalda_consumergroup_lag_records" if value == 0.0 => self.is_partly_done = true,
+            "kalda_consumergroup_lag_records" => {
+                let behind = Behind { records: value as i64, ..Behind::default() };
+                self.behind.extend(partition().map(|at| (at, behind)));
+            }
+            // These follow the lag on the page.
+            _ if self.behind.is_empty() => {}
+            name => match (partition().and_then(|at| self.behind.get_mut(&at)), name) {
+                (Some(behind), "kalda_consumergroup_lag_seconds") => behind.seconds = Some(value),
+                (Some(behind), _) => behind.offset = Some(value as i64),
+                (None, _) => {}
+            },
+        }
+    }
 }
 
 impl Measured {
@@ -88,8 +159,17 @@ impl Measured {
             let label = |name| line.label(name).unwrap_or_default();
             let value = line.value;
             match line.name {
-                "kalda_offline_partitions" => it.leaderless = value,
-                "kalda_under_min_isr_partitions" => it.under_min_isr = value,
+                "kalda_offline_partitions" => it.leaderless.count = value,
+                "kalda_under_min_isr_partitions" => it.under_min_isr.count = value,
+                "kalda_fenced_broker" => it.fenced.push(label("id")),
+                "kalda_unavailable_partition" => {
+                    let is_led = label("state") != "leaderless";
+                    let all = if is_led { &mut it.under_min_isr } else { &mut it.leaderless };
+                    all.names.push(format!("{}-{}", label("topic"), label("partition")));
+                    all.missing.extend(
+                        label("missing").split(',').filter_map(|id| id.parse::<i32>().ok()),
+                    );
+                }
                 "kalda_tier_up" => it.is_tier_failing |= value == 0.0,
                 "kalda_tier_copy_failing_partitions" => it.is_tier_failing |= value > 0.0,
                 "kalda_tier_copy_lag_bytes" => it.copy_lag += value,
@@ -138,18 +218,15 @@ impl Measured {
                 "kalda_topic_records_in_total" => {
                     it.topics.insert(label("topic"), value);
                 }
-                "kafka_consumergroup_members" => it.group(label("consumergroup")).members = value,
-                "kafka_consumergroup_lag_sum" => it.group(label("consumergroup")).lag += value,
-                "kafka_consumergroup_current_offset_sum" => {
-                    it.group(label("consumergroup")).offsets += value;
-                }
-                "kalda_consumergroup_unread_records" => {
-                    it.group(label("consumergroup")).unread += value;
-                }
-                "kalda_consumergroup_lag_seconds" => {
-                    let group = it.group(label("consumergroup"));
-                    group.lag_seconds = group.lag_seconds.max(value);
-                }
+                "kafka_consumergroup_members"
+                | "kafka_consumergroup_current_offset"
+                | "kalda_consumergroup_state"
+                | "kalda_consumergroup_threshold_records"
+                | "kalda_consumergroup_threshold_seconds"
+                | "kalda_consumergroup_lag_records"
+                | "kalda_consumergroup_lag_seconds"
+                | "kalda_consumergroup_lag_unknown_partitions"
+                | "kalda_sharegroup_start_offset" => it.group(label("consumergroup")).read(&line),
                 _ => {}
             }
         }
@@ -181,11 +258,18 @@ impl Measured {
             self.disks.values().filter_map(used).reduce(f64::max).map(|it| ("disk".to_owned(), it)),
         );
         all.extend(self.disks.iter().map(|(path, disk)| (format!("free {path}"), disk.free)));
-        let mut groups: Vec<_> = self.groups.iter().collect();
-        groups.sort_by(|(_, a), (_, b)| b.lag.total_cmp(&a.lag));
-        for (name, group) in groups {
-            all.push((format!("lag {name}"), group.lag));
-            all.push((format!("age {name}"), group.lag_seconds));
+        // An unknown lag leaves a gap in the graph.
+        let known = self
+            .groups
+            .iter()
+            .filter_map(|(name, group)| Some((name, group, group.lag().exact()?)));
+        let mut groups = Vec::from_iter(known);
+        groups.sort_by_key(|(.., lag)| std::cmp::Reverse(*lag));
+        for (name, group, lag) in groups {
+            all.push((format!("lag {name}"), lag as f64));
+            if lag == 0 || group.behind.values().any(|behind| behind.seconds.is_some()) {
+                all.push((format!("age {name}"), group.lag_seconds()));
+            }
         }
         let mut topics: Vec<_> = self
             .topics
@@ -211,6 +295,10 @@ mod tests {
                 "kalda_topic_records_in_total{{topic=\"a\"}} {offset}\n\
                  kalda_request_duration_seconds_sum{{api=\"Produce\"}} {seconds}\n\
                  kalda_request_duration_seconds_count{{api=\"Produce\"}} {offset}\n\
+                 kalda_consumergroup_lag_unknown_partitions{{consumergroup=\"partial\"}} 1\n\
+                 kalda_consumergroup_lag_records{{consumergroup=\"partial\",topic=\"a\",partition=\"0\"}} 1\n\
+                 kalda_consumergroup_lag_records{{consumergroup=\"g\",topic=\"a\",partition=\"0\"}} 5\n\
+                 kalda_consumergroup_lag_records{{consumergroup=\"g\",topic=\"a\",partition=\"1\"}} 1\n\
                  kalda_consumergroup_lag_seconds{{consumergroup=\"g\",topic=\"a\",partition=\"0\"}} 7\n\
                  kalda_consumergroup_lag_seconds{{consumergroup=\"g\",topic=\"a\",partition=\"1\"}} 3\n"
             )
@@ -218,6 +306,7 @@ mod tests {
         let (before, now) = (Measured::of(&page(10, 0.5)), Measured::of(&page(30, 0.7)));
         let series: BTreeMap<_, _> = now.series(&before, 10.0).into_iter().collect();
         assert_eq!((series["topic a"], series["records"], series["age g"]), (2.0, 2.0, 7.0));
+        assert_eq!((series["lag g"], series.get("lag partial")), (6.0, None));
         assert!((series["produce"] - 10.0).abs() < 0.01);
         // The node has restarted.
         let series: BTreeMap<_, _> = before.series(&now, 10.0).into_iter().collect();

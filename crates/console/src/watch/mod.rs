@@ -2,12 +2,15 @@
 //! alerts. It runs in one task and never stops the node.
 
 mod alerts;
+mod groups;
 mod measured;
 mod metrics;
 mod webhook;
 
 use std::fmt;
+use std::future::poll_fn;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +33,8 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// A node with very many partitions is measured less often, so that this takes at most a part of
 /// the time of one core.
 const PAUSE_FACTOR: u32 = 200;
+/// A busy machine must not keep the alerts back for longer.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The history has 31 days.
 const HOURS_MAX: i64 = 31 * 24;
 /// The trend of a disk is that of the last hours.
@@ -82,11 +87,20 @@ impl Watch {
     pub async fn run(self: &Arc<Self>, page: impl AsyncFn() -> String) {
         loop {
             let start = Instant::now();
-            let (watch, page) = (Arc::clone(self), page().await);
+            // Waiting for a silent broker or a slow disk is no work, and alerts matter most then.
+            let (mut work, mut writing) = (Duration::ZERO, pin!(page()));
+            let page = poll_fn(|context| {
+                let begun = Instant::now();
+                let polled = writing.as_mut().poll(context);
+                work += begun.elapsed();
+                polled
+            });
+            let (page, begun) = (page.await, Instant::now());
+            let (watch, measured) = (Arc::clone(self), Measured::of(&page));
+            let pause = ((work + begun.elapsed()) * PAUSE_FACTOR).clamp(INTERVAL, PAUSE_MAX);
+            drop(page);
             // Another thread waits for the disk.
-            let observed = spawn_blocking(move || watch.observe(&page));
-            let alerts = observed.await.unwrap_or_default();
-            let pause = INTERVAL.max(start.elapsed() * PAUSE_FACTOR);
+            let alerts = spawn_blocking(move || watch.observe(measured)).await.unwrap_or_default();
             if let Some(webhook) = &self.surroundings.webhook {
                 webhook.send(self.surroundings.clock.wall_ms(), &alerts).await;
             }
@@ -94,9 +108,8 @@ impl Watch {
         }
     }
 
-    fn observe(&self, page: &str) -> Vec<Alert> {
+    fn observe(&self, measured: Measured) -> Vec<Alert> {
         let now_ms = self.surroundings.clock.wall_ms().0;
-        let measured = Measured::of(page);
         let mut state = self.state.lock();
         let State { history, rules, before, .. } = &mut *state;
         let full = |path: &str| {
@@ -138,6 +151,7 @@ impl Watch {
             NodeQuery::Activity
             | NodeQuery::TopicBytes
             | NodeQuery::RefusingPartitions
+            | NodeQuery::RefusedConnection
             | NodeQuery::ShortDisks
             | NodeQuery::SlowDisks => Value::Null,
             NodeQuery::Node(hours) => {

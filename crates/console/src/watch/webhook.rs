@@ -121,6 +121,10 @@ impl Webhook {
             "annotations": { "summary": alert.text, "command": format!("kalda {}", alert.command) },
             "startsAt": WallMs(alert.since_ms).as_rfc3339(),
         });
+        if !alert.advice.is_empty() {
+            let fix = if alert.fix.is_empty() { "" } else { " kalda " };
+            message["annotations"]["action"] = json!(format!("{}{fix}{}", alert.advice, alert.fix));
+        }
         if let Some(end) = end {
             message["endsAt"] = json!(end.as_rfc3339());
         }
@@ -149,6 +153,8 @@ mod tests {
             is_critical: false,
             text: "group a does not read".to_owned(),
             command: "consumer-groups".to_owned(),
+            advice: String::new(),
+            fix: String::new(),
             since_ms: 0,
         }
     }

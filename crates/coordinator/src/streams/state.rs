@@ -94,6 +94,12 @@ impl StreamsState {
     }
 
     /// Whether a subtopology reads this topic.
+    /// The topics that the members read.
+    pub(crate) fn subscribed(&self) -> impl Iterator<Item = &String> {
+        let topology = self.group.topology.iter().filter(|_| !self.members.is_empty());
+        topology.flat_map(|topology| &topology.subtopologies).flat_map(super::topology::inputs)
+    }
+
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         !self.members.is_empty() && self.readers(topic).next().is_some()
     }

@@ -178,6 +178,7 @@ impl<'a> Call<'a> {
                 | NodeQuery::ShortDisks
                 | NodeQuery::SlowDisks
                 | NodeQuery::RefusingPartitions
+                | NodeQuery::RefusedConnection
                 | NodeQuery::Clients
                 | NodeQuery::Activity
                 | NodeQuery::Node(_),

@@ -31,6 +31,8 @@ pub enum NodeQuery {
     ShortDisks,
     /// The number of partitions that take no new producer ids.
     RefusingPartitions,
+    /// The connection that a limit has refused last, unless that is long ago: a [`RefusedConnection`] or null.
+    RefusedConnection,
     /// The slow log directories that the node knows, also of other nodes: a list of [`SlowDisk`].
     SlowDisks,
     /// The history of the node in the last hours.
@@ -48,6 +50,16 @@ pub struct SlowDisk {
     pub node: i32,
     /// Its absolute path.
     pub path: String,
+}
+
+/// Why a broker has refused a connection.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RefusedConnection {
+    /// The limit, as the end of a sentence.
+    pub reason: String,
+    /// The address of the client, if the limit concerns only that.
+    pub only_from: Option<String>,
 }
 
 impl NodeQuery {

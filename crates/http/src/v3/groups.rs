@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use kalda_client::admin::{GroupDescription, GroupMember};
-use kalda_client::{OffsetSpec, TopicPartition};
+use kalda_client::{Error, TopicPartition};
+use kalda_inspect::groups::{Topics, survey};
 use serde_json::Value;
 
 use super::topics::place;
@@ -17,11 +18,13 @@ const CONSUMER: &str = "KafkaConsumer";
 const LAG: &str = "KafkaConsumerLag";
 const BY_PARTITION: &[(&str, &str)] = &[("topic", "topic_name"), ("partition", "partition_id")];
 
-/// A partition with a committed offset.
+/// A partition that the group reads.
 struct Lag<'a> {
     at: TopicPartition,
+    /// Without a commit, the first offset.
     committed: i64,
     end: i64,
+    records: i64,
     owner: Option<&'a GroupMember>,
 }
 
@@ -98,7 +101,7 @@ pub(crate) async fn lags(call: Call<'_>) -> Reply {
         fields.extend([
             ("current_offset", lag.committed.into()),
             ("log_end_offset", lag.end.into()),
-            ("lag", lag.offsets().into()),
+            ("lag", lag.records.into()),
         ]);
         resource
             .child("lag", &lag.at.topic)
@@ -111,7 +114,7 @@ pub(crate) async fn lags(call: Call<'_>) -> Reply {
 pub(crate) async fn lag_summary(call: Call<'_>) -> Reply {
     let (resource, group) = describe(&call, call.name("group")).await?;
     let lags = measure(&call, &group).await?;
-    let max = lags.iter().max_by_key(|lag| lag.offsets());
+    let max = lags.iter().max_by_key(|lag| lag.records);
     let max = max.ok_or_else(|| Failure::new(code::NOT_FOUND, "The group has no offsets."))?;
     let member_id = max.owner.map_or("", |it| &it.member_id);
     let fields = vec![
@@ -121,8 +124,8 @@ pub(crate) async fn lag_summary(call: Call<'_>) -> Reply {
         ("max_lag_client_id", max.owner.map_or("", |it| &it.client_id).into()),
         ("max_lag_topic_name", (*max.at.topic).into()),
         ("max_lag_partition_id", max.at.partition.into()),
-        ("max_lag", max.offsets().into()),
-        ("total_lag", lags.iter().map(Lag::offsets).fold(0, i64::saturating_add).into()),
+        ("max_lag", max.records.into()),
+        ("total_lag", lags.iter().map(|lag| lag.records).fold(0, i64::saturating_add).into()),
         ("max_lag_consumer", resource.child("consumer", &member_id).link()),
         (
             "max_lag_partition",
@@ -141,24 +144,36 @@ async fn measure<'a>(
     call: &Call<'_>,
     group: &'a GroupDescription,
 ) -> Result<Vec<Lag<'a>>, Failure> {
-    let committed = call.admin().list_group_offsets(&group.group_id).await?;
-    let specs = committed.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
+    let found = survey(&call.admin(), |it| it.group_id == group.group_id, Topics::OfGroups).await?;
+    // The format of the response has no value for an unknown lag.
+    let unknown = |why: String| Failure::from(Error::Timeout(format!("The lag is unknown: {why}")));
+    let Some(own) = found.groups.first() else {
+        return if found.gaps.is_empty() {
+            Ok(Vec::new())
+        } else {
+            Err(unknown(found.gaps.join("; ")))
+        };
+    };
+    if let Some(error) = &own.gap {
+        return Err(error.clone().into());
+    }
+    if let Some(why) = own.why_unknown() {
+        return Err(unknown(why));
+    }
     let owners = group.members.iter().flat_map(|it| it.assignment.iter().map(move |at| (at, it)));
     let owners: BTreeMap<_, _> = owners.collect();
-    let mut lags = Vec::new();
-    for (at, end) in call.admin().list_offsets(&specs).await? {
-        if let Some((committed, end)) = committed.get(&at).zip(end?.offset) {
-            let owner = owners.get(&at).copied();
-            lags.push(Lag { at, committed: committed.offset, end: end.0, owner });
-        }
-    }
-    Ok(lags)
-}
-
-impl Lag<'_> {
-    fn offsets(&self) -> i64 {
-        self.end.saturating_sub(self.committed).max(0)
-    }
+    let lags = own.positions.iter().filter_map(|position| {
+        let (at, unread) = (position.partition.clone(), position.unread.as_ref().ok()?);
+        let committed = position.offset.unwrap_or(unread.offsets.start);
+        Some(Lag {
+            owner: owners.get(&at).copied(),
+            at,
+            committed,
+            end: unread.offsets.end,
+            records: unread.lag,
+        })
+    });
+    Ok(lags.collect())
 }
 
 fn member_fields(

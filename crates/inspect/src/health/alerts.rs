@@ -8,7 +8,9 @@ use kalda_client::admin::BrokerEndpoint;
 use kalda_client::{Admin, Error};
 use kalda_extensions::calls::backup::Query;
 use kalda_extensions::calls::losses::ALERT as LOST_RECORDS;
-use kalda_extensions::calls::node::{DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW, NodeQuery, SlowDisk};
+use kalda_extensions::calls::node::{
+    DISK_IS_SHORT, DISK_IS_SLOW, DISK_SLOW, NodeQuery, RefusedConnection, SlowDisk,
+};
 use kalda_extensions::jobs::{self, JobStatus};
 use kalda_model::BrokerId;
 use serde_json::{Value, json};
@@ -17,9 +19,12 @@ use tokio::task::JoinSet;
 use super::cause;
 
 /// Alerts about the current state, which the report contains already.
-const CURRENT: &[&str] = &["LeaderlessPartitions", "UnderMinIsr", DISK_SLOW, LOST_RECORDS];
+const CURRENT: &[&str] =
+    &["BrokerDown", "LeaderlessPartitions", "UnderMinIsr", DISK_SLOW, LOST_RECORDS];
 /// The rule of a broker that does not respond to this client.
 const UNREACHABLE: &str = "UnreachableBroker";
+/// The rule of a broker that has just refused a connection.
+pub const CONNECTION_LIMIT: &str = "ConnectionLimit";
 /// The rule of a disk with little free space.
 const DISK_FULL: &str = "DiskFull";
 /// The rule of certificates that expire soon or have expired.
@@ -52,6 +57,8 @@ pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Valu
             let lost = super::losses::alerts(&admin, id).await?;
             let refusing = NodeQuery::RefusingPartitions.to_string();
             let refusing = refused_producers(id, &admin.query_kalda(id, &refusing).await?);
+            let refused = admin.query_kalda(id, &NodeQuery::RefusedConnection.to_string()).await?;
+            let refusing = refusing.into_iter().chain(refused_connection(id, &refused));
             Ok([Vec::from_iter(refusing), with_short_disks(parse(&alerts), &short), lost].concat())
         }
     });
@@ -66,8 +73,8 @@ pub(super) async fn fetch(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<Valu
     alerts
 }
 
-/// The backups, mirrors and restores that make a cluster degraded. Ask only if all brokers respond.
-pub async fn blocked_work(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<String> {
+/// The backups, mirrors and restores that make a cluster degraded.
+pub(super) async fn blocked_work(admin: &Admin, brokers: &[BrokerEndpoint]) -> Vec<String> {
     let mut reasons = refused_locations(admin, brokers).await;
     reasons.extend(closed_topics(admin, brokers).await);
     reasons
@@ -153,6 +160,19 @@ fn refused_producers(broker: BrokerId, count: &str) -> Option<Value> {
     }))
 }
 
+/// The alert of a broker at a limit of connections. One client at its own limit does not degrade the cluster.
+fn refused_connection(broker: BrokerId, result: &str) -> Option<Value> {
+    let RefusedConnection { reason, only_from } = serde_json::from_str(result).ok()?;
+    let from = only_from.as_ref().map(|address| format!(" from {address}")).unwrap_or_default();
+    Some(json!({
+        "rule": CONNECTION_LIMIT,
+        "subject": broker.to_string(),
+        "isCritical": only_from.is_none(),
+        "text": format!("broker {broker} refuses connections{from}: {reason}"),
+        "command": "top --sort connections",
+    }))
+}
+
 fn unreachable(broker: &BrokerEndpoint, error: &Error) -> Value {
     let (id, address) = (broker.node.id, &broker.node.address);
     let why = error.to_string();
@@ -182,7 +202,7 @@ pub(super) fn refused_clients(alerts: &[Value]) -> impl Iterator<Item = &str> {
         is_short
             || is_of(DISK_SLOW)
             || is_of(UNREACHABLE)
-            || (is_of(CERTIFICATE) && alert["isCritical"] == true)
+            || ((is_of(CERTIFICATE) || is_of(CONNECTION_LIMIT)) && alert["isCritical"] == true)
     };
     alerts.iter().filter(is_refused).filter_map(|alert| alert["text"].as_str())
 }

@@ -1,21 +1,26 @@
 //! The state of a cluster and the verdict on it, for `cluster health`, `doctor` and the console.
 
+pub mod agreement;
 pub mod alerts;
+pub mod brokers;
 pub mod losses;
 mod report;
-pub mod voters;
+mod voters;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use kalda_client::Admin;
-use kalda_client::admin::{BrokerEndpoint, QuorumDescription, Reassignment, TopicDescription};
+use kalda_client::admin::{BrokerEndpoint, QuorumDescription, TopicDescription};
 use kalda_extensions::builds::Builds;
-use kalda_model::{BrokerId, TopicPartition};
+use kalda_model::BrokerId;
 use kalda_protocol::ErrorCode;
 use serde_json::Value;
 
+use crate::partitions::{self, Moves};
 pub use alerts::from_each;
-pub use report::{Health, HealthReport, lag_reason};
+pub use brokers::BrokerState;
+pub use report::{Health, HealthReport, lag_reason, voter_trouble};
 
 /// The largest number of partitions in each reason.
 const NAMED_MAX: usize = 5;
@@ -36,13 +41,30 @@ pub struct ClusterState {
     /// The topics that the user may describe.
     pub topics: Vec<TopicDescription>,
     /// The reassignments in progress.
-    pub moving: BTreeMap<TopicPartition, Reassignment>,
+    pub moving: Moves,
     /// `min.insync.replicas` of each topic.
     pub min_insync: BTreeMap<String, usize>,
     /// What the brokers noticed over time, as JSON.
     pub alerts: Vec<Value>,
     /// The version of each node.
     pub builds: Builds,
+    /// Why the nodes do not belong to one history of one cluster.
+    pub disagreements: Vec<String>,
+    /// The backups, mirrors and restores that cannot go on, or that keep producers out.
+    pub blocked: Vec<String>,
+}
+
+impl ClusterState {
+    /// The state of one of its brokers.
+    #[must_use]
+    pub fn state_of(&self, broker: &BrokerEndpoint) -> BrokerState {
+        BrokerState::of(broker, !alerts::is_unreachable(&self.alerts, broker.node.id))
+    }
+
+    /// The brokers in this state.
+    pub fn brokers_that_are(&self, wanted: BrokerState) -> impl Iterator<Item = &BrokerEndpoint> {
+        self.brokers.iter().filter(move |broker| self.state_of(broker) == wanted)
+    }
 }
 
 /// Whether the user lacks the right to describe the cluster.
@@ -64,60 +86,97 @@ pub async fn all_endpoints(
     }
 }
 
-/// Requests the state of the cluster.
+/// Requests all that [`HealthReport::of`] judges. `seeds` are the user's bootstrap addresses, if there are several,
+/// each with a client that knows only this address.
+///
+/// # Errors
+/// The cluster refuses, or does not respond.
+pub async fn examine(
+    admin: &Admin,
+    seeds: &[(String, Admin)],
+) -> kalda_client::Result<ClusterState> {
+    let of_quorum = admin.with_own_connections();
+    let mut state = fetch(admin, &of_quorum).await?;
+    let up = Vec::from_iter(state.brokers_that_are(BrokerState::Up).cloned());
+    let silent = async {
+        // A missing broker is a reason already, and its controller would take the whole wait.
+        let is_complete = state.quorum.is_ok() && up.len() == state.brokers.len();
+        if is_complete { voters::silent(&of_quorum).await } else { Ok(Vec::new()) }
+    };
+    let (disagreements, blocked, silent) = tokio::join!(
+        agreement::disagreements(admin, seeds, &state),
+        alerts::blocked_work(admin, &up),
+        silent
+    );
+    (state.disagreements, state.blocked) = (disagreements, blocked);
+    match silent {
+        Ok(silent) => state.silent = silent,
+        Err(error) => state.quorum = Err(error.to_string()),
+    }
+    Ok(state)
+}
+
+/// Requests the brokers, the quorum and the topics. A verdict needs [`examine`].
 ///
 /// # Errors
 /// The cluster refuses, or does not respond.
 pub async fn fetch_state(admin: &Admin) -> kalda_client::Result<ClusterState> {
-    let endpoints = all_endpoints(admin).await?;
-    let mut quorum = match admin.describe_quorum().await {
-        // The quorum may work, and this user may not know.
-        Err(error) if is_forbidden(&error) => return Err(error),
-        quorum => quorum.map_err(|error| error.to_string()),
-    };
-    let topics = admin.describe_all_topics().await?;
-    let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
-    let min_insync = admin.topic_config(&names, "min.insync.replicas").await?;
-    let mut moving = BTreeMap::new();
-    if quorum.is_ok() {
-        match admin.reassignments().await {
-            Ok(reassignments) => moving = reassignments,
-            Err(error) if is_forbidden(&error) => return Err(error),
-            // The quorum was lost just now, which the controller that responded does not know yet.
-            Err(error) => quorum = Err(error.to_string()),
-        }
-    }
-    let outsiders = async {
-        let Ok(quorum) = &quorum else { return Vec::new() };
-        voters::outsiders(admin, &endpoints.nodes, quorum).await
+    fetch(admin, &admin.with_own_connections()).await
+}
+
+/// `of_quorum` gets the requests that wait for the controller. They would make their broker look dead.
+async fn fetch(admin: &Admin, of_quorum: &Admin) -> kalda_client::Result<ClusterState> {
+    // The client learns the addresses of the brokers from this.
+    admin.nodes().await?;
+    let mut endpoints = all_endpoints(admin).await?;
+    let controller = async {
+        let quorum = of_quorum.describe_quorum().await?;
+        let (moving, outsiders) = tokio::join!(
+            of_quorum.reassignments(),
+            voters::outsiders(admin, &endpoints.nodes, &quorum)
+        );
+        // An error means that the quorum was lost just now, which the controller that responded did not know.
+        Ok((quorum, moving?, outsiders))
     };
     // A broker that does not respond takes the whole timeout.
     let builds = crate::builds::fetch(admin, &endpoints.nodes);
-    let (alerts, outsiders, mut builds) =
-        tokio::join!(alerts::fetch(admin, &endpoints.nodes), outsiders, builds);
+    let (controller, alerts, mut builds) =
+        tokio::join!(controller, alerts::fetch(admin, &endpoints.nodes), builds);
+    let (quorum, moving, outsiders) = match controller {
+        Ok((quorum, moving, outsiders)) => (Ok(quorum), moving, outsiders),
+        // The quorum may work, and this user may not know.
+        Err(error) if is_forbidden(&error) => return Err(error),
+        Err(error) => (Err(error.to_string()), Moves::new(), Vec::new()),
+    };
+    if endpoints.nodes.iter().any(|broker| alerts::is_unreachable(&alerts, broker.node.id)) {
+        // The controller may have fenced it during the wait.
+        endpoints = all_endpoints(admin).await?;
+    }
+    let topics = admin.describe_all_topics().await?;
     // The registration of a controller outlives its removal from the quorum.
     let voters = quorum.iter().flat_map(|it| &it.voters).map(|it| it.id.0);
     let members = Vec::from_iter(voters.chain(endpoints.nodes.iter().map(|it| it.node.id.0)));
     builds.retain(|id, _| members.contains(id));
-    let number = |(topic, value): (String, String)| Some((topic, value.parse().ok()?));
     Ok(ClusterState {
         cluster_id: endpoints.cluster_id,
         brokers: endpoints.nodes,
         quorum,
         outsiders,
         silent: Vec::new(),
+        min_insync: partitions::min_insync(admin, &topics).await?,
         topics,
         moving,
-        min_insync: min_insync.into_iter().filter_map(number).collect(),
         alerts,
         builds,
+        disagreements: Vec::new(),
+        blocked: Vec::new(),
     })
 }
 
 /// The first few of these names.
 #[must_use]
-pub fn some_of(names: &[String]) -> String {
-    let shown = names[..names.len().min(NAMED_MAX)].join(", ");
+pub fn some_of(names: &[impl Display]) -> String {
+    let shown = Vec::from_iter(names.iter().take(NAMED_MAX).map(ToString::to_string)).join(", ");
     match names.len().saturating_sub(NAMED_MAX) {
         0 => shown,
         more => format!("{shown} and {more} more"),

@@ -1,11 +1,12 @@
 //! Judges the state of a cluster. Alerts about groups do not change the verdict. Neither does what was made without
 //! a spare: one controller, or one replica.
 
-use kalda_client::admin::{PartitionDescription, QuorumDescription, TopicDescription};
-use kalda_model::TopicPartition;
+use kalda_client::Error;
+use kalda_client::admin::{QuorumDescription, QuorumReplica};
 
 use super::voters::LAG_MS_MAX;
-use super::{ClusterState, alerts, some_of};
+use super::{BrokerState, ClusterState, alerts, is_forbidden, some_of};
+use crate::partitions::Troubles;
 
 /// The health of a cluster.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -14,6 +15,8 @@ pub enum Health {
     Healthy,
     /// Every partition is available, but that could end with the next node.
     Degraded,
+    /// It is not known whether every partition is available.
+    Unknown,
     /// Something cannot be used.
     Unavailable,
 }
@@ -25,6 +28,7 @@ impl Health {
         match self {
             Self::Healthy => "healthy",
             Self::Degraded => "degraded",
+            Self::Unknown => "unknown",
             Self::Unavailable => "unavailable",
         }
     }
@@ -35,7 +39,7 @@ impl Health {
         match self {
             Self::Healthy => 0,
             Self::Degraded => 1,
-            Self::Unavailable => 2,
+            Self::Unknown | Self::Unavailable => 2,
         }
     }
 }
@@ -47,76 +51,49 @@ pub struct HealthReport {
     pub health: Health,
     /// Why the cluster is not healthy.
     pub reasons: Vec<(Health, String)>,
-    /// The number of partitions.
-    pub partitions: usize,
-    /// The partitions without a leader.
-    pub leaderless: Vec<String>,
-    /// Those that refuse writes with `acks=all`.
-    pub under_min_isr: Vec<String>,
-    /// Those with a replica that is not in sync.
-    pub under_replicated: Vec<String>,
-    /// Complete, but without a replica to spare for writes with `acks=all`.
-    pub at_min_isr: Vec<String>,
+    /// The partitions that need attention.
+    pub partitions: Troubles,
 }
 
 impl HealthReport {
     /// Judges a state.
     #[must_use]
     pub fn of(state: &ClusterState) -> Self {
-        let mut report = Self {
-            health: Health::Healthy,
-            reasons: Vec::new(),
-            partitions: 0,
-            leaderless: Vec::new(),
-            under_min_isr: Vec::new(),
-            under_replicated: Vec::new(),
-            at_min_isr: Vec::new(),
-        };
-        for topic in &state.topics {
-            for partition in &topic.partitions {
-                report.count(state, topic, partition);
-            }
-        }
+        let silent =
+            Vec::from_iter(state.brokers_that_are(BrokerState::Unreachable).map(|it| it.node.id));
+        let partitions = Troubles::of(&state.topics, &state.moving, &state.min_insync, &silent);
+        let mut report = Self { health: Health::Healthy, reasons: Vec::new(), partitions };
         report.add_reasons(state);
         report
     }
 
-    fn count(
-        &mut self,
-        state: &ClusterState,
-        topic: &TopicDescription,
-        partition: &PartitionDescription,
-    ) {
-        let name = TopicPartition::new(topic.name.as_str(), partition.index);
-        let adding = state.moving.get(&name).map_or(0, |moving| moving.adding.len());
-        let min_insync = state.min_insync.get(&topic.name).copied().unwrap_or(1);
-        // A topic may have fewer replicas than `min.insync.replicas`.
-        let expected = min_insync.min(partition.replicas.len());
-        self.partitions += 1;
-        if partition.leader.is_none() {
-            self.leaderless.push(name.to_string());
-        }
-        if partition.isr.len() < expected {
-            self.under_min_isr.push(name.to_string());
-        }
-        let assigned = partition.replicas.len().saturating_sub(adding);
-        if partition.isr.len() < assigned {
-            self.under_replicated.push(name.to_string());
-        } else if assigned > 1 && partition.isr.len() == expected {
-            self.at_min_isr.push(name.to_string());
-        }
+    /// The verdict if the state could not be requested.
+    #[must_use]
+    pub fn of_failure(error: &Error) -> Self {
+        let (health, why) = match is_forbidden(error) {
+            true => (Health::Unknown, "this user may not describe the cluster".to_owned()),
+            false => (Health::Unavailable, format!("the state of the cluster is unknown: {error}")),
+        };
+        Self { health, reasons: vec![(health, why)], partitions: Troubles::default() }
     }
 
     fn add_reasons(&mut self, state: &ClusterState) {
         if let Err(error) = &state.quorum {
             self.add(Health::Unavailable, format!("no active controller: {error}"));
         }
-        if !self.leaderless.is_empty() {
-            let names = some_of(&self.leaderless);
+        if !self.partitions.leaderless.is_empty() {
+            let names = some_of(&self.partitions.leaderless);
             self.add(Health::Unavailable, format!("partitions without a leader: {names}"));
         }
-        if !self.under_min_isr.is_empty() {
-            let names = some_of(&self.under_min_isr);
+        for why in &state.disagreements {
+            self.add(Health::Unavailable, why.clone());
+        }
+        if !self.partitions.unknown.is_empty() {
+            let names = some_of(&self.partitions.unknown);
+            self.add(Health::Unknown, format!("partitions whose leader does not respond: {names}"));
+        }
+        if !self.partitions.under_min_isr.is_empty() {
+            let names = some_of(&self.partitions.under_min_isr);
             self.add(Health::Degraded, format!("partitions under min.insync.replicas: {names}"));
         }
         for broker in state.brokers.iter().filter(|broker| broker.is_fenced) {
@@ -129,12 +106,15 @@ impl HealthReport {
         {
             self.add(Health::Degraded, why.to_owned());
         }
-        if !self.under_replicated.is_empty() {
-            let names = some_of(&self.under_replicated);
+        for why in &state.blocked {
+            self.add(Health::Degraded, why.clone());
+        }
+        if !self.partitions.under_replicated.is_empty() {
+            let names = some_of(&self.partitions.under_replicated);
             self.add(Health::Degraded, format!("under-replicated partitions: {names}"));
         }
-        if !self.at_min_isr.is_empty() {
-            let names = some_of(&self.at_min_isr);
+        if !self.partitions.at_min_isr.is_empty() {
+            let names = some_of(&self.partitions.at_min_isr);
             self.add(Health::Degraded, format!(
                 "partitions that need all their replicas for min.insync.replicas: {names}; lower it, or add a replica"
             ));
@@ -143,9 +123,7 @@ impl HealthReport {
 
     fn add_reasons_of_quorum(&mut self, state: &ClusterState, quorum: &QuorumDescription) {
         for voter in &quorum.voters {
-            let silent =
-                || state.silent.contains(&voter.id).then(|| "has stopped fetching".to_owned());
-            if let Some(why) = lag_reason(quorum, voter).or_else(silent) {
+            if let Some(why) = voter_trouble(state, voter) {
                 self.add(Health::Degraded, format!("controller {} {why}", voter.id));
             }
         }
@@ -161,8 +139,7 @@ impl HealthReport {
         }
     }
 
-    /// Adds a reason from another source.
-    pub fn add(&mut self, health: Health, reason: String) {
+    fn add(&mut self, health: Health, reason: String) {
         self.health = self.health.max(health);
         self.reasons.push((health, reason));
     }
@@ -170,10 +147,14 @@ impl HealthReport {
 
 /// Why a voter could not take over as the active controller, if so.
 #[must_use]
-pub fn lag_reason(
-    quorum: &QuorumDescription,
-    voter: &kalda_client::admin::QuorumReplica,
-) -> Option<String> {
+pub fn voter_trouble(state: &ClusterState, voter: &QuorumReplica) -> Option<String> {
+    let silent = || state.silent.contains(&voter.id).then(|| "has stopped fetching".to_owned());
+    lag_reason(state.quorum.as_ref().ok()?, voter).or_else(silent)
+}
+
+/// How far a voter is behind, if that matters.
+#[must_use]
+pub fn lag_reason(quorum: &QuorumDescription, voter: &QuorumReplica) -> Option<String> {
     let now = quorum.leader_replica()?.last_caught_up_ms?;
     match voter.last_caught_up_ms {
         None => Some("never caught up with the active controller".to_owned()),

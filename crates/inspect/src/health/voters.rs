@@ -50,10 +50,7 @@ fn running_observers(quorum: &QuorumDescription) -> impl Iterator<Item = &Quorum
 }
 
 /// The voters that send no fetch from now on. One that has just ended does not lag yet.
-///
-/// # Errors
-/// The cluster refuses, or does not respond.
-pub async fn silent(admin: &Admin) -> Result<Vec<BrokerId>> {
+pub(super) async fn silent(admin: &Admin) -> Result<Vec<BrokerId>> {
     let (mut since, mut silent) = (None, Vec::new());
     for _ in 0..=FETCH_WAIT_MS / POLL.as_millis() as i64 {
         let quorum = admin.describe_quorum().await?;

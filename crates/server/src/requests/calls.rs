@@ -38,6 +38,10 @@ pub(crate) async fn serve(cx: &RequestContext, text: &str) -> Result<String, Err
         Call::Node(NodeQuery::RefusingPartitions) => {
             Ok(broker.replicas.producer_state.lock().refusing_partitions.to_string())
         }
+        Call::Node(NodeQuery::RefusedConnection) => {
+            let now_ms = broker.node.clock.monotonic_ms();
+            Ok(serde_json::json!(broker.clients.connections.refused(now_ms)).to_string())
+        }
         Call::Node(NodeQuery::SlowDisks) => Ok(slow_disks(&broker.cluster)),
         Call::Node(query) => Ok(broker.watch.select(query).await),
     }

@@ -140,6 +140,8 @@ struct Open {
     by_listener: HashMap<usize, usize>,
 }
 
+/// The only reason for a refusal that concerns one client.
+pub(super) const PER_IP_REACHED: &str = "max.connections.per.ip is reached";
 /// How long a connection must have been idle before it can be closed for another client.
 const IDLE_MS_MIN: i64 = 1000;
 /// How many connections are checked to find an idle one.
@@ -191,7 +193,7 @@ impl ConnectionLimits {
             return Err("max.connections of this listener is reached".to_owned());
         }
         if open.by_ip.get(&ip).is_some_and(|count| *count >= bounds.from_ip_max) {
-            return Err("max.connections.per.ip is reached".to_owned());
+            return Err(PER_IP_REACHED.to_owned());
         }
         open.all += 1;
         *open.by_ip.entry(ip).or_default() += 1;

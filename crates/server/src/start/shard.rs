@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kalda_env::LogLimit;
+use kalda_extensions::calls::node::RefusedConnection;
 use kalda_net::task::spawn_local;
 use kalda_net::{Idle, Listener, Stream};
 use tokio::sync::{Notify, mpsc};
@@ -349,6 +350,12 @@ pub(crate) async fn accept(
                 if let Some(left_out) = refused.due(now_ms) {
                     tracing::warn!("refused {remote}, and {left_out} before it: {why}");
                 }
+                let only_from = (why == super::listener::PER_IP_REACHED)
+                    .then(|| remote.ip().to_canonical().to_string());
+                broker
+                    .clients
+                    .connections
+                    .on_refused(RefusedConnection { reason: why, only_from }, now_ms);
                 continue;
             }
         };

@@ -3,6 +3,7 @@ import { useRef } from "preact/hooks";
 import { useData } from "../api";
 import { brief, bytes, count } from "../format";
 import { Badge, Card, Table } from "../ui";
+import { Silent } from "./alerts";
 
 interface Client {
   node: number;
@@ -51,7 +52,7 @@ function rates(before: Sample, now: Sample): Sum[] {
 }
 
 export function Activity() {
-  const { data } = useData<{ clients: Client[] }>("/api/activity", 5);
+  const { data } = useData<{ clients: Client[]; silent: number[] }>("/api/activity", 5);
   const seen = useRef<{ data?: object; before?: Sample; now?: Sample }>({});
   if (data && seen.current.data !== data) {
     const now = { at: Date.now(), clients: sum(data.clients) };
@@ -62,7 +63,7 @@ export function Activity() {
   // The first sample shows the connected clients. Rates need a second one.
   const rows = rates(before ?? now, now);
   return (
-    <Card title="Activity">
+    <Card title="Activity" extra={!!data?.silent.length && <Silent what="clients" brokers={data.silent} />}>
       <Table
         rows={rows}
         id={(it) => JSON.stringify([it.user, it.clientId, it.address])}

@@ -11,6 +11,9 @@ interface Alert {
   isCritical: boolean;
   text: string;
   command: string;
+  /** What to do, and the command for it. Nodes of earlier releases send neither. */
+  advice?: string;
+  fix?: string;
   since: number;
 }
 
@@ -18,10 +21,12 @@ const LARGEST = "/topics?sort.Topic=-Size";
 
 /** What follows the number of a rule's alerts, and the page for the subject of one. */
 const RULES: Record<string, [string, (subject: string) => string]> = {
+  BrokerDown: ["brokers are down", () => "#brokers"],
   LeaderlessPartitions: ["brokers report partitions without a leader", () => "/topics?state=leaderless&internal=1"],
   UnderMinIsr: ["brokers have partitions with too few in-sync replicas", () => "/topics?sort.Topic=-State&internal=1"],
   StalledGroup: ["groups have stopped reading", (group) => to("groups", group)],
   GrowingLag: ["groups fall further behind", (group) => to("groups", group)],
+  LagAboveThreshold: ["groups are above their thresholds", (group) => to("groups", group)],
   DiskFull: ["disks run out of space", () => LARGEST],
   EarlyDeletion: ["disks lose records before their retention", () => LARGEST],
   TierFailing: ["brokers cannot use their object store", () => LARGEST],
@@ -33,13 +38,22 @@ const RULES: Record<string, [string, (subject: string) => string]> = {
   CertificateExpiry: ["certificates expire soon", () => "/settings?search=keystore"],
 };
 
+/** The rules whose subject is not on the broker that reports it. */
+const OF_CLUSTER = ["BrokerDown", "LeaderlessPartitions", "UnderMinIsr", "StalledGroup", "GrowingLag", "LagAboveThreshold", "JobFailed"];
+
 export function Alerts() {
-  const { data } = useData<{ alerts: Alert[] }>("/api/alerts", 10);
-  if (!data?.alerts.length) return null;
+  const { data } = useData<{ alerts: Alert[]; silent?: number[] }>("/api/alerts");
+  if (!data?.alerts.length && !data?.silent?.length) return null;
   const sorted = [...data.alerts].sort((a, b) => Number(b.isCritical) - Number(a.isCritical) || a.since - b.since);
   return (
     <Card title="Alerts">
       <ul class="alerts">
+        {!!data.silent?.length && (
+          <li>
+            <Badge>unknown</Badge>
+            <Silent what="alerts" brokers={data.silent} />
+          </li>
+        )}
         {[...new Set(sorted.map((it) => it.rule))].map((rule) => (
           <li key={rule}>
             <OfRule all={sorted.filter((it) => it.rule === rule)} />
@@ -50,21 +64,36 @@ export function Alerts() {
   );
 }
 
+/** Says which brokers are missing in a list. */
+export function Silent({ what, brokers }: { what: string; brokers: number[] }) {
+  const who = brokers.length === 1 ? `Broker ${brokers[0]} does` : `The brokers ${brokers.join(", ")} do`;
+  return <strong>{`${who} not respond, so ${what} may be missing.`}</strong>;
+}
+
 function OfRule({ all }: { all: Alert[] }) {
   const command = useCommand();
   const worst = all[0]!;
   const [summary, cause] = RULES[worst.rule] ?? [`alerts of the rule ${worst.rule}`, () => "#brokers"];
   const badge = <Badge tone={worst.isCritical ? "bad" : "warn"}>{worst.isCritical ? "critical" : "warning"}</Badge>;
-  const link = (alert: Alert) => <a href={cause(alert.subject)}>{alert.text[0]!.toUpperCase() + alert.text.slice(1)}</a>;
+  const link = (alert: Alert) => (
+    <a href={cause(alert.subject)}>
+      {alert.text[0]!.toUpperCase() + alert.text.slice(1)}
+      {!OF_CLUSTER.includes(alert.rule) && ` (broker ${alert.node})`}
+    </a>
+  );
   const age = (alert: Alert) => duration(Date.now() - alert.since);
+  const remedy = (
+    <>
+      {worst.advice && <small style="flex-basis: 100%">{all.length > 1 ? `For the first one: ${worst.advice}` : worst.advice}</small>}
+      <Command of={command(worst.fix || worst.command)} />
+    </>
+  );
   return all.length === 1 ? (
     <>
       {badge}
       <strong>{link(worst)}</strong>
-      <small class="dim">
-        for {age(worst)} · broker {worst.node}
-      </small>
-      <Command of={command(worst.command)} />
+      <small class="dim">for {age(worst)}</small>
+      {remedy}
     </>
   ) : (
     <details>
@@ -76,11 +105,11 @@ function OfRule({ all }: { all: Alert[] }) {
         id={(alert) => `${alert.node} ${alert.subject}`}
         columns={[
           { name: "Alert", cell: link },
-          { name: "Broker", right: true, wide: true, cell: (alert) => alert.node },
+          { name: "Reported by", right: true, wide: true, cell: (alert) => alert.node },
           { name: "For", right: true, cell: age },
         ]}
       />
-      <Command of={command(worst.command)} />
+      {remedy}
     </details>
   );
 }

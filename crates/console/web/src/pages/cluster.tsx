@@ -1,7 +1,7 @@
 import { useData, useOutdated } from "../api";
 import { History } from "../chart";
-import { brief, bytes, count, duration, many } from "../format";
-import { Badge, Card, Command, Header, Meter, Table, Waiting, useCommand } from "../ui";
+import { brief, bytes, count, duration } from "../format";
+import { Badge, Card, Command, Header, Meter, Table, type Tone, Waiting, useCommand } from "../ui";
 import { Alerts } from "./alerts";
 
 interface Directory {
@@ -16,7 +16,7 @@ interface Broker {
   id: number;
   address: string;
   rack: string | null;
-  isFenced: boolean;
+  state: keyof typeof STATES;
   leads: number;
   directories: Directory[] | { error: string } | null;
 }
@@ -34,9 +34,19 @@ interface Overview {
   id: string;
   brokers: Broker[];
   versions: Record<number, string | undefined>;
-  quorum: { error: string; isMissing: boolean } | { error?: undefined; leader: number; epoch: number; highWatermark: number; voters: Replica[]; observers: Replica[] };
-  partitions: { topics: number; total: number; leaderless: Named; underReplicated: Named };
+  quorum: { error: string } | { error?: undefined; leader: number; epoch: number; highWatermark: number; voters: Replica[]; observers: Replica[] };
+  partitions: { topics: number; total: number; leaderless: Named; unknown: Named; underReplicated: Named };
 }
+
+const STATES = { up: ["good", "up"], fenced: ["bad", "down"], unreachable: ["bad", "does not respond"] } satisfies Record<string, [Tone, string]>;
+
+/** The verdicts of `kalda cluster health`. */
+const VERDICTS = {
+  healthy: ["good", "Everything is available"],
+  degraded: ["warn", "The cluster is degraded"],
+  unknown: ["quiet", "The health is unknown"],
+  unavailable: ["bad", "Parts of the cluster are unavailable"],
+} satisfies Record<string, [Tone, string]>;
 
 export function Cluster() {
   const { data, error } = useData<Overview>("/api/cluster");
@@ -72,22 +82,13 @@ export function Cluster() {
 
 function Health({ data }: { data: Overview }) {
   const { partitions, brokers } = data;
-  const down = brokers.filter((broker) => broker.isFenced);
   const outdated = useOutdated();
-  const verdict = useData<{ health: string | null; reasons: string[] }>("/api/health", 15).data;
-  const [tone, text] = outdated
-    ? (["quiet", "These are the last known numbers"] as const)
-    : data.quorum.error !== undefined && data.quorum.isMissing
-    ? (["bad", "No controller is active: nothing can be changed, and failed brokers are not replaced"] as const)
-    : partitions.leaderless.count
-    ? (["bad", `${many(partitions.leaderless.count, "partition")} without a leader`] as const)
-    : partitions.underReplicated.count || down.length
-      ? (["warn", "Available, but not fully replicated"] as const)
-      : verdict?.reasons.length
-        ? ([verdict.health === "degraded" ? "warn" : "bad", `The cluster is ${verdict.health}`] as const)
-        : (["good", "Everything is available"] as const);
-  const live = brokers.length - down.length;
-  const affected = [...new Set([...partitions.leaderless.some, ...partitions.underReplicated.some])];
+  const verdict = useData<{ health: keyof typeof VERDICTS; reasons: string[] }>("/api/health").data;
+  const live = brokers.filter((broker) => broker.state === "up").length;
+  const affected = [...new Set([...partitions.leaderless.some, ...partitions.unknown.some, ...partitions.underReplicated.some])];
+  // The verdict can be a few seconds older than the numbers.
+  const isCurrent = verdict && (verdict.health !== "healthy" || (live === brokers.length && !affected.length));
+  const [tone, text] = outdated ? ["quiet", "These are the last known numbers"] : isCurrent ? VERDICTS[verdict.health] : ["quiet", "Checking the health…"];
   return (
     <section class={`health ${tone}`}>
       <strong>{text}</strong>
@@ -95,7 +96,7 @@ function Health({ data }: { data: Overview }) {
       <dl>
         <div>
           <dt>Brokers</dt>
-          <dd>{down.length ? `${live} of ${brokers.length}` : live}</dd>
+          <dd>{live < brokers.length ? `${live} of ${brokers.length}` : live}</dd>
         </div>
         <div>
           <dt>Topics</dt>
@@ -107,8 +108,14 @@ function Health({ data }: { data: Overview }) {
         </div>
         <div>
           <dt>Under-replicated</dt>
-          <dd>{count(partitions.underReplicated.count)}</dd>
+          <dd>{partitions.unknown.count ? "unknown" : count(partitions.underReplicated.count)}</dd>
         </div>
+        {partitions.leaderless.count > 0 && (
+          <div>
+            <dt>Without a leader</dt>
+            <dd>{count(partitions.leaderless.count)}</dd>
+          </div>
+        )}
       </dl>
       {affected.length > 0 && (
         <div class="chips">
@@ -124,6 +131,7 @@ function Health({ data }: { data: Overview }) {
 }
 
 function Brokers({ data }: { data: Overview }) {
+  const outdated = useOutdated();
   const active = data.quorum.error === undefined ? data.quorum.leader : undefined;
   const disks = (broker: Broker) => (Array.isArray(broker.directories) ? broker.directories : []);
   return (
@@ -144,7 +152,7 @@ function Brokers({ data }: { data: Overview }) {
             name: "State",
             cell: (broker) => (
               <>
-                {broker.isFenced ? <Badge tone="bad">down</Badge> : <Badge tone="good">up</Badge>}{" "}
+                {outdated && broker.state === "up" ? <Badge>unknown</Badge> : <Badge tone={STATES[broker.state][0]}>{STATES[broker.state][1]}</Badge>}{" "}
                 {broker.id === active && <Badge tone="info">active controller</Badge>}
               </>
             ),
@@ -197,7 +205,7 @@ function Quorum({ data }: { data: Overview }) {
           { name: "Role", cell: (replica) => (replica.isActive ? <Badge tone="info">active controller</Badge> : replica.role) },
           { name: "Version", wide: true, cell: (replica) => data.versions[replica.id] ?? "–" },
           { name: "Records behind", right: true, cell: (replica) => count(replica.lag) },
-          { name: "Last caught up", right: true, cell: (replica) => (replica.isActive ? "–" : `${duration(replica.behindMs)} ago`) },
+          { name: "Last caught up", right: true, cell: (replica) => (replica.isActive ? "–" : replica.behindMs == null ? "never" : `${duration(replica.behindMs)} ago`) },
         ]}
       />
     </Card>

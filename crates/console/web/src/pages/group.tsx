@@ -4,16 +4,19 @@ import { History } from "../chart";
 import { Action } from "../form";
 import { brief, count, duration, many } from "../format";
 import { go, to } from "../router";
-import { Card, Command, Empty, Header, Meter, Problem, Table, Waiting, quoted, useCommand, useSession } from "../ui";
-import { type GroupType, State, recordAt } from "./groups";
+import { Badge, Card, Command, Empty, Header, Meter, Problem, Table, Waiting, quoted, useCommand, useSession } from "../ui";
+import { type GroupType, type Lagging, State, recordAt } from "./groups";
 import { Reset } from "./reset";
 
 export interface Position {
   topic: string;
   partition: number;
   offset: number | null;
-  end?: number | null;
+  /** The first unread record that exists. */
+  next: number | null;
+  end: number | null;
   lag: number | null;
+  whyUnknown: string | null;
   member?: string | null;
 }
 interface Member {
@@ -23,7 +26,7 @@ interface Member {
   host: string;
   partitions: number;
 }
-export interface Described {
+export interface Described extends Lagging {
   id: string;
   /** The offsets of a share group are the starts of the unfinished records. */
   type: GroupType;
@@ -41,7 +44,7 @@ export function Group({ name }: { name: string }) {
   const [isResetting, setResetting] = useState(false);
   const command = useCommand();
   const isShared = data?.type === "share";
-  const mayDelete = useSession().allowsChanges && data?.allowed.includes("DELETE") && data.state !== "Dead";
+  const mayDelete = useSession().allowsChanges && data?.allowed.includes("DELETE");
   return (
     <>
       <Header title={name} up={["Groups", "/groups"]}>
@@ -57,18 +60,17 @@ export function Group({ name }: { name: string }) {
       ) : (
         <>
           <p class="facts">
-            <State state={data.state} /> {many(data.members.length, "member")} · {behind(data.partitions)}
+            <State state={data.state} /> {many(data.members.length, "member")} · {behind(data)}
             {data.coordinator != null && ` · coordinated by broker ${data.coordinator}`}
           </p>
-          {!isShared && (
-            <History
-              of={`group=${encodeURIComponent(name)}`}
-              charts={(history) => [
-                ["Records behind", history.lag, brief],
-                ["Time behind", history.age, (value) => duration(value * 1000)],
-              ]}
-            />
-          )}
+          {data.whyUnknown && <Problem>The lag is unknown: {data.whyUnknown}.</Problem>}
+          <History
+            of={`group=${encodeURIComponent(name)}`}
+            charts={(history) => [
+              ["Records behind", history.lag, brief],
+              ["Time behind", history.age, (value) => duration(value * 1000)],
+            ]}
+          />
           <Positions group={data} />
           <Members group={data} />
           <Command of={command(`group describe ${quoted(name)}`)} />
@@ -113,16 +115,15 @@ function DeleteGroup({ group }: { group: Described }) {
   );
 }
 
-/** A group that has never committed is not up to date. */
-function behind(partitions: Position[]): string {
-  const lags = partitions.flatMap((it) => it.lag ?? []);
-  return lags.length ? `${count(lags.reduce((sum, lag) => sum + lag))} records behind` : "lag unknown";
+function behind({ lag, lagAtLeast }: Lagging): string {
+  if (lag != null) return `${many(lag, "record")} behind`;
+  return lagAtLeast > 0 ? `lag unknown, at least ${many(lagAtLeast, "record")}` : "lag unknown";
 }
 
 function Positions({ group }: { group: Described }) {
   const most = Math.max(1, ...group.partitions.map((it) => it.lag ?? 0));
   const names = new Map(group.members.map((member) => [member.id, member.client || member.id]));
-  if (!group.partitions.length) return <Empty title="The group has not committed an offset yet" />;
+  if (!group.partitions.length) return <Empty title="The group has neither offsets nor partitions" />;
   return (
     <Card title="Partitions">
       <Table
@@ -134,24 +135,30 @@ function Positions({ group }: { group: Described }) {
           {
             name: "Next to read",
             right: true,
-            cell: (it) =>
-              it.lag && it.offset != null ? (
-                <a class="link" href={recordAt({ ...it, offset: it.offset })} title="Show this record">
-                  {count(it.offset)}
-                </a>
-              ) : (
-                count(it.offset)
-              ),
+            value: (it) => it.next ?? it.offset,
+            cell: (it) => (
+              <>
+                {it.offset == null && <small class="dim">{group.type === "share" ? "not started " : "no commit "}</small>}
+                {it.lag && it.next != null ? (
+                  <a class="link" href={recordAt({ ...it, offset: it.next })} title="Show this record">
+                    {count(it.next)}
+                  </a>
+                ) : (
+                  count(it.next ?? it.offset)
+                )}
+              </>
+            ),
           },
           { name: "End", right: true, wide: true, cell: (it) => count(it.end) },
           {
             name: "Records behind",
             right: true,
-            sort: (it) => it.lag ?? -1,
+            sort: (it) => it.lag ?? Number.MAX_SAFE_INTEGER,
+            value: (it) => it.lag,
             cell: (it) => (
               <span class="lag">
                 {!!it.lag && <Meter name="Records behind" part={it.lag / most} tone="info" />}
-                <span>{count(it.lag)}</span>
+                {it.whyUnknown ? <Badge tone="warn">unknown: {it.whyUnknown}</Badge> : <span>{count(it.lag)}</span>}
               </span>
             ),
           },

@@ -22,7 +22,7 @@ interface Hanging {
 }
 
 export function Transactions() {
-  const { data, error } = useData<{ open: Open[]; all: number }>("/api/transactions");
+  const { data, error } = useData<{ open: Open[]; more: number; all: number; hasAllCoordinators: boolean }>("/api/transactions");
   const command = useCommand();
   return (
     <>
@@ -32,8 +32,10 @@ export function Transactions() {
         <Waiting error={error} />
       ) : (
         <Card title="Open transactions" extra={<small class="dim">of {many(data.all, "transactional id")}</small>}>
+          {!data.hasAllCoordinators && <Problem>Transactions may be missing: partitions of __transaction_state have no leader.</Problem>}
+          {data.more > 0 && <Problem>{count(data.more)} more are open. The command below lists all.</Problem>}
           {data.open.length === 0 ? (
-            <Empty title="No transaction is open" />
+            data.hasAllCoordinators && <Empty title="No transaction is open" />
           ) : (
             <Table
               rows={data.open}
@@ -57,11 +59,16 @@ export function Transactions() {
 /** Looks at every partition, so only on request. */
 function HangingOnes() {
   const [isWanted, setWanted] = useState(false);
-  const { data, error, reload } = useData<{ hanging: Hanging[] }>(isWanted ? "/api/transactions?hanging=1" : null, 0);
+  const { data, error, reload } = useData<{ hanging: Hanging[]; gaps: string[] }>(isWanted ? "/api/transactions?hanging=1" : null, 0);
   const [failure, setFailure] = useState<string>();
   const session = useSession();
   const command = useCommand();
-  const abort = (it: Hanging) => post("/api/transactions/abort", it).then(reload, (error: Error) => setFailure(error.message));
+  // After the first click of a double click, another row can be under the pointer.
+  const abort = (click: MouseEvent, it: Hanging) => {
+    if (click.detail > 1) return;
+    setFailure(undefined);
+    post("/api/transactions/abort", it).then(reload, (error: Error) => setFailure(error.message));
+  };
   const why = "A hanging transaction stops consumers with isolation.level=read_committed, and no coordinator will end it.";
   return (
     <Card title="Hanging transactions">
@@ -74,7 +81,11 @@ function HangingOnes() {
       ) : !data ? (
         <Waiting error={error} />
       ) : data.hanging.length === 0 ? (
-        <Empty title="No transaction hangs" />
+        <Empty title={data.gaps.length ? "The search is incomplete" : "No transaction hangs"}>
+          <button type="button" onClick={reload}>
+            Search again
+          </button>
+        </Empty>
       ) : (
         <>
           <Table
@@ -88,7 +99,7 @@ function HangingOnes() {
               {
                 name: "",
                 cell: (it) => (
-                  <button type="button" disabled={!session.allowsChanges} onClick={() => abort(it)}>
+                  <button type="button" disabled={!session.allowsChanges} onClick={(click) => abort(click, it)}>
                     Abort
                   </button>
                 ),
@@ -100,6 +111,9 @@ function HangingOnes() {
           ))}
         </>
       )}
+      {data?.gaps.map((gap) => (
+        <Problem>Not searched: {gap}.</Problem>
+      ))}
       {failure && <Problem>{failure}</Problem>}
     </Card>
   );

@@ -105,6 +105,14 @@ pub struct ShareStateShard {
 }
 
 impl ShareStateShard {
+    /// The first unfinished offset of a share partition, and the number of finished records after it, or -1.
+    /// `None` until its leader has chosen the first record.
+    #[must_use]
+    pub fn progress(&self, key: &ShareKeyOf) -> Option<(Offset, i32)> {
+        let state = &self.entries.get(key)?.state;
+        Some((state.start?, state.done))
+    }
+
     /// A coordinator that has not replayed its log yet.
     #[must_use]
     pub fn new(settings: ShareCoordinatorSettings) -> Self {

@@ -15,6 +15,8 @@ pub(super) static KEYS: &[ConfigKey] = &[
     topic("consumer.session.timeout.ms", Int, Some("45000"), AtLeast(1), &[("group.consumer.session.timeout.ms", 1)], "Time without a heartbeat after which a member of this consumer group is removed."),
     topic("errors.deadletterqueue.copy.record.enable", Boolean, Some("false"), Any, &[], "Whether key, value and headers of a record are copied to the dead letter topic."),
     topic("errors.deadletterqueue.topic.name", String, Some(""), Any, &[], "Dead letter topic of this share group."),
+    topic("kalda.lag.alert.ms", Long, None, AtLeast(0), &[], "Raises an alert when the oldest record that this group has to read is older. It replaces the built-in alerts for this group. Not in Kafka."),
+    topic("kalda.lag.alert.records", Long, None, AtLeast(0), &[], "Raises an alert when this group has more records to read. It replaces the built-in alerts for this group. Not in Kafka."),
     topic("kalda.share.deliver.at.enable", Boolean, Some("false"), Any, &[], "Whether this share group delivers records with the header kalda.deliver-at only from that time on. Not in Kafka."),
     topic("kalda.share.release.delay.ms", Long, Some("0"), AtLeast(0), &[], "How long a released record waits before this share group delivers it again. Not in Kafka."),
     topic("share.assignment.interval.ms", Int, Some("1000"), AtLeast(0), &[("group.share.assignment.interval.ms", 1)], "Minimum time between two assignments of this share group."),

@@ -205,6 +205,18 @@ impl<C: Hosted> Shards<C> {
         if leader == BrokerId::NONE { Err(ErrorCode::CoordinatorNotAvailable) } else { Ok(leader) }
     }
 
+    /// Looks at the coordinator of `key`, if it is loaded on this broker.
+    pub(crate) fn observe<T>(
+        &self,
+        coordinators: &Coordinators,
+        key: &str,
+        look: impl FnOnce(&C) -> T,
+    ) -> Option<T> {
+        let index = partition_of(&*topic::<C>(coordinators, ErrorCode::NotCoordinator).ok()?, key);
+        let shard = self.live.lock().get(&index).cloned()?;
+        shard.observe(look)
+    }
+
     /// Waits for newer metadata.
     pub(crate) async fn metadata_changed(&self) {
         self.metadata_changed.notified().await;

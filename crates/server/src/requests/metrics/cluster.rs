@@ -6,10 +6,10 @@ use kalda_model::{BrokerId, Offset};
 use kalda_raft::quorum::RoleName;
 
 use super::families::{
-    ACTIVE_BROKERS, ACTIVE_CONTROLLER, BROKER_INFO, BROKERS, FENCED_BROKERS, IMBALANCE,
-    METADATA_AGE, METADATA_LAG, OFFLINE, OLDEST_TRANSACTION, OPEN_TRANSACTIONS, QUORUM_COMMITS,
-    QUORUM_EPOCH, QUORUM_HIGH_WATERMARK, QUORUM_LAG, QUORUM_LEADER, QUORUM_ROLE, TRANSACTIONS,
-    UNCLEAN_ELECTIONS,
+    ACTIVE_BROKERS, ACTIVE_CONTROLLER, BROKER_INFO, BROKERS, FENCED_BROKER, FENCED_BROKERS,
+    IMBALANCE, METADATA_AGE, METADATA_LAG, OFFLINE, OLDEST_TRANSACTION, OPEN_TRANSACTIONS,
+    QUORUM_COMMITS, QUORUM_EPOCH, QUORUM_HIGH_WATERMARK, QUORUM_LAG, QUORUM_LEADER, QUORUM_ROLE,
+    TRANSACTIONS, UNCLEAN_ELECTIONS,
 };
 use crate::cluster::Cluster;
 use crate::cluster::peer::Active;
@@ -68,6 +68,10 @@ pub(super) fn write_brokers(image: &Image, totals: &Totals, page: &mut Page) {
     page.single(&BROKERS, image.brokers.len());
     page.single(&ACTIVE_BROKERS, totals.active_brokers);
     page.single(&FENCED_BROKERS, totals.fenced_brokers);
+    page.family(&FENCED_BROKER);
+    for fenced in image.brokers.values().filter(|broker| broker.fenced) {
+        page.value(&Labels::new([("id", &*fenced.id.to_string())]), 1_u64);
+    }
     page.single(&OFFLINE, totals.offline);
     page.single(&IMBALANCE, totals.imbalanced);
     page.family(&BROKER_INFO);

@@ -50,6 +50,8 @@ families! { ALL;
         "Registered brokers. One of them reports it.";
     BROKER_INFO: Gauge "kafka_broker_info" ["id", "address"] "brokers",
         "Always 1. The labels describe the broker.";
+    FENCED_BROKER: Gauge "kalda_fenced_broker" ["id"] "brokers",
+        "1 for each fenced broker.";
     FENCED_BROKERS: Gauge "kalda_fenced_brokers" [] "brokers",
         "Registered brokers that the controller has fenced. One broker reports it.";
     ACTIVE_BROKERS: Gauge "kalda_active_brokers" [] "brokers",
@@ -84,6 +86,8 @@ families! { ALL;
         "Replicas on this broker.";
     LEADERS: Gauge "kalda_leaders" [] "partitions",
         "Partitions that this broker leads.";
+    UNAVAILABLE: Gauge "kalda_unavailable_partition" ["topic", "partition", "state", "missing"] "partitions",
+        "1 for a partition in the state leaderless or under_min_isr, for up to 100 of each. The label missing has the brokers outside its ISR.";
     UNDER_REPLICATED: Gauge "kalda_under_replicated_partitions" [] "partitions",
         "Partitions that this broker leads and whose ISR lacks a replica.";
     UNDER_MIN_ISR: Gauge "kalda_under_min_isr_partitions" [] "partitions",
@@ -155,10 +159,20 @@ families! { ALL;
         "Records after the committed offset.";
     GROUP_LAG_SUM: Gauge "kafka_consumergroup_lag_sum" ["consumergroup", "topic"] "records",
         "Records after the committed offsets of all partitions.";
+    GROUP_LAG_RECORDS: Gauge "kalda_consumergroup_lag_records" ["consumergroup", "topic", "partition"] "records",
+        "Records that a consumer, share or streams group still has to read. Missing while that is unknown.";
+    GROUP_LAG_UNKNOWN: Gauge "kalda_consumergroup_lag_unknown_partitions" ["consumergroup"] "partitions",
+        "Partitions in which the lag of the group is unknown.";
+    GROUP_LAG_SECONDS: Gauge "kalda_consumergroup_lag_seconds" ["consumergroup", "topic", "partition"] "seconds",
+        "Age of the first record that the group has to read, or 0 if there is none.";
     GROUP_UNREAD: Gauge "kalda_consumergroup_unread_records" ["consumergroup", "topic"] "records",
         "Records in the partitions of a group that has members and has never committed an offset.";
-    GROUP_LAG_SECONDS: Gauge "kalda_consumergroup_lag_seconds" ["consumergroup", "topic", "partition"] "seconds",
-        "Age of the first record after the committed offset, or 0 if there is none.";
+    GROUP_THRESHOLD_RECORDS: Gauge "kalda_consumergroup_threshold_records" ["consumergroup"] "records",
+        "The setting kalda.lag.alert.records, if the group has it.";
+    GROUP_THRESHOLD_SECONDS: Gauge "kalda_consumergroup_threshold_seconds" ["consumergroup"] "seconds",
+        "The setting kalda.lag.alert.ms in seconds, if the group has it.";
+    SHARE_START: Gauge "kalda_sharegroup_start_offset" ["consumergroup", "topic", "partition"] "records",
+        "Offset of the first record that a share group has not finished.";
 
     DISK_TOTAL: Gauge "kalda_log_dir_total_bytes" ["path"] "bytes",
         "Size of the file system of a log directory.";

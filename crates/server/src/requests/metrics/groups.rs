@@ -1,153 +1,209 @@
 //! The groups that this broker coordinates.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use kalda_coordinator::{AssignedTopic, GroupSummary};
-use kalda_metadata::Image;
-use kalda_metrics::{Family, Labels, Page};
-use kalda_model::{Offset, TopicId};
+use kalda_inspect::lag::{Next, Threshold, Total};
+use kalda_metadata::{ConfigResource, Image, ResourceType, TopicImage};
+use kalda_metrics::{Family, Labels, Page, Value};
+use kalda_model::TopicId;
 
 use super::families::{
-    GROUP_GENERATION, GROUP_LAG, GROUP_LAG_SECONDS, GROUP_LAG_SUM, GROUP_MEMBERS, GROUP_OFFSET,
-    GROUP_OFFSET_SUM, GROUP_STATE, GROUP_UNREAD,
+    GROUP_GENERATION, GROUP_LAG, GROUP_LAG_RECORDS, GROUP_LAG_SECONDS, GROUP_LAG_SUM,
+    GROUP_LAG_UNKNOWN, GROUP_MEMBERS, GROUP_OFFSET, GROUP_OFFSET_SUM, GROUP_STATE,
+    GROUP_THRESHOLD_RECORDS, GROUP_THRESHOLD_SECONDS, GROUP_UNREAD, SHARE_START,
 };
 use super::lag::{Lags, Position};
+use super::shares;
 use crate::requests::broker::Broker;
 
-/// A topic of a group, and its part of the positions.
-struct OfTopic {
+/// A group, and its part of the positions.
+struct Group {
     labels: Labels,
-    positions: std::ops::Range<usize>,
+    summary: GroupSummary,
+    threshold: Threshold,
+    positions: Range<usize>,
+    topics: Vec<(Labels, Range<usize>)>,
 }
 
 /// The groups of this broker and their positions.
+#[derive(Default)]
 pub(super) struct Groups {
-    groups: Vec<(Labels, GroupSummary)>,
-    topics: Vec<OfTopic>,
-    /// Those of committed offsets, and then those of `unread`.
+    groups: Vec<Group>,
     positions: Vec<Position>,
-    /// The number of committed offsets.
-    committed: usize,
-    /// The topics of groups that have never committed.
-    unread: Vec<OfTopic>,
 }
+
+/// The topics of a group by name, with the place of the group in each partition that it reads.
+type Reading<'a> = BTreeMap<&'a str, (&'a Arc<TopicImage>, BTreeMap<i32, Option<Next>>)>;
 
 impl Groups {
     /// Reads the state of all groups. Deleted topics are skipped.
     pub(super) async fn collect(broker: &Arc<Broker>, image: &Image, lags: &Lags) -> Self {
-        let mut seen = Self {
-            groups: Vec::new(),
-            topics: Vec::new(),
-            positions: Vec::new(),
-            committed: 0,
-            unread: Vec::new(),
-        };
+        let mut summaries = Vec::new();
         for shard in broker.coordinators.groups.all() {
             // The coordinator serves requests between two groups.
             for id in shard.observe(|shard| shard.group_ids()).unwrap_or_default() {
-                if let Some(group) = shard.observe(|shard| shard.summary(&id)).flatten() {
-                    seen.add(image, &id, group);
-                }
+                let summary = shard.observe(|shard| shard.summary(&id)).flatten();
+                summaries.extend(summary.map(|summary| (id, summary)));
             }
         }
-        seen.committed = seen.positions.len();
-        for at in 0..seen.groups.len() {
-            seen.add_unread(image, at);
+        let starts = shares::starts(broker, image, &lags.peers, &summaries).await;
+        let mut seen = Self::default();
+        for (at, (id, summary)) in summaries.into_iter().enumerate() {
+            let reading =
+                reading(image, &summary, |topic, index| starts.get(&(at, topic, index)).copied());
+            seen.add(image, &id, summary, reading);
         }
         lags.find(broker, image, &mut seen.positions).await;
         seen
     }
 
-    fn add(&mut self, image: &Image, id: &str, group: GroupSummary) {
-        let labels = Labels::new([("consumergroup", id)]);
-        for (name, offsets) in &group.offsets {
-            let Some(topic) = image.topics.by_name(name) else { continue };
-            let labels = labels.with("topic", name);
-            let from = self.positions.len();
-            self.positions.extend(offsets.iter().map(|(index, offset)| Position {
-                labels: labels.with_number("partition", (*index).into()),
-                place: (image.source_of(topic).id, *index),
-                offset: *offset,
-                lag: None,
-                lag_ms: None,
+    fn add(&mut self, image: &Image, id: &str, summary: GroupSummary, reading: Reading<'_>) {
+        let (labels, first) = (Labels::new([("consumergroup", id)]), self.positions.len());
+        let mut topics = Vec::new();
+        for (name, (topic, partitions)) in reading {
+            let (labels, from) = (labels.with("topic", name), self.positions.len());
+            let source = image.source_of(topic).id;
+            self.positions.extend(partitions.into_iter().map(|(index, next)| {
+                Position::new(labels.with_number("partition", index.into()), (source, index), next)
             }));
-            self.topics.push(OfTopic { labels, positions: from..self.positions.len() });
+            topics.push((labels, from..self.positions.len()));
         }
-        self.groups.push((labels, group));
+        let resource = ConfigResource { kind: ResourceType::Group, name: id.into() };
+        let threshold = Threshold::of(|name| image.configs.value(&resource, name));
+        let positions = first..self.positions.len();
+        self.groups.push(Group { labels, summary, threshold, positions, topics });
     }
 
-    /// Adds the first offsets of partitions whose members have committed none.
-    fn add_unread(&mut self, image: &Image, group: usize) {
-        let (labels, group) = &self.groups[group];
-        let mut by_topic: BTreeMap<&str, (TopicId, Vec<i32>)> = BTreeMap::new();
-        for (topic, index) in &group.unread {
-            let topic = match topic {
-                AssignedTopic::Id(id) => image.topics.by_id(*id),
-                AssignedTopic::Name(name) => image.topics.by_name(name),
-            };
-            let Some(topic) = topic else { continue };
-            by_topic
-                .entry(&topic.name)
-                .or_insert((image.source_of(topic).id, Vec::new()))
-                .1
-                .push(*index);
-        }
-        for (name, (id, partitions)) in by_topic {
-            let labels = labels.with("topic", name);
-            let from = self.positions.len();
-            self.positions.extend(partitions.into_iter().map(|index| Position {
-                labels: labels.clone(),
-                place: (id, index),
-                offset: Offset(0),
-                lag: None,
-                lag_ms: None,
-            }));
-            self.unread.push(OfTopic { labels, positions: from..self.positions.len() });
-        }
-    }
-
-    /// Writes the metrics of all groups.
+    /// Writes the metrics of all groups. Those that the alerts need come first.
     pub(super) fn write(&self, page: &mut Page) {
-        page.family(&GROUP_MEMBERS);
-        self.groups.iter().for_each(|(labels, group)| page.value(labels, group.members));
         page.family(&GROUP_STATE);
-        for (labels, group) in &self.groups {
-            page.value(&labels.with("type", group.group_type).with("state", group.state), 1_u64);
+        for Group { labels, summary, .. } in &self.groups {
+            page.value(
+                &labels.with("type", summary.group_type).with("state", summary.state),
+                1_u64,
+            );
         }
-        page.family(&GROUP_GENERATION);
-        for (labels, group) in &self.groups {
-            page.value(labels, i64::from(group.generation));
-        }
-        let mut each = |family: &Family, value: fn(&Position) -> Option<i64>| {
-            page.family(family);
-            for position in &self.positions[..self.committed] {
-                value(position).into_iter().for_each(|value| page.value(&position.labels, value));
-            }
-        };
-        each(&GROUP_OFFSET, |it| Some(it.offset.0));
-        each(&GROUP_LAG, |it| it.lag);
-        page.family(&GROUP_LAG_SECONDS);
-        for position in &self.positions[..self.committed] {
-            if let Some(ms) = position.lag_ms {
-                page.value(&position.labels, ms as f64 / 1e3);
-            }
-        }
-        let mut sums = |family: &Family, value: fn(&Position) -> i64| {
-            page.family(family);
-            for topic in &self.topics {
-                let positions = &self.positions[topic.positions.clone()];
-                page.value(&topic.labels, positions.iter().map(value).sum::<i64>());
-            }
-        };
-        sums(&GROUP_OFFSET_SUM, |it| it.offset.0);
-        sums(&GROUP_LAG_SUM, |it| it.lag.unwrap_or(0));
-        page.family(&GROUP_UNREAD);
-        for topic in &self.unread {
-            // Without an age there is no record, because all were deleted.
-            let positions = self.positions[topic.positions.clone()].iter();
-            let unread = positions.filter(|it| it.lag_ms.is_some()).filter_map(|it| it.lag);
-            page.value(&topic.labels, unread.sum::<i64>());
+        self.of_groups(page, &GROUP_MEMBERS, |group| Some(group.summary.members));
+        self.of_groups(page, &GROUP_GENERATION, |group| Some(i64::from(group.summary.generation)));
+        self.of_groups(page, &GROUP_THRESHOLD_RECORDS, |group| group.threshold.records);
+        self.of_groups(page, &GROUP_THRESHOLD_SECONDS, |group| group.threshold.ms.map(seconds));
+        self.of_groups(page, &GROUP_LAG_UNKNOWN, |group| {
+            Some(total(&self.positions[group.positions.clone()]).unknown)
+        });
+        let committed = |group: &Group, at: &Position| at.stored().filter(|_| !group.is_share());
+        // As in kafka_exporter: only from a commit, and with the records that are deleted.
+        let after_commit =
+            |group: &Group, at: &Position| Some((at.end? - committed(group, at)?).max(0));
+        self.of_partitions(page, &GROUP_LAG_RECORDS, |_, at| at.lag);
+        self.of_partitions(page, &GROUP_OFFSET, committed);
+        self.of_partitions(page, &SHARE_START, |group, at| {
+            at.stored().filter(|_| group.is_share())
+        });
+        self.of_partitions(page, &GROUP_LAG_SECONDS, |_, at| at.lag_ms.map(seconds));
+        self.of_partitions(page, &GROUP_LAG, after_commit);
+        self.of_topics(page, &GROUP_OFFSET_SUM, |group, all| {
+            all.iter().filter_map(|at| committed(group, at)).reduce(i64::saturating_add)
+        });
+        self.of_topics(page, &GROUP_LAG_SUM, |group, all| {
+            all.iter().filter_map(|at| after_commit(group, at)).reduce(i64::saturating_add)
+        });
+        self.of_topics(page, &GROUP_UNREAD, |group, all| {
+            total(all).exact().filter(|_| !group.is_share() && group.summary.offsets.is_empty())
+        });
+    }
+
+    fn of_groups<V: Into<Value>>(
+        &self,
+        page: &mut Page,
+        family: &Family,
+        value: impl Fn(&Group) -> Option<V>,
+    ) {
+        page.family(family);
+        for group in &self.groups {
+            value(group).into_iter().for_each(|value| page.value(&group.labels, value));
         }
     }
+
+    fn of_topics(
+        &self,
+        page: &mut Page,
+        family: &Family,
+        value: impl Fn(&Group, &[Position]) -> Option<i64>,
+    ) {
+        page.family(family);
+        for group in &self.groups {
+            for (labels, positions) in &group.topics {
+                let value = value(group, &self.positions[positions.clone()]);
+                value.into_iter().for_each(|value| page.value(labels, value));
+            }
+        }
+    }
+
+    fn of_partitions<V: Into<Value>>(
+        &self,
+        page: &mut Page,
+        family: &Family,
+        value: impl Fn(&Group, &Position) -> Option<V>,
+    ) {
+        page.family(family);
+        for group in &self.groups {
+            for position in &self.positions[group.positions.clone()] {
+                value(group, position)
+                    .into_iter()
+                    .for_each(|value| page.value(&position.labels, value));
+            }
+        }
+    }
+}
+
+impl Group {
+    fn is_share(&self) -> bool {
+        self.summary.group_type == "share"
+    }
+}
+
+fn reading<'a>(
+    image: &'a Image,
+    group: &GroupSummary,
+    share_start: impl Fn(TopicId, i32) -> Option<Next>,
+) -> Reading<'a> {
+    let mut reading = Reading::new();
+    let mut add = |topic: &'a Arc<TopicImage>,
+                   places: &mut dyn Iterator<Item = (i32, Option<Next>)>| {
+        let (_, partitions) = reading.entry(&topic.name).or_insert_with(|| {
+            // Members share all partitions of their topics. Who only commits may have chosen a few.
+            let all =
+                topic.partitions.keys().filter(|_| !group.is_simple && group.shared.is_empty());
+            (topic, all.map(|index| (*index, Some(Next::of_commit(None)))).collect())
+        });
+        partitions.extend(places.filter(|(index, _)| topic.partitions.contains_key(index)));
+    };
+    for (name, offsets) in &group.offsets {
+        let mut places =
+            offsets.iter().map(|(index, at)| (*index, Some(Next::of_commit(Some(at.0)))));
+        image.topics.by_name(name).into_iter().for_each(|topic| add(topic, &mut places));
+    }
+    for topic in &group.assigned {
+        let topic = match topic {
+            AssignedTopic::Id(id) => image.topics.by_id(*id),
+            AssignedTopic::Name(name) => image.topics.by_name(name),
+        };
+        topic.into_iter().for_each(|topic| add(topic, &mut std::iter::empty()));
+    }
+    for (id, index) in &group.shared {
+        let mut place = std::iter::once((*index, share_start(*id, *index)));
+        image.topics.by_id(*id).into_iter().for_each(|topic| add(topic, &mut place));
+    }
+    reading
+}
+
+fn total(positions: &[Position]) -> Total {
+    positions.iter().map(|position| position.lag).collect()
+}
+
+fn seconds(ms: i64) -> f64 {
+    ms as f64 / 1e3
 }

@@ -5,9 +5,11 @@
 //! pages where these reach back far enough.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kalda_inspect::lag::Next;
 use kalda_metadata::Image;
 use kalda_metrics::Labels;
 use kalda_model::{BrokerId, Offset, TopicId};
@@ -31,12 +33,13 @@ const READS_MAX: usize = 250;
 /// The maximum number of records to fetch for one page from other brokers.
 const FETCHES_MAX: usize = 100;
 /// How long another broker may take. The page then lacks the lag of its partitions.
-const PEER_WAIT: Duration = Duration::from_secs(2);
+pub(super) const PEER_WAIT: Duration = Duration::from_secs(2);
 /// How many earlier ends of a partition are kept, and the time between them.
 const ENDS_MAX: usize = 16;
 const ENDS_PAUSE_MS: i64 = 5_000;
-/// The timestamp in a ListOffsets request for the end of a partition.
+/// The timestamps in a ListOffsets request for the end of a partition, and for its first offset.
 const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
 
 /// A partition.
 type PartitionKey = (TopicId, i32);
@@ -44,18 +47,37 @@ type PartitionKey = (TopicId, i32);
 /// A group's position in a partition.
 pub(super) struct Position {
     pub(super) labels: Labels,
-    pub(super) place: PartitionKey,
-    pub(super) offset: Offset,
-    /// The records after the offset, if the end of the partition is known.
+    place: PartitionKey,
+    /// Where the group continues, if that is known.
+    next: Option<Next>,
+    /// The offset of that record, once the log is known.
+    offset: Offset,
+    /// The end of the partition, if that is known.
+    pub(super) end: Option<i64>,
+    /// The records that the group has to read, if both are known.
     pub(super) lag: Option<i64>,
     /// The age of the first of them.
     pub(super) lag_ms: Option<i64>,
 }
 
+impl Position {
+    pub(super) fn new(labels: Labels, place: PartitionKey, next: Option<Next>) -> Self {
+        Self { labels, place, next, offset: Offset::ZERO, end: None, lag: None, lag_ms: None }
+    }
+
+    /// The committed offset, or the start offset of a share group.
+    pub(super) fn stored(&self) -> Option<i64> {
+        match self.next? {
+            Next::At { offset, .. } => Some(offset),
+            Next::First | Next::End => None,
+        }
+    }
+}
+
 /// Finds the lag of groups. It remembers what it found for the next page.
 #[derive(Default)]
 pub(super) struct Lags {
-    peers: Arc<Peers>,
+    pub(super) peers: Arc<Peers>,
     remembered: Mutex<Remembered>,
 }
 
@@ -77,8 +99,8 @@ struct Partition {
     place: PartitionKey,
     /// The replica on this broker.
     hosted: Option<Arc<HostedPartition>>,
-    /// Where the partition ends, if that is known.
-    end: Option<i64>,
+    /// Its offsets, if they are known.
+    log: Option<Range<i64>>,
 }
 
 /// The ends of a partition at earlier times, oldest first.
@@ -116,19 +138,25 @@ impl Lags {
         positions: &mut [Position],
     ) {
         let now_ms = broker.node.clock.wall_ms().0;
-        let mut positions: Vec<&mut Position> = positions.iter_mut().collect();
-        positions.sort_unstable_by_key(|it| (it.place, it.offset));
+        let mut positions: Vec<&mut Position> =
+            positions.iter_mut().filter(|it| it.next.is_some()).collect();
+        positions.sort_unstable_by_key(|it| (it.place, it.next == Some(Next::End), it.stored()));
         let same_place = |a: &&mut Position, b: &&mut Position| a.place == b.place;
         let mut partitions: Vec<Partition> = positions
             .chunk_by(same_place)
-            .map(|of| Partition::new(&broker.replicas, of[0].place))
+            .map(|of| Partition::new(&broker.replicas, image, of[0].place))
             .collect();
-        let elsewhere = partitions.iter().filter(|it| it.end.is_none()).map(|it| it.place);
+        let elsewhere = partitions.iter().filter(|it| it.log.is_none()).map(|it| it.place);
         let elsewhere: Vec<PartitionKey> = elsewhere.collect();
         if !elsewhere.is_empty() {
-            for (place, end) in self.ends_elsewhere(broker, image, elsewhere).await {
+            let (starts, ends) = tokio::join!(
+                self.offsets_elsewhere(broker, image, &elsewhere, EARLIEST),
+                self.offsets_elsewhere(broker, image, &elsewhere, LATEST),
+            );
+            let starts = BTreeMap::from_iter(starts);
+            for (place, end) in ends {
                 if let Ok(at) = partitions.binary_search_by_key(&place, |it| it.place) {
-                    partitions[at].end = Some(end);
+                    partitions[at].log = starts.get(&place).map(|start| *start..end);
                 }
             }
         }
@@ -137,7 +165,9 @@ impl Lags {
         if !missing.is_empty() {
             let found = self.timestamps_elsewhere(broker, image, missing).await;
             let found: BTreeMap<_, _> = found.into_iter().collect();
-            for position in positions.iter_mut().filter(|it| it.lag_ms.is_none()) {
+            for position in
+                positions.iter_mut().filter(|it| it.lag.is_some() && it.lag_ms.is_none())
+            {
                 let at = found.get(&(position.place, position.offset));
                 position.lag_ms = at.map(|at| (now_ms - at).max(0));
             }
@@ -145,15 +175,16 @@ impl Lags {
         }
     }
 
-    /// Asks the leaders for the ends of partitions.
-    async fn ends_elsewhere(
+    /// Asks the leaders for the ends of partitions, or for their first offsets.
+    async fn offsets_elsewhere(
         &self,
         broker: &Arc<Broker>,
         image: &Image,
-        places: Vec<PartitionKey>,
+        places: &[PartitionKey],
+        timestamp: i64,
     ) -> Vec<(PartitionKey, i64)> {
         let mut asked = JoinSet::new();
-        for (leader, places) in by_leader(image, places.into_iter().map(|place| (place, ()))) {
+        for (leader, places) in by_leader(image, places.iter().map(|place| (*place, ()))) {
             let mut by_name = BTreeMap::<String, (TopicId, Vec<ListOffsetsPartition>)>::new();
             for ((topic, index), ()) in places {
                 let Some(name) = image.topics.by_id(topic).map(|topic| topic.name.to_string())
@@ -163,7 +194,7 @@ impl Lags {
                 let (_, of_topic) = by_name.entry(name).or_insert((topic, Vec::new()));
                 of_topic.push(ListOffsetsPartition {
                     partition_index: index,
-                    timestamp: LATEST,
+                    timestamp,
                     ..ListOffsetsPartition::default()
                 });
             }
@@ -232,10 +263,17 @@ impl Lags {
 }
 
 impl Partition {
-    fn new(replicas: &Replicas, place: PartitionKey) -> Self {
-        let hosted = replicas.partitions.find(place.0, place.1);
-        let end = hosted.as_ref().and_then(|it| it.with_log(|_, it| it.high_watermark()).ok());
-        Self { place, hosted: hosted.filter(|_| end.is_some()), end: end.map(|end| end.0) }
+    fn new(replicas: &Replicas, image: &Image, place: PartitionKey) -> Self {
+        let registration =
+            image.topics.by_id(place.0).and_then(|topic| topic.partitions.get(&place.1));
+        // Another replica may have an old end.
+        let is_current = registration
+            .is_some_and(|it| it.leader != BrokerId::NONE && it.isr.contains(&replicas.node.id));
+        let hosted = replicas.partitions.find(place.0, place.1).filter(|_| is_current);
+        let log = hosted.as_ref().and_then(|hosted| {
+            hosted.with_log(|log, state| log.log_start_offset().0..state.high_watermark().0).ok()
+        });
+        Self { place, hosted: hosted.filter(|_| log.is_some()), log }
     }
 }
 
@@ -251,16 +289,17 @@ impl Remembered {
         let mut missing = Vec::new();
         let mut reads_left = READS_MAX;
         for (partition, positions) in partitions {
-            let Some(end) = partition.end else { continue };
+            let Some(log) = &partition.log else { continue };
+            let end = log.end;
             while before.next_if(|(place, _)| *place < partition.place).is_some() {}
             let earlier = before.next_if(|(place, _)| *place == partition.place);
             let Earlier { mut ends, timestamps: known } =
                 earlier.map(|(_, earlier)| earlier).unwrap_or_default();
             let mut timestamps: Vec<(Offset, i64)> = Vec::new();
             for position in positions {
-                let offset = position.offset;
-                let lag = (end - offset.0).max(0);
-                position.lag = Some(lag);
+                let Some(next) = position.next else { continue };
+                let (offset, lag) = (Offset(next.offset(log)), next.lag(log));
+                (position.offset, position.end, position.lag) = (offset, Some(end), Some(lag));
                 if lag == 0 {
                     position.lag_ms = Some(0);
                     continue;

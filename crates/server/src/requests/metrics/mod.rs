@@ -15,6 +15,7 @@ mod machine;
 mod memory;
 pub(crate) mod page;
 mod requests;
+mod shares;
 mod software;
 #[cfg(test)]
 mod tests;

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use kalda_extensions::calls::node::RefusedConnection;
 use kalda_metrics::{Family, Labels, Page};
-use kalda_model::Uuid;
+use kalda_model::{MonotonicMs, Uuid};
 use parking_lot::Mutex;
 
 use super::families::{CONNECTIONS, CONNECTIONS_MAX};
@@ -15,11 +16,15 @@ use crate::requests::connection::Peer;
 
 /// The maximum number of rows. Clients choose their names, so further ones are counted as `other`.
 const ROWS_MAX: usize = 200;
+/// How long a refused connection shows in the health. Clients try again within ten seconds.
+const REFUSED_MS: i64 = 15_000;
 
 /// Counts the open connections.
 #[derive(Debug, Default)]
 pub(crate) struct ConnectionMetrics {
     rows: Mutex<BTreeMap<(usize, Software), Arc<AtomicUsize>>>,
+    /// The last refusal by a limit for all clients, and that by a limit for one address.
+    refused: Mutex<[Option<(MonotonicMs, RefusedConnection)>; 2]>,
 }
 
 /// The name and the version of a client library. Empty if the client has not sent them.
@@ -59,6 +64,19 @@ impl ConnectionMetrics {
         row.fetch_add(1, Ordering::Relaxed);
         drop(rows);
         *peer.counted.lock() = Some(Counted { software, telemetry: None, row });
+    }
+
+    /// Notes that a limit has refused a connection.
+    pub(crate) fn on_refused(&self, refusal: RefusedConnection, now_ms: MonotonicMs) {
+        let place = usize::from(refusal.only_from.is_some());
+        self.refused.lock()[place] = Some((now_ms, refusal));
+    }
+
+    /// The recent refusal that concerns the most clients.
+    pub(crate) fn refused(&self, now_ms: MonotonicMs) -> Option<RefusedConnection> {
+        let all = self.refused.lock();
+        let recent = all.iter().flatten().find(|(at_ms, _)| now_ms - *at_ms < REFUSED_MS);
+        recent.map(|(_, refusal)| refusal.clone())
     }
 
     /// Writes the number of connections.

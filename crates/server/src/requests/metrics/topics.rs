@@ -3,6 +3,7 @@
 
 use std::cmp::Ordering;
 
+use kalda_inspect::partitions::{Replicas, is_named_last};
 use kalda_metadata::{Image, PartitionRegistration};
 use kalda_metrics::{Family, Labels, Page};
 use kalda_model::BrokerId;
@@ -13,13 +14,15 @@ use super::families::{
     ISR_EXPANDS, ISR_SHRINKS, LEADERS, LOG_SIZE, OLDEST_OFFSET, PARTITION_LEADER,
     PARTITION_REPLICAS, REPLICA_LAG, REPLICA_LAG_MAX, REPLICAS, TOPIC_BYTES_IN, TOPIC_BYTES_OUT,
     TOPIC_FAILED_FETCHES, TOPIC_FAILED_PRODUCES, TOPIC_FETCHES, TOPIC_PARTITIONS, TOPIC_PRODUCES,
-    TOPIC_RECORDS_IN, TOPIC_REPLICA_BYTES_OUT, UNDER_MIN_ISR, UNDER_REPLICATED,
+    TOPIC_RECORDS_IN, TOPIC_REPLICA_BYTES_OUT, UNAVAILABLE, UNDER_MIN_ISR, UNDER_REPLICATED,
 };
 use crate::requests::broker::Broker;
 
 /// A transaction counts as hanging when its last record is older than the longest timeout and this
 /// (`ProducerStateManager.LATE_TRANSACTION_BUFFER_MS`).
 const LATE_MS: i64 = 5 * 60 * 1000;
+/// How many unavailable partitions of each state are named.
+const NAMED_MAX: usize = 100;
 
 /// The topics and partitions that this broker reports.
 pub(super) struct Topics<'a> {
@@ -41,6 +44,7 @@ pub(super) struct OfTopic {
 /// A partition that this broker reports.
 pub(super) struct Shown<'a> {
     pub(super) labels: Labels,
+    topic: &'a str,
     pub(super) registration: &'a PartitionRegistration,
     /// Whether this broker reports more than its own replica.
     pub(super) is_owner: bool,
@@ -51,7 +55,9 @@ pub(super) struct Shown<'a> {
 impl Shown<'_> {
     /// Whether the ISR lacks a replica.
     pub(super) fn is_under_replicated(&self) -> bool {
-        is_under_replicated(self.registration)
+        let PartitionRegistration { replicas, adding_replicas, isr, .. } = self.registration;
+        Replicas { all: replicas.len(), adding: adding_replicas.len(), in_sync: isr.len() }
+            .is_under_replicated()
     }
 
     /// The size of the ISR, compared with `min.insync.replicas`, if this broker leads.
@@ -93,7 +99,13 @@ impl<'a> Topics<'a> {
                 let open = replica.and_then(|replica| replica.open_transaction);
                 seen.hanging += usize::from(open.is_some_and(|last| last < late));
                 let labels = prefix.with_number("partition", (*index).into());
-                seen.partitions.push(Shown { labels, registration, is_owner, replica });
+                seen.partitions.push(Shown {
+                    labels,
+                    topic: &topic.name,
+                    registration,
+                    is_owner,
+                    replica,
+                });
             }
             if is_hosted || partitions.is_some() {
                 let labels = std::mem::take(&mut prefix);
@@ -133,6 +145,14 @@ impl<'a> Topics<'a> {
         page.single(&LEADERS, led().count());
         page.single(&UNDER_REPLICATED, led().filter(|it| it.is_under_replicated()).count());
         page.single(&UNDER_MIN_ISR, led().filter(is_under_min_isr).count());
+        page.family(&UNAVAILABLE);
+        let owned = self.partitions.iter().filter(|it| it.is_owner);
+        name(
+            "leaderless",
+            owned.filter(|it| it.registration.leader == BrokerId::NONE).collect(),
+            page,
+        );
+        name("under_min_isr", led().filter(is_under_min_isr).collect(), page);
         page.single(&ISR_SHRINKS, changes.shrinks.get());
         page.single(&ISR_EXPANDS, changes.expands.get());
         page.single(&REPLICA_LAG_MAX, self.follower_lags().map(|(_, lag)| lag).max().unwrap_or(0));
@@ -164,8 +184,16 @@ impl<'a> Topics<'a> {
     }
 }
 
-fn is_under_replicated(registration: &PartitionRegistration) -> bool {
-    registration.isr.len() < registration.replicas.len()
+/// Names partitions in a bad state, with the brokers that they lack.
+fn name(state: &str, mut partitions: Vec<&Shown<'_>>, page: &mut Page) {
+    partitions.sort_by_key(|partition| is_named_last(partition.topic));
+    for partition in partitions.iter().take(NAMED_MAX) {
+        let PartitionRegistration { replicas, isr, leader, .. } = partition.registration;
+        // Without ELR, the last member of an ISR stays in it.
+        let missing = replicas.iter().filter(|id| *leader == BrokerId::NONE || !isr.contains(id));
+        let missing = Vec::from_iter(missing.map(ToString::to_string)).join(",");
+        page.value(&partition.labels.with("state", state).with("missing", &missing), 1_u64);
+    }
 }
 
 type FromReplica = fn(&ReplicaStatus) -> i64;
@@ -178,7 +206,8 @@ const FROM_REGISTRATION: [(Family, FromRegistration); 5] = [
     (PARTITION_REPLICAS, |it| it.replicas.len() as i64),
     (IN_SYNC_REPLICAS, |it| it.isr.len() as i64),
     (IS_PREFERRED, |it| i64::from(it.replicas.first() == Some(&it.leader))),
-    (IS_UNDER_REPLICATED, |it| i64::from(is_under_replicated(it))),
+    // The name and the meaning are kafka_exporter's, which does not know of reassignments.
+    (IS_UNDER_REPLICATED, |it| i64::from(it.isr.len() < it.replicas.len())),
 ];
 const TRAFFIC: [(Family, Count); COUNTS] = [
     (TOPIC_PRODUCES, Count::Produces),

@@ -1,9 +1,10 @@
 //! `broker list` and `broker describe`.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kalda_client::Admin;
-use kalda_inspect::health::all_endpoints;
+use kalda_inspect::health::{all_endpoints, brokers};
 use kalda_model::BrokerId;
 
 use crate::connect::responding_client;
@@ -13,6 +14,8 @@ use crate::table::{Row, cells, print_table, records, render, texts};
 
 const BROKER: [&str; 6] = ["ID", "ADDRESS", "RACK", "STATE", "LEADERS", "REPLICAS"];
 const DIRECTORY: [&str; 5] = ["DIRECTORY", "STATE", "REPLICAS", "BYTES", "FREE-BYTES"];
+/// How long a broker may take before it counts as unreachable.
+const PATIENCE: Duration = Duration::from_secs(5);
 
 pub(super) async fn list(parsed: &Parsed) -> Outcome {
     let admin = responding_client(parsed, "kalda").await?.admin();
@@ -50,13 +53,15 @@ pub(super) async fn describe(parsed: &Parsed, id: BrokerId) -> Outcome {
 async fn rows(admin: &Admin) -> Outcome<BTreeMap<BrokerId, Row>> {
     let topics = admin.describe_all_topics().await?;
     let partitions = || topics.iter().flat_map(|it| &it.partitions);
-    let rows = all_endpoints(admin).await?.nodes.into_iter().map(|broker| {
+    let all = all_endpoints(admin).await?.nodes;
+    let states = brokers::probe(&admin.with_timeout(PATIENCE), &all).await;
+    let rows = all.into_iter().map(|broker| {
         let id = broker.node.id;
         let row = cells![
             id.0,
             broker.node.address.to_string(),
             broker.node.rack,
-            if broker.is_fenced { "fenced" } else { "up" },
+            states[&id].name(),
             partitions().filter(|it| it.leader == Some(id.0)).count(),
             partitions().filter(|it| it.replicas.contains(&id.0)).count(),
         ];

@@ -1,24 +1,36 @@
 //! The data: replication and disks.
 
+use std::collections::BTreeSet;
+
 use kalda_client::Admin;
 use kalda_client::admin::{DisklessReplica, LogDir, TieredReplica};
 use kalda_extensions::calls::node::DISK_SLOW;
 use kalda_inspect::health::{ClusterState, some_of};
+use kalda_inspect::partitions::Troubles;
 use kalda_model::{BrokerId, TopicPartition};
 use serde_json::Value;
 
 use super::{Finding, Target, space, unchecked};
 
 /// Whether all partitions have a leader.
-fn leaders(state: &ClusterState, target: &Target) -> Vec<Finding> {
-    let (mut findings, mut leaderless, mut unelected) = (Vec::new(), Vec::new(), Vec::new());
+fn leaders(state: &ClusterState, troubles: &Troubles, target: &Target) -> Vec<Finding> {
     let runs = |id: &i32| state.brokers.iter().any(|it| it.node.id.0 == *id && !it.is_fenced);
+    let mut of_running = BTreeSet::new();
     for topic in &state.topics {
-        for partition in topic.partitions.iter().filter(|it| it.leader.is_none()) {
-            let list =
-                if partition.replicas.iter().all(runs) { &mut unelected } else { &mut leaderless };
-            list.push(format!("{}-{}", topic.name, partition.index));
-        }
+        let found = topic
+            .partitions
+            .iter()
+            .filter(|it| it.leader.is_none() && it.replicas.iter().all(runs));
+        of_running.extend(found.map(|it| TopicPartition::new(&*topic.name, it.index)));
+    }
+    let (unelected, leaderless): (Vec<_>, Vec<_>) =
+        troubles.leaderless.iter().partition(|at| of_running.contains(at));
+    let mut findings = Vec::new();
+    if !troubles.unknown.is_empty() {
+        findings.push(Finding::new(
+            format!("Partitions whose leader does not respond: {}.", some_of(&troubles.unknown)),
+            format!("Start the unreachable brokers: {}", target.command("broker list")),
+        ));
     }
     if !leaderless.is_empty() {
         findings.push(Finding::new(
@@ -39,32 +51,22 @@ fn leaders(state: &ClusterState, target: &Target) -> Vec<Finding> {
 }
 
 /// Whether all partitions are available, and stay available if one broker fails.
-pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding> {
-    let mut findings = leaders(state, target);
-    let mut refusing = Vec::new();
-    let mut lacking = Vec::new();
-    let mut single = Vec::new();
-    let mut strict = Vec::new();
+pub(super) fn replication(
+    state: &ClusterState,
+    troubles: &Troubles,
+    target: &Target,
+) -> Vec<Finding> {
+    let mut findings = leaders(state, troubles, target);
+    // Each partition is named only with its worst trouble.
+    let mut named = BTreeSet::from_iter(&troubles.leaderless);
+    let refusing = Vec::from_iter(troubles.under_min_isr.iter().filter(|at| named.insert(at)));
+    let lacking = Vec::from_iter(troubles.under_replicated.iter().filter(|at| named.insert(at)));
+    let tight = BTreeSet::from_iter(troubles.at_min_isr.iter().map(|at| &*at.topic));
+    let (mut single, strict) = (Vec::new(), Vec::from_iter(tight));
     for topic in &state.topics {
-        let min_insync = state.min_insync.get(&topic.name).copied().unwrap_or(1);
-        for partition in &topic.partitions {
-            let name = TopicPartition::new(topic.name.as_str(), partition.index);
-            if partition.leader.is_none() {
-                continue;
-            }
-            if partition.isr.len() < min_insync.min(partition.replicas.len()) {
-                refusing.push(name.to_string());
-            } else if partition.isr.len() < partition.replicas.len()
-                && !state.moving.contains_key(&name)
-            {
-                lacking.push(name.to_string());
-            }
-        }
         let replicas = topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(0);
         if replicas == 1 {
             single.push(topic.name.clone());
-        } else if min_insync >= replicas {
-            strict.push(topic.name.clone());
         }
     }
     if !refusing.is_empty() {
@@ -114,14 +116,20 @@ pub(super) fn replication(state: &ClusterState, target: &Target) -> Vec<Finding>
 }
 
 /// Whether all log directories work and have free space, and whether records went before their time.
-pub(super) async fn disks(admin: &Admin, state: &ClusterState, target: &Target) -> Vec<Finding> {
+/// Also returns a note about diskless topics.
+pub(super) async fn disks(
+    admin: &Admin,
+    state: &ClusterState,
+    target: &Target,
+) -> (Vec<Finding>, Option<String>) {
     let mut findings = early_deletions(state, target);
     findings.extend(slow_disks(state));
     let diskless = crate::commands::diskless::replicas(admin, state);
     let (of_brokers, diskless) = tokio::join!(log_dirs(admin, state, target), diskless);
+    let diskless = diskless.unwrap_or_default();
     findings.extend(of_brokers);
-    findings.extend(failing_uploads(&diskless.unwrap_or_default(), target));
-    findings
+    findings.extend(failing_uploads(&diskless, target));
+    (findings, diskless_note(&diskless, target))
 }
 
 async fn log_dirs(admin: &Admin, state: &ClusterState, target: &Target) -> Vec<Finding> {
@@ -152,12 +160,7 @@ async fn log_dirs(admin: &Admin, state: &ClusterState, target: &Target) -> Vec<F
 }
 
 /// The diskless topics. They are no fault, but an operator must know them before a move to Apache Kafka.
-pub(super) async fn diskless_note(
-    admin: &Admin,
-    state: &ClusterState,
-    target: &Target,
-) -> Option<String> {
-    let replicas = crate::commands::diskless::replicas(admin, state).await.ok()?;
+fn diskless_note(replicas: &[DisklessReplica], target: &Target) -> Option<String> {
     let mut topics: Vec<_> = replicas.iter().map(|it| it.partition.topic.to_string()).collect();
     topics.sort_unstable();
     topics.dedup();
@@ -236,6 +239,7 @@ mod tests {
     use super::*;
     use kalda_client::admin::{BrokerEndpoint, PartitionDescription, TopicDescription};
     use kalda_client::{HostPort, Node};
+    use kalda_inspect::health::HealthReport;
     use kalda_model::Uuid;
 
     fn target() -> Target {
@@ -254,6 +258,8 @@ mod tests {
         ClusterState {
             outsiders: vec![],
             silent: vec![],
+            disagreements: vec![],
+            blocked: vec![],
             cluster_id: "c".to_owned(),
             brokers: (1..=brokers)
                 .map(|id| BrokerEndpoint { node: node(id), is_fenced: false })
@@ -274,7 +280,10 @@ mod tests {
 
     #[test]
     fn topics_that_a_single_failure_stops_are_problems() {
-        let problems = |state: &ClusterState| replication(state, &target()).len();
+        let replication = |state: &ClusterState| {
+            replication(state, &HealthReport::of(state).partitions, &target())
+        };
+        let problems = |state: &ClusterState| replication(state).len();
         assert_eq!(problems(&state(1, vec![1], 1)), 0, "a single broker cannot do better");
         assert_eq!(problems(&state(3, vec![1, 2, 3], 2)), 0);
         assert_eq!(problems(&state(3, vec![1], 1)), 1);
@@ -283,7 +292,7 @@ mod tests {
         absent.topics[0].partitions[0].isr = vec![1, 2];
         assert_eq!(problems(&absent), 1);
         absent.topics[0].partitions[0].isr = vec![1];
-        let found = replication(&absent, &target());
+        let found = replication(&absent);
         assert!(found.len() == 1 && found[0].problem.contains("acks=all"), "{found:?}");
         absent.topics[0].partitions[0].leader = None;
         assert_eq!(problems(&absent), 1);

@@ -3,6 +3,7 @@
 //! It connects as clients do, to the address that each broker advertises. It changes nothing.
 
 mod data;
+mod groups;
 mod listeners;
 mod losses;
 mod machine;
@@ -15,7 +16,7 @@ use std::path::Path;
 
 use kalda_client::{Client, Properties};
 use kalda_env::{Clock as _, SystemClock};
-use kalda_inspect::health::{cause, fetch_state, is_forbidden};
+use kalda_inspect::health::{self, Health, HealthReport, agreement, cause, is_forbidden};
 use serde_json::json;
 use tracing::subscriber::NoSubscriber;
 
@@ -23,7 +24,7 @@ use super::args::formats;
 use super::{Command, Request};
 use crate::connect::{block_on, client, gather};
 use crate::failure::{Failure, Outcome};
-use crate::kafka::cluster::agreement;
+use crate::kafka::cluster::health::seeds;
 use crate::options::{Format, Parsed};
 use crate::output::print_line;
 
@@ -93,7 +94,7 @@ fn run(request: &Request) -> Outcome {
     // The findings contain what the client would log.
     let silence = tracing::subscriber::set_default(NoSubscriber::default());
     let mut notes = Vec::new();
-    let mut checked =
+    let (health, mut checked) =
         block_on(async { Ok(examine(&client, &properties, &target, &mut notes).await) })?;
     drop(silence);
     let service = systemd::check(Path::new("/"), request.read_log_dirs);
@@ -101,10 +102,15 @@ fn run(request: &Request) -> Outcome {
     match format {
         Format::Text => {
             notes.iter().try_for_each(|note| print_line(&format!("Note: {note}\n")))?;
-            print_line(&text(&checked))?;
+            print_line(&format!(
+                "{}\n\nThe health of the cluster: {}",
+                text(&checked),
+                health.name()
+            ))?;
         }
         Format::Data(encoding) => {
             let mut data = to_json(&checked);
+            data["health"] = health.name().into();
             if let (Some(fields), false) = (data.as_object_mut(), notes.is_empty()) {
                 fields.insert("notes".to_owned(), notes.into());
             }
@@ -123,13 +129,14 @@ async fn examine(
     properties: &Properties,
     target: &Target,
     notes: &mut Vec<String>,
-) -> Vec<Checked> {
+) -> (Health, Vec<Checked>) {
     let admin = client.admin();
     let machine = ("This machine", machine::check());
     let now_ms = SystemClock::new().wall_ms().0;
-    let state = match fetch_state(&admin).await.map_err(Failure::from) {
+    let state = match health::examine(&admin, &seeds(properties)).await {
         Ok(state) => state,
-        Err(failure) => {
+        Err(error) => {
+            let (health, failure) = (HealthReport::of_failure(&error).health, Failure::from(error));
             let findings = match refusal(&failure, target) {
                 Some(finding) => vec![finding],
                 // A broker may respond here, but advertise an address where it does not.
@@ -142,23 +149,22 @@ async fn examine(
                 vec![Finding::new(problem, systemd::start_command(Path::new("/")))]
             };
             let findings = if findings.is_empty() { silent() } else { findings };
-            return vec![("Connection", findings), machine];
+            return (health, vec![("Connection", findings), machine]);
         }
     };
+    let report = HealthReport::of(&state);
     let brokers = async {
         let brokers = admin.api_versions().await;
         let versions = nodes::versions(&admin, &state, &brokers, target).await;
         (nodes::addresses(&brokers, &state, target, now_ms), versions)
     };
     // Each of these waits the whole timeout for a broker that has died and is not fenced yet.
-    let (diskless, listeners, brokers, disks, transactions, groups, split, jobs, clocks) = tokio::join!(
-        data::diskless_note(&admin, &state, target),
+    let (listeners, brokers, (disks, diskless), transactions, groups, jobs, clocks) = tokio::join!(
         listeners::note(&admin, &state),
         brokers,
         data::disks(&admin, &state, target),
-        work::transactions(&admin, &state, target),
-        work::groups(&admin, target, now_ms),
-        agreement::disagreements(&admin, properties, &state),
+        work::transactions(&admin, &state, target, now_ms),
+        groups::check(&admin, target, now_ms),
         work::jobs(&admin, target),
         nodes::clocks(&admin, &state),
     );
@@ -168,12 +174,12 @@ async fn examine(
         ("Addresses and certificates", addresses),
         ("Controllers and clocks", nodes::controllers(&state, clocks, target, now_ms)),
         ("Versions", versions),
-        ("Replication", data::replication(&state, target)),
+        ("Replication", data::replication(&state, &report.partitions, target)),
         ("Disks", disks),
         ("Transactions", transactions),
         ("Groups", groups),
     ];
-    let split = split.into_iter();
+    let split = state.disagreements.iter();
     let finding = |why| Finding::new(format!("The nodes disagree: {why}."), agreement::FIX);
     checked.extend(
         Some(("One cluster", Vec::from_iter(split.map(finding)))).filter(|it| !it.1.is_empty()),
@@ -181,9 +187,10 @@ async fn examine(
     notes.extend(jobs.1);
     checked.extend(jobs.0.map(|findings| ("Jobs", findings)));
     checked.extend(work::producers(&state, target).map(|findings| ("Producers", findings)));
+    checked.extend(work::blocked(&state, target).map(|findings| ("Blocked work", findings)));
     checked.extend(losses::check(&state, target).map(|findings| ("Lost records", findings)));
     checked.push(machine);
-    checked
+    (report.health, checked)
 }
 
 /// The finding if the brokers respond, but refuse this user.

@@ -6,7 +6,8 @@ use kalda_client::admin::{BrokerVersions, QuorumDescription};
 use kalda_client::{Admin, Result};
 use kalda_env::{Clock as _, SystemClock};
 use kalda_extensions::calls::node::NodeQuery;
-use kalda_inspect::health::{ClusterState, cause, from_each};
+use kalda_inspect::health::alerts::CONNECTION_LIMIT;
+use kalda_inspect::health::{ClusterState, cause, from_each, voter_trouble};
 use kalda_model::BrokerId;
 
 use super::{Finding, Target, unchecked};
@@ -37,6 +38,15 @@ pub(super) fn addresses(
             format!(
                 "{START}. If it is gone: {}",
                 target.command(&format!("cluster unregister --id {id}"))
+            ),
+        ));
+    }
+    for alert in state.alerts.iter().filter(|alert| alert["rule"] == CONNECTION_LIMIT) {
+        findings.push(Finding::new(
+            format!("Too many connections: {}.", alert["text"].as_str().unwrap_or_default()),
+            format!(
+                "Raise the limit, or find the client that has them: {}",
+                target.command("top --sort connections")
             ),
         ));
     }
@@ -151,12 +161,9 @@ pub(super) fn controllers(
     }
     match &state.quorum {
         Ok(quorum) => {
-            let is_behind = |at: Option<i64>| {
-                leader_ms.is_some_and(|now| at.is_none_or(|at| now - at > CLOCK_MS_MAX))
-            };
             findings.extend(missing_voters(quorum, &state.outsiders, target));
             let present = quorum.voters.iter().filter(|it| !state.outsiders.contains(&it.id));
-            for voter in present.filter(|it| is_behind(it.last_caught_up_ms)) {
+            for voter in present.filter(|it| voter_trouble(state, it).is_some()) {
                 findings.push(Finding::new(
                     format!("Controller {} does not follow the active controller.", voter.id),
                     START,

@@ -1,8 +1,10 @@
 //! `kalda group`: the same verbs for consumer, share and streams groups.
 
+mod lag;
 mod seek;
 
 use kalda_client::admin::{ConfigResource, GroupListing, Operation, ResourceKind, ResourceType};
+use kalda_inspect::groups::Kind;
 use serde_json::json;
 
 use super::args::{dry_run, flag, json, operand, option, yes};
@@ -18,6 +20,7 @@ use std::io::Write as _;
 pub(super) fn command() -> Command {
     Command::noun("group", "Manages consumer, share and streams groups.").verbs([
         Command::of_cluster("describe", "Shows the offsets and the lag of a group.", describe)
+            .notes("The lag is the number of records that the group still has to read. It includes partitions without a commit.")
             .needs("Describe on the group and its topics")
             .example("group describe billing")
             .args([
@@ -54,23 +57,6 @@ pub(super) fn command() -> Command {
     ])
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Consumer,
-    Share,
-    Streams,
-}
-
-impl Kind {
-    fn of(group: &GroupListing) -> Self {
-        match &*group.group_type.to_lowercase() {
-            "share" => Self::Share,
-            "streams" => Self::Streams,
-            _ => Self::Consumer,
-        }
-    }
-}
-
 fn groups(request: &Request) -> Outcome<Vec<GroupListing>> {
     request.connected(async |client| Ok(client.admin().list_groups().await?))
 }
@@ -102,6 +88,9 @@ fn describe(request: &Request) -> Outcome {
     if request.parsed.has("settings") {
         return settings::describe(request, &resource(request));
     }
+    if !request.parsed.has("members") && !request.parsed.has("topology") {
+        return lag::print(request);
+    }
     let kind = Kind::of(find(request, &groups(request)?)?);
     if request.parsed.has("topology") && kind != Kind::Streams {
         return Err(Failure::usage("Only a streams group has a topology."));
@@ -110,7 +99,7 @@ fn describe(request: &Request) -> Outcome {
     request.connected(async |client| {
         let (admin, name) = (&client.admin(), request.name());
         match kind {
-            Kind::Consumer => {
+            Kind::Consumer | Kind::Other => {
                 consumer_groups::describe(parsed, admin, &mut output, &request.words).await
             }
             Kind::Streams => streams_groups::describe(parsed, admin, &mut output, name).await,

@@ -4,15 +4,22 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kalda_client::{ErrorCode, TopicPartition};
+use kalda_inspect::partitions::{self, Replicas};
 
 use super::chosen_or_all;
 use crate::commands::args::{flag, json, operand};
 use crate::commands::{Command, Request};
 use crate::failure::{Blame, Failure, Outcome};
-use crate::kafka::topics::describe::{Filter, View};
 use crate::options::Format;
 use crate::output::complain;
 use crate::table::{cells, print_table};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Filter {
+    Unavailable,
+    UnderMinIsr,
+    UnderReplicated,
+}
 
 const FILTERS: [(&str, Filter, &str); 3] = [
     ("unavailable", Filter::Unavailable, "Only those without a leader."),
@@ -46,9 +53,8 @@ fn list(request: &Request) -> Outcome {
     let rows = request.connected(async |client| {
         let admin = client.admin();
         let topics = chosen_or_all(request, &admin).await?;
-        let names = Vec::from_iter(topics.iter().map(|it| it.name.clone()));
-        let overrides = match filter {
-            Some(Filter::UnderMinIsr) => admin.topic_overrides(&names).await?,
+        let min_insync = match filter {
+            Some(Filter::UnderMinIsr) => partitions::min_insync(&admin, &topics).await?,
             _ => BTreeMap::new(),
         };
         let moving = match admin.reassignments().await {
@@ -60,15 +66,20 @@ fn list(request: &Request) -> Outcome {
             }
             moving => moving?,
         };
-        let (view, mut rows) =
-            (View { topics: &topics, overrides: &overrides, moving: &moving }, Vec::new());
+        let mut rows = Vec::new();
         for (topic, it) in
             topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
         {
-            let moving = view.moving(topic, it.index);
-            if filter.is_none_or(|filter| view.passes(topic, it, filter))
-                && (moving.is_some() || !only_moving)
-            {
+            let replicas = Replicas::of(&topic.name, it, &moving);
+            let passes = filter.is_none_or(|filter| match filter {
+                Filter::Unavailable => it.leader.is_none(),
+                Filter::UnderMinIsr => {
+                    replicas.is_under_min_isr(min_insync.get(&topic.name).copied().unwrap_or(1))
+                }
+                Filter::UnderReplicated => replicas.is_under_replicated(),
+            });
+            let moving = moving.get(&TopicPartition::new(&*topic.name, it.index));
+            if passes && (moving.is_some() || !only_moving) {
                 let (adding, removing) = moving.map(|it| (&it.adding, &it.removing)).unzip();
                 rows.push(cells![
                     topic.name,

@@ -23,7 +23,7 @@ use crate::kafka::console_consumer::{SIGNAL_CODE, Signals};
 use crate::options::{Encoding, Format, Parsed};
 use crate::output::CLEAR;
 use crate::output::stdout;
-use sample::{GROUPS_OVER, Reader, by_group, sample, tables};
+use sample::{GROUPS_OVER, sample, tables};
 use terminal::Keys;
 use view::{Choice, ORDERS, Table};
 
@@ -41,6 +41,8 @@ pub(super) fn command() -> Command {
 }
 
 const INTERVAL_DEFAULT: u64 = 2;
+/// How long a broker may take before its part is unknown.
+const PATIENCE: Duration = Duration::from_secs(5);
 const ROWS_DEFAULT: usize = 10;
 /// The number of tables.
 const TABLES: usize = 4;
@@ -53,12 +55,14 @@ struct Screen {
     rows: Option<usize>,
     choice: Choice,
     tables: Vec<Table>,
+    /// Why groups may be missing.
+    gaps: Vec<String>,
 }
 
 fn run(request: &Request) -> Outcome {
     let parsed = &request.parsed;
     let screen = RefCell::new(Screen::new(parsed)?);
-    let admin = admin_client(parsed, "top")?.admin();
+    let admin = admin_client(parsed, "top")?.admin().with_timeout(PATIENCE);
     block_on(async {
         let mut signals = Signals::new()
             .map_err(|error| Failure::Message(format!("cannot handle signals: {error}")))?;
@@ -81,22 +85,8 @@ async fn watch(admin: &Admin, parsed: &Parsed, screen: &RefCell<Screen>) -> Outc
             samples.pop_front();
         }
         let (Some(first), Some(last)) = (samples.front(), samples.back()) else { break };
-        // Members need a request for each group, so only those of a few are shown.
-        let mut busiest = by_group(first, &now);
-        busiest.retain(|(.., read)| *read > 0);
-        busiest.sort_by_cached_key(|(group, ..)| !screen.borrow().choice.matches(group));
-        busiest.truncate(screen.borrow().rows());
-        let mut readers = Vec::new();
-        for (group, ..) in busiest {
-            // A group may end between two requests.
-            let Ok(described) = admin.describe_group(&group).await else { continue };
-            readers.extend(described.members.into_iter().map(|member| Reader {
-                group: group.clone(),
-                name: format!("{}{}", member.client_id, member.host),
-                partitions: member.assignment,
-            }));
-        }
-        screen.borrow_mut().tables = tables((first, last, &now), &readers);
+        screen.borrow_mut().tables = tables((first, last, &now));
+        screen.borrow_mut().gaps.clone_from(&now.gaps);
         screen.borrow().draw()?;
         samples.push_back(now);
     }
@@ -125,7 +115,7 @@ impl Screen {
         let filter = parsed.value("filter")?.unwrap_or_default().to_owned();
         let choice = Choice { order, filter, is_typing: false };
         let (format, rows) = (Format::of(parsed)?, parsed.number("rows")?);
-        Ok(Self { format, rows, choice, tables: Vec::new() })
+        Ok(Self { format, rows, choice, tables: Vec::new(), gaps: Vec::new() })
     }
 
     fn rows(&self) -> usize {
@@ -134,7 +124,7 @@ impl Screen {
     }
 
     fn draw(&self) -> Outcome {
-        let Self { choice, tables, .. } = self;
+        let Self { choice, tables, gaps, .. } = self;
         let start = match self.format {
             Format::Text if std::io::stdout().is_terminal() => {
                 format!("{CLEAR}{}\n", choice.status())
@@ -143,8 +133,19 @@ impl Screen {
             _ => String::new(),
         };
         let text = match self.format {
-            Format::Text => choice.text(tables, self.rows()),
-            Format::Data(encoding) => encoding.text(&choice.data(tables, self.rows())),
+            Format::Text if gaps.is_empty() => choice.text(tables, self.rows()),
+            Format::Text => {
+                format!(
+                    "Groups may be missing: {}.\n{}",
+                    gaps.join("; "),
+                    choice.text(tables, self.rows())
+                )
+            }
+            Format::Data(encoding) => {
+                let mut data = choice.data(tables, self.rows());
+                data["gaps"] = gaps.as_slice().into();
+                encoding.text(&data)
+            }
         };
         let mut output = stdout();
         write!(output, "{start}{text}")?;

@@ -20,6 +20,7 @@ pub(super) const ORDERS: [(&str, &[&str]); 7] = [
 pub(super) type Column = (&'static str, &'static str);
 
 pub(super) const RECORDS: Column = ("RECORDS/S", "recordsPerSecond");
+pub(super) const LAG: Column = ("LAG", "lag");
 pub(super) const BYTES_IN: Column = ("KB/S IN", "bytesInPerSecond");
 pub(super) const BYTES_OUT: Column = ("KB/S OUT", "bytesOutPerSecond");
 
@@ -70,7 +71,7 @@ impl Choice {
     }
 
     /// Whether the text has all words of the filter.
-    pub(super) fn matches(&self, text: &str) -> bool {
+    fn matches(&self, text: &str) -> bool {
         let text = text.to_lowercase();
         self.filter.to_lowercase().split_whitespace().all(|word| text.contains(word))
     }
@@ -84,7 +85,11 @@ impl Choice {
             (_, keys) => rows.sort_by_cached_key(|row| {
                 let cells =
                     table.columns.iter().zip(row.iter()).filter(|((_, key), _)| keys.contains(key));
-                std::cmp::Reverse(cells.filter_map(|(_, cell)| cell.as_i64()).sum::<i64>())
+                // An unknown lag may be the largest.
+                let value = |(column, cell): (&Column, &Value)| {
+                    cell.as_i64().or((*column == LAG).then_some(i64::MAX))
+                };
+                std::cmp::Reverse(cells.filter_map(value).sum::<i64>())
             }),
         }
         rows.truncate(max);
@@ -121,6 +126,7 @@ fn cell((column, value): (&Column, &Value)) -> String {
         (Some(bytes), BYTES_IN | BYTES_OUT) => format!("{:.1}", bytes as f64 / 1e3),
         (Some(percent), ("THROTTLED", _)) => format!("{percent}%"),
         (Some(number), _) => number.to_string(),
+        (None, LAG) => "unknown".to_owned(),
         (None, _) => value.as_str().filter(|text| !text.is_empty()).unwrap_or("-").to_owned(),
     }
 }

@@ -1,15 +1,15 @@
 //! `cluster health`: a summary of the cluster's health, with an exit code for scripts: 0 if it is healthy, 1 if it
-//! is degraded, and 2 if it is unavailable.
+//! is degraded, and 2 if it is unavailable or its health is unknown.
 
-use kalda_client::admin::{BrokerEndpoint, QuorumDescription};
+use kalda_client::admin::QuorumDescription;
+use kalda_client::{Admin, Properties};
 use kalda_extensions::builds;
-use kalda_inspect::health::{
-    ClusterState, Health, HealthReport, alerts, fetch_state, is_forbidden, lag_reason, voters,
-};
+use kalda_inspect::health::{BrokerState, ClusterState, Health, HealthReport, examine, lag_reason};
+use kalda_model::TopicPartition;
 use serde_json::{Value, json};
 use tracing::subscriber::NoSubscriber;
 
-use crate::connect::{block_on, client, gather};
+use crate::connect::{block_on, client, client_of, gather};
 use crate::failure::{Failure, Outcome};
 use crate::options::{Format, Parsed};
 use crate::output::{complain, print_line};
@@ -33,27 +33,16 @@ pub(super) fn run(parsed: &Parsed) -> Outcome {
         properties.set("bootstrap.servers", servers);
     }
     let admin = client(parsed, properties.clone(), "adminclient-1")?.admin();
-    let (mut disagreements, mut refusals) = (Vec::new(), Vec::new());
     // The report contains what the client would log.
     let silence = tracing::subscriber::set_default(NoSubscriber::default());
-    let state = block_on(async {
-        let state = fetch_state(&admin).await?;
-        if HealthReport::of(&state).health != Health::Healthy {
-            return Ok(state);
-        }
-        disagreements = super::agreement::disagreements(&admin, &properties, &state).await;
-        refusals = alerts::blocked_work(&admin, &state.brokers).await;
-        Ok(ClusterState { silent: voters::silent(&admin).await?, ..state })
-    });
+    let state = block_on(async { Ok(examine(&admin, &seeds(&properties)).await?) });
     drop(silence);
     let state = match state {
         Ok(state) => state,
         Err(Failure::Client(error)) => return unreachable(format, &error),
         Err(failure) => return Err(failure),
     };
-    let mut report = HealthReport::of(&state);
-    disagreements.into_iter().for_each(|why| report.add(Health::Unavailable, why));
-    refusals.into_iter().for_each(|why| report.add(Health::Degraded, why));
+    let report = HealthReport::of(&state);
     match format {
         Format::Text => print_line(&as_text(&report, &state))?,
         Format::Data(encoding) => encoding.print(&as_json(&report, &state))?,
@@ -64,47 +53,56 @@ pub(super) fn run(parsed: &Parsed) -> Outcome {
     }
 }
 
+/// A client for each of several bootstrap addresses, which may lead to different clusters.
+pub(crate) fn seeds(properties: &Properties) -> Vec<(String, Admin)> {
+    let addresses = properties.get("bootstrap.servers").filter(|all| all.contains(','));
+    let seed = |address: &str| {
+        let mut own = properties.clone();
+        own.set("bootstrap.servers", address);
+        Some((address.to_owned(), client_of(own, "kalda-agreement").ok()?.admin()))
+    };
+    addresses.into_iter().flat_map(|all| all.split(',')).map(str::trim).filter_map(seed).collect()
+}
+
 fn unreachable(format: Format, error: &kalda_client::Error) -> Outcome {
-    let health = Health::Unavailable;
+    let report = HealthReport::of_failure(error);
+    let (health, reasons) =
+        (report.health, Vec::from_iter(report.reasons.into_iter().map(|(_, why)| why)));
     match format {
-        Format::Text if is_forbidden(error) => {
-            complain!("The health is unknown: this user may not describe the cluster");
+        Format::Text if health == Health::Unknown => {
+            complain!("The health is unknown: {}", reasons.concat())
         }
         Format::Text => complain!("The cluster is {}: {error}", health.name()),
         Format::Data(encoding) => {
-            let reasons = [format!("the state of the cluster is unknown: {error}")];
-            encoding.print(&json!({ "health": health.name(), "reasons": reasons }))?;
+            encoding.print(&json!({ "health": health.name(), "reasons": reasons }))?
         }
     }
     Err(Failure::Code(health.code()))
 }
 
 fn as_text(report: &HealthReport, state: &ClusterState) -> String {
-    let ids = |is_in: &dyn Fn(&BrokerEndpoint) -> bool| -> Vec<String> {
-        let brokers = state.brokers.iter().filter(|broker| is_in(broker));
-        brokers.map(|broker| broker.node.id.to_string()).collect()
+    let named = |wanted: BrokerState| {
+        let ids = Vec::from_iter(state.brokers_that_are(wanted).map(|it| it.node.id.to_string()));
+        (!ids.is_empty()).then(|| format!("; {}: {}", wanted.name(), ids.join(", ")))
     };
-    // Without a controller, no broker is ever fenced.
-    let groups = [
-        ("fenced", ids(&|it| it.is_fenced)),
-        ("unreachable", ids(&|it| alerts::is_unreachable(&state.alerts, it.node.id))),
-    ];
-    let down: usize = groups.iter().map(|(_, ids)| ids.len()).sum();
-    let live = state.brokers.len() - down;
-    let down = groups.iter().filter(|(_, ids)| !ids.is_empty());
-    let down: String = down.map(|(why, ids)| format!("; {why}: {}", ids.join(", "))).collect();
+    let down: String =
+        [BrokerState::Fenced, BrokerState::Unreachable].into_iter().filter_map(named).collect();
+    let (live, partitions) = (state.brokers_that_are(BrokerState::Up).count(), &report.partitions);
     let topics = state.topics.len();
     let mut lines = vec![
         format!("Cluster:                     {}", state.cluster_id),
         format!("Health:                      {}", report.health.name()),
         format!("Brokers:                     {live} of {} up{down}", state.brokers.len()),
         format!("Controllers:                 {}", controllers(&state.quorum)),
-        format!("Partitions:                  {} in {topics} topics", report.partitions),
-        format!("  without a leader:          {}", report.leaderless.len()),
-        format!("  under min.insync.replicas: {}", report.under_min_isr.len()),
-        format!("  under-replicated:          {}", report.under_replicated.len()),
+        format!("Partitions:                  {} in {topics} topics", partitions.total),
+        format!("  without a leader:          {}", partitions.leaderless.len()),
+        format!("  under min.insync.replicas: {}", partitions.under_min_isr.len()),
+        format!("  under-replicated:          {}", partitions.under_replicated.len()),
         format!("  being reassigned:          {}", state.moving.len()),
     ];
+    if !partitions.unknown.is_empty() {
+        lines.push(format!("  in an unknown state:       {}", partitions.unknown.len()));
+    }
     if !state.builds.is_empty() {
         lines.push(format!(
             "Versions:                    {}",
@@ -112,10 +110,15 @@ fn as_text(report: &HealthReport, state: &ClusterState) -> String {
         ));
     }
     lines.extend(report.reasons.iter().map(|(health, why)| format!("{}: {why}", health.name())));
-    let is_reason = |text: &&str| report.reasons.iter().any(|(_, reason)| reason == text);
-    let texts = state.alerts.iter().filter_map(|alert| alert["text"].as_str());
-    let texts = texts.filter(|text| !is_reason(text));
-    lines.extend(texts.map(|text| format!("alert: {text}")));
+    for alert in &state.alerts {
+        let field = |name: &str| alert[name].as_str().filter(|text| !text.is_empty());
+        let Some(text) = field("text") else { continue };
+        if report.reasons.iter().all(|(_, reason)| reason != text) {
+            lines.push(format!("alert: {text}"));
+            let fix = field("fix").map(|command| format!(" kalda {command}")).unwrap_or_default();
+            lines.extend(field("advice").map(|advice| format!("  {advice}{fix}")));
+        }
+    }
     lines.join("\n")
 }
 
@@ -129,12 +132,13 @@ fn as_json(report: &HealthReport, state: &ClusterState) -> Value {
                 "id": node.id.0,
                 "address": node.address.to_string(),
                 "fenced": it.is_fenced,
-                "reachable": !it.is_fenced && !alerts::is_unreachable(&state.alerts, node.id),
+                "reachable": state.state_of(it) == BrokerState::Up,
             })
         })
         .collect();
     let controllers: Vec<Value> = state.quorum.iter().flat_map(controllers_json).collect();
     let reasons: Vec<&String> = report.reasons.iter().map(|(_, reason)| reason).collect();
+    let names = |all: &[TopicPartition]| Vec::from_iter(all.iter().map(ToString::to_string));
     json!({
         "health": report.health.name(),
         "reasons": reasons,
@@ -143,11 +147,12 @@ fn as_json(report: &HealthReport, state: &ClusterState) -> Value {
         "activeController": state.quorum.as_ref().ok().map(|quorum| quorum.leader.0),
         "controllers": controllers,
         "topics": state.topics.len(),
-        "partitions": report.partitions,
-        "leaderless": report.leaderless,
-        "underMinIsr": report.under_min_isr,
-        "underReplicated": report.under_replicated,
-        "atMinIsr": report.at_min_isr,
+        "partitions": report.partitions.total,
+        "leaderless": names(&report.partitions.leaderless),
+        "unknown": names(&report.partitions.unknown),
+        "underMinIsr": names(&report.partitions.under_min_isr),
+        "underReplicated": names(&report.partitions.under_replicated),
+        "atMinIsr": names(&report.partitions.at_min_isr),
         "reassigning": state.moving.len(),
         "alerts": state.alerts,
         "versions": state.builds,

@@ -2,9 +2,8 @@
 //! brokers and controllers, as `kafka-cluster` does. `health`, `losses` and `accept-loss` are not part of
 //! Kafka's tool.
 
-pub(crate) mod agreement;
 mod endpoints;
-mod health;
+pub(crate) mod health;
 mod losses;
 
 use kalda_client::Error;

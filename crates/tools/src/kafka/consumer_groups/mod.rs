@@ -12,10 +12,9 @@ pub(crate) mod reset;
 mod summary;
 pub(crate) mod topics;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
-use kalda_client::admin::GroupDescription;
 use kalda_client::{Admin, OffsetSpec};
 use kalda_model::TopicPartition;
 use regex_lite::Regex;
@@ -133,26 +132,30 @@ pub(crate) async fn describe(
         described.push(admin.describe_group(group).await?);
     }
     let format = Format::of(parsed)?;
+    let (mut committed, mut partitions) = (Vec::new(), BTreeSet::new());
+    for group in described.iter().filter(|_| !parsed.has("members") && !parsed.has("state")) {
+        let offsets = admin.list_group_offsets(&group.group_id).await?;
+        partitions.extend(describe::partitions(group, &offsets));
+        committed.push(offsets);
+    }
+    // Groups share topics, so each partition is asked for once.
+    let ends = match partitions.is_empty() {
+        true => LogEnds::new(),
+        false => log_ends(admin, &Vec::from_iter(partitions)).await?,
+    };
     let mut is_dead = false;
-    for group in &described {
+    for (at, group) in described.iter().enumerate() {
         let section = if parsed.has("members") {
             describe::members(group, columns)
         } else if parsed.has("state") {
             describe::state(group, columns)
         } else {
-            offsets(admin, group, columns).await?
+            describe::offsets(group, &committed[at], &ends, columns)
         };
         is_dead |= section.error.is_some();
         print(output, &section, format)?;
     }
     if is_dead { Err(Failure::Reported(Blame::Refused)) } else { Ok(()) }
-}
-
-async fn offsets(admin: &Admin, group: &GroupDescription, columns: Width) -> Outcome<Section> {
-    let committed = admin.list_group_offsets(&group.group_id).await?;
-    let partitions = describe::partitions(group, &committed);
-    let ends = log_ends(admin, &partitions).await?;
-    Ok(describe::offsets(group, &committed, &ends, columns))
 }
 
 /// The end offsets of the partitions that exist and have a leader.

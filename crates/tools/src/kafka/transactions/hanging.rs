@@ -1,7 +1,8 @@
 //! `find-hanging`: finds open transactions that no coordinator knows, so that they would never end.
 
 use kalda_client::Admin;
-use kalda_client::admin::{ProducerState, TopicRef, TransactionFilter};
+use kalda_client::admin::TopicRef;
+use kalda_inspect::transactions::{OPEN_MS_MAX, Open, is_known, older_than};
 use kalda_model::{BrokerId, TopicPartition};
 
 use super::{failed, now_ms};
@@ -9,16 +10,8 @@ use crate::failure::{Failure, Outcome};
 use crate::options::{Format, Parsed};
 use crate::table::{cells, print_table};
 
-/// The default of `--max-transaction-timeout`, in minutes.
-const TIMEOUT_DEFAULT_MIN: i64 = 15;
 /// The largest number of partitions in one response.
 const PARTITIONS_AT_ONCE: i32 = 2_000;
-
-/// An open transaction in a partition.
-pub(crate) struct Open {
-    pub(crate) partition: TopicPartition,
-    pub(crate) state: ProducerState,
-}
 
 /// Runs the command.
 pub(super) async fn find(admin: &Admin, parsed: &Parsed) -> Outcome {
@@ -35,7 +28,7 @@ pub(super) async fn find(admin: &Admin, parsed: &Parsed) -> Outcome {
         return refuse("The --partition argument requires --topic to be provided");
     }
     let allowed: Option<i32> = parsed.number("max-transaction-timeout")?;
-    let allowed_ms = allowed.map_or(TIMEOUT_DEFAULT_MIN, i64::from) * 60_000;
+    let allowed_ms = allowed.map_or(OPEN_MS_MAX, |minutes| i64::from(minutes) * 60_000);
     let partitions = match (topic, partition) {
         (Some(topic), Some(index)) => vec![TopicPartition::new(topic, index)],
         (Some(topic), None) => partitions(admin, &[topic], broker).await?,
@@ -49,11 +42,6 @@ pub(super) async fn find(admin: &Admin, parsed: &Parsed) -> Outcome {
     print(&hanging(admin, &partitions, broker, allowed_ms).await?, Format::of(parsed)?)
 }
 
-/// The hanging transactions in these partitions.
-pub(crate) async fn search(admin: &Admin, partitions: &[TopicPartition]) -> Outcome<Vec<Open>> {
-    hanging(admin, partitions, None, TIMEOUT_DEFAULT_MIN * 60_000).await
-}
-
 async fn hanging(
     admin: &Admin,
     partitions: &[TopicPartition],
@@ -62,7 +50,8 @@ async fn hanging(
 ) -> Outcome<Vec<Open>> {
     let mut hanging = Vec::new();
     for open in open(admin, partitions, broker, allowed_ms).await? {
-        if !is_known(admin, &open).await? {
+        let known = is_known(admin, &open).await;
+        if !known.map_err(|error| failed("Failed to list transactions for 1 producers", &error))? {
             hanging.push(open);
         }
     }
@@ -105,33 +94,9 @@ async fn open(
             let what = format!("Failed to describe producers for partition {partition}");
             failed(&what, &error)
         })?;
-        let is_old = |state: &ProducerState| {
-            state.current_txn_start_offset >= 0 && now_ms() - state.last_timestamp > allowed_ms
-        };
-        found.extend(
-            states
-                .into_iter()
-                .filter(is_old)
-                .map(|state| Open { partition: partition.clone(), state }),
-        );
+        found.extend(older_than(now_ms() - allowed_ms, partition, states));
     }
     Ok(found)
-}
-
-/// Whether a coordinator knows the transaction and will end it.
-async fn is_known(admin: &Admin, open: &Open) -> Outcome<bool> {
-    let filter = TransactionFilter {
-        producer_ids: vec![open.state.producer_id],
-        ..TransactionFilter::default()
-    };
-    let listed = admin.list_transactions(&filter).await;
-    let listed =
-        listed.map_err(|error| failed("Failed to list transactions for 1 producers", &error))?;
-    let Some(listed) = listed.into_iter().next() else { return Ok(false) };
-    let described = admin.describe_transaction(&listed.transactional_id).await;
-    let described =
-        described.map_err(|error| failed("Failed to describe 1 transactions", &error))?;
-    Ok(described.is_some_and(|described| described.partitions.contains(&open.partition)))
 }
 
 fn print(hanging: &[Open], format: Format) -> Outcome {

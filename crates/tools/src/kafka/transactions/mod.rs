@@ -3,7 +3,7 @@
 //!
 //! In Kafka's tool, the server options must precede the command. Here they may also follow it.
 
-pub(crate) mod hanging;
+mod hanging;
 
 use kalda_client::Admin;
 use kalda_client::admin::{AbortTransaction, TransactionFilter};

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use kalda_client::admin::{PartitionDescription, QuorumReplica, Reassignment, TopicDescription};
+use kalda_client::admin::{
+    BrokerEndpoint, PartitionDescription, QuorumReplica, Reassignment, TopicDescription,
+};
 use kalda_client::{HostPort, Node};
 use kalda_extensions::builds::Builds;
-use kalda_model::{BrokerId, TopicPartition, Uuid};
+use kalda_model::{BrokerId, Uuid};
 
 fn state() -> ClusterState {
     let broker = |id| BrokerEndpoint {
@@ -48,6 +50,8 @@ fn state() -> ClusterState {
         }),
         outsiders: vec![],
         silent: vec![],
+        disagreements: vec![],
+        blocked: vec![],
         builds: Builds::new(),
         topics: vec![TopicDescription {
             name: "foo".to_owned(),
@@ -90,8 +94,8 @@ fn a_fenced_broker_means_degraded() {
     state.topics[0].partitions[1].isr = vec![1];
     let report = HealthReport::of(&state);
     assert_eq!(report.health, Health::Degraded);
-    assert_eq!(report.under_min_isr, ["foo-1"]);
-    assert_eq!(report.under_replicated, ["foo-1"]);
+    assert_eq!(report.partitions.under_min_isr, [TopicPartition::new("foo", 1)]);
+    assert_eq!(report.partitions.under_replicated, [TopicPartition::new("foo", 1)]);
     let text = as_text(&report, &state);
     assert!(text.contains("1 of 2 up; fenced: 2\n"), "{text}");
     assert!(text.contains("degraded: broker 2 is fenced\n"), "{text}");
@@ -110,6 +114,19 @@ fn a_missing_leader_means_unavailable() {
     let text = as_text(&report, &state);
     assert!(text.contains("Controllers:                 no active controller\n"), "{text}");
     assert!(text.contains("1 of 2 up; unreachable: 2\n"), "{text}");
+}
+
+#[test]
+fn a_leader_that_does_not_respond_means_unknown() {
+    let mut state = state();
+    state.alerts = vec![json!({ "rule": "UnreachableBroker", "subject": "1", "text": "a" })];
+    let report = HealthReport::of(&state);
+    assert_eq!((report.health, report.health.code()), (Health::Unknown, 2));
+    let text = as_text(&report, &state);
+    assert!(
+        text.contains("unknown: partitions whose leader does not respond: foo-0, foo-1"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -158,7 +175,10 @@ fn one_controller_and_one_replica_are_healthy() {
 fn replicas_being_added_are_not_missing() {
     let mut state = state();
     state.topics[0].partitions[0].replicas = vec![1, 2, 3];
-    assert_eq!(HealthReport::of(&state).under_replicated, ["foo-0"]);
+    assert_eq!(
+        HealthReport::of(&state).partitions.under_replicated,
+        [TopicPartition::new("foo", 0)]
+    );
     let moving = Reassignment { replicas: vec![1, 2, 3], adding: vec![3], removing: vec![1] };
     state.moving.insert(TopicPartition::new("foo", 0), moving);
     assert_eq!(HealthReport::of(&state).health, Health::Healthy);

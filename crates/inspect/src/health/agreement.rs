@@ -1,20 +1,19 @@
-//! Whether all nodes belong to one cluster, and to one history of it, for `cluster health` and `doctor`.
+//! Whether all nodes belong to one cluster, and to one history of it.
 //!
 //! A client uses the first bootstrap address that responds, and never notices what is behind the others.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use kalda_client::Admin;
 use kalda_client::admin::{BrokerEndpoint, QuorumReplica};
-use kalda_client::{Admin, Properties};
 use kalda_extensions::state::life::{self, Life};
-use kalda_inspect::health::{ClusterState, from_each};
 use tokio::time::timeout;
 
-use crate::connect::client_of;
+use super::{BrokerState, ClusterState, from_each};
 
 /// What to do about a disagreement.
-pub(crate) const FIX: &str = "Check the addresses. If they are right, look for nodes that have started without their volumes: docs/recovery.md#nodes-have-different-histories";
+pub const FIX: &str = "Check the addresses. If they are right, look for nodes that have started without their volumes: docs/recovery.md#nodes-have-different-histories";
 
 /// The timeout for each bootstrap address. The check skips an address that does not respond.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -27,27 +26,22 @@ struct Witness {
     life: Life,
 }
 
-/// One sentence for each disagreement. `properties` are those of `admin`, with `bootstrap.servers`.
-pub(crate) async fn disagreements(
+/// One sentence for each disagreement.
+pub(super) async fn disagreements(
     admin: &Admin,
-    properties: &Properties,
+    seeds: &[(String, Admin)],
     state: &ClusterState,
 ) -> Vec<String> {
     let mut found = refusing_nodes(state);
-    let (mut witnesses, mut asked) = (Vec::new(), BTreeSet::new());
-    let addresses = properties.get("bootstrap.servers").unwrap_or_default();
-    let is_alone = !addresses.contains(',');
-    if is_alone {
-        witnesses = ask(admin, &state.brokers).await;
-    }
+    let (up, down): (Vec<_>, Vec<_>) =
+        state.brokers.iter().cloned().partition(|it| state.state_of(it) == BrokerState::Up);
+    let mut asked = BTreeSet::from_iter(down.iter().map(|it| it.node.address.to_string()));
+    let mut witnesses = if seeds.is_empty() { ask(admin, &up).await } else { Vec::new() };
     // With several addresses, each request of `admin` may reach another cluster.
-    for address in addresses.split(',').map(str::trim).filter(|_| !is_alone) {
-        if witnesses.iter().any(|it| it.address == address) {
+    for (address, admin) in seeds {
+        if witnesses.iter().any(|it| it.address == *address) {
             continue;
         }
-        let mut own = properties.clone();
-        own.set("bootstrap.servers", address);
-        let Ok(admin) = client_of(own, "kalda-agreement").map(|it| it.admin()) else { continue };
         // The client learns the addresses of brokers only from the first request.
         let describe = async { admin.nodes().await.and(admin.endpoints(false).await) };
         let Ok(Ok(mut seen)) = timeout(PATIENCE, describe).await else { continue };
@@ -57,7 +51,7 @@ pub(crate) async fn disagreements(
             continue;
         }
         seen.nodes.retain(|it| asked.insert(it.node.address.to_string()));
-        witnesses.extend(ask(&admin, &seen.nodes).await);
+        witnesses.extend(ask(admin, &seen.nodes).await);
     }
     found.extend(witnesses.iter().find_map(|one| {
         let other = witnesses.iter().find(|other| one.life.contradicts(&other.life))?;

@@ -1,0 +1,259 @@
+//! The groups of a cluster with their members and their lag, in one pass: a few requests to each coordinator, and
+//! two to each leader.
+//!
+//! A broker that fails makes only its own part unknown. Each step waits as long as the timeout of the [`Admin`].
+
+mod coordinator;
+mod logs;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use kalda_client::admin::{GroupListing, GroupMember, ResourceType};
+use kalda_client::{Admin, Error, Result};
+use kalda_model::{BrokerId, TopicPartition};
+use tokio::task::JoinSet;
+
+use crate::lag::{Next, SHARE_RESET, Total};
+use coordinator::Coordinated;
+pub use logs::{Log, Logs};
+
+/// The topic whose leaders are the coordinators.
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// The topics to look at.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Topics<'a> {
+    /// Those that the groups read.
+    OfGroups,
+    /// Also all others.
+    All,
+    /// Only this one. The lag of each group is that in this topic.
+    One(&'a str),
+}
+
+/// The groups at one moment.
+#[derive(Debug)]
+pub struct Survey {
+    /// The groups, by id.
+    pub groups: Vec<Group>,
+    /// Why groups may be missing, one clause for each cause.
+    pub gaps: Vec<String>,
+    /// The offsets of the topics.
+    pub logs: Logs,
+}
+
+/// How a group reads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Kind {
+    /// In the classic or the consumer protocol.
+    Consumer,
+    /// As a queue.
+    Share,
+    /// As an application of Kafka Streams.
+    Streams,
+    /// It does not: the members are workers of Kafka Connect, for example.
+    Other,
+}
+
+/// A group.
+#[derive(Clone, Debug)]
+pub struct Group {
+    /// Its id, type and state.
+    pub listing: GroupListing,
+    /// The broker that coordinates it.
+    pub coordinator: BrokerId,
+    /// Its assignor, or empty.
+    pub assignor: String,
+    /// Its members, if the coordinator has described them.
+    pub members: Option<Vec<GroupMember>>,
+    /// The partitions that it reads, sorted. Those of deleted topics are left out.
+    pub positions: Vec<Position>,
+    /// Why partitions may be missing.
+    pub gap: Option<Error>,
+}
+
+/// A group in one partition.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Position {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The committed offset, or the start offset of a share group.
+    pub offset: Option<i64>,
+    /// What is left to read.
+    pub unread: std::result::Result<Unread, Unknown>,
+}
+
+/// The records that a group has to read in a partition.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Unread {
+    /// From the first of them to the end of the partition.
+    pub offsets: Range<i64>,
+    /// Their number.
+    pub lag: i64,
+}
+
+/// Why the lag in a partition is unknown.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, thiserror::Error)]
+pub enum Unknown {
+    /// See the text.
+    #[error("no leader")]
+    NoLeader,
+    /// See the text.
+    #[error("the leader does not respond")]
+    SilentLeader,
+    /// See the text.
+    #[error("no right to describe the topic")]
+    Forbidden,
+    /// A share group has no start offset, and its settings do not tell where it will start.
+    #[error("the group has not fetched yet")]
+    NotStarted,
+}
+
+impl Kind {
+    /// The kind of a listed group.
+    #[must_use]
+    pub fn of(group: &GroupListing) -> Self {
+        match &*group.group_type.to_lowercase() {
+            "share" => Self::Share,
+            "streams" => Self::Streams,
+            _ if group.is_of_consumers() => Self::Consumer,
+            _ => Self::Other,
+        }
+    }
+}
+
+impl Position {
+    /// The records to read.
+    #[must_use]
+    pub fn lag(&self) -> Option<i64> {
+        self.unread.as_ref().ok().map(|unread| unread.lag)
+    }
+
+    /// The end of the partition.
+    #[must_use]
+    pub fn end(&self) -> Option<i64> {
+        self.unread.as_ref().ok().map(|unread| unread.offsets.end)
+    }
+}
+
+impl Group {
+    /// Its id.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        &self.listing.group_id
+    }
+
+    /// How it reads.
+    #[must_use]
+    pub fn kind(&self) -> Kind {
+        Kind::of(&self.listing)
+    }
+
+    /// The lag in all its partitions.
+    #[must_use]
+    pub fn lag(&self) -> Total {
+        let missing = self.gap.as_ref().map(|_| None);
+        self.positions.iter().map(Position::lag).chain(missing).collect()
+    }
+
+    /// Why a part of its lag is unknown, as a clause.
+    #[must_use]
+    pub fn why_unknown(&self) -> Option<String> {
+        let mut by_cause = BTreeMap::<Unknown, Vec<&TopicPartition>>::new();
+        for position in &self.positions {
+            if let Err(cause) = position.unread {
+                by_cause.entry(cause).or_default().push(&position.partition);
+            }
+        }
+        let named =
+            by_cause.iter().map(|(cause, all)| format!("{}: {cause}", crate::health::some_of(all)));
+        let gap = self.gap.iter().map(|error| failure(self.coordinator, error));
+        Some(Vec::from_iter(gap.chain(named)).join("; ")).filter(|why| !why.is_empty())
+    }
+
+    /// The member that reads each partition. In a share group, it is one of several.
+    #[must_use]
+    pub fn owners(&self) -> BTreeMap<&TopicPartition, &GroupMember> {
+        let members = self.members.iter().flatten();
+        members.flat_map(|member| member.assignment.iter().map(move |at| (at, member))).collect()
+    }
+}
+
+/// Looks at the groups that `is_wanted` accepts.
+///
+/// # Errors
+/// No broker responds.
+pub async fn survey(
+    admin: &Admin,
+    mut is_wanted: impl FnMut(&GroupListing) -> bool,
+    topics: Topics<'_>,
+) -> Result<Survey> {
+    let mut listing = JoinSet::new();
+    for node in admin.nodes().await? {
+        let admin = admin.clone();
+        listing.spawn(async move { (admin.list_groups_at(node.id).await, node) });
+    }
+    let mut listed = listing.join_all().await;
+    listed.sort_by_key(|(_, node)| node.id);
+    let failed = listed.iter().filter_map(|(groups, node)| Some((node.id, groups.as_ref().err()?)));
+    let mut gaps = Vec::from_iter(failed.clone().map(|(id, error)| failure(id, error)));
+    let silent =
+        Vec::from_iter(failed.filter(|(_, error)| error.code().is_none()).map(|(id, _)| id));
+    // The coordinator of a share group waits for the leaders, which must not delay the next steps.
+    let of_groups = if silent.is_empty() { admin.clone() } else { admin.with_own_connections() };
+    let mut asked = JoinSet::new();
+    for (groups, node) in listed {
+        let mut groups = groups.unwrap_or_default();
+        groups.retain(&mut is_wanted);
+        asked.spawn(coordinator::ask(of_groups.clone(), node, groups));
+    }
+    let mut found = Vec::from_iter(asked.join_all().await.into_iter().flatten());
+    // A group whose coordinator has just moved may be listed twice.
+    found.sort_by(|a, b| {
+        (a.group.id(), a.group.gap.is_some()).cmp(&(b.group.id(), b.group.gap.is_some()))
+    });
+    found.dedup_by(|a, b| a.group.id() == b.group.id());
+
+    let described = admin.describe_all_topics().await?;
+    let offsets_topic = described.iter().filter(|topic| topic.name == OFFSETS_TOPIC);
+    if offsets_topic.flat_map(|topic| &topic.partitions).any(|it| it.leader.is_none()) {
+        gaps.push(format!("partitions of {OFFSETS_TOPIC} have no leader"));
+    }
+    let mut names =
+        BTreeSet::from_iter(found.iter().flat_map(|it| it.topics.keys()).map(|name| &**name));
+    match topics {
+        Topics::OfGroups => {}
+        Topics::All => names.extend(described.iter().map(|topic| &*topic.name)),
+        Topics::One(topic) => names.retain(|name| *name == topic),
+    }
+    let logs = Logs::fetch(admin, &described, &names, &silent).await?;
+    let resets = share_resets(admin, &found).await;
+    let groups = found.into_iter().map(|found| {
+        let reset = resets.get(found.group.id()).copied();
+        found.measure(&logs, reset)
+    });
+    Ok(Survey { groups: groups.collect(), gaps, logs })
+}
+
+/// Where the share groups will start that lack a start offset.
+async fn share_resets(admin: &Admin, found: &[Coordinated]) -> BTreeMap<String, Next> {
+    let waiting =
+        found.iter().filter(|it| it.lacks_share_start()).map(|it| it.group.id().to_owned());
+    let waiting = Vec::from_iter(waiting);
+    let settings = admin.config_values(ResourceType::Group, &waiting, &[SHARE_RESET]).await;
+    let settings = settings.unwrap_or_default().into_iter();
+    settings
+        .filter_map(|(id, values)| Some((id, Next::of_share_reset(values.get(SHARE_RESET)?)?)))
+        .collect()
+}
+
+/// A failed request to a broker, as a clause.
+pub(crate) fn failure(broker: BrokerId, error: &Error) -> String {
+    match error {
+        Error::Timeout(_) | Error::Disconnected { .. } => {
+            format!("broker {broker} does not respond")
+        }
+        error => format!("broker {broker} responds: {}", error.to_string().trim_end_matches('.')),
+    }
+}

@@ -1,0 +1,137 @@
+//! Finds hanging transactions: open ones that no coordinator knows, so that they would never end.
+
+use std::collections::BTreeMap;
+
+use kalda_client::admin::{ProducerState, TopicDescription, TransactionFilter};
+use kalda_client::{Admin, ErrorCode, Result};
+use kalda_model::{BrokerId, TopicPartition};
+use tokio::task::JoinSet;
+
+use crate::groups::{Unknown, failure};
+use crate::health::some_of;
+use crate::partitions::is_named_last;
+
+/// The default of `transaction.max.timeout.ms`. A transaction that is open for longer is suspicious.
+pub const OPEN_MS_MAX: i64 = 15 * 60 * 1000;
+/// The partitions in one request.
+const BATCH: usize = 2_000;
+
+/// An open transaction in a partition.
+#[derive(Clone, Debug)]
+pub struct Open {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// Its producer.
+    pub state: ProducerState,
+}
+
+/// The result of a search.
+#[derive(Debug, Default)]
+pub struct Search {
+    /// The hanging transactions.
+    pub hanging: Vec<Open>,
+    /// The partitions that could not be searched, by the reason.
+    pub unsearched: BTreeMap<String, Vec<TopicPartition>>,
+}
+
+impl Search {
+    /// The partitions that could not be searched, one clause for each reason.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<String> {
+        self.unsearched.iter().map(|(why, all)| format!("{}: {why}", some_of(all))).collect()
+    }
+
+    fn skip(&mut self, why: String, partitions: impl IntoIterator<Item = TopicPartition>) {
+        self.unsearched.entry(why).or_default().extend(partitions);
+    }
+}
+
+/// The open transactions of a partition whose last record was written before `before_ms`.
+pub fn older_than(
+    before_ms: i64,
+    partition: &TopicPartition,
+    states: Vec<ProducerState>,
+) -> Vec<Open> {
+    let old = states
+        .into_iter()
+        .filter(|it| it.current_txn_start_offset >= 0 && it.last_timestamp < before_ms);
+    old.map(|state| Open { partition: partition.clone(), state }).collect()
+}
+
+/// Whether a coordinator knows the transaction and will end it.
+///
+/// # Errors
+/// A coordinator refuses, or does not respond.
+pub async fn is_known(admin: &Admin, open: &Open) -> Result<bool> {
+    let filter =
+        TransactionFilter { producer_ids: vec![open.state.producer_id], ..Default::default() };
+    let Some(listed) = admin.list_transactions(&filter).await?.into_iter().next() else {
+        return Ok(false);
+    };
+    match admin.describe_transaction(&listed.transactional_id).await {
+        // The user may list a transaction and not describe it.
+        Err(error) if error.code() == Some(ErrorCode::TransactionalIdAuthorizationFailed) => {
+            Ok(true)
+        }
+        described => Ok(described?.is_some_and(|it| it.partitions.contains(&open.partition))),
+    }
+}
+
+/// Whether each transactional id has a coordinator, as far as the user may describe their topic.
+#[must_use]
+pub fn has_coordinators(topics: &[TopicDescription]) -> bool {
+    let states = topics.iter().filter(|topic| topic.name == "__transaction_state");
+    states.flat_map(|topic| &topic.partitions).all(|partition| partition.leader.is_some())
+}
+
+/// Searches all partitions of these topics, with a few requests to each leader.
+pub async fn search(admin: &Admin, topics: &[TopicDescription], now_ms: i64) -> Search {
+    let (mut search, mut by_leader) = (Search::default(), BTreeMap::<_, Vec<_>>::new());
+    for topic in topics {
+        for partition in &topic.partitions {
+            let name = TopicPartition::new(&*topic.name, partition.index);
+            by_leader.entry(partition.leader).or_default().push(name);
+        }
+    }
+    let mut asked = JoinSet::new();
+    for (leader, partitions) in by_leader {
+        let Some(leader) = leader.map(BrokerId) else {
+            search.skip(Unknown::NoLeader.to_string(), partitions);
+            continue;
+        };
+        for batch in partitions.chunks(BATCH).map(<[_]>::to_vec) {
+            let admin = admin.clone();
+            asked.spawn(async move {
+                (admin.describe_producers_at(leader, &batch).await, leader, batch)
+            });
+        }
+    }
+    let mut old = Vec::new();
+    for (described, leader, batch) in asked.join_all().await {
+        let described = described.inspect_err(|error| search.skip(failure(leader, error), batch));
+        for (partition, states) in described.unwrap_or_default() {
+            match states {
+                Ok(states) => old.extend(older_than(now_ms - OPEN_MS_MAX, &partition, states)),
+                Err(error) => search.skip(failure(leader, &error), [partition]),
+            }
+        }
+    }
+    old.sort_by(|a, b| a.partition.cmp(&b.partition));
+    // Without all coordinators, a transaction that one of them knows would look as if it hung.
+    let mut can_tell = has_coordinators(topics);
+    for open in old {
+        let known = if can_tell { is_known(admin, &open).await.ok() } else { None };
+        can_tell = known.is_some();
+        match known {
+            Some(true) => {}
+            Some(false) => search.hanging.push(open),
+            None => search
+                .skip("a transaction coordinator does not respond".to_owned(), [open.partition]),
+        }
+    }
+    for partitions in search.unsearched.values_mut() {
+        partitions.sort_by_cached_key(|at| (is_named_last(&at.topic), at.clone()));
+        partitions.dedup();
+    }
+    search
+}
