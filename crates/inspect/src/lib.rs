@@ -4,11 +4,13 @@
 
 pub mod builds;
 pub mod dead_letter;
+pub mod groups;
 pub mod health;
 pub mod hot_keys;
 pub mod keys;
 pub mod lag;
 pub mod offsets;
+pub mod partitions;
 pub mod reader;
 pub mod remote;
 pub mod resend;
@@ -17,6 +19,7 @@ pub mod schema_ids;
 pub mod schemas;
 pub mod search;
 pub mod usage;
+pub mod transactions;
 pub mod users;
 
 pub use search::{LeaderSearch, RecordFilter};

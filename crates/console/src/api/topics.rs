@@ -7,6 +7,7 @@ use kalda_client::admin::{ConfigResource, ConfigSource, ResourceKind, TopicDescr
 use kalda_client::{Admin, Error, ListedOffset, OffsetSpec};
 use kalda_extensions::conflicts::Feature;
 use kalda_inspect::offsets::available;
+use kalda_inspect::partitions::{Replicas, moves};
 use kalda_inspect::usage::Survey;
 use kalda_model::BrokerId;
 use kalda_moves::kinds::{self, Kind};
@@ -53,7 +54,11 @@ pub(super) async fn to_change(call: &Call<'_>, topic: &str) -> Result<TopicDescr
 pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
     let admin = call.admin();
     let topics = admin.describe_all_topics().await?;
-    let (survey, kinds) = tokio::join!(Survey::take(&admin, None, PATIENCE), kinds::all(&admin));
+    let (survey, kinds, moves) = tokio::join!(
+        Survey::take(&admin, None, PATIENCE),
+        kinds::all(&admin),
+        moves(&admin, &topics)
+    );
     // The list matters most while a broker fails.
     let (survey, kinds) = (survey.unwrap_or_default(), kinds.unwrap_or_default());
     let mut unknown = BTreeSet::new();
@@ -67,7 +72,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
             "partitions": partitions.len(),
             "replicas": partitions.iter().map(|it| it.replicas.len()).max(),
             "leaderless": partitions.iter().filter(|it| it.leader.is_none()).count(),
-            "underReplicated": partitions.iter().filter(|it| it.isr.len() < it.replicas.len()).count(),
+            "underReplicated": partitions.iter().filter(|it| Replicas::of(&topic.name, it, &moves).is_under_replicated()).count(),
             "size": usage.size,
             "lastWrite": usage.last_write,
             "unusedMs": usage.unused_ms,
