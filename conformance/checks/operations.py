@@ -5,7 +5,7 @@ import re
 from fixtures.check import Check, Full, expect, expect_contains
 from fixtures.prometheus import await_value
 
-from . import checks, cluster_file, console_kinds, sign_on, web_console
+from . import checks, cluster_file, console_kinds, console_outages, sign_on, web_console
 from .cluster_file import secured
 
 AXE = "4.14.2"
@@ -51,6 +51,7 @@ CHECKS = [
     Check("kalda apply", "finds one difference in 10,000 topics", Full(cluster_file.many_topics)),
     Check("web console", "manages topics, users and ACLs; a removed user loses its connections", managed, alone=True),
     Check("web console", "kinds of topics, jobs, and what deletes", Full(lambda rig: console_kinds.check(rig, PACKAGES)), alone=True),
+    Check("web console", "open pages follow outages within 15 s", Full(lambda rig: console_outages.check(rig, PACKAGES)), alone=True),
     Check("web console", "single sign-on, groups in ACLs, and Strimzi's options", Full(lambda rig: sign_on.check(rig, PACKAGES)), alone=True),
     Check("web console", "5,000 topics and 3,000 groups, also in the terminal", Full(large), alone=True),
 ]

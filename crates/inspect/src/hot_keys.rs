@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kalda_client::admin::TopicDescription;
-use kalda_client::{Admin, Client, ConsumedRecord, OffsetSpec};
+use kalda_client::{
+    Admin, Client, ConsumedRecord, Error, ListedOffset, OffsetSpec, TopicPartition,
+};
 use kalda_model::WallMs;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use crate::offsets::available;
 use crate::reader::{ReadError, Reader, Selection, Start, Step, detached};
 use crate::schemas::{Encoded, Schemas};
 
@@ -70,7 +71,7 @@ pub async fn find(
     schemas: &Arc<Schemas>,
     (now, patience): (WallMs, Duration),
 ) -> Result<HotKeys, ReadError> {
-    let recent = recent_records(&client.admin(), topic, now, patience).await;
+    let recent = recent_records(&client.admin().with_timeout(patience), topic, now).await?;
     let mut found = HotKeys::default();
     let lacking = topic.partitions.len() - recent.len();
     if lacking > 0 {
@@ -101,20 +102,32 @@ async fn recent_records(
     admin: &Admin,
     topic: &TopicDescription,
     now: WallMs,
-    patience: Duration,
-) -> BTreeMap<i32, i64> {
-    let newest = available(admin, topic, OffsetSpec::MaxTimestamp, patience).await;
-    let mut topic = topic.clone();
-    topic.partitions.retain(|partition| newest.contains_key(&partition.index));
+) -> Result<BTreeMap<i32, i64>, Error> {
+    // The client learns the leaders from this.
+    admin.describe_topics(std::slice::from_ref(&topic.name)).await?;
+    let all = Vec::from_iter(
+        topic.partitions.iter().map(|partition| TopicPartition::new(&*topic.name, partition.index)),
+    );
+    let newest = available(admin, &all, OffsetSpec::MaxTimestamp).await;
     let newest_ms = newest.values().map(|listed| listed.timestamp).max().unwrap_or(0).min(now.0);
     let since = OffsetSpec::Timestamp(newest_ms.saturating_sub(WINDOW_MS).max(0));
-    let starts = available(admin, &topic, since, patience).await;
-    let ends = available(admin, &topic, OffsetSpec::Latest, patience).await;
-    let count = |partition: i32| {
-        let (start, end) = (starts.get(&partition)?.offset, ends.get(&partition)?.offset?);
-        Some((partition, start.map_or(0, |start| (end.0 - start.0).max(0))))
+    let led = Vec::from_iter(newest.into_keys());
+    let starts = available(admin, &led, since).await;
+    let ends = available(admin, &led, OffsetSpec::Latest).await;
+    let count = |at: &TopicPartition| {
+        let (start, end) = (starts.get(at)?.offset, ends.get(at)?.offset?);
+        Some((at.partition, start.map_or(0, |start| (end.0 - start.0).max(0))))
     };
-    starts.keys().copied().filter_map(count).collect()
+    Ok(led.iter().filter_map(count).collect())
+}
+
+async fn available(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+) -> BTreeMap<TopicPartition, ListedOffset> {
+    let listed = admin.list_offsets_of_leaders(partitions, spec).await;
+    listed.into_iter().filter_map(|(at, listed)| Some((at, listed.ok()?))).collect()
 }
 
 /// Records without their values, until a limit is reached.

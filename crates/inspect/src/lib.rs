@@ -9,7 +9,6 @@ pub mod health;
 pub mod hot_keys;
 pub mod keys;
 pub mod lag;
-pub mod offsets;
 pub mod partitions;
 pub mod reader;
 pub mod remote;
@@ -18,8 +17,8 @@ pub mod reset;
 pub mod schema_ids;
 pub mod schemas;
 pub mod search;
-pub mod usage;
 pub mod transactions;
+pub mod usage;
 pub mod users;
 
 pub use search::{LeaderSearch, RecordFilter};

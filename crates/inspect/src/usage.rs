@@ -10,7 +10,6 @@ pub use kalda_extensions::calls::usage::{ClientUse, Role};
 use kalda_model::BrokerId;
 use serde::Serialize;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
 /// What the brokers have reported.
 #[derive(Debug, Default)]
@@ -63,22 +62,24 @@ impl Survey {
         let query = only.map_or(ALL_QUERY.to_owned(), |topic| format!("{TOPIC_QUERY}{topic}"));
         let mut calls = JoinSet::new();
         for node in admin.nodes().await? {
-            let (admin, query) = (admin.clone(), query.clone());
-            calls.spawn(async move {
-                (node.id.0, timeout(patience, ask(&admin, node.id, &query)).await)
-            });
+            let (admin, query) = (admin.with_timeout(patience), query.clone());
+            calls.spawn(async move { (node.id.0, ask(&admin, node.id, &query).await) });
         }
         let mut answers = BTreeMap::new();
         for (broker, answer) in calls.join_all().await {
             match answer {
-                Ok(Ok(answer)) => drop(answers.insert(broker, answer)),
-                Ok(Err(error)) if !error.is_retriable() && error.code().is_some() => {
-                    return Err(error);
-                }
-                Ok(Err(_)) | Err(_) => {}
+                Ok(answer) => drop(answers.insert(broker, answer)),
+                Err(error) if !error.is_retriable() && error.code().is_some() => return Err(error),
+                Err(_) => {}
             }
         }
         Ok(Self { answers })
+    }
+
+    /// Whether this broker has not responded.
+    #[must_use]
+    pub fn lacks(&self, broker: i32) -> bool {
+        !self.answers.contains_key(&broker)
     }
 
     /// Adds up the reports on a topic.

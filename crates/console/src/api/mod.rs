@@ -2,6 +2,7 @@
 
 mod access;
 mod balance;
+mod brokers;
 mod cluster;
 mod encoding;
 mod failure;
@@ -122,6 +123,7 @@ where
     let value = match (head.method, path.as_slice()) {
         (Method::GET, ["cluster"]) => cluster::describe(&call).await,
         (Method::GET, ["health"]) => Ok(cluster::health(&call).await),
+        (Method::GET, ["brokers"]) => brokers::absent(&call).await,
         (Method::GET, ["alerts"]) => watch::alerts(&call).await,
         (Method::GET, ["clients"]) => watch::clients(&call).await,
         (Method::GET, ["activity"]) => watch::activity(&call).await,

@@ -3,23 +3,31 @@
 use std::collections::BTreeMap;
 
 use kalda_client::admin::{ConfigEntry, ConfigResource, ConfigSource, ResourceType};
+use kalda_inspect::health::{all_endpoints, from_each};
 use serde_json::{Value, json};
 
+use super::topics::PATIENCE;
 use super::{Call, Failure};
 
 /// `GET /api/settings`: the non-default settings of each broker; all of them with `all=1`.
 pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
-    let admin = call.admin();
+    let admin = call.admin().with_timeout(PATIENCE);
     let wants_all = call.parameters.text("all").is_some();
     // By name, and then by value: brokers usually agree.
     let mut by_name: BTreeMap<String, Vec<(Value, Vec<i32>)>> = BTreeMap::new();
     let mut failed = Vec::new();
-    for node in admin.nodes().await? {
-        let resource = ConfigResource { kind: ResourceType::Broker, name: node.id.to_string() };
-        let entries = match admin.describe_configs(&resource).await {
+    admin.nodes().await?;
+    let endpoints = all_endpoints(&admin).await?;
+    let described = from_each(&endpoints.nodes, |id| {
+        let (admin, resource) =
+            (admin.clone(), ConfigResource { kind: ResourceType::Broker, name: id.to_string() });
+        async move { admin.describe_configs(&resource).await }
+    });
+    for (id, described) in described.await {
+        let entries = match described {
             Ok(entries) => entries,
             Err(error) => {
-                failed.push(format!("broker {}: {error}", node.id));
+                failed.push(format!("The settings of broker {id} are unknown: {error}"));
                 continue;
             }
         };
@@ -27,8 +35,8 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
             let same = by_name.entry(entry.name.clone()).or_default();
             let value = entry_json(entry);
             match same.iter_mut().find(|(known, _)| *known == value) {
-                Some((_, brokers)) => brokers.push(node.id.0),
-                None => same.push((value, vec![node.id.0])),
+                Some((_, brokers)) => brokers.push(id.0),
+                None => same.push((value, vec![id.0])),
             }
         }
     }

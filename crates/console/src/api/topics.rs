@@ -6,14 +6,12 @@ use std::time::Duration;
 use kalda_client::admin::{ConfigResource, ConfigSource, ResourceKind, TopicDescription};
 use kalda_client::{Admin, Error, ListedOffset, OffsetSpec};
 use kalda_extensions::conflicts::Feature;
-use kalda_inspect::offsets::available;
 use kalda_inspect::partitions::{Replicas, moves};
 use kalda_inspect::usage::Survey;
-use kalda_model::BrokerId;
+use kalda_model::{BrokerId, TopicPartition};
 use kalda_moves::kinds::{self, Kind};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::time::timeout;
 
 use super::kinds::summary;
 use super::settings::entry_json;
@@ -72,6 +70,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<Value, Failure> {
             "partitions": partitions.len(),
             "replicas": partitions.iter().map(|it| it.replicas.len()).max(),
             "leaderless": partitions.iter().filter(|it| it.leader.is_none()).count(),
+            "silent": partitions.iter().filter_map(|partition| partition.leader).filter(|leader| survey.lacks(*leader)).count(),
             "underReplicated": partitions.iter().filter(|it| Replicas::of(&topic.name, it, &moves).is_under_replicated()).count(),
             "size": usage.size,
             "lastWrite": usage.last_write,
@@ -89,11 +88,7 @@ async fn tiered(admin: &Admin, topic: &TopicDescription) -> BTreeMap<i32, Value>
         topic.partitions.iter().filter_map(|it| Some((it.leader?, it.index))).collect();
     let mut leaders: Vec<_> = led.iter().map(|(leader, _)| BrokerId(*leader)).collect();
     leaders.dedup();
-    let replicas = timeout(PATIENCE, admin.describe_tiered_replicas(&leaders))
-        .await
-        .into_iter()
-        .flatten()
-        .flatten();
+    let replicas = admin.describe_tiered_replicas(&leaders).await.unwrap_or_default().into_iter();
     let own = replicas.filter(|it| {
         *it.partition.topic == *topic.name && led.contains(&(it.broker.0, it.partition.partition))
     });
@@ -108,10 +103,15 @@ async fn tiered(admin: &Admin, topic: &TopicDescription) -> BTreeMap<i32, Value>
 /// `GET /api/topics/{topic}`
 pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Failure> {
     let (admin, described) = (call.admin(), find(call, topic).await?);
-    let resource = ConfigResource::topic(topic);
+    let (resource, brief) = (ConfigResource::topic(topic), admin.with_timeout(PATIENCE));
+    let all =
+        described.partitions.iter().map(|partition| TopicPartition::new(topic, partition.index));
+    let all = Vec::from_iter(all);
+    // The client learns the leaders from this.
+    admin.describe_topics(&[topic.to_owned()]).await?;
     let (starts, ends, settings, survey, allowed) = tokio::join!(
-        available(&admin, &described, OffsetSpec::Earliest, PATIENCE),
-        available(&admin, &described, OffsetSpec::Latest, PATIENCE),
+        brief.list_offsets_of_leaders(&all, OffsetSpec::Earliest),
+        brief.list_offsets_of_leaders(&all, OffsetSpec::Latest),
         admin.describe_configs(&resource),
         Survey::take(&admin, Some(topic), PATIENCE),
         admin.allowed_operations(ResourceKind::Topic, topic),
@@ -121,11 +121,14 @@ pub(super) async fn describe(call: &Call<'_>, topic: &str) -> Result<Value, Fail
         settings.iter().flatten().filter_map(|it| Some((it.name.clone(), it.value.clone()?)));
     let kind = Kind::with(values.collect());
     let tiered = match kind.has(Feature::Tier) && !kind.has(Feature::View) {
-        true => tiered(&admin, &described).await,
+        true => tiered(&brief, &described).await,
         false => BTreeMap::new(),
     };
     let partitions = described.partitions.iter().map(|it| {
-        let offset = |listed: &BTreeMap<i32, ListedOffset>| Some(listed.get(&it.index)?.offset?.0);
+        let name = TopicPartition::new(topic, it.index);
+        let offset = |listed: &BTreeMap<_, Result<ListedOffset, _>>| {
+            Some(listed.get(&name)?.as_ref().ok()?.offset?.0)
+        };
         json!({
             "partition": it.index,
             "leader": it.leader,

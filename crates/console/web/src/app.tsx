@@ -1,6 +1,6 @@
 // The frame around every page: login, navigation and shortcuts.
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
-import { type Session, get, post, useOutdated } from "./api";
+import { type Session, get, post, useData, useOutdated } from "./api";
 import { Dialogs } from "./dialog";
 import { duration } from "./format";
 import { Access } from "./pages/access";
@@ -116,6 +116,7 @@ function Frame({ session, onChange }: { session: Session; onChange: (session: Se
       </aside>
       <main id="main" tabIndex={-1}>
         <Outdated />
+        {place.parts.length > 0 && <AbsentBrokers />}
         {page(place)}
       </main>
       {showsKeys && <Keys onClose={() => setShowsKeys(false)} />}
@@ -131,6 +132,18 @@ function Outdated() {
       {part.at && `This page shows old data, from ${duration(Date.now() - part.at)} ago. `}
       <span role="alert">{part.why}</span>
     </p>
+  );
+}
+
+/** The cluster's page says more. */
+function AbsentBrokers() {
+  const absent = useData<{ absent: number[] }>("/api/brokers").data?.absent.map(String);
+  if (!absent?.length) return null;
+  const who = absent.length === 1 ? `Broker ${absent[0]} does` : `Brokers ${new Intl.ListFormat("en").format(absent)} do`;
+  return (
+    <Problem>
+      {who} not respond, so this page may be incomplete. <a href="/">See the cluster</a>
+    </Problem>
   );
 }
 

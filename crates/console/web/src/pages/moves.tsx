@@ -17,7 +17,7 @@ export function Moves() {
   const { data, error } = useData<{ moves: Move[] }>("/api/moves", 2);
   const started = useRef(new Map<string, { at: number; copied: number }>());
   const command = useCommand();
-  const balance = useData<Balance | null>("/api/balance", 2).data;
+  const balance = useData<Balance | null>("/api/balance").data;
   const reasons = new Map([...(balance?.planned ?? []), ...(balance?.moving ?? [])].map((move) => [name(move), move.reason]));
   /** From the speed since the page was opened. */
   const left = (move: Move) => {

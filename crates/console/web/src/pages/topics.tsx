@@ -13,6 +13,8 @@ interface Listed {
   partitions: number;
   replicas: number | null;
   leaderless: number;
+  /** The partitions whose leader does not respond. */
+  silent: number;
   underReplicated: number;
   size: number | null;
   lastWrite: number | null;
@@ -103,10 +105,12 @@ export function Topics() {
                 },
                 {
                   name: "State",
-                  sort: (topic) => topic.leaderless * 1e6 + topic.underReplicated,
+                  sort: (topic) => (topic.leaderless + topic.silent) * 1e6 + topic.underReplicated,
                   cell: (topic) =>
                     topic.leaderless ? (
                       <Badge tone="bad">{many(topic.leaderless, "partition")} without a leader</Badge>
+                    ) : topic.silent ? (
+                      <Badge tone="warn">unknown</Badge>
                     ) : topic.underReplicated ? (
                       <Badge tone="warn">{topic.underReplicated} under-replicated</Badge>
                     ) : (
