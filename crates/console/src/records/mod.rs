@@ -6,12 +6,13 @@ mod tail;
 mod view;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Response;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
-use kalda_client::ConsumedRecord;
+use kalda_client::{ConsumedRecord, ErrorCode};
 use kalda_inspect::RecordFilter;
 use kalda_inspect::reader::{End, Gap, Order, ReadError, Reader, Selection, Start};
 use kalda_inspect::schemas::Schemas;
@@ -74,7 +75,7 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
     let [is_tail, is_download, is_whole] =
         ["live", "all", "whole"].map(|it| parameters.text(it).is_some());
     let start = match from {
-        _ if is_tail => Start::BeforeEnd(0),
+        _ if is_tail => parameters.parsed("position")?.map_or(Start::BeforeEnd(0), Start::Position),
         "newest" | "oldest" | "time" => Start::Beginning,
         "offset" => Start::Offset(at.unwrap_or(0)),
         other => return Err(Failure::input(format!("from: {other:?} is unknown"))),
@@ -89,7 +90,7 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
     let limit = parameters.parsed("limit")?.unwrap_or(50).clamp(1, scan::RECORDS_MAX);
     let shown = Shown {
         part: if is_whole || is_download { Part::Whole } else { Part::Beginning },
-        schemas: call.console.schemas.or_of_cluster(&call.account.client),
+        schemas: call.schemas(),
     };
     let selection = Selection {
         topic: topic.to_owned(),
@@ -105,21 +106,28 @@ pub(crate) async fn respond(call: &Call<'_>, topic: &str) -> Result<Response<Bod
         loads_schemas: true,
         patience: PATIENCE,
     };
-    let busy = "too many searches and live views are open; close one and try again";
-    let place = call.console.scans.clone().try_acquire_owned().map_err(|_| Failure::busy(busy))?;
+    let place = call.take_scan()?;
+    let sessions = &call.console.sessions;
+    let (changes, seen) =
+        (Arc::clone(&sessions.target.password_changes), sessions.password_changes());
+    let is_allowed = move || changes.load(Ordering::Acquire) == seen;
     let (lines, parts) = mpsc::channel(LINES_MAX);
     let (lines, client) = (Lines(lines), call.account.reading()?);
     spawn_local(async move {
         let read = async {
             match Reader::open(&client, selection).await? {
-                reader if is_tail => tail::run(reader, &shown, &lines).await,
+                reader if is_tail => tail::run(reader, &shown, &lines, is_allowed).await,
                 reader if is_download => scan::download(reader, &shown, &lines).await,
                 reader => scan::search(reader, (order, limit), &shown, &lines).await,
             }
         };
-        if let Err(Stopped::Failed(why)) = Box::pin(read).await {
-            let _closed = lines.send(&json!({ "error": why })).await;
-        }
+        let _closed = match Box::pin(read).await {
+            Err(Stopped::Failed(why)) => lines.send(&json!({ "error": why })).await,
+            Err(Stopped::Refused(why)) => {
+                lines.send(&json!({ "error": why, "isFinal": true })).await
+            }
+            Err(Stopped::Closed) | Ok(()) => Ok(()),
+        };
         drop(place);
     });
     let mut response = Response::new(Body::stream(parts));
@@ -134,6 +142,8 @@ enum Stopped {
     Closed,
     /// The cluster returned an error.
     Failed(String),
+    /// The user may not read the topic, so the page does not try again.
+    Refused(String),
 }
 
 impl From<Closed> for Stopped {
@@ -144,12 +154,18 @@ impl From<Closed> for Stopped {
 
 impl From<kalda_client::Error> for Stopped {
     fn from(error: kalda_client::Error) -> Self {
-        Self::Failed(error.to_string())
+        match error.code() {
+            Some(ErrorCode::TopicAuthorizationFailed) => Self::Refused(error.to_string()),
+            _ => Self::Failed(error.to_string()),
+        }
     }
 }
 
 impl From<ReadError> for Stopped {
     fn from(error: ReadError) -> Self {
-        Self::Failed(error.to_string())
+        match error {
+            ReadError::Client(error) => error.into(),
+            other => Self::Failed(other.to_string()),
+        }
     }
 }

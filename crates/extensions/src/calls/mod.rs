@@ -9,6 +9,7 @@ pub mod erase;
 pub mod losses;
 pub mod node;
 pub mod store;
+pub mod usage;
 
 use kalda_records::erase::KeyMark;
 use node::{CONTROLLERS_QUERY, NodeQuery};
@@ -49,6 +50,8 @@ pub enum Call<'a> {
     Table(&'a str),
     /// Returns the life of the cluster.
     Life,
+    /// Returns the size and the use of one topic, or of all.
+    Usage(Option<&'a str>),
     /// Returns alerts or history.
     Node(NodeQuery),
 }
@@ -114,6 +117,10 @@ impl<'a> Call<'a> {
             Some(Self::Jobs)
         } else if let Some(topic) = text.strip_prefix(crate::jobs::TABLE_QUERY) {
             Some(Self::Table(topic))
+        } else if text == usage::ALL_QUERY {
+            Some(Self::Usage(None))
+        } else if let Some(topic) = text.strip_prefix(usage::TOPIC_QUERY) {
+            Some(Self::Usage(Some(topic)))
         } else if text == crate::state::life::QUERY {
             Some(Self::Life)
         } else if text == crate::builds::QUERY {
@@ -142,6 +149,7 @@ impl<'a> Call<'a> {
             Self::Builds => "ListBuilds",
             Self::Jobs => "ListJobs",
             Self::Table(_) => "DescribeTable",
+            Self::Usage(_) => "DescribeUsage",
             Self::Node(_) => "DescribeNode",
         }
     }
@@ -178,6 +186,8 @@ impl<'a> Call<'a> {
             }
             // The handler returns nothing without `Read`.
             Self::Table(topic) => Right::DescribeTopic(topic),
+            Self::Usage(Some(topic)) => Right::DescribeTopic(topic),
+            Self::Usage(None) => Right::OfEachItem,
             Self::Find(_, topic) => Right::ReadTopic(topic),
             Self::Erase(topic, Erase::Place(_) | Erase::Close(_) | Erase::Withdraw(_)) => {
                 Right::Erase(topic)
@@ -195,6 +205,7 @@ impl<'a> Call<'a> {
                 | NodeQuery::ShortDisks
                 | NodeQuery::SlowDisks
                 | NodeQuery::RefusingPartitions
+                | NodeQuery::RefusedConnection
                 | NodeQuery::Clients
                 | NodeQuery::Activity
                 | NodeQuery::Node(_),
